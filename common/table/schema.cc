@@ -25,7 +25,7 @@ std::string hex_id(DefinitionId id) {
   return to_hex(bytes);
 }
 
-std::string quoted(std::string_view name) {
+std::string in_quotes(std::string_view name) {
   return '"' + std::string(name) + '"';
 }
 
@@ -42,11 +42,11 @@ std::string create_table(const std::string& name, const TableDefinition& table) 
   // An id that is left out must be unique across nodes.
   const bool ids = table.key.size() == 1 && table.key[0].type == Type::integer;
   for (const TableDefinition::Key& part : table.key) {
-    columns += quoted(part.name) + " " + std::string(to_string(part.type)) + " NOT NULL" +
+    columns += in_quotes(part.name) + " " + std::string(to_string(part.type)) + " NOT NULL" +
                (ids ? " DEFAULT (dunlin_id())" : "") + ", ";
-    key += (key.empty() ? "" : ", ") + quoted(part.name);
+    key += (key.empty() ? "" : ", ") + in_quotes(part.name);
   }
-  return "CREATE TABLE " + quoted(name) + "(" + columns + "PRIMARY KEY(" + key +
+  return "CREATE TABLE " + in_quotes(name) + "(" + columns + "PRIMARY KEY(" + key +
          ")) STRICT, WITHOUT ROWID";
 }
 
@@ -69,8 +69,8 @@ std::optional<std::size_t> Table::column(std::string_view sql_name) const {
 std::string Table::key_condition() const {
   std::string sql;
   for (std::size_t i = 0; i < definition.key.size(); ++i) {
-    sql +=
-        (i == 0 ? "" : " AND ") + quoted(definition.key[i].name) + " = ?" + std::to_string(i + 1);
+    sql += (i == 0 ? "" : " AND ") + in_quotes(definition.key[i].name) + " = ?" +
+           std::to_string(i + 1);
   }
   return sql;
 }
@@ -245,10 +245,10 @@ Result<void> Schema::add_index(Table& table, const IndexDefinition& index, Defin
   if (ddl == Ddl::skip) return {};
   std::string columns;
   for (const std::string& column : index.columns) {
-    columns += (columns.empty() ? "" : ", ") + quoted(column);
+    columns += (columns.empty() ? "" : ", ") + in_quotes(column);
   }
-  const std::string sql = "CREATE INDEX " + quoted("dunlin_index_" + hex_id(id)) + " ON " +
-                          quoted(table.name) + "(" + columns + ")";
+  const std::string sql = "CREATE INDEX " + in_quotes("dunlin_index_" + hex_id(id)) + " ON " +
+                          in_quotes(table.name) + "(" + columns + ")";
   return db_->execute(sql.c_str());
 }
 
@@ -289,9 +289,9 @@ Result<void> Schema::name_tables(Ddl ddl) {
     Table& table = *find(named.id);
     table.forget_statements();
     if (ddl == Ddl::skip) return {};
-    const std::string sql =
-        table.name.empty() ? create_table(name, table.definition)
-                           : "ALTER TABLE " + quoted(table.name) + " RENAME TO " + quoted(name);
+    const std::string sql = table.name.empty() ? create_table(name, table.definition)
+                                               : "ALTER TABLE " + in_quotes(table.name) +
+                                                     " RENAME TO " + in_quotes(name);
     return db_->execute(sql.c_str());
   });
 }
@@ -306,13 +306,13 @@ Result<void> Schema::name_columns(Table& table, Ddl ddl) {
   return Named::settle(all, [&](const Named& named, const std::string& name) -> Result<void> {
     if (ddl == Ddl::skip) return {};
     const ColumnDefinition& column = table.columns[*table.column(named.id)].definition;
-    std::string sql = "ALTER TABLE " + quoted(table.name);
+    std::string sql = "ALTER TABLE " + in_quotes(table.name);
     if (named.name->empty()) {
       DUNLIN_ASSIGN(const std::string fallback, literal(*db_, column.fallback));
-      sql += " ADD COLUMN " + quoted(name) + " " + std::string(to_string(column.type)) +
+      sql += " ADD COLUMN " + in_quotes(name) + " " + std::string(to_string(column.type)) +
              (column.required ? " NOT NULL" : "") + " DEFAULT " + fallback;
     } else {
-      sql += " RENAME COLUMN " + quoted(*named.name) + " TO " + quoted(name);
+      sql += " RENAME COLUMN " + in_quotes(*named.name) + " TO " + in_quotes(name);
     }
     return db_->execute(sql.c_str());
   });
