@@ -12,6 +12,7 @@
 #include "common/codec/cbor.h"
 #include "common/codec/columns.h"
 #include "common/codec/entry_codec.h"
+#include "common/codec/table_ops.h"
 #include "common/log/chain.h"
 #include "common/log/limits.h"
 
@@ -105,6 +106,8 @@ void note_boot(std::uint64_t boot, std::int64_t low, std::int64_t high, SegmentI
 void summarize(std::span<const Entry> entries, SegmentInfo& info) {
   bool timed = false;
   for (const Entry& entry : entries) {
+    if (info.log.track == kTablesTrack && restatement_of(entry))
+      info.restatement = restatement_of(entry);
     for (const Op& op : entry.ops) {
       const auto* samples = std::get_if<Samples>(&op);
       if (samples == nullptr) continue;

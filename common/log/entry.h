@@ -114,8 +114,7 @@ struct Revoke {
 
 // An operation of a newer minor version, with a new code or with new fields. Replicas keep, hash
 // and forward it, and otherwise ignore it.
-// Tables use this for their changes, which have the code 4 (common/table/change.h). 5 and 6 are
-// reserved for tables.
+// Tables use this for their operations, which have the codes 4 to 6 (common/codec/table_ops.h).
 struct UnknownOp {
   std::uint64_t code = 0;
   Bytes cbor;  // the whole operation, canonical

@@ -92,7 +92,7 @@ class LogState {
   void declare_lost(const std::vector<LostRange>& ranges);
   // Forgets all entries beyond `last`, held, lost, released or acked, and moves the head back;
   // `hash` is hash(last). Keeps the seal. Keeps lost_readings(), which may be too high, until
-  // nothing lost is left.
+  // nothing lost is left. In a log for tables, all released entries are missing again.
   void roll_back(Seq last, const Hash& hash);
   // Applies a Seal. Seals may arrive in any order; the one with the greater `last` counts.
   void seal(Seq last, const Hash& hash);

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "common/base/time.h"
@@ -52,7 +53,8 @@ struct SegmentInfo {
   std::vector<std::uint64_t> streams;  // Define::id of all Samples inside, ascending
   UtcMicros time_min = 0;              // of readings with UTC; max < min if none has it
   UtcMicros time_max = -1;
-  std::vector<BootSpan> boots = {};  // of readings without UTC, by boot
+  std::vector<BootSpan> boots = {};          // of readings without UTC, by boot
+  std::optional<Interval> restatement = {};  // of tables: the last one that ends in this segment
 
   Interval interval() const { return {first, last}; }
 };

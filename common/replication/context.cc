@@ -25,6 +25,19 @@ Vector::Item describe(const LogId& log, const LogState& state, std::size_t& room
 
 }  // namespace
 
+bool Context::receives(const LogId& log) const {
+  if (log.node != self()) return true;
+  // A gateway never continues a log for tables after a start. It serves these logs to agents, which
+  // also need their track 0.
+  if (role == Role::gateway)
+    return log.track == kTablesTrack || (log.track == kControlTrack && log.epoch != epoch);
+  if (log.track != kTablesTrack || log.epoch == epoch) return false;
+  const LogRecord* const record = table.find(log);
+  const LogRecord* const control = table.find(log.control());
+  const bool written_here = control != nullptr && control->state.head() > 0;
+  return !written_here || (record != nullptr && record->state.sealed());
+}
+
 Vector Context::vector_of(const NodeId& origin, const std::set<LogId>* only) {
   std::size_t room = 8 * kGapsMax;
   Vector vector{{}, only == nullptr};

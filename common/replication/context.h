@@ -26,6 +26,7 @@ struct Context {
   Nonce nonce;
   Members members;
   Peers peers;
+  Role role = Role::agent;
   Epoch epoch = {};
   LogTable table = {};
   Stats stats = {};
@@ -69,6 +70,9 @@ struct Context {
     sent.bytes += payload.size();
     outputs.push_back(Send{topic, target, std::move(payload), lane, name, cell});
   }
+  // Returns whether this node takes entries of a log from its peers. That includes own logs for
+  // tables in which no branch can arise any more: the node may have lost them with its database.
+  bool receives(const LogId& log) const;
   // Describes the logs of `origin` that are here, or only some of them.
   Vector vector_of(const NodeId& origin, const std::set<LogId>* only = nullptr);
   void notice(Notice::Kind kind, const NodeId& node, std::string detail) {

@@ -68,8 +68,7 @@ void Fetcher::fetch_at(const NodeId& peer, Source& source, std::optional<Instant
 void Fetcher::on_offer(const Moment& now, const NodeId& peer, const Digest::Log& offered) {
   const Vector::Item& item = offered.item;
   const auto source = sources_.find(peer);
-  if (source == sources_.end() || item.log.node == c_.self() ||
-      c_.members.is_authority(item.log.node))
+  if (source == sources_.end() || !c_.receives(item.log) || c_.members.is_authority(item.log.node))
     return;
   if (offered.floor > 1 && c_.peers.gateways().contains(peer) && c_.table.find(item.log) != nullptr)
     c_.table.log(item.log).say_let_go(offered.floor);

@@ -88,7 +88,7 @@ struct StorageUsed {
 };
 // Segments that retention wants to delete. Own entries are only deleted if they are acked.
 struct Retire {
-  enum class Reason { age, bytes, disk };
+  enum class Reason { age, bytes, disk, restated };
   std::vector<OldSegment> segments;
   Reason reason = Reason::age;
 };
@@ -144,6 +144,8 @@ struct Changed {
   LogId log;
   Seq seq = 0;  // 0: a new epoch began before the write, so the change was dropped
 };
+// Reports that logs for tables have gained or lost entries, other than by a Change of this node.
+struct TablesBehind {};
 // Reports that entries of another node became durable here.
 struct Replicated {
   LogId log;
@@ -172,6 +174,7 @@ struct Notice {
   std::string detail;
 };
 
-using Output = std::variant<Write, Read, ListOldest, Send, Durable, Changed, Replicated, Notice>;
+using Output =
+    std::variant<Write, Read, ListOldest, Send, Durable, Changed, Replicated, Notice, TablesBehind>;
 
 }  // namespace dunlin::replication

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/check.h"
+#include "common/codec/table_ops.h"
 #include "common/log/chain.h"
 #include "common/log/limits.h"
 
@@ -381,6 +382,7 @@ void Origin::became_durable(const OwnWrite& write, const std::vector<WriteOutcom
   for (const Rollback& rollback : write.rollbacks) {
     c_.table.log(rollback.log).state.roll_back(rollback.last, rollback.hash);
     uplink_.rolled_back(rollback.log, rollback.last);
+    if (rollback.log.track == kTablesTrack) c_.outputs.push_back(TablesBehind{});
   }
   if (write.epoch || !write.rollbacks.empty()) move_pending_ = false;
   for (std::size_t i = 0; i < write.segments.size(); ++i) {
@@ -493,7 +495,13 @@ Result<void> Origin::move(const Moment& now, const StoredSegment& segment, Seq l
   // From here on nothing fails.
   OwnTrack& track = header.log.track == kControlTrack ? control_ : owner_of(header.log);
   for (Entry& entry : entries) {
-    if (entry.seq <= last) continue;
+    // The end of a restatement names entries by their numbers, so it is void in another log.
+    if (entry.seq <= last || restatement_of(entry)) continue;
+    for (Op& op : entry.ops) {
+      const auto* change = std::get_if<UnknownOp>(&op);
+      if (change != nullptr && change->code == kChangeCode)
+        op = moved_op(header.log.epoch, *change);
+    }
     // The new epoch declares losses and Seals itself, once all entries have moved.
     std::erase_if(entry.ops, [](const Op& op) {
       return std::holds_alternative<Lost>(op) || std::holds_alternative<Seal>(op);

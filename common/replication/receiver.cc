@@ -78,7 +78,7 @@ Result<void> Receiver::take(const Moment& now, const std::shared_ptr<const Bytes
                             std::uint64_t request, const Prepared& prepared, Batch& batch) {
   DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(*bytes));
   const LogId& id = header.log;
-  if (id.node == c_.self()) return {};  // a gateway forwarded our own segment
+  if (!c_.receives(id)) return {};  // a gateway forwarded our own segment
   DUNLIN_TRY(c_.table.check_room(now.mono, {id}, options_.logs_max));
   const auto wait = [&] {
     fetcher_.wait_for_control(now, {id.node, batch.from, batch.cell, request, bytes});
@@ -87,13 +87,14 @@ Result<void> Receiver::take(const Moment& now, const std::shared_ptr<const Bytes
   // sends that certificate with the beginning of track 0.
   const PeerRecord* const from = c_.peers.find(batch.from);
   const bool brings_others = from != nullptr && from->up && c_.peers.keeps_others(batch.from);
-  if (brings_others && !c_.members.knows(id.node)) return wait(), Result<void>{};
-  DUNLIN_TRY(c_.members.check(id, header.last));
+  const bool own = id.node == c_.self();
+  if (!own && brings_others && !c_.members.knows(id.node)) return wait(), Result<void>{};
+  if (!own) DUNLIN_TRY(c_.members.check(id, header.last));
   // The segment needs the node's key and some entries of its track 0.
   const LogRecord* const control = c_.table.find(id.control());
   const bool brings_key = header.first == 1 && id == id.control();
-  if (header.needs > (control == nullptr ? 0 : control->state.complete()) ||
-      (!has_key(id.node) && !brings_key))
+  const Seq understood = control == nullptr ? 0 : control->state.complete();
+  if (!own && (header.needs > understood || (!has_key(id.node) && !brings_key)))
     return wait(), Result<void>{};
 
   const Prepared::Segment* const ahead = prepared.find(bytes);
@@ -416,6 +417,7 @@ void Receiver::admit(const Moment& now, const SegmentRecord& segment) {
   c_.stats.entries_received += entries;
   c_.stats.readings_received += info.readings;
   c_.outputs.push_back(Replicated{info.log, info.hlc_last, info.last, entries, info.readings});
+  if (info.log.track == kTablesTrack) c_.outputs.push_back(TablesBehind{});
 }
 
 // ---- answers to origins ----
@@ -491,6 +493,7 @@ void Receiver::retired(const Retire& retire) {
     if (state.held().contains(release.interval)) readings += held;
     state.release(release.interval, release.before, release.after);
   }
+  if (retire.reason == Retire::Reason::restated) return;
   constexpr std::string_view kReasons[] = {"age", "bytes", "disk"};
   c_.stats.retired_readings[kReasons[static_cast<std::size_t>(retire.reason)]] += readings;
   if (retire.reason == Retire::Reason::disk && readings > 0) {

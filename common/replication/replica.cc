@@ -19,7 +19,8 @@ Replica::Replica(ReplicaOptions options, Nonce nonce, Signer& signer, Verifier& 
                Random(options_.seed),
                nonce,
                Members(options_.admission),
-               Peers(signer.node(), options_.cells, context_.members)},
+               Peers(signer.node(), options_.cells, context_.members),
+               options_.role},
       uplink_(context_, options_.uplink),
       origin_(context_, uplink_, options_.origin),
       branch_repair_(context_, origin_, uplink_),
@@ -138,6 +139,7 @@ void Replica::after_step(const Moment& now) {
   // they report to the Uplink is passed on after the next step.
   branch_repair_.look(now);
   anti_entropy_.look(now);
+  subscriber_.look(now);
   origin_.look_at_clock(now);
 
   // The Hello names the heads of own logs, and a repair may have just released one.
@@ -184,7 +186,7 @@ void Replica::on_retire(const Moment& now, const Retire& retire) {
   std::vector<OldSegment> own;
   Retire foreign{{}, retire.reason};
   for (const OldSegment& old : retire.segments) {
-    (old.release.log.node == self() ? own : foreign.segments).push_back(old);
+    (context_.receives(old.release.log) ? foreign.segments : own).push_back(old);
   }
   origin_.on_retire(now, own);
   if (!foreign.segments.empty()) receiver_.on_retire(std::move(foreign));

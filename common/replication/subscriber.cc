@@ -38,8 +38,18 @@ void Subscriber::on_answer(const Moment& now, const NodeId& gateway, const Diges
   for (const Digest::Leaf& leaf : answer.leaves) {
     for (const Digest::Log& log : leaf.logs) {
       if (log.item.log.track != kTablesTrack) learn(log.item.log.node);
-      if (follows(log.item.log)) fetcher_.on_offer(now, gateway, log);
+      if (!follows(log.item.log)) continue;
+      fetcher_.on_offer(now, gateway, log);
+      if (!c_.receives(log.item.log) && (!unsettled_ || log.item.log.epoch != c_.epoch))
+        unsettled_ = log.item.log;
     }
+  }
+}
+
+void Subscriber::look(const Moment& now) {
+  if (unsettled_ && c_.receives(*unsettled_)) {
+    unsettled_.reset();
+    on_gateway_up(now);
   }
 }
 

@@ -25,6 +25,8 @@ class Subscriber {
   void on_gateway_up(const Moment& now);
   void on_link_down() { c_.timers[Timer::follow].reset(); }
   void on_answer(const Moment& now, const NodeId& gateway, const Digest& answer);
+  // Call it after each step.
+  void look(const Moment& now);
   void on_deadline(const Moment& now);
 
  private:
@@ -37,6 +39,8 @@ class Subscriber {
   Fetcher& fetcher_;
   const Interest& interest_;
   std::set<NodeId> nodes_;  // nodes with a followed name, as far as known
+  // An own log for tables that a gateway offered while its repair was not over.
+  std::optional<LogId> unsettled_;
   Duration period_{};
 };
 

@@ -163,6 +163,8 @@ BranchCheck::Branch Uplink::branch_of(const Moment& now, const Vector::Item& ite
   const LogRecord* log = c_.table.find(item.log);
   if (log == nullptr) return BranchCheck::Branch::another;  // of the present epoch
   const LogState& state = log->state;
+  // Another machine with our key may continue such a log. That is no reason for a repair.
+  if (c_.receives(item.log)) return BranchCheck::Branch::ours;
   const std::optional<LogState::Sealed>& sealed = state.sealed();
   if (!sealed || sealed->last < state.head() || item.head <= state.head())
     return branch_check_.of(now, item.log, item.head, item.hash);

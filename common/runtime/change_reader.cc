@@ -87,7 +87,8 @@ Result<void> ChangeReader::open() {
   const ino_t now = ::stat(path_.c_str(), &info) == 0 ? info.st_ino : 0;
   if (db_ && now == file_) return {};
   db_.reset();
-  if (now == 0) return {Errc::not_found, "this node has no tables (" + path_ + ")"};
+  if (!storage::database_exists(path_))
+    return {Errc::not_found, "this node has no tables (" + path_ + ")"};
   DUNLIN_ASSIGN(db_, storage::Connection::open(path_, SQLITE_OPEN_READONLY));
   file_ = now;
   return {};

@@ -290,7 +290,9 @@ void Disk::write(std::vector<Write> batch) {
     next += item.segments.size();
     const auto end = outcomes->begin() + static_cast<std::ptrdiff_t>(next);
     reply_(replication::WriteFinished{item.token, std::vector<WriteOutcome>(begin, end)});
-    for (const SegmentRecord& segment : item.segments) written_since_look_ += segment.bytes->size();
+    // After a restatement, look at once for the entries that it replaces.
+    for (const SegmentRecord& segment : item.segments)
+      written_since_look_ += segment.info.restatement ? options_.look_bytes : segment.bytes->size();
   }
 }
 
@@ -359,6 +361,8 @@ void Disk::retire(const Held& here, const Held& all, std::uint64_t room) {
     if (due.empty()) return false;
     return reply_(Retire{std::exchange(due, {}), reason}), true;
   };
+  add(store_->restated(options_.role));
+  ask(Retire::Reason::restated);
   for (const LogId& id : store_->logs()) {
     const auto age = options_.retain_age.find(id.track);
     if (age != options_.retain_age.end()) add(store_->held_for(id, age->second));

@@ -28,6 +28,7 @@ struct Held {
 
 struct DiskOptions {
   NodeId node;
+  Role role = Role::agent;
   // For gateways: bytes to leave free on the file system. The database stops growing there.
   std::uint64_t free_min = 0;
   // true: a full disk deletes the segments that arrived first. false: it refuses new ones.

@@ -78,6 +78,7 @@ Result<std::unique_ptr<Node>> Node::start(NodeOptions options, storage::Shards s
                                           std::unique_ptr<Transport> transport, Signer& signer,
                                           Verifier& verifier, std::unique_ptr<Verifier> ahead) {
   options.disk.node = signer.node();
+  options.disk.role = options.replica.role;
 
   std::unique_ptr<Node> node(
       new Node(std::move(options), std::move(transport), signer, verifier, std::move(ahead)));
@@ -521,8 +522,9 @@ void Node::carry_out(const Moment& now) {
       const Error ended{Errc::revoked, "the log has ended with its epoch"};
       std::exchange(change_, nullptr)
           ->set_value(changed->seq > 0 ? Result<Seq>(changed->seq) : ended);
+    } else if (std::holds_alternative<TablesBehind>(*output)) {
+      if (on_changes_) on_changes_();
     } else if (auto* replicated = std::get_if<Replicated>(&*output)) {
-      if (on_changes_ && replicated->log.track == kTablesTrack) on_changes_();
       const auto appended = static_cast<UtcMicros>(replicated->hlc.millis() * 1000);
       if (log::enabled(log::Level::debug)) {
         log::debug("replicated", {{"log", replicated->log.to_string()},

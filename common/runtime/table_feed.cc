@@ -1,9 +1,5 @@
 #include "common/runtime/table_feed.h"
 
-#include <filesystem>
-
-#include "common/base/wall_clock.h"
-#include "common/security/keys.h"
 #include "common/storage/row_values.h"
 #include "common/storage/set_aside.h"
 #include "common/telemetry/log.h"
@@ -19,21 +15,22 @@ constexpr table::Role kAnybody = table::Role::fleet_operator;
 
 }  // namespace
 
-Result<TableFeed> TableFeed::open(const std::string& data_dir, const LogId& self) {
-  TableFeed feed(data_dir, self);
+Result<TableFeed> TableFeed::open(Options options) {
+  TableFeed feed(std::move(options));
+  const std::string& data_dir = feed.options_.data_dir;
   DUNLIN_ASSIGN(feed.membership_, security::load_membership(data_dir));
   DUNLIN_ASSIGN(storage::LogFiles files, storage::open_log_files(data_dir + "/log.db"));
   feed.files_ = std::make_unique<storage::LogFiles>(std::move(files));
-  feed.building_ = !std::filesystem::exists(feed.path());
+  feed.building_ = !storage::database_exists(feed.path());
   DUNLIN_TRY(feed.open_tables());
   return feed;
 }
 
 Result<void> TableFeed::open_tables() {
-  DUNLIN_ASSIGN(const std::optional<Author> author, author_of(self_));
+  DUNLIN_ASSIGN(const std::optional<Author> author, author_of(self()));
   if (!author) return {Errc::untrusted, "this node has no certificate"};
   DUNLIN_ASSIGN(tables_, table::Tables::open(path(), *author));
-  return tables_->list_changes(static_cast<std::uint32_t>(security::random_u64()), utc_now());
+  return tables_->list_changes(static_cast<std::uint32_t>(options_.random()), options_.now());
 }
 
 Result<void> TableFeed::begin_anew(const Error& why) {
@@ -42,8 +39,7 @@ Result<void> TableFeed::begin_anew(const Error& why) {
   if (why.code == Errc::corrupt) {
     DUNLIN_TRY(storage::set_aside(path()));
   } else {
-    std::error_code none;
-    for (const char* const end : {"-wal", "-shm", ""}) std::filesystem::remove(path() + end, none);
+    DUNLIN_TRY(storage::delete_database(path()));
   }
   logs_.clear();
   due_.clear();
@@ -60,7 +56,7 @@ Result<std::optional<Author>> TableFeed::author_of(const LogId& log) {
   if (log.node == membership_->authority.node())
     return std::optional(Author{log, table::Role::fleet_operator, true});
   Bytes der;
-  if (log.node == self_.node) {
+  if (log.node == self().node) {
     der = membership_->certificate.der();
   } else {
     for (const std::string& schema : files_->schemas) {  // the view of all has no index
@@ -108,10 +104,10 @@ Result<void> TableFeed::look() {
     DUNLIN_TRY(begin_anew(added.error()));
     return look();
   }
-  if (logs_.contains(self_)) return {};
-  DUNLIN_ASSIGN(const storage::FeedCursor own, tables_->cursor(self_));
+  if (logs_.contains(self())) return {};
+  DUNLIN_ASSIGN(const table::LogCursor own, tables_->cursor(self()));
   if (own.taken.empty()) return {};
-  DUNLIN_TRY(begin_anew({Errc::revoked, "log.db has lost " + self_.to_string()}));
+  DUNLIN_TRY(begin_anew({Errc::revoked, "log.db has lost " + self().to_string()}));
   return look();
 }
 
@@ -120,7 +116,7 @@ Result<void> TableFeed::look() {
 Result<void> TableFeed::add(const storage::FeedLog& log) {
   DUNLIN_ASSIGN(const std::optional<Author> author, author_of(log.log));
   if (!author) return look_at_all(), Result<void>{};  // until the certificate is here
-  DUNLIN_ASSIGN(const storage::FeedCursor cursor, tables_->cursor(log.log));
+  DUNLIN_ASSIGN(const table::LogCursor cursor, tables_->cursor(log.log));
   DUNLIN_ASSIGN(const Seq last, last_of(log));
   const bool replaced = !cursor.taken.empty() && cursor.rollbacks != log.rollbacks.times;
   if (replaced || cursor.taken.last().value_or(0) > last)
@@ -133,16 +129,16 @@ Result<void> TableFeed::add(const storage::FeedLog& log) {
 }
 
 bool TableFeed::own_is_due() const {
-  const auto own = due_.lower_bound({self_.node, {}, {}});
-  return (own != due_.end() && own->node == self_.node) ||
-         (batch_.log.node == self_.node && batch_.next < batch_.entries.size());
+  const auto own = due_.lower_bound({self().node, {}, {}});
+  return (own != due_.end() && own->node == self().node) ||
+         (batch_.log.node == self().node && batch_.next < batch_.entries.size());
 }
 
 // Reads the next segment of a log. Own logs come first. Returns false when no log is left.
 Result<bool> TableFeed::next_batch() {
   while (!due_.empty()) {
-    const auto own = due_.lower_bound({self_.node, {}, {}});
-    const LogId id = own != due_.end() && own->node == self_.node ? *own : *due_.begin();
+    const auto own = due_.lower_bound({self().node, {}, {}});
+    const LogId id = own != due_.end() && own->node == self().node ? *own : *due_.begin();
     Log& log = logs_.at(id);
     DUNLIN_ASSIGN(const std::optional<storage::FeedSegment> segment,
                   feed_->next(log.feed, log.seen));
@@ -184,7 +180,7 @@ Result<bool> TableFeed::step() {
 }
 
 bool TableFeed::own_waits() const {
-  const auto own = logs_.find(self_);
+  const auto own = logs_.find(self());
   return own != logs_.end() && own->second.waits;
 }
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -8,7 +9,9 @@
 #include <string>
 #include <vector>
 
+#include "common/base/wall_clock.h"
 #include "common/security/bundle.h"
+#include "common/security/keys.h"
 #include "common/storage/feed.h"
 #include "common/table/tables.h"
 
@@ -18,8 +21,13 @@ namespace dunlin::runtime {
 // it is damaged, or when entries that it has do not count any more. Not thread-safe.
 class TableFeed {
  public:
-  // `self` is the node's log for its next changes.
-  static Result<TableFeed> open(const std::string& data_dir, const LogId& self);
+  struct Options {
+    std::string data_dir;
+    LogId self;  // the node's log for its next changes
+    std::function<UtcMicros()> now = utc_now;
+    std::function<std::uint64_t()> random = security::random_u64;
+  };
+  static Result<TableFeed> open(Options options);
 
   // Finds logs with new changes. After an error, open the feed again.
   Result<void> look();
@@ -34,7 +42,7 @@ class TableFeed {
   // Makes the next look() see all logs again, because the tables lack a change.
   void look_at_all() { all_ = true; }
 
-  const LogId& self() const { return self_; }
+  const LogId& self() const { return options_.self; }
   table::Tables& tables() { return *tables_; }
 
  private:
@@ -50,9 +58,8 @@ class TableFeed {
     std::vector<Entry> entries;
     std::size_t next = 0;
   };
-  TableFeed(std::string data_dir, const LogId& self)
-      : data_dir_(std::move(data_dir)), self_(self) {}
-  std::string path() const { return data_dir_ + "/tables.db"; }
+  explicit TableFeed(Options options) : options_(std::move(options)) {}
+  std::string path() const { return options_.data_dir + "/tables.db"; }
   Result<void> open_tables();
   Result<std::optional<table::Author>> author_of(const LogId& log);
   Result<Seq> last_of(const storage::FeedLog& log);
@@ -61,8 +68,7 @@ class TableFeed {
   bool own_is_due() const;
   bool own_waits() const;
 
-  std::string data_dir_;
-  LogId self_;
+  Options options_;
   std::optional<security::Membership> membership_;  // nothing in an open fleet
   std::unique_ptr<storage::LogFiles> files_;
   std::optional<storage::Feed> feed_;

@@ -96,7 +96,8 @@ void TableService::run(const std::stop_token& stop) {
       feed_.reset();
     }
     if (more.ok() && *more) tell_watchers();
-    if (const std::shared_ptr<Job> job = next_job(stop, more.ok() && *more)) {
+    const bool busy = more.ok() && (restate(stop) || *more);
+    if (const std::shared_ptr<Job> job = next_job(stop, busy)) {
       job->done.set_value(write(job->sql, stop));
       tell_watchers();
     }
@@ -118,15 +119,14 @@ Result<bool> TableService::fold() {
 Result<void> TableService::open_feed(const LogId& self) {
   if (self == LogId{}) return {Errc::closed, "the node has stopped"};
   feed_.reset();  // closes tables.db first
-  DUNLIN_ASSIGN(feed_, TableFeed::open(data_dir_, self));
+  DUNLIN_ASSIGN(feed_, TableFeed::open({data_dir_, self}));
   return feed_->look();
 }
 
-// Returns the next write, or null. Waits for one unless there is more to fold.
-std::shared_ptr<TableService::Job> TableService::next_job(const std::stop_token& stop,
-                                                          bool folding) {
+// Returns the next write, or null. Waits for one unless the thread has other work.
+std::shared_ptr<TableService::Job> TableService::next_job(const std::stop_token& stop, bool busy) {
   std::unique_lock lock(mutex_);
-  if (!folding &&
+  if (!busy &&
       !wake_.wait_for(lock, stop, kLookAgain, [this] { return changed_ || !jobs_.empty(); })) {
     changed_ = true;
     if (feed_) feed_->look_at_all();
@@ -157,21 +157,39 @@ Result<SharedTables::Written> TableService::write(const table::Sql& sql,
     if (!made.ok()) return made.error();
     const table::Written& written = *made;
     if (!written.op) return Written{written.rows, 0};
-    const Result<Seq> entry = log_.change(log, *written.op, stop);
-    if (!entry.ok()) {
-      tables.roll_back();
-      if (entry.error().code == Errc::revoked) continue;  // in the log of the next epoch
-      return entry.error();
-    }
-    if (const Result<void> done = tables.commit(*entry); !done.ok()) {
-      // The write counts, because the log has it. Fold it.
-      log::warn("tables_behind", {{"reason", done.error().message()}});
-      feed_->look_at_all();
-      const std::lock_guard lock(mutex_);
-      changed_ = true;
-    }
-    return Written{written.rows, *entry};
+    const Result<Seq> entry = append(*written.op, stop);
+    if (entry.ok()) return Written{written.rows, *entry};
+    if (entry.error().code != Errc::revoked) return entry.error();
+    // A new epoch has begun, so make the write again in its log.
   }
+}
+
+// Does one step of a restatement, if one is due. Returns whether more steps follow.
+bool TableService::restate(const std::stop_token& stop) {
+  if (!wrote_) return false;
+  const auto step = [&]() -> Result<void> {
+    DUNLIN_ASSIGN(const table::Written written, feed_->tables().restate({}));
+    if (written.op) DUNLIN_TRY(append(*written.op, stop));
+    return {};
+  }();
+  if (!step.ok()) log::warn("tables_not_restated", {{"reason", step.error().message()}});
+  wrote_ = step.ok() && feed_->tables().restating();
+  return wrote_;
+}
+
+// Makes an operation durable in the own log, and ends the open transaction of the tables.
+Result<Seq> TableService::append(const UnknownOp& op, const std::stop_token& stop) {
+  const Result<Seq> entry = log_.change(feed_->self(), op, stop);
+  if (!entry.ok()) return feed_->tables().roll_back(), entry;
+  wrote_ = true;
+  if (const Result<void> done = feed_->tables().commit(*entry); !done.ok()) {
+    // The write counts, because the log has it. Fold it.
+    log::warn("tables_behind", {{"reason", done.error().message()}});
+    feed_->look_at_all();
+    const std::lock_guard lock(mutex_);
+    changed_ = true;
+  }
+  return entry;
 }
 
 }  // namespace dunlin::runtime

@@ -40,7 +40,9 @@ class TableService final : public SharedTables {
 
   void run(const std::stop_token& stop);
   Result<bool> fold();
-  std::shared_ptr<Job> next_job(const std::stop_token& stop, bool folding);
+  std::shared_ptr<Job> next_job(const std::stop_token& stop, bool busy);
+  bool restate(const std::stop_token& stop);
+  Result<Seq> append(const UnknownOp& op, const std::stop_token& stop);
   Result<Written> write(const table::Sql& sql, const std::stop_token& stop);
   Result<void> open_feed(const LogId& self);
   void tell_watchers();
@@ -48,6 +50,7 @@ class TableService final : public SharedTables {
   ChangeLog& log_;
   const std::string data_dir_;
   std::optional<TableFeed> feed_;  // for the thread; nothing before it is open, and after an error
+  bool wrote_ = false;  // for the thread: the own log has grown, so a restatement may be due
 
   std::mutex reading_;
   ChangeReader reader_;  // guarded by reading_

@@ -2,19 +2,12 @@
 
 #include <sys/statvfs.h>
 
-#include <filesystem>
-
 #include "common/storage/schema.h"
 #include "common/storage/shard_files.h"
 
 namespace dunlin::storage {
 
 namespace {
-
-bool exists(const std::string& path) {
-  std::error_code ignored;
-  return std::filesystem::exists(path, ignored);
-}
 
 // Returns a path as an SQLite URI file name.
 std::string uri_of(const std::string& path, bool immutable) {
@@ -33,16 +26,13 @@ std::string uri_of(const std::string& path, bool immutable) {
 // read that way.
 template <typename Open>
 auto open_readable(const std::string& path, Open open) -> decltype(open(path)) {
-  if (!exists(path)) return Error{Errc::not_found, "there is no " + path};
+  if (!database_exists(path)) return Error{Errc::not_found, "there is no " + path};
   auto opened = open(uri_of(path, false));
   if (opened.ok() || opened.error().code != Errc::io) return opened;
 
   struct statvfs medium {};
   if (::statvfs(path.c_str(), &medium) == 0 && (medium.f_flag & ST_RDONLY) != 0) {
-    std::error_code ignored;
-    const std::uintmax_t wal =
-        exists(path + "-wal") ? std::filesystem::file_size(path + "-wal", ignored) : 0;
-    if (wal == 0) return open(uri_of(path, true));
+    if (!database_exists(path + "-wal")) return open(uri_of(path, true));
     return Error{Errc::io, path +
                                " was not closed properly, and its disk is read-only; copy it with "
                                "its -wal and read the copy"};

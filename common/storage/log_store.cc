@@ -13,6 +13,7 @@
 #include "common/codec/segment_codec.h"
 #include "common/log/limits.h"
 #include "common/storage/feed.h"
+#include "common/storage/restatements.h"
 #include "common/storage/row_values.h"
 #include "common/storage/schema.h"
 #include "common/storage/shard_files.h"
@@ -297,6 +298,7 @@ Result<void> LogStore::insert(LogRow& row, const SegmentRecord& segment) {
   row.state.admit(info);
   row.bytes += segment.bytes->size();
   row.segments += 1;
+  DUNLIN_TRY(note_restatement(db_, info));
   return insert_boot_spans(last_segment_, info);
 }
 
@@ -507,6 +509,7 @@ Result<void> LogStore::roll_back(const Rollback& rollback, std::map<LogId, LogRo
 // Deletes all segments beyond `last`; none may span it.
 Result<void> LogStore::cut(LogRow& row, Seq last, const Hash& hash) {
   DUNLIN_TRY(delete_range(row, {last + 1, kSeqMax}));
+  DUNLIN_TRY(roll_back_restatement(db_, row.state, row.id, last));
   row.state.roll_back(last, hash);
   DUNLIN_TRY(note_rollback(db_, row.id, last));
   const bool control = row.state.id().track == kControlTrack;

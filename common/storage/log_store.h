@@ -14,6 +14,7 @@
 #include "common/storage/forks.h"
 #include "common/storage/quarantine.h"
 #include "common/storage/sqlite.h"
+#include "dunlin/role.h"
 
 namespace dunlin::storage {
 
@@ -66,11 +67,7 @@ class LogStore {
   // a second branch, which is kept as evidence, or `won` if that branch replaces the stored one. An
   // error changes nothing; `invalid_argument` when a stored segment spans the end of a rollback.
   //
-  // Of two branches of another node's log, the one wins that contains the entry named by a Revoke,
-  // or else by a Seal. Otherwise the one wins whose first differing entry has the smaller hash.
-  // Every node therefore chooses the same branch, in whatever order they arrive. The winner
-  // replaces all stored entries from its first entry on, provided that it joins the entries before.
-  //
+  // "Forks" in common/doc/replication.md says which of two branches wins.
   // Rolling back a control log deletes its definitions and anchors. What the log said about other
   // logs and its node stays in effect.
   Result<std::vector<WriteOutcome>> commit(const Changes& changes);
@@ -98,6 +95,9 @@ class LogStore {
   // Returns some segments of other nodes that arrived after newer ones were released, of `track` or
   // of all data tracks.
   Result<std::vector<OldSegment>> overtaken(std::optional<Track> track = std::nullopt);
+  // Returns the entries of logs for tables that a stored restatement replaces, also entries that
+  // never arrived. An agent keeps its own entries until they are acked.
+  Result<std::vector<OldSegment>> restated(Role role);
 
   // Merges some small segments of one log in a transaction of its own, which takes a few
   // milliseconds and a commit. Returns by how many segments the log shrank. Hashes, states and

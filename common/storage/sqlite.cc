@@ -39,6 +39,22 @@ Error sqlite_error(sqlite3* db, std::string_view what) {
   return {errc, std::move(context)};
 }
 
+bool database_exists(const std::string& path) {
+  sqlite3_vfs* const vfs = sqlite3_vfs_find(nullptr);
+  int found = 0;
+  return vfs->xAccess(vfs, path.c_str(), SQLITE_ACCESS_EXISTS, &found) == SQLITE_OK && found != 0;
+}
+
+Result<void> delete_database(const std::string& path) {
+  sqlite3_vfs* const vfs = sqlite3_vfs_find(nullptr);
+  for (const char* const end : {"", "-wal", "-shm"}) {  // SQLite ignores a WAL without its database
+    const int code = vfs->xDelete(vfs, (path + end).c_str(), 1);
+    if (code != SQLITE_OK && code != SQLITE_IOERR_DELETE_NOENT)
+      return {Errc::io, "cannot delete " + path + end + ": " + sqlite3_errstr(code)};
+  }
+  return {};
+}
+
 Statement& Statement::bind(int index, std::int64_t value) {
   sqlite3_bind_int64(stmt_.get(), index, value);
   return *this;

@@ -23,6 +23,7 @@ void encode_row(CborWriter& w, const Change& change, const Change::Row& row) {
   for (const Value& key : row.key) encode_value(w, key);
   for (const Change::Cell& cell : row.cells) {
     w.uint(cell.column);
+    if (cell.added != 0) w.array(2), w.integer(cell.added);
     encode_value(w, cell.value);
     if (change.restates) w.integer(cell.time);
   }
@@ -68,6 +69,11 @@ Result<Change::Row> decode_row(CborReader& r, const Change& change, const Change
       return r.error(Errc::malformed, "cells out of order");
     }
     cell.column = static_cast<std::uint32_t>(column);
+    if (!change.restates && r.peek() == CborReader::Type::array) {
+      DUNLIN_TRY(r.array_of(2));
+      DUNLIN_ASSIGN(cell.added, r.integer());
+      if (cell.added == 0) return r.error(Errc::malformed, "a counter that does not change");
+    }
     DUNLIN_ASSIGN(cell.value, decode_value(r));
     if (change.restates) {
       DUNLIN_ASSIGN(cell.time, decode_stamp(r));
@@ -131,10 +137,10 @@ Result<std::optional<LogId>> decode_restates(CborReader& r) {
 }  // namespace
 
 UnknownOp encode_change(const Change& change) {
-  UnknownOp op{.code = Change::kCode};
+  UnknownOp op{.code = kChangeCode};
   CborWriter w(op.cbor);
   w.array(kItems);
-  w.uint(Change::kCode);
+  w.uint(kChangeCode);
   w.integer(change.time);
   if (change.restates) {
     w.array(3);
@@ -171,7 +177,7 @@ Result<Change> decode_change(ByteView cbor) {
   if (items > kItems) return r.error(Errc::unsupported, "a change of a later version");
   if (items < kItems) return r.error(Errc::malformed, "a change with too few items");
   DUNLIN_ASSIGN(const std::uint64_t code, r.uint());
-  if (code != Change::kCode) return r.error(Errc::malformed, "not a change");
+  if (code != kChangeCode) return r.error(Errc::malformed, "not a change");
   DUNLIN_ASSIGN(change.time, decode_stamp(r, kGatewayStamps));
   DUNLIN_ASSIGN(change.restates, decode_restates(r));
   if (!change.restates && change.time == 0) {

@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "common/base/time.h"
-#include "common/log/entry.h"
+#include "common/codec/table_ops.h"
 #include "common/table/definition.h"
 
 namespace dunlin::table {
@@ -12,12 +12,11 @@ namespace dunlin::table {
 // The changes of one transaction. They travel in the log as one operation with the code 4
 // (common/doc/tables.md).
 struct Change {
-  static constexpr std::uint64_t kCode = 4;
-
   struct Cell {
     std::uint32_t column = 0;  // an index into Part::columns; cells are in this order
     Value value;               // of a counter: the total of the log
     UtcMicros time = 0;        // in a restatement only
+    std::int64_t added = 0;    // to a counter by this change; 0 in a restatement
     bool operator==(const Cell&) const = default;
   };
   struct Row {

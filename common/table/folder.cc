@@ -26,9 +26,10 @@ std::string unique_text(const IndexDefinition& unique) {
 
 }  // namespace
 
-Result<Folder::Outcome> Folder::fold(ByteView cbor) {
+Result<Folder::Outcome> Folder::fold(const ChangeBytes& bytes) {
+  moved_from_ = bytes.moved_from;
   ++looked_at_;
-  const Result<Change> change = decode_change(cbor);
+  const Result<Change> change = decode_change(bytes.cbor);
   if (!change.ok()) {
     return change.error().code == Errc::unsupported ? Outcome::waits : Outcome::refused;
   }
@@ -41,7 +42,8 @@ Result<Folder::Outcome> Folder::fold(ByteView cbor) {
   std::vector<Target> targets;
   DUNLIN_ASSIGN(const Outcome resolved, resolve(*change, targets));
   if (resolved != Outcome::folded) return resolved;
-  DUNLIN_ASSIGN(log_, store_.number_of(log));  // a refused change must not add a log
+  // A refused change must not add a log.
+  DUNLIN_ASSIGN(log_, store_.number_of(moved_from_ ? author_.log : log));
   for (std::size_t i = 0; i < targets.size(); ++i) {
     for (const Change::Row& row : change->parts[i].rows) {
       DUNLIN_TRY(fold_row(*change, row, targets[i]));
@@ -104,17 +106,34 @@ bool Folder::is_valid(const Change& change, const Change::Row& row, const Target
   });
 }
 
-Result<void> Folder::fold_row(const Change& change, const Change::Row& row, const Target& target) {
-  Table& table = *target.table;
+Result<IncomingRow> Folder::incoming(const Change& change, const Change::Row& row,
+                                     const Target& target) {
+  const Table& table = *target.table;
   const bool restated = change.restates.has_value();
   const UtcMicros time = restated ? 0 : stamp_of(table.definition, author_.role, change.time, row);
   IncomingRow in{.log = log_, .generation = row.generation, .seen = row.seen, .restated = restated};
   in.time = restated ? row.time : row.cells.empty() ? time : 0;
   in.cells.reserve(row.cells.size());
+  totals_.clear();
   for (const Change::Cell& cell : row.cells) {
-    in.cells.push_back({target.columns[cell.column], &cell.value, restated ? cell.time : time});
+    const std::size_t column = target.columns[cell.column];
+    if (!moved_from_ || table.columns[column].definition.rule != Rule::counter) {
+      in.cells.push_back({column, &cell.value, restated ? cell.time : time, log_});
+    } else if (!restated) {  // a moved restatement only repeats the totals of moved changes
+      const MovedTotals ids = moved_totals(author_.log, *moved_from_);
+      DUNLIN_ASSIGN(const std::uint32_t after, store_.number_of(ids.after));
+      DUNLIN_ASSIGN(const std::uint32_t before, store_.number_of(ids.before));
+      totals_.emplace_back(counter_difference(cell.added, cell.value.number));
+      in.cells.push_back({column, &cell.value, time, after});
+      in.cells.push_back({column, &totals_.back(), time, before});
+    }
   }
+  return in;
+}
 
+Result<void> Folder::fold_row(const Change& change, const Change::Row& row, const Target& target) {
+  Table& table = *target.table;
+  DUNLIN_ASSIGN(const IncomingRow in, incoming(change, row, target));
   const Bytes key = encode_key(row.key);
   DUNLIN_ASSIGN(RowState state, store_.read_state(table, key));
   const bool existed = state.exists();
@@ -132,7 +151,7 @@ Result<void> Folder::fold_row(const Change& change, const Change::Row& row, cons
   if (existed || state.exists()) DUNLIN_TRY(store_.write_values(table, row.key, values, state));
   DUNLIN_TRY(list_change(change, row, table, existed ? &before : nullptr,
                          state.exists() ? &values : nullptr));
-  return state.exists() && !restated ? list_twins(table, row.key, state) : Result<void>();
+  return state.exists() && !in.restated ? list_twins(table, row.key, state) : Result<void>();
 }
 
 Result<void> Folder::list_change(const Change& change, const Change::Row& row, const Table& table,
@@ -141,15 +160,8 @@ Result<void> Folder::list_change(const Change& change, const Change::Row& row, c
   if (before == after || (before != nullptr && after != nullptr && *before == *after)) return {};
   if (store_.changes().is_news(change.time))
     return store_.changes().add(table, row.key, before, after, log_, change.time);
-  outdated_.insert(table.number);
-  return {};
-}
-
-Result<void> Folder::finish() {
-  for (const std::uint32_t table : outdated_)
-    DUNLIN_TRY(store_.changes().add_reset(*store_.schema().find_number(table)));
-  outdated_.clear();
-  return {};
+  // One reset is enough, because readers see the whole transaction at once.
+  return outdated_.insert(table.number).second ? store_.changes().add_reset(table) : Result<void>();
 }
 
 Result<void> Folder::list_losses(const Table& table, const std::vector<Value>& key,

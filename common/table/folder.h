@@ -1,5 +1,6 @@
 #pragma once
 
+#include <deque>
 #include <set>
 
 #include "common/table/access.h"
@@ -19,12 +20,10 @@ class Folder {
   Folder(Store& store, const Author& author) : store_(store), author_(author) {}
 
   // Folds all rows of a change or none. Errors are those of the storage.
-  Result<Outcome> fold(ByteView cbor);
+  Result<Outcome> fold(const ChangeBytes& bytes);
   std::uint64_t rows() const { return rows_; }  // changed so far
   // Returns the number of changes, definitions and rows, also of changes that were not folded.
   std::uint64_t looked_at() const { return looked_at_; }
-  // Call it after the last fold(), in the same transaction.
-  Result<void> finish();
   bool defined() const { return defined_; }  // whether a definition was new
 
  private:
@@ -37,6 +36,8 @@ class Folder {
   // Finds the tables and columns, and checks the rights and types of all rows.
   Result<Outcome> resolve(const Change& change, std::vector<Target>& targets);
   bool is_valid(const Change& change, const Change::Row& row, const Target& target) const;
+  // The result points into `row` and `totals_`.
+  Result<IncomingRow> incoming(const Change& change, const Change::Row& row, const Target& target);
   Result<void> fold_row(const Change& change, const Change::Row& row, const Target& target);
   // Lists a change for programs that watch the table, if a reader of the table would see it.
   Result<void> list_change(const Change& change, const Change::Row& row, const Table& table,
@@ -47,7 +48,9 @@ class Folder {
 
   Store& store_;
   const Author& author_;
-  std::uint32_t log_ = 0;  // whose writes the present change has
+  std::uint32_t log_ = 0;            // whose writes the present change has
+  std::optional<Epoch> moved_from_;  // of the present change
+  std::deque<Value> totals_;         // for MovedTotals::before of the present row
   std::uint64_t rows_ = 0, looked_at_ = 0;
   bool defined_ = false;
   std::set<std::uint32_t> outdated_;  // numbers of tables with changes that are no news

@@ -216,6 +216,8 @@ Result<bool> LocalChange::stamp(Row& row, UtcMicros now, Change::Row& out) {
     std::optional<Value> value = stamp_cell(row, write, {time, log_}, out.seen);
     if (value) {
       out.cells.push_back({static_cast<std::uint32_t>(write.column), *std::move(value)});
+      if (row.table->columns[write.column].definition.rule == Rule::counter)
+        out.cells.back().added = counter_difference(write.after.number, write.before.number);
     } else {
       kept.push_back(&write);
     }
@@ -236,11 +238,10 @@ std::optional<Value> LocalChange::stamp_cell(Row& row, const Write& write, const
   const Rule rule = column.definition.rule;
   if (rule == Rule::counter) {
     CellState& cell = row.state.cell(column.number, &log_);
-    const auto added = static_cast<std::uint64_t>(write.after.number) -
-                       static_cast<std::uint64_t>(write.before.number);
+    const std::int64_t of_others = counter_difference(write.before.number, cell.total);
     cell.stamp = stamp;
     cell.seen = seen;
-    cell.total = static_cast<std::int64_t>(static_cast<std::uint64_t>(cell.total) + added);
+    cell.total = counter_difference(write.after.number, of_others);
     return Value(cell.total);
   }
   const bool extreme = rule == Rule::max || rule == Rule::min;

@@ -9,12 +9,16 @@ namespace dunlin::table {
 
 namespace {
 
+// Bits in the tracks of MovedTotals.
+constexpr std::uint64_t kMovedAfter = 2ULL << 62, kMovedBefore = 3ULL << 62;
+
 // Whether a cell of the new row replaces the one that the row has.
 bool replaces(const MergeRules& rules, Rule rule, const Stamp& stamp, const Value& value,
               const CellState& known, const Value& present) {
   if (rule == Rule::counter) {
-    return stamp.time != known.stamp.time ? stamp.time > known.stamp.time
-                                          : value.number > known.total;
+    if (stamp.time == known.stamp.time) return value.number > known.total;
+    const bool first_counts = rules.logs[stamp.log].track.value >= kMovedBefore;
+    return first_counts ? stamp.time < known.stamp.time : stamp.time > known.stamp.time;
   }
   if ((rule == Rule::max || rule == Rule::min) && value != present) {
     // Null is no extreme.
@@ -85,8 +89,8 @@ class RowMerge {
   bool merge_cell(const IncomingCell& in) {
     const MergeColumn& column = rules_.columns[in.column];
     const Rule rule = column.definition.rule;
-    const std::uint32_t* log = rule == Rule::counter ? &in_.log : nullptr;
-    const Stamp stamp{in.time, in_.log};
+    const std::uint32_t* log = rule == Rule::counter ? &in.log : nullptr;
+    const Stamp stamp{in.time, in.log};
     Value& present = values_[in.column];
     if (const CellState* known = state_.find(column.number, log)) {
       const bool wins = replaces(rules_, rule, stamp, *in.value, *known, present);
@@ -126,6 +130,12 @@ class RowMerge {
 };
 
 }  // namespace
+
+MovedTotals moved_totals(const LogId& log, Epoch from) {
+  const std::uint64_t bits = from.value & ~kMovedBefore;
+  return {{log.node, log.epoch, Track{kMovedAfter | bits}},
+          {log.node, log.epoch, Track{kMovedBefore | bits}}};
+}
 
 UtcMicros RowState::latest() const {
   UtcMicros time = 0, offset = 0;

@@ -44,6 +44,19 @@ struct RowState {
 Bytes encode_row_state(const RowState& state);
 Result<RowState> decode_row_state(ByteView bytes);
 
+// Returns a - b for counters, which wrap around.
+inline std::int64_t counter_difference(std::int64_t a, std::int64_t b) {
+  return static_cast<std::int64_t>(static_cast<std::uint64_t>(a) - static_cast<std::uint64_t>(b));
+}
+
+// Totals in moved changes include what the former log had counted before its branches parted. So a
+// counter has two cells for the changes that moved from one epoch into a log: the total after the
+// last change, and the negative total before the first. These ids stand for the two cells.
+struct MovedTotals {
+  LogId after, before;
+};
+MovedTotals moved_totals(const LogId& log, Epoch from);
+
 struct MergeColumn {
   std::uint32_t number = 0;  // in CellState::column
   ColumnDefinition definition;
@@ -59,6 +72,7 @@ struct IncomingCell {
   std::size_t column = 0;  // an index into MergeRules::columns
   const Value* value = nullptr;
   UtcMicros time = 0;
+  std::uint32_t log = 0;  // that of the row, or one of MovedTotals
 };
 struct IncomingRow {
   std::uint32_t log = 0;

@@ -18,7 +18,7 @@ constexpr const char* kCreate =
     "CREATE TABLE IF NOT EXISTS dunlin_definitions(number INTEGER PRIMARY KEY, id INTEGER UNIQUE,"
     " time INTEGER, definition BLOB);"
     "CREATE TABLE IF NOT EXISTS dunlin_logs(number INTEGER PRIMARY KEY, node BLOB, epoch INTEGER,"
-    " track INTEGER, taken BLOB, rollbacks INTEGER, UNIQUE(node, epoch, track));"
+    " track INTEGER, taken BLOB, rollbacks INTEGER, bytes INTEGER, UNIQUE(node, epoch, track));"
     "CREATE TABLE IF NOT EXISTS dunlin_rows(\"table\" INTEGER, key BLOB, state BLOB,"
     " PRIMARY KEY(\"table\", key)) WITHOUT ROWID;"
     "CREATE TABLE IF NOT EXISTS conflicts(id INTEGER PRIMARY KEY, \"table\" TEXT, row TEXT,"
@@ -26,7 +26,7 @@ constexpr const char* kCreate =
     " kept_time INTEGER);"
     "CREATE TABLE IF NOT EXISTS dunlin_changes(number INTEGER PRIMARY KEY, mark INTEGER,"
     " \"table\" TEXT, before BLOB, after BLOB, log INTEGER, time INTEGER);"
-    "PRAGMA user_version = 2";
+    "PRAGMA user_version = 3";
 
 constexpr const char* kConflictsMax = "10000";
 constexpr std::size_t kConflictValueBytesMax = 1024;
@@ -70,8 +70,10 @@ Result<void> Store::create() {
                   // most of the work of copying them into the database.
                   " PRAGMA wal_autocheckpoint = 2048; PRAGMA journal_size_limit = 8388608"));
   DUNLIN_ASSIGN(const std::int64_t version, db_.query_integer("PRAGMA user_version"));
-  if (version > 2) return {Errc::unsupported, "tables.db is of a later version"};
-  if (version < 2) {
+  if (version > 3) return {Errc::unsupported, "tables.db is of a later version"};
+  // The caller then builds the file again from the logs.
+  if (version > 0 && version < 3) return {Errc::corrupt, "tables.db is of an earlier version"};
+  if (version == 0) {
     DUNLIN_ASSIGN(storage::Transaction transaction, storage::Transaction::begin(db_));
     DUNLIN_TRY(db_.execute(kCreate));
     DUNLIN_TRY(transaction.commit());
@@ -80,6 +82,10 @@ Result<void> Store::create() {
 }
 
 Result<void> Store::prepare() {
+  DUNLIN_ASSIGN(select_cursor_,
+                db_.prepare("SELECT taken, rollbacks, bytes FROM dunlin_logs WHERE number = ?1"));
+  DUNLIN_ASSIGN(update_cursor_, db_.prepare("UPDATE dunlin_logs SET taken = ?2, rollbacks = ?3,"
+                                            " bytes = ?4 WHERE number = ?1"));
   DUNLIN_ASSIGN(select_state_, db_.prepare("SELECT state FROM dunlin_rows"
                                            " WHERE \"table\" = ?1 AND key = ?2"));
   DUNLIN_ASSIGN(upsert_state_, db_.prepare("INSERT INTO dunlin_rows VALUES(?1, ?2, ?3)"
@@ -110,7 +116,7 @@ Result<std::uint32_t> Store::number_of(const LogId& log) {
   const auto known = numbers_.find(log);
   if (known != numbers_.end()) return known->second;
   DUNLIN_ASSIGN(Statement insert, db_.prepare("INSERT INTO dunlin_logs VALUES(?1, ?2, ?3, ?4,"
-                                              " x'80', 0)"));
+                                              " x'80', 0, 0)"));
   const auto number = static_cast<std::uint32_t>(logs_.size());
   insert.bind(1, std::int64_t{number}).bind(2, ByteView(log.node.bytes));
   DUNLIN_TRY(insert.bind(3, stored(log.epoch.value)).bind(4, stored(log.track.value)).run());
@@ -119,28 +125,27 @@ Result<std::uint32_t> Store::number_of(const LogId& log) {
   return number;
 }
 
-Result<storage::FeedCursor> Store::cursor(const LogId& log) {
+Result<LogCursor> Store::cursor(const LogId& log) {
   const auto known = numbers_.find(log);
-  if (known == numbers_.end()) return storage::FeedCursor();
-  DUNLIN_ASSIGN(Statement select,
-                db_.prepare("SELECT taken, rollbacks FROM dunlin_logs WHERE number = ?1"));
+  if (known == numbers_.end()) return LogCursor();
+  Statement& select = select_cursor_;
   DUNLIN_ASSIGN(const bool found, select.bind(1, std::int64_t{known->second}).step());
   if (!found) return {Errc::corrupt, "a log is missing"};
   CborReader reader(select.blob(0));
   Result<IntervalSet> taken = decode_intervals(reader);
+  const std::uint64_t rollbacks = loaded(select.integer(1)), bytes = loaded(select.integer(2));
+  select.reset();
   if (!taken.ok()) return storage::as_corrupt(taken.error());
-  return storage::FeedCursor{*std::move(taken), loaded(select.integer(1))};
+  return LogCursor{{*std::move(taken), rollbacks}, bytes};
 }
 
-Result<void> Store::set_cursor(const LogId& log, const storage::FeedCursor& cursor) {
+Result<void> Store::set_cursor(const LogId& log, const LogCursor& cursor) {
   DUNLIN_ASSIGN(const std::uint32_t number, number_of(log));
   Bytes taken;
   CborWriter writer(taken);
   encode_intervals(writer, cursor.taken);
-  DUNLIN_ASSIGN(Statement update, db_.prepare("UPDATE dunlin_logs SET taken = ?2, rollbacks = ?3"
-                                              " WHERE number = ?1"));
-  update.bind(1, std::int64_t{number}).bind(2, ByteView(taken));
-  return update.bind(3, stored(cursor.rollbacks)).run();
+  update_cursor_.bind(1, std::int64_t{number}).bind(2, ByteView(taken));
+  return update_cursor_.bind(3, stored(cursor.rollbacks)).bind(4, stored(cursor.bytes)).run();
 }
 
 Result<RowState> Store::read_state(const Table& table, ByteView key) {

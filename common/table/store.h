@@ -10,6 +10,11 @@
 
 namespace dunlin::table {
 
+// What the tables have folded of a log.
+struct LogCursor : storage::FeedCursor {
+  std::uint64_t bytes = 0;  // of the changes since the log's last restatement
+};
+
 // The file tables.db: the users' tables, and beside them the definitions, the merge state of each
 // row, the cursors of logs, and the lists of conflicts and changes. Not thread-safe.
 class Store {
@@ -20,6 +25,7 @@ class Store {
   storage::Connection& db() { return db_; }
   Schema& schema() { return schema_; }
   ChangeList& changes() { return changes_; }
+  const std::vector<LogId>& logs() const { return logs_; }  // by local number
   MergeRules rules(const Table& table) const { return {table.columns, logs_}; }
 
   // Reads schema and logs again, after a transaction that was rolled back.
@@ -27,8 +33,8 @@ class Store {
 
   // Returns the local number of a log; adds the log when it is new.
   Result<std::uint32_t> number_of(const LogId& log);
-  Result<storage::FeedCursor> cursor(const LogId& log);
-  Result<void> set_cursor(const LogId& log, const storage::FeedCursor& cursor);
+  Result<LogCursor> cursor(const LogId& log);
+  Result<void> set_cursor(const LogId& log, const LogCursor& cursor);
 
   // Rows are found by the CBOR of their key.
   Result<RowState> read_state(const Table& table, ByteView key);
@@ -60,7 +66,7 @@ class Store {
   ChangeList changes_;
   std::vector<LogId> logs_;  // by local number; 0 is no log
   std::map<LogId, std::uint32_t> numbers_;
-  storage::Statement select_state_, upsert_state_, insert_conflict_;
+  storage::Statement select_state_, upsert_state_, insert_conflict_, select_cursor_, update_cursor_;
 };
 
 std::string key_text(const std::vector<Value>& key);  // for people

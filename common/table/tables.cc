@@ -102,17 +102,19 @@ Result<void> Tables::check_complete() const {
 void Tables::roll_back() {
   if (!transaction_) return;
   transaction_.reset();
-  if (scope_ == Scope::rows) return;
+  if (scope_ == Scope::restatement) restating_ = {};  // it would lack this operation
+  if (scope_ != Scope::structure) return;
   statements_.clear();
   (void)store_->reload();
 }
 
 Result<void> Tables::commit(Seq seq) {
   if (!transaction_) return {Errc::invalid_argument, "no write to commit"};
-  Result<storage::FeedCursor> cursor = store_->cursor(self_.log);
+  Result<LogCursor> cursor = store_->cursor(self_.log);
   Result<void> done;
   if (cursor.ok()) {
     cursor->taken.insert({seq, seq});
+    cursor->bytes = op_bytes_ ? cursor->bytes + *op_bytes_ : 0;
     done = store_->set_cursor(self_.log, *cursor);
   } else {
     done = cursor.error();
@@ -134,6 +136,7 @@ Result<Written> Tables::finish(const Result<Change>& change) {
   for (const Change::Part& part : change->parts) written.rows += part.rows.size();
   if (written.rows == 0 && change->definitions.empty()) return roll_back(), written;
   written.op = encode_change(*change);
+  op_bytes_ = written.op->cbor.size();
   constexpr std::size_t kRoomToRestate = 128;
   if (written.op->cbor.size() > kEntryOpsBytesMax - kRoomToRestate) {
     roll_back();
@@ -165,18 +168,54 @@ Result<Change> Tables::apply_definitions(std::string_view sql, UtcMicros now) {
   return change;
 }
 
+Result<Written> Tables::restate(const RestatePolicy& policy) {
+  DUNLIN_TRY(check_complete());
+  if (!restating()) {
+    DUNLIN_ASSIGN(const LogCursor own, store_->cursor(self_.log));
+    if (own.bytes < std::max(policy.bytes_min, restating_.measure_at)) return Written{};
+    restating_ = {.pass = std::make_unique<Restatement>(*store_, self_)};
+  }
+  DUNLIN_TRY(begin(Scope::restatement));
+  Result<std::optional<UnknownOp>> op = restate_step(policy);
+  if (!op.ok()) return roll_back(), op.error();
+  if (!*op) transaction_.reset();
+  return Written{*std::move(op)};
+}
+
+Result<std::optional<UnknownOp>> Tables::restate_step(const RestatePolicy& policy) {
+  if (restating_.first > 0 && restating_.pass->done()) {
+    op_bytes_.reset();
+    return std::optional(restated_op(std::exchange(restating_, {}).first));
+  }
+  DUNLIN_ASSIGN(std::optional<UnknownOp> op, restating_.pass->step());
+  op_bytes_ = op ? op->cbor.size() : 0;
+  if (restating_.first > 0) return op;
+  restating_.bytes += *op_bytes_;
+  if (restating_.pass->done()) {
+    DUNLIN_ASSIGN(const LogCursor own, store_->cursor(self_.log));
+    const std::uint64_t worth_at = policy.times * restating_.bytes;
+    if (own.bytes < worth_at) {
+      restating_ = {.measure_at = std::max(worth_at, own.bytes + own.bytes / 4)};
+    } else {
+      // The restatement replaces only entries that the tables have folded.
+      restating_ = {std::make_unique<Restatement>(*store_, self_), own.taken.first_absent(1)};
+    }
+  }
+  return std::optional<UnknownOp>();
+}
+
 Result<Folded> Tables::fold(const Author& author, std::uint64_t rollbacks,
                             std::span<const Entry> entries) {
   DUNLIN_TRY(begin(Scope::structure));
   Folded folded;
   const auto all = [&]() -> Result<void> {
-    DUNLIN_ASSIGN(storage::FeedCursor cursor, store_->cursor(author.log));
+    DUNLIN_ASSIGN(LogCursor cursor, store_->cursor(author.log));
     if (!cursor.taken.empty() && cursor.rollbacks != rollbacks) {
       return {Errc::revoked, "entries of " + author.log.to_string() +
                                  " were replaced, so the tables must be built again"};
     }
     cursor.rollbacks = rollbacks;
-    DUNLIN_TRY(fold_entries(author, entries, cursor.taken, folded));
+    DUNLIN_TRY(fold_entries(author, entries, cursor, folded));
     DUNLIN_TRY(store_->set_cursor(author.log, cursor));
     return transaction_->commit();
   }();
@@ -188,7 +227,8 @@ Result<Folded> Tables::fold(const Author& author, std::uint64_t rollbacks,
 }
 
 Result<void> Tables::fold_entries(const Author& author, std::span<const Entry> entries,
-                                  IntervalSet& taken, Folded& folded) {
+                                  LogCursor& cursor, Folded& folded) {
+  IntervalSet& taken = cursor.taken;
   Folder folder(*store_, author);
   for (const Entry& entry : entries) {
     if (folder.looked_at() >= kFoldRowsMax) {
@@ -196,13 +236,18 @@ Result<void> Tables::fold_entries(const Author& author, std::span<const Entry> e
       break;
     }
     ++folded.next;
+    if (const auto restatement = restatement_of(entry); restatement && !taken.contains(entry.seq)) {
+      // The entry stays in the log until the tables have the whole restatement.
+      if (taken.first_absent(restatement->first) < entry.seq) continue;
+      taken.insert({1, entry.seq});
+      cursor.bytes = 0;
+    }
     bool waits = false;
     for (const Op& op : entry.ops) {
-      const auto* unknown = std::get_if<UnknownOp>(&op);
-      if (unknown == nullptr || unknown->code != Change::kCode || taken.contains(entry.seq)) {
-        continue;
-      }
-      DUNLIN_ASSIGN(const Folder::Outcome outcome, folder.fold(unknown->cbor));
+      const std::optional<ChangeBytes> change = change_in(op);
+      if (!change || taken.contains(entry.seq)) continue;
+      cursor.bytes += change->cbor.size();
+      DUNLIN_ASSIGN(const Folder::Outcome outcome, folder.fold(*change));
       folded.refused += outcome == Folder::Outcome::refused ? 1U : 0U;
       waits = waits || outcome == Folder::Outcome::waits;
     }
@@ -211,7 +256,6 @@ Result<void> Tables::fold_entries(const Author& author, std::span<const Entry> e
     taken.insert({entry.seq, entry.seq});
     folded.taken.insert({entry.seq, entry.seq});
   }
-  DUNLIN_TRY(folder.finish());
   folded.rows = folder.rows();
   folded.defined = folder.defined();
   return {};

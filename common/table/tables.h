@@ -1,6 +1,5 @@
 #pragma once
 
-#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -9,7 +8,7 @@
 
 #include "common/table/access.h"
 #include "common/table/guard.h"
-#include "common/table/store.h"
+#include "common/table/restatement.h"
 
 namespace dunlin::table {
 
@@ -24,6 +23,12 @@ struct Sql {
 struct Written {
   std::optional<UnknownOp> op;  // to append to the own log; nothing if no row changed
   std::size_t rows = 0;
+};
+
+// Says when a node restates its log. Both limits apply to the changes since the last restatement.
+struct RestatePolicy {
+  std::uint64_t bytes_min = 256 << 10;
+  std::uint64_t times = 2;  // the size of a new restatement
 };
 
 struct Folded {
@@ -86,23 +91,25 @@ class Tables {
   void roll_back();
 
   // Returns what was folded of a log.
-  Result<storage::FeedCursor> cursor(const LogId& log) { return store_->cursor(log); }
+  Result<LogCursor> cursor(const LogId& log) { return store_->cursor(log); }
   // Folds entries of a log, in one transaction with the log's cursor. Passes by entries that were
   // folded before. `rollbacks` is FeedLog::rollbacks. Returns `revoked` if that number has changed:
   // a fold cannot be undone, so delete the file, open it again and fold all logs.
   Result<Folded> fold(const Author& author, std::uint64_t rollbacks,
                       std::span<const Entry> entries);
 
-  // Passes operations to `append` that say again what a log still decides. Once they are durable in
-  // the own log, and gateways hold them, the earlier entries of that log may go. The log is an own
-  // one; the fleet's operator may restate any log.
-  Result<void> restate(const LogId& log, const std::function<Result<void>(UnknownOp)>& append);
+  // Does one step to keep the own log small: first measures what the log still decides, and then
+  // writes a restatement if the policy says so. Handle the result like that of write(). Call it
+  // after each write, and again while restating() is true. Writes and folds may come in between.
+  Result<Written> restate(const RestatePolicy& policy);
+  bool restating() const { return restating_.pass != nullptr; }
 
  private:
   Tables(std::unique_ptr<Store> store, const Author& self, Duration write_time_max)
       : self_(self), guard_(write_time_max), store_(std::move(store)) {}
   Result<void> prepare();
-  enum class Scope : bool { rows, structure };  // whether definitions and logs may change
+  // What a transaction may change: rows, also definitions and logs, or only the own cursor.
+  enum class Scope { rows, structure, restatement };
   Result<void> begin(Scope scope);
   // Returns `backpressure` while the tables lack an entry of the own log.
   Result<void> check_complete() const;
@@ -110,8 +117,9 @@ class Tables {
   Result<Change> record(std::span<const Sql> statements, UtcMicros now);
   Result<Change> apply_definitions(std::string_view sql, UtcMicros now);
   Result<Written> finish(const Result<Change>& change);
-  Result<void> fold_entries(const Author& author, std::span<const Entry> entries,
-                            IntervalSet& taken, Folded& folded);
+  Result<void> fold_entries(const Author& author, std::span<const Entry> entries, LogCursor& cursor,
+                            Folded& folded);
+  Result<std::optional<UnknownOp>> restate_step(const RestatePolicy& policy);
 
   Author self_;
   // Makes ids for rows without one. They grow with time, and hardly ever meet those of other logs.
@@ -124,6 +132,14 @@ class Tables {
   Guard guard_;
   std::unique_ptr<Store> store_;
   std::optional<storage::Transaction> transaction_;
+  // The size of the transaction's operation; nothing if the operation ends a restatement.
+  std::optional<std::size_t> op_bytes_;
+  struct Restating {
+    std::unique_ptr<Restatement> pass;
+    Seq first = 0;            // the first entry of the restatement; 0 while `pass` only measures
+    std::uint64_t bytes = 0;  // measured so far
+    std::uint64_t measure_at = 0;  // LogCursor::bytes at which to measure again
+  } restating_;
   std::optional<Seq> missed_;  // an own entry whose commit failed
   Scope scope_ = Scope::rows;  // of the transaction
   std::map<std::string, storage::Statement, std::less<>> statements_;  // of users, by SQL

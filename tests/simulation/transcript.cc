@@ -64,6 +64,7 @@ struct Describe {
   std::string operator()(const Replicated& replicated) {
     return "replicated " + replicated.log.to_string() + " to " + std::to_string(replicated.last);
   }
+  std::string operator()(const TablesBehind&) { return "has news for its tables"; }
   std::string operator()(const Notice& notice) { return "says: " + notice.detail; }
 };
 
@@ -86,6 +87,7 @@ struct Mix {
   std::uint64_t operator()(const Replicated& replicated) {
     return mix_number(hash, replicated.last);
   }
+  std::uint64_t operator()(const TablesBehind&) { return hash; }
   std::uint64_t operator()(const Notice& notice) {
     return mix_bytes(hash, as_bytes(notice.detail));
   }

@@ -19,7 +19,7 @@ struct Examples {
     for (const Definition& each : stock) definitions.definitions.push_back({each, kTime});
     write.parts = {{.table = table, .columns = {amount, place}}};
     write.parts[0].rows = {{.key = {"nut"}, .seen = kTime - 60'000'000, .cells = {{1, Value()}}},
-                           {.key = {"bolt"}, .cells = {{0, 5}, {1, "shelf"}}},
+                           {.key = {"bolt"}, .cells = {{0, 5, 0, 5}, {1, "shelf"}}},
                            {.generation = 2, .key = {"washer"}, .seen = kTime - 60'000'000}};
     restatement.restates = LogId{NodeId{{9}}, Epoch{3}, Track{2}};
     restatement.parts = {{.table = table, .columns = {amount}}};
@@ -31,15 +31,19 @@ struct Examples {
 
 TEST(Change, ComesBackFromItsBytes) {
   const Examples all;
-  test::expect_golden("changes.txt", "Changes of tables (common/doc/tables.md).",
-                      {{"definitions",
-                        "CREATE TABLE stock(item TEXT PRIMARY KEY, amount INTEGER"
-                        " COUNTER, place TEXT)",
-                        encode_change(all.definitions).cbor},
-                       {"write", "the update of a nut, the insert of a bolt, the end of a washer",
-                        encode_change(all.write).cbor},
-                       {"restatement", "what the log of that write still decides",
-                        encode_change(all.restatement).cbor}});
+  test::expect_golden(
+      "changes.txt", "Changes of tables (common/doc/tables.md).",
+      {{"definitions",
+        "CREATE TABLE stock(item TEXT PRIMARY KEY, amount INTEGER"
+        " COUNTER, place TEXT)",
+        encode_change(all.definitions).cbor},
+       {"write", "the update of a nut, the insert of a bolt, the end of a washer",
+        encode_change(all.write).cbor},
+       {"restatement", "what the log of that write still decides",
+        encode_change(all.restatement).cbor},
+       {"restated", "the end of a restatement that began with entry 300", restated_op(300).cbor},
+       {"moved", "the write above, moved out of epoch 3",
+        moved_op(Epoch{3}, encode_change(all.write)).cbor}});
   for (const Change& change : {all.definitions, all.write, all.restatement}) {
     const Result<Change> back = decode_change(encode_change(change).cbor);
     ASSERT_TRUE(back.ok()) << back.error().message();
@@ -109,6 +113,14 @@ TEST(Change, TakesFewBytesForARow) {
   const std::size_t bytes = encode_change(change).cbor.size();
   RecordProperty("bytes", static_cast<int>(bytes));
   EXPECT_LE(bytes, 100 * 32);
+}
+
+TEST(Change, ARestatementCannotBeginAfterItsEnd) {
+  const auto ended = [](Seq first) { return restatement_of({9, Hlc{}, {restated_op(first)}}); };
+  EXPECT_EQ(ended(5), (Interval{5, 9}));
+  EXPECT_EQ(ended(9), (Interval{9, 9}));
+  EXPECT_EQ(ended(10), std::nullopt);
+  EXPECT_EQ(ended(0), std::nullopt);
 }
 
 }  // namespace

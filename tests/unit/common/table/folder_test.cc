@@ -162,7 +162,7 @@ TEST(Folder, AFullDiskIsNoRefusal) {
     const Result<storage::Transaction> transaction = storage::Transaction::begin(db);
     ASSERT_TRUE(transaction.ok());
     const Result<Folder::Outcome> outcome =
-        Folder(**store, author).fold(encode_change(change).cbor);
+        Folder(**store, author).fold({encode_change(change).cbor});
     if (outcome.ok()) {
       EXPECT_EQ(*outcome, Folder::Outcome::folded) << pages;
     } else {

@@ -65,15 +65,11 @@ class Replica {
 
   // Replaces the log by its restatement.
   void restate() {
-    std::vector<UnknownOp> ops;
-    const Result<void> done = tables_->restate(self_.log, [&](UnknownOp op) -> Result<void> {
-      ops.push_back(std::move(op));
-      return {};
-    });
-    ASSERT_TRUE(done.ok()) << done.error().message();
     log_.clear();
-    for (UnknownOp& op : ops) append(std::move(op));
-    fold(self_, log_);
+    do {
+      keep(tables_->restate({.bytes_min = 0, .times = 0}));
+    } while (tables_->restating());
+    log_.pop_back();  // only the store needs the end of the restatement
   }
 
   // Returns the rows of a query as "a|b", each with a line break.

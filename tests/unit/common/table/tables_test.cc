@@ -282,10 +282,9 @@ TEST_F(TablesTest, AFailedCommitLosesNoIncrement) {
                   ->execute("UPDATE dunlin_logs SET taken ="
                             " (SELECT taken FROM saved WHERE saved.number = dunlin_logs.number)")
                   .ok());
-  const auto ignore = [](UnknownOp) { return Result<void>(); };
   EXPECT_EQ(a_.tables().write(add, kNow + 6).error().code, Errc::backpressure);
   EXPECT_EQ(a_.tables().define(kStock, kNow).error().code, Errc::backpressure);
-  EXPECT_EQ(a_.tables().restate(a_.self().log, ignore).error().code, Errc::backpressure);
+  EXPECT_EQ(a_.tables().restate({}).error().code, Errc::backpressure);
   b_.write("INSERT INTO kv VALUES('x', 1)");
   a_.pull(b_);  // another log does not help
   EXPECT_EQ(a_.tables().write(add, kNow + 6).error().code, Errc::backpressure);
@@ -496,7 +495,7 @@ TEST_F(TablesTest, NoChangeStopsAFold) {
   for (const Entry& entry : a_.log()) {
     const Bytes& good = std::get<UnknownOp>(entry.ops[0]).cbor;
     dunlin::test::for_each_flip(good, [&](const Bytes& bad, std::size_t) {
-      entries.push_back({++seq, {}, {UnknownOp{Change::kCode, bad}}});
+      entries.push_back({++seq, {}, {UnknownOp{kChangeCode, bad}}});
     });
   }
   std::uint64_t waiting = 0, refused = 0;

@@ -1,0 +1,113 @@
+#include "common/storage/restatements.h"
+
+#include <algorithm>
+#include <cstdlib>
+
+#include "common/codec/segment_codec.h"
+#include "common/codec/table_ops.h"
+#include "common/storage/log_store.h"
+#include "common/storage/meta.h"
+#include "common/storage/row_values.h"
+
+namespace dunlin::storage {
+
+namespace {
+
+std::string restatement_key(const LogId& log) {
+  return "restated " + log.node.to_string() + " " + std::to_string(log.epoch.value);
+}
+
+// Reads "FIRST LAST". An empty text gives two zeros.
+Interval parse_restatement(const std::string& text) {
+  char* end = nullptr;
+  const Seq first = std::strtoull(text.c_str(), &end, 10);
+  return {first, std::strtoull(end, nullptr, 10)};
+}
+
+Result<std::map<std::string, Interval>> read_restatements(Connection& db) {
+  std::map<std::string, Interval> all;
+  DUNLIN_ASSIGN(
+      Statement select,
+      db.prepare("SELECT key, value FROM meta WHERE key > 'restated ' AND key < 'restated!'"));
+  while (true) {
+    DUNLIN_ASSIGN(const bool more, select.step());
+    if (!more) return all;
+    all.emplace(select.text(0), parse_restatement(std::string(select.text(1))));
+  }
+}
+
+Result<void> forget_restatement(Connection& db, const LogId& log) {
+  const std::string key = restatement_key(log);
+  DUNLIN_ASSIGN(Statement erase, db.prepare("DELETE FROM meta WHERE key = ?1"));
+  return erase.bind(1, std::string_view(key)).run();
+}
+
+// Returns all entries before the segments that hold `keep`, because only whole segments can go.
+// Returns nothing if these segments begin the log, or if no segment holds `keep`.
+Result<std::optional<Release>> release_before(LogStore& store, const LogId& log, Seq keep) {
+  while (keep > 1) {
+    DUNLIN_ASSIGN(const std::vector<StoredSegment> around, store.read(log, {keep, keep}, ~0ULL));
+    if (around.empty()) break;
+    const Result<SegmentHeader> header = parse_segment(around.back().bytes);
+    if (!header.ok()) return as_corrupt(header.error());
+    if (header->first >= keep)
+      return std::optional(Release{log, {1, keep - 1}, {}, header->before});
+    keep = header->first;  // another segment may overlap this one
+  }
+  return std::optional<Release>();
+}
+
+}  // namespace
+
+Result<void> note_restatement(Connection& db, const SegmentInfo& segment) {
+  if (!segment.restatement) return {};
+  const auto [first, last] = *segment.restatement;
+  DUNLIN_ASSIGN(const std::string known, read_meta(db, restatement_key(segment.log)));
+  if (parse_restatement(known).last >= last) return {};
+  return write_meta(db, restatement_key(segment.log),
+                    std::to_string(first) + " " + std::to_string(last));
+}
+
+Result<void> roll_back_restatement(Connection& db, const LogState& before, std::int64_t row,
+                                   Seq kept) {
+  if (before.id().track != kTablesTrack) return {};
+  DUNLIN_ASSIGN(const std::string known, read_meta(db, restatement_key(before.id())));
+  if (before.released().empty() && parse_restatement(known).last <= kept) return {};
+  DUNLIN_TRY(forget_restatement(db, before.id()));
+  DUNLIN_ASSIGN(Statement select,
+                db.prepare("SELECT body FROM segments WHERE log = ?1 ORDER BY first DESC"));
+  select.bind(1, row);
+  SegmentInfo found{.log = before.id()};
+  while (!found.restatement) {
+    DUNLIN_ASSIGN(const bool more, select.step());
+    if (!more) return {};
+    DUNLIN_ASSIGN(const std::vector<Entry> entries, entries_of(select.blob(0)));
+    for (const Entry& entry : entries) {
+      if (restatement_of(entry)) found.restatement = restatement_of(entry);
+    }
+  }
+  return note_restatement(db, found);
+}
+
+Result<std::vector<OldSegment>> LogStore::restated(Role role) {
+  std::vector<OldSegment> found;
+  DUNLIN_ASSIGN(const auto restatements, read_restatements(db_));
+  if (restatements.empty()) return found;
+  for (const auto& [log, row] : rows_) {
+    if (log.track != kTablesTrack) continue;
+    const auto known = restatements.find(restatement_key(log));
+    if (known == restatements.end() || !row.state.held().contains(known->second)) continue;
+    Seq keep = known->second.first;
+    if (role == Role::agent && is_own(log)) keep = std::min(keep, row.state.acked().prefix() + 1);
+    DUNLIN_ASSIGN(const std::optional<Release> release, release_before(*this, log, keep));
+    if (release && !row.state.released().contains(release->interval)) {
+      compactor_.listed(log, release->interval.last);
+      found.push_back({*release});
+    } else if (keep == known->second.first) {
+      DUNLIN_TRY(forget_restatement(db_, log));
+    }
+  }
+  return found;
+}
+
+}  // namespace dunlin::storage

@@ -1,0 +1,170 @@
+#include "common/table/restatement.h"
+
+#include <algorithm>
+#include <set>
+
+#include "common/log/limits.h"
+#include "common/storage/row_values.h"
+
+namespace dunlin::table {
+
+// Collects definitions and cells, and passes on an operation when it is full.
+class Restatement::Builder {
+ public:
+  Builder(const LogId& log, std::deque<UnknownOp>& ready) : ready_(ready) {
+    change_.restates = log;
+  }
+
+  void add(Definition definition, UtcMicros time) {
+    Bytes size;
+    CborWriter writer(size);
+    encode_definition(writer, definition);
+    if (!fits_in(size.size() + kNumberBytes)) finish();
+    bytes_ += size.size() + kNumberBytes;
+    change_.definitions.push_back({std::move(definition), time});
+  }
+
+  // Begins a row whose stamp is `time`; 0 if another log decides the row itself.
+  void add_row(const Table& table, std::vector<Value> key, std::size_t key_size,
+               std::uint64_t generation, UtcMicros time) {
+    table_ = &table;
+    row_ = {.generation = generation, .key = std::move(key), .time = time};
+    row_bytes_ = key_size + 3 * kNumberBytes;
+    open_ = false;
+    if (time > 0) open_row(0);
+  }
+
+  void add_cell(std::size_t column, Value value, UtcMicros time) {
+    open_row(value.bytes.size() + 4 * kNumberBytes);
+    Change::Part& part = change_.parts.back();
+    const DefinitionId id = table_->sql_columns[column].id;
+    const auto place = std::find(part.columns.begin(), part.columns.end(), id);
+    const auto index = static_cast<std::uint32_t>(place - part.columns.begin());
+    if (place == part.columns.end()) part.columns.push_back(id);
+    std::vector<Change::Cell>& cells = part.rows.back().cells;
+    const auto after = std::find_if(cells.begin(), cells.end(),
+                                    [&](const Change::Cell& cell) { return cell.column > index; });
+    cells.insert(after, {index, std::move(value), time});
+  }
+
+  void finish() {
+    if (bytes_ == 0) return;
+    bytes_ = rows_ = 0;
+    open_ = false;
+    ready_.push_back(encode_change(change_));
+    change_.definitions.clear();
+    change_.parts.clear();
+  }
+
+ private:
+  static constexpr std::size_t kNumberBytes = 9;  // a number takes at most this much
+  static constexpr std::size_t kHeadBytes = 96;   // leaves room for moved_op()
+
+  bool fits_in(std::size_t bytes) const { return bytes_ + bytes <= kEntryOpsBytesMax - kHeadBytes; }
+
+  // Makes sure that the row is in the present operation. A row may need several.
+  void open_row(std::size_t bytes) {
+    const bool full = !open_ && rows_ >= kChangeRowsMax;
+    if (full || !fits_in(bytes + (open_ ? 0 : row_bytes_))) finish();
+    bytes_ += bytes;
+    if (open_) return;
+    bytes_ += row_bytes_;
+    if (change_.parts.empty() || change_.parts.back().table != table_->id) {
+      bytes_ += 2 * kNumberBytes;
+      change_.parts.push_back({.table = table_->id});
+    }
+    change_.parts.back().rows.push_back(row_);
+    ++rows_;
+    open_ = true;
+  }
+
+  std::deque<UnknownOp>& ready_;
+  Change change_;
+  const Table* table_ = nullptr;
+  Change::Row row_;
+  std::size_t row_bytes_ = 0, bytes_ = 0, rows_ = 0;
+  bool open_ = false;  // the row is in change_
+};
+
+Restatement::Restatement(Store& store, const Author& self) : store_(store), self_(self) {}
+Restatement::~Restatement() = default;
+
+Restatement::Builder& Restatement::builder_of(const LogId& log) {
+  std::unique_ptr<Builder>& builder = builders_[log];
+  if (!builder) builder = std::make_unique<Builder>(log, ready_);
+  return *builder;
+}
+
+Result<std::optional<UnknownOp>> Restatement::step() {
+  if (!std::exchange(begun_, true) && self_.may_define) DUNLIN_TRY(add_definitions());
+  if (!read_all_) DUNLIN_TRY(read_rows());
+  if (ready_.empty()) return std::optional<UnknownOp>();
+  std::optional<UnknownOp> op = std::move(ready_.front());
+  ready_.pop_front();
+  return op;
+}
+
+// Adds all definitions, because the store does not know which log made them. Those without a time
+// are built in.
+Result<void> Restatement::add_definitions() {
+  DUNLIN_ASSIGN(storage::Statement select,
+                store_.db().prepare("SELECT definition, time FROM dunlin_definitions WHERE time > 0"
+                                    " ORDER BY number"));
+  while (true) {
+    DUNLIN_ASSIGN(const bool more, select.step());
+    if (!more) return {};
+    CborReader reader(select.blob(0));
+    Result<Definition> definition = decode_definition(reader);
+    if (!definition.ok()) return storage::as_corrupt(definition.error());
+    builder_of(self_.log).add(*std::move(definition), select.integer(1));
+  }
+}
+
+Result<void> Restatement::read_rows() {
+  constexpr int kRowsEachStep = 2000;
+  const Bytes after = key_;
+  DUNLIN_ASSIGN(storage::Statement rows,
+                store_.db().prepare("SELECT \"table\", key, state FROM dunlin_rows"
+                                    " WHERE (\"table\", key) > (?1, ?2) ORDER BY \"table\", key"));
+  rows.bind(1, std::int64_t{table_}).bind(2, ByteView(after));
+  for (int n = 0; n < kRowsEachStep && ready_.empty(); ++n) {
+    DUNLIN_ASSIGN(const bool more, rows.step());
+    if (!more) {
+      for (const auto& each : builders_) each.second->finish();
+      read_all_ = true;
+      break;
+    }
+    table_ = static_cast<std::uint32_t>(rows.integer(0));
+    key_.assign(rows.blob(1).begin(), rows.blob(1).end());
+    Result<RowState> state = decode_row_state(rows.blob(2));
+    if (!state.ok()) return storage::as_corrupt(state.error());
+    std::set<std::uint32_t> own;
+    for (const CellState& cell : state->cells) {
+      if (cell.stamp.log >= store_.logs().size()) return {Errc::corrupt, "a log is missing"};
+      if (store_.logs()[cell.stamp.log].control() == self_.log.control())
+        own.insert(cell.stamp.log);
+    }
+    for (const std::uint32_t log : own) DUNLIN_TRY(add_row(*state, log));
+  }
+  return {};
+}
+
+// Adds the cells that one log has in the row that was read last.
+Result<void> Restatement::add_row(RowState& state, std::uint32_t log) {
+  Table* const table = store_.schema().find_number(table_);
+  if (table == nullptr) return {Errc::corrupt, "a row without its table"};
+  DUNLIN_ASSIGN(const std::vector<Value> key, decode_key(key_));
+  DUNLIN_ASSIGN(const std::vector<Value> values, store_.read_values(*table, key));
+  Builder& out = builder_of(store_.logs()[log]);
+  const CellState* const row = state.find(0, &log);
+  out.add_row(*table, key, key_.size(), state.generation, row != nullptr ? row->stamp.time : 0);
+  for (std::size_t i = 0; i < table->columns.size(); ++i) {
+    const MergeColumn& column = table->columns[i];
+    const bool counter = column.definition.rule == Rule::counter;
+    if (const CellState* const cell = state.find(column.number, &log))
+      out.add_cell(i, counter ? Value(cell->total) : values[i], cell->stamp.time);
+  }
+  return {};
+}
+
+}  // namespace dunlin::table
