@@ -86,7 +86,11 @@ void Audit::committed(const Party& by, const Write& write, std::span<const Write
       }
     }
   }
-  for (const Release& release : write.releases) check_release(by, release);
+  for (const Release& release : write.releases) {
+    if (release.log.track != kTablesTrack) check_release(by, release);
+    // A restatement also replaces entries that never arrived. TableFleet checks the rows.
+    if (release.log.track == kTablesTrack) node.committed[release.log].insert(release.interval);
+  }
   for (const Acked& acked : write.acks) check_acked(by, acked);
 }
 
@@ -137,6 +141,7 @@ void Audit::opened(const Party& by, const SimStore::Contents& contents) {
     set.insert(state.released());
   }
   for (const auto& [log, set] : before) {
+    if (log.track == kTablesTrack) continue;  // a rollback makes restated entries missing again
     if (!covers(node.committed[log], set))
       problem_(by.name + " lost what it had committed of " + log.to_string());
   }

@@ -31,6 +31,7 @@ struct ClusterOptions {
   replication::UplinkOptions uplink = {};  // of agents
   replication::ReceiverOptions receiver;   // of gateways
   bool light = false;                      // light stores and keys, for large fleets and long runs
+  bool real_stores = false;                // in spite of `light`; tables need them
   bool clocks = false;                     // clocks that drift and jump, or start in 1970
   Duration space_every{0};                 // how often agents measure their free space; 0 = never
   double crash_after_ack = 0;  // chance that a gateway crashes right after sending a Vector

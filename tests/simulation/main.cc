@@ -170,6 +170,8 @@ int main(int argc, char** argv) {
   CLI::App* scenario = app.add_subcommand("scenario", "written scenarios; `list` names them");
   scenario->add_option("name", names)->required();
   scenario->add_option("--seed", options.seed);
+  std::uint64_t seeds = 1;
+  scenario->add_option("--seeds", seeds, "runs this many seeds, beginning with --seed");
   scenario->add_option("--trace", trace, "writes a readable transcript to this file");
 
   double minutes = 1;
@@ -206,5 +208,8 @@ int main(int argc, char** argv) {
   if (figuring->parsed()) return figures(part);
   if (transcript->parsed()) return std::fputs(protocol_transcript(played).c_str(), stdout) < 0;
   if (names == std::vector<std::string>{"list"}) return list_scenarios();
-  return play_scenarios(names, options, trace);
+  int code = 0;
+  for (; seeds > 0; --seeds, ++options.seed)
+    code = std::max(code, play_scenarios(names, options, trace));
+  return code;
 }

@@ -41,8 +41,9 @@ SimNode::SimNode(SimNodeOptions options, std::size_t index, std::shared_ptr<Memo
       verifier_(options_.light ? make_light_verifier() : security::make_openssl_verifier()),
       random_(options_.seed),
       sensors_(random_.next(), (index + 1) * 10'000'000),
-      medium_(options_.light ? make_memory_medium(random_.next(), authority_key(true)->node())
-                             : make_disk_medium(random_.next(), authority_key(false)->node())) {
+      medium_(options_.light && !options_.real_store
+                  ? make_memory_medium(random_.next(), authority_key(true)->node())
+                  : make_disk_medium(random_.next(), authority_key(options_.light)->node())) {
   const auto authority = authority_key(options_.light);
   const bool gateway = options_.replica.role == Role::gateway;
   options_.replica.admission = make_admission(*authority, *verifier_);
@@ -138,6 +139,7 @@ void SimNode::crash(Death death) {
     (void)store_->compact_step();
   }
   death == Death::power ? medium_->cut_power() : medium_->kill();
+  on_crash();
   store_.reset();
   job_.clear();
   requests_.clear();
@@ -202,6 +204,13 @@ void SimNode::append_mistake() {
   append.rows.add_integer(7), append.rows.add_integer(7);
   if (take(std::move(append)).ok()) observer_.on_problem("a row with too many cells passed");
   carry_out();
+}
+
+Result<void> SimNode::change(Change change) {
+  now_ = std::max(now_, bus_->now());
+  const Result<void> taken = take(std::move(change));
+  carry_out();
+  return taken;
 }
 
 void SimNode::step(Input input) {

@@ -45,6 +45,7 @@ struct SimNodeOptions {
   ClockModel clock;
   std::uint64_t seed = 0;
   bool light = false;             // a light store and light keys
+  bool real_store = false;        // in spite of `light`
   Duration space_every{0};        // how often to send StorageUsed; 0 = never
   std::size_t outputs_max = 400;  // of one step
 };
@@ -74,6 +75,7 @@ class SimNode final : private TransportEvents {
   // answer. A power failure may store only a part of them.
   enum class Death { process, power };
   void crash(Death death = Death::process);
+  std::function<void()> on_crash = [] {};  // closes other files on the node's disk
   // The same, but also deletes the database. The next start begins a new epoch.
   void reflash();
   // Copy the database of a node that is down, and put such a copy back.
@@ -88,6 +90,7 @@ class SimNode final : private TransportEvents {
   void sample(const StreamSchema& schema, std::span<const std::int64_t> values);
   // Appends a reading that does not fit its schema. The replica must refuse it and change nothing.
   void append_mistake();
+  Result<void> change(replication::Change change);
   void step(replication::Input input);
   void jump_clock(Duration by) { options_.clock.offset += by; }
 

@@ -26,6 +26,10 @@ class DiskStore final : public SimStore {
   Result<std::vector<OldSegment>> first_arrived(std::uint64_t bytes_min) override {
     return store_.first_arrived(bytes_min);
   }
+  Result<std::vector<OldSegment>> restated(Role role) override { return store_.restated(role); }
+  std::string data_dir() const override {
+    return store_.options().path.substr(0, store_.options().path.rfind('/'));
+  }
   Result<std::uint64_t> compact_step() override { return store_.compact_step(); }
   std::vector<LogId> logs() const override { return store_.logs(); }
   std::uint64_t log_bytes(const LogId& log) const override { return store_.log_bytes(log); }

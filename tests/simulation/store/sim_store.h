@@ -22,6 +22,9 @@ class SimStore {
   virtual Result<std::vector<OldSegment>> oldest(const LogId& log, std::uint64_t bytes_min,
                                                  Seq from = 1) = 0;
   virtual Result<std::vector<OldSegment>> first_arrived(std::uint64_t bytes_min) = 0;
+  // A light store keeps no tables.
+  virtual Result<std::vector<OldSegment>> restated(Role) { return std::vector<OldSegment>(); }
+  virtual std::string data_dir() const { return {}; }
   virtual Result<std::uint64_t> compact_step() = 0;  // a light store has nothing to merge
   virtual std::vector<LogId> logs() const = 0;
   virtual std::uint64_t log_bytes(const LogId& log) const = 0;

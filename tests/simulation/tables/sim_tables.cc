@@ -1,0 +1,128 @@
+#include "tests/simulation/tables/sim_tables.h"
+
+#include <nlohmann/json.hpp>
+
+#include "common/query/statement.h"
+#include "common/runtime/change_reader.h"
+
+namespace dunlin::simulation {
+
+SimTables::SimTables(Cluster& cluster, std::size_t index) : cluster_(cluster), index_(index) {
+  node().on_crash = [this] { feed_.reset(), acknowledged_ = nullptr, wrote_ = false; };
+}
+
+void SimTables::on_output(const replication::Output& output) {
+  if (const auto* changed = std::get_if<replication::Changed>(&output)) {
+    entry_ = changed->seq;
+    work_soon();
+  } else if (std::holds_alternative<replication::TablesBehind>(output)) {
+    behind_ = true;
+    work_soon();
+  }
+}
+
+void SimTables::work_soon() {
+  if (std::exchange(scheduled_, true)) return;
+  cluster_.after(Duration(cluster_.random().below(3000)), [this] { scheduled_ = false, work(); });
+}
+
+bool SimTables::work() {
+  if (!node().up() || node().store() == nullptr) return false;
+  const Result<void> done = step();
+  if (done.ok()) return !acknowledged_;
+  // An own change may wait for a definition that another node made.
+  if (done.error().code == Errc::backpressure) return false;
+  cluster_.on_problem(node().client_id() + "'s tables: " + done.error().message());
+  feed_.reset();
+  return false;
+}
+
+Result<void> SimTables::step() {
+  if (acknowledged_) {
+    if (!entry_) return {};
+    const std::function<void()> acknowledged = std::exchange(acknowledged_, nullptr);
+    wrote_ = *entry_ > 0;
+    if (wrote_) DUNLIN_TRY(feed_->tables().commit(*entry_));
+    wrote_ ? acknowledged() : feed_->tables().roll_back();
+  }
+  const LogId self{node().id(), node().replica().epoch(), kTablesTrack};
+  if (!feed_ || feed_->self() != self) {
+    feed_.reset();
+    DUNLIN_ASSIGN(feed_, runtime::TableFeed::open({node().store()->data_dir(), self,
+                                                   [this] { return node().moment().utc; },
+                                                   [this] { return cluster_.random().next(); }}));
+    behind_ = true;
+  }
+  // The disk thread may be faster than the tables.
+  DUNLIN_ASSIGN(const auto restated, node().store()->restated(node().options().replica.role));
+  if (!restated.empty())
+    node().step(replication::Retire{restated, replication::Retire::Reason::restated});
+  if (std::exchange(behind_, false)) DUNLIN_TRY(feed_->look());
+  for (bool more = true; more;) {
+    DUNLIN_ASSIGN(more, feed_->step());
+  }
+  DUNLIN_TRY(feed_->complete_own({}));
+  // Now and then, leave a restatement unfinished, so that writes and faults come in between.
+  while (wrote_ && !acknowledged_ && cluster_.random().below(8) != 0) {
+    DUNLIN_ASSIGN(const table::Written written, feed_->tables().restate({.bytes_min = 1000}));
+    wrote_ = feed_->tables().restating();
+    if (written.op) append(*written.op, [] {});
+  }
+  return {};
+}
+
+void SimTables::append(const UnknownOp& op, std::function<void()> acknowledged) {
+  entry_.reset();
+  if (node().change({feed_->self(), op}).ok()) {
+    acknowledged_ = std::move(acknowledged);
+  } else {
+    feed_->tables().roll_back();
+  }
+}
+
+bool SimTables::write(const std::string& sql, std::function<void()> acknowledged) {
+  const UtcMicros now = node().moment().utc;
+  const bool defines = query::statement_of(sql).kind == query::Statement::Kind::defines;
+  const Result<table::Written> written =
+      defines ? feed_->tables().define(sql, now) : feed_->tables().write(table::Sql{sql}, now);
+  cluster_.trace(node().client_id() + " " + sql + (written.ok() ? "" : " (refused)"));
+  if (!written.ok() && written.error().code == Errc::corrupt)
+    cluster_.on_problem(sql + ": " + written.error().message());
+  if (written.ok() && written->op) append(*written->op, std::move(acknowledged));
+  return acknowledged_ != nullptr;
+}
+
+void SimTables::delete_file() {
+  if (!work()) return;
+  feed_.reset();
+  (void)storage::delete_database(node().store()->data_dir() + "/tables.db");
+}
+
+std::string SimTables::query(const std::string& sql) {
+  auto db =
+      storage::Connection::open(node().store()->data_dir() + "/tables.db", SQLITE_OPEN_READONLY);
+  const Result<std::string> text = db.ok() ? db->query_text(sql) : db.error();
+  return text.ok() ? *text : text.error().message();
+}
+
+void SimTables::check_feed() {
+  using nlohmann::json;
+  runtime::ChangeReader reader(node().store()->data_dir());
+  auto read = reader.read("counts", cursor_);
+  if (!read.ok() && read.error().code == Errc::compacted) read = reader.read("counts", "");
+  if (!read.ok()) return;  // the definition has not arrived
+  cursor_ = read->cursor;
+  const auto rows = json::parse(query("SELECT json_group_object(id, n) FROM counts"))
+                        .get<std::map<std::string, std::int64_t>>();
+  for (const auto& event : read->events) {
+    if (event.reset) return void(watched_ = rows);
+    const json parsed = json::parse(event.json);
+    std::int64_t& n = watched_[parsed["after"]["id"].get<std::string>()];
+    if (n != (parsed["before"].is_null() ? 0 : parsed["before"]["n"].get<std::int64_t>()))
+      cluster_.on_problem(node().client_id() + "'s feed lacks an event before " + event.json);
+    n = parsed["after"]["n"].get<std::int64_t>();
+  }
+  if (watched_ != rows) cluster_.on_problem(node().client_id() + "'s feed lacks an event");
+}
+
+}  // namespace dunlin::simulation

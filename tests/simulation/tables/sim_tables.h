@@ -1,0 +1,50 @@
+#pragma once
+
+#include <functional>
+#include <map>
+#include <optional>
+
+#include "common/runtime/table_feed.h"
+#include "tests/simulation/cluster.h"
+
+namespace dunlin::simulation {
+
+// The tables of one simulated node. Does the work of runtime::TableService in virtual time, with
+// the real TableFeed and with tables.db on the node's simulated disk. So a kill or a power failure
+// may come between any two steps.
+class SimTables {
+ public:
+  SimTables(Cluster& cluster, std::size_t index);
+
+  void on_output(const replication::Output& output);
+  // Folds, restates, and deletes restated entries. Returns whether the node can take a write now.
+  bool work();
+  // Returns false if the statement was refused or changed nothing. Otherwise calls `acknowledged`
+  // once the write is durable, unless the node dies first. Requires that work() returned true.
+  bool write(const std::string& sql, std::function<void()> acknowledged);
+  void delete_file();
+
+  // Returns the first value of a query as text, or the error.
+  std::string query(const std::string& sql);
+  // Follows the change feed of the table `counts`, with a cursor that survives the node. Reports a
+  // problem if the events do not lead to the present rows.
+  void check_feed();
+
+ private:
+  SimNode& node() { return cluster_.node(index_); }
+  Result<void> step();
+  void append(const UnknownOp& op, std::function<void()> acknowledged);
+  void work_soon();
+
+  Cluster& cluster_;
+  const std::size_t index_;
+  std::optional<runtime::TableFeed> feed_;
+  std::function<void()> acknowledged_;  // of the operation on its way to the log
+  std::optional<Seq> entry_;            // the log's answer for that operation
+  bool wrote_ = false;
+  bool behind_ = true, scheduled_ = false;
+  std::string cursor_;
+  std::map<std::string, std::int64_t> watched_;  // counts.n by key, according to the events
+};
+
+}  // namespace dunlin::simulation

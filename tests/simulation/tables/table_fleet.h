@@ -1,0 +1,51 @@
+#pragma once
+
+#include <deque>
+#include <set>
+
+#include "tests/simulation/run.h"
+#include "tests/simulation/tables/sim_tables.h"
+
+namespace dunlin::simulation {
+
+// A fleet in which every node keeps tables. Its users write to tables with random schemas, and to
+// two tables whose right contents are known: `counts` has counters and a maximum, and a key that is
+// deleted from `items` is never inserted again.
+class TableFleet {
+ public:
+  // The seed chooses cells, gateways, clocks and the faults of the network.
+  explicit TableFleet(const RunOptions& options);
+
+  Cluster& cluster() { return cluster_; }
+  SimTables& tables(std::size_t node);
+  // Lets a random node write about every `mean`, and runs the fleet for `length`. With `kills`, a
+  // node sometimes dies within milliseconds of a write.
+  void use(Duration mean, Duration length, bool kills = false);
+  void write_randomly(std::size_t node);
+  // Ends all faults. Then checks that all nodes have the same rows, that each acknowledged write
+  // counts once, and that no deleted row is back.
+  void check(const std::string& when);
+  // Also checks that a newcomer gets the same rows, and that nodes have deleted restated entries.
+  RunResult finish();
+
+ private:
+  // The value of a counter lies between the sum of acknowledged additions and that of all.
+  struct Range {
+    std::int64_t acknowledged = 0, begun = 0;
+  };
+  std::string draw(std::uint64_t end) { return std::to_string(cluster_.random().below(end)); }
+  std::string random_definition();
+  std::string random_statement();
+  void count(SimTables& tables);
+  std::string rows_of(std::size_t node);
+  bool agree();
+
+  Cluster cluster_;
+  std::deque<SimTables> tables_;
+  std::map<std::string, Range> counts_;
+  Range maximum_;
+  std::uint64_t items_ = 0;
+  std::string deleted_ = "-1";  // keys of `items`, with commas
+};
+
+}  // namespace dunlin::simulation
