@@ -278,7 +278,7 @@ Result<std::unique_ptr<Transport>> connect(const DatabaseOptions& options, const
 
 struct Database::Impl {
   FileDescriptor lock;  // released last
-  std::unique_ptr<security::NodeKey> key;
+  std::unique_ptr<Signer> key;
   std::unique_ptr<Verifier> verifier;
   std::string path;
   std::unique_ptr<runtime::Node> node;
@@ -297,8 +297,14 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   const bool gateway = options.role == Role::gateway;
   auto impl = std::make_unique<Impl>();
   DUNLIN_ASSIGN(impl->lock, lock(options.data_dir + "/lock"));
-  DUNLIN_ASSIGN(impl->key, security::NodeKey::load_or_create(security::key_file(options.data_dir)));
-  impl->verifier = gateway ? security::make_openssl_verifier() : security::make_mbedtls_verifier();
+  DUNLIN_ASSIGN(auto key, security::NodeKey::load_or_create(security::key_file(options.data_dir)));
+  if (gateway || options.tables) {  // libcrypto is faster, but takes memory that other agents lack
+    DUNLIN_ASSIGN(impl->key, security::make_openssl_signer(*key));
+    impl->verifier = security::make_openssl_verifier();
+  } else {
+    impl->key = std::move(key);
+    impl->verifier = security::make_mbedtls_verifier();
+  }
   impl->path = options.data_dir + "/log.db";
   const NodeId self = impl->key->node();
 

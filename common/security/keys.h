@@ -40,7 +40,10 @@ class NodeKey final : public Signer {
 
 // The reference implementation; makes about 1,000 checks a second and core.
 std::unique_ptr<Verifier> make_mbedtls_verifier();
-// The same with libcrypto, which Paho links anyway: some 15 times faster. For gateways.
+// The same with libcrypto, which Paho links anyway: some 15 times faster. For nodes with tables.
 std::unique_ptr<Verifier> make_openssl_verifier();
+// Signs with a copy of the key in libcrypto, which is faster. Signatures are random and low-s. For
+// one thread at a time.
+Result<std::unique_ptr<Signer>> make_openssl_signer(const NodeKey& key);
 
 }  // namespace dunlin::security

@@ -382,5 +382,15 @@ TEST(RandomBytes, DifferEveryTime) {
   EXPECT_EQ(seen.size(), 100U);
 }
 
+// Half of all signatures have a high s at first.
+TEST(OpensslSigner, MakesSignaturesThatTheReferenceAccepts) {
+  const auto key = security::NodeKey::generate().value();
+  const auto signer = security::make_openssl_signer(*key).value();
+  const auto reference = security::make_mbedtls_verifier();
+  EXPECT_EQ(signer->node(), key->node());
+  for (Bytes message; message.size() < 40; message.push_back(7))
+    EXPECT_TRUE(reference->verify(key->public_key(), message, signer->sign(message).value()).ok());
+}
+
 }  // namespace
 }  // namespace dunlin::security
