@@ -1,0 +1,230 @@
+// Compiles a pattern into a program, and runs all paths through it side by side (Thompson, 1968).
+#include "common/storage/regexp.h"
+
+#include <algorithm>
+#include <optional>
+#include <vector>
+
+namespace dunlin::storage {
+
+namespace {
+
+constexpr int kStepsMax = 1000;  // of a program; also the bytes of a pattern
+constexpr int kGroupDepthMax = 50;
+constexpr std::uint64_t kWorkMax = 300'000'000;  // steps times bytes; SQLite cannot interrupt us
+
+struct Step {
+  enum class Kind { character, begin, end, jump, fork } kind = Kind::character;
+  int offset = 0;              // where `jump` goes; `fork` also goes to the next step
+  std::u32string ranges = {};  // pairs of a first and a last character
+  bool negated = false;
+
+  bool takes(char32_t c) const {
+    for (std::size_t i = 0; i < ranges.size(); i += 2) {
+      if (ranges[i] <= c && c <= ranges[i + 1]) return !negated;
+    }
+    return negated;
+  }
+};
+using Steps = std::vector<Step>;
+
+int length(const Steps& steps) {
+  return static_cast<int>(steps.size());
+}
+void add_steps(Steps& to, const Steps& more) {
+  to.insert(to.end(), more.begin(), more.end());
+}
+
+// Removes the first character. Returns its bytes as one number, which sorts like its code point.
+char32_t take_character(std::string_view& text) {
+  char32_t c = 0;
+  std::size_t size = 0;
+  do {
+    c = c << 8 | static_cast<unsigned char>(text[size++]);
+  } while (c >= 0xc0 && size < std::min<std::size_t>(4, text.size()) &&
+           (text[size] & 0xc0) == 0x80);
+  text.remove_prefix(size);
+  return c;
+}
+
+class PatternParser {
+ public:
+  explicit PatternParser(std::string_view pattern) : rest_(pattern) {}
+
+  Result<Steps> parse() {
+    if (rest_.size() > kStepsMax) return mistake("is too long");
+    DUNLIN_ASSIGN(Steps steps, choice(0));
+    if (!rest_.empty()) return mistake("has a ) without a (");
+    return steps;
+  }
+
+ private:
+  static Error mistake(const char* what) {
+    return {Errc::invalid_argument, std::string("the pattern of REGEXP ") + what};
+  }
+  bool eat(std::string_view word) {
+    return rest_.starts_with(word) && (rest_.remove_prefix(word.size()), true);
+  }
+
+  Result<Steps> choice(int depth) {
+    if (depth > kGroupDepthMax) return mistake("has too many groups within each other");
+    DUNLIN_ASSIGN(Steps steps, sequence(depth));
+    while (eat("|")) {
+      DUNLIN_ASSIGN(const Steps other, sequence(depth));
+      steps.insert(steps.begin(), Step{Step::Kind::fork, length(steps) + 2});
+      steps.push_back({Step::Kind::jump, length(other) + 1});
+      add_steps(steps, other);
+      if (length(steps) > kStepsMax) return mistake("is too long");
+    }
+    return steps;
+  }
+
+  Result<Steps> sequence(int depth) {
+    Steps steps;
+    while (!rest_.empty() && rest_[0] != '|' && rest_[0] != ')') {
+      DUNLIN_ASSIGN(const Steps once, atom(depth));
+      DUNLIN_ASSIGN(const Steps all, repeat(once));
+      add_steps(steps, all);
+      if (length(steps) > kStepsMax) return mistake("is too long");
+    }
+    return steps;
+  }
+
+  std::optional<int> number() {
+    std::optional<int> n;
+    for (; !rest_.empty() && rest_[0] >= '0' && rest_[0] <= '9'; rest_.remove_prefix(1))
+      n = std::min(n.value_or(0) * 10 + (rest_[0] - '0'), kStepsMax + 1);
+    return n;
+  }
+
+  Result<Steps> repeat(const Steps& once) {
+    std::optional<int> least = 0, most;
+    if (eat("{")) {
+      least = number();
+      most = eat(",") ? number() : least;
+      if (!least || !eat("}") || most.value_or(*least) < *least)
+        return mistake("has a wrong {m,n}");
+    } else if (eat("+")) {
+      least = 1;
+    } else if (eat("?")) {
+      most = 1;
+    } else if (!eat("*")) {
+      return once;
+    }
+    eat("?");  // a lazy repetition matches the same texts
+    const int copies = most.value_or(*least + 1);
+    if (copies * length(once) > kStepsMax) return mistake("repeats too much");
+    Steps steps;
+    for (int i = 0; i < copies; ++i) {
+      if (i >= *least) steps.push_back({Step::Kind::fork, length(once) + (most ? 1 : 2)});
+      add_steps(steps, once);
+    }
+    if (!most) steps.push_back({Step::Kind::jump, -length(once) - 1});
+    return steps;
+  }
+
+  Result<Steps> atom(int depth) {
+    if (eat("(?:") || eat("(")) {
+      DUNLIN_ASSIGN(Steps steps, choice(depth + 1));
+      if (!eat(")")) return mistake("lacks a )");
+      return steps;
+    }
+    if (eat("^")) return Steps{{Step::Kind::begin}};
+    if (eat("$")) return Steps{{Step::Kind::end}};
+    if (eat(".")) return Steps{{.negated = true}};
+    if (rest_.find_first_of("*+?{") == 0) return mistake("has *, +, ? or { with nothing to repeat");
+    DUNLIN_ASSIGN(Step step, eat("[") ? set() : character());
+    return Steps{std::move(step)};
+  }
+
+  Result<Step> set() {
+    Step step{.negated = eat("^")};
+    do {
+      DUNLIN_ASSIGN(Step item, character());
+      if (item.negated || (item.ranges[0] == '[' && eat(":")))
+        return mistake("has \\D, \\S, \\W or [:name:] within [ ]");
+      if (item.ranges.front() == item.ranges.back() && !rest_.starts_with("-]") && eat("-")) {
+        DUNLIN_ASSIGN(const Step last, character());
+        if (last.ranges.back() < item.ranges.front())
+          return mistake("has a range that runs backwards");
+        item.ranges.back() = last.ranges.back();
+      }
+      step.ranges += item.ranges;
+    } while (!eat("]"));
+    return step;
+  }
+
+  Result<Step> character() {
+    const bool escaped = eat("\\");
+    if (rest_.empty()) return mistake("ends too early");
+    const char32_t c = take_character(rest_);
+    if (!escaped || !Step{.ranges = U"09AZaz"}.takes(c)) return Step{.ranges = {c, c}};
+    if (c == 'd' || c == 'D') return Step{.ranges = U"09", .negated = c == 'D'};
+    if (c == 'w' || c == 'W') return Step{.ranges = U"09AZ__az", .negated = c == 'W'};
+    if (c == 's' || c == 'S') return Step{.ranges = U"\t\r  ", .negated = c == 'S'};
+    if (c == 'n' || c == 't') return Step{.ranges = c == 'n' ? U"\n\n" : U"\t\t"};
+    return mistake("has an unknown letter or a digit after a backslash");
+  }
+
+  std::string_view rest_;
+};
+
+bool matches(const Steps& steps, std::string_view text) {
+  std::vector<std::size_t> visited(steps.size(), 0);  // the last round in which a step ran
+  std::vector<int> due, next;
+  for (std::size_t round = 1;; ++round, due.swap(next)) {
+    const bool at_end = text.empty();
+    const char32_t c = at_end ? 0 : take_character(text);
+    for (due.push_back(0); !due.empty();) {  // a match may begin at each character
+      const int at = due.back();
+      due.pop_back();
+      if (at == length(steps)) return true;
+      if (std::exchange(visited[static_cast<std::size_t>(at)], round) == round) continue;
+      const Step& step = steps[static_cast<std::size_t>(at)];
+      if (step.offset != 0) due.push_back(at + step.offset);
+      if (step.kind == Step::Kind::character && step.takes(c)) next.push_back(at + 1);
+      if (step.kind == Step::Kind::fork || (step.kind == Step::Kind::begin && round == 1) ||
+          (step.kind == Step::Kind::end && at_end))
+        due.push_back(at + 1);
+    }
+    if (at_end) return false;
+  }
+}
+
+void sql_regexp(sqlite3_context* context, int, sqlite3_value** arguments) {
+  std::string_view texts[2];
+  for (const int i : {0, 1}) {
+    const auto* const text = reinterpret_cast<const char*>(sqlite3_value_text(arguments[i]));
+    if (text == nullptr) return;  // NULL gives NULL
+    texts[i] = {text, static_cast<std::size_t>(sqlite3_value_bytes(arguments[i]))};
+  }
+  auto* steps = static_cast<Steps*>(sqlite3_get_auxdata(context, 0));
+  const bool fresh = steps == nullptr;
+  if (fresh) {
+    Result<Steps> parsed = PatternParser(texts[0]).parse();
+    if (!parsed.ok()) return sqlite3_result_error(context, parsed.error().context.c_str(), -1);
+    steps = new Steps(*std::move(parsed));
+  }
+  std::uint64_t work = 0;
+  for (const Step& step : *steps)
+    work += std::uint64_t{1 + step.ranges.size() / 2} * texts[1].size();
+  if (work > kWorkMax) {
+    sqlite3_result_error(context, "the text is too long for this pattern of REGEXP", -1);
+  } else {
+    sqlite3_result_int(context, matches(*steps, texts[1]));
+  }
+  // SQLite keeps the program for the next rows, or deletes it at once.
+  if (fresh) sqlite3_set_auxdata(context, 0, steps, [](void* p) { delete static_cast<Steps*>(p); });
+}
+
+}  // namespace
+
+Result<void> register_regexp(Connection& db) {
+  if (sqlite3_create_function(db.raw(), "regexp", 2,
+                              SQLITE_UTF8 | SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS, nullptr,
+                              sql_regexp, nullptr, nullptr) == SQLITE_OK)
+    return {};
+  return sqlite_error(db.raw(), "cannot add REGEXP");
+}
+
+}  // namespace dunlin::storage

@@ -1,0 +1,12 @@
+#pragma once
+
+#include "common/storage/sqlite.h"
+
+namespace dunlin::storage {
+
+// Registers the SQL operator `text REGEXP pattern`, which is true if the pattern matches anywhere
+// in the text. It never backtracks, so its time is linear in the length of the text. docs/sql.md
+// describes the patterns.
+Result<void> register_regexp(Connection& db);
+
+}  // namespace dunlin::storage
