@@ -28,7 +28,7 @@ int run(const runtime::NodeConfig& config, std::vector<ConfiguredInput>& inputs,
   keep_heap_small();
   Result<std::unique_ptr<Database>> database = Database::open(config.database);
   if (!database.ok()) return runtime::fail_to_start(database.error());
-  std::unique_ptr<runtime::SharedTables> tables;
+  std::unique_ptr<SharedTables> tables;
   if (config.database.tables) {
     auto started = load_tables((*database)->node(), config);
     if (!started.ok()) return runtime::fail_to_start(started.error());

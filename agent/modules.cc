@@ -33,12 +33,12 @@ Result<std::unique_ptr<api::HttpApi>> load_http_api(runtime::NodeView& node,
   return result;
 }
 
-Result<std::unique_ptr<runtime::SharedTables>> load_tables(runtime::ChangeLog& log,
-                                                           const runtime::NodeConfig& config) {
+Result<std::unique_ptr<SharedTables>> load_tables(runtime::ChangeLog& log,
+                                                  const runtime::NodeConfig& config) {
   using Start = void (*)(runtime::ChangeLog&, const runtime::NodeConfig&,
-                         Result<std::unique_ptr<runtime::SharedTables>>&);
+                         Result<std::unique_ptr<SharedTables>>&);
   DUNLIN_ASSIGN(void* const start, load("dunlin-agent-tables.so", "dunlin_start_tables"));
-  Result<std::unique_ptr<runtime::SharedTables>> result{Errc::io, "the tables did not start"};
+  Result<std::unique_ptr<SharedTables>> result{Errc::io, "the tables did not start"};
   reinterpret_cast<Start>(start)(log, config, result);
   return result;
 }

@@ -5,7 +5,7 @@
 
 #include "common/api/http_api.h"
 #include "common/runtime/node_config.h"
-#include "common/runtime/shared_tables.h"
+#include "common/runtime/tables/change_log.h"
 
 namespace dunlin::agent {
 
@@ -17,7 +17,7 @@ Result<std::unique_ptr<api::HttpApi>> load_http_api(runtime::NodeView& node,
                                                     api::HttpApiOptions options);
 // Loads dunlin-agent-tables.so and starts the service for the tables of `log`, which must outlive
 // it.
-Result<std::unique_ptr<runtime::SharedTables>> load_tables(runtime::ChangeLog& log,
-                                                           const runtime::NodeConfig& config);
+Result<std::unique_ptr<SharedTables>> load_tables(runtime::ChangeLog& log,
+                                                  const runtime::NodeConfig& config);
 
 }  // namespace dunlin::agent

@@ -1,12 +1,12 @@
 // The only exported symbol of dunlin-agent-tables.so; modules.cc calls it.
 #include "common/runtime/node_config.h"
-#include "common/runtime/table_service.h"
+#include "common/runtime/tables/table_service.h"
 
 extern "C" __attribute__((visibility("default"))) void dunlin_start_tables(
     dunlin::runtime::ChangeLog& log, const dunlin::runtime::NodeConfig& config,
-    dunlin::Result<std::unique_ptr<dunlin::runtime::SharedTables>>& result) {
+    dunlin::Result<std::unique_ptr<dunlin::SharedTables>>& result) {
   dunlin::log::set_level(config.log_level);
   dunlin::log::set_format(config.log_format);
-  result = std::unique_ptr<dunlin::runtime::SharedTables>(
+  result = std::unique_ptr<dunlin::SharedTables>(
       dunlin::runtime::TableService::start(log, config.database.data_dir));
 }

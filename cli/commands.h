@@ -21,6 +21,10 @@ void add_enrol_commands(CLI::App& app, Command& chosen);
 void add_quarantine_commands(CLI::App& app, Command& chosen);
 void add_report_commands(CLI::App& app, Command& chosen);
 void add_image_commands(CLI::App& app, Command& chosen);
+void add_table_commands(CLI::App& app, Command& chosen);
+void add_import_command(CLI::App& app, Command& chosen);
+void add_key_value_commands(CLI::App& app, Command& chosen);
+void add_backup_commands(CLI::App& app, Command& chosen);
 
 // Helpers for all commands.
 std::string day_of(UtcMicros time);  // 2026-11-22

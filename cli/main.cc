@@ -5,7 +5,7 @@
 
 int main(int argc, char** argv) {
   using namespace dunlin;
-  CLI::App app("dunlin makes and manages a fleet");
+  CLI::App app("dunlin makes and manages a fleet, and reads and writes its data");
   app.require_subcommand(1);
   cli::Command chosen;
   cli::add_fleet_commands(app, chosen);
@@ -14,6 +14,10 @@ int main(int argc, char** argv) {
   cli::add_quarantine_commands(app, chosen);
   cli::add_report_commands(app, chosen);
   cli::add_image_commands(app, chosen);
+  cli::add_table_commands(app, chosen);
+  cli::add_import_command(app, chosen);
+  cli::add_key_value_commands(app, chosen);
+  cli::add_backup_commands(app, chosen);
   app.add_subcommand("version", "Print the version")->callback([&] {
     chosen = [] { return std::printf("dunlin %s (%s)\n", kVersion, kRevision), cli::kOk; };
   });

@@ -2,7 +2,7 @@
 #include "common/runtime/node.h"
 #include "common/runtime/program.h"
 #include "common/runtime/summariser.h"
-#include "common/runtime/table_service.h"
+#include "common/runtime/tables/table_service.h"
 #include "common/runtime/version.h"
 
 namespace {

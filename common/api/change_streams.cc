@@ -8,19 +8,19 @@ constexpr int kStreamsMax = 32;
 
 // A client after one of the events.
 struct Watcher {
-  runtime::SharedTables& tables;
+  SharedTables& tables;
   const std::string table;
   std::string cursor;
   const std::shared_ptr<void> place;  // among the open streams
 
   // Returns the next events as text. A client whose cursor is too old begins again.
   Result<std::string> next() {
-    Result<runtime::RowEvents> read = tables.watch(table, cursor);
+    Result<RowEvents> read = tables.watch(table, cursor);
     if (!read.ok() && read.error().code == Errc::compacted) read = tables.watch(table, "");
     if (!read.ok()) return read.error();
     cursor = read->cursor;
     std::string text;
-    for (const runtime::RowEvent& event : read->events) {
+    for (const RowEvent& event : read->events) {
       text += "id: " + event.cursor + (event.reset ? "\nevent: reset" : "") +
               "\ndata: " + event.json + "\n\n";
     }

@@ -4,7 +4,7 @@
 #include <memory>
 
 #include "common/http/message.h"
-#include "common/runtime/shared_tables.h"
+#include "dunlin/tables.h"
 
 namespace dunlin::api {
 
@@ -13,12 +13,12 @@ namespace dunlin::api {
 class ChangeStreams {
  public:
   // `tables` must outlive all answers; null: the node has none.
-  explicit ChangeStreams(runtime::SharedTables* tables) : tables_(tables) {}
+  explicit ChangeStreams(SharedTables* tables) : tables_(tables) {}
 
   http::Response open(const http::Request& request);
 
  private:
-  runtime::SharedTables* const tables_;
+  SharedTables* const tables_;
   const std::shared_ptr<std::atomic<int>> open_ = std::make_shared<std::atomic<int>>(0);
 };
 

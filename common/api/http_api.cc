@@ -23,7 +23,7 @@ class Serving final : public HttpApi {
   }
   ~Serving() override {
     node_.on_replicated({});
-    if (options_.tables != nullptr) options_.tables->on_change({});
+    if (options_.tables != nullptr) (void)options_.tables->on_event({});
     http_.reset();
     https_.reset();
   }
@@ -31,12 +31,12 @@ class Serving final : public HttpApi {
   Result<void> start() {
     DUNLIN_TRY(start_servers());
     if (options_.tables == nullptr) return {};
-    const auto wake = [this] {
+    const auto wake = [this](const Event&) {
       for (http::Server* const server : {http_.get(), https_.get()})
         if (server != nullptr) server->wake_streams();
     };
-    options_.tables->on_change(wake);
-    wake();  // for a change just before
+    DUNLIN_TRY(options_.tables->on_event(wake));
+    wake({});  // for a change just before
     return {};
   }
   int port() const override { return port_; }

@@ -8,8 +8,8 @@
 
 #include "common/http/tls.h"
 #include "common/runtime/node_view.h"
-#include "common/runtime/shared_tables.h"
 #include "common/telemetry/log.h"
+#include "dunlin/tables.h"
 
 namespace dunlin::api {
 
@@ -35,7 +35,7 @@ struct HttpApiOptions {
   std::string issuer = {};                   // http://HOST:PORT that serves /v1/enrol; "" = none
   // Fields by stream whose newest values /metrics shows.
   std::map<std::string, std::vector<std::string>> readings = {};
-  runtime::SharedTables* tables = nullptr;  // for statements that write; null: the node has none
+  SharedTables* tables = nullptr;  // for statements that write; null: the node has none
 };
 
 // The HTTP endpoints of a node (common/doc/http.md). Serves until it is destroyed; `node` and the

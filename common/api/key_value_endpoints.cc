@@ -3,13 +3,11 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/sha256.h"
-#include "common/runtime/key_values.h"
+#include "dunlin/tables.h"
 
 namespace dunlin::api {
 
 namespace {
-
-using runtime::KeyValues;
 
 constexpr std::string_view kPath = "/v1/kv/";
 
@@ -26,23 +24,16 @@ bool names(const std::string& header, const std::optional<std::string>& present)
 
 class KeyValueEndpoints {
  public:
-  KeyValueEndpoints(const std::shared_ptr<Queries>& queries, Guard& guard,
-                    const HttpApiOptions& options)
-      : guard_(guard),
-        key_values_(options.database,
-                    [queries, tables = options.tables](const std::string& sql,
-                                                       std::span<const query::Value> values) {
-                      return queries->write(sql, values, *tables);
-                    }) {}
+  KeyValueEndpoints(SharedTables& tables, Guard& guard) : tables_(tables), guard_(guard) {}
 
   http::Response get(const http::Request& request) {
     const std::string key = request.path.substr(kPath.size());
     if (key.empty() || key.ends_with('/')) return list(key, request);
-    const Result<std::optional<std::string>> value = key_values_.get(key);
+    const Result<std::optional<std::string>> value = tables_.get(key);
     if (!value.ok()) return http::problem(value.error());
     if (!*value) return http::problem({Errc::not_found, "no such key: " + key});
-    return {.content_type = KeyValues::is_text(**value) ? "text/plain; charset=utf-8"
-                                                        : "application/octet-stream",
+    return {.content_type = SharedTables::is_text(**value) ? "text/plain; charset=utf-8"
+                                                           : "application/octet-stream",
             .body = **value,
             .headers = {{"ETag", tag_of(**value)}}};
   }
@@ -55,7 +46,7 @@ class KeyValueEndpoints {
       return (match.empty() || names(match, present)) && (none.empty() || !names(none, present));
     };
     const std::string key = request.path.substr(kPath.size());
-    const Result<bool> changed = key_values_.change(key, value, accepts);
+    const Result<bool> changed = tables_.put_if(key, value, accepts);
     if (!changed.ok()) return http::problem(changed.error());
     if (!*changed)
       return http::problem(412, "precondition_failed", http::reason_phrase(412),
@@ -67,15 +58,15 @@ class KeyValueEndpoints {
 
  private:
   http::Response list(const std::string& prefix, const http::Request& request) {
-    const auto keys = key_values_.keys(prefix, request.parameter("after").value_or(""));
+    const auto keys = tables_.keys(prefix, request.parameter("after").value_or(""));
     if (!keys.ok()) return http::problem(keys.error());
     using Json = nlohmann::json;
     return {.body =
                 Json{{"keys", *keys}}.dump(-1, ' ', false, Json::error_handler_t::replace) + "\n"};
   }
 
+  SharedTables& tables_;
   Guard& guard_;
-  KeyValues key_values_;
 };
 
 }  // namespace
@@ -88,13 +79,14 @@ void add_key_values(http::Server& server, const std::shared_ptr<Queries>& querie
       server.route(method, path, [](const auto&) { return Queries::no_tables(); });
     return;
   }
-  const auto endpoints = std::make_shared<KeyValueEndpoints>(queries, guard, options);
+  const auto endpoints = std::make_shared<KeyValueEndpoints>(*options.tables, guard);
   server.route("GET", path, [endpoints](const auto& request) { return endpoints->get(request); });
-  server.route("PUT", path, [endpoints](const auto& request) {
-    return endpoints->change(request, request.body);
+  server.route("PUT", path, [queries, endpoints](const auto& request) {
+    return queries->write([&] { return endpoints->change(request, request.body); });
   });
-  server.route("DELETE", path,
-               [endpoints](const auto& request) { return endpoints->change(request, {}); });
+  server.route("DELETE", path, [queries, endpoints](const auto& request) {
+    return queries->write([&] { return endpoints->change(request, {}); });
+  });
 }
 
 }  // namespace dunlin::api

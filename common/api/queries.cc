@@ -19,6 +19,7 @@ using nlohmann::json;
 using query::Value;
 
 constexpr auto kWaitForQuery = std::chrono::seconds(1);
+constexpr auto kWaitForGateways = std::chrono::seconds(4);
 constexpr std::size_t kWritesMax = 2;
 constexpr std::size_t kSeriesRowsMax = 100'000;
 
@@ -101,6 +102,33 @@ Result<std::string> values_of(const http::Request& request) {
   return wanted;
 }
 
+// Answers a statement that writes. `body` may have the keys dry_run and wait_gateways.
+http::Response change_tables(SharedTables& tables, const json& body, const std::string& sql,
+                             const SqlValues& parameters) {
+  const auto dry = body.find("dry_run"), wait = body.find("wait_gateways");
+  const bool has_dry = dry != body.end(), has_wait = wait != body.end();
+  // A mistyped "dry_run" must not become a real write.
+  const std::size_t known = 1 + body.count("params") + has_dry + has_wait;
+  if (body.size() > known || (has_dry && !dry->is_boolean()) ||
+      (has_wait && !wait->is_number_unsigned()))
+    return http::problem(
+        {Errc::invalid_argument,
+         "a write has the keys sql, params, dry_run (true or false) and wait_gateways (a number)"});
+  if (has_dry && dry->get<bool>()) {
+    const Result<SqlResult> changes = tables.dry_run(sql, parameters);
+    if (!changes.ok()) return http::problem(changes.error());
+    return {.body = query::format_json(*changes) + "\n"};
+  }
+  const Result<SharedTables::Written> written = tables.write(sql, parameters);
+  if (!written.ok()) return http::problem(written.error());
+  const bool held =
+      !has_wait ||
+      tables.wait_for_gateways(*written, wait->get<std::size_t>(), kWaitForGateways).ok();
+  // Clients repeat a request after an error status, but this write counts in any case.
+  return {.status = held ? 200 : 202,
+          .body = json{{"changed", written->rows}, {"entry", written->entry}}.dump() + "\n"};
+}
+
 }  // namespace
 
 // Holds the turn until the query ends. (ThreadSanitizer does not support std::timed_mutex.)
@@ -151,22 +179,20 @@ http::Response Queries::no_tables() {
                        "this node keeps no tables; add [tables] to its configuration");
 }
 
-Result<runtime::SharedTables::Written> Queries::write(const std::string& sql,
-                                                      std::span<const Value> values,
-                                                      runtime::SharedTables& tables) {
+http::Response Queries::write(const std::function<http::Response()>& handler) {
   {
     const std::lock_guard lock(mutex_);
-    if (writes_ == kWritesMax) return {Errc::backpressure, "other writes are under way; try again"};
+    if (writes_ == kWritesMax)
+      return http::problem({Errc::backpressure, "other writes are under way; try again"});
     writes_ += 1;
   }
-  const Result<runtime::SharedTables::Written> written = tables.write(sql, values);
+  http::Response response = handler();
   const std::lock_guard lock(mutex_);
   writes_ -= 1;
-  return written;
+  return response;
 }
 
-http::Response Queries::sql(const http::Request& request, Guard& guard,
-                            runtime::SharedTables* tables) {
+http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTables* tables) {
   const json body = json::parse(request.body, nullptr, false);
   if (!body.is_object() || !body.contains("sql") || !body["sql"].is_string()) {
     return http::problem(400, "invalid_argument", "Bad Request",
@@ -188,9 +214,7 @@ http::Response Queries::sql(const http::Request& request, Guard& guard,
   if (query::statement_of(sql).kind != query::Statement::Kind::reads) {
     if (std::optional<http::Response> refused = guard.write_refusal(request)) return *refused;
     if (tables == nullptr) return no_tables();
-    const Result<runtime::SharedTables::Written> written = write(sql, parameters, *tables);
-    if (!written.ok()) return http::problem(written.error());
-    return {.body = json{{"changed", written->rows}, {"entry", written->entry}}.dump() + "\n"};
+    return write([&] { return change_tables(*tables, body, sql, parameters); });
   }
   return answer([&](query::Reader& reader) { return reader.query(sql, parameters); });
 }

@@ -9,7 +9,7 @@
 #include "common/api/guard.h"
 #include "common/http/message.h"
 #include "common/query/query.h"
-#include "common/runtime/shared_tables.h"
+#include "dunlin/tables.h"
 
 namespace dunlin::api {
 
@@ -22,13 +22,11 @@ class Queries {
 
   // Changes `tables` if the statement says so. Without them, or if `guard` refuses, the answer is a
   // problem.
-  http::Response sql(const http::Request& request, Guard& guard, runtime::SharedTables* tables);
+  http::Response sql(const http::Request& request, Guard& guard, SharedTables* tables);
   http::Response series(const http::Request& request);
-  // Writes to the tables. Returns `backpressure` also while two other writes are under way, because
-  // a full disk must not take all threads of the server.
-  Result<runtime::SharedTables::Written> write(const std::string& sql,
-                                               std::span<const query::Value> values,
-                                               runtime::SharedTables& tables);
+  // Runs a handler that writes to the tables. Answers with `backpressure` while two other writes
+  // are under way, because a full disk must not take all threads of the server.
+  http::Response write(const std::function<http::Response()>& handler);
   // Answers a request for tables at a node that has none.
   static http::Response no_tables();
 

@@ -16,6 +16,7 @@
 #include "common/query/summary_reader.h"
 #include "common/query/time_functions.h"
 #include "common/storage/log_files.h"
+#include "common/storage/regexp.h"
 
 namespace dunlin::query {
 
@@ -180,7 +181,7 @@ struct Reader::Impl {
   std::chrono::nanoseconds used_before{}, time_max{};
   bool timed_out = false;
   std::unique_ptr<const Catalog> catalog;
-  std::string path;
+  std::string path, tables_path;
   ino_t tables_file = 0;  // inode of the attached tables.db
   std::optional<SummaryReader> summaries;
   SamplesContext context;
@@ -236,6 +237,7 @@ Result<void> Reader::Impl::configure() {
   DUNLIN_TRY(register_series(context));
   DUNLIN_TRY(register_latest(context));
   DUNLIN_TRY(register_time_functions(db));
+  DUNLIN_TRY(storage::register_regexp(db));
   std::string redefined = "0";
   for (const std::string& schema : context.schemas) {
     DUNLIN_ASSIGN(storage::Statement version, db.prepare("PRAGMA " + schema + ".data_version"));
@@ -254,7 +256,7 @@ Result<void> Reader::Impl::configure() {
 // Shows the replicated tables of tables.db, which the node may have replaced since the last query.
 // SQLite finds a table of the log before one of the same name there.
 void Reader::Impl::attach_tables() {
-  const std::string file = std::filesystem::path(path).replace_filename("tables.db");
+  const std::string& file = tables_path;
   struct stat info {};
   const ino_t now = ::stat(file.c_str(), &info) == 0 ? info.st_ino : 0;
   if (now == tables_file) return;
@@ -426,13 +428,15 @@ Reader::Reader(Reader&&) noexcept = default;
 Reader& Reader::operator=(Reader&&) noexcept = default;
 Reader::~Reader() = default;
 
-Result<Reader> Reader::open(const std::string& path) {
+Result<Reader> Reader::open(const std::string& path, const std::string& tables) {
   sqlite3_hard_heap_limit64(kMemoryMax);
   auto impl = std::make_unique<Impl>();
   DUNLIN_ASSIGN(storage::LogFiles files, storage::open_log_files(path));
   impl->db = std::move(files.db);
   impl->context.schemas = std::move(files.schemas);
   impl->path = path;
+  impl->tables_path =
+      tables.empty() ? std::filesystem::path(path).replace_filename("tables.db").string() : tables;
   DUNLIN_TRY(impl->configure());
   DUNLIN_TRY(impl->reload_catalog());
   return Reader(std::move(impl));

@@ -10,19 +10,13 @@
 #include <variant>
 #include <vector>
 
-#include "dunlin/bytes.h"
 #include "dunlin/result.h"
+#include "dunlin/sql.h"
 
 namespace dunlin::query {
 
-// An SQL value: NULL, INTEGER, REAL, TEXT (UTF-8 if its writer kept to that) or BLOB.
-using Value = std::variant<std::monostate, std::int64_t, double, std::string, Bytes>;
-
-struct Table {
-  std::vector<std::string> columns;
-  std::vector<std::vector<Value>> rows;
-  bool truncated = false;  // the limits cut off further rows
-};
+using Value = SqlValue;
+using Table = SqlResult;
 
 struct QueryLimits {
   std::size_t rows_max = 10'000;
@@ -52,8 +46,8 @@ class Reader {
  public:
   // Returns `not_found` when the file is missing or empty, `unsupported` for another version of the
   // schema, `invalid_argument` for a database of another program. Also limits the memory of SQLite
-  // in this whole process to 256 MiB.
-  static Result<Reader> open(const std::string& path);
+  // in this whole process to 256 MiB. `tables` names a file to show instead of tables.db.
+  static Result<Reader> open(const std::string& path, const std::string& tables = {});
   Reader(Reader&&) noexcept;
   Reader& operator=(Reader&&) noexcept;
   ~Reader();

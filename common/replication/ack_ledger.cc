@@ -41,6 +41,14 @@ IntervalSet AckLedger::acked(const Words& words) const {
   return acked;
 }
 
+std::size_t AckLedger::holders(const LogId& log, Seq seq) const {
+  const auto words = words_.find(log);
+  if (words == words_.end()) return 0;
+  std::size_t count = 0;
+  for (const auto& each : words->second.by_gateway) count += each.second.contains(seq) ? 1U : 0U;
+  return count == 0 && words->second.former.contains(seq) ? 1 : count;
+}
+
 std::map<LogId, IntervalSet> AckLedger::forget(const NodeId& gateway) {
   std::erase(known_, gateway);
   std::map<LogId, IntervalSet> left;

@@ -31,6 +31,8 @@ class AckLedger {
   // Notes which entries a gateway signed as durable. Returns the entries that enough gateways hold.
   // O(intervals log intervals).
   IntervalSet heard(const LogId& log, const NodeId& gateway, IntervalSet durable);
+  // Returns how many gateways have signed for an entry. Acks from before this start count as one.
+  std::size_t holders(const LogId& log, Seq seq) const;
   // Removes the Acks of a gateway. Returns what enough of the other gateways hold, by log.
   std::map<LogId, IntervalSet> forget(const NodeId& gateway);
 

@@ -96,11 +96,16 @@ struct Retire {
 struct Reconsider {
   std::vector<Quarantined> refused;
 };
+// A segment that a person brought to a gateway in a file. Imported follows.
+struct Import {
+  std::shared_ptr<const Bytes> segment;
+  Bytes certificate;  // of the segment's node; may be empty if the gateway knows the node
+};
 struct DeadlinePassed {};
 
 using Input =
     std::variant<Append, Change, Flush, LinkUp, LinkDown, Received, WriteFinished, ReadFinished,
-                 OldestListed, StorageUsed, Retire, Reconsider, DeadlinePassed>;
+                 OldestListed, StorageUsed, Retire, Reconsider, Import, DeadlinePassed>;
 
 // ---- outputs ----
 
@@ -154,6 +159,9 @@ struct Replicated {
   std::uint64_t entries = 0;
   std::uint64_t readings = 0;
 };
+struct Imported {
+  Result<bool> stored;  // false: the node had these entries
+};
 // An event for the log.
 struct Notice {
   enum class Kind {
@@ -167,6 +175,7 @@ struct Notice {
     retired,
     peer_up,
     peer_down,
+    caught_up,
     storage_failed,
     authority_log_too_long
   } kind;
@@ -174,7 +183,7 @@ struct Notice {
   std::string detail;
 };
 
-using Output =
-    std::variant<Write, Read, ListOldest, Send, Durable, Changed, Replicated, Notice, TablesBehind>;
+using Output = std::variant<Write, Read, ListOldest, Send, Durable, Changed, Replicated, Notice,
+                            TablesBehind, Imported>;
 
 }  // namespace dunlin::replication

@@ -38,6 +38,14 @@ std::set<LogId> named_by(const LogId& log, const std::vector<Entry>& entries) {
   return named;
 }
 
+Imported imported(const WriteFinished& finished) {
+  if (!finished.outcomes.ok()) return {finished.outcomes.error()};
+  const WriteOutcome::Kind kind = finished.outcomes->front().kind;
+  if (kind == WriteOutcome::Kind::fork)
+    return {Error{Errc::bad_hash, "the gateway has another branch of this log"}};
+  return {kind != WriteOutcome::Kind::duplicate};
+}
+
 }  // namespace
 
 // ---- segments that arrive ----
@@ -72,6 +80,21 @@ void Receiver::on_segments(const Moment& now, const NodeId& peer, CellIndex cell
   if (answer) fetcher_.on_taken(now, peer, useless, writes);
 }
 
+void Receiver::on_import(const Moment& now, const Import& brought) {
+  Batch batch;
+  batch.lane = Lane::bulk;
+  batch.imported = true;
+  Result<void> taken{Errc::closed, "only a gateway imports segments"};
+  if (c_.role == Role::gateway) {
+    if (!brought.certificate.empty())
+      introduce(now, batch.from,
+                {.segments = {brought.segment}, .certificates = {brought.certificate}});
+    taken = take(now, brought.segment, 0, {}, batch);
+  }
+  if (!batch.segments.empty()) return write(std::move(batch));
+  c_.outputs.push_back(Imported{taken.ok() ? Result<bool>(false) : taken.error()});
+}
+
 // Adds a segment to `batch`. Ignores a duplicate, and returns an error for a refused segment. A
 // segment that needs more of its track 0 waits in the Fetcher.
 Result<void> Receiver::take(const Moment& now, const std::shared_ptr<const Bytes>& bytes,
@@ -80,22 +103,24 @@ Result<void> Receiver::take(const Moment& now, const std::shared_ptr<const Bytes
   const LogId& id = header.log;
   if (!c_.receives(id)) return {};  // a gateway forwarded our own segment
   DUNLIN_TRY(c_.table.check_room(now.mono, {id}, options_.logs_max));
-  const auto wait = [&] {
+  const auto wait = [&]() -> Result<void> {
+    if (batch.imported)
+      return {Errc::not_found, "entries of " + id.control().to_string() + " must come first"};
     fetcher_.wait_for_control(now, {id.node, batch.from, batch.cell, request, bytes});
+    return {};
   };
   // A peer that keeps logs of others may know the certificate of a node that we do not know. It
   // sends that certificate with the beginning of track 0.
   const PeerRecord* const from = c_.peers.find(batch.from);
   const bool brings_others = from != nullptr && from->up && c_.peers.keeps_others(batch.from);
   const bool own = id.node == c_.self();
-  if (!own && brings_others && !c_.members.knows(id.node)) return wait(), Result<void>{};
+  if (!own && brings_others && !c_.members.knows(id.node)) return wait();
   if (!own) DUNLIN_TRY(c_.members.check(id, header.last));
   // The segment needs the node's key and some entries of its track 0.
   const LogRecord* const control = c_.table.find(id.control());
   const bool brings_key = header.first == 1 && id == id.control();
   const Seq understood = control == nullptr ? 0 : control->state.complete();
-  if (!own && (header.needs > understood || (!has_key(id.node) && !brings_key)))
-    return wait(), Result<void>{};
+  if (!own && (header.needs > understood || (!has_key(id.node) && !brings_key))) return wait();
 
   const Prepared::Segment* const ahead = prepared.find(bytes);
   Result<DecodedSegment> read = ahead != nullptr ? ahead->decoded : decode_segment(header);
@@ -332,6 +357,7 @@ bool Receiver::on_write_finished(const Moment& now, const WriteFinished& finishe
   } else {
     on_failed(now, done, finished.outcomes.error());
   }
+  if (done.imported) c_.outputs.push_back(imported(finished));
   forwarder_.stored(now, news, done.cell, done.lane);
   for (const auto& [origin, durable] : origins) acknowledge(now, done.from, origin, durable);
   if (done.request != 0)
@@ -428,8 +454,11 @@ void Receiver::acknowledge(const Moment& now, const NodeId& from, const NodeId& 
                            const Committed& durable) {
   const PeerRecord* const peer = c_.peers.find(origin);
   const bool in_reach = (peer != nullptr && peer->up) || from == origin;
-  const bool hears = !c_.members.is_authority(origin) && !c_.peers.gateways().contains(origin);
-  if (!options_.archives || !in_reach || !hears) return;
+  if (!options_.archives || !in_reach || c_.members.is_authority(origin)) return;
+  if (c_.peers.gateways().contains(origin)) {  // a writer there may wait for a second copy
+    if (std::ranges::count(durable.logs, kTablesTrack, &LogId::track) > 0) sign_soon(now, origin);
+    return;
+  }
   // All gateways of its cell sign, but only one tells the origin at once.
   if (c_.peers.rank(origin, c_.peers.inbox_cell(origin)) == 0) tell(origin, &durable.logs);
   sign_soon(now, origin, durable.bytes);

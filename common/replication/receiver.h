@@ -35,6 +35,8 @@ class Receiver {
   void on_retire(Retire retire);
   // Examines segments again that a person released from quarantine.
   void reconsider(const Moment& now, const std::vector<Quarantined>& refused);
+  // Verifies and stores a segment from a file, like one from a peer.
+  void on_import(const Moment& now, const Import& brought);
   // Returns false if another part of the replica requested the write.
   bool on_write_finished(const Moment& now, const WriteFinished& finished);
 
@@ -53,6 +55,7 @@ class Receiver {
     NodeId from;                // the peer that sent them
     std::uint64_t request = 0;  // the Fetch that they answer; 0: none that is under way
     std::vector<SegmentRecord> segments;
+    bool imported = false;  // somebody waits for Imported
     Retire retire;
     std::vector<KnownNode> members;
     std::vector<Quarantined> refused;

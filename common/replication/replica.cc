@@ -105,6 +105,8 @@ Result<void> Replica::on_input(const Moment& now, const Input& input) {
     on_retire(now, *retire);
   } else if (const auto* released = std::get_if<Reconsider>(&input)) {
     receiver_.reconsider(now, released->refused);
+  } else if (const auto* brought = std::get_if<Import>(&input)) {
+    receiver_.on_import(now, *brought);
   } else {
     on_deadline(now);
   }

@@ -234,10 +234,8 @@ Result<void> Replica::on_follow(const Moment& now, const Received& received, con
 // Answers a Follow with the logs of those nodes that are here and that the agent may have.
 void Replica::send_followed(const NodeId& agent, CellIndex cell,
                             const std::vector<Followed>& follows) {
-  constexpr std::size_t kLogsPerMessage = 128;
   Digest::Leaf leaf{{}, true, {}};
   const auto answer = [&] {
-    if (leaf.logs.empty()) return;
     context_.send_in(cell, TopicClass::inbox, agent, Lane::live,
                      {context_.nonce, ++context_.last_counter, Digest{{}, {}, {leaf}}});
     leaf.logs.clear();
@@ -252,10 +250,10 @@ void Replica::send_followed(const NodeId& agent, CellIndex cell,
       const bool wanted = (tables && log.track == kTablesTrack) || covers(follows, name, log.track);
       if (it->second.state.head() == 0 || !wanted || !may_have(agent, log)) continue;
       leaf.logs.push_back(anti_entropy_.log_of(log));
-      if (leaf.logs.size() == kLogsPerMessage) answer();
+      if (leaf.logs.size() == kFollowAnswerLogs) answer();
     }
   }
-  answer();
+  if (tables || !leaf.logs.empty()) answer();
 }
 
 // ---- access to logs ----

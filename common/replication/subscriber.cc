@@ -7,6 +7,8 @@ namespace {
 constexpr Duration kFollowPeriod = std::chrono::seconds(30);  // doubles
 constexpr Duration kFollowPeriodMax = std::chrono::seconds(300);
 
+constexpr std::size_t kAwaitedMax = 100'000;  // logs
+
 }  // namespace
 
 bool Subscriber::follows(const LogId& log) const {
@@ -31,15 +33,30 @@ void Subscriber::on_gateway_up(const Moment& now) {
   const Instant soon = now.mono + Duration(c_.random.below(kGreetingSpread));
   c_.timers.pull_forward(Timer::follow, soon);
   period_ = kFollowPeriod;
+  if (interest_.tables) catch_up_ = CatchUp{};
+}
+
+void Subscriber::on_link_down() {
+  c_.timers[Timer::follow].reset();
+  catch_up_.reset();
+}
+
+void Subscriber::await(const Digest::Log& offered) {
+  const Vector::Item& item = offered.item;
+  if (!catch_up_ || item.log.track != kTablesTrack || offered.floor > item.head) return;
+  if (catch_up_->awaited.size() < kAwaitedMax)
+    catch_up_->awaited[item.log] = item.missing.complement({offered.floor, item.head});
 }
 
 void Subscriber::on_answer(const Moment& now, const NodeId& gateway, const Digest& answer) {
   if (!follows_any()) return;
   for (const Digest::Leaf& leaf : answer.leaves) {
+    if (catch_up_ && leaf.logs.size() < kFollowAnswerLogs) catch_up_->gateway = gateway;
     for (const Digest::Log& log : leaf.logs) {
       if (log.item.log.track != kTablesTrack) learn(log.item.log.node);
       if (!follows(log.item.log)) continue;
       fetcher_.on_offer(now, gateway, log);
+      await(log);
       if (!c_.receives(log.item.log) && (!unsettled_ || log.item.log.epoch != c_.epoch))
         unsettled_ = log.item.log;
     }
@@ -51,6 +68,17 @@ void Subscriber::look(const Moment& now) {
     unsettled_.reset();
     on_gateway_up(now);
   }
+  if (!catch_up_ || !catch_up_->gateway) return;
+  for (auto& awaited = catch_up_->awaited; !awaited.empty(); awaited.erase(awaited.begin())) {
+    auto& [id, entries] = *awaited.begin();
+    if (const LogRecord* const log = c_.table.find(id)) {
+      entries.erase(log->state.held());
+      entries.erase(log->state.released());
+    }
+    if (!entries.empty()) return;
+  }
+  c_.notice(Notice::Kind::caught_up, *catch_up_->gateway, "");
+  catch_up_.reset();
 }
 
 void Subscriber::on_deadline(const Moment& now) {

@@ -8,6 +8,9 @@
 
 namespace dunlin::replication {
 
+// Logs in one message of the answer to a Follow. For tables, the last message has fewer, or none.
+inline constexpr std::size_t kFollowAnswerLogs = 128;
+
 // Subscribes an agent to nodes that it follows by name. It sends a Follow to all gateways, and
 // again at growing intervals. Gateways answer with the logs that they have, which the agent then
 // fetches. They also forward new segments of these nodes into the agent's cell, and new changes of
@@ -23,7 +26,7 @@ class Subscriber {
   void met(const NodeId& node, std::string_view name);
   // Sends a Follow soon, because a gateway is new or may have lost the subscription.
   void on_gateway_up(const Moment& now);
-  void on_link_down() { c_.timers[Timer::follow].reset(); }
+  void on_link_down();
   void on_answer(const Moment& now, const NodeId& gateway, const Digest& answer);
   // Call it after each step.
   void look(const Moment& now);
@@ -33,6 +36,7 @@ class Subscriber {
   static constexpr std::size_t kNodesMax = 4096;
 
   bool follows_any() const { return interest_.tables || !interest_.follows.empty(); }
+  void await(const Digest::Log& offered);
   void learn(const NodeId& node);
 
   Context& c_;
@@ -41,6 +45,12 @@ class Subscriber {
   std::set<NodeId> nodes_;  // nodes with a followed name, as far as known
   // An own log for tables that a gateway offered while its repair was not over.
   std::optional<LogId> unsettled_;
+  // The changes of tables that a gateway offered in this connection, until all are here.
+  struct CatchUp {
+    std::map<LogId, IntervalSet> awaited;
+    std::optional<NodeId> gateway;  // set when its answer is complete
+  };
+  std::optional<CatchUp> catch_up_;
   Duration period_{};
 };
 

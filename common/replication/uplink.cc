@@ -238,7 +238,8 @@ void Uplink::on_ack(const Moment& now, const NodeId& gateway, const Ack& ack) {
     // that it stores the log, so we can seal it.
     const bool sealed =
         log != nullptr && log->state.sealed() && log->state.sealed()->last >= item.head;
-    if (confirmed_ && former && item.head >= head && !sealed) news_.ended.push_back(item);
+    if (options_.pushes && confirmed_ && former && item.head >= head && !sealed)
+      news_.ended.push_back(item);
     if (head == 0) continue;
     LogState& state = c_.table.log(item.log).state;
     IntervalSet acked = ledger_.heard(item.log, gateway, held_there(item, state));

@@ -49,12 +49,30 @@ std::string_view notice_name(Notice::Kind kind) {
       return "peer_up";
     case Notice::Kind::peer_down:
       return "peer_down";
+    case Notice::Kind::caught_up:
+      return "tables_caught_up";
     case Notice::Kind::storage_failed:
       return "storage_failed";
     case Notice::Kind::authority_log_too_long:
       return "authority_log_too_long";
   }
   return "notice";
+}
+
+// Returns the event for programs that a notice stands for, if there is one.
+std::optional<Event> event_for(const Notice& notice) {
+  switch (notice.kind) {
+    case Notice::Kind::peer_up:
+      return Event{Event::Kind::peer_up, notice.node.to_string(), notice.detail};
+    case Notice::Kind::peer_down:
+      return Event{Event::Kind::peer_down, notice.node.to_string(), notice.detail};
+    case Notice::Kind::caught_up:
+      return Event{Event::Kind::caught_up, notice.node.to_string()};
+    case Notice::Kind::storage_failed:
+      return Event{Event::Kind::error, "", notice.detail};
+    default:
+      return std::nullopt;
+  }
 }
 
 }  // namespace
@@ -242,8 +260,24 @@ Result<Seq> Node::change(const LogId& log, UnknownOp op, const std::stop_token& 
   return done.get();
 }
 
-void Node::on_changes(std::function<void()> callback) {
-  (void)ask([&](const Moment&) { return on_changes_ = std::move(callback), true; });
+std::size_t Node::gateways_holding(Epoch epoch, Seq entry) {
+  const LogId log{replica_.self(), epoch, kTablesTrack};
+  return ask([&](const Moment&) { return replica_.gateways_holding(log, entry); }).value_or(0);
+}
+
+Result<bool> Node::import_segment(Bytes segment, Bytes certificate) {
+  const auto result = std::make_shared<std::promise<Result<bool>>>();
+  std::future<Result<bool>> done = result->get_future();
+  const auto begun = ask([&](const Moment& now) {
+    import_ = result;
+    step(now, Import{std::make_shared<const Bytes>(std::move(segment)), std::move(certificate)});
+    return true;
+  });
+  return begun ? done.get() : Error{Errc::closed, "the node has stopped"};
+}
+
+void Node::on_event(OnEvent callback) {
+  (void)ask([&](const Moment&) { return on_event_ = std::move(callback), true; });
 }
 
 void Node::on_replicated(OnReplicated callback) {
@@ -324,6 +358,7 @@ void Node::on_connected() {
 
 void Node::on_disconnected(const Error& reason) {
   post([this, reason](const Moment& now) {
+    if (on_event_) on_event_({Event::Kind::error, "", "no broker: " + reason.context});
     link_.down(reason, now.mono);
     step(now, LinkDown{});
   });
@@ -460,6 +495,7 @@ void Node::run() {
   }
   for (Parked& parked : parked_) parked.result->set_value({Errc::closed, "the node is stopping"});
   parked_.clear();
+  if (import_) import_->set_value({Errc::closed, "the node is stopping"});
   if (change_) change_->set_value({Errc::closed, "the node is stopping"});
 }
 
@@ -523,7 +559,9 @@ void Node::carry_out(const Moment& now) {
       std::exchange(change_, nullptr)
           ->set_value(changed->seq > 0 ? Result<Seq>(changed->seq) : ended);
     } else if (std::holds_alternative<TablesBehind>(*output)) {
-      if (on_changes_) on_changes_();
+      if (on_event_) on_event_({Event::Kind::change, ""});
+    } else if (auto* imported = std::get_if<Imported>(&*output)) {
+      std::exchange(import_, nullptr)->set_value(imported->stored);
     } else if (auto* replicated = std::get_if<Replicated>(&*output)) {
       const auto appended = static_cast<UtcMicros>(replicated->hlc.millis() * 1000);
       if (log::enabled(log::Level::debug)) {
@@ -618,11 +656,13 @@ void Node::listen() {
 
 // Logs a notice once per peer and minute, so that a hostile peer cannot fill the log.
 void Node::tell(const Moment& now, const Notice& notice) {
+  const std::optional<Event> event = event_for(notice);
+  if (event && on_event_) on_event_(*event);
   const std::string_view name = notice_name(notice.kind);
   const std::string peer = notice.node.to_string();
   const auto repeated = notices_.pass(std::string(name) + peer, now.mono);
   if (!repeated) return;
-  const bool good = notice.kind == Notice::Kind::peer_up || notice.kind == Notice::Kind::peer_down;
+  const bool good = event && event->kind != Event::Kind::error;
   log::event(good ? log::Level::info : log::Level::warn, name,
              {{"node", peer}, {"detail", notice.detail}, {"repeated", *repeated}});
 }

@@ -17,7 +17,7 @@
 #include "common/runtime/mailbox.h"
 #include "common/runtime/muted.h"
 #include "common/runtime/read_ahead.h"
-#include "common/runtime/shared_tables.h"
+#include "common/runtime/tables/change_log.h"
 #include "common/telemetry/rate_limit.h"
 #include "dunlin/transport.h"
 
@@ -61,7 +61,12 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
 
   LogId tables_log() override;
   Result<Seq> change(const LogId& log, UnknownOp op, const std::stop_token& stop) override;
-  void on_changes(std::function<void()> callback) override;
+  std::size_t gateways_holding(Epoch epoch, Seq entry) override;
+  Result<bool> import_segment(Bytes segment, Bytes certificate) override;
+  void on_event(OnEvent callback) override;
+  bool keeps_tables() const {
+    return options_.replica.role == Role::gateway || options_.replica.interest.tables;
+  }
 
   NodeReport report() override;
   bool revoked(const NodeId& who) override;
@@ -151,8 +156,9 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   // For the loop only.
   std::deque<Parked> parked_;  // appends that wait for room, in order
   bool flush_wanted_ = false;
-  std::shared_ptr<std::promise<Result<Seq>>> change_;  // the change that is not durable yet
-  std::function<void()> on_changes_;
+  std::shared_ptr<std::promise<Result<Seq>>> change_;   // the change that is not durable yet
+  std::shared_ptr<std::promise<Result<bool>>> import_;  // the segment that is not durable yet
+  OnEvent on_event_;
   ReadAhead ahead_;    // messages taken out of the mailbox
   Instant bulk_at_{};  // the bulk lane rests until then
   // Reads for the bulk lane, started one at a time and only while few bytes wait for the broker, so

@@ -7,11 +7,7 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
-#include <cerrno>
-#include <climits>
 #include <cstdio>
-#include <cstring>
-#include <filesystem>
 #include <thread>
 
 #include "common/base/stop_event.h"
@@ -19,11 +15,10 @@
 #include "common/query/inspect.h"
 #include "common/query/statement.h"
 #include "common/runtime/ack_watch.h"
-#include "common/runtime/change_reader.h"
 #include "common/runtime/health.h"
-#include "common/runtime/key_value_commands.h"
+#include "common/runtime/print_sql.h"
 #include "common/runtime/service_manager.h"
-#include "common/runtime/table_socket.h"
+#include "common/runtime/tables/table_request.h"
 #include "common/runtime/version.h"
 #include "common/telemetry/log.h"
 
@@ -33,13 +28,7 @@ namespace {
 
 constexpr auto kBeat = std::chrono::seconds(10);
 
-constexpr auto kQueryMax = std::chrono::minutes(1);
-// While a query runs, the writing program cannot reuse its WAL, which therefore grows.
-constexpr auto kExportMax = std::chrono::minutes(10);
-constexpr std::uint64_t kWalBytesMax = 8 * 1024 * 1024;  // twice its usual size
 constexpr Duration kAcksEvery = std::chrono::minutes(1);
-
-constexpr int kWatchEveryMs = 50;
 
 constexpr const char* kDatabase = "/log.db";
 
@@ -179,95 +168,22 @@ int healthcheck(const std::string& data_dir) {
   return health->store_writable ? kOk : kFailure;
 }
 
-// Prints the result of a read-only query. The daemon may be running or not.
-int print_table(const Result<query::Table>& table, const std::string& format) {
-  if (!table.ok()) return fail(table.error());
-  const std::string text = format == "json"  ? query::format_json(*table) + "\n"
-                           : format == "csv" ? query::format_csv(*table)
-                                             : query::format_text(*table);
-  std::fwrite(text.data(), 1, text.size(), stdout);
-  return kOk;
-}
-
-// Writes to standard output. Gives up at `deadline`, or when a slow reader makes the WAL grow too
-// much.
-Result<void> print(std::string_view text, std::chrono::steady_clock::time_point deadline,
-                   const std::string& database) {
-  while (!text.empty()) {
-    if (std::chrono::steady_clock::now() > deadline)
-      return {Errc::timeout, "the reader of the output took too long"};
-    pollfd out{STDOUT_FILENO, POLLOUT, 0};
-    if (::poll(&out, 1, 1000) == 0) {
-      std::error_code none;
-      const std::uintmax_t wal = std::filesystem::file_size(database + "-wal", none);
-      if (!none && wal > kWalBytesMax)
-        return {
-            Errc::backpressure,
-            "the reader of the output is so slow that the database grows; write to a file first"};
-      continue;
-    }
-    // A writable pipe accepts PIPE_BUF bytes without blocking.
-    const ssize_t taken =
-        ::write(STDOUT_FILENO, text.data(), std::min<std::size_t>(text.size(), PIPE_BUF));
-    if (taken > 0) text.remove_prefix(static_cast<std::size_t>(taken));
-    if (taken < 0 && errno != EINTR && errno != EAGAIN)
-      return {Errc::io, std::string("cannot write to standard output: ") + std::strerror(errno)};
-  }
+// Reads the database, or lets the running program change its tables.
+Result<void> run_sql(const std::string& data_dir, const std::string& sql,
+                     const std::string& format) {
+  if (query::statement_of(sql).kind == query::Statement::Kind::reads)
+    return print_query(data_dir + kDatabase, sql, format);
+  DUNLIN_ASSIGN(const SqlValues answer, ask_tables(data_dir, {"write", sql}));
+  print_written(item_of<std::int64_t>(answer, 0), item_of<std::int64_t>(answer, 1), format);
   return {};
-}
-
-// Prints all rows as they are found, for programs; or a limited number as a table, for people.
-int run_sql(const std::string& database, const std::string& sql, const std::string& format) {
-  Result<query::Reader> reader = query::Reader::open(database);
-  if (!reader.ok()) return fail(reader.error());
-  if (format == "text") return print_table(reader->query(sql, {}, {.time_max = kQueryMax}), format);
-  const auto deadline = std::chrono::steady_clock::now() + kExportMax;
-  query::PartFormatter formatter(format == "json");
-  bool begun = false;
-  Result<void> done = reader->export_rows(sql, kExportMax, [&](const query::Table& part) {
-    begun = true;
-    return print(formatter.part(part), deadline, database);
-  });
-  if (done.ok()) done = print(formatter.end() + (format == "json" ? "\n" : ""), deadline, database);
-  if (done.ok()) return kOk;
-  if (begun) std::fprintf(stderr, "The result is incomplete.\n");
-  return fail(done.error());
-}
-
-// Lets the running program change its tables.
-int run_write(const std::string& data_dir, const std::string& sql, const std::string& format) {
-  const Result<SharedTables::Written> written = ask_to_write(data_dir, sql);
-  if (!written.ok()) return fail(written.error());
-  const bool json = format == "json";
-  std::printf(json ? "{\"changed\":%zu,\"entry\":%llu}\n" : "%zu rows changed\n", written->rows,
-              static_cast<unsigned long long>(written->entry));
-  return kOk;
-}
-
-// Prints the events of a table until the reader of the output ends. Reads tables.db, so the program
-// may run or not.
-int run_watch(const std::string& data_dir, const std::string& table, std::string cursor) {
-  ChangeReader reader(data_dir);
-  for (bool begun = false;; begun = true) {
-    Result<RowEvents> read = reader.read(table, cursor);
-    if (!read.ok() && read.error().code == Errc::compacted) read = reader.read(table, "");
-    // Later errors pass: the program builds its tables again.
-    if (!read.ok() && !begun) return fail(read.error());
-    const bool news = read.ok() && !read->events.empty();
-    if (read.ok()) cursor = read->cursor;
-    for (std::size_t i = 0; news && i < read->events.size(); ++i)
-      std::puts(read->events[i].json.c_str());
-    std::fflush(stdout);
-    pollfd out{STDOUT_FILENO, 0, 0};  // reports only that the reader is gone
-    if (::poll(&out, 1, news ? 0 : kWatchEveryMs) > 0) return kOk;
-  }
 }
 
 int print_status(const std::string& data_dir, const std::string& format) {
   const Result<Health> health = ask_health(data_dir);
   if (health.ok() && (!health->broker_reason.empty() || health->readings_refused > 0))
     std::fprintf(stderr, "%s\n", describe(*health).c_str());
-  return print_table(query::inspect(data_dir + kDatabase), format);
+  const Result<void> done = print_result(query::inspect(data_dir + kDatabase), format);
+  return done.ok() ? kOk : fail(done.error());
 }
 
 }  // namespace
@@ -364,15 +280,9 @@ int run_program(const Program& program, int argc, char** argv) {
       "sql", "Run an SQL statement: read the database, or let the running program change tables");
   std::string sql;
   sql_command->add_option("query", sql, "SQL statement")->required();
-  KeyValueCommands key_values(with_config);
-  CLI::App* watch_command =
-      with_config("watch", "Print each change of a replicated table as a line of JSON");
-  std::string table, cursor;
-  watch_command->add_option("table", table, "Name of the table")->required();
-  watch_command->add_option("--after", cursor, "Begin after the event with this id");
   std::string format = "text";
   bool json = false;
-  for (CLI::App* command : {status_command, sql_command, key_values.get, key_values.keys}) {
+  for (CLI::App* command : {status_command, sql_command}) {
     command->add_option("--format", format, "text, csv or json (default: text)")
         ->check(CLI::IsMember({"text", "csv", "json"}));
     command->add_flag("--json", json, "The same as --format json");
@@ -401,12 +311,10 @@ int run_program(const Program& program, int argc, char** argv) {
   const std::optional<std::string> data_dir = data_dir_of(path);
   if (!data_dir) return health_command->parsed() ? kFailure : kUsage;
   if (health_command->parsed()) return healthcheck(*data_dir);
-  if (watch_command->parsed()) return run_watch(*data_dir, table, cursor);
   if (json) format = "json";
   if (status_command->parsed()) return print_status(*data_dir, format);
-  if (key_values.parsed()) return key_values.run(*data_dir, format);
-  const bool reads = query::statement_of(sql).kind == query::Statement::Kind::reads;
-  return reads ? run_sql(*data_dir + kDatabase, sql, format) : run_write(*data_dir, sql, format);
+  const Result<void> done = run_sql(*data_dir, sql, format);
+  return done.ok() ? kOk : fail(done.error());
 }
 
 }  // namespace dunlin::runtime

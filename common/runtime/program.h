@@ -12,7 +12,7 @@
 namespace dunlin::runtime {
 
 // The command line that dunlin-agent and dunlin-gateway share: run, check, healthcheck, status,
-// sql, put, get, del, keys and version. Exit codes: 0 ok, 1 failure, 2 wrong usage or
+// sql and version. Exit codes: 0 ok, 1 failure, 2 wrong usage or
 // configuration.
 struct Program {
   // Runs as `NAME --config FILE ARGUMENTS...`; returns the exit code.

@@ -1,6 +1,6 @@
 dunlin_library(table
   SOURCES
-    access.cc change.cc change_list.cc definition.cc folder.cc guard.cc local_change.cc
+    access.cc change.cc change_list.cc definition.cc describe.cc folder.cc guard.cc local_change.cc
     merge.cc parse_definitions.cc restatement.cc schema.cc store.cc tables.cc value.cc write.cc
   DEPS dunlin::storage dunlin::codec dunlin::log)
 # sqlite3.h declares the session extension only on request.

@@ -78,6 +78,9 @@ struct KnownTable {
   std::vector<std::string> columns;  // with those of the key
 };
 
+// Returns the statements of a text, without semicolons and without comments around them.
+std::vector<std::string_view> split_statements(std::string_view sql);
+
 // Parses CREATE TABLE, CREATE INDEX or ALTER TABLE ... ADD COLUMN. The words COUNTER, MAX and MIN
 // in a column's type choose its rule. After the closing parenthesis of a table may stand `WRITERS
 // gateways|operator|owner` and `MERGE versions|gateways`. Returns `invalid_argument` with the

@@ -31,12 +31,14 @@ Result<Folder::Outcome> Folder::fold(const ChangeBytes& bytes) {
   ++looked_at_;
   const Result<Change> change = decode_change(bytes.cbor);
   if (!change.ok()) {
-    return change.error().code == Errc::unsupported ? Outcome::waits : Outcome::refused;
+    return change.error().code == Errc::unsupported ? Outcome::waits
+                                                    : refuse(change.error().context);
   }
   looked_at_ += change->definitions.size();
   for (const Change::Part& part : change->parts) looked_at_ += part.rows.size();
   const LogId& log = change->restates ? *change->restates : author_.log;
-  if (log.node != author_.log.node && author_.role != Role::fleet_operator) return Outcome::refused;
+  if (log.node != author_.log.node && author_.role != Role::fleet_operator)
+    return refuse("only the operator restates the log of another node");
   DUNLIN_ASSIGN(const Outcome definitions, define(*change));
   if (definitions != Outcome::folded) return definitions;
   std::vector<Target> targets;
@@ -52,16 +54,23 @@ Result<Folder::Outcome> Folder::fold(const ChangeBytes& bytes) {
   return Outcome::folded;
 }
 
+Folder::Outcome Folder::refuse(const std::string& reason) {
+  store_.note(Event::Kind::refused, author_.log.node.to_string(), reason);
+  return Outcome::refused;
+}
+
 Result<Folder::Outcome> Folder::define(const Change& change) {
-  if (!change.definitions.empty() && !author_.may_define) return Outcome::refused;
+  if (!change.definitions.empty() && !author_.may_define)
+    return refuse("the node may not define tables");
   for (const Change::Defined& defined : change.definitions) {
     const Result<bool> added = store_.schema().add(defined.definition, defined.time);
     if (added.ok()) {
       defined_ = defined_ || *added;
+      if (*added) store_.note(Event::Kind::schema, author_.log.node.to_string());
     } else if (added.error().code == Errc::not_found) {
       return Outcome::waits;
     } else if (added.error().code == Errc::invalid_argument) {
-      return Outcome::refused;
+      return refuse(added.error().context);
     } else {
       return added.error();
     }
@@ -82,7 +91,9 @@ Result<Folder::Outcome> Folder::resolve(const Change& change, std::vector<Target
   }
   for (std::size_t i = 0; i < targets.size(); ++i) {
     for (const Change::Row& row : change.parts[i].rows) {
-      if (!is_valid(change, row, targets[i])) return Outcome::refused;
+      if (is_valid(change, row, targets[i])) continue;
+      return refuse(targets[i].table->name + " [" + key_text(row.key) +
+                    "]: the node may not write this row, or a value does not fit its column");
     }
   }
   return Outcome::folded;
@@ -158,6 +169,7 @@ Result<void> Folder::list_change(const Change& change, const Change::Row& row, c
                                  const std::vector<Value>* before,
                                  const std::vector<Value>* after) {
   if (before == after || (before != nullptr && after != nullptr && *before == *after)) return {};
+  store_.note(Event::Kind::change, table.name);
   if (store_.changes().is_news(change.time))
     return store_.changes().add(table, row.key, before, after, log_, change.time);
   // One reset is enough, because readers see the whole transaction at once.

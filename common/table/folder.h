@@ -32,6 +32,7 @@ class Folder {
     std::vector<std::size_t> columns;  // indexes into Table::columns
   };
 
+  Outcome refuse(const std::string& reason);
   Result<Outcome> define(const Change& change);
   // Finds the tables and columns, and checks the rights and types of all rows.
   Result<Outcome> resolve(const Change& change, std::vector<Target>& targets);

@@ -50,6 +50,8 @@ const char* Guard::refuse(int action, std::string_view first, std::string_view s
     case SQLITE_INSERT:
     case SQLITE_UPDATE:
     case SQLITE_DELETE:
+      // json_each() asks for this permission but writes nothing. SQLite refuses real updates.
+      if (action == SQLITE_UPDATE && first == "sqlite_master") return nullptr;
       if (first.starts_with("sqlite_")) return kOnlyRows;  // a definition begins like this
       return internal || first == "conflicts" ? "this table is read-only" : nullptr;
     case SQLITE_PRAGMA:

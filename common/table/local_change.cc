@@ -186,6 +186,7 @@ Result<Change> LocalChange::build(UtcMicros now) {
     Change::Row out;
     DUNLIN_ASSIGN(const bool changed, stamp(row, change.time, out));
     if (!changed) continue;
+    store_.note(Event::Kind::change, row.table->name);
     DUNLIN_TRY(store_.changes().add(
         *row.table, row.key, row.action == SQLITE_INSERT ? nullptr : &row.before,
         row.action == SQLITE_DELETE ? nullptr : &row.after, log_, change.time));

@@ -338,6 +338,20 @@ Result<std::vector<Definition>> parse_column(Connection& db, const std::string& 
 
 }  // namespace
 
+std::vector<std::string_view> split_statements(std::string_view sql) {
+  std::vector<std::string_view> statements;
+  std::optional<std::size_t> begin;
+  for (const Word& word : words_of(sql)) {
+    if (!word.quoted && word.text == ";") {
+      begin.reset();
+      continue;
+    }
+    if (!begin) begin = word.begin, statements.emplace_back();
+    statements.back() = sql.substr(*begin, word.end - *begin);
+  }
+  return statements;
+}
+
 Result<std::vector<Definition>> parse_definitions(std::string_view sql,
                                                   std::span<const KnownTable> known) {
   const std::vector<Word> words = words_of(sql);
@@ -350,7 +364,7 @@ Result<std::vector<Definition>> parse_definitions(std::string_view sql,
   const std::string text(sql);
   Result<std::vector<Definition>> out = cannot_merge(
       "a schema has CREATE TABLE, CREATE INDEX and ALTER TABLE ... ADD COLUMN; triggers, views and"
-      " other statements do not merge");
+      " other statements do not merge, and rows need a write of their own");
   if (is(words, 0, "create") && is(words, 1, "table")) {
     out = parse_table(db, text, words);
   } else if (is(words, 0, "create") && (is(words, 1, "index") || is(words, 1, "unique"))) {

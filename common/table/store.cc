@@ -239,7 +239,15 @@ Result<std::vector<std::vector<Value>>> Store::twins(Table& table, std::size_t u
   }
 }
 
+void Store::note(Event::Kind kind, const std::string& subject, const std::string& detail) {
+  const auto same = [&](const Event& e) {
+    return e.kind == kind && e.subject == subject && e.detail == detail;
+  };
+  if (std::ranges::none_of(events_, same)) events_.push_back({kind, subject, detail});
+}
+
 Result<void> Store::add_conflict(const Conflict& conflict) {
+  note(Event::Kind::conflict, conflict.table, "[" + conflict.row + "] " + conflict.column);
   const std::string lost_node = logs_[conflict.lost_stamp.log].node.to_string();
   const std::string kept_node = logs_[conflict.kept_stamp.log].node.to_string();
   const Value lost = shortened(conflict.lost, kConflictValueBytesMax);

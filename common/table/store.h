@@ -7,6 +7,7 @@
 #include "common/table/change.h"
 #include "common/table/change_list.h"
 #include "common/table/schema.h"
+#include "dunlin/event.h"
 
 namespace dunlin::table {
 
@@ -56,6 +57,10 @@ class Store {
   // Adds a line to the table `conflicts`, which keeps the newest 10,000. Cuts long values.
   Result<void> add_conflict(const Conflict& conflict);
 
+  // Collects the events of the open transaction. An event that comes again counts once.
+  void note(Event::Kind kind, const std::string& subject, const std::string& detail = {});
+  std::vector<Event> take_events() { return std::exchange(events_, {}); }
+
  private:
   explicit Store(storage::Connection db) : db_(std::move(db)), schema_(db_), changes_(db_) {}
   Result<void> create();
@@ -64,6 +69,7 @@ class Store {
   storage::Connection db_;
   Schema schema_;
   ChangeList changes_;
+  std::vector<Event> events_;
   std::vector<LogId> logs_;  // by local number; 0 is no log
   std::map<LogId, std::uint32_t> numbers_;
   storage::Statement select_state_, upsert_state_, insert_conflict_, select_cursor_, update_cursor_;

@@ -5,7 +5,9 @@
 #include "common/base/sha256.h"
 #include "common/codec/varint.h"
 #include "common/log/limits.h"
+#include "common/storage/regexp.h"
 #include "common/storage/set_aside.h"
+#include "common/table/describe.h"
 #include "common/table/folder.h"
 
 namespace dunlin::table {
@@ -73,6 +75,7 @@ Result<void> Tables::prepare() {
                               nullptr, nullptr) != SQLITE_OK) {
     return storage::sqlite_error(db, "cannot add dunlin_id()");
   }
+  DUNLIN_TRY(storage::register_regexp(store_->db()));
   guard_.install(db);
   DUNLIN_TRY(begin(Scope::structure));
   DUNLIN_TRY(store_->number_of(self_.log));
@@ -90,6 +93,7 @@ Result<void> Tables::begin(Scope scope) {
   DUNLIN_ASSIGN(storage::Transaction transaction, storage::Transaction::begin(store_->db()));
   transaction_.emplace(std::move(transaction));
   scope_ = scope;
+  (void)store_->take_events();  // of a transaction that was rolled back
   return {};
 }
 
@@ -126,8 +130,24 @@ Result<void> Tables::commit(Seq seq) {
     roll_back();
     return done;
   }
-  transaction_.reset();
+  committed();
   return {};
+}
+
+void Tables::committed() {
+  transaction_.reset();
+  for (const Event& event : store_->take_events()) {
+    if (on_event_) on_event_(event);
+  }
+}
+
+SqlResult Tables::describe(const Written& written) {
+  SqlResult result{{"table", "key", "change"}, {}};
+  const Result<Change> change = decode_change(written.op ? ByteView(written.op->cbor) : ByteView());
+  if (!change.ok()) return result;  // nothing changed
+  for (const RowText& row : table::describe(*change, self_, store_->schema()))
+    result.rows.push_back({row.table, row.key, row.change});
+  return result;
 }
 
 Result<Written> Tables::finish(const Result<Change>& change) {
@@ -155,16 +175,20 @@ Result<Written> Tables::define(std::string_view sql, UtcMicros now) {
 
 Result<Change> Tables::apply_definitions(std::string_view sql, UtcMicros now) {
   Schema& schema = store_->schema();
-  DUNLIN_ASSIGN(const std::vector<Definition> definitions, parse_definitions(sql, schema.known()));
   Change change{.time = std::max<UtcMicros>(now, 1)};
   statements_.clear();
-  for (const Definition& definition : definitions) {
-    DUNLIN_TRY(check_own(schema, definition));
-    DUNLIN_ASSIGN(const std::optional<UtcMicros> known, schema.time_of(id_of(definition)));
-    if (known) continue;  // no log would tell others of another time
-    DUNLIN_TRY(schema.add(definition, change.time));
-    change.definitions.push_back({definition, change.time});
+  for (const std::string_view statement : split_statements(sql)) {
+    DUNLIN_ASSIGN(const std::vector<Definition> definitions,
+                  parse_definitions(statement, schema.known()));
+    for (const Definition& definition : definitions) {
+      DUNLIN_TRY(check_own(schema, definition));
+      DUNLIN_ASSIGN(const std::optional<UtcMicros> known, schema.time_of(id_of(definition)));
+      if (known) continue;  // no log would tell others of another time
+      DUNLIN_TRY(schema.add(definition, change.time));
+      change.definitions.push_back({definition, change.time});
+    }
   }
+  store_->note(Event::Kind::schema, self_.log.node.to_string());
   return change;
 }
 
@@ -220,7 +244,7 @@ Result<Folded> Tables::fold(const Author& author, std::uint64_t rollbacks,
     return transaction_->commit();
   }();
   if (!all.ok()) return roll_back(), all.error();
-  transaction_.reset();
+  committed();
   if (folded.defined) statements_.clear();
   if (missed_ && author.log == self_.log && folded.taken.contains(*missed_)) missed_.reset();
   return folded;

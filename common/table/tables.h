@@ -9,6 +9,7 @@
 #include "common/table/access.h"
 #include "common/table/guard.h"
 #include "common/table/restatement.h"
+#include "dunlin/sql.h"
 
 namespace dunlin::table {
 
@@ -75,8 +76,12 @@ class Tables {
     return store_->changes().begin(mark, now);
   }
 
-  // Runs one definition (parse_definitions()). Like write(), leaves the transaction open if there
-  // is an `op`.
+  // Sets a function that runs after each commit, for changes, conflicts, new definitions and
+  // refused changes of other nodes.
+  void on_event(OnEvent callback) { on_event_ = std::move(callback); }
+
+  // Runs definitions, separated by semicolons (parse_definitions()). Like write(), leaves the
+  // transaction open if there is an `op`.
   Result<Written> define(std::string_view sql, UtcMicros now);
   // Runs statements in one transaction. If rows changed, the transaction stays open until commit()
   // or roll_back(); until then, other calls return `backpressure`. Errors leave nothing behind, and
@@ -85,6 +90,8 @@ class Tables {
   // that is wrong or not allowed.
   Result<Written> write(std::span<const Sql> statements, UtcMicros now);
   Result<Written> write(const Sql& statement, UtcMicros now) { return write({&statement, 1}, now); }
+  // Describes the write of the open transaction, in the columns `table`, `key` and `change`.
+  SqlResult describe(const Written& written);
   // Commits the open transaction. `seq` is the number that the own log gave to the entry. A write
   // whose commit fails must not be repeated (see above).
   Result<void> commit(Seq seq);
@@ -113,6 +120,7 @@ class Tables {
   Result<void> begin(Scope scope);
   // Returns `backpressure` while the tables lack an entry of the own log.
   Result<void> check_complete() const;
+  void committed();
   Result<void> run(const Sql& sql);
   Result<Change> record(std::span<const Sql> statements, UtcMicros now);
   Result<Change> apply_definitions(std::string_view sql, UtcMicros now);
@@ -122,6 +130,7 @@ class Tables {
   Result<std::optional<UnknownOp>> restate_step(const RestatePolicy& policy);
 
   Author self_;
+  OnEvent on_event_;
   // Makes ids for rows without one. They grow with time, and hardly ever meet those of other logs.
   struct Ids {
     std::uint64_t log = 0;  // 21 bits that stand for the own log

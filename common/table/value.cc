@@ -45,8 +45,8 @@ std::string to_text(const Value& value) {
     case Value::Kind::integer:
       return std::to_string(value.number);
     case Value::Kind::real:
-      text = std::to_string(std::bit_cast<double>(value.number));
-      break;
+      text.resize(32);
+      return sqlite3_snprintf(32, text.data(), "%!.15g", std::bit_cast<double>(value.number));
     case Value::Kind::text:
       text = value.bytes;
       break;

@@ -79,28 +79,29 @@ Result<Change> Tables::record(std::span<const Sql> statements, UtcMicros now) {
 
 // Runs the statements of a text one after the other.
 Result<void> Tables::run(const Sql& sql) {
+  std::size_t used = 0;  // a statement may need only the first values
   for (std::string_view rest = without_blanks(sql.text); !rest.empty();) {
     auto known = statements_.find(rest);
     if (known == statements_.end()) {
       if (statements_.size() >= kStatementsMax) statements_.clear();
       DUNLIN_ASSIGN(storage::Statement statement, store_->db().prepare(rest));
-      if (!statement.prepared()) return {};  // a comment
+      if (!statement.prepared()) break;  // a comment
       known = statements_.emplace(std::string(rest), std::move(statement)).first;
     }
     sqlite3_stmt* raw = known->second.raw();
-    if (static_cast<std::size_t>(sqlite3_bind_parameter_count(raw)) != sql.values.size()) {
-      return {Errc::invalid_argument, "the statement has " +
-                                          std::to_string(sqlite3_bind_parameter_count(raw)) +
-                                          " parameters, and " + std::to_string(sql.values.size()) +
-                                          " values were given: " + std::string(rest)};
-    }
-    for (std::size_t i = 0; i < sql.values.size(); ++i) {
+    const auto parameters = static_cast<std::size_t>(sqlite3_bind_parameter_count(raw));
+    used = std::max(used, parameters);
+    if (used > sql.values.size()) break;
+    for (std::size_t i = 0; i < parameters; ++i) {
       bind_value(raw, static_cast<int>(i + 1), sql.values[i]);
     }
     DUNLIN_TRY(known->second.run());
     rest = without_blanks(rest.substr(std::strlen(sqlite3_sql(raw))));
   }
-  return {};
+  if (used == sql.values.size()) return {};
+  return {Errc::invalid_argument, "the statement has " + std::to_string(used) +
+                                      " parameters, and " + std::to_string(sql.values.size()) +
+                                      " values were given: " + sql.text};
 }
 
 }  // namespace dunlin::table

@@ -10,8 +10,7 @@
 #include "common/base/wall_clock.h"
 #include "common/query/query.h"
 #include "common/runtime/node.h"
-#include "common/runtime/table_service.h"
-#include "common/runtime/table_socket.h"
+#include "common/runtime/tables/table_service.h"
 #include "common/storage/log_store.h"
 #include "dunlin/database.h"
 #include "tests/bench/byte_counter.h"
@@ -90,8 +89,7 @@ class LocalNode {
     return {};
   }
   Result<void> write(const std::string& sql, std::int64_t parameter) {
-    const query::Value values[] = {parameter};
-    const auto written = tables_->write(sql, values);
+    const auto written = tables_->write(sql, {parameter});
     return written.ok() ? Result<void>{} : written.error();
   }
   Result<void> define(const std::string& sql) {
@@ -237,7 +235,7 @@ class TwoAgents {
   // Returns the milliseconds from the call until `question` returns 1 at the other agent.
   Result<double> change(const std::string& sql, const std::string& question) {
     const auto begin = steady_clock::now();
-    const auto written = runtime::ask_to_write(writer_->data_dir(), sql);
+    const auto written = SharedTables::connect(writer_->data_dir())->write(sql);
     if (!written.ok()) return written.error();
     while (!holds(seen_, question)) {
       if (seconds_since(begin) > 20) return {Errc::timeout, "a change did not arrive: " + sql};

@@ -1,5 +1,6 @@
 // Gateways and an agent share tables: they write offline, meet, and have the same rows. Uses real
 // programs and a mosquitto with access rights.
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <atomic>
@@ -8,6 +9,9 @@
 #include <iterator>
 #include <thread>
 
+#include "common/storage/sqlite.h"
+#include "dunlin/tables.h"
+#include "tests/support/event_list.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fleet.h"
 
@@ -16,6 +20,7 @@ namespace {
 
 using test::eventually;
 using test::Member;
+using testing::HasSubstr;
 
 // Returns what `sql` prints.
 std::string run(const Member& member, const std::string& sql) {
@@ -31,6 +36,9 @@ std::string rows(const Member& member) {
   return text == nullptr ? "" : *text;
 }
 
+// A change that was lost on its way waits for the next Digest or Follow.
+constexpr auto kTwoDigests = std::chrono::seconds(100);
+
 class Tables {
  public:
   explicit Tables(test::Fleet& fleet)
@@ -42,11 +50,17 @@ class Tables {
   // Waits until all that keep tables have these rows.
   testing::AssertionResult all_have(const std::string& wanted) {
     for (const Member* const member : {&north, &south, &van}) {
-      if (!eventually([&] { return rows(*member) == wanted; }))
+      if (!eventually([&] { return rows(*member) == wanted; }, kTwoDigests))
         return testing::AssertionFailure() << member->name() << " has " << rows(*member) << "\n"
                                            << member->log();
     }
     return testing::AssertionSuccess();
+  }
+
+  testing::AssertionResult fill() {
+    run(north, "CREATE TABLE stock(item TEXT PRIMARY KEY, amount INTEGER COUNTER, place TEXT)");
+    run(north, "INSERT INTO stock VALUES('fuse', 10, 'shelf')");
+    return all_have("fuse 10 shelf");
   }
 
   Member &north, &south, &van, &pump;
@@ -60,21 +74,21 @@ TEST(SharedTables, MeetAfterWritesOffline) {
       "CREATE TABLE stock(item TEXT PRIMARY KEY, amount INTEGER COUNTER, place TEXT)";
   EXPECT_NE(run(tables.van, create).find("may not define"), std::string::npos);
   EXPECT_EQ(run(tables.north, create), "0 rows changed\n");
-  EXPECT_EQ(run(tables.north, "INSERT INTO stock VALUES('fuse', 10, 'shelf')"), "1 rows changed\n");
+  EXPECT_EQ(run(tables.north, "INSERT INTO stock VALUES('fuse', 10, 'shelf')"), "1 row changed\n");
   ASSERT_TRUE(tables.all_have("fuse 10 shelf"));
 
   fleet.broker().kill();
   // The van dies while somebody takes fuses. The last one may count although nobody was told so.
   std::atomic<int> taken = 0;
   std::thread taking([&] {
-    while (run(tables.van, "UPDATE stock SET amount = amount - 1") == "1 rows changed\n") ++taken;
+    while (run(tables.van, "UPDATE stock SET amount = amount - 1") == "1 row changed\n") ++taken;
   });
   EXPECT_TRUE(eventually([&] { return taken >= 5; }));
   tables.van.kill();
   taking.join();
   DUNLIN_ASSERT_OK(tables.van.start());
   EXPECT_EQ(run(tables.van, "UPDATE stock SET amount = amount - 100, place = 'van'"),
-            "1 rows changed\n");
+            "1 row changed\n");
   const std::int64_t left = tables.van.sql_integer("SELECT amount FROM stock");
   EXPECT_LE(left, 10 - taken - 100);
   EXPECT_GE(left, 10 - taken - 101);
@@ -97,23 +111,23 @@ TEST(SharedTables, AnAgentPutsAKeyThatTheFleetReads) {
   const Tables tables(fleet);
   DUNLIN_ASSERT_OK(fleet.start());
   const auto get = [](const Member& member, const std::string& key) {
-    return member.command({"get", key});
+    return member.dunlin({"get", key});
   };
-  EXPECT_EQ(tables.van.command({"put", "config/interval", "-10s"}).code, 0);
-  EXPECT_EQ(tables.van.command({"put", "other", "1"}).code, 0);
+  EXPECT_EQ(tables.van.dunlin({"put", "config/interval", "-10s"}).code, 0);
+  EXPECT_EQ(tables.van.dunlin({"put", "other", "1"}).code, 0);
   EXPECT_EQ(get(tables.van, "config/interval").text, "-10s");
   // A later write may arrive before an earlier one.
-  EXPECT_TRUE(eventually(
-      [&] { return tables.north.command({"keys"}).text == "config/interval\nother\n"; }));
+  EXPECT_TRUE(
+      eventually([&] { return tables.north.dunlin({"keys"}).text == "config/interval\nother\n"; }));
   EXPECT_EQ(get(tables.north, "other").text, "1");
   EXPECT_EQ(get(tables.north, "config/interval").text, "-10s");
-  EXPECT_EQ(tables.north.command({"keys", "config/"}).text, "config/interval\n");
+  EXPECT_EQ(tables.north.dunlin({"keys", "config/"}).text, "config/interval\n");
   EXPECT_EQ(test::http_get(tables.north.http_port(), "/v1/kv/other")->body, "1");
 
-  EXPECT_EQ(tables.north.command({"del", "config/interval"}).code, 0);
+  EXPECT_EQ(tables.north.dunlin({"del", "config/interval"}).code, 0);
   EXPECT_TRUE(eventually([&] { return get(tables.van, "config/interval").code == 1; }));
   EXPECT_EQ(get(tables.van, "config/interval").text, "");
-  EXPECT_EQ(tables.van.command({"keys", "--json"}).text,
+  EXPECT_EQ(tables.van.dunlin({"keys", "--json"}).text,
             "{\"columns\":[\"key\"],\"rows\":[[\"other\"]],\"truncated\":false}\n");
   EXPECT_NE(get(tables.pump, "other").text.find("keeps no tables"), std::string::npos);
 }
@@ -140,8 +154,8 @@ TEST(SharedTables, ProgramsFollowTheChangesOfOtherNodes) {
     });
   };
   auto watch =
-      test::ChildProcess::start({.program = test::built_program("dunlin-gateway"),
-                                 .args = {"watch", "stock", "--config", tables.north.config()},
+      test::ChildProcess::start({.program = test::built_program("dunlin"),
+                                 .args = {"watch", "stock", "--data-dir", tables.north.data_dir()},
                                  .output_file = output});
   ASSERT_TRUE(watch.ok());
   ASSERT_TRUE(printed("reset"));
@@ -154,6 +168,188 @@ TEST(SharedTables, ProgramsFollowTheChangesOfOtherNodes) {
   ASSERT_TRUE(event.ok());
   EXPECT_NE(event->body.find(row), std::string::npos) << event->body;
   EXPECT_TRUE(printed(row));
+}
+
+TEST(SharedTables, AWriteWaitsForGatewaysOrStaysInTheOutbox) {
+  DUNLIN_FLEET(fleet);
+  Member& first = fleet.add_gateway({.name = "first"});
+  fleet.add_gateway({.name = "second"});
+  Member& van = fleet.add_agent("van", {.more = "[tables]\n"});
+  DUNLIN_ASSERT_OK(fleet.start());
+  for (const Member* const writer : {&van, &first}) {
+    EXPECT_EQ(writer->dunlin({"put", writer->name(), "1", "--wait", "gateways=2"}).code, 0);
+    for (const auto& gateway : fleet.gateways())
+      EXPECT_EQ(
+          gateway->sql_integer("SELECT sum(segments) FROM logs WHERE track = 2 AND node = x'" +
+                               writer->node() + "'"),
+          1);
+  }
+  const auto outbox = [&] { return van.dunlin({"outbox", "--format", "csv"}).text; };
+  const std::string empty = outbox();
+  EXPECT_THAT(empty, testing::MatchesRegex("time,table,key,change\r?\n"));
+  EXPECT_EQ(van.dunlin({"put", "typo", "1", "--wait", "2"}).code, 2);
+  EXPECT_EQ(van.dunlin({"get", "typo"}).code, 1);
+
+  fleet.broker().kill();
+  const auto late = van.dunlin({"put", "late", "1", "--wait", "gateways=1", "--timeout", "50ms"});
+  EXPECT_EQ(late.code, 1);
+  EXPECT_THAT(late.text, HasSubstr("do not repeat it; 0 of 1 gateways"));
+  EXPECT_THAT(outbox(), HasSubstr(",kv,late,value = 1"));
+  const auto post = [&](const std::string& more) {
+    return test::http_post(first.http_port(), "/v1/sql",
+                           R"({"sql": "DELETE FROM kv WHERE key = 'first'", )" + more + "}")
+        .value();
+  };
+  EXPECT_EQ(post(R"("dryrun": true)").status, 400);
+  EXPECT_THAT(post(R"("dry_run": true)").body, HasSubstr(R"(["kv","first","deleted"])"));
+  EXPECT_EQ(post(R"("wait_gateways": 2)").status, 202);
+  DUNLIN_ASSERT_OK(fleet.broker().restart());
+  EXPECT_TRUE(eventually([&] { return outbox() == empty; }, std::chrono::seconds(60))) << outbox();
+}
+
+TEST(SharedTables, AProgramHearsOfPeersAndConflicts) {
+  DUNLIN_FLEET(fleet);
+  Tables tables(fleet);
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(tables.fill());
+  const auto south = SharedTables::connect(tables.south.data_dir());
+  test::EventList at_gateway(*south);
+  tables.pump.kill();
+  EXPECT_TRUE(at_gateway.gets(Event::Kind::peer_down, tables.pump.node()));
+  fleet.broker().kill();
+  EXPECT_TRUE(at_gateway.gets(Event::Kind::error, "", "no broker"));
+  run(tables.van, "UPDATE stock SET place = 'van'");
+  run(tables.south, "UPDATE stock SET place = 'cellar'");
+  run(tables.south, "ALTER TABLE stock ADD COLUMN colour TEXT");
+  const auto van = SharedTables::connect(tables.van.data_dir());
+  test::EventList events(*van);
+  DUNLIN_ASSERT_OK(fleet.broker().restart());
+  EXPECT_TRUE(events.gets(Event::Kind::peer_up, tables.south.node()));
+  EXPECT_TRUE(events.gets(Event::Kind::caught_up, tables.south.node()));
+  EXPECT_EQ(rows(tables.van), "fuse 10 cellar");
+  EXPECT_TRUE(events.gets(Event::Kind::conflict, "stock", "[fuse] place"));
+  EXPECT_TRUE(events.gets(Event::Kind::schema, tables.south.node()));
+}
+
+TEST(SharedTables, LogsShrinkAndAReflashedAgentGetsItsOwnRowsBack) {
+  DUNLIN_FLEET(fleet);
+  Tables tables(fleet);
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(tables.fill());
+  const auto van = SharedTables::connect(tables.van.data_dir());
+  DUNLIN_ASSERT_OK(van->write("UPDATE stock SET amount = amount - 3"));
+  for (int i = 0; i < 50; ++i)
+    DUNLIN_ASSERT_OK(van->write("REPLACE INTO kv VALUES('photo', randomblob(30000))"));
+  for (const Member* const member : {&tables.van, &tables.south, &tables.north}) {
+    EXPECT_TRUE(eventually(
+        [&] {
+          (void)van->write("REPLACE INTO kv VALUES('tick', random())");  // stores the Acks, too
+          return member->sql_integer(
+                     "SELECT min(first) FROM segments JOIN logs l ON l.id = log WHERE track = 2 "
+                     "AND node = x'" +
+                     tables.van.node() + "'") > 40;
+        },
+        std::chrono::seconds(90)))
+        << member->name();
+  }
+  tables.van.stop();
+  for (const char* file : {"/log.db", "/tables.db"})
+    DUNLIN_ASSERT_OK(storage::delete_database(tables.van.data_dir() + file));
+  DUNLIN_ASSERT_OK(tables.van.start());
+  EXPECT_TRUE(tables.all_have("fuse 7 shelf"));
+}
+
+TEST(SharedTables, ARestoredSnapshotCountsNothingTwice) {
+  DUNLIN_FLEET(fleet);
+  Tables tables(fleet);
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(tables.fill());
+  const std::vector<Member*> members{&tables.van, &tables.north};
+  for (Member* const member : members) run(*member, "UPDATE stock SET amount = amount + 1");
+  ASSERT_TRUE(tables.all_have("fuse 12 shelf"));
+  const auto snapshot = [&](const Member* member, const char* verb) {
+    return member->dunlin({"snapshot", verb, fleet.folder().file("saved-" + member->name())}).text;
+  };
+  for (Member* const member : members) EXPECT_THAT(snapshot(member, "save"), HasSubstr("Saved"));
+  for (Member* const member : members) run(*member, "UPDATE stock SET amount = amount + 100");
+  ASSERT_TRUE(tables.all_have("fuse 212 shelf"));
+
+  fleet.broker().kill();
+  for (Member* const member : members) {
+    EXPECT_THAT(snapshot(member, "restore"), HasSubstr("is not empty"));
+    member->kill();
+    std::filesystem::remove_all(member->data_dir());
+    EXPECT_THAT(snapshot(member, "restore"), HasSubstr("Restored"));
+    DUNLIN_ASSERT_OK(member->start());
+    run(*member, "UPDATE stock SET amount = amount + 1000");
+    EXPECT_EQ(rows(*member), "fuse 1012 shelf");
+  }
+  DUNLIN_ASSERT_OK(fleet.broker().restart());
+  EXPECT_TRUE(tables.all_have("fuse 2212 shelf"));
+}
+
+TEST(SharedTables, AFileCarriesChangesAndReadingsBetweenIslands) {
+  DUNLIN_FLEET(fleet);
+  Tables tables(fleet);
+  fleet.broker().kill();
+  DUNLIN_ASSERT_OK(fleet.start());
+  EXPECT_EQ(tables.van.dunlin({"put", "from/van", "1"}).code, 0);
+  EXPECT_EQ(tables.south.dunlin({"put", "from/south", "1"}).code, 0);
+  ASSERT_TRUE(tables.van.say("air t=1i\n"));
+  ASSERT_TRUE(eventually([&] { return tables.van.readings() == 1; }));
+  const std::string stick = fleet.folder().file("stick");
+  const auto fill_stick = [&](const Member& from) {
+    std::filesystem::remove(stick);
+    EXPECT_THAT(from.dunlin({"log", "export", stick}).text, HasSubstr("segments exported"));
+  };
+  const auto bring = [&](const Member& to) { return to.dunlin({"log", "import", stick}).text; };
+  fill_stick(tables.van);
+  DUNLIN_ASSERT_OK(
+      storage::Connection::open(stick, SQLITE_OPEN_READWRITE)
+          ->execute(
+              "UPDATE segments SET body = CAST(replace(body, 'from/van', 'from/foe') AS BLOB)"));
+  EXPECT_THAT(bring(tables.south), HasSubstr(", 1 refused"));
+  fill_stick(tables.van);
+  EXPECT_THAT(bring(tables.south), testing::StartsWith("1 segments stored"));
+  fill_stick(tables.south);
+  EXPECT_THAT(bring(tables.van), HasSubstr("only a gateway"));
+  EXPECT_THAT(bring(tables.north), HasSubstr(", 0 refused"));
+  EXPECT_THAT(bring(tables.north), testing::StartsWith("0 segments stored"));
+  EXPECT_TRUE(
+      eventually([&] { return tables.north.dunlin({"keys"}).text == "from/south\nfrom/van\n"; }));
+  EXPECT_EQ(tables.north.readings(), 1);
+
+  DUNLIN_FLEET(strangers);
+  const Member& stranger = strangers.add_gateway();
+  DUNLIN_ASSERT_OK(strangers.start());
+  EXPECT_THAT(bring(stranger), HasSubstr("\n0 segments stored, 0 known"));
+}
+
+TEST(SharedTables, TheCommandLineImportsRowsAndShowsTheirPast) {
+  DUNLIN_FLEET(fleet);
+  const Member& gateway = fleet.add_gateway();
+  DUNLIN_ASSERT_OK(fleet.start());
+  run(gateway, "CREATE TABLE parts(id INTEGER PRIMARY KEY, name TEXT)");
+  const std::string file = fleet.folder().file("parts.csv");
+  {
+    std::ofstream out(file);
+    out << "\xef\xbb\xbfid,name\r\n1,\"a \"\"nut\"\",\nsmall\"\r\n2,\n3,\"\"\n";
+    for (int id = 4; id <= 2500; ++id) out << id << "," << std::string(100, 'x') << "\n";
+  }
+  EXPECT_EQ(gateway.dunlin({"import", "parts", file}).text, "2500 rows imported\n");
+  EXPECT_EQ(gateway.sql("SELECT name FROM parts LIMIT 3").rows,
+            (std::vector<SqlValues>{{"a \"nut\",\nsmall"}, {SqlValue()}, {""}}));
+  const std::string then = std::to_string(gateway.sql_integer("SELECT now()"));
+  std::ofstream(file, std::ios::app) << "2501,good\nseven,bad\n2503,good\n";
+  EXPECT_THAT(gateway.dunlin({"import", "parts", file}).text,
+              HasSubstr("row 2502 after the header"));
+  EXPECT_THAT(gateway.dunlin({"sql", "--dry-run", "DELETE FROM parts WHERE id = 7"}).text,
+              HasSubstr("deleted"));
+  const std::string count = "SELECT count(*) FROM parts";
+  EXPECT_THAT(gateway.dunlin({"sql", count}).text, HasSubstr("2501"));
+  EXPECT_THAT(gateway.dunlin({"sql", count, "--as-of", then}).text, HasSubstr("2500"));
+  EXPECT_THAT(gateway.dunlin({"history", "parts", "2501"}).text,
+              HasSubstr(gateway.node() + "  name = good"));
 }
 
 }  // namespace

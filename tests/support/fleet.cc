@@ -240,10 +240,19 @@ std::uint64_t Member::peak_rss() const {
 }
 
 Member::Printed Member::command(std::vector<std::string> args) const {
+  args.insert(args.end(), {"--config", config_});
+  return run(options_.gateway ? "dunlin-gateway" : "dunlin-agent", std::move(args));
+}
+
+Member::Printed Member::dunlin(std::vector<std::string> args) const {
+  args.insert(args.end(), {"--data-dir", data_dir()});
+  return run("dunlin", std::move(args));
+}
+
+Member::Printed Member::run(const std::string& program, std::vector<std::string> args) const {
   const std::string output = folder_.file(options_.name + ".out");
   std::filesystem::remove(output);
-  args.insert(args.end(), {"--config", config_});
-  const auto code = run_program({.program = program(),
+  const auto code = run_program({.program = built_program(program),
                                  .args = std::move(args),
                                  .env = options_.environment,
                                  .output_file = output});

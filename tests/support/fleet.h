@@ -95,6 +95,10 @@ class Member {
     std::string text;
   };
   Printed command(std::vector<std::string> args) const;
+  // Runs the program `dunlin` with the member's data directory.
+  Printed dunlin(std::vector<std::string> args) const;
+  // Runs any program of this build.
+  Printed run(const std::string& program, std::vector<std::string> args) const;
 
  private:
   std::string program() const;

@@ -5,7 +5,7 @@
 #include <memory>
 
 #include "common/runtime/node.h"
-#include "common/runtime/table_service.h"
+#include "common/runtime/tables/table_service.h"
 #include "common/security/keys.h"
 #include "tests/support/temp_dir.h"
 

@@ -3,7 +3,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/query/statement.h"
-#include "common/runtime/change_reader.h"
+#include "common/runtime/tables/change_reader.h"
 
 namespace dunlin::simulation {
 

@@ -4,7 +4,7 @@
 #include <map>
 #include <optional>
 
-#include "common/runtime/table_feed.h"
+#include "common/runtime/tables/table_feed.h"
 #include "tests/simulation/cluster.h"
 
 namespace dunlin::simulation {

@@ -33,10 +33,14 @@ class QuietNode final : public runtime::NodeView {
 };
 
 // Notes what was written, and refuses texts with "no".
-class NotingTables final : public runtime::SharedTables {
+class NotingTables final : public SharedTables {
  public:
+  NotingTables() : SharedTables("") {}
+  Result<SqlResult> dry_run(const std::string&, const SqlValues&) override { return SqlResult{}; }
+  Result<std::size_t> gateways_holding(const Written&) override { return std::size_t{1}; }
+
   std::vector<std::string> seen;
-  Result<Written> write(const std::string& sql, std::span<const query::Value> values) override {
+  Result<Written> write(const std::string& sql, const SqlValues& values) override {
     if (sql.find("no") != std::string::npos) return {Errc::exists, "it is there"};
     seen.push_back(sql + " " + std::to_string(values.size()));
     return Written{2, 7};
@@ -44,18 +48,21 @@ class NotingTables final : public runtime::SharedTables {
 
   // The numbers up to `last` are the events, and 5 is the oldest that is still known.
   std::atomic<int> last = 7;
-  std::function<void()> changed;
-  Result<runtime::RowEvents> watch(const std::string& table, const std::string& cursor) override {
+  OnEvent changed;
+  Result<RowEvents> watch(const std::string& table, const std::string& cursor) override {
     if (table != "stock") return {Errc::not_found, "no table " + table};
     const std::string newest = std::to_string(last);
-    if (cursor.empty()) return runtime::RowEvents{{{newest, "{}", true}}, newest};
+    if (cursor.empty()) return RowEvents{{{newest, "{}", true}}, newest};
     if (std::stoi(cursor) < 5) return {Errc::compacted, "too old"};
-    runtime::RowEvents events{{}, newest};
+    RowEvents events{{}, newest};
     for (int i = std::stoi(cursor) + 1; i <= last; ++i)
       events.events.push_back({std::to_string(i), "{\"n\":" + std::to_string(i) + "}"});
     return events;
   }
-  void on_change(std::function<void()> callback) override { changed = std::move(callback); }
+  Result<void> on_event(OnEvent callback) override {
+    changed = std::move(callback);
+    return {};
+  }
 };
 
 class HttpApiTest : public testing::Test {
@@ -148,7 +155,7 @@ TEST_F(HttpApiTest, StreamsChanges) {
   EXPECT_EQ(follow("5", "7}\n\n"), "id: 6\ndata: {\"n\":6}\n\nid: 7\ndata: {\"n\":7}\n\n");
   auto later = std::async([&] { return follow("7", "8}\n\n"); });
   tables.last = 8;
-  tables.changed();
+  tables.changed({});
   EXPECT_EQ(later.get(), "id: 8\ndata: {\"n\":8}\n\n");
   api_.reset();
   EXPECT_FALSE(tables.changed);
@@ -178,7 +185,7 @@ TEST_F(HttpApiTest, BoundsTheStreams) {
   EXPECT_TRUE(test::eventually([&] { return status() == 503; }));
   EXPECT_EQ(test::http_get(port(), "/healthz")->status, 200);
   tables.last = 8;
-  tables.changed();
+  tables.changed({});
   for (std::future<int>& stream : streams) EXPECT_EQ(stream.get(), 200);
   EXPECT_TRUE(test::eventually([&] { return status() == 200; }));
   api_.reset();

@@ -15,7 +15,7 @@ class KeyValueEndpointsTest : public testing::Test, protected test::TableNode {
     serve(tables_.get());
   }
   void TearDown() override { api_.reset(); }
-  void serve(runtime::SharedTables* tables) {
+  void serve(SharedTables* tables) {
     HttpApiOptions options;
     options.listen = "127.0.0.1:0";
     options.database = folder_.file("log.db");

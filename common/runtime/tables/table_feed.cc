@@ -1,35 +1,25 @@
-#include "common/runtime/table_feed.h"
+#include "common/runtime/tables/table_feed.h"
 
-#include "common/storage/row_values.h"
 #include "common/storage/set_aside.h"
 #include "common/telemetry/log.h"
 
 namespace dunlin::runtime {
 
-namespace {
-
 using table::Author;
-
-// In an open fleet everybody may define tables and write to them.
-constexpr table::Role kAnybody = table::Role::fleet_operator;
-
-}  // namespace
 
 Result<TableFeed> TableFeed::open(Options options) {
   TableFeed feed(std::move(options));
-  const std::string& data_dir = feed.options_.data_dir;
-  DUNLIN_ASSIGN(feed.membership_, security::load_membership(data_dir));
-  DUNLIN_ASSIGN(storage::LogFiles files, storage::open_log_files(data_dir + "/log.db"));
-  feed.files_ = std::make_unique<storage::LogFiles>(std::move(files));
+  DUNLIN_ASSIGN(feed.stored_, TableLogs::open(feed.options_.data_dir));
   feed.building_ = !storage::database_exists(feed.path());
   DUNLIN_TRY(feed.open_tables());
   return feed;
 }
 
 Result<void> TableFeed::open_tables() {
-  DUNLIN_ASSIGN(const std::optional<Author> author, author_of(self()));
+  DUNLIN_ASSIGN(const std::optional<Author> author, stored_->author_of(self()));
   if (!author) return {Errc::untrusted, "this node has no certificate"};
   DUNLIN_ASSIGN(tables_, table::Tables::open(path(), *author));
+  tables_->on_event(options_.on_event);
   return tables_->list_changes(static_cast<std::uint32_t>(options_.random()), options_.now());
 }
 
@@ -49,51 +39,9 @@ Result<void> TableFeed::begin_anew(const Error& why) {
   return open_tables();
 }
 
-// Returns the log's author and its rights, which its certificate says. Returns nothing while this
-// node lacks the certificate.
-Result<std::optional<Author>> TableFeed::author_of(const LogId& log) {
-  if (!membership_) return std::optional(Author{log, kAnybody, true});
-  if (log.node == membership_->authority.node())
-    return std::optional(Author{log, table::Role::fleet_operator, true});
-  Bytes der;
-  if (log.node == self().node) {
-    der = membership_->certificate.der();
-  } else {
-    for (const std::string& schema : files_->schemas) {  // the view of all has no index
-      DUNLIN_ASSIGN(storage::Statement select,
-                    files_->db.prepare("SELECT certificate FROM " + schema +
-                                       ".nodes WHERE node = ?1 AND length(certificate) > 0"));
-      DUNLIN_ASSIGN(const bool found, select.bind(1, ByteView(log.node.bytes)).step());
-      if (found) der.assign(select.blob(0).begin(), select.blob(0).end());
-    }
-  }
-  const Result<security::Certificate> certificate = security::Certificate::from_der(der);
-  if (!certificate.ok() || !certificate->member()) return std::optional<Author>();
-  const bool gateway = certificate->member()->role == "gateway";
-  return std::optional(Author{log, gateway ? table::Role::gateway : table::Role::agent, gateway});
-}
-
-// Returns the last entry that counts: the last stored one, or an earlier one if the log's node was
-// revoked.
-Result<Seq> TableFeed::last_of(const storage::FeedLog& log) {
-  DUNLIN_ASSIGN(const std::int64_t stored,
-                files_->db.query_integer("SELECT ifnull(max(last), 0) FROM segments WHERE log = " +
-                                         std::to_string(log.id)));
-  Seq last = storage::loaded(stored);
-  DUNLIN_ASSIGN(storage::Statement select, files_->db.prepare("SELECT operation FROM revocations"));
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select.step());
-    if (!more) return last;
-    DUNLIN_ASSIGN(const Revoke revoke, storage::revocation_of(select.blob(0)));
-    if (revoke.node != log.log.node) continue;
-    const Revoke::End* const end = revoke.end_of(log.log);
-    last = std::min(last, end == nullptr ? 0 : end->last);
-  }
-}
-
 Result<void> TableFeed::look() {
-  DUNLIN_ASSIGN(std::string branches, storage::read_branches(*files_));
-  if (std::exchange(all_, false) || branches != branches_) feed_.emplace(*files_);
+  DUNLIN_ASSIGN(std::string branches, storage::read_branches(stored_->files));
+  if (std::exchange(all_, false) || branches != branches_) feed_.emplace(stored_->files);
   branches_ = std::move(branches);
   DUNLIN_ASSIGN(const std::vector<storage::FeedLog> changed, feed_->changed());
   for (const storage::FeedLog& log : changed) {
@@ -114,10 +62,10 @@ Result<void> TableFeed::look() {
 // Notes a log with new entries. Returns `revoked` if the tables have entries that do not count any
 // more: of another branch, after a revocation, or because log.db was replaced by an older copy.
 Result<void> TableFeed::add(const storage::FeedLog& log) {
-  DUNLIN_ASSIGN(const std::optional<Author> author, author_of(log.log));
+  DUNLIN_ASSIGN(const std::optional<Author> author, stored_->author_of(log.log));
   if (!author) return look_at_all(), Result<void>{};  // until the certificate is here
   DUNLIN_ASSIGN(const table::LogCursor cursor, tables_->cursor(log.log));
-  DUNLIN_ASSIGN(const Seq last, last_of(log));
+  DUNLIN_ASSIGN(const Seq last, stored_->last_of(log));
   const bool replaced = !cursor.taken.empty() && cursor.rollbacks != log.rollbacks.times;
   if (replaced || cursor.taken.last().value_or(0) > last)
     return {Errc::revoked, "the tables have entries that " + log.log.to_string() + " has lost"};

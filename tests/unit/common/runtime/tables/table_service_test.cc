@@ -1,10 +1,14 @@
-#include "common/runtime/table_service.h"
+#include "common/runtime/tables/table_service.h"
 
 #include <gtest/gtest.h>
 
 #include <filesystem>
 #include <fstream>
 
+#include "common/query/query.h"
+#include "common/runtime/tables/history.h"
+#include "common/runtime/tables/table_request.h"
+#include "tests/support/event_list.h"
 #include "tests/support/eventually.h"
 #include "tests/support/segment_maker.h"
 #include "tests/support/table_node.h"
@@ -41,6 +45,8 @@ class TableServiceTest : public testing::Test, protected test::TableNode {
     const Result<std::string> found = db.ok() ? db->query_text(sql) : db.error();
     return found.ok() ? *found : found.error().message();
   }
+
+  const std::unique_ptr<SharedTables> client_ = SharedTables::connect(folder_.path());
 };
 
 TEST_F(TableServiceTest, WritesAreInTheLogAndInTheTables) {
@@ -79,36 +85,35 @@ TEST_F(TableServiceTest, QueriesSeeTablesBesideTheLog) {
 }
 
 TEST_F(TableServiceTest, AnotherProcessWritesThroughTheSocket) {
-  EXPECT_TRUE(ask_to_write(folder_.path(), "CREATE TABLE stock(item TEXT PRIMARY KEY)").ok());
-  const auto written = ask_to_write(folder_.path(), "INSERT INTO stock VALUES('nut'), ('bolt')");
+  EXPECT_TRUE(client_->write("CREATE TABLE stock(item TEXT PRIMARY KEY)").ok());
+  const auto written = client_->write("INSERT INTO stock VALUES('nut'), ('bolt')");
   ASSERT_TRUE(written.ok()) << written.error().message();
   EXPECT_EQ(written->rows, 2u);
   EXPECT_EQ(written->entry, 2u);
-  const auto refused = ask_to_write(folder_.path(), "INSERT INTO stock VALUES('nut')");
+  const auto refused = client_->write("INSERT INTO stock VALUES('nut')");
   EXPECT_EQ(refused.error().code, Errc::exists);
   const std::vector<query::Value> values{"screw", std::int64_t{-1}, 0.5, Bytes{0, 1}, {}};
-  EXPECT_TRUE(ask_to_write(folder_.path(),
-                           "INSERT INTO stock SELECT quote(?1) || typeof(?2) || ?2 || ?3 ||"
-                           " quote(?4) || quote(?5)",
-                           values)
+  EXPECT_TRUE(client_
+                  ->write("INSERT INTO stock SELECT quote(?1) || typeof(?2) || ?2 || ?3 ||"
+                          " quote(?4) || quote(?5)",
+                          values)
                   .ok());
   EXPECT_EQ(text("SELECT max(item) FROM stock"), "nut");
   EXPECT_EQ(text("SELECT min(item) FROM stock"), "'screw'integer-10.5X'0001'NULL");
   const std::string long_sql(200'000, ' ');
-  EXPECT_EQ(ask_to_write(folder_.path(), long_sql).error().code, Errc::too_large);
+  EXPECT_EQ(client_->write(long_sql).error().code, Errc::too_large);
   stop();
-  EXPECT_EQ(ask_to_write(folder_.path(), "DELETE FROM stock").error().code, Errc::closed);
+  EXPECT_EQ(client_->write("DELETE FROM stock").error().code, Errc::closed);
 }
 
-// The file is derived from the log. A counter must not count twice.
 TEST_F(TableServiceTest, TellsWatchersOfChanges) {
   write("CREATE TABLE stock(item TEXT PRIMARY KEY)");
   const std::string begin = tables_->watch("stock", "").value().cursor;
   std::atomic<int> calls = 0;
-  tables_->on_change([&] { ++calls; });
+  ASSERT_TRUE(tables_->on_event([&](const Event&) { ++calls; }).ok());
   write("INSERT INTO stock VALUES('nut')");
   EXPECT_TRUE(eventually([&] { return calls > 0; }));
-  tables_->on_change({});
+  ASSERT_TRUE(tables_->on_event({}).ok());
   const RowEvents events = tables_->watch("stock", begin).value();
   ASSERT_EQ(events.events.size(), 1U);
   stop();
@@ -122,6 +127,7 @@ TEST_F(TableServiceTest, TellsWatchersOfChanges) {
   EXPECT_EQ(tables_->watch("stock", begin).error().code, Errc::compacted);
 }
 
+// The file is derived from the log. A counter must not count twice.
 TEST_F(TableServiceTest, BuildsTheTablesAgainFromTheLog) {
   write("CREATE TABLE stock(item TEXT PRIMARY KEY, n INTEGER COUNTER)");
   write("INSERT INTO stock VALUES('nut', 5)");
@@ -226,6 +232,99 @@ TEST_F(TableServiceTest, AWriteFindsADamagedPage) {
   file.close();
   start();
   EXPECT_EQ(write("UPDATE stock SET n = 6").rows, 1u);
+}
+
+TEST_F(TableServiceTest, ASchemaOfSeveralStatementsIsOneTransaction) {
+  const std::string schema =
+      "CREATE TABLE a(id TEXT PRIMARY KEY, b DEFAULT ';'); -- one; two\nCREATE INDEX i ON a(b);";
+  EXPECT_FALSE(tables_->write(schema + "CREATE TABLE no_key(x)").ok());
+  EXPECT_FALSE(tables_->query("SELECT * FROM a").ok());
+  EXPECT_EQ(write(schema).entry, 1U);
+  EXPECT_EQ(write(schema).entry, 0U);
+  EXPECT_EQ(write("INSERT INTO a(id) VALUES(?1); UPDATE a SET b = b || ?2", {"x", "y"}).rows, 1U);
+  EXPECT_EQ(text("SELECT id || b FROM a"), "x;y");
+}
+
+TEST_F(TableServiceTest, WritesAndQueriesHaveRegexpAndJson) {
+  write("INSERT INTO kv VALUES('pump/7', '{\"on\":1}'), ('pump/x', '{}')");
+  EXPECT_EQ(write("UPDATE kv SET value = json_set(value, '$.on', 0) WHERE key REGEXP '\\d$'").rows,
+            1U);
+  EXPECT_EQ(
+      client_->query("SELECT key FROM kv WHERE value ->> 'on' = 0 AND key REGEXP ?", {"^p"})->rows,
+      std::vector<SqlValues>{{"pump/7"}});
+  EXPECT_EQ(write("INSERT INTO kv SELECT key, value FROM json_each('{\"a\":1,\"b\":2}')").rows, 2U);
+}
+
+TEST_F(TableServiceTest, ADryRunChangesNothing) {
+  const auto create = "CREATE TABLE stock(item TEXT PRIMARY KEY, n INTEGER COUNTER, kg REAL)";
+  EXPECT_EQ(client_->dry_run(create)->rows.size(), 3U);
+  EXPECT_EQ(write(create).entry, 1U);
+  write("INSERT INTO stock VALUES('nut', 5, 1)");
+  EXPECT_EQ(client_->dry_run("UPDATE stock SET n = n - 2, kg = 0.5")->rows,
+            (std::vector<SqlValues>{{"stock", "nut", "n += -2, kg = 0.5"}}));
+  EXPECT_EQ(client_->dry_run("UPDATE stock SET n = 'many'").error().code, Errc::invalid_argument);
+  EXPECT_EQ(write("UPDATE stock SET n = n + 1").entry, 3U);
+  EXPECT_EQ(text("SELECT n FROM stock"), "6");
+}
+
+TEST_F(TableServiceTest, HistoryReachesBackToTheLastRestatement) {
+  const auto as_of = [&](UtcMicros time) {
+    const test::TempDir folder;
+    const Result<void> built = build_tables_as_of(folder_.path(), time, folder.file("then.db"));
+    if (!built.ok()) return std::string(to_string(built.error().code));
+    return storage::Connection::open(folder.file("then.db"), SQLITE_OPEN_READONLY)
+        ->query_text("SELECT max(value) FROM kv WHERE key = 'a'")
+        .value();
+  };
+  ASSERT_TRUE(tables_->put("a", "1").ok() && tables_->del("a").ok() && tables_->put("a", "3").ok());
+  const SqlResult versions = row_history(folder_.path(), "kv", "a").value();
+  ASSERT_EQ(versions.rows.size(), 3U);
+  const UtcMicros deleted = std::get<std::int64_t>(versions.rows[1][0]);
+  EXPECT_EQ(versions.rows[1], (SqlValues{deleted, key_->node().to_string(), "deleted"}));
+  EXPECT_EQ(as_of(deleted - 1), "1");
+  EXPECT_EQ(as_of(deleted), "");
+  for (int i = 0; i < 10; ++i) write("REPLACE INTO kv VALUES('photo', randomblob(30000))");
+  EXPECT_TRUE(eventually([&] { return as_of(deleted) == "compacted"; }));
+  EXPECT_EQ(as_of(utc_now()), "3");
+}
+
+TEST_F(TableServiceTest, ALogOfLivingRowsIsNotRestated) {
+  for (std::int64_t i = 1; i <= 40; ++i)
+    EXPECT_EQ(write("INSERT INTO kv VALUES(?, zeroblob(30000))", {i}).entry, static_cast<Seq>(i));
+}
+
+TEST_F(TableServiceTest, AnotherProcessGetsEventsAcrossARestart) {
+  test::EventList events(*client_);
+  EXPECT_EQ(client_->write("INSERT INTO kv VALUES(CAST(x'ff' AS TEXT), 1)").error().code,
+            Errc::invalid_argument);
+  EXPECT_TRUE(events.gets(Event::Kind::refused, key_->node().to_string(), "UTF-8"));
+  stop();
+  start();
+  EXPECT_TRUE(events.gets(Event::Kind::error, "", "runs again"));
+  write("INSERT INTO kv VALUES('a', 1)");
+  EXPECT_TRUE(events.gets(Event::Kind::change, "kv"));
+}
+
+TEST_F(TableServiceTest, TheSocketRefusesWrongRequests) {
+  for (const SqlValues& request : std::vector<SqlValues>{
+           {}, {"write"}, {0.5, 0.5}, {"import", Bytes{1, 2}}, {"write", "\xff"}})
+    EXPECT_FALSE(ask_tables(folder_.path(), request).ok());
+  EXPECT_TRUE(client_->put("a", "1").ok());
+}
+
+TEST(EventThread, TellsASlowReceiverOfDroppedEvents) {
+  std::mutex slow;
+  std::atomic<bool> told = false;
+  EventThread events;
+  events.set([&](const Event& event) {
+    const std::lock_guard lock(slow);
+    if (event == events_dropped()) told = true;
+  });
+  {
+    const std::lock_guard lock(slow);
+    for (int i = 0; i < 5000; ++i) events.push({Event::Kind::change, "kv"});
+  }
+  EXPECT_TRUE(eventually([&] { return told.load(); }));
 }
 
 }  // namespace

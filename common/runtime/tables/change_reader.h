@@ -5,8 +5,8 @@
 #include <optional>
 #include <string>
 
-#include "common/runtime/shared_tables.h"
 #include "common/storage/sqlite.h"
+#include "dunlin/tables.h"
 
 namespace dunlin::runtime {
 

@@ -10,9 +10,8 @@
 #include <vector>
 
 #include "common/base/wall_clock.h"
-#include "common/security/bundle.h"
+#include "common/runtime/tables/table_logs.h"
 #include "common/security/keys.h"
-#include "common/storage/feed.h"
 #include "common/table/tables.h"
 
 namespace dunlin::runtime {
@@ -26,6 +25,7 @@ class TableFeed {
     LogId self;  // the node's log for its next changes
     std::function<UtcMicros()> now = utc_now;
     std::function<std::uint64_t()> random = security::random_u64;
+    OnEvent on_event = {};  // see table::Tables::on_event()
   };
   static Result<TableFeed> open(Options options);
 
@@ -61,16 +61,13 @@ class TableFeed {
   explicit TableFeed(Options options) : options_(std::move(options)) {}
   std::string path() const { return options_.data_dir + "/tables.db"; }
   Result<void> open_tables();
-  Result<std::optional<table::Author>> author_of(const LogId& log);
-  Result<Seq> last_of(const storage::FeedLog& log);
   Result<void> add(const storage::FeedLog& log);
   Result<bool> next_batch();
   bool own_is_due() const;
   bool own_waits() const;
 
   Options options_;
-  std::optional<security::Membership> membership_;  // nothing in an open fleet
-  std::unique_ptr<storage::LogFiles> files_;
+  std::unique_ptr<TableLogs> stored_;
   std::optional<storage::Feed> feed_;
   bool all_ = true;        // the next look() begins with a new Feed
   bool building_ = false;  // tables.db was new, and logs are left to fold

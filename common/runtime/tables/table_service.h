@@ -8,10 +8,11 @@
 #include <string>
 #include <thread>
 
-#include "common/runtime/change_reader.h"
-#include "common/runtime/shared_tables.h"
-#include "common/runtime/table_feed.h"
-#include "common/runtime/table_socket.h"
+#include "common/runtime/tables/change_log.h"
+#include "common/runtime/tables/event_thread.h"
+#include "common/runtime/tables/table_feed.h"
+#include "common/runtime/tables/table_socket.h"
+#include "common/telemetry/rate_limit.h"
 
 namespace dunlin::runtime {
 
@@ -26,42 +27,51 @@ class TableService final : public SharedTables {
   // Ends the thread. A write that waits for a full disk returns `closed`.
   ~TableService() override;
 
-  Result<Written> write(const std::string& sql, std::span<const query::Value> values) override;
-  Result<RowEvents> watch(const std::string& table, const std::string& cursor) override;
-  void on_change(std::function<void()> callback) override;
+  Result<Written> write(const std::string& sql, const SqlValues& values = {}) override;
+  Result<SqlResult> dry_run(const std::string& sql, const SqlValues& values = {}) override;
+  Result<std::size_t> gateways_holding(const Written& written) override;
+  Result<void> on_event(OnEvent callback) override;
 
  private:
+  struct Outcome {
+    Written written;
+    SqlResult changes = {};  // of a dry run
+  };
   struct Job {
     table::Sql sql;
-    std::promise<Result<Written>> done = {};
+    bool dry = false;
+    std::promise<Result<Outcome>> done = {};
   };
-  TableService(ChangeLog& log, std::string data_dir)
-      : log_(log), data_dir_(std::move(data_dir)), reader_(data_dir_) {}
+  TableService(ChangeLog& log, const std::string& data_dir)
+      : SharedTables(data_dir), log_(log), socket_(*this, log) {}
 
+  Result<Outcome> submit(const std::string& sql, const SqlValues& values, bool dry);
+  void on_node_event(const Event& event);
+  void publish(const Event& event);
+  void warn(std::string_view name, const Error& error);
+
+  // These functions run on the thread.
   void run(const std::stop_token& stop);
   Result<bool> fold();
+  Result<void> open_feed();
   std::shared_ptr<Job> next_job(const std::stop_token& stop, bool busy);
+  Result<Outcome> run_job(const Job& job, const std::stop_token& stop);
   bool restate(const std::stop_token& stop);
   Result<Seq> append(const UnknownOp& op, const std::stop_token& stop);
-  Result<Written> write(const table::Sql& sql, const std::stop_token& stop);
-  Result<void> open_feed(const LogId& self);
-  void tell_watchers();
 
   ChangeLog& log_;
-  const std::string data_dir_;
   std::optional<TableFeed> feed_;  // for the thread; nothing before it is open, and after an error
   bool wrote_ = false;  // for the thread: the own log has grown, so a restatement may be due
-
-  std::mutex reading_;
-  ChangeReader reader_;  // guarded by reading_
+  RateLimit warnings_;  // for the thread
 
   std::mutex mutex_;
-  std::function<void()> on_change_;  // guarded by mutex_
   std::condition_variable_any wake_;
   std::deque<std::shared_ptr<Job>> jobs_;  // guarded by mutex_
   bool changed_ = true;                    // guarded by mutex_: logs may have new changes
+  std::optional<Event> caught_up_;         // guarded by mutex_: waits until the changes are folded
+  EventThread events_;
+  TableSocket socket_;
   std::jthread thread_;
-  std::unique_ptr<TableSocket> socket_;  // null if the file system has no sockets
 };
 
 }  // namespace dunlin::runtime

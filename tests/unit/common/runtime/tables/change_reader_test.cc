@@ -1,4 +1,4 @@
-#include "common/runtime/change_reader.h"
+#include "common/runtime/tables/change_reader.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "common/runtime/key_values.h"
+#include "dunlin/tables.h"
 
 #include <gtest/gtest.h>
 
@@ -15,22 +15,17 @@ class KeyValuesTest : public testing::Test, protected test::TableNode {
  protected:
   void SetUp() override {
     start();
-    ASSERT_TRUE(kv_.del("").ok());  // waits for tables.db
+    ASSERT_TRUE(tables_->del("").ok());  // waits for tables.db
   }
   // Returns "none" for a missing key.
   std::string get(const std::string& key) {
-    const auto value = kv_.get(key);
+    const auto value = tables_->get(key);
     return value.ok() ? value->value_or("none") : value.error().message();
   }
   void put(const std::string& key, const std::string& value) {
-    const Result<void> done = kv_.put(key, value);
+    const auto done = tables_->put(key, value);
     EXPECT_TRUE(done.ok()) << done.error().message();
   }
-
-  KeyValues kv_{folder_.file("log.db"),
-                [this](const std::string& sql, std::span<const query::Value> values) {
-                  return tables_->write(sql, values);
-                }};
 };
 
 TEST_F(KeyValuesTest, KeepsTextsAndBytes) {
@@ -41,45 +36,45 @@ TEST_F(KeyValuesTest, KeepsTextsAndBytes) {
     put("config/interval", value);
     EXPECT_EQ(get("config/interval"), value);
   }
-  EXPECT_EQ(kv_.put("a", std::string(49'000, 'x')).error().code, Errc::too_large);
-  EXPECT_EQ(kv_.put("a", std::string(200'000, 'x')).error().code, Errc::too_large);
+  EXPECT_EQ(tables_->put("a", std::string(49'000, 'x')).error().code, Errc::too_large);
+  EXPECT_EQ(tables_->put("a", std::string(200'000, 'x')).error().code, Errc::too_large);
   EXPECT_TRUE(tables_->write("INSERT INTO kv VALUES('count', 5), ('null', NULL)", {}).ok());
   EXPECT_EQ(get("count"), "5");
   EXPECT_EQ(get("null"), "none");
-  EXPECT_TRUE(kv_.del("config/interval").ok());
-  EXPECT_TRUE(kv_.del("config/interval").ok());
+  EXPECT_TRUE(tables_->del("config/interval").ok());
+  EXPECT_TRUE(tables_->del("config/interval").ok());
   EXPECT_EQ(get("config/interval"), "none");
 }
 
 TEST_F(KeyValuesTest, ListsKeysByPrefix) {
   for (const char* key :
        {"b", "config/z", "config/", "config/a/b", "config", "config/é", "config0"})
-    (void)kv_.put(key, "1");
-  EXPECT_EQ(kv_.keys("config/").value(), (Names{"config/a/b", "config/z", "config/é"}));
-  EXPECT_EQ(kv_.keys("config/", "config/a/b").value(), (Names{"config/z", "config/é"}));
-  EXPECT_EQ(kv_.keys("").value().size(), 6U);
-  EXPECT_EQ(kv_.keys("d").value(), Names());
+    (void)tables_->put(key, "1");
+  EXPECT_EQ(tables_->keys("config/").value(), (Names{"config/a/b", "config/z", "config/é"}));
+  EXPECT_EQ(tables_->keys("config/", "config/a/b").value(), (Names{"config/z", "config/é"}));
+  EXPECT_EQ(tables_->keys("").value().size(), 6U);
+  EXPECT_EQ(tables_->keys("d").value(), Names());
 }
 
 TEST_F(KeyValuesTest, RefusesKeysThatAreNoPaths) {
   for (const std::string& key : {std::string(), std::string("a/"), std::string("a\nb"),
                                  std::string("a\0b", 3), std::string("\xff")}) {
-    EXPECT_EQ(kv_.put(key, "1").error().code, Errc::invalid_argument) << key;
+    EXPECT_EQ(tables_->put(key, "1").error().code, Errc::invalid_argument) << key;
   }
 }
 
 TEST_F(KeyValuesTest, ChangesOnlyWhatItWasShown) {
   const auto absent = [](const auto& present) { return !present; };
   const auto any = [](const auto& present) { return present.has_value(); };
-  EXPECT_FALSE(kv_.change("a", "1", any).value());
-  EXPECT_TRUE(kv_.change("a", "1", absent).value());
-  EXPECT_FALSE(kv_.change("a", "2", absent).value());
-  EXPECT_TRUE(kv_.change("a", "1", any).value());
-  EXPECT_TRUE(kv_.change("a", "", any).value());
-  EXPECT_TRUE(kv_.change("a", "2", any).value()) << "an empty value is a value";
+  EXPECT_FALSE(tables_->put_if("a", "1", any).value());
+  EXPECT_TRUE(tables_->put_if("a", "1", absent).value());
+  EXPECT_FALSE(tables_->put_if("a", "2", absent).value());
+  EXPECT_TRUE(tables_->put_if("a", "1", any).value());
+  EXPECT_TRUE(tables_->put_if("a", "", any).value());
+  EXPECT_TRUE(tables_->put_if("a", "2", any).value()) << "an empty value is a value";
   EXPECT_EQ(get("a"), "2");
-  EXPECT_TRUE(kv_.change("a", {}, any).value());
-  EXPECT_FALSE(kv_.change("a", {}, any).value());
+  EXPECT_TRUE(tables_->put_if("a", {}, any).value());
+  EXPECT_FALSE(tables_->put_if("a", {}, any).value());
   EXPECT_EQ(get("a"), "none");
 }
 
@@ -90,7 +85,7 @@ TEST_F(KeyValuesTest, LosesNoWriteBetweenReadAndWrite) {
     for (std::size_t done = 0; done < kWrites;) {
       const std::string seen = get("log");
       const auto is_seen = [&](const auto& present) { return present == seen; };
-      done += kv_.change("log", seen + name, is_seen).value() ? 1U : 0U;
+      done += tables_->put_if("log", seen + name, is_seen).value() ? 1U : 0U;
     }
   };
   {
@@ -104,7 +99,7 @@ TEST_F(KeyValuesTest, SaysThatTheNodeKeepsNoTables) {
   stop();
   for (const char* const end : {"", "-wal", "-shm"})
     std::filesystem::remove(folder_.file("tables.db") + end);
-  EXPECT_EQ(kv_.get("a").error().code, Errc::closed);
+  EXPECT_EQ(SharedTables::connect(folder_.path())->get("a").error().code, Errc::closed);
 }
 
 }  // namespace

@@ -1,0 +1,39 @@
+#pragma once
+
+#include "cli/commands.h"
+#include "dunlin/tables.h"
+
+namespace dunlin::cli {
+
+// Arguments of the commands that work on the agent or gateway of this machine.
+struct NodeArguments {
+  std::string data_dir;
+  std::string format = "text";
+  std::string wait, timeout = "30s";
+  std::string table, key, file, cursor, as_of;
+  std::optional<std::string> text;  // SQL or a value
+  bool dry_run = false;
+};
+
+// Adds such a command with the option --data-dir. Before `run` is called, the command finds the
+// data directory if the user named none.
+struct NodeCommand {
+  NodeCommand(CLI::App& parent, Command& chosen, const char* name, const char* help,
+              Result<int> (*run)(const NodeArguments&));
+  // Adds an option, or an argument that is required.
+  NodeCommand& with(const std::string& name, std::string NodeArguments::*field, const char* help);
+  NodeCommand& with_text(const char* name, const char* help);
+  NodeCommand& with_format();  // --format and --json
+  NodeCommand& with_wait();    // --wait and --timeout
+
+  CLI::App* const app;
+  const std::shared_ptr<NodeArguments> arguments = std::make_shared<NodeArguments>();
+};
+
+// Returns the text argument, or else standard input. Returns `too_large` above 1 MiB.
+Result<std::string> text_or_input(const NodeArguments& asked);
+// Waits for gateways if the user gave --wait.
+Result<void> wait_as_asked(const NodeArguments& asked, SharedTables& tables,
+                           const SharedTables::Written& written);
+
+}  // namespace dunlin::cli

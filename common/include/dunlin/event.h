@@ -1,0 +1,37 @@
+#pragma once
+
+#include <functional>
+#include <string>
+#include <string_view>
+
+namespace dunlin {
+
+// Something that happened at a node with tables; see SharedTables::on_event().
+struct Event {
+  // The comments name the subject. The local socket sends the numbers, so they never change.
+  enum class Kind {
+    peer_up,    // the id of a node that came within reach
+    peer_down,  // the id of a node that the broker has lost
+    caught_up,  // the id of a gateway: this agent has all changes that it had when they met
+    change,     // a table whose rows changed; SharedTables::watch() returns the rows
+    conflict,   // a table in which a concurrent write lost; `conflicts` has both values
+    refused,    // the id of a node whose write was refused here
+    schema,     // the id of a node that added a table, a column or an index
+    error,      // no subject: the disk or the broker failed, or events were dropped
+  };
+  Kind kind = Kind::error;
+  std::string subject;
+  std::string detail = {};  // for people
+
+  bool operator==(const Event&) const = default;
+};
+using OnEvent = std::function<void(const Event&)>;
+
+inline std::string_view to_string(Event::Kind kind) {
+  constexpr std::string_view kNames[] = {"peer_up",  "peer_down", "caught_up", "change",
+                                         "conflict", "refused",   "schema",    "error"};
+  const auto index = static_cast<std::size_t>(kind);
+  return index < std::size(kNames) ? kNames[index] : "unknown";
+}
+
+}  // namespace dunlin

@@ -1,0 +1,22 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "dunlin/bytes.h"
+
+namespace dunlin {
+
+// An SQL value: NULL, INTEGER, REAL, TEXT (UTF-8 if its writer kept to that) or BLOB.
+using SqlValue = std::variant<std::monostate, std::int64_t, double, std::string, Bytes>;
+using SqlValues = std::vector<SqlValue>;
+
+struct SqlResult {
+  std::vector<std::string> columns;
+  std::vector<SqlValues> rows;
+  bool truncated = false;  // a limit cut off further rows
+};
+
+}  // namespace dunlin

@@ -1,0 +1,115 @@
+#pragma once
+
+#include <chrono>
+#include <memory>
+#include <optional>
+
+#include "dunlin/event.h"
+#include "dunlin/result.h"
+#include "dunlin/sql.h"
+
+namespace dunlin {
+
+class Database;
+
+// What happened to one row in one transaction.
+struct RowEvent {
+  std::string cursor;  // to go on after this event
+  // {"id": cursor, "table", "kind", "before", "after", "node", "time"}; see common/doc/tables.md,
+  // "Events".
+  std::string json;
+  bool reset = false;  // rows changed that are not listed: read the table again
+};
+struct RowEvents {
+  std::vector<RowEvent> events;  // at most some 256 KiB; ask again for more
+  std::string cursor;            // to go on after these events
+};
+
+// SQLite tables that the whole fleet shares. Every node may read and write them, also offline
+// (docs/tables.md; examples/ has programs). Link dunlin::shared_tables. Thread-safe.
+//
+//   auto tables = dunlin::SharedTables::connect("/var/lib/dunlin-agent");
+//   auto written = tables->write("UPDATE stock SET amount = amount - 1 WHERE item = ?", {"fuse"});
+//   auto rows = tables->query("SELECT item, amount FROM stock");
+class SharedTables {
+ public:
+  // Keeps the tables of a database in this process. Call it once for a database, and destroy the
+  // result before the database closes. Returns `invalid_argument` for an agent without
+  // DatabaseOptions::tables.
+  static Result<std::unique_ptr<SharedTables>> open(Database& database);
+  // Uses the tables of an agent or gateway on this machine, with the rights of that node. The
+  // caller needs access to its data directory. While that program is stopped, reading works and
+  // all other calls return `closed`.
+  static std::unique_ptr<SharedTables> connect(const std::string& data_dir);
+  virtual ~SharedTables();
+
+  // Runs one SELECT on tables and readings. `values` fill the parameters ?1, ?2 and so on. Returns
+  // at most 10,000 rows or 8 MiB. Errors: `invalid_argument` for wrong SQL, `timeout` after 5 s.
+  Result<SqlResult> query(const std::string& sql, const SqlValues& values = {});
+
+  struct Written {
+    std::size_t rows = 0;     // inserted, changed or deleted
+    std::uint64_t entry = 0;  // in the node's log for tables; 0: nothing changed
+    std::uint64_t epoch = 0;  // of that log
+  };
+  // Runs statements in one transaction: either INSERT, UPDATE and DELETE, or CREATE TABLE, CREATE
+  // INDEX and ALTER TABLE. Returns once the change is durable on this node.
+  // After these errors nothing was written: `invalid_argument` for wrong SQL, `untrusted` without
+  // the right, `exists` for a key or UNIQUE value that is taken, `too_large` above 1,000 rows or
+  // 47 KiB, `storage_full`, `backpressure`. After `timeout` or `closed`, the text of the error says
+  // whether the write may still count.
+  virtual Result<Written> write(const std::string& sql, const SqlValues& values = {}) = 0;
+  // Returns what write() would change, in the columns `table`, `key` and `change`. Writes nothing.
+  virtual Result<SqlResult> dry_run(const std::string& sql, const SqlValues& values = {}) = 0;
+
+  // Returns how many gateways have signed that they store a write. A gateway counts itself.
+  virtual Result<std::size_t> gateways_holding(const Written& written) = 0;
+  // Waits until so many gateways store a write, which takes about a second. After `timeout` the
+  // write still counts and replicates later, so do not repeat it.
+  Result<void> wait_for_gateways(const Written& written, std::size_t gateways,
+                                 std::chrono::milliseconds timeout);
+
+  // Returns the events of a table after a cursor, in the order of their commits, and does not wait.
+  // Cursors survive restarts. With an empty one, the only event is a `reset`: read the table then,
+  // and all later changes follow. Errors: `not_found` for an unknown table; `compacted` if events
+  // after the cursor were deleted, or tables.db was built again: begin with an empty cursor.
+  virtual Result<RowEvents> watch(const std::string& table, const std::string& cursor);
+  // Sets the function that gets all later events; an empty one removes it. The former function does
+  // not run after this call. One thread of this object calls the function and does nothing else. So
+  // the function may block, and may use all calls but this one. If it is too slow, an `error` event
+  // says that events were dropped. After connect(), an `error` also tells that the program has
+  // ended, and another one that it runs again.
+  virtual Result<void> on_event(OnEvent callback) = 0;
+
+  // ---- Values under keys such as config/interval: the rows of the built-in table `kv`. ----
+
+  // Returns the value, or nothing if the key does not exist. get() and keys() return `closed` if
+  // the node keeps no tables, or has not made them yet after its first start.
+  Result<std::optional<std::string>> get(const std::string& key);
+  // Key and value together have at most 47 KiB. The value may have any bytes. The key is UTF-8
+  // without control characters and does not end with '/'; otherwise returns `invalid_argument`.
+  Result<Written> put(const std::string& key, const std::string& value);
+  // Does nothing if the key does not exist.
+  Result<Written> del(const std::string& key);
+  // Returns the keys that begin with `prefix`, in order: the first 10,000 after `after`, or fewer
+  // if they are long. Returns none at the end.
+  Result<std::vector<std::string>> keys(const std::string& prefix, const std::string& after = {});
+  // Puts the value, or deletes the key if there is no value, but only if `accepts` returns true for
+  // the present value. No other write of this node comes in between. Returns what `accepts` said.
+  // It may be called several times.
+  using Accepts = std::function<bool(const std::optional<std::string>& present)>;
+  Result<bool> put_if(const std::string& key, const std::optional<std::string>& value,
+                      const Accepts& accepts);
+  // Returns whether a value is stored as TEXT: it is UTF-8 without zero bytes. Others are BLOBs.
+  static bool is_text(const std::string& value);
+
+ protected:
+  explicit SharedTables(const std::string& data_dir);
+  const std::string data_dir_;
+
+ private:
+  struct Readers;
+  std::unique_ptr<Readers> readers_;
+};
+
+}  // namespace dunlin

@@ -1,0 +1,87 @@
+#include "common/runtime/print_sql.h"
+
+#include <poll.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <climits>
+#include <cstdio>
+#include <cstring>
+#include <filesystem>
+
+#include "common/query/format_table.h"
+
+namespace dunlin::runtime {
+
+namespace {
+
+constexpr auto kQueryMax = std::chrono::minutes(1);
+// While a query runs, the writing program cannot reuse its WAL, which therefore grows.
+constexpr auto kExportMax = std::chrono::minutes(10);
+constexpr std::uint64_t kExportWalBytesMax = 8 * 1024 * 1024;  // twice its usual size
+
+// Writes to standard output. Gives up at `deadline`, or when a slow reader makes the WAL grow too
+// much.
+Result<void> print(std::string_view text, std::chrono::steady_clock::time_point deadline,
+                   const std::string& database) {
+  while (!text.empty()) {
+    if (std::chrono::steady_clock::now() > deadline)
+      return {Errc::timeout, "the reader of the output took too long"};
+    pollfd out{STDOUT_FILENO, POLLOUT, 0};
+    if (::poll(&out, 1, 1000) == 0) {
+      std::error_code none;
+      const std::uintmax_t wal = std::filesystem::file_size(database + "-wal", none);
+      if (!none && wal > kExportWalBytesMax)
+        return {
+            Errc::backpressure,
+            "the reader of the output is so slow that the database grows; write to a file first"};
+      continue;
+    }
+    // A writable pipe accepts PIPE_BUF bytes without blocking.
+    const ssize_t taken =
+        ::write(STDOUT_FILENO, text.data(), std::min<std::size_t>(text.size(), PIPE_BUF));
+    if (taken > 0) text.remove_prefix(static_cast<std::size_t>(taken));
+    if (taken < 0 && errno != EINTR && errno != EAGAIN)
+      return {Errc::io, std::string("cannot write to standard output: ") + std::strerror(errno)};
+  }
+  return {};
+}
+
+}  // namespace
+
+Result<void> print_result(const Result<SqlResult>& result, const std::string& format) {
+  if (!result.ok()) return result.error();
+  const std::string text = format == "json"  ? query::format_json(*result) + "\n"
+                           : format == "csv" ? query::format_csv(*result)
+                                             : query::format_text(*result);
+  std::fwrite(text.data(), 1, text.size(), stdout);
+  if (result->truncated && format == "csv") std::fprintf(stderr, "The result is incomplete.\n");
+  return {};
+}
+
+Result<void> print_query(const std::string& database, const std::string& sql,
+                         const std::string& format, const std::string& tables) {
+  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(database, tables));
+  if (format == "text") return print_result(reader.query(sql, {}, {.time_max = kQueryMax}), format);
+  const auto deadline = std::chrono::steady_clock::now() + kExportMax;
+  query::PartFormatter formatter(format == "json");
+  bool begun = false;
+  Result<void> done = reader.export_rows(sql, kExportMax, [&](const query::Table& part) {
+    begun = true;
+    return print(formatter.part(part), deadline, database);
+  });
+  if (done.ok()) done = print(formatter.end() + (format == "json" ? "\n" : ""), deadline, database);
+  if (!done.ok() && begun) std::fprintf(stderr, "The result is incomplete.\n");
+  return done;
+}
+
+void print_written(std::int64_t rows, std::int64_t entry, const std::string& format) {
+  const long long changed = rows, number = entry;
+  if (format == "json") {
+    std::printf("{\"changed\":%lld,\"entry\":%lld}\n", changed, number);
+  } else {
+    std::printf("%lld %s changed\n", changed, rows == 1 ? "row" : "rows");
+  }
+}
+
+}  // namespace dunlin::runtime

@@ -1,0 +1,18 @@
+#pragma once
+
+#include "dunlin/result.h"
+#include "dunlin/sql.h"
+
+namespace dunlin::runtime {
+
+// These functions print to standard output, for commands. `format` is text, csv or json.
+
+// Prints a result, or returns its error.
+Result<void> print_result(const Result<SqlResult>& result, const std::string& format);
+// Runs a query. Prints a limited number of rows as text, and all rows in the other formats.
+// `database` and `tables` are as for query::Reader::open().
+Result<void> print_query(const std::string& database, const std::string& sql,
+                         const std::string& format, const std::string& tables = {});
+void print_written(std::int64_t rows, std::int64_t entry, const std::string& format);
+
+}  // namespace dunlin::runtime

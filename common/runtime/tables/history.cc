@@ -1,0 +1,180 @@
+#include "common/runtime/tables/history.h"
+
+#include <algorithm>
+
+#include "common/base/wall_clock.h"
+#include "common/codec/log_state_codec.h"
+#include "common/runtime/tables/table_logs.h"
+#include "common/security/keys.h"
+#include "common/security/private_file.h"
+#include "common/table/describe.h"
+#include "common/table/tables.h"
+
+namespace dunlin::runtime {
+
+namespace {
+
+// The logs for tables at one moment.
+class History {
+ public:
+  struct Log {
+    storage::FeedLog feed;
+    table::Author author;
+    LogState state;
+  };
+  using Take = std::function<Result<void>(std::vector<Entry>)>;
+
+  Result<void> open(const std::string& data_dir) {
+    DUNLIN_ASSIGN(stored_, TableLogs::open(data_dir));
+    storage::Connection& db = stored_->files.db;
+    DUNLIN_TRY(db.execute("BEGIN"));
+    DUNLIN_ASSIGN(const std::vector<storage::FeedLog> all, storage::Feed(stored_->files).changed());
+    for (const storage::FeedLog& log : all) {
+      if (log.log.track != kTablesTrack) continue;
+      DUNLIN_ASSIGN(const std::optional<table::Author> author, stored_->author_of(log.log));
+      DUNLIN_ASSIGN(storage::Statement select, db.prepare("SELECT state FROM logs WHERE id = ?1"));
+      DUNLIN_TRY(select.bind(1, log.id).step());
+      DUNLIN_ASSIGN(LogState state, decode_log_state(log.log, select.blob(0)));
+      if (author) logs.push_back({log, *author, std::move(state)});
+    }
+    return {};
+  }
+
+  // Passes the entries of a log that are not in `skipped`, a segment at a time.
+  Result<void> read(const Log& log, IntervalSet skipped, const Take& take) {
+    DUNLIN_ASSIGN(const Seq last, stored_->last_of(log.feed));
+    skipped.insert({last + 1, kSeqMax});
+    storage::Feed feed(stored_->files);
+    while (true) {
+      DUNLIN_ASSIGN(const auto segment, feed.next(log.feed, skipped));
+      if (!segment) return {};
+      skipped.insert(segment->fresh);
+      DUNLIN_ASSIGN(std::vector<Entry> entries, segment->entries());
+      DUNLIN_TRY(take(std::move(entries)));
+    }
+  }
+
+  std::vector<Log> logs;
+
+ private:
+  std::unique_ptr<TableLogs> stored_;
+};
+
+// Returns an empty change for an entry without a valid one.
+table::Change change_of(const Entry& entry) {
+  const auto bytes = entry.ops.empty() ? std::nullopt : change_in(entry.ops[0]);
+  Result<table::Change> change = table::decode_change(bytes ? bytes->cbor : ByteView());
+  return change.ok() ? *std::move(change) : table::Change{};
+}
+
+// A restatement has no time of its own, so that of its entry counts.
+UtcMicros time_of(const Entry& entry, const table::Change& change) {
+  return change.time > 0 ? change.time : static_cast<UtcMicros>(entry.hlc.millis() * 1000);
+}
+
+// The present definitions, for the names of tables and columns.
+struct Names {
+  storage::Connection db;
+  table::Schema schema{db};
+
+  Result<void> load(const std::string& data_dir) {
+    DUNLIN_ASSIGN(db, storage::Connection::open(data_dir + "/tables.db", SQLITE_OPEN_READONLY));
+    return schema.load();
+  }
+};
+
+void sort_by_time(SqlResult& result) {
+  std::ranges::stable_sort(result.rows, {},
+                           [](const SqlValues& row) { return std::get<std::int64_t>(row[0]); });
+}
+
+}  // namespace
+
+Result<void> build_tables_as_of(const std::string& data_dir, UtcMicros time,
+                                const std::string& file) {
+  History history;
+  DUNLIN_TRY(history.open(data_dir));
+  DUNLIN_ASSIGN(const auto tables, table::Tables::open(file, {}));
+  // A change may need a definition of a log that comes later, so repeat until none is new.
+  for (bool defined = true; std::exchange(defined, false);) {
+    for (const History::Log& log : history.logs) {
+      DUNLIN_ASSIGN(const table::LogCursor cursor, tables->cursor(log.feed.log));
+      DUNLIN_TRY(history.read(log, cursor.taken, [&](std::vector<Entry> entries) -> Result<void> {
+        std::erase_if(entries, [&](const Entry& e) { return time_of(e, change_of(e)) > time; });
+        for (std::span<const Entry> rest = entries; !rest.empty();) {
+          DUNLIN_ASSIGN(const table::Folded folded, tables->fold(log.author, 0, rest));
+          defined = defined || folded.defined;
+          rest = rest.subspan(folded.next);
+        }
+        return {};
+      }));
+    }
+  }
+  for (const History::Log& log : history.logs) {
+    DUNLIN_ASSIGN(const table::LogCursor cursor, tables->cursor(log.feed.log));
+    if (cursor.taken.prefix() >= log.state.released().prefix()) continue;
+    return {Errc::compacted, "the history does not reach back to " + utc_text(time) + ": node " +
+                                 log.feed.log.node.to_string() +
+                                 " has compacted its changes since then"};
+  }
+  return {};
+}
+
+Result<SqlResult> row_history(const std::string& data_dir, const std::string& table,
+                              const std::string& key) {
+  History history;
+  DUNLIN_TRY(history.open(data_dir));
+  Names names;
+  DUNLIN_TRY(names.load(data_dir));
+  if (names.schema.find_name(table) == nullptr)
+    return {Errc::not_found, "no replicated table has the name " + table};
+  const std::string wanted = table::to_text(key);  // cuts a long key like those of the rows
+  SqlResult result{{"time", "node", "change"}, {}};
+  for (const History::Log& log : history.logs) {
+    DUNLIN_TRY(history.read(log, {}, [&](const std::vector<Entry>& entries) -> Result<void> {
+      for (const Entry& entry : entries) {
+        const table::Change change = change_of(entry);
+        for (const table::RowText& row : table::describe(change, log.author, names.schema)) {
+          if (row.table == table && (row.key == key || row.key == wanted))
+            result.rows.push_back(
+                {time_of(entry, change), log.feed.log.node.to_string(), row.change});
+        }
+      }
+      return {};
+    }));
+  }
+  sort_by_time(result);
+  return result;
+}
+
+Result<SqlResult> outbox(const std::string& data_dir) {
+  const std::unique_ptr<SharedTables> node = SharedTables::connect(data_dir);
+  DUNLIN_TRY(node->gateways_holding({}));
+  DUNLIN_ASSIGN(const std::string pem, security::read_private_file(security::key_file(data_dir)));
+  DUNLIN_ASSIGN(const auto key, security::NodeKey::from_pem(pem));
+  History history;
+  DUNLIN_TRY(history.open(data_dir));
+  Names names;
+  DUNLIN_TRY(names.load(data_dir));
+  SqlResult result{{"time", "table", "key", "change"}, {}};
+  for (const History::Log& log : history.logs) {
+    if (log.feed.log.node != key->node()) continue;
+    DUNLIN_TRY(history.read(
+        log, log.state.acked(), [&](const std::vector<Entry>& entries) -> Result<void> {
+          for (const Entry& entry : entries) {
+            // The node writes Acks to its disk some seconds late.
+            DUNLIN_ASSIGN(const std::size_t holding,
+                          node->gateways_holding({0, entry.seq, log.feed.log.epoch.value}));
+            const table::Change change = change_of(entry);
+            if (holding > 0 || change.restates) continue;
+            for (const table::RowText& row : table::describe(change, log.author, names.schema))
+              result.rows.push_back({change.time, row.table, row.key, row.change});
+          }
+          return {};
+        }));
+  }
+  sort_by_time(result);
+  return result;
+}
+
+}  // namespace dunlin::runtime

@@ -1,0 +1,21 @@
+#include <filesystem>
+
+#include "common/runtime/node.h"
+#include "common/runtime/tables/table_service.h"
+#include "dunlin/database.h"
+
+namespace dunlin {
+
+Result<std::unique_ptr<SharedTables>> SharedTables::open(Database& database) {
+  if (!database.node().keeps_tables())
+    return {Errc::invalid_argument, "an agent keeps tables only with DatabaseOptions::tables"};
+  std::unique_ptr<SharedTables> tables = runtime::TableService::start(
+      database.node(), std::filesystem::path(database.path()).parent_path());
+  // An empty write waits for tables.db, so that queries find it. A long rebuild goes on afterwards.
+  const Result<Written> ready = tables->write("");
+  if (ready.ok() || ready.error().code == Errc::timeout || ready.error().code == Errc::backpressure)
+    return tables;
+  return ready.error();
+}
+
+}  // namespace dunlin

@@ -1,0 +1,34 @@
+#pragma once
+
+#include "common/base/file_descriptor.h"
+#include "dunlin/result.h"
+#include "dunlin/sql.h"
+
+namespace dunlin::runtime {
+
+// Messages on a node's socket for tables. Each one is a CBOR array of SQL values
+// (common/doc/tables.md, "The local socket").
+
+inline constexpr const char* kTablesSocket = "tables.sock";
+inline constexpr std::size_t kTableMessageBytesMax = 128 * 1024;
+
+Bytes encode_values(const SqlValues& values);
+Result<SqlValues> decode_values(ByteView cbor);
+
+Result<void> send_values(const FileDescriptor& socket, const SqlValues& values);
+// Returns `closed` when the other side has ended or does not answer in time.
+Result<SqlValues> receive_values(const FileDescriptor& socket);
+
+// Returns an item of a message, or T{} if the item is absent or has another type.
+template <typename T>
+T item_of(const SqlValues& message, std::size_t index) {
+  const T* const item = index < message.size() ? std::get_if<T>(&message[index]) : nullptr;
+  return item != nullptr ? *item : T{};
+}
+
+// Sends a request to the program that runs with this data directory. Returns the items after "ok",
+// or the program's error; `closed` if no program with tables runs. `kept` gets the connection.
+Result<SqlValues> ask_tables(const std::string& data_dir, const SqlValues& request,
+                             FileDescriptor* kept = nullptr);
+
+}  // namespace dunlin::runtime

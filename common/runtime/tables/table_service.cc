@@ -1,0 +1,235 @@
+#include "common/runtime/tables/table_service.h"
+
+#include "common/base/wall_clock.h"
+#include "common/query/statement.h"
+#include "common/telemetry/log.h"
+
+namespace dunlin::runtime {
+
+namespace {
+
+using std::chrono::seconds;
+
+constexpr std::size_t kJobsMax = 64;
+constexpr auto kPatience = seconds(10);  // of a caller
+// The thread then looks at all logs, because nobody reports new certificates and moved entries.
+constexpr auto kLookAgain = seconds(60);
+
+table::Value value_of(const SqlValue& value) {
+  if (const auto* integer = std::get_if<std::int64_t>(&value)) return *integer;
+  if (const auto* real = std::get_if<double>(&value)) return table::Value::real(*real);
+  if (const auto* text = std::get_if<std::string>(&value)) return *text;
+  if (const auto* blob = std::get_if<Bytes>(&value)) return table::Value::blob(*blob);
+  return {};
+}
+
+}  // namespace
+
+std::unique_ptr<TableService> TableService::start(ChangeLog& log, const std::string& data_dir) {
+  std::unique_ptr<TableService> service(new TableService(log, data_dir));
+  log.on_event([s = service.get()](const Event& event) { s->on_node_event(event); });
+  service->thread_ =
+      std::jthread([s = service.get()](const std::stop_token& stop) { s->run(stop); });
+  const Result<void> socket = service->socket_.listen(data_dir);
+  if (!socket.ok()) log::warn("no_table_socket", {{"error", socket.error().message()}});
+  return service;
+}
+
+TableService::~TableService() {
+  log_.on_event({});
+  events_.set({});
+  socket_.stop();
+  thread_.request_stop();
+  thread_.join();
+  for (const std::shared_ptr<Job>& job : jobs_)
+    job->done.set_value({Errc::closed, "the program stops; nothing was written"});
+}
+
+Result<TableService::Outcome> TableService::submit(const std::string& sql, const SqlValues& values,
+                                                   bool dry) {
+  const auto job = std::make_shared<Job>(Job{{sql, {}}, dry});
+  for (const SqlValue& value : values) job->sql.values.push_back(value_of(value));
+  std::future<Result<Outcome>> done = job->done.get_future();
+  {
+    const std::lock_guard lock(mutex_);
+    if (jobs_.size() == kJobsMax)
+      return {Errc::backpressure, "too many writes to the tables wait; try again"};
+    jobs_.push_back(job);
+  }
+  wake_.notify_all();
+  if (done.wait_for(kPatience) == std::future_status::ready) return done.get();
+  const std::lock_guard lock(mutex_);
+  if (std::erase(jobs_, job) > 0)
+    return {Errc::backpressure, "the tables are busy; nothing was written"};
+  return {Errc::timeout,
+          "the disk is slow or full; the write may still happen, unless the program stops first"};
+}
+
+Result<SharedTables::Written> TableService::write(const std::string& sql, const SqlValues& values) {
+  DUNLIN_ASSIGN(const Outcome outcome, submit(sql, values, false));
+  return outcome.written;
+}
+
+Result<SqlResult> TableService::dry_run(const std::string& sql, const SqlValues& values) {
+  DUNLIN_ASSIGN(Outcome outcome, submit(sql, values, true));
+  return std::move(outcome.changes);
+}
+
+Result<std::size_t> TableService::gateways_holding(const Written& written) {
+  return log_.gateways_holding(Epoch{written.epoch}, written.entry);
+}
+
+Result<void> TableService::on_event(OnEvent callback) {
+  events_.set(std::move(callback));
+  return {};
+}
+
+void TableService::on_node_event(const Event& event) {
+  if (event.kind != Event::Kind::change && event.kind != Event::Kind::caught_up)
+    return publish(event);
+  {
+    const std::lock_guard lock(mutex_);
+    changed_ = true;
+    if (event.kind == Event::Kind::caught_up) caught_up_ = event;
+  }
+  wake_.notify_all();
+}
+
+void TableService::publish(const Event& event) {
+  events_.push(event);
+  socket_.publish(event);
+}
+
+void TableService::warn(std::string_view name, const Error& error) {
+  const auto repeated = warnings_.pass(std::string(name), steady_now());
+  if (!repeated) return;
+  log::warn(name, {{"reason", error.message()}, {"repeated", *repeated}});
+  publish({Event::Kind::error, "", error.context});
+}
+
+// ---- the thread ----
+
+void TableService::run(const std::stop_token& stop) {
+  while (!stop.stop_requested()) {
+    const Result<bool> more = fold();
+    if (!more.ok()) {
+      warn("tables_behind", more.error());
+      feed_.reset();
+    }
+    const bool busy = more.ok() && (restate(stop) || *more);
+    if (const std::shared_ptr<Job> job = next_job(stop, busy)) {
+      Result<Outcome> outcome = run_job(*job, stop);
+      if (!outcome.ok() && !job->dry && feed_)
+        publish({Event::Kind::refused, feed_->self().node.to_string(), outcome.error().context});
+      job->done.set_value(std::move(outcome));
+    }
+  }
+}
+
+// Folds one step. Returns false when nothing is left.
+Result<bool> TableService::fold() {
+  bool changed = false;
+  {
+    const std::lock_guard lock(mutex_);
+    changed = std::exchange(changed_, false);
+  }
+  if (!feed_) DUNLIN_TRY(open_feed());
+  if (changed) DUNLIN_TRY(feed_->look());
+  DUNLIN_ASSIGN(const bool more, feed_->step());
+  const std::lock_guard lock(mutex_);
+  if (!more && !changed_ && caught_up_) publish(*std::exchange(caught_up_, std::nullopt));
+  return more;
+}
+
+Result<void> TableService::open_feed() {
+  const LogId self = log_.tables_log();
+  if (self == LogId{}) return {Errc::closed, "the node has stopped"};
+  feed_.reset();  // closes tables.db first
+  const auto on_event = [this](const Event& event) {
+    const auto repeated = event.kind == Event::Kind::refused
+                              ? warnings_.pass(event.subject, steady_now())
+                              : std::nullopt;
+    if (repeated)
+      log::warn("change_refused",
+                {{"node", event.subject}, {"reason", event.detail}, {"repeated", *repeated}});
+    publish(event);
+  };
+  DUNLIN_ASSIGN(feed_,
+                TableFeed::open({.data_dir = data_dir_, .self = self, .on_event = on_event}));
+  return feed_->look();
+}
+
+// Returns the next write, or null. Waits for one unless the thread has other work.
+std::shared_ptr<TableService::Job> TableService::next_job(const std::stop_token& stop, bool busy) {
+  std::unique_lock lock(mutex_);
+  if (!busy &&
+      !wake_.wait_for(lock, stop, kLookAgain, [this] { return changed_ || !jobs_.empty(); })) {
+    changed_ = true;
+    if (feed_) feed_->look_at_all();
+  }
+  if (jobs_.empty()) return nullptr;
+  std::shared_ptr<Job> job = std::move(jobs_.front());
+  jobs_.pop_front();
+  return job;
+}
+
+Result<TableService::Outcome> TableService::run_job(const Job& job, const std::stop_token& stop) {
+  const bool defines = query::statement_of(job.sql.text).kind == query::Statement::Kind::defines;
+  while (true) {
+    if (!feed_) DUNLIN_TRY(open_feed());
+    if (const Result<void> folded = feed_->complete_own(stop); !folded.ok()) {
+      if (folded.error().code != Errc::backpressure) feed_.reset();
+      return folded.error();
+    }
+    const Result<table::Written> written = defines ? feed_->tables().define(job.sql.text, utc_now())
+                                                   : feed_->tables().write(job.sql, utc_now());
+    if (!written.ok() && written.error().code == Errc::corrupt) {
+      // Folding may never read the damaged page, so build the tables again now.
+      Result<void> begun = feed_->begin_anew(written.error());
+      if (begun.ok()) begun = feed_->look();
+      if (!begun.ok()) return feed_.reset(), begun.error();
+      continue;
+    }
+    if (!written.ok()) return written.error();
+    if (job.dry) {
+      Outcome outcome{{}, feed_->tables().describe(*written)};
+      feed_->tables().roll_back();
+      return outcome;
+    }
+    if (!written->op) return Outcome{};
+    const Result<Seq> entry = append(*written->op, stop);
+    if (entry.ok()) return Outcome{{written->rows, *entry, feed_->self().epoch.value}};
+    if (entry.error().code != Errc::revoked) return entry.error();
+    DUNLIN_TRY(open_feed());  // a new epoch has begun, so make the write again in its log
+  }
+}
+
+// Does one step of a restatement, if one is due. Returns whether more steps follow.
+bool TableService::restate(const std::stop_token& stop) {
+  if (!wrote_) return false;
+  const auto step = [&]() -> Result<void> {
+    DUNLIN_ASSIGN(const table::Written written, feed_->tables().restate({}));
+    if (written.op) DUNLIN_TRY(append(*written.op, stop));
+    return {};
+  }();
+  if (!step.ok()) warn("tables_not_restated", step.error());
+  wrote_ = step.ok() && feed_->tables().restating();
+  return wrote_;
+}
+
+// Makes an operation durable in the own log, and ends the open transaction of the tables.
+Result<Seq> TableService::append(const UnknownOp& op, const std::stop_token& stop) {
+  const Result<Seq> entry = log_.change(feed_->self(), op, stop);
+  if (!entry.ok()) return feed_->tables().roll_back(), entry;
+  wrote_ = true;
+  if (const Result<void> done = feed_->tables().commit(*entry); !done.ok()) {
+    // The write counts, because the log has it. Fold it.
+    warn("tables_behind", done.error());
+    feed_->look_at_all();
+    const std::lock_guard lock(mutex_);
+    changed_ = true;
+  }
+  return entry;
+}
+
+}  // namespace dunlin::runtime

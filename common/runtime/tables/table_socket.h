@@ -1,0 +1,43 @@
+#pragma once
+
+#include <memory>
+#include <mutex>
+#include <thread>
+
+#include "common/runtime/local_socket.h"
+#include "common/runtime/tables/change_log.h"
+
+namespace dunlin::runtime {
+
+// Answers other processes on the socket `tables.sock` in the data directory, such as those that use
+// SharedTables::connect(). Has one thread, for one request after the other.
+class TableSocket {
+ public:
+  // `tables` and `log` must outlive the socket.
+  TableSocket(SharedTables& tables, ChangeLog& log) : tables_(tables), log_(log) {}
+  Result<void> listen(const std::string& data_dir);
+  // Finishes the request under way, and takes no more.
+  void stop() { thread_ = {}; }
+
+  // Sends an event to the processes that asked for events. Never blocks. Thread-safe.
+  void publish(const Event& event);
+
+ private:
+  struct Listener {
+    FileDescriptor socket;
+    bool missed = false;  // its buffer was full, and it does not know that yet
+  };
+  void run(const LocalSocket& socket, const std::stop_token& stop);
+  void answer(FileDescriptor asker);
+  Result<SqlValues> handle(const SqlValues& request);
+  void add_listener(FileDescriptor socket);
+  bool tell_of_misses();
+
+  SharedTables& tables_;
+  ChangeLog& log_;
+  std::mutex mutex_;
+  std::vector<Listener> listeners_;  // guarded by mutex_
+  std::jthread thread_;
+};
+
+}  // namespace dunlin::runtime
