@@ -80,6 +80,15 @@ std::string dump(const Json& json) {
   return json.dump(-1, ' ', false, Json::error_handler_t::replace);
 }
 
+// A column such as max(time) or uptime may hold any number, so its value must also be a likely
+// time.
+bool is_time(const std::string& column, const Value& value) {
+  constexpr std::int64_t kYear2000 = 946'684'800'000'000, kYear2100 = 4'102'444'800'000'000;
+  const auto* const number = std::get_if<std::int64_t>(&value);
+  if (number == nullptr || column.find("time") == std::string::npos) return false;
+  return column == "time" || (*number >= kYear2000 && *number < kYear2100);
+}
+
 }  // namespace
 
 std::string printable(const std::string& text) {
@@ -114,9 +123,9 @@ std::string format_text(const Table& table) {
   for (std::size_t row = 0; row < table.rows.size(); ++row) {
     for (std::size_t i = 0; i < table.columns.size(); ++i) {
       const Value& value = table.rows[row][i];
-      const auto* time = table.columns[i] == "time" ? std::get_if<std::int64_t>(&value) : nullptr;
-      cells[row + 1].push_back(time == nullptr ? printable(std::visit(PlainText{}, value))
-                                               : utc_text(*time));
+      cells[row + 1].push_back(is_time(table.columns[i], value)
+                                   ? utc_text(std::get<std::int64_t>(value))
+                                   : printable(std::visit(PlainText{}, value)));
       widths[i] = std::max(widths[i], width(cells[row + 1].back()));
     }
   }

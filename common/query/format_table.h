@@ -10,8 +10,8 @@ namespace dunlin::query {
 std::string printable(const std::string& text);
 
 // Formats a result for people: aligned columns with a header, numbers to the right, NULL blank, and
-// microseconds in a column named `time` as "2026-11-22T09:30:00.250Z". Cells are printable(). A
-// last line reports omitted rows.
+// microseconds in a column like `time` or `max(time)` as "2026-11-22T09:30:00.250Z". Cells are
+// printable(). A last line reports omitted rows.
 std::string format_text(const Table& table);
 
 // Formats CSV (RFC 4180) with a header line. NULL is an empty field, an empty text is "". Blobs are

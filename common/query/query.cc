@@ -13,6 +13,7 @@
 #include "common/query/latest_table.h"
 #include "common/query/samples_table.h"
 #include "common/query/series_table.h"
+#include "common/query/statement.h"
 #include "common/query/summary_reader.h"
 #include "common/query/time_functions.h"
 #include "common/storage/log_files.h"
@@ -408,7 +409,11 @@ Result<void> Reader::Impl::collect(sqlite3_stmt* stmt, const QueryLimits& limits
 Result<Table> Reader::Impl::run(const std::string& sql, std::span<const Value> parameters,
                                 const QueryLimits& limits, const TakeRows& take) {
   Table table;
-  DUNLIN_ASSIGN(const UserStatement statement, prepare_one(db.raw(), sql));
+  DUNLIN_ASSIGN(UserStatement statement, prepare_one(db.raw(), sql));
+  if (const std::optional<std::string> faster = from_both_ends(sql)) {
+    if (Result<UserStatement> other = prepare_one(db.raw(), *faster); other.ok())
+      statement = *std::move(other);
+  }
   DUNLIN_TRY(bind(db.raw(), statement.get(), parameters));
   context.failure.reset();
   timed_out = false;
@@ -478,13 +483,8 @@ Result<void> Reader::export_rows(const std::string& sql, std::chrono::millisecon
 Result<std::optional<Reader::Span>> Reader::span_of(const std::string& stream) {
   const Value value[] = {stream};
   std::optional<Span> span;
-  // Each half reads only the segments at one end. The condition on the time leaves out readings
-  // without a known UTC, which would come before the oldest.
-  const std::string end =
-      "(SELECT time FROM samples WHERE stream = ?1 AND time > -(1 << 62)"
-      " ORDER BY time";
   DUNLIN_ASSIGN(const Table readings,
-                query("SELECT " + end + " LIMIT 1), " + end + " DESC LIMIT 1)", value));
+                query("SELECT min(time), max(time) FROM samples WHERE stream = ?", value));
   if (const auto* first = std::get_if<std::int64_t>(&readings.rows[0][0]))
     span = {*first, std::get<std::int64_t>(readings.rows[0][1])};
   if (impl_->context.summaries == nullptr) return span;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cctype>
 #include <string>
+#include <vector>
 
 namespace dunlin::query {
 
@@ -21,6 +22,17 @@ std::string_view without_comments_before(std::string_view sql) {
   }
 }
 
+// Splits SQL into words and single characters.
+std::vector<std::string_view> tokens_of(std::string_view sql) {
+  constexpr std::string_view kWord = "abcdefghijklmnopqrstuvwxyz0123456789_";
+  std::vector<std::string_view> tokens;
+  for (std::size_t at = 0; (at = sql.find_first_not_of(" \t\r\n", at)) != sql.npos;
+       at += tokens.back().size())
+    tokens.push_back(
+        sql.substr(at, std::max<std::size_t>(1, sql.find_first_not_of(kWord, at) - at)));
+  return tokens;
+}
+
 }  // namespace
 
 Statement statement_of(std::string_view sql) {
@@ -37,6 +49,43 @@ Statement statement_of(std::string_view sql) {
   if (is_one_of({"insert", "update", "delete", "replace"})) out.kind = Statement::Kind::writes;
   if (is_one_of({"create", "alter", "drop"})) out.kind = Statement::Kind::defines;
   return out;
+}
+
+std::optional<std::string> from_both_ends(std::string_view sql) {
+  const std::string text(statement_of(sql).text);
+  std::string lower = text;
+  for (char& c : lower) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
+  const auto has = [&](std::string_view part) { return lower.find(part) != lower.npos; };
+  if (!has("min") || has("--") || has("/*") || has(";")) return std::nullopt;
+  const std::vector<std::string_view> tokens = tokens_of(lower);
+  std::size_t at = 0;
+  const auto eat = [&](std::string_view token) {
+    return at < tokens.size() && tokens[at] == token && ++at > 0;
+  };
+  if (!eat("select")) return std::nullopt;
+  do {
+    const bool as_text = eat("time_text");
+    if (!((!as_text || eat("(")) && (eat("min") || eat("max")) && eat("(") && eat("time") &&
+          eat(")") && (!as_text || eat(")"))))
+      return std::nullopt;
+    if (eat("as")) ++at;
+  } while (eat(","));
+  if (!eat("from") || at == tokens.size()) return std::nullopt;
+  const std::string_view table = tokens[at++];
+  if ((!table.starts_with("stream_") && table != "samples") ||
+      (at < tokens.size() && !eat("where")))
+    return std::nullopt;
+  for (const std::string_view clause :
+       {"group", "having", "order", "limit", "union", "except", "intersect", "window"}) {
+    if (std::ranges::find(tokens, clause) != tokens.end()) return std::nullopt;
+  }
+  const auto split = static_cast<std::size_t>(table.data() - lower.data());
+  // The condition leaves out readings without a time, which would come first.
+  return "WITH all_times AS NOT MATERIALIZED (SELECT time FROM " + text.substr(split) + ") " +
+         text.substr(0, split) +
+         "(SELECT (SELECT time FROM all_times WHERE time >= -9223372036854775807 ORDER BY time "
+         "LIMIT 1) AS time"
+         " UNION ALL SELECT max(time) FROM all_times)";
 }
 
 }  // namespace dunlin::query

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <optional>
+#include <string>
 #include <string_view>
 
 namespace dunlin::query {
@@ -15,5 +17,10 @@ struct Statement {
   std::string_view text;  // without white space, comments before it and semicolons after it
 };
 Statement statement_of(std::string_view sql);
+
+// Rewrites `SELECT min(time), max(time) FROM stream_x WHERE ...` so that it reads only the oldest
+// and the newest reading. SQLite does that only for max(time) alone, because a time may be NULL.
+// Returns nothing for statements of other shapes. `sql` must be a valid statement.
+std::optional<std::string> from_both_ends(std::string_view sql);
 
 }  // namespace dunlin::query

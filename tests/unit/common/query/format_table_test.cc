@@ -79,5 +79,17 @@ TEST(FormatTable, Json) {
   EXPECT_EQ(format_json(Table{}), R"({"columns":[],"rows":[],"truncated":false})");
 }
 
+TEST(FormatTimes, AreReadableAsTextAndExactAsCsv) {
+  const std::int64_t time = 1'795'339'800'250'001;
+  const auto shown = [](const std::string& column, std::int64_t value) {
+    return format_text({{column}, {{value}}}).substr(column.size() + 1);
+  };
+  EXPECT_EQ(shown("time", time), "2026-11-22T09:30:00.250Z\n");
+  EXPECT_EQ(shown("max(time)", time), shown("time", time));
+  EXPECT_EQ(shown("uptime", 1'000'000), "1000000\n");
+  EXPECT_EQ(shown("bytes", time), "1795339800250001\n");
+  EXPECT_NE(format_csv({{"time"}, {{time}}}).find("1795339800250001"), std::string::npos);
+}
+
 }  // namespace
 }  // namespace dunlin::query

@@ -191,6 +191,10 @@ TEST_P(QueryAnswers, ByTimeReadNoMoreThanTheyNeed) {
   expect_same("SELECT min(time), max(time) FROM @");
   expect_same("SELECT max(time) FROM @");
   expect_same("SELECT min(time) FROM @");
+  expect_same("SELECT min(time), count(*) FROM @");
+  for (const std::string rest :
+       {"h > 50 OR h < 5", "h > 1e9", "h > 5 GROUP BY node ORDER BY 1, 2", "1 LIMIT 0"})
+    expect_same("SELECT min(time) AS a, max(time) FROM @ WHERE " + rest);
   for (const std::string limit : {"1", "7", "200", "200 OFFSET 3"}) {
     expect_same("SELECT time FROM @ ORDER BY time DESC LIMIT " + limit);
     expect_same("SELECT time FROM @ ORDER BY time LIMIT " + limit);
@@ -206,6 +210,11 @@ TEST_P(QueryAnswers, ByTimeReadNoMoreThanTheyNeed) {
   const std::uint64_t all = (ours("SELECT sum(h) FROM stream_air"), decoded_);
   ours("SELECT time, t FROM stream_air ORDER BY time DESC LIMIT 1");
   EXPECT_LT(decoded_, all);
+  for (const std::string ends :
+       {"min(time)", "max(time)", "time_text(MIN(time)) AS a, max(time)"}) {
+    ours("SELECT " + ends + " FROM stream_air");
+    EXPECT_LT(decoded_, all) << ends;
+  }
 }
 
 TEST_P(QueryAnswers, OfSeries) {
