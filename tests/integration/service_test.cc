@@ -278,5 +278,17 @@ TEST(Service, StartsOncePerDatabase) {
   EXPECT_TRUE(a.process().running());
 }
 
+TEST(Service, AnAgentWhoseHttpPortIsTakenSaysSoAndKeepsRecording) {
+  DUNLIN_FLEET(fleet);
+  const test::Member& gateway = fleet.add_gateway();
+  DUNLIN_ASSERT_OK(fleet.start());
+  const std::string taken = "DUNLIN_HTTP__LISTEN=127.0.0.1:" + std::to_string(gateway.http_port());
+  test::Member& agent = fleet.add_agent("a", {.environment = {taken}});
+  DUNLIN_ASSERT_OK(agent.start());
+  EXPECT_EQ(agent.events("http_not_started").size(), 1U);
+  ASSERT_TRUE(agent.say("air t=1i\n"));
+  EXPECT_TRUE(test::eventually([&] { return gateway.readings() == 1; }));
+}
+
 }  // namespace
 }  // namespace dunlin
