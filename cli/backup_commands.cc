@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cstdio>
 #include <filesystem>
+#include <map>
 
 #include "cli/node_commands.h"
 #include "common/base/files.h"
@@ -163,29 +164,48 @@ Result<storage::Connection> open_export(const std::string& path) {
   return db;
 }
 
-Result<int> import_segments(const NodeArguments& asked) {
-  constexpr std::size_t kReasonsMax = 10;
-  DUNLIN_ASSIGN(storage::Connection db, open_export(asked.file));
-  DUNLIN_ASSIGN(auto select, db.prepare("SELECT body, certificate, id FROM segments ORDER BY id"));
-  const auto bytes = [&](int i) { return Bytes(select.blob(i).begin(), select.blob(i).end()); };
-  std::size_t stored = 0, known = 0, refused = 0;
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select.step());
-    if (!more) break;
-    const Result<SqlValues> answer =
-        runtime::ask_tables(asked.data_dir, {"import", bytes(0), bytes(1)});
-    if (answer.ok()) {
-      ++(runtime::item_of<std::int64_t>(*answer, 0) != 0 ? stored : known);
-      continue;
+// Passes segments of a file to the gateway, and counts its answers.
+struct SegmentImport {
+  const std::string& data_dir;
+  std::size_t stored = 0, known = 0;
+  std::map<std::int64_t, std::string, std::greater<>> refused = {};  // reasons by id
+
+  Result<void> send(storage::Statement& rows) {
+    const auto bytes = [&](int i) { return Bytes(rows.blob(i).begin(), rows.blob(i).end()); };
+    while (true) {
+      DUNLIN_ASSIGN(const bool more, rows.step());
+      if (!more) return {};
+      const Result<SqlValues> answer =
+          runtime::ask_tables(data_dir, {"import", bytes(1), bytes(2)});
+      if (answer.ok()) {
+        ++(runtime::item_of<std::int64_t>(*answer, 0) != 0 ? stored : known);
+      } else if (answer.error().code == Errc::closed || answer.error().code == Errc::storage_full) {
+        return answer.error();
+      } else {
+        refused[rows.integer(0)] = answer.error().context;
+      }
     }
-    const Error& error = answer.error();
-    if (error.code == Errc::closed || error.code == Errc::storage_full) return error;
-    if (++refused <= kReasonsMax)
-      std::fprintf(stderr, "segment %lld: %s\n", static_cast<long long>(select.integer(2)),
-                   error.context.c_str());
   }
-  std::printf("%zu segments stored, %zu known before, %zu refused\n", stored, known, refused);
-  return refused == 0 ? kOk : kFailure;
+};
+
+Result<int> import_segments(const NodeArguments& asked) {
+  DUNLIN_ASSIGN(storage::Connection db, open_export(asked.file));
+  DUNLIN_ASSIGN(auto all, db.prepare("SELECT id, body, certificate FROM segments ORDER BY id"));
+  DUNLIN_ASSIGN(auto one, db.prepare("SELECT id, body, certificate FROM segments WHERE id = ?1"));
+  SegmentImport job{asked.data_dir};
+  DUNLIN_TRY(job.send(all));
+  // The gateway accepts the logs of a revoked node only from their ends backwards.
+  for (std::size_t before = 0; std::exchange(before, job.stored) < job.stored;) {
+    for (const auto& each : std::exchange(job.refused, {}))
+      DUNLIN_TRY(job.send(one.bind(1, each.first)));
+  }
+  int lines = 10;
+  for (auto it = job.refused.rbegin(); it != job.refused.rend() && lines-- > 0; ++it)
+    std::fprintf(stderr, "segment %lld: %s\n", static_cast<long long>(it->first),
+                 it->second.c_str());
+  std::printf("%zu segments stored, %zu known before, %zu refused\n", job.stored, job.known,
+              job.refused.size());
+  return job.refused.empty() ? kOk : kFailure;
 }
 
 }  // namespace

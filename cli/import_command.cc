@@ -1,4 +1,7 @@
 // The command import: puts the rows of a CSV file into a table (docs/tables.md, "Import rows").
+#include <sqlite3.h>
+
+#include <cmath>
 #include <cstdio>
 #include <fstream>
 #include <span>
@@ -12,6 +15,19 @@ namespace {
 
 constexpr std::size_t kImportValuesMax = 2000;  // of one write
 constexpr std::size_t kRecordBytesMax = 128 * 1024;
+
+// Returns the value of a field without quotes. A field becomes a number only if a TEXT column would
+// turn that number into the same text again, so 007 stays text.
+SqlValue bare_value(const std::string& text) {
+  if (text.empty()) return {};
+  const std::int64_t integer = std::strtoll(text.c_str(), nullptr, 10);
+  if (std::to_string(integer) == text) return integer;
+  const double real = std::strtod(text.c_str(), nullptr);
+  char again[32];
+  if (std::isfinite(real) && text == sqlite3_snprintf(sizeof again, again, "%!.15g", real))
+    return real;
+  return text;
+}
 
 // Reads a record of RFC 4180, as `sql --format csv` writes it: an empty field without quotes is
 // NULL. Skips empty lines, and returns no fields at the end.
@@ -30,7 +46,7 @@ Result<SqlValues> read_record(std::istream& in) {
     } else if (c == '"' && (open || text.empty())) {
       open = !open, has_quotes = true;
     } else if (!open && (c == ',' || c == '\n' || c == '\r' || c == EOF)) {
-      fields.push_back(text.empty() && !has_quotes ? SqlValue() : SqlValue(text));
+      fields.push_back(has_quotes ? SqlValue(text) : bare_value(text));
       if (c != ',') return fields;
       text.clear(), has_quotes = false;
     } else {

@@ -41,12 +41,18 @@ IntervalSet AckLedger::acked(const Words& words) const {
   return acked;
 }
 
-std::size_t AckLedger::holders(const LogId& log, Seq seq) const {
+bool AckLedger::rolled_back(const LogId& log, Seq seq) const {
+  const auto words = words_.find(log);
+  return words != words_.end() && words->second.rolled_back.contains(seq);
+}
+
+std::size_t AckLedger::holders(const LogId& log, Interval entries) const {
   const auto words = words_.find(log);
   if (words == words_.end()) return 0;
   std::size_t count = 0;
-  for (const auto& each : words->second.by_gateway) count += each.second.contains(seq) ? 1U : 0U;
-  return count == 0 && words->second.former.contains(seq) ? 1 : count;
+  for (const auto& each : words->second.by_gateway)
+    count += each.second.contains(entries) ? 1U : 0U;
+  return count == 0 && words->second.former.contains(entries) ? 1 : count;
 }
 
 std::map<LogId, IntervalSet> AckLedger::forget(const NodeId& gateway) {
@@ -62,6 +68,7 @@ void AckLedger::roll_back(const LogId& log, Seq last) {
   const Interval gone{last + 1, kSeqMax};
   Words& words = words_[log];
   words.former.erase(gone);
+  words.rolled_back.insert(gone);
   for (auto& [gateway, durable] : words.by_gateway) durable.erase(gone);
 }
 

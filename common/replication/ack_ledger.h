@@ -31,8 +31,10 @@ class AckLedger {
   // Notes which entries a gateway signed as durable. Returns the entries that enough gateways hold.
   // O(intervals log intervals).
   IntervalSet heard(const LogId& log, const NodeId& gateway, IntervalSet durable);
-  // Returns how many gateways have signed for an entry. Acks from before this start count as one.
-  std::size_t holders(const LogId& log, Seq seq) const;
+  // Returns how many gateways have signed for entries. Acks from before this start count as one.
+  std::size_t holders(const LogId& log, Interval entries) const;
+  // Returns whether roll_back() has removed an entry with this number since the start.
+  bool rolled_back(const LogId& log, Seq seq) const;
   // Removes the Acks of a gateway. Returns what enough of the other gateways hold, by log.
   std::map<LogId, IntervalSet> forget(const NodeId& gateway);
 
@@ -43,6 +45,7 @@ class AckLedger {
   struct Words {
     std::map<NodeId, IntervalSet> by_gateway;
     IntervalSet former;
+    IntervalSet rolled_back;
   };
   IntervalSet acked(const Words& words) const;
   void retire(NodeId gateway);

@@ -78,9 +78,7 @@ class Replica {
   Epoch epoch() const { return context_.epoch; }
   bool revoked(const NodeId& node) const { return context_.members.revoked(node); }
   // Returns the number of gateways that are known to store an own entry. A gateway counts itself.
-  std::size_t gateways_holding(const LogId& log, Seq seq) const {
-    return uplink_.ledger().holders(log, seq) + (options_.role == Role::gateway ? 1 : 0);
-  }
+  std::size_t gateways_holding(const LogId& log, Seq seq) const;
   // Returns the public key of a peer that is up, else null.
   const Bytes* key_of(const NodeId& node) const;
   // Returns the nodes that were heard in a cell of this node.

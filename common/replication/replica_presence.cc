@@ -177,7 +177,7 @@ Result<void> Replica::greet(const Moment& now, const Received& received, const H
   if (fresh) on_peer_up(now, hello.node, received.cell);
   subscriber_.met(hello.node, hello.name);
   // A gateway that lost its connection may have lost our subscription as well.
-  if (gateway && !received.retained) subscriber_.on_gateway_up(now);
+  if (gateway && !received.retained) subscriber_.on_gateway_up(now, hello.node);
   Result<void> result;
   if (keeps_others()) {
     if (keeps) meet(now, hello.node, received.cell);
@@ -235,7 +235,7 @@ void Replica::heard(const Moment& now, const Received& received, Nonce instance)
 
 void Replica::on_peer_up(const Moment& now, const NodeId& node, CellIndex cell) {
   const bool gateway = context_.peers.is_gateway(node);
-  if (gateway) subscriber_.on_gateway_up(now);
+  if (gateway) subscriber_.on_gateway_up(now, node);
   if (!keeps_others()) return;
   fetcher_.on_peer_up(now, node);
   if (!gateway) answer_origin(node);

@@ -63,6 +63,16 @@ bool Replica::keeps_other_cells() const {
   });
 }
 
+std::size_t Replica::gateways_holding(const LogId& log, Seq seq) const {
+  const AckLedger& acks = uplink_.ledger();
+  if (!acks.rolled_back(log, seq))
+    return acks.holders(log, {seq, seq}) + (options_.role == Role::gateway ? 1 : 0);
+  // A repair has moved the entry into the present epoch, and we do not know its number there.
+  const LogRecord* const present = context_.table.find({self(), epoch(), log.track});
+  if (present == nullptr || present->state.head() == 0) return 0;
+  return acks.holders(present->state.id(), {1, present->state.head()});
+}
+
 std::vector<NodeStatus> Replica::status(const Moment& now, const NodeId* after,
                                         std::size_t max) const {
   const std::map<NodeId, PeerRecord>& peers = context_.peers.all();

@@ -28,35 +28,56 @@ void Subscriber::learn(const NodeId& node) {
   if (nodes_.size() < kNodesMax) nodes_.insert(node);
 }
 
-void Subscriber::on_gateway_up(const Moment& now) {
+void Subscriber::on_gateway_up(const Moment& now, const NodeId& gateway) {
+  if (interest_.tables) catch_ups_[gateway] = {};
+  follow_soon(now);
+}
+
+void Subscriber::follow_soon(const Moment& now) {
   if (!follows_any()) return;
   const Instant soon = now.mono + Duration(c_.random.below(kGreetingSpread));
   c_.timers.pull_forward(Timer::follow, soon);
   period_ = kFollowPeriod;
-  if (interest_.tables) catch_up_ = CatchUp{};
 }
 
 void Subscriber::on_link_down() {
   c_.timers[Timer::follow].reset();
-  catch_up_.reset();
+  catch_ups_.clear();
 }
 
-void Subscriber::await(const Digest::Log& offered) {
-  const Vector::Item& item = offered.item;
-  if (!catch_up_ || item.log.track != kTablesTrack || offered.floor > item.head) return;
-  if (catch_up_->awaited.size() < kAwaitedMax)
-    catch_up_->awaited[item.log] = item.missing.complement({offered.floor, item.head});
+void Subscriber::await(const NodeId& gateway, const Digest::Leaf& leaf) {
+  const auto found = catch_ups_.find(gateway);
+  if (found == catch_ups_.end()) return;
+  CatchUp& catch_up = found->second;
+  catch_up.answered = leaf.logs.size() < kFollowAnswerLogs;
+  for (const auto& [item, floor] : leaf.logs) {
+    if (item.log.track == kTablesTrack && floor <= item.head &&
+        catch_up.awaited.size() < kAwaitedMax)
+      catch_up.awaited[item.log] = item.missing.complement({floor, item.head});
+  }
+}
+
+// Removes entries that have arrived, and returns whether none is left.
+bool Subscriber::has_all(std::map<LogId, IntervalSet>& awaited) const {
+  for (; !awaited.empty(); awaited.erase(awaited.begin())) {
+    auto& [id, entries] = *awaited.begin();
+    if (const LogRecord* const log = c_.table.find(id)) {
+      entries.erase(log->state.held());
+      entries.erase(log->state.released());
+    }
+    if (!entries.empty()) return false;
+  }
+  return true;
 }
 
 void Subscriber::on_answer(const Moment& now, const NodeId& gateway, const Digest& answer) {
   if (!follows_any()) return;
   for (const Digest::Leaf& leaf : answer.leaves) {
-    if (catch_up_ && leaf.logs.size() < kFollowAnswerLogs) catch_up_->gateway = gateway;
+    await(gateway, leaf);
     for (const Digest::Log& log : leaf.logs) {
       if (log.item.log.track != kTablesTrack) learn(log.item.log.node);
       if (!follows(log.item.log)) continue;
       fetcher_.on_offer(now, gateway, log);
-      await(log);
       if (!c_.receives(log.item.log) && (!unsettled_ || log.item.log.epoch != c_.epoch))
         unsettled_ = log.item.log;
     }
@@ -66,19 +87,13 @@ void Subscriber::on_answer(const Moment& now, const NodeId& gateway, const Diges
 void Subscriber::look(const Moment& now) {
   if (unsettled_ && c_.receives(*unsettled_)) {
     unsettled_.reset();
-    on_gateway_up(now);
+    follow_soon(now);
   }
-  if (!catch_up_ || !catch_up_->gateway) return;
-  for (auto& awaited = catch_up_->awaited; !awaited.empty(); awaited.erase(awaited.begin())) {
-    auto& [id, entries] = *awaited.begin();
-    if (const LogRecord* const log = c_.table.find(id)) {
-      entries.erase(log->state.held());
-      entries.erase(log->state.released());
-    }
-    if (!entries.empty()) return;
+  for (auto it = catch_ups_.begin(); it != catch_ups_.end();) {
+    const bool done = it->second.answered && has_all(it->second.awaited);
+    if (done) c_.notice(Notice::Kind::caught_up, it->first, "");
+    it = done || !c_.peers.gateways().contains(it->first) ? catch_ups_.erase(it) : std::next(it);
   }
-  c_.notice(Notice::Kind::caught_up, *catch_up_->gateway, "");
-  catch_up_.reset();
 }
 
 void Subscriber::on_deadline(const Moment& now) {

@@ -25,7 +25,7 @@ class Subscriber {
   // Notes the name of a node in this cell.
   void met(const NodeId& node, std::string_view name);
   // Sends a Follow soon, because a gateway is new or may have lost the subscription.
-  void on_gateway_up(const Moment& now);
+  void on_gateway_up(const Moment& now, const NodeId& gateway);
   void on_link_down();
   void on_answer(const Moment& now, const NodeId& gateway, const Digest& answer);
   // Call it after each step.
@@ -36,7 +36,9 @@ class Subscriber {
   static constexpr std::size_t kNodesMax = 4096;
 
   bool follows_any() const { return interest_.tables || !interest_.follows.empty(); }
-  void await(const Digest::Log& offered);
+  void follow_soon(const Moment& now);
+  void await(const NodeId& gateway, const Digest::Leaf& leaf);
+  bool has_all(std::map<LogId, IntervalSet>& awaited) const;
   void learn(const NodeId& node);
 
   Context& c_;
@@ -48,9 +50,9 @@ class Subscriber {
   // The changes of tables that a gateway offered in this connection, until all are here.
   struct CatchUp {
     std::map<LogId, IntervalSet> awaited;
-    std::optional<NodeId> gateway;  // set when its answer is complete
+    bool answered = false;  // `awaited` is complete
   };
-  std::optional<CatchUp> catch_up_;
+  std::map<NodeId, CatchUp> catch_ups_;  // by gateway
   Duration period_{};
 };
 

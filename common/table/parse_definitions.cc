@@ -84,7 +84,7 @@ std::vector<Word> words_of(std::string_view sql) {
     if (c == '(') ++depth;
     at = end;
   }
-  while (!words.empty() && words.back().text == ";") words.pop_back();
+  while (!words.empty() && !words.back().quoted && words.back().text == ";") words.pop_back();
   return words;
 }
 

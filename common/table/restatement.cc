@@ -27,6 +27,9 @@ class Restatement::Builder {
   // Begins a row whose stamp is `time`; 0 if another log decides the row itself.
   void add_row(const Table& table, std::vector<Value> key, std::size_t key_size,
                std::uint64_t generation, UtcMicros time) {
+    // A reader refuses an operation as a whole. So definitions and each table get their own ones,
+    // because they need different rights.
+    if (change_.parts.empty() || change_.parts.back().table != table.id) finish();
     table_ = &table;
     row_ = {.generation = generation, .key = std::move(key), .time = time};
     row_bytes_ = key_size + 3 * kNumberBytes;
@@ -69,7 +72,7 @@ class Restatement::Builder {
     bytes_ += bytes;
     if (open_) return;
     bytes_ += row_bytes_;
-    if (change_.parts.empty() || change_.parts.back().table != table_->id) {
+    if (change_.parts.empty()) {
       bytes_ += 2 * kNumberBytes;
       change_.parts.push_back({.table = table_->id});
     }

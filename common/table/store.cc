@@ -26,6 +26,7 @@ constexpr const char* kCreate =
     " kept_time INTEGER);"
     "CREATE TABLE IF NOT EXISTS dunlin_changes(number INTEGER PRIMARY KEY, mark INTEGER,"
     " \"table\" TEXT, before BLOB, after BLOB, log INTEGER, time INTEGER);"
+    "CREATE TABLE dunlin_building AS SELECT 1;"
     "PRAGMA user_version = 3";
 
 constexpr const char* kConflictsMax = "10000";
@@ -240,10 +241,10 @@ Result<std::vector<std::vector<Value>>> Store::twins(Table& table, std::size_t u
 }
 
 void Store::note(Event::Kind kind, const std::string& subject, const std::string& detail) {
-  const auto same = [&](const Event& e) {
-    return e.kind == kind && e.subject == subject && e.detail == detail;
-  };
-  if (std::ranges::none_of(events_, same)) events_.push_back({kind, subject, detail});
+  constexpr std::size_t kDetailsMax = 100;  // of one transaction; later events have no detail
+  Event event{kind, subject, events_.size() < kDetailsMax ? detail : ""};
+  if (std::find(events_.rbegin(), events_.rend(), event) == events_.rend())
+    events_.push_back(std::move(event));
 }
 
 Result<void> Store::add_conflict(const Conflict& conflict) {

@@ -88,6 +88,12 @@ Result<void> Tables::prepare() {
   return done;
 }
 
+Result<bool> Tables::building() {
+  DUNLIN_ASSIGN(const std::int64_t rows,
+                store_->db().query_integer("SELECT count(*) FROM dunlin_building"));
+  return rows > 0;
+}
+
 Result<void> Tables::begin(Scope scope) {
   if (transaction_) return {Errc::backpressure, "another write to the tables is not finished"};
   DUNLIN_ASSIGN(storage::Transaction transaction, storage::Transaction::begin(store_->db()));

@@ -76,6 +76,10 @@ class Tables {
     return store_->changes().begin(mark, now);
   }
 
+  // A new file counts as building, also across restarts, until the caller has folded all its logs.
+  Result<bool> building();
+  Result<void> finish_building() { return store_->db().execute("DELETE FROM dunlin_building"); }
+
   // Sets a function that runs after each commit, for changes, conflicts, new definitions and
   // refused changes of other nodes.
   void on_event(OnEvent callback) { on_event_ = std::move(callback); }

@@ -28,7 +28,8 @@ TEST(Examples, TwoPeopleWorkOfflineAndMeet) {
     return at.run("example-" + name, args).text;
   };
   EXPECT_EQ(example(office, "inventory", {"fuse", "10"}), "fuse: 10\n");
-  ASSERT_TRUE(test::eventually([&] { return example(van, "inventory", {}) == "fuse: 10\n"; }));
+  ASSERT_TRUE(
+      test::after_replication([&] { return example(van, "inventory", {}) == "fuse: 10\n"; }));
   const std::string board = fleet.folder().file("board");
   const auto following =
       test::ChildProcess::start({.program = test::built_program("example-leaderboard"),
@@ -45,14 +46,15 @@ TEST(Examples, TwoPeopleWorkOfflineAndMeet) {
   EXPECT_EQ(office.dunlin({"sql", "INSERT INTO scores VALUES('ada', 5)"}).code, 0);
   DUNLIN_ASSERT_OK(fleet.broker().restart());
   for (const test::Member* const member : {&office, &van}) {
-    EXPECT_TRUE(test::eventually([&] { return example(*member, "inventory", {}) == "fuse: 5\n"; }));
-    EXPECT_TRUE(test::eventually([&] {
+    EXPECT_TRUE(
+        test::after_replication([&] { return example(*member, "inventory", {}) == "fuse: 5\n"; }));
+    EXPECT_TRUE(test::after_replication([&] {
       return example(*member, "notes", {"pump"}) ==
              "1. is new\n2. bring a seal\noverwritten in line 1: leaks\n";
     })) << example(*member, "notes", {"pump"});
   }
-  EXPECT_TRUE(
-      test::eventually([&] { return read_small_file(board)->ends_with("---\nada 9\nbob 7\n"); }));
+  EXPECT_TRUE(test::after_replication(
+      [&] { return read_small_file(board)->ends_with("---\nada 9\nbob 7\n"); }));
 }
 
 TEST(Examples, ASensorProgramEmbedsTheLibrary) {
@@ -64,12 +66,12 @@ TEST(Examples, ASensorProgramEmbedsTheLibrary) {
   auto sensor = test::ChildProcess::start({.program = test::built_program("example-sensor"),
                                            .args = {data_dir, fleet.broker().url()},
                                            .stdin_pipe = true});
-  ASSERT_TRUE(test::eventually([&] {
+  ASSERT_TRUE(test::after_replication([&] {
     const auto offset = SharedTables::connect(data_dir)->get("calibration/probe");
     return offset.ok() && *offset;
   }));
   ASSERT_TRUE(sensor->write_stdin("21.5\n"));
-  EXPECT_TRUE(test::eventually(
+  EXPECT_TRUE(test::after_replication(
       [&] { return gateway.sql_integer("SELECT temperature = 21.75 FROM stream_air") == 1; }));
   sensor->close_stdin();
   EXPECT_EQ(sensor->wait(std::chrono::seconds(30)), 0);

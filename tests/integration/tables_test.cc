@@ -18,7 +18,7 @@
 namespace dunlin {
 namespace {
 
-using test::eventually;
+using test::after_replication;
 using test::Member;
 using testing::HasSubstr;
 
@@ -36,9 +36,6 @@ std::string rows(const Member& member) {
   return text == nullptr ? "" : *text;
 }
 
-// A change that was lost on its way waits for the next Digest or Follow.
-constexpr auto kTwoDigests = std::chrono::seconds(100);
-
 class Tables {
  public:
   explicit Tables(test::Fleet& fleet)
@@ -50,7 +47,7 @@ class Tables {
   // Waits until all that keep tables have these rows.
   testing::AssertionResult all_have(const std::string& wanted) {
     for (const Member* const member : {&north, &south, &van}) {
-      if (!eventually([&] { return rows(*member) == wanted; }, kTwoDigests))
+      if (!after_replication([&] { return rows(*member) == wanted; }))
         return testing::AssertionFailure() << member->name() << " has " << rows(*member) << "\n"
                                            << member->log();
     }
@@ -83,7 +80,7 @@ TEST(SharedTables, MeetAfterWritesOffline) {
   std::thread taking([&] {
     while (run(tables.van, "UPDATE stock SET amount = amount - 1") == "1 row changed\n") ++taken;
   });
-  EXPECT_TRUE(eventually([&] { return taken >= 5; }));
+  EXPECT_TRUE(after_replication([&] { return taken >= 5; }));
   tables.van.kill();
   taking.join();
   DUNLIN_ASSERT_OK(tables.van.start());
@@ -117,15 +114,15 @@ TEST(SharedTables, AnAgentPutsAKeyThatTheFleetReads) {
   EXPECT_EQ(tables.van.dunlin({"put", "other", "1"}).code, 0);
   EXPECT_EQ(get(tables.van, "config/interval").text, "-10s");
   // A later write may arrive before an earlier one.
-  EXPECT_TRUE(
-      eventually([&] { return tables.north.dunlin({"keys"}).text == "config/interval\nother\n"; }));
+  EXPECT_TRUE(after_replication(
+      [&] { return tables.north.dunlin({"keys"}).text == "config/interval\nother\n"; }));
   EXPECT_EQ(get(tables.north, "other").text, "1");
   EXPECT_EQ(get(tables.north, "config/interval").text, "-10s");
   EXPECT_EQ(tables.north.dunlin({"keys", "config/"}).text, "config/interval\n");
   EXPECT_EQ(test::http_get(tables.north.http_port(), "/v1/kv/other")->body, "1");
 
   EXPECT_EQ(tables.north.dunlin({"del", "config/interval"}).code, 0);
-  EXPECT_TRUE(eventually([&] { return get(tables.van, "config/interval").code == 1; }));
+  EXPECT_TRUE(after_replication([&] { return get(tables.van, "config/interval").code == 1; }));
   EXPECT_EQ(get(tables.van, "config/interval").text, "");
   EXPECT_EQ(tables.van.dunlin({"keys", "--json"}).text,
             "{\"columns\":[\"key\"],\"rows\":[[\"other\"]],\"truncated\":false}\n");
@@ -147,7 +144,7 @@ TEST(SharedTables, ProgramsFollowTheChangesOfOtherNodes) {
   const std::string id = begin->body.substr(4, begin->body.find('\n') - 4);
   const std::string output = fleet.folder().file("watch");
   const auto printed = [&](const std::string& text) {
-    return eventually([&] {
+    return after_replication([&] {
       std::ifstream in(output);
       const std::string all{std::istreambuf_iterator<char>(in), {}};
       return all.find(text) != std::string::npos;
@@ -176,6 +173,10 @@ TEST(SharedTables, AWriteWaitsForGatewaysOrStaysInTheOutbox) {
   fleet.add_gateway({.name = "second"});
   Member& van = fleet.add_agent("van", {.more = "[tables]\n"});
   DUNLIN_ASSERT_OK(fleet.start());
+  // An Ack is void before the Hello of its gateway.
+  for (const auto& gateway : fleet.gateways())
+    ASSERT_TRUE(after_replication([&] { return gateway->events("peer_up").size() >= 2; }));
+  ASSERT_TRUE(after_replication([&] { return van.events("tables_caught_up").size() >= 2; }));
   for (const Member* const writer : {&van, &first}) {
     EXPECT_EQ(writer->dunlin({"put", writer->name(), "1", "--wait", "gateways=2"}).code, 0);
     for (const auto& gateway : fleet.gateways())
@@ -204,7 +205,7 @@ TEST(SharedTables, AWriteWaitsForGatewaysOrStaysInTheOutbox) {
   EXPECT_THAT(post(R"("dry_run": true)").body, HasSubstr(R"(["kv","first","deleted"])"));
   EXPECT_EQ(post(R"("wait_gateways": 2)").status, 202);
   DUNLIN_ASSERT_OK(fleet.broker().restart());
-  EXPECT_TRUE(eventually([&] { return outbox() == empty; }, std::chrono::seconds(60))) << outbox();
+  EXPECT_TRUE(after_replication([&] { return outbox() == empty; })) << outbox();
 }
 
 TEST(SharedTables, AProgramHearsOfPeersAndConflicts) {
@@ -214,6 +215,8 @@ TEST(SharedTables, AProgramHearsOfPeersAndConflicts) {
   ASSERT_TRUE(tables.fill());
   const auto south = SharedTables::connect(tables.south.data_dir());
   test::EventList at_gateway(*south);
+  ASSERT_TRUE(tables.pump.say("air t=1i\n"));
+  ASSERT_TRUE(after_replication([&] { return tables.south.readings() == 1; }));
   tables.pump.kill();
   EXPECT_TRUE(at_gateway.gets(Event::Kind::peer_down, tables.pump.node()));
   fleet.broker().kill();
@@ -241,16 +244,13 @@ TEST(SharedTables, LogsShrinkAndAReflashedAgentGetsItsOwnRowsBack) {
   for (int i = 0; i < 50; ++i)
     DUNLIN_ASSERT_OK(van->write("REPLACE INTO kv VALUES('photo', randomblob(30000))"));
   for (const Member* const member : {&tables.van, &tables.south, &tables.north}) {
-    EXPECT_TRUE(eventually(
-        [&] {
-          (void)van->write("REPLACE INTO kv VALUES('tick', random())");  // stores the Acks, too
-          return member->sql_integer(
-                     "SELECT min(first) FROM segments JOIN logs l ON l.id = log WHERE track = 2 "
-                     "AND node = x'" +
-                     tables.van.node() + "'") > 40;
-        },
-        std::chrono::seconds(90)))
-        << member->name();
+    EXPECT_TRUE(after_replication([&] {
+      (void)van->write("REPLACE INTO kv VALUES('tick', random())");  // stores the Acks, too
+      return member->sql_integer(
+                 "SELECT min(first) FROM segments JOIN logs l ON l.id = log WHERE track = 2 "
+                 "AND node = x'" +
+                 tables.van.node() + "'") > 40;
+    })) << member->name();
   }
   tables.van.stop();
   for (const char* file : {"/log.db", "/tables.db"})
@@ -296,7 +296,7 @@ TEST(SharedTables, AFileCarriesChangesAndReadingsBetweenIslands) {
   EXPECT_EQ(tables.van.dunlin({"put", "from/van", "1"}).code, 0);
   EXPECT_EQ(tables.south.dunlin({"put", "from/south", "1"}).code, 0);
   ASSERT_TRUE(tables.van.say("air t=1i\n"));
-  ASSERT_TRUE(eventually([&] { return tables.van.readings() == 1; }));
+  ASSERT_TRUE(after_replication([&] { return tables.van.readings() == 1; }));
   const std::string stick = fleet.folder().file("stick");
   const auto fill_stick = [&](const Member& from) {
     std::filesystem::remove(stick);
@@ -315,8 +315,8 @@ TEST(SharedTables, AFileCarriesChangesAndReadingsBetweenIslands) {
   EXPECT_THAT(bring(tables.van), HasSubstr("only a gateway"));
   EXPECT_THAT(bring(tables.north), HasSubstr(", 0 refused"));
   EXPECT_THAT(bring(tables.north), testing::StartsWith("0 segments stored"));
-  EXPECT_TRUE(
-      eventually([&] { return tables.north.dunlin({"keys"}).text == "from/south\nfrom/van\n"; }));
+  EXPECT_TRUE(after_replication(
+      [&] { return tables.north.dunlin({"keys"}).text == "from/south\nfrom/van\n"; }));
   EXPECT_EQ(tables.north.readings(), 1);
 
   DUNLIN_FLEET(strangers);
@@ -345,6 +345,10 @@ TEST(SharedTables, TheCommandLineImportsRowsAndShowsTheirPast) {
               HasSubstr("row 2502 after the header"));
   EXPECT_THAT(gateway.dunlin({"sql", "--dry-run", "DELETE FROM parts WHERE id = 7"}).text,
               HasSubstr("deleted"));
+  std::ofstream(file) << "key,value\n1,10\n2,0.5\n3,007\n4,\"10\"\n";
+  EXPECT_EQ(gateway.dunlin({"import", "kv", file}).code, 0);
+  EXPECT_EQ(gateway.sql("SELECT value FROM kv").rows,
+            (std::vector<SqlValues>{{std::int64_t{10}}, {0.5}, {"007"}, {"10"}}));
   const std::string count = "SELECT count(*) FROM parts";
   EXPECT_THAT(gateway.dunlin({"sql", count}).text, HasSubstr("2501"));
   EXPECT_THAT(gateway.dunlin({"sql", count, "--as-of", then}).text, HasSubstr("2500"));

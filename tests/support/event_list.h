@@ -22,7 +22,7 @@ class EventList {
 
   // Waits for an event whose detail contains `detail`.
   bool gets(Event::Kind kind, const std::string& subject, const std::string& detail = {}) {
-    return eventually([&] {
+    return after_replication([&] {
       const std::lock_guard lock(mutex_);
       return std::ranges::any_of(events_, [&](const Event& e) {
         return e.kind == kind && e.subject == subject && e.detail.find(detail) != std::string::npos;

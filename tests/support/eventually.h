@@ -18,4 +18,11 @@ bool eventually(Predicate predicate,
   return true;
 }
 
+// Waits for a change of the tables. A change that was sent while its receiver was connecting comes
+// only after the next Digest or Follow, which may take 45 s.
+template <typename Condition>
+bool after_replication(Condition condition) {
+  return eventually(condition, std::chrono::seconds(100));
+}
+
 }  // namespace dunlin::test

@@ -100,7 +100,11 @@ Result<void> build_tables_as_of(const std::string& data_dir, UtcMicros time,
     for (const History::Log& log : history.logs) {
       DUNLIN_ASSIGN(const table::LogCursor cursor, tables->cursor(log.feed.log));
       DUNLIN_TRY(history.read(log, cursor.taken, [&](std::vector<Entry> entries) -> Result<void> {
-        std::erase_if(entries, [&](const Entry& e) { return time_of(e, change_of(e)) > time; });
+        std::erase_if(entries, [&](const Entry& e) {
+          // Keeps all definitions: their author's clock may be ahead of the clocks of the writers.
+          const table::Change change = change_of(e);
+          return change.definitions.empty() && time_of(e, change) > time;
+        });
         for (std::span<const Entry> rest = entries; !rest.empty();) {
           DUNLIN_ASSIGN(const table::Folded folded, tables->fold(log.author, 0, rest));
           defined = defined || folded.defined;

@@ -10,7 +10,6 @@ using table::Author;
 Result<TableFeed> TableFeed::open(Options options) {
   TableFeed feed(std::move(options));
   DUNLIN_ASSIGN(feed.stored_, TableLogs::open(feed.options_.data_dir));
-  feed.building_ = !storage::database_exists(feed.path());
   DUNLIN_TRY(feed.open_tables());
   return feed;
 }
@@ -19,6 +18,7 @@ Result<void> TableFeed::open_tables() {
   DUNLIN_ASSIGN(const std::optional<Author> author, stored_->author_of(self()));
   if (!author) return {Errc::untrusted, "this node has no certificate"};
   DUNLIN_ASSIGN(tables_, table::Tables::open(path(), *author));
+  DUNLIN_ASSIGN(building_, tables_->building());
   tables_->on_event(options_.on_event);
   return tables_->list_changes(static_cast<std::uint32_t>(options_.random()), options_.now());
 }
@@ -34,7 +34,6 @@ Result<void> TableFeed::begin_anew(const Error& why) {
   logs_.clear();
   due_.clear();
   batch_ = {};
-  building_ = true;
   look_at_all();
   return open_tables();
 }
@@ -98,7 +97,7 @@ Result<bool> TableFeed::next_batch() {
     }
     due_.erase(id);
   }
-  building_ = false;
+  if (std::exchange(building_, false)) DUNLIN_TRY(tables_->finish_building());
   return false;
 }
 

@@ -140,8 +140,9 @@ struct Pair {
       if (!op.cells.empty()) all.push_back(op);
     }
     replica.restate();
-    ASSERT_LE(replica.log().size(), 1U);
-    ops.assign(replica.log().size(), all);
+    ops.assign(1, {});  // the first entry has the definitions
+    if (!all.empty()) ops.push_back(all);
+    ASSERT_EQ(replica.log().size(), ops.size());
   }
 
   void pull(Pair& other, std::mt19937_64& random, bool everything) {

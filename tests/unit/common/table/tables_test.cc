@@ -430,6 +430,28 @@ TEST_F(TablesTest, ARestatementNeedsNoEarlierEntries) {
   expect_all("SELECT * FROM stock ORDER BY item", before);
 }
 
+// The fleet got certificates after the restatement.
+TEST_F(TablesTest, RestatedRowsCountWithoutTheRightToDefine) {
+  a_.write("INSERT INTO kv VALUES('a', 1)");
+  a_.restate();
+  Replica late(9);
+  late.fold({a_.self().log, Role::agent, false}, a_.log());
+  EXPECT_EQ(late.query("SELECT * FROM kv"), "a|1\n");
+}
+
+TEST_F(TablesTest, ManyConflictsMakeFewEvents) {
+  const auto fill =
+      "INSERT INTO kv WITH n(i) AS (SELECT 1 UNION SELECT i + 1 FROM n WHERE i < 900) SELECT i, "
+      "random() FROM n";
+  a_.write(fill);
+  b_.write(fill);
+  std::size_t events = 0;
+  a_.tables().on_event([&](const Event&) { ++events; });
+  a_.pull(b_);
+  EXPECT_EQ(a_.query("SELECT count(*) FROM conflicts"), "900\n");
+  EXPECT_EQ(events, 101U);
+}
+
 TEST_F(TablesTest, ARestatementHasTheDefinitionsOfOthers) {
   b_.define("CREATE TABLE notes(id INTEGER PRIMARY KEY, text)", kNow + 10);
   a_.define("CREATE TABLE notes(id INTEGER PRIMARY KEY, text)", kNow + 20);

@@ -163,6 +163,10 @@ TEST_F(TableServiceTest, WritesWaitUntilTheTablesAreBuilt) {
   store(segments);
   start();
   EXPECT_EQ(write("UPDATE stock SET n = 1 WHERE item = 4999").rows, 1u);
+  stop();
+  std::filesystem::resize_file(folder_.file("tables.db"), 5000);
+  start();
+  EXPECT_EQ(write("UPDATE stock SET n = 1 WHERE item = 4998").rows, 1u) << "after damage";
 }
 
 // A crash came between the log and the commit of the tables.
