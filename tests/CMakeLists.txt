@@ -2,16 +2,16 @@ find_package(GTest REQUIRED)
 find_package(rapidcheck REQUIRED)
 include(GoogleTest)
 
-# Numbers that tests draw have 64 bits, sizes of a 32-bit processor do not; no warnings of that. Linked
-# last, so that it counts.
+# Turns off conversion warnings on 32-bit processors, because tests use 64-bit random numbers as
+# sizes. Link this library last, so that its option overrides the others.
 add_library(dunlin_test_numbers INTERFACE)
 if(CMAKE_SIZEOF_VOID_P EQUAL 4)
   target_compile_options(dunlin_test_numbers INTERFACE -Wno-conversion)
 endif()
 
-# dunlin_tests(NAME DEPS ...): one test program from every *_test.cc below this folder. CTest starts a
-# process for each test, or with PROCESSES as many as it says: thousands of starts take longer than the
-# tests.
+# dunlin_tests(NAME DEPS ...): builds one test program from all *_test.cc below this folder. CTest
+# starts a process for each test. PROCESSES sets a fixed number of processes instead, because
+# thousands of starts take longer than the tests.
 function(dunlin_tests name)
   cmake_parse_arguments(arg "" "PROCESSES" "DEPS;LABELS" ${ARGN})
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*_test.cc)

@@ -39,7 +39,7 @@ std::unique_ptr<test::Fleet> add_members(std::unique_ptr<test::Fleet> fleet,
   return fleet;
 }
 
-// Asks until `end`, in seconds since 1970. Returns the number of answers.
+// Queries the gateway until `end` (seconds since 1970). Returns the number of answers.
 Result<std::uint64_t> ask_until(double end, std::uint16_t port) {
   std::uint64_t answers = 0;
   while (clock_seconds() < end) {

@@ -110,7 +110,7 @@ class ByteCounter::Proxy {
   ByteCounter& counter_;
   const std::uint16_t target_port_;
   Fd epoll_, stop_, listener_;
-  // Each connection is under both of its descriptors.
+  // Maps both descriptors of a connection to that connection.
   std::unordered_map<int, std::shared_ptr<Connection>> connections_;
 };
 

@@ -131,7 +131,7 @@ Result<void> Device::put_data(const std::string& folder) {
   fs::resize_file(file, data.size);
   DUNLIN_TRY(image::run(
       {{"mke2fs", "-q", "-F", "-t", "ext4", "-L", "data", "-m", "0", "-d", folder, file}}));
-  // Copies the zeros, too, which replace older data.
+  // Copy the zeros, too, because they must overwrite older data on the disk.
   DUNLIN_TRY(image::run({{"dd", "if=" + file, "of=" + machine_.disk(), "bs=1M", "conv=notrunc",
                           "seek=" + std::to_string(data.offset / image::Layout::kAlign)}}));
   return {};

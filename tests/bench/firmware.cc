@@ -30,8 +30,8 @@ constexpr std::chrono::seconds kLongWarmUp{600};  // in the device's time, which
 const std::vector<std::string> kAhead = {"--", "-icount", "shift=1,sleep=off", "-rtc", "clock=vm"};
 constexpr double kInstruction = 2e-9;  // seconds per instruction at this shift
 
-// A consumer card survives this many erasures. For small writes, it writes this many times the
-// requested bytes.
+// A consumer SD card: its size, the erasures that it survives, and its write amplification for
+// small writes.
 constexpr double kCardBytes = 16e9, kCardErasures = 1000, kCardAmplification = 10;
 constexpr const char* kCard = "16 GB x 1000 erasures / 10 (within the card) / written bytes";
 
@@ -89,7 +89,7 @@ class Bench {
            .bound = bound,
            .profile = options_.profile});
   }
-  // This shows whether all sampled readings have arrived.
+  // Prints the rate of readings at the gateway, which shows whether all readings arrived.
   void add_rate(const Window& window, const std::string& mode) const {
     print({.figure = "readings_per_second",
            .value = window.readings / window.seconds(),
@@ -129,8 +129,8 @@ class Bench {
 
   // ---- boot ----
 
-  // Starts the device and returns the seconds until each of kSteps and until the gateway has the
-  // first reading. A bare device ends with its answer instead.
+  // Starts the device. Returns the seconds until each of kSteps, and until the gateway has the
+  // first reading. For a bare device, the last step is the byte that it sends to the host.
   Result<std::map<std::string, double>> boot(Device& device, const std::string& name) {
     std::map<std::string, double> seen;
     const auto began = Clock::now();
@@ -311,7 +311,7 @@ class Bench {
 }  // namespace
 
 Result<void> run_firmware(const FirmwareOptions& options) {
-  // A device reaches this machine under 10.0.2.2.
+  // A device reaches this machine at the address 10.0.2.2.
   DUNLIN_ASSIGN(test::Fleet::Secured secured, test::Fleet::secure({"10.0.2.2", "127.0.0.1"}));
   test::Fleet fleet(std::move(secured));
   return Bench(options, fleet).run_all();

@@ -109,7 +109,7 @@ class FleetRun {
       losses_.push_back(node_loss("node_killed", kNodes - 1, seconds / 2));
       if (options_.broker == BrokerKind::bridge) losses_.push_back(node_loss("hub_killed", 0, 0));
     }
-    // This comes last, because the gateway returns with all the readings that it missed.
+    // The hang comes last, because the gateway then catches up on all readings that it missed.
     losses_.push_back(gateway_loss("forwarder_hung", middle, SIGSTOP));
     const std::uint64_t readings =
         (kStartSeconds + options_.seconds * (1 + 2 * losses_.size())) * kReadingsPerSecond;
@@ -220,7 +220,7 @@ class FleetRun {
     for (const Loss& loss : losses_) {
       std::vector<Arrival> others = all;
       std::erase_if(others, [&](const Arrival& each) { return each.gateway == loss.gateway; });
-      // Readings for gateways of the same cell do not need a forwarder.
+      // A reading needs no forwarder to reach a gateway of its own cell.
       std::vector<Arrival> concerned = others;
       if (loss.gateway) std::erase_if(concerned, [](const Arrival& each) { return !each.beyond; });
       const Recovery took = recovery(concerned, loss.outage, limit);

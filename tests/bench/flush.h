@@ -32,7 +32,7 @@ struct FlushOptions {
 // bytes are those that the kernel writes for it (/proc/PID/io), with compaction and checkpoints.
 Result<std::vector<Figure>> run_flush(const FlushOptions& options);
 
-// Measures the same for an agent without readings during `time`. Returns the total, and the bytes
+// Measures the wire and disk bytes of an idle agent during `time`. Returns the total, and the bytes
 // an hour in the second half, when the first acknowledgements are over.
 Result<std::vector<Figure>> run_quiet(std::chrono::seconds time, bool tls);
 

@@ -7,7 +7,7 @@
 
 namespace dunlin::bench {
 
-// The way of a reading from an agent to a gateway. The reading's timestamp says when it was
+// The arrival of an agent's reading at a gateway. The reading's timestamp says when it was
 // appended, and the gateway's debug log says when it became durable.
 struct Arrival {
   double appended = 0;  // seconds since 1970

@@ -40,7 +40,7 @@ struct Weather {
   }
 };
 
-// Calls `take(time, weather)` for each reading, the same ones for each system.
+// Calls `take(time, weather)` for each reading. Every system gets the same readings.
 template <typename Take>
 Result<void> each_reading(std::uint64_t readings, Take take) {
   Random random(7);
@@ -52,7 +52,7 @@ Result<void> each_reading(std::uint64_t readings, Take take) {
   return {};
 }
 
-// Returns the best time of a question in milliseconds.
+// Returns the shortest run time of a query in milliseconds.
 Result<double> best_time(const std::function<Result<void>()>& ask) {
   double best = 0;
   for (int run = 0; run < kRunsPerQuestion; ++run) {
@@ -104,7 +104,7 @@ std::string bucket_of_chart(const QueryOptions& options) {
   return std::to_string(options.readings * kBetweenReadings / kHourMicros / 1000 + 1) + "h";
 }
 
-// Questions to a table with a row for each reading.
+// Queries for a table that has one row for each reading.
 std::vector<Question> questions_to(const std::string& table, const QueryOptions& options) {
   const std::string hour = std::to_string(kHourMicros);
   return {
@@ -162,7 +162,7 @@ Result<void> measure_dunlin(const QueryOptions& options, Figures& out) {
   questions.push_back({"mean_by_hour", means + "1h')"});
   questions.push_back({"thousand_points", means + bucket_of_chart(options) + "')"});
   questions.push_back({"mean_by_minute", means + "1m')"});
-  // Each of these reads all readings, which takes minutes for the 31 million of a year.
+  // Skip full scans of large data sets. Scanning a year's 31 million readings takes minutes.
   std::erase_if(questions, [&](const Question& question) {
     return options.readings > 5'000'000 &&
            (question.figure == "mean_of_all" || question.figure == "group_by_hour" ||

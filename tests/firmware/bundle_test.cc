@@ -32,7 +32,7 @@ class BundleOnItsBootSlot : public Firmware {
   std::string node_;
 };
 
-TEST_F(BundleOnItsBootSlot, IsTakenWhenItLastsLonger) {
+TEST_F(BundleOnItsBootSlot, IsInstalledWhenItExpiresLater) {
   ASSERT_TRUE(fleet({"device", "renew", bundle("device"), "--days", "7300"}));
   put("device");
   EXPECT_NE(run_once().find("event=bundle_installed"), std::string::npos) << explain();
@@ -40,7 +40,7 @@ TEST_F(BundleOnItsBootSlot, IsTakenWhenItLastsLonger) {
   EXPECT_EQ(epochs(), 1);
 }
 
-TEST_F(BundleOnItsBootSlot, IsLeftAloneWhenItIsOfAnotherDevice) {
+TEST_F(BundleOnItsBootSlot, IsIgnoredWhenItBelongsToAnotherDevice) {
   ASSERT_TRUE(fleet({"device", "add", "other", "--out", bundle("other")}));
   put("other");
   EXPECT_NE(run_once().find("bundle on the boot slot is not taken"), std::string::npos)

@@ -51,7 +51,7 @@ class EveryClass : public Firmware, public ::testing::WithParamInterface<std::st
   image::Inspected inspected_;
 };
 
-TEST_P(EveryClass, HasAnImageThatHoldsWhatItStartsFrom) {
+TEST_P(EveryClass, ImageContainsTheBootFiles) {
   ASSERT_EQ(inspected_.slots.size(), 1U);
   const image::Manifest& manifest = inspected_.slots[0].manifest;
   EXPECT_EQ(manifest.profile, GetParam());
@@ -77,7 +77,7 @@ TEST_P(EveryClass, HasAnImageThatHoldsWhatItStartsFrom) {
     ASSERT_EQ(manifest.boot, "raspberrypi");
     for (const char* each : {"bootcode.bin", "start.elf", "fixup.dat", "start4.elf", "fixup4.dat"})
       text(each);
-    // Each slot has a file of its own for the firmware.
+    // The board's firmware has a separate configuration file for each slot.
     EXPECT_TRUE(has("config.txt", "\nos_prefix=a/\n"));
     EXPECT_TRUE(has("tryboot.txt", "\nos_prefix=b/\n"));
     for (const char* file : {"config.txt", "tryboot.txt"})
@@ -94,7 +94,7 @@ TEST_P(EveryClass, HasAnImageThatHoldsWhatItStartsFrom) {
   EXPECT_TRUE(has(arguments, " dunlin.boot=" + serial() + " dunlin.slot=a")) << serial();
 }
 
-TEST_P(EveryClass, LetsNobodyIn) {
+TEST_P(EveryClass, ImageAllowsNoLogin) {
   const std::uint64_t at = inspected_.layout.partitions[image::Layout::root_a].offset;
   const std::string root = folder_.file("root");
   DUNLIN_ASSERT_OK(image::run(

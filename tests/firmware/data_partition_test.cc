@@ -46,7 +46,7 @@ echo "$data")";
   int count_ = 0;
 };
 
-TEST_F(DataPartition, IsMendedWhereThatCanBe) {
+TEST_F(DataPartition, IsRepairedIfPossible) {
   EXPECT_EQ(outcome("0|", "0|"), "clean");
   EXPECT_EQ(outcome("1|", "0|"), "repaired");
   EXPECT_EQ(outcome("4|1|", "0|"), "repaired");

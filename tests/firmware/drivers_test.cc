@@ -63,7 +63,7 @@ class Drivers : public Firmware, public ::testing::WithParamInterface<std::strin
   }
 };
 
-TEST_P(Drivers, ReadWhatIsPluggedIn) {
+TEST_P(Drivers, AgentReadsConnectedDevices) {
   const auto meter = ModbusSlaves::on_a_line({1});
   const Pty scale;
   settings_ = std::string(kOpenPorts) + kSensors;

@@ -45,7 +45,7 @@ TEST_F(Faults, PowerCutsAtRandomMomentsLoseNothingThatWasOnTheDisk) {
       ASSERT_TRUE(eventually([&] { return has_readings(on_disk + 1); }, kBoot)) << explain();
       ASSERT_TRUE(goes_on(static_cast<std::int64_t>(random.below(80))));
     }
-    // Readings at the gateway were on the device's disk before.
+    // Every reading that the gateway has must already be on the device's disk.
     if (!device().is_null()) at_gateway = readings();
     machine_->cut_power();
     const auto now = machine_->readings_on_disk(folder_);
@@ -88,7 +88,7 @@ TEST_F(Faults, ADataPartitionThatCanBeRepairedKeepsItsReadings) {
   EXPECT_GE(machine_->readings_on_disk(folder_).value(), before + 60);
 }
 
-TEST_F(Faults, ACardIsUsedToItsEnd) {
+TEST_F(Faults, DeviceUsesTheWholeCard) {
   DUNLIN_AS_ROOT("makes loop devices");
   {
     const LoopDevice card(machine_->disk(), std::uint64_t{1} << 30);
@@ -102,7 +102,7 @@ TEST_F(Faults, ACardIsUsedToItsEnd) {
   EXPECT_GT(machine_->free_data().value(), 2 * layout.size);
 }
 
-TEST_F(Faults, FlashedOnceMoreItOpensANewEpoch) {
+TEST_F(Faults, ReflashedDeviceOpensANewEpoch) {
   DUNLIN_ASSERT_OK(machine_->start());
   ASSERT_TRUE(goes_on(60));
   machine_->cut_power();
@@ -135,7 +135,7 @@ TEST_F(Faults, AClockBehindTheImageIsNotBelieved) {
 }
 
 // Readings from an outage of the broker arrive later, even if the power fails in the meantime.
-TEST_F(Faults, ABrokerThatIsAwayCostsNothing) {
+TEST_F(Faults, BrokerOutageLosesNoReadings) {
   DUNLIN_ASSERT_OK(machine_->start());
   ASSERT_TRUE(goes_on(60));
   broker_.kill(SIGKILL);

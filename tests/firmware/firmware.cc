@@ -54,7 +54,7 @@ void Firmware::begin_alone(const std::string& profile) {
 void Firmware::begin(const std::string& profile) {
   begin_alone(profile);
   if (IsSkipped() || HasFatalFailure()) return;
-  // The device reaches this machine under 10.0.2.2, and the gateway under 127.0.0.1.
+  // The device reaches this machine at 10.0.2.2, and the gateway reaches it at 127.0.0.1.
   ASSERT_TRUE(fleet({"fleet", "init", "coast", "--broker", "10.0.2.2", "127.0.0.1", "--port",
                      std::to_string(port_)}));
   ASSERT_TRUE(

@@ -34,7 +34,7 @@ class FullDisk : public Firmware {
   }
 };
 
-TEST_F(FullDisk, WhatIsOldestMakesRoomAndIsTold) {
+TEST_F(FullDisk, AgentDropsAndReportsTheOldestEntries) {
   broker_.kill(SIGKILL);
   ASSERT_TRUE(broker_.wait(std::chrono::seconds(5)));
   DUNLIN_ASSERT_OK(machine_->leave_free(folder_, kMinFree + kWal + (2 << 20)));
@@ -64,7 +64,7 @@ TEST_F(FullDisk, WhatIsOldestMakesRoomAndIsTold) {
 }
 
 // Only other programs can fill the disk completely, because the agent leaves kMinFree.
-TEST_F(FullDisk, ToTheLastByteItWaitsForRoom) {
+TEST_F(FullDisk, AgentWaitsForSpaceOnACompletelyFullDisk) {
   DUNLIN_ASSERT_OK(machine_->start());
   ASSERT_TRUE(eventually([&] { return has_readings(kBurst + 100); }, kBoot)) << explain();
   machine_->cut_power();

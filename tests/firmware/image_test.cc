@@ -51,7 +51,7 @@ TEST_F(ImageFile, DisksOfTwoDevicesAreToldApart) {
   EXPECT_NE(serial_of(image()), first);
 }
 
-TEST_F(ImageFile, SaysWhatIsInIt) {
+TEST_F(ImageFile, InspectShowsTheContent) {
   const image::Inspected inspected = image::inspect(image()).value();
   ASSERT_EQ(inspected.slots.size(), 1U);
   EXPECT_EQ(inspected.slots[0].name, "a");

@@ -121,7 +121,7 @@ Result<void> Machine::overwrite_data(std::uint64_t size) {
 }
 
 Result<void> Machine::spoil_superblock() {
-  // Replay the journal before, because the backup superblocks do not say that it needs a replay.
+  // Replay the journal first, because the backup superblocks do not record a pending replay.
   DUNLIN_TRY(data_file_system());
   return overwrite_data(4096);
 }

@@ -38,7 +38,7 @@ class Machine {
   // Fills the data partition with a file until only `left` bytes are free. Replaces the file of an
   // earlier call. The machine must be off.
   Result<void> leave_free(const TempDir& folder, std::uint64_t left);
-  // Overwrite the first 4 KiB of the data partition with the superblock, or the whole partition.
+  // Overwrite the data partition: only its superblock (the first 4 KiB), or all of it.
   Result<void> spoil_superblock();
   Result<void> spoil_data();
   const std::string& disk() const { return disk_; }
@@ -49,7 +49,7 @@ class Machine {
 
  private:
   Result<image::Extent> data_partition() const;
-  // Repairs it; returns it in the notation of e2fsprogs.
+  // Repairs the data partition's file system and returns its path in the notation of e2fsprogs.
   Result<std::string> data_file_system() const;
   Result<void> overwrite_data(std::uint64_t size);
 

@@ -75,7 +75,7 @@ class Slots : public Firmware {
   image::Layout layout_;
 };
 
-TEST_F(Slots, TheOtherOneIsTriedOnce) {
+TEST_F(Slots, DeviceTriesTheOtherSlotOnce) {
   DUNLIN_ASSERT_OK(machine_->start());
   ASSERT_TRUE(goes_on()) << explain();
   EXPECT_EQ(booted(), "b");
@@ -87,14 +87,14 @@ TEST_F(Slots, TheOtherOneIsTriedOnce) {
   EXPECT_EQ(epochs(), 1);
 }
 
-TEST_F(Slots, OneWithoutARootGivesWay) {
+TEST_F(Slots, DeviceFallsBackFromASlotWithoutARoot) {
   set_root_b(std::string(1 << 20, 'x'));
   DUNLIN_ASSERT_OK(machine_->start());
   ASSERT_TRUE(goes_on()) << explain();
   EXPECT_EQ(booted(), "ba");
 }
 
-TEST_F(Slots, OneWithoutAKernelGivesWay) {
+TEST_F(Slots, DeviceFallsBackFromASlotWithoutAKernel) {
   DUNLIN_ASSERT_OK(mtool({"mdel"}, {"::b/kernel"}));
   DUNLIN_ASSERT_OK(machine_->start());
   ASSERT_TRUE(goes_on()) << explain();

@@ -14,7 +14,7 @@
 namespace dunlin::test {
 namespace {
 
-TEST(Patience, WhoGetsOnIsLeftToItForHours) {
+TEST(Patience, WaitsForHoursWhileTheAgentReportsProgress) {
   using namespace std::chrono_literals;
   const Patience::Time start{};
   Patience patience(start);
@@ -85,7 +85,7 @@ class Supervisor : public ::testing::Test {
   ChildProcess process_;
 };
 
-TEST_F(Supervisor, StartsAgainWhatEnds) {
+TEST_F(Supervisor, RestartsAProgramThatExits) {
   supervise({"/bin/sh", "-c", "echo alive; exit 3"});
   EXPECT_TRUE(eventually([&] { return said("alive") >= 3; }, std::chrono::minutes(1))) << log();
   EXPECT_GE(said("ended with code 3; again in 1 s"), 1U) << log();
@@ -100,7 +100,7 @@ TEST_F(Supervisor, TheProgramHasNoPrivileges) {
   EXPECT_TRUE(log().starts_with("65534\n0\n")) << log();
 }
 
-TEST_F(Supervisor, OneThatHangsIsKilledAndStartedAgain) {
+TEST_F(Supervisor, KillsAndRestartsAHangingProgram) {
   supervise(agent());
   // The agent reports that it is ready before it listens on this socket.
   ASSERT_TRUE(eventually([&] { return fs::exists(folder_.path() / "data/health.sock"); })) << log();
@@ -111,11 +111,11 @@ TEST_F(Supervisor, OneThatHangsIsKilledAndStartedAgain) {
       << log();
   EXPECT_EQ(said("does not respond"), 1U) << log();
   EXPECT_NE(child(), first);
-  // The supervisor leaves an agent alone that answers.
+  // The supervisor does not restart an agent that answers.
   EXPECT_NE(child(), 0);
 }
 
-// Otherwise the next agent could not open the log.
+// An agent that outlived its supervisor would keep the next agent from opening the log.
 TEST_F(Supervisor, TheProgramDoesNotOutliveIt) {
   supervise({"/bin/sh", "-c", "echo alive; exec sleep 99"});
   ASSERT_TRUE(eventually([&] { return said("alive") == 1; })) << log();

@@ -9,7 +9,7 @@
 namespace dunlin::test {
 namespace {
 
-TEST_F(Firmware, WithoutABundleATokenWillDo) {
+TEST_F(Firmware, DeviceWithoutABundleEnrolsWithAToken) {
   begin("qemu-arm64");
   if (IsSkipped() || HasFatalFailure()) return;
   ChildProcess issuer;
@@ -42,7 +42,7 @@ TEST_F(Firmware, WithoutABundleATokenWillDo) {
   EXPECT_EQ(device()["name"], "shore");
   EXPECT_EQ(machine_->console().find("PRIVATE KEY"), std::string::npos);
 
-  // The device replaces the token on its boot slot by its bundle, once that is on the disk.
+  // Once its bundle is on the disk, the device replaces the token on its boot slot by the bundle.
   const auto on_slot = [&](const std::string& name) {
     const std::string names =
         image::run({{"mdir", "-b", "-i", machine_->boot_slot(), "::"}}).value();

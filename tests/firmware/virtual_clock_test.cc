@@ -52,7 +52,7 @@ class VirtualClock : public Firmware {
   }
 };
 
-TEST_F(VirtualClock, ABrokerThatIsAwayForADayCostsNothing) {
+TEST_F(VirtualClock, DayLongBrokerOutageLosesNoReadings) {
   broker_.kill(SIGKILL);
   ASSERT_TRUE(broker_.wait(std::chrono::seconds(5)));
   DUNLIN_ASSERT_OK(machine_->start(quick(std::time(nullptr) - kDay)));
@@ -80,7 +80,7 @@ TEST_F(VirtualClock, ABrokerThatIsAwayForADayCostsNothing) {
 }
 
 // Other files take all space, so the agent cannot start.
-TEST_F(VirtualClock, HalfAnHourWithoutAnAgentEndsByTheWatchdog) {
+TEST_F(VirtualClock, WatchdogFiresAfterHalfAnHourWithoutAnAgent) {
   DUNLIN_ASSERT_OK(machine_->leave_free(folder_, 0));
   DUNLIN_ASSERT_OK(machine_->start(quick(std::time(nullptr))));
   const auto starts = [&] {

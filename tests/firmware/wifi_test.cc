@@ -16,14 +16,14 @@ class Wifi : public Firmware {
 };
 
 // The expected key is the example in IEEE 802.11i.
-TEST_F(Wifi, IsWhatTheBundleNames) {
+TEST_F(Wifi, UsesTheNetworkOfTheBundle) {
   EXPECT_EQ(settings_of({"--wifi-network", "IEEE", "--wifi-passphrase-file",
                          folder_.write("passphrase", "password\n")}),
             "network={\nssid=49454545\n"
             "psk=f42c6fc52df0ebef9ebb4b90b38a5f902e83fe1b135a70e23aed762e9710a12e\n}\n");
 }
 
-TEST_F(Wifi, IsNoneWhereTheBundleNamesNone) {
+TEST_F(Wifi, IsNotConfiguredIfTheBundleHasNoNetwork) {
   EXPECT_EQ(settings_of({}), "");
 }
 

@@ -1,7 +1,8 @@
-# libFuzzer targets for what parses foreign bytes; built by the preset `asan` alone, run by ./run.
+# libFuzzer targets for the parsers of untrusted input. Only the preset `asan` builds them. Start
+# them with ./run.
 add_custom_target(fuzz_targets)
 
-# dunlin_fuzz(NAME DEPS ... [SOURCES ...]): NAME_fuzz.cc as fuzz-NAME.
+# dunlin_fuzz(NAME DEPS ... [SOURCES ...]): builds the program fuzz-NAME from NAME_fuzz.cc.
 function(dunlin_fuzz name)
   cmake_parse_arguments(arg "" "" "SOURCES;DEPS" ${ARGN})
   dunlin_program(fuzz-${name} SOURCES ${name}_fuzz.cc main.cc ${arg_SOURCES} DEPS ${arg_DEPS})
@@ -9,7 +10,7 @@ function(dunlin_fuzz name)
   add_dependencies(fuzz_targets fuzz-${name})
 endfunction()
 
-# Of the simulation, its stand-ins alone.
+# The targets use only two parts of the simulation: its keys and its in-memory store.
 set(light_keys ${PROJECT_SOURCE_DIR}/tests/simulation/keys.cc)
 set(light_store ${PROJECT_SOURCE_DIR}/tests/simulation/store/memory_medium.cc)
 

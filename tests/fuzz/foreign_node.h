@@ -21,7 +21,7 @@ struct ForeignNode {
     std::vector<Entry> entries;
     for (Seq seq = 1; seq <= 8; ++seq) entries.push_back(reading(seq, 20));
     add(samples, 2, entries);
-    // A fork: other entries from here on.
+    // Fork the log: the second branch has different entries 5 to 8.
     for (Seq seq = 5; seq <= 8; ++seq) entries[seq - 1] = reading(seq, 99);
     add(samples, 2, entries);
   }

@@ -409,7 +409,7 @@ class Machine {
     input(Received{topic, node, Bytes(bytes.begin(), bytes.end()), false, some_cell()});
   }
 
-  // ---- what comes out ----
+  // ---- outputs ----
 
   Moment moment() const { return {now_, utc_, synchronised_}; }
   Result<void> step(Input input) { return replica_->step(moment(), std::move(input)); }
@@ -558,7 +558,7 @@ class Machine {
   Token last_token_ = 0;
   std::uint64_t last_request_ = 0;
   DigestPair last_roots_;  // of the last Digest that the replica sent
-  // Since the last restart: ticket and number of readings.
+  // The ticket and the number of readings of each append since the last restart.
   std::vector<std::pair<Ticket, std::uint64_t>> appended_;
   std::uint64_t committed_before_ = 0;  // own durable readings at the last restart
   std::size_t writing_bytes_ = 0;       // segments of other nodes that wait for storage

@@ -42,7 +42,7 @@ class Listener final : public TransportEvents {
   std::unique_ptr<Transport> transport_;
 };
 
-TEST(Bridge, WhatOneHearsAllHearOnce) {
+TEST(Bridge, EachMessageReachesEveryNodeOnce) {
   DUNLIN_START_NODES(nodes, test::bridge_mosquittos(3));
   std::vector<std::unique_ptr<Listener>> listeners;
   for (const std::string& url : nodes->urls()) listeners.push_back(std::make_unique<Listener>(url));

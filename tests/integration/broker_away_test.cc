@@ -38,7 +38,7 @@ TEST(BrokerAway, LongerThanAnyBufferThenNewestFirst) {
       [&] { return agent.sql_integer("SELECT sum(readings) FROM segments") == kReadings; }));
   const std::int64_t head = agent.sql_integer(newest);
   EXPECT_GE(head, kReadings / 1000);
-  // More than fits into the transport, its socket and the agent's own queues.
+  // These readings exceed what the transport, its socket and the agent's queues can hold.
   EXPECT_GT(agent.sql_integer("SELECT sum(length(body)) FROM segments"), 2'000'000);
   EXPECT_LT(agent.peak_rss(), kAgentBytesMax);
 
@@ -74,7 +74,7 @@ TEST(BrokerAway, LongerThanAnyBufferThenNewestFirst) {
 }
 
 // The broker stops and starts again while readings are appended. Nobody restarts anything else.
-TEST(BrokerAway, AgainAndAgain) {
+TEST(BrokerAway, RepeatedOutagesLoseNoReadings) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway();
   Member& a = fleet.add_agent("a");

@@ -141,7 +141,7 @@ TEST(Cells, OneGatewayServesSeveral) {
 }
 
 // An agent publishes how far its log goes and then hangs. It counts as behind in its own cell.
-TEST(Cells, LagIsThatOfTheCell) {
+TEST(Cells, GatewayReportsLagPerCell) {
   DUNLIN_OPEN_FLEET(fleet);
   Member& gateway = fleet.add_gateway({.node_keys = kBothCells});
   Member& a = fleet.add_agent("a", {.node_keys = kNorth});
@@ -190,7 +190,7 @@ TEST(Cells, AnAgentMovesFromOneToAnother) {
   Member& after = fleet.add_agent("after", {.node_keys = kNorth, .data_dir = before.data_dir()});
   DUNLIN_ASSERT_OK(after.start());
   ASSERT_EQ(after.node(), before.node());
-  // More than one segment, so the gateway must fetch.
+  // The readings fill more than one segment, so the gateway must fetch some of them.
   for (std::int64_t n = 101; n < 200; n += 10) {
     ASSERT_TRUE(after.say(counted(n, n + 9)));
     ASSERT_TRUE(test::eventually([&] { return after.readings() == n + 9; }));

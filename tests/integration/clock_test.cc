@@ -16,7 +16,7 @@ using test::Fleet;
 using test::Member;
 
 // The readings have no time until a gateway sends it. Then they all get their correct time.
-TEST(Clock, Of1970IsAcceptedMarkedAndCorrected) {
+TEST(Clock, TimesFrom1970AreAcceptedMarkedAndCorrected) {
   const test::TempDir folder;
   const std::string library = test::faketime_library(folder);
   if (library.empty() && !std::getenv("CI")) GTEST_SKIP() << "faketime is not installed";

@@ -40,7 +40,7 @@ std::string mixed_lines(int seed) {
   return lines;
 }
 
-// Reads a program's numbers in both ways: through a pipe to a tool, and from a tool's output.
+// Runs `promtool check metrics` on the text of a /metrics page.
 std::string promtool(const test::TempDir& folder, const std::string& metrics) {
   auto tool = test::ChildProcess::start({.program = "promtool",
                                          .args = {"check", "metrics"},
@@ -164,7 +164,7 @@ TEST_F(ConvergeTest, TalksTlsInBothVersionsOfMqtt) {
   EXPECT_EQ(fleet.converge(), "");
 }
 
-TEST_F(ConvergeTest, TellsOfItselfOverHttp) {
+TEST_F(ConvergeTest, ReportsItsStatusOverHttp) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway({.more = ""});
   Member& a = fleet.add_agent("a");

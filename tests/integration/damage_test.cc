@@ -180,7 +180,7 @@ TEST_P(DamageTest, AgentGoesOnInANewEpoch) {
 }
 
 // The gateway was away. It gets the remaining readings and shows a gap for the damaged ones.
-TEST_P(DamageTest, WhatNobodyHasShowsInTheGaps) {
+TEST_P(DamageTest, UnrecoverableEntriesShowAsGaps) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway();
   Member& a = fleet.add_agent("a", {.track_keys = kSmallEntries});
@@ -210,7 +210,7 @@ TEST_P(DamageTest, WhatNobodyHasShowsInTheGaps) {
     EXPECT_EQ(expected.size(), 3100u);  // the header is the same in every file, so no entry is lost
     EXPECT_EQ(gap_entries(gateway, a.node()), 0);
   } else if (GetParam() == Damage::pages) {
-    // The agent still says where the old epoch ended.
+    // The agent still reports the last entry of its old epoch.
     const std::int64_t lost = 3100 - static_cast<std::int64_t>(expected.size());
     const auto lag_is = [&](std::int64_t gaps) {
       const json nodes = gateway.get_json("/v1/nodes")["nodes"];

@@ -115,7 +115,7 @@ TEST_F(Dashboards, EveryQueryGivesValues) {
   std::size_t queries = 0;
   for (const std::string& file : files("docker/grafana/dashboards", ".json")) {
     const json dashboard = json::parse(read_file(file));
-    // Includes the node that is away.
+    // Set Grafana's variables. $node selects the node that is offline.
     std::map<std::string, std::string> words{{"$__rate_interval", "10s"},
                                              {"$__range", "1m"},
                                              {"$gateway", instance(0)},
@@ -157,7 +157,7 @@ TEST_F(Dashboards, EveryQueryGivesValues) {
   }
 }
 
-TEST_F(Dashboards, EveryChoiceOffersWhatThereIs) {
+TEST_F(Dashboards, EveryVariableOffersTheExistingValues) {
   const auto prometheus = test::Prometheus::start({ports_, {}});
   ASSERT_TRUE(prometheus.ok()) << prometheus.error().message();
   std::map<std::string, std::set<std::string>> offered;

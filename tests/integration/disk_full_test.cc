@@ -142,7 +142,7 @@ TEST_P(GatewayDiskFullTest, RefusesAndGoesOnWhenThereIsRoom) {
   EXPECT_TRUE(gateway.events("database_damaged").empty());
 }
 
-// Once the disk is really full, and once the setting keeps space for other programs.
+// In the first case the disk is really full. In the second, min_free_bytes reserves the rest.
 INSTANTIATE_TEST_SUITE_P(Bounds, GatewayDiskFullTest,
                          testing::Values("min_free_bytes = 0\n", "min_free_bytes = \"2MiB\"\n"));
 
@@ -188,8 +188,8 @@ TEST(GatewayDiskFull, TheReadingsThatArrivedFirstMakeRoom) {
             20'000);
 }
 
-// Another program takes the last byte while the agent is online. Entries that gateways have make
-// room.
+// Another program fills the disk while the agent is online. The agent makes room by deleting
+// entries that gateways have.
 TEST(AgentDiskFull, TakesReadingsWhileAnotherProgramFillsTheDisk) {
   DUNLIN_FLEET(fleet);
   const std::string mount = fleet.folder().file("small");
@@ -258,8 +258,8 @@ TEST(AgentDiskFull, RefusesReadingsAndGoesOnWhenThereIsRoom) {
       << a.readings() << " of " << said;
 }
 
-// Only the agent has these readings. Deleting them would give no space to the other program.
-TEST(AgentDiskFull, AShortageOfFreeSpaceTakesNoHistory) {
+// The agent keeps readings that no gateway has. Deleting them would free no space for others.
+TEST(AgentDiskFull, LowFreeSpaceDeletesNoHistory) {
   DUNLIN_FLEET(fleet);
   const std::string mount = fleet.folder().file("small");
   DUNLIN_SMALL_DISK(disk, mount, 24 << 20);
@@ -288,7 +288,7 @@ TEST(AgentDiskFull, AShortageOfFreeSpaceTakesNoHistory) {
   EXPECT_GT(a.readings(), said - 15'000) << a.log();
 }
 
-TEST(AgentBound, DropOldestSaysWhatIsLost) {
+TEST(AgentBound, DropOldestReportsLostReadings) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway();
   Member& a = fleet.add_agent(
@@ -325,7 +325,7 @@ TEST(AgentBound, DropOldestSaysWhatIsLost) {
   EXPECT_LT(on_disk(), 1'500'000u);
 }
 
-TEST(AgentBound, RefuseNewKeepsWhatItHas) {
+TEST(AgentBound, RefuseNewKeepsStoredReadings) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway();
   Member& a =

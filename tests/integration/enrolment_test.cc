@@ -99,7 +99,7 @@ TEST_F(Enrolment, ATokenIsAllThatADeviceNeeds) {
     EXPECT_EQ(log.find(secret), std::string::npos);
     EXPECT_EQ(log.find("PRIVATE KEY"), std::string::npos);
   }
-  // The log reports it once.
+  // The issuer logs only one security event.
   const std::string issuers = read_file(folder_.file("issuer.log"));
   const std::size_t told = issuers.find("event=security");
   ASSERT_NE(told, std::string::npos);
@@ -119,7 +119,7 @@ TEST_F(Enrolment, ADeviceWithoutAClockEnrolsAndConnects) {
   EXPECT_EQ(run({"renew", "--data-dir", data("dazed")}, said(), past), 0) << read_file(said());
 }
 
-TEST_F(Enrolment, NobodyIsBelievedButTheTokensAuthority) {
+TEST_F(Enrolment, DeviceTrustsOnlyTheAuthorityOfItsToken) {
   const std::string token = read_file(invite("late"));
   // A token of another fleet, a host name that is not the gateway's, and an address without a
   // server.
@@ -136,7 +136,7 @@ TEST_F(Enrolment, NobodyIsBelievedButTheTokensAuthority) {
   EXPECT_EQ(enrol(folder_.write("good.token", token), data("late")), 0) << read_file(said());
 }
 
-TEST_F(Enrolment, WaitsForWhoHasTheAuthoritysKey) {
+TEST_F(Enrolment, FailsUntilTheIssuerIsReachable) {
   const std::string token = invite("late");
   issuer_.kill(SIGKILL);
   ASSERT_TRUE(issuer_.wait(std::chrono::seconds(5)));
@@ -149,7 +149,7 @@ TEST_F(Enrolment, WaitsForWhoHasTheAuthoritysKey) {
 }
 
 // A script that makes a fleet can renew a certificate with the authority and the member's file.
-TEST_F(Enrolment, AFileInHandIsRenewed) {
+TEST_F(Enrolment, CommandRenewsABundleFile) {
   ASSERT_EQ(dunlin({"device", "add", "brief", "--cell", "north", "--days", "1", "--out",
                     bundle("brief")}),
             0);
@@ -176,7 +176,7 @@ TEST_F(Enrolment, AFileInHandIsRenewed) {
   EXPECT_TRUE(test::eventually([&] { return !brief.events("broker_connected").empty(); }))
       << brief.log();
 
-  // The certificate expired long ago, or the member was revoked.
+  // A revoked member cannot renew its certificate.
   std::ofstream(bundle("brief"), std::ios::trunc) << first;
   EXPECT_EQ(dunlin({"device", "revoke", "brief", "--nothing-counts"}), 0);
   EXPECT_EQ(dunlin({"device", "renew", bundle("brief")}), 1);
@@ -201,7 +201,7 @@ TEST_F(Enrolment, ARenewedCertificateCountsWithoutARestart) {
   EXPECT_NE(read_file(said()).find("no need to renew yet"), std::string::npos) << read_file(said());
   EXPECT_EQ(read_file(file), renewed);
 
-  // The broker would refuse the certificate that is there now.
+  // Replace the certificate file by one that the broker would refuse.
   std::ofstream(file, std::ios::trunc) << read_file(brief.data_dir() + "/fleet.crt");
   const std::size_t connects = brief.events("broker_connected").size();
   broker_.kill(SIGKILL);

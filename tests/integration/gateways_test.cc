@@ -23,7 +23,7 @@ void expect_whole(test::Fleet& fleet, ThreeGateways& three) {
   }
 }
 
-TEST(Gateways, EachKeepsWhatAllCellsSay) {
+TEST(Gateways, EachGatewayStoresTheReadingsOfAllCells) {
   DUNLIN_FLEET(fleet);
   ThreeGateways three(fleet);
   ASSERT_TRUE(three.begin(200));
@@ -37,7 +37,7 @@ TEST(Gateways, EachKeepsWhatAllCellsSay) {
   expect_whole(fleet, three);
 }
 
-// The state that an earlier program left.
+// Converts a database to schema version 3, as an older release wrote it.
 void make_older(const std::string& database) {
   auto db = storage::Connection::open(database, SQLITE_OPEN_READWRITE);
   ASSERT_TRUE(db.ok()) << db.error().message();
@@ -59,7 +59,7 @@ TEST(Gateways, ARollingUpgradeLosesAndDoublesNothing) {
   expect_whole(fleet, three);
 }
 
-TEST(Gateways, OneThatComesLateGetsWhatWasSaidBefore) {
+TEST(Gateways, LateGatewayGetsEarlierReadings) {
   DUNLIN_FLEET(fleet);
   ThreeGateways three(fleet);
   ASSERT_TRUE(three.begin(1000));
@@ -70,7 +70,7 @@ TEST(Gateways, OneThatComesLateGetsWhatWasSaidBefore) {
   EXPECT_EQ(three.each_once(), "");
 }
 
-TEST(Gateways, OneThatNeverComesBackIsNotMissed) {
+TEST(Gateways, FleetContinuesWithoutALostGateway) {
   DUNLIN_FLEET(fleet);
   ThreeGateways three(fleet);
   ASSERT_TRUE(three.begin(200));

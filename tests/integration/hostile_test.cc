@@ -174,7 +174,7 @@ TEST(Hostile, NonsenseOnEveryTopicDisturbsNobody) {
   EXPECT_LE(told, 8u);
 }
 
-TEST(Hostile, EveryReasonHasItsCount) {
+TEST(Hostile, RefusalsAreCountedByReason) {
   DUNLIN_OPEN_FLEET(fleet);
   Member& gateway = fleet.add_gateway();
   DUNLIN_ASSERT_OK(gateway.start());

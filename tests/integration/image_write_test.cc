@@ -69,7 +69,7 @@ TEST_F(ImageWrite, EveryByteIsOnTheDisk) {
   EXPECT_TRUE(content(card.file(), size_) == content(plain_, size_));
 }
 
-TEST_F(ImageWrite, ExpandedItReachesToTheEnd) {
+TEST_F(ImageWrite, ExpandedImageFillsTheDisk) {
   const test::LoopDevice card(folder_.file("card"), 100 * kMiB);
   ASSERT_TRUE(card.there());
   ASSERT_EQ(write({image_, card.path(), "--yes", "--expand"}), 0) << said();
@@ -106,7 +106,7 @@ TEST_F(ImageWrite, NothingIsOverwrittenWithoutAYes) {
   EXPECT_TRUE(content(card.file(), size_) == content(plain_, size_));
 }
 
-TEST_F(ImageWrite, DisksThatItMustNotTouchStayAsTheyAre) {
+TEST_F(ImageWrite, LeavesUnsuitableDisksUnchanged) {
   const auto refused = [&](const std::string& device) {
     const auto writing = Writing::prepare(image_, device);
     return writing.ok() ? std::string("taken") : writing.error().message();
@@ -134,7 +134,7 @@ TEST_F(ImageWrite, DisksThatItMustNotTouchStayAsTheyAre) {
 }
 
 // A worn-out or counterfeit card returns other data than were written.
-TEST_F(ImageWrite, ADiskThatForgetsIsFoundOut) {
+TEST_F(ImageWrite, DetectsADiskThatLosesData) {
   const test::LoopDevice card(folder_.file("card"), 2 * size_);
   ASSERT_TRUE(card.there());
   const auto writing = Writing::prepare(image_, card.path());

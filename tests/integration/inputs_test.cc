@@ -141,7 +141,7 @@ TEST(Inputs, DatagramsOfLineProtocolPassOverBadLines) {
             "t\r\n1.5\r\n2.5\r\n3.5\r\n");
 }
 
-TEST(Inputs, MqttSensorsAreReadingsAtOnce) {
+TEST(Inputs, MqttMessagesBecomeReadings) {
   DUNLIN_OPEN_FLEET(fleet);
   fleet.add_gateway();
   const std::string input =

@@ -77,7 +77,7 @@ TEST(Interests, FollowNodesOfOtherCells) {
   // readings of the new ones.
   DUNLIN_ASSERT_OK(cells.change("own", follow("pond")));
   EXPECT_TRUE(cells.displays(0, 50));
-  // The readings of the other nodes arrive again.
+  // The display follows both nodes and gets their readings again.
   DUNLIN_ASSERT_OK(cells.change("own", follow("pump") + follow("pond")));
   EXPECT_TRUE(cells.displays(100, 50));
   EXPECT_EQ(test::Fleet::difference(cells.pump, cells.display), "");
@@ -136,7 +136,7 @@ TEST(Interests, LeaveNothingInTheBackbone) {
 }
 
 // A configuration with a mistake changes nothing.
-TEST(Interests, AMistakeIsToldAndChangesNothing) {
+TEST(Interests, InvalidConfigurationIsReportedAndChangesNothing) {
   DUNLIN_FLEET(fleet);
   TwoCells cells(fleet, "own", follow("pump"));
   DUNLIN_ASSERT_OK(fleet.start());

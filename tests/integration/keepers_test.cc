@@ -45,9 +45,9 @@ TEST(Keepers, HandOverEverythingWhenAGatewayComes) {
   for (const auto& agent : fleet.agents()) EXPECT_EQ(test::Fleet::difference(*agent, gateway), "");
 }
 
-// After a restart, an agent sends nothing before another node confirms its database. A keeper does
-// so here.
-TEST(Keepers, KnowOneThatRestarted) {
+// After a restart, an agent sends nothing until another node confirms its database. In this test, a
+// keeper confirms it.
+TEST(Keepers, KeeperConfirmsARestartedAgent) {
   DUNLIN_FLEET(fleet);
   Member& pump = fleet.add_agent("pump", {.keeper = true});
   Member& pond = fleet.add_agent("pond", {.keeper = true});

@@ -72,7 +72,7 @@ void kill_gateway(Fleet& fleet) {
   }
 }
 
-TEST(Kill, AnybodyAtAnyMoment) {
+TEST(Kill, ReadingsSurviveRandomKills) {
   DUNLIN_FLEET(fleet);
   fleet.add_gateway();
   for (const char* name : {"a", "b", "c"}) {
@@ -115,7 +115,7 @@ TEST(Kill, AnybodyAtAnyMoment) {
 }
 
 // Kills all programs at once, as in a power failure of the whole site.
-TEST(Kill, EverybodyAtOnce) {
+TEST(Kill, ReadingsSurviveKillingAllPrograms) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway();
   Member& a = fleet.add_agent("a");
@@ -138,7 +138,7 @@ TEST(Kill, EverybodyAtOnce) {
   EXPECT_EQ(gateway.readings(), a.readings() + b.readings());
 }
 
-TEST(Kill, WhatFlushAcknowledgedIsThere) {
+TEST(Kill, FlushedReadingsSurvive) {
   const test::TempDir folder;
   const std::string noted = folder.file("acknowledged");
   std::mt19937 random(kSeed);

@@ -82,7 +82,7 @@ class Membership : public testing::Test {
   std::vector<std::string> as(const Member& member, const std::string& client) const {
     return as(member.data_dir() + "/node", client);
   }
-  // The same for a certificate and key in PATH.crt and PATH.key.
+  // Returns the client options for the certificate PATH.crt and the key PATH.key.
   std::vector<std::string> as(const std::string& path, const std::string& client) const {
     return {
         "-h",    "127.0.0.1",  "-p",       std::to_string(port_),        "-i",     client,

@@ -29,7 +29,7 @@ TEST_F(Membership, ABundleIsAllThatAMemberNeeds) {
   EXPECT_EQ(a.log().find("PRIVATE KEY"), std::string::npos);
 }
 
-TEST_F(Membership, AConfigurationSaysNothingElseThanTheCertificate) {
+TEST_F(Membership, ConfigurationMustMatchTheCertificate) {
   Member a(folder_, {.name = "other",
                      .broker_url = url(),
                      .node_keys = "cell = \"south\"\nbundle = \"" + bundle("a") + "\"\n"});
@@ -71,7 +71,7 @@ TEST_F(Membership, ANodeWithoutACertificateStaysOutside) {
       gets_in(as(issue(ours, "early", {always.until - 1'000'000, always.until}), "early")));
 }
 
-TEST_F(Membership, AMemberDoesAtTheBrokerWhatIsItsPart) {
+TEST_F(Membership, BrokerEnforcesTheRightsOfEachMember) {
   Member gateway = make("gate", true), a = make("a");
   for (Member* member : {&gateway, &a}) ASSERT_TRUE(member->start().ok());
   const Member b = stolen("b"), c = stolen("c"), watch = stolen("watch", true),
@@ -166,7 +166,7 @@ TEST_F(Membership, GatewaysAloneMeetInTheBackbone) {
   publish(b, inbox(watch, b), "forbidden");
   publish(b, inbox(watch, rogue), "forbidden");
   publish(rogue, inbox(watch, gateway), "forbidden");
-  // A gateway can do there what it needs. Agent b hears none of it.
+  // A gateway may publish on its own backbone topics. Agent b gets none of these messages.
   ChildProcess at_b = subscribe(b, "b");
   const std::string to_b = root_ + "north/inbox/" + b.node() + "/" + rogue.node();
   ASSERT_TRUE(test::eventually([&] {
@@ -287,7 +287,7 @@ TEST_F(Membership, IsShownAndExported) {
   EXPECT_EQ(printed({"fleet", "export"}), authority().certificate().to_pem());
 }
 
-TEST_F(Membership, RotationNeedsNobodyElse) {
+TEST_F(Membership, KeyRotationLeavesMembersConnected) {
   Member gateway = make("gate", true), a = make("a");
   for (Member* member : {&gateway, &a}) DUNLIN_ASSERT_OK(member->start());
   ASSERT_TRUE(a.say("pond level=1i\n"));

@@ -211,7 +211,7 @@ TEST_P(MqttTransport, ListensToOtherTopicsFromNowOn) {
   for (int i = 0; i < 1000; ++i)
     EXPECT_GT(std::ranges::count(heard, "x/" + std::to_string(i) + "=2"), 0) << i;
   EXPECT_EQ(std::ranges::count(heard, "x/none=2"), 0);
-  // The same holds for a later connection.
+  // The new filters still apply after a reconnect.
   broker->stop();
   ASSERT_TRUE(eventually([&] { return !a.reasons().empty(); }));
   ASSERT_TRUE(broker->restart().ok());
@@ -248,7 +248,7 @@ TEST_P(MqttTransport, TriesTheNextBrokerWhenOneIsLost) {
   EXPECT_TRUE(a.connects(3));
 }
 
-TEST_P(MqttTransport, AsksForNoMoreThanItMay) {
+TEST_P(MqttTransport, RespectsTheMaximumQos) {
   DUNLIN_START_MOSQUITTO(broker);
   TransportOptions options = options_for(*broker, "a", GetParam());
   options.qos_max = 0;
@@ -437,7 +437,7 @@ TEST(MqttTransportLimits, RefusedSubscriptionIsAFailedConnection) {
 }
 
 // However many codes the broker sends, the transport only uses those of its own filters.
-TEST(MqttTransportLimits, AnAnswerToOtherThanWasAskedIsAFailedConnection) {
+TEST(MqttTransportLimits, MismatchedSubackFailsTheConnection) {
   for (std::vector<std::uint8_t> codes : {std::vector<std::uint8_t>(100, 0), {0, 0}, {}}) {
     if (!codes.empty()) codes.back() = 0x80;
     RefusingBroker broker(5, codes);

@@ -86,8 +86,8 @@ std::string difference_where_both_hold(const Member& one, const Member& other) {
 
 const std::string kByAge = "flush_interval = \"20ms\"\nmax_age = \"2s\"\n";
 
-// Age counts from the arrival. So readings from yesterday are visible, and go two seconds later.
-TEST(Retention, ByAgeAtTheGateway) {
+// Age counts from arrival. So yesterday's readings stay for two seconds before deletion.
+TEST(Retention, GatewayDeletesByAge) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway({.track_keys = kByAge});
   Member& a = fleet.add_agent("a");
@@ -112,7 +112,7 @@ TEST(Retention, ByAgeAtTheGateway) {
       << complaint(gateway, a);
 }
 
-TEST(Retention, ByAgeAtAnAgentOnlyWhatIsAcknowledged) {
+TEST(Retention, AgentDeletesOnlyAcknowledgedEntriesByAge) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway();
   Member& a = fleet.add_agent("a", {.track_keys = kByAge});
@@ -138,7 +138,7 @@ TEST(Retention, ByAgeAtAnAgentOnlyWhatIsAcknowledged) {
       << complaint(gateway, a);
 }
 
-TEST(Retention, ByBytesOfATrackAtAnAgent) {
+TEST(Retention, AgentDeletesByTrackSize) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway();
   Member& a =
@@ -168,7 +168,7 @@ TEST(Retention, ByBytesOfATrackAtAnAgent) {
   EXPECT_EQ(difference_where_both_hold(a, gateway), "");
 }
 
-TEST(Retention, ByBytesAtTheGateway) {
+TEST(Retention, GatewayDeletesBySize) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway({.storage_keys = "max_bytes = \"1MiB\"\n"});
   Member& a = fleet.add_agent("a");
@@ -183,7 +183,7 @@ TEST(Retention, ByBytesAtTheGateway) {
   // The database shrinks to its bound less the size of the WAL.
   EXPECT_TRUE(test::eventually([&] { return gateway.metric("dunlin_log_bytes") < 1024 * 1024; }))
       << gateway.metric("dunlin_log_bytes");
-  // The oldest readings go, even if they arrived last.
+  // Retention deletes the oldest readings, even if they arrived last.
   EXPECT_TRUE(test::eventually(
       [&] { return gateway.sql_integer("SELECT min(n) FROM stream_numbers") > 1; }));
   EXPECT_EQ(gateway.sql_integer("SELECT max(n) FROM stream_numbers"), said);

@@ -61,8 +61,8 @@ TEST(Service, SaysReadyAndStopping) {
   }
 }
 
-// Otherwise a long reload would look like a hang.
-TEST(Service, SaysThatItReloadsAndGetsOn) {
+// The program reports its progress, because a long reload would otherwise look like a hang.
+TEST(Service, SaysThatItReloadsAndMakesProgress) {
   DUNLIN_FLEET(fleet);
   const std::string path = fleet.folder().file("notify");
   NotifySocket manager(path);
@@ -74,14 +74,14 @@ TEST(Service, SaysThatItReloadsAndGetsOn) {
   for (const char* state :
        {"RELOADING=1\nMONOTONIC_USEC=", "WATCHDOG=1\nEXTEND_TIMEOUT_USEC=60000000", "READY=1"})
     EXPECT_TRUE(manager.hears(state)) << state;
-  // After a mistake in the configuration there is nothing to wait for.
+  // If the new configuration is invalid, the program reports at once that it is ready again.
   { std::ofstream(a.config(), std::ios::app) << "[node]\n"; }
   a.process().kill(SIGHUP);
   for (const char* state : {"RELOADING=1", "READY=1"}) EXPECT_TRUE(manager.hears(state)) << state;
   EXPECT_EQ(a.events("started").size(), 2u);
 }
 
-TEST(Service, SaysUntilWhenCertificatesAreGood) {
+TEST(Service, SaysWhenCertificatesExpire) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway();
   Member& a = fleet.add_agent("a");
@@ -94,7 +94,7 @@ TEST(Service, SaysUntilWhenCertificatesAreGood) {
   EXPECT_TRUE(test::eventually([&] { return gateway.metric(seen) == until; }));
 }
 
-TEST(Service, LogsMoreAndLessWithoutARestart) {
+TEST(Service, ChangesTheLogLevelWithoutARestart) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway();
   Member& a = fleet.add_agent("a");
@@ -164,7 +164,7 @@ TEST(Service, StoppingFlushesWhatIsPending) {
       [&] { return a.metric("dunlin_readings_total{direction=\"appended\"}") == 3; }));
   EXPECT_EQ(a.readings(), 1);
   EXPECT_EQ(a.stop(), 0);
-  // The database file alone has everything.
+  // After the stop, the database file holds all readings without its WAL.
   std::error_code none;
   const std::uintmax_t wal = std::filesystem::file_size(a.database() + "-wal", none);
   EXPECT_TRUE(none || wal == 0) << wal;

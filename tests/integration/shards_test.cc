@@ -45,7 +45,7 @@ void set_shards(const Member& gateway, int shards) {
   std::ofstream(gateway.config()) << text;
 }
 
-TEST(Shards, KillsAndOtherNumbersLoseAndDoubleNothing) {
+TEST(Shards, KillsAndNewShardCountsLoseAndDoubleNothing) {
   DUNLIN_OPEN_FLEET(fleet);
   Member& gateway = fleet.add_gateway({.storage_keys = "shards = 2\n"});
   for (int i = 0; i < kAgents; ++i) {
@@ -78,7 +78,7 @@ TEST(Shards, KillsAndOtherNumbersLoseAndDoubleNothing) {
   const std::vector<std::set<std::string>> homes{nodes_in(gateway, 0), nodes_in(gateway, 1)};
   EXPECT_EQ(homes[0].size() + homes[1].size(), static_cast<std::size_t>(kAgents));
 
-  // With another number of files, known nodes stay where they are.
+  // After the number of files changes, the logs of known nodes stay in their files.
   for (const int shards : {1, 3, 2}) {
     SCOPED_TRACE(shards);
     ASSERT_EQ(gateway.stop(), 0);

@@ -44,7 +44,7 @@ class Tables {
         van(fleet.add_agent("van", {.cells = {"south"}, .more = "[tables]\n"})),
         pump(fleet.add_agent("pump", {.cells = {"south"}})) {}
 
-  // Waits until all that keep tables have these rows.
+  // Waits until all nodes that keep tables have these rows.
   testing::AssertionResult all_have(const std::string& wanted) {
     for (const Member* const member : {&north, &south, &van}) {
       if (!after_replication([&] { return rows(*member) == wanted; }))
@@ -63,7 +63,7 @@ class Tables {
   Member &north, &south, &van, &pump;
 };
 
-TEST(SharedTables, MeetAfterWritesOffline) {
+TEST(SharedTables, NodesConvergeAfterOfflineWrites) {
   DUNLIN_FLEET(fleet);
   Tables tables(fleet);
   DUNLIN_ASSERT_OK(fleet.start());
@@ -75,7 +75,7 @@ TEST(SharedTables, MeetAfterWritesOffline) {
   ASSERT_TRUE(tables.all_have("fuse 10 shelf"));
 
   fleet.broker().kill();
-  // The van dies while somebody takes fuses. The last one may count although nobody was told so.
+  // Kill the agent `van` during updates. The last update may be stored but not acknowledged.
   std::atomic<int> taken = 0;
   std::thread taking([&] {
     while (run(tables.van, "UPDATE stock SET amount = amount - 1") == "1 row changed\n") ++taken;

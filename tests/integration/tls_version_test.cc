@@ -45,7 +45,7 @@ TEST_F(TlsVersion, OurBrokerRefusesOlderClients) {
   EXPECT_FALSE(speaks("tls1_1", port_));
   EXPECT_TRUE(speaks("tls1_2", port_));
   EXPECT_TRUE(speaks("tls1_3", port_));
-  // The limit comes from our configuration.
+  // Check that the minimum TLS version comes from our mosquitto.conf.
   const std::string file = fleet_ + "/broker/mosquitto.conf", line = "tls_version tlsv1.2";
   std::string text = read_file(file);
   ASSERT_NE(text.find(line), std::string::npos);

@@ -29,7 +29,7 @@ bool Audit::sent(const Party& by, const Send& send) {
   nodes_[by.index].sent[std::string(send.message)] += 1;
   if (send.payload.size() > kMessageBytesMax)
     problem_(by.name + " sends " + std::to_string(send.payload.size()) + " bytes");
-  // It clears the retained message.
+  // An empty payload clears the retained message.
   if (is_retained(send.topic) && send.payload.empty()) return false;
   const Result<Envelope> envelope = decode_envelope(send.payload);
   if (!envelope.ok()) {

@@ -43,7 +43,7 @@ class Audit {
 
   // Returns the logs of which two branches were committed anywhere.
   const std::set<LogId>& forked() const { return forked_; }
-  // Returns those of them where a gateway had a branch, so that the fork can be detected.
+  // Returns the forked logs of which a gateway had a branch. Nodes can detect these forks.
   const std::set<LogId>& public_forks() const { return public_forks_; }
   std::uint64_t sent_messages(std::size_t node, const std::string& name) const;
   std::uint64_t sent_messages(std::size_t node) const;

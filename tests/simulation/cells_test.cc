@@ -22,7 +22,7 @@ ClusterOptions fleet(std::size_t gateways, std::size_t gateways_per_cell) {
   return options;
 }
 
-TEST(Cells, AgentsFillOneAfterTheOther) {
+TEST(Cells, AgentsFillCellsInOrder) {
   Cluster cluster(fleet(2, 0));
   const auto cells = [&](std::size_t node) { return cluster.node(node).options().replica.cells; };
   EXPECT_THAT(cells(0), ElementsAre("cell-1", "cell-2", "cell-3", "_core"));
@@ -32,7 +32,7 @@ TEST(Cells, AgentsFillOneAfterTheOther) {
   EXPECT_THAT(cells(8), ElementsAre("cell-3"));
 }
 
-TEST(Cells, GatewaysTakeThemInTurn) {
+TEST(Cells, GatewaysGetCellsInTurn) {
   Cluster cluster(fleet(3, 2));
   const auto cells = [&](std::size_t node) { return cluster.node(node).options().replica.cells; };
   EXPECT_THAT(cells(0), ElementsAre("cell-1", "cell-2", "_core"));

@@ -278,7 +278,7 @@ void Cluster::next_append(std::size_t index, Duration mean, std::size_t rows_max
   const Duration wait = up_to(random_, 2 * mean);
   if (now_ + wait >= end) return;
   after(wait, [=, this] {
-    // Refused readings do not count. The checkers find all other mistakes.
+    // Ignore refused readings. The checkers find all other errors.
     if (node(index).up()) (void)node(index).append(rows_max);
     if (node(index).up() && random_.below(10) == 0) node(index).append_mistake();
     next_append(index, mean, rows_max, end);
@@ -345,7 +345,7 @@ void Cluster::heal() {
     start(i);
     bus_->heal(node(i).client_id());
     // The bus also loses QoS 1 messages, which a real broker would repeat. A new session makes up
-    // for that.
+    // for these losses.
     if (options_.link.loss > 0) bus_->break_link(node(i).client_id());
   }
 }

@@ -118,7 +118,7 @@ void HostileNode::greet() {
   say({is_gateway() ? TopicClass::gate : TopicClass::hello, id()}, std::move(hello));
 }
 
-// Begins its log again each time, with other entries. Sometimes it uses a stranger's log.
+// Starts the attacker's log again with different entries. Sometimes uses a stranger's log.
 void HostileNode::grow_a_branch() {
   const bool control = random_.below(2) == 0;
   Signer& signer = random_.below(4) == 0 ? *stranger_ : *key_;

@@ -195,8 +195,8 @@ TEST(Hostile, ForkMadeWithTheNodesOwnKey) {
       if (each.id() == log) state = each;
     }
     ASSERT_TRUE(state && state->head() > 0);
-    // One branch is ahead of the node's own head, and the gateway takes it first. Then comes
-    // another late entry.
+    // The gateway first gets a forged segment that extends the node's log. Then it gets a forged
+    // version of entry 1.
     const auto ahead = forge(log, state->head() + 1, state->head_hash(), 3, 1, victim.key(), seed);
     const auto behind = forge(log, 1, chain_start(log), 1, 1, victim.key(), seed);
     cluster.inject(topic_of(TopicClass::live, victim.id()), segments_message(ahead));

@@ -61,7 +61,7 @@ class LightVerifier final : public Verifier {
   }
 };
 
-// Role, node and name. The signature before them covers these. Padding fills the rest.
+// Checks simulated certificates. Each has a signature, the signed role, node and name, and padding.
 class FixedAdmission final : public Admission {
  public:
   FixedAdmission(Bytes authority, Verifier& verifier)

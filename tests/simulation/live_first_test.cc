@@ -122,10 +122,10 @@ TEST(LiveFirst, ASlowGatewaySlowsTheBacklogAlone) {
   });
 }
 
-// A full device drops its oldest entries while its gateway, which was away, fetches the newest
-// ones. So a part of what it sends are the oldest entries. Otherwise they would be dropped before
+// A full device drops its oldest entries while a returning gateway fetches the newest ones. The
+// oldest entries therefore get a share of the transfer. Otherwise the device would drop them before
 // their turn.
-TEST(LiveFirst, AShareForTheOldestKeepsItFromBeingDropped) {
+TEST(LiveFirst, ReservedShareSavesTheOldestEntries) {
   ClusterOptions options;
   options.agents = 1;
   options.light = true;

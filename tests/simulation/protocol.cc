@@ -21,7 +21,7 @@ using std::chrono::seconds;
 constexpr std::size_t kAgent = 1;
 constexpr const char* kNodes[] = {"gateway", "agent"};
 
-// By the index of TopicClass and of Op.
+// Names of topic classes and operations, in the order of TopicClass and Op.
 constexpr const char* kTopicNames[] = {"hello", "gate", "authority", "gossip", "live", "bulk"};
 constexpr const char* kOperations[] = {"Open", "Seal",       "Define", "Samples",
                                        "Lost", "TimeAnchor", "Revoke", "unknown"};

@@ -62,8 +62,8 @@ class Ledger {
   void appended(replication::Ticket ticket, Sensors::Batch batch);
   void durable(replication::Ticket ticket);  // also covers all earlier tickets
   void crashed();                            // readings that were not durable may or may not exist
-  void reflashed();                          // the same for all readings
-  // Notes readings that the node accepted, or the machine of which it is a copy.
+  void reflashed();                          // any earlier reading may or may not exist
+  // Marks readings as promised, by this node or by the machine that it was cloned from.
   void promise(const std::set<std::uint64_t>& ids);
 
   const std::map<std::uint64_t, Reading>& readings() const { return readings_; }

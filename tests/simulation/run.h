@@ -20,7 +20,7 @@ struct RunResult {
   std::uint64_t transcript = 0;
 };
 
-// Adds the results of the cluster.
+// Builds the result of a run from the cluster and the problems found.
 RunResult finish(Cluster& cluster, Problems problems, std::string about = {});
 
 // The seed chooses the fleet, its policies, and the faults with their times. Most runs are long and

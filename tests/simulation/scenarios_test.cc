@@ -24,7 +24,7 @@ TEST_P(Scenarios, Written) {
 INSTANTIATE_TEST_SUITE_P(Of, Scenarios, testing::ValuesIn(scenarios().begin(), scenarios().end()),
                          [](const auto& of) { return std::string(of.param.name); });
 
-TEST(RandomScenarios, HoldToo) {
+TEST(RandomScenarios, PassAllChecks) {
   for_seeds(10, [](std::uint64_t seed) {
     EXPECT_THAT(run_random({.seed = seed}).problems, testing::IsEmpty())
         << "dunlin-sim run --seed " << seed;

@@ -132,7 +132,7 @@ void SimNode::crash(Death death) {
     } else {
       under_way.resize(random_.below(under_way.size() + 1));
     }
-    // It may have been stored before the crash, although nobody heard of it.
+    // Pending writes may reach the disk before the crash, without an answer to the replica.
     if (!under_way.empty()) (void)store_batch(under_way);
   } else if (store_ && death == Death::power) {
     medium_->cut_power_before(random_.below(kOperationsOfACommit));

@@ -76,7 +76,7 @@ class SimNode final : private TransportEvents {
   enum class Death { process, power };
   void crash(Death death = Death::process);
   std::function<void()> on_crash = [] {};  // closes other files on the node's disk
-  // The same, but also deletes the database. The next start begins a new epoch.
+  // Crashes the node and deletes its database. The next start begins a new epoch.
   void reflash();
   // Copy the database of a node that is down, and put such a copy back.
   std::any backup();
@@ -170,7 +170,7 @@ class SimNode final : private TransportEvents {
   std::deque<Request> job_;  // requests of the present round
   Instant job_done_{};
   Instant space_at_{};
-  // Own readings; a start also counts those whose commit had no answer.
+  // The number of own committed readings. A restart adds those whose commit got no answer.
   std::size_t committed_readings_ = 0;
   std::map<LogId, IntervalSet> counted_;  // the entries of these readings
   std::uint64_t merged_ = 0;

@@ -35,7 +35,7 @@ void watch_sizes(Cluster& cluster, Duration length) {
     for (std::size_t i = 1; i < cluster.size(); ++i) {
       if (cluster.node(i).store() == nullptr) continue;
       const std::uint64_t bytes = cluster.node(i).store()->used_bytes().value();
-      // The readings of one second may come on top between two looks.
+      // The database may exceed its bound by one second's readings between two checks.
       ASSERT_LT(bytes, kBound + kBound / 4) << "agent " << i;
     }
   }
@@ -139,9 +139,9 @@ TEST(StorageBound, RefusesNewUntilThereIsRoom) {
   });
 }
 
-// A gateway holds every other entry, so the lost ones are in more pieces than one entry can name.
-// The light store does not merge segments. Compaction would merge the lost entries.
-TEST(StorageBound, LossesInManyPieces) {
+// A gateway holds every second entry, so the losses form more ranges than one entry can declare.
+// The test uses the light store, because compaction would merge the lost entries.
+TEST(StorageBound, DeclaresFragmentedLosses) {
   ClusterOptions options;
   options.agents = 1;
   options.light = true;
@@ -173,7 +173,7 @@ TEST(StorageBound, LossesInManyPieces) {
   envelope.message = std::move(ack);
   agent.step(replication::Received{replication::TopicClass::inbox, cluster.gateway().id(),
                                    replication::encode_envelope(envelope)});
-  // Entries that the gateway has go first.
+  // The agent first deletes entries that the gateway has.
   constexpr std::uint64_t kFarTooMuch = 64 * 1024 * 1024;
   for (int n = 0; n < 2; ++n) {
     agent.step(replication::StorageUsed{

@@ -2,6 +2,6 @@ add_library(dunlin_test_support STATIC bridged_mosquittos.cc http_client.cc mosq
 target_link_libraries(dunlin_test_support PUBLIC dunlin_options dunlin::base Threads::Threads)
 target_compile_definitions(dunlin_test_support PRIVATE DUNLIN_BIN_DIR="${CMAKE_RUNTIME_OUTPUT_DIRECTORY}")
 
-# Whole programs, looked at through their own database reader.
+# Runs fleets of real programs, and reads their databases with Dunlin's query library.
 add_library(dunlin_test_fleet STATIC certificates.cc fleet.cc prometheus.cc)
 target_link_libraries(dunlin_test_fleet PUBLIC dunlin_test_support dunlin::query nlohmann_json::nlohmann_json)

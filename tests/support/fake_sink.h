@@ -170,8 +170,8 @@ class InputRun {
   std::jthread thread_;
 };
 
-// The mistakes that `check` reports for an [[input]] with this body, and the input if there are
-// none.
+// The result of parsing an [[input]]: either the input, or the configuration errors that `check`
+// reports.
 struct MadeInput {
   std::unique_ptr<agent::Input> input;
   std::vector<std::string> mistakes;

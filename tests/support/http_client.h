@@ -16,7 +16,7 @@ struct HttpReply {
 // Sends one request to 127.0.0.1:port. Returns `io` when there is no answer.
 Result<HttpReply> http_get(std::uint16_t port, const std::string& path);
 Result<HttpReply> http_post(std::uint16_t port, const std::string& path, const std::string& body);
-// Reads an answer without an end until it contains `until`. `last_event_id` may be empty.
+// Reads a streamed response until it contains `until`. `last_event_id` may be empty.
 Result<HttpReply> http_follow(std::uint16_t port, const std::string& path,
                               const std::string& last_event_id, const std::string& until);
 

@@ -74,7 +74,7 @@ class NatsCluster final : public BrokerNodes {
                                                              .output_file = log_file(node)}));
     return {};
   }
-  // Checks that the node has found the others and has their common state.
+  // Checks that the NATS node has joined the cluster and has the cluster's state.
   Result<void> healthy(std::size_t node) const {
     const bool is = eventually(
         [&] {

@@ -41,7 +41,7 @@ class SegmentMaker {
   }
   SegmentRecord control(std::vector<Op> ops) { return make(control_, {std::move(ops)}); }
 
-  // Makes the next entry of the tables track. Without an operation, its change says nothing.
+  // Makes the next entry of the tables track. The default operation is a placeholder.
   SegmentRecord change(UnknownOp op = {4, {0x82, 0x04, 0x00}}) {
     return make(changes_, {{std::move(op)}}, 1);
   }

@@ -57,7 +57,7 @@ inline Samples greenhouse_samples() {
   return samples;
 }
 
-// Readings of a device that does not know the time, with the limits of every kind of cell.
+// Readings of a device without a known time. They hold the extreme values of every value type.
 inline Samples corner_samples() {
   constexpr auto kMin = std::numeric_limits<std::int64_t>::min();
   constexpr auto kMax = std::numeric_limits<std::int64_t>::max();

@@ -67,8 +67,8 @@ std::shared_ptr<SimFile> SimDisk::find(const std::string& path) const {
 
 std::shared_ptr<SimFile> SimDisk::create(const std::string& path) {
   if (!changes(faults_.write_fails)) return nullptr;
-  // File systems write directory entries in order. So if a new file of a name is on the medium, the
-  // former one is gone.
+  // File systems write directory entries in order. So a deleted file cannot reappear once a new
+  // file with the same name is on the medium.
   std::erase_if(removed_, [&](const Removed& gone) { return gone.path == path; });
   return files_[path] = std::make_shared<SimFile>();
 }

@@ -89,7 +89,7 @@ TEST(SimDisk, CommittedTransactionsSurvivePowerFailures) {
 }
 
 // Without syncs the disk does lose data.
-TEST(SimDisk, UnsyncedTransactionsDoNot) {
+TEST(SimDisk, PowerFailuresLoseUnsyncedTransactions) {
   int losses = 0;
   for (std::uint64_t seed = 1; seed <= 20; ++seed) losses += count_losses(seed, 10, kOff);
   EXPECT_GT(losses, 5);
@@ -124,7 +124,7 @@ TEST(SimDisk, FullDiskRefusesAndKeepsWhatIsThere) {
 }
 
 // Data of a failed sync can still be read. Another sync does not save it, but another write does.
-TEST(SimDisk, FailedSyncsLeaveDoubt) {
+TEST(SimDisk, DataOfAFailedSyncMayBeLost) {
   int kept = 0, gone = 0;
   for (std::uint64_t seed = 1; seed <= 40; ++seed) {
     SimDisk disk(seed);
@@ -150,7 +150,7 @@ TEST(SimDisk, FailedSyncsLeaveDoubt) {
   EXPECT_GT(gone, 5);
 }
 
-TEST(SimDisk, TornInsideAWrite) {
+TEST(SimDisk, PowerFailureCanTearAWrite) {
   bool torn = false;
   for (std::uint64_t seed = 1; seed <= 40; ++seed) {
     SimDisk disk(seed);
@@ -168,7 +168,7 @@ TEST(SimDisk, TornInsideAWrite) {
   EXPECT_TRUE(torn);
 }
 
-TEST(SimDisk, SameSeedSameFate) {
+TEST(SimDisk, SameSeedGivesTheSameFaults) {
   const auto run = [](std::uint64_t seed) {
     SimDisk disk(seed);
     Counter counter(disk, kFull);

@@ -14,7 +14,7 @@ struct Spread {
 };
 Spread spread_of(std::vector<double> values);
 
-// Records when each segment of readings was cut, and when it was durable at the gateways.
+// Records when each segment of readings was cut (made), and when it was durable at the gateways.
 class Arrivals {
  public:
   // Notes the segments of a write. A repeated write does not count again. `gateways` is the number
@@ -26,7 +26,7 @@ class Arrivals {
   std::uint64_t readings() const { return readings_; }  // segments that were cut
   std::uint64_t at_one() const { return at_one_; }      // those that are on at least one gateway
   std::uint64_t at_all() const { return at_all_; }      // those that are on all gateways
-  // Adds the segments that were cut so far. Returns how many of them are not on all gateways.
+  // Marks all segments cut so far. marked_missing() counts those that some gateway still lacks.
   void mark();
   std::size_t marked_missing() const { return marked_missing_; }
 

@@ -12,7 +12,7 @@ namespace dunlin::simulation {
 namespace {
 
 constexpr std::size_t kSegments = 64;  // of one commit
-constexpr int kLooks = 16;             // attempts without result, until nothing more can be merged
+constexpr int kLooks = 16;             // merging ends after this many idle steps in a row
 
 void merge_all(SimStore& store) {
   for (int in_vain = 0; in_vain < kLooks;)

@@ -14,7 +14,7 @@ constexpr double kGatewayProcess = 20e6;
 constexpr double kGatewayQueues = (16 + 8 + 1) * 1024.0 * 1024.0;
 constexpr double kHeaders = 104;  // of TCP and IP, for a packet with timestamps and its ACK
 constexpr double kHoursAYear = 24 * 365.25;
-constexpr double kSegmentSeconds = 1.0 / 8100;  // to read and verify one with libcrypto
+constexpr double kSegmentSeconds = 1.0 / 8100;  // to read and verify a segment with libcrypto
 
 double wire_bytes(const FleetTraffic& traffic) {
   return traffic.bytes_up + traffic.bytes_down +

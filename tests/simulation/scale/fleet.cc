@@ -18,7 +18,7 @@ using std::chrono::hours;
 using std::chrono::minutes;
 using std::chrono::seconds;
 
-// The broker closes a connection after one and a half of these.
+// The broker closes a connection that is silent for 1.5 keep-alive periods.
 constexpr Duration kKeepAlive = seconds(30);
 constexpr Duration kConvergesWithin = hours(12);
 constexpr int kPoints = 150;
@@ -288,7 +288,7 @@ class Fleet {
 
 FleetRun run_fleet(const FleetPlan& plan) {
   FleetRun run = Fleet(plan).run();
-  // Estimates the disk of one device, which continues until its segments are merged.
+  // Estimate a device's disk use from a separate run that is long enough to merge segments.
   const Duration length = std::max(kDiskFlushes * plan.flush, kDiskReadings * plan.sample);
   Fleet one({.agents = 1,
              .steady = length,

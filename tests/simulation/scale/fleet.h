@@ -37,7 +37,7 @@ struct FleetPoint {
   double hour = 0;  // end of the interval
   double at_one = 0,
          at_all = 0;  // shares of all readings so far that are on one gateway, and on all
-  // Seconds from the cut until a gateway has stored it, for entries cut in this interval.
+  // Seconds from making an entry until a gateway has stored it, for this interval's entries.
   Spread lag;
   FleetTraffic agent, gateway;  // of an average node, in this interval
   double agent_bytes = 0, agent_bytes_max = 0,

@@ -137,7 +137,7 @@ TEST(FleetCommand, WritesItsReport) {
   }
 }
 
-TEST(FleetCommand, RefusesWhatIsNoTimeAndNoShare) {
+TEST(FleetCommand, RefusesInvalidDurationsAndPercentages) {
   for (const auto& [option, value] : {std::pair("--outage", "24"),
                                       {"--outage", "x"},
                                       {"--loss", "101%"},

@@ -7,8 +7,8 @@ namespace dunlin::simulation {
 // Measures a gateway's replica that knows many logs, two of each node. Most of them are idle. Uses
 // light keys, so that signatures do not hide the other costs.
 struct GatewayCost {
-  double start_seconds = 0;  // memory of the replica with all logs
-  // With as many nodes up as the replica accepts, each with two logs.
+  double start_seconds = 0;  // time to start the replica with all logs
+  // Heap memory per log, while as many nodes are online as the replica accepts.
   double bytes_per_idle_log = 0;
   double status_seconds = 0;       // time to describe all nodes
   double status_part_seconds = 0;  // the longest part, which blocks the loop

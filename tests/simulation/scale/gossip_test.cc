@@ -25,7 +25,7 @@ const GossipRun& small_gossip() {
   return run;
 }
 
-TEST(Gossip, ComesToAllWithoutItsPush) {
+TEST(Gossip, EntryReachesAllKeepersAfterALostPush) {
   const GossipRun& run = small_gossip();
   EXPECT_THAT(run.problems, IsEmpty());
   for (const GossipSpread* each : {&run.said, &run.handed}) {
@@ -41,7 +41,7 @@ TEST(Gossip, ComesToAllWithoutItsPush) {
   EXPECT_GT(run.meeting->messages, run.meeting->digests);
 }
 
-TEST(Gossip, TellsEachFigureInALine) {
+TEST(Gossip, PrintsOneLinePerFigure) {
   testing::internal::CaptureStdout();
   print_gossip(small_gossip());
   std::istringstream lines(testing::internal::GetCapturedStdout());

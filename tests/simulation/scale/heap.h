@@ -3,8 +3,8 @@
 #include <cstddef>
 #include <cstdint>
 
-// Sanitizers have their own allocator, which does not work together with ours. So nothing is
-// counted there. The build defines DUNLIN_COUNTS_HEAP, because compilers differ in how they tell.
+// Builds with sanitizers count no memory, because their allocator conflicts with ours. The build
+// defines DUNLIN_COUNTS_HEAP, because compilers have no common macro for sanitizers.
 
 namespace dunlin::simulation {
 

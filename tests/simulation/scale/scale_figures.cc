@@ -83,7 +83,7 @@ void print_gossip(const GossipRun& run) {
                           const char* kind) {
     const double sum = std::accumulate(values.begin(), values.end(), 0.0);
     line(figure + "_mean", sum / static_cast<double>(values.size()), unit, kind);
-    // With fewer than a hundred values this is the greatest one.
+    // With fewer than a hundred values, the 99th percentile is the maximum.
     const auto p99 = static_cast<std::ptrdiff_t>((values.size() * 99 + 99) / 100 - 1);
     std::nth_element(values.begin(), values.begin() + p99, values.end());
     line(figure + "_p99", values[static_cast<std::size_t>(p99)], unit, kind);
@@ -105,7 +105,7 @@ void print_gossip(const GossipRun& run) {
   line("simulation", run.core_seconds, "s");
 }
 
-// With more keepers, entries differ less from each other, and the run takes longer.
+// Larger cells measure fewer entries, because their results vary less and their runs take longer.
 void print_gossip_figures() {
   for (const auto& [keepers, entries] :
        {std::pair(10U, 200U), {100U, 40U}, {300U, 6U}, {1000U, 3U}}) {

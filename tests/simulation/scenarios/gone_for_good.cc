@@ -1,6 +1,6 @@
-// One of three archive gateways dies for good, and so does an agent. Two signatures suffice for the
-// others: their disks stay within bounds of an hour or two of readings, nothing is lost, and the
-// other two gateways have everything.
+// One of three archive gateways dies for good, and so does an agent. The other agents need Acks of
+// only two gateways, so their disks hold at most an hour or two of readings. No reading is lost,
+// and the two remaining gateways have all logs.
 #include <algorithm>
 
 #include "tests/simulation/run.h"
@@ -42,7 +42,7 @@ RunResult gone_for_good(const RunOptions& options) {
     for (std::size_t i = cluster.first_agent(); i < cluster.size(); ++i) {
       if (cluster.gone(i)) continue;
       const std::uint64_t bytes = cluster.node(i).store()->used_bytes().value();
-      // The readings of one minute may come on top between two looks.
+      // The database may exceed its bound by one minute's readings between two checks.
       if (bytes > kBound + kBound / 4)
         problems.push_back(cluster.node(i).client_id() + " has " + std::to_string(bytes) +
                            " bytes");

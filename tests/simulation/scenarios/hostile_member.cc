@@ -19,7 +19,7 @@ RunResult hostile_member(const RunOptions& options) {
   cluster.append_randomly(milliseconds(200), 20, seconds(30));
   member.act_for(1500, milliseconds(20));
   cluster.run_for(seconds(32));
-  // Its effects may only show at the next start.
+  // Restart all nodes, because damage from the attack may only show at the next start.
   for (std::size_t i = 0; i < cluster.size(); ++i) cluster.crash_for(i, seconds(1));
   cluster.run_for(seconds(5));
   Problems problems = settle(cluster, {.forks = true, .settles_within = minutes(1)});

@@ -1,5 +1,5 @@
 // An outage produces more readings than agents can keep. They drop the oldest ones, and declare and
-// count each as lost. Entries that a gateway has go without a declaration.
+// count each as lost. They delete entries that a gateway has without declaring a loss.
 #include "tests/simulation/run.h"
 
 namespace dunlin::simulation {

@@ -44,7 +44,7 @@ Seq covered(const Lost& lost) {
   return sum;
 }
 
-// The largest declaration of each log counts.
+// Keeps only the largest declaration of lost entries for each log.
 void add_lost(std::vector<Lost>& known, const Lost& lost) {
   const auto same = std::find_if(known.begin(), known.end(), [&](const Lost& other) {
     return other.epoch == lost.epoch && other.track == lost.track;
@@ -218,7 +218,7 @@ Result<WriteOutcome> MemoryStore::store_segment(const SegmentRecord& record) {
   }
   const SegmentRecord& stored = won ? *won : record;
   const SegmentInfo& in = stored.info;
-  // Makes a copy, like a disk does. Its memory counts as the node's.
+  // Copy the bytes, as a disk does. The copy counts towards this node's memory.
   to.segments[{in.first, in.last}] = {std::make_shared<const Bytes>(*stored.bytes),
                                       ++data_->arrivals, in.readings, in.before};
   to.bytes += stored.bytes->size();
@@ -237,7 +237,7 @@ Result<std::optional<Difference>> MemoryStore::difference(const Log& log,
   const SegmentInfo& info = record.info;
   DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(*record.bytes));
   DUNLIN_ASSIGN(const EntryHashes hashes, entry_hashes(header));
-  // Keeps the fewest segments that hold everything in the state. Others may be left of released
+  // Use the fewest segments that cover the log's state. Other segments may remain from released
   // entries.
   for (const LogState::Run& run : log.state.runs()) {
     const Seq last = std::min(run.last, info.last);

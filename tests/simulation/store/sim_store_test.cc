@@ -80,7 +80,7 @@ class Segments {
 
  private:
   static constexpr Seq kLength = 60;
-  // Returns the entry at which a branch leaves the first one.
+  // For each branch, the first entry that differs from branch 0.
   static constexpr Seq kPartings[] = {kLength + 1, 1, 24, 39, 55};
 
   void grow(const LogId& log) {
@@ -381,12 +381,12 @@ class Survivor {
   std::uint64_t merged_ = 0;
 };
 
-TEST(SimStore, TheRealOneKeepsItsWordOnAnyDisk) {
+TEST(SimStore, RealStoreKeepsCommitsOnAFailingDisk) {
   for_seeds(30, [](std::uint64_t seed) { Survivor(seed).live(300); });
 }
 
 // The store's protection against a failed fsync needs a WAL.
-TEST(SimStore, ARealOneThatOpensHasAWal) {
+TEST(SimStore, RealStoreOpensOnlyWithAWal) {
   int opened = 0;
   for (std::uint64_t seed = 1; seed <= 100; ++seed) {
     SimDisk disk(seed);

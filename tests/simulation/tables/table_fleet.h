@@ -29,7 +29,7 @@ class TableFleet {
   RunResult finish();
 
  private:
-  // The value of a counter lies between the sum of acknowledged additions and that of all.
+  // A counter's bounds: the sum of acknowledged additions, and the sum of all attempted ones.
   struct Range {
     std::int64_t acknowledged = 0, begun = 0;
   };
