@@ -114,8 +114,8 @@ cbor_callbacks make_callbacks() {
   return c;
 }
 
-// Returns whether a string or array is longer than size_t allows. libcbor would cut such a length,
-// and no input can be that long.
+// Returns whether the length of a string or array exceeds size_t. libcbor would truncate such a
+// length, and no valid input has one.
 bool is_beyond_size_t(ByteView item) {
   if (sizeof(std::size_t) == 8 || item.size() < kHeadMax) return false;
   const int major = item[0] >> 5;

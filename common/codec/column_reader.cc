@@ -18,7 +18,7 @@ namespace {
 constexpr std::uint64_t kEntryMin = 4;    // [seq, hlc, []]
 constexpr std::uint64_t kSamplesMin = 5;  // [3, stream, base, []]
 constexpr std::uint64_t kRowMin = 2;      // [offset]
-constexpr std::uint64_t kRealMore = 8;    // more than the one byte of any cell
+constexpr std::uint64_t kRealMore = 8;    // extra bytes of a float; every cell takes at least one
 
 }  // namespace
 

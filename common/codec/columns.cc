@@ -44,8 +44,8 @@ std::size_t huffman_size(ByteView bytes) {
   return bits / 8;
 }
 
-// Returns the expected milliseconds of an entry's clock: the time of its last reading with UTC, or
-// 0.
+// Predicts the milliseconds of an entry's clock from the last reading of its first Samples with
+// UTC. Returns 0 if the entry has no such reading.
 std::int64_t hlc_anchor(const Entry& entry) {
   for (const Op& op : entry.ops) {
     const auto* samples = std::get_if<Samples>(&op);
@@ -56,7 +56,8 @@ std::int64_t hlc_anchor(const Entry& entry) {
   return 0;
 }
 
-// Returns the expected base. The column stores the distance to it, which is 0 for most writers.
+// Predicts Samples::base as the time of the first row. The column stores only the difference from
+// this prediction, which is usually 0.
 std::int64_t base_anchor(const Samples& op) {
   return op.rows.empty() ? 0 : op.rows.time(0);
 }
@@ -136,8 +137,8 @@ class Encoder {
 
   void write_ints(const IntColumn& values) { write_ints(values, plan_ints(values)); }
 
-  // Writes small columns as planned. Of a large column, packed bits and varints compete by their
-  // size in Huffman codes. Bits win where most numbers are equal, and varints elsewhere.
+  // Writes an integer column as planned. A large column uses varints instead of packed bits if
+  // varints are smaller after Huffman coding. Packed bits win when most numbers are equal.
   void write_ints(const IntColumn& values, IntPlan plan) {
     const std::size_t start = out_.size();
     std::size_t begin = append_ints(values, plan, out_);

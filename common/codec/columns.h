@@ -10,8 +10,8 @@ namespace dunlin {
 // The payload of a segment: consecutive entries, column by column. wire_format.md, "Columns", in
 // common/doc describes the layout.
 struct EncodedColumns {
-  // The numbers of a large column, which need fewest bytes in a zstd block of their own. Each block
-  // has its own Huffman codes.
+  // The byte range of a large column that compresses best in a separate zstd block, because each
+  // block has its own Huffman codes.
   struct Block {
     std::size_t begin = 0, end = 0;  // offsets in `bytes`
   };
@@ -19,8 +19,8 @@ struct EncodedColumns {
   std::vector<Block> blocks;  // in ascending order
 };
 
-// Encodes without loss, also for the canonical bytes: decode(encode(x)) == x. The output depends
-// only on the input.
+// Encodes entries without loss: decoding gives the same entries and the same canonical bytes. The
+// output depends only on the input.
 EncodedColumns encode_columns(std::span<const Entry> entries);
 
 // Decodes a payload strictly. Errors: `malformed` for trailing bytes, counts beyond the format

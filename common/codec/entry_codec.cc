@@ -83,7 +83,7 @@ Result<std::string> read_name(CborReader& r, std::string_view what) {
   return std::string(text);
 }
 
-// These functions read the fields after the code.
+// Each decode function reads the fields that follow the operation's code.
 Result<Op> decode_open(CborReader& r) {
   DUNLIN_ASSIGN(const ByteView key, r.bytes());
   Open op{Bytes(key.begin(), key.end()), {}};

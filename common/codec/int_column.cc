@@ -66,7 +66,7 @@ std::uint64_t common_scale(Values values) {
   return scale;
 }
 
-// ---- Residuals: what each mode stores for value i, starting at its own first i. ----
+// ---- Residuals: the number that each mode stores in place of value i ----
 
 struct Plain {
   static constexpr std::size_t kFirst = 0;
@@ -277,7 +277,8 @@ IntPlan plan_ints(Values values) {
   size_of(IntMode::plain) = 1 + plain.varints;
   size_of(IntMode::delta) = head1 + steps.varints;
   size_of(IntMode::delta2) = head2 + steps2.varints;
-  // With a wider spread, steps may have wrapped, and distances need not be multiples of the scale.
+  // If the values lie too far apart, their steps may wrap around. Their distances from the minimum
+  // may then not be multiples of the scale.
   if (to_unsigned(*high) - to_unsigned(*low) < kScaleMax) {
     const Cost distances = cost_of(Distance{values, scale, *low}, count);
     if (distances.packable)

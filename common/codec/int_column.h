@@ -34,8 +34,8 @@ struct IntPlan {
 
 // Finds the smallest encoding and its exact size without writing it. O(values).
 IntPlan plan_ints(std::span<const std::int64_t> values);
-// Returns where the column's varints or packed bits begin in `out`, behind the scale and the first
-// values.
+// Appends the encoded column to `out`. Returns the offset of its varints or packed bits, which
+// follow the scale and the first values.
 std::size_t append_ints(std::span<const std::int64_t> values, const IntPlan& plan, Bytes& out);
 inline void append_ints(std::span<const std::int64_t> values, Bytes& out) {
   append_ints(values, plan_ints(values), out);

@@ -24,8 +24,8 @@ constexpr std::uint64_t kSegmentItems = 12;
 // zstd cannot compress smaller payloads.
 constexpr std::size_t kCompressBytesMin = 160;
 constexpr int kCompressLevel = 1;
-// Numbers that vary at random repeat only by chance. Such repeats take more bits than Huffman
-// codes, and at this level zstd finds only long ones.
+// The zstd level for columns of numbers. At this level zstd finds only long repeats. Short repeats
+// in noisy numbers are accidents, and encoding them takes more bits than Huffman codes.
 constexpr int kCompressNumbersLevel = -512;
 
 struct Payload {
@@ -295,7 +295,7 @@ Result<DecodedSegment> decode_segment(const SegmentHeader& header) {
   for (const Entry& entry : decoded.entries) {
     info.after = chain_next(info.after, entry_digest(entry, scratch));
     decoded.canonical_bytes += scratch.size();
-    // Tables know their own operations (common/table).
+    // Table operations are not counted as unknown, because common/table decodes them.
     if (header.log.track != kTablesTrack) decoded.unknown_operations += count_unknown(entry);
     if (scratch.size() > kEntryBytesMax || decoded.canonical_bytes > kSegmentDecodedBytesMax) {
       return {Errc::too_large,

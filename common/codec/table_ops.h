@@ -12,7 +12,8 @@ namespace dunlin {
 
 inline constexpr std::uint64_t kChangeCode = 4, kRestatedCode = 5, kMovedCode = 6;
 
-// Ends a restatement. The entries from `first` up to this operation replace all earlier ones.
+// Returns the operation that ends a restatement: a run of entries, starting at `first`, that
+// replaces all earlier entries of the log.
 UnknownOp restated_op(Seq first);
 // Returns the entries of the restatement that this entry ends; nothing for other entries.
 std::optional<Interval> restatement_of(const Entry& entry);

@@ -17,7 +17,7 @@ std::array<std::uint8_t, Size> start_of(const Hash& hash) {
   return start;
 }
 
-// Hashes one half of each digest in a row.
+// Hashes a sequence of digest halves: either all `head` or all `missing` halves.
 Digest16 hash_row(std::string_view label, ByteView row) {
   if (std::all_of(row.begin(), row.end(), [](std::uint8_t byte) { return byte == 0; })) return {};
   return start_of<16>(sha256({as_bytes(label), row}));
@@ -213,7 +213,7 @@ std::optional<DigestTrie::ChildHashes> DigestTrie::children(const TriePath& path
   ChildHashes hashes;
   for (unsigned i = 0; i < 16; ++i) {
     const auto* leaf = std::get_if<Items>(&node.below);
-    // The children of a leaf do not exist, but each would be a leaf with a part of its logs.
+    // A leaf has no children, so hash each child path as a leaf with the logs under that path.
     const DigestPair digest = leaf != nullptr ? hash_of(under(*leaf, path.child(i)))
                                               : hash_of(std::get<std::vector<Node>>(node.below)[i]);
     hashes[i] = child_hash(digest);

@@ -51,8 +51,8 @@ DigestPair log_digest(const LogId& log, Seq head, const Hash& head_hash,
 // (performance.md).
 class DigestTrie {
  public:
-  // A child in 8 bytes: the start of SHA-256("dunlin/1 digest child" || head || missing) over its
-  // two hashes; zero for an empty place.
+  // The short hash of a child: the first 8 bytes of SHA-256("dunlin/1 digest child" || head ||
+  // missing). Zero if the child has no logs.
   using ChildHash = std::array<std::uint8_t, 8>;
   using ChildHashes = std::array<ChildHash, 16>;
 

@@ -14,9 +14,8 @@ inline constexpr std::size_t kSegmentDecodedBytesMax =
     1024 * 1024;  // canonical bytes of its entries
 inline constexpr std::size_t kSegmentEntriesMax = 4096;
 inline constexpr std::size_t kMessageBytesMax = 128 * 1024;  // an envelope on the wire
-// The log of a fleet's authority must always fit into one message. The first limit is for the
-// segments in that message. The second, lower one is for the log, because copies elsewhere may have
-// more segments.
+// The log of a fleet's authority must always fit into one message. The log's limit is lower than
+// the message's, because other nodes may store the same entries in more segments.
 inline constexpr std::size_t kAuthorityMessageBytesMax = 120 * 1024;
 inline constexpr std::size_t kAuthorityLogBytesMax = kAuthorityMessageBytesMax - 8 * 1024;
 // SQL stores sequence numbers as signed integers.

@@ -90,9 +90,9 @@ class LogState {
   void acknowledge(IntervalSet durable) { acked_ = std::move(durable); }
   // Applies the origin's cumulative declarations, in any order and also twice.
   void declare_lost(const std::vector<LostRange>& ranges);
-  // Forgets all entries beyond `last`, held, lost, released or acked, and moves the head back;
-  // `hash` is hash(last). Keeps the seal. Keeps lost_readings(), which may be too high, until
-  // nothing lost is left. In a log for tables, all released entries are missing again.
+  // Forgets all entries after `last` and moves the head back; `hash` is hash(last). Keeps the seal.
+  // lost_readings() may be too high while any lost entry remains. In a log for tables, all released
+  // entries count as missing again.
   void roll_back(Seq last, const Hash& hash);
   // Applies a Seal. Seals may arrive in any order; the one with the greater `last` counts.
   void seal(Seq last, const Hash& hash);

@@ -24,7 +24,7 @@ struct KnownNode {
   UtcMicros last_seen = 0;  // by the latest Sighting; 0 = never
 };
 
-// Says that this node heard of another one, by its own clock.
+// The time at which this node heard from another node, by this node's clock.
 struct Sighting {
   NodeId node;
   UtcMicros at = 0;
@@ -62,7 +62,7 @@ struct Quarantined {
   std::int64_t id = 0;  // in the table `quarantine`; 0 before it is stored
 };
 
-// How far a source of own readings was read and stored.
+// The position up to which this node has stored the readings of an input source.
 struct ReadSource {
   std::string name;
   SourcePosition position;
@@ -86,7 +86,7 @@ struct Changes {
 
   // Returns whether these changes need a commit of their own.
   bool stands_alone() const { return epoch || !rollbacks.empty(); }
-  // Adds the changes of another commit. Neither may stand alone.
+  // Adds the changes of another commit. stands_alone() must be false for both.
   void append(const Changes& more) {
     segments.insert(segments.end(), more.segments.begin(), more.segments.end());
     releases.insert(releases.end(), more.releases.begin(), more.releases.end());

@@ -24,9 +24,8 @@ class TriePath {
   static constexpr unsigned kDepthMax = 16;
 
   TriePath() = default;
-  // Returns the path of `depth` nibbles that form one number, the first one highest: (3, 0x1a2) is
-  // 1, a, 2. Safe for foreign input: returns nothing beyond kDepthMax, or when the number needs
-  // more nibbles.
+  // Builds a path from `depth` nibbles, highest first: (3, 0x1a2) gives the path 1, a, 2. Returns
+  // nothing if `depth` exceeds kDepthMax or the number has more nibbles. Safe for untrusted input.
   static std::optional<TriePath> of(std::uint64_t depth, std::uint64_t nibbles) {
     if (depth > kDepthMax) return std::nullopt;
     if (depth < kDepthMax && nibbles >> (4 * depth) != 0) return std::nullopt;

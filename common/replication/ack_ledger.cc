@@ -21,8 +21,8 @@ IntervalSet AckLedger::heard(const LogId& log, const NodeId& gateway, IntervalSe
   return acked(words);
 }
 
-// Forgets the Acks of a gateway. Entries that only this gateway had acked stay acked until another
-// gateway reports something else, as after a restart.
+// Forgets a gateway without withdrawing its Acks. As after a restart, the entries stay acked until
+// another gateway sends an Ack that lacks them.
 void AckLedger::retire(NodeId gateway) {
   std::erase(known_, gateway);
   for (auto& [log, words] : words_) {

@@ -13,13 +13,13 @@ using std::chrono::seconds;
 constexpr Duration kDigestPeriod = seconds(30);  // doubles while nothing changes
 constexpr Duration kDigestPeriodMax = seconds(300);
 constexpr Duration kAsked = seconds(10);  // how long this node continues walks after its Digest
-// Bounds of a walk: for a message, and for the bytes that each peer gets.
+// Size limits for comparing tries with a peer: per message and per peer.
 constexpr std::size_t kMessageBytes = 16 * 1024;
 constexpr std::int64_t kBytesPerSecond = 16 * 1024 / 30;
 constexpr std::int64_t kBurst = 64 * 1024;
 constexpr int kLooksMax = 8;  // differing Digests without progress before the periods grow again
 constexpr std::size_t kListedMax = 8;       // a place with more logs sends hashes instead of a list
-constexpr std::size_t kCountedMax = 64;     // the same for a place whose logs the peer has listed
+constexpr std::size_t kCountedMax = 64;     // replaces kListedMax if the peer has listed its logs
 constexpr std::size_t kListedGapsMax = 64;  // of a log in a message
 
 std::size_t size_of(const Digest& digest) {
@@ -197,7 +197,7 @@ Result<void> AntiEntropy::on_digest(const Moment& now, const Received& received,
   const bool to_all = received.topic == TopicClass::gossip;
   if (digest.roots == roots) {
     c_.stats.vectors_equal += 1;
-    leave_answer(scope);  // the peer has published what we would have said
+    leave_answer(scope);  // the peer has the same roots, so our answer is redundant
     if (!to_all || !bare) return {};
     if (roots.missing == Digest16{}) {
       rest(now, scope, roots == scope.said);
@@ -225,7 +225,7 @@ Result<void> AntiEntropy::on_digest(const Moment& now, const Received& received,
           now.mono + timer_.draw(c_.random, scope.replicas.size() + 1, role_ == Role::gateway);
     return {};
   }
-  // An answer to all is meant for the node that asked.
+  // Only a node that recently asked for a comparison follows up on a broadcast answer.
   if (to_all && (!scope.asked_at || *scope.asked_at + kAsked < now.mono)) return {};
   settle(received.cell, digest);
   if (!bare) scope.walked.insert(peer);
@@ -254,8 +254,8 @@ void AntiEntropy::walk(const Moment& now, Scope& scope, const NodeId& peer, cons
   }
 }
 
-// Puts nodes that were never heard into the cell of the replica that keeps their logs. Their
-// certificates may say another cell.
+// Assigns `cell` to the nodes in a peer's Digest whose cell is unknown. Skips nodes whose
+// certificate does not allow that cell.
 void AntiEntropy::settle(CellIndex cell, const Digest& theirs) {
   if (only_cell_ || cell == c_.peers.backbone()) return;
   for (const Digest::Leaf& leaf : theirs.leaves) {

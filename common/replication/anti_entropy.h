@@ -35,7 +35,7 @@ class AntiEntropy {
   void on_link_down();
   Result<void> on_digest(const Moment& now, const Received& received, const Digest& digest,
                          std::uint64_t counter);
-  // Compares again with peers that have just brought entries, because they may have more.
+  // Compares logs again with peers that have just sent new entries, because they may have more.
   void look(const Moment& now);
   void on_deadline(const Moment& now);
   std::optional<Instant> next_deadline() const;
@@ -52,11 +52,10 @@ class AntiEntropy {
     DigestPair said;  // the last Digest, of this node or of another one with the same roots
     struct Difference {
       DigestPair ours, theirs;
-      int looks = 0;  // Digests since `ours` or `theirs` changed
+      int looks = 0;  // Digests since `ours` or `theirs` last changed
     };
     std::map<NodeId, Difference> differing;  // the last difference from each replica
-    std::optional<Instant> asked_at;  // when this node last published its roots, or stayed silent
-                                      // because they were known
+    std::optional<Instant> asked_at;         // when we last published our roots or heard equal ones
     std::optional<Instant> answer_at;
   };
   struct Echo {
@@ -66,13 +65,13 @@ class AntiEntropy {
 
   bool belongs(CellIndex cell, const LogId& log) const;
   void refresh();  // brings the tries up to date
-  // Schedules the next Digest, later and later while the roots stay the `same`.
+  // Schedules the next Digest. The period doubles if the roots are the `same` as last time.
   void rest(const Moment& now, Scope& scope, bool same);
-  void leave_answer(Scope& scope);                            // another replica has answered
+  void leave_answer(Scope& scope);                            // cancels our pending answer
   void say(const Moment& now, CellIndex cell, Scope& scope);  // publishes a Digest with the roots
   // Sends a Digest to one peer, or to all if `to` is null.
   void send(const Moment& now, CellIndex cell, const NodeId* to, Digest digest);
-  // Adds the contents of a place to `out`: its logs if they are few, else the hashes of its
+  // Describes a trie path in `out`: lists its logs if they are few, else the hashes of its
   // children.
   void show(const Scope& scope, const TriePath& path, Digest& out) const;
   // Answers a step of a walk: adds to `out` what differs from the peer's Digest.

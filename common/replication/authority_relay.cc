@@ -42,7 +42,7 @@ Result<void> AuthorityRelay::on_segments(const Moment& now, const NodeId& topic_
     log.ends.insert(decoded.info.after);
   }
   receiver_.on_segments(now, *authority, 0, segments);
-  // The copy is complete if it has all entries that are here, and ends with the same hash.
+  // The broker's copy is complete if it has all entries of our copy and ends with the same hash.
   const auto [begin, end] = c_.table.of(*authority);
   const bool complete = std::all_of(begin, end, [&](const auto& item) {
     const LogState& state = item.second.state;

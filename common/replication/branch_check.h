@@ -16,18 +16,18 @@ class BranchCheck {
   enum class Branch {
     ours,
     another,
-    beyond,   // continues behind a Seal, so the entries do not matter here
+    beyond,   // the gateway has entries after the log's Seal; this node ignores them
     unknown,  // storage was asked; repeat the question when on_read_finished() returns true
   };
-  // Compares entry `head` of a log in the table. An entry that is not here any more counts as ours.
-  // Returns `unknown` if storage has to read a segment, or if it was asked too often.
+  // Compares a gateway's hash of entry `head` with ours. An entry that this node has deleted counts
+  // as ours. Returns `unknown` while a read from storage is pending or rate-limited.
   Branch of(const Moment& now, const LogId& log, Seq head, const Hash& hash);
 
   // Notes a segment that was handed to storage. Gateways may have it before its write is reported.
   void written(const SegmentInfo& segment);
   void rolled_back(const LogId& log) { ends_.erase(log); }
-  // Returns whether the answer is known now. Returns nothing if another part of the replica
-  // requested the read.
+  // Returns true if of() can now answer, and false if the read failed. Returns nothing if another
+  // part of the replica requested the read.
   std::optional<bool> on_read_finished(const ReadFinished& finished);
 
  private:

@@ -148,7 +148,8 @@ void BranchRepair::compare(const Moment& now) {
     if (meet()) break;
   }
   if (job_->gap && !job_->first && may_close(now)) {
-    // Gateways do not get this log yet. They will report it again, because this node keeps asking.
+    // Postpone the repair and keep holding the log back. The gateway's next Vector restarts the
+    // repair.
     job_.reset();
     control_.reset();
     return origin_.end_move();
@@ -156,12 +157,12 @@ void BranchRepair::compare(const Moment& now) {
   found(now, job_->at, job_->at == 0 ? chain_start(job_->said.log) : job_->own.at(job_->at));
 }
 
-// Returns whether another machine may still fill the gap in which the branches part. Our entries
-// there may be shared. If we moved them now, they would be in two logs.
+// Returns whether to wait for another machine to fill the gateway's gap in which the branches
+// diverge. That machine may share our entries in the gap. Moving them now would duplicate them.
 bool BranchRepair::may_close(const Moment& now) {
   if (gaps_.size() >= kIgnoredMax) gaps_.clear();
   Instant& met = gaps_.try_emplace(job_->said.log, now.mono).first->second;
-  // After so long, this must be a new gap.
+  // A record this old belongs to an earlier gap, so restart the wait.
   if (met + kIgnoredFor <= now.mono) met = now.mono;
   return now.mono < met + kGapPatience;
 }
@@ -179,7 +180,7 @@ bool BranchRepair::meet() {
   return false;
 }
 
-// Continues behind entries that were deleted here. Older entries may still have to move.
+// Skips entries that this node has deleted and continues with older ones, which may have to move.
 void BranchRepair::skip_absent(const Moment& now) {
   if (job_->needs_beyond) return finish(now);
   const LogState& state = c_.table.log(job_->said.log).state;
@@ -224,8 +225,8 @@ void BranchRepair::found(const Moment& now, Seq last, const Hash& hash) {
   look(now);
 }
 
-// Returns whether our branch stays in the log, by the rule of storage. A branch that only this node
-// has can always move.
+// Returns whether our branch wins the fork: by a Seal, or else by the smaller hash. The hash counts
+// only if other nodes may have our branch.
 bool BranchRepair::ours_stays(const Job::Difference& first, Seq shared) const {
   const LogState& state = c_.table.find(job_->said.log)->state;
   if (state.sealed() && state.sealed()->last > shared) {
@@ -243,8 +244,8 @@ void BranchRepair::look(const Moment& now) {
   read(job_->said.log, head);
 }
 
-// Looks at the data logs first, because their entries may need a part of track 0 that is about to
-// move.
+// Starts the repair of the next data log. Data logs move before their track 0, because they may
+// depend on the part of track 0 that moves.
 void BranchRepair::begin_data() {
   job_ = Job{};
   job_->gateway = control_->gateway;

@@ -24,8 +24,8 @@ class Clock {
   std::optional<UtcMicros> utc(const Moment& now) const;
   // Returns the possible error of utc().
   Duration uncertainty(const Moment& now) const;
-  // Notes that the monotonic time `mono` was `utc`. The node's own clock comes first while it is
-  // good.
+  // Notes that UTC was `utc` at the monotonic time `mono`. Used only while the node's own clock is
+  // not synchronised.
   void learn(Instant mono, UtcMicros utc, Duration uncertainty);
 
   // Returns the stamp for a new entry, which is greater than all stamps before.

@@ -27,8 +27,8 @@ Vector::Item describe(const LogId& log, const LogState& state, std::size_t& room
 
 bool Context::receives(const LogId& log) const {
   if (log.node != self()) return true;
-  // A gateway never continues a log for tables after a start. It serves these logs to agents, which
-  // also need their track 0.
+  // A gateway starts a new log for tables after each start, so it can safely fetch its old ones. It
+  // also fetches their track 0, which agents need to read them.
   if (role == Role::gateway)
     return log.track == kTablesTrack || (log.track == kControlTrack && log.epoch != epoch);
   if (log.track != kTablesTrack || log.epoch == epoch) return false;

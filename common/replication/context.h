@@ -16,7 +16,7 @@
 
 namespace dunlin::replication {
 
-inline constexpr std::uint64_t kGreetingSpread = 2'000'000;  // us, of answers to a newcomer
+inline constexpr std::uint64_t kGreetingSpread = 2'000'000;  // us; longest delay to greet a peer
 
 // The state that the parts of a replica share. The Replica owns it.
 struct Context {
@@ -55,8 +55,8 @@ struct Context {
   void send(TopicClass topic, const NodeId& target, Lane lane, Message message) {
     send(topic, target, lane, Envelope{nonce, ++last_counter, std::move(message)});
   }
-  // Sends to an inbox in the cell where its reader is, and to other topics in all cells of this
-  // node.
+  // Sends a message. An inbox message goes to the cell of its reader; any other message goes to all
+  // cells of this node.
   void send(TopicClass topic, const NodeId& target, Lane lane, const Envelope& envelope) {
     send_in(topic == TopicClass::inbox ? peers.inbox_cell(target) : 0, topic, target, lane,
             envelope);
@@ -70,8 +70,9 @@ struct Context {
     sent.bytes += payload.size();
     outputs.push_back(Send{topic, target, std::move(payload), lane, name, cell});
   }
-  // Returns whether this node takes entries of a log from its peers. That includes own logs for
-  // tables in which no branch can arise any more: the node may have lost them with its database.
+  // Returns whether this node accepts entries of a log from peers. True for logs of other nodes.
+  // Also true for own table logs that cannot fork any more, so that a lost database can be
+  // refilled.
   bool receives(const LogId& log) const;
   // Describes the logs of `origin` that are here, or only some of them.
   Vector vector_of(const NodeId& origin, const std::set<LogId>* only = nullptr);

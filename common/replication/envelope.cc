@@ -51,7 +51,8 @@ Result<std::string> read_name(CborReader& r) {
   return std::string(text);
 }
 
-// Begins the array of a message: its code, its fields and the later ones, which the caller appends.
+// Begins the CBOR array of a message and writes its code. The array's length includes the known
+// fields and the LaterFields; the caller appends both.
 void begin_message(CborWriter& w, std::uint64_t items, const LaterFields& later,
                    std::uint64_t code) {
   w.array(items + later.items), w.uint(code);

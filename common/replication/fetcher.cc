@@ -9,7 +9,7 @@ namespace dunlin::replication {
 
 namespace {
 
-constexpr Duration kOfferGrace = std::chrono::milliseconds(500);  // new entries come by themselves
+constexpr Duration kOfferGrace = std::chrono::milliseconds(500);  // time for a push to arrive
 constexpr Duration kFetchTimeout = std::chrono::seconds(3);       // without a message of the peer
 constexpr Duration kPatience = std::chrono::seconds(10);          // without new entries
 constexpr Duration kFetchBackoffMax = std::chrono::seconds(300);
@@ -47,7 +47,7 @@ void Fetcher::on_peer_down(const NodeId& peer) {
 
 void Fetcher::schedule(const Moment& now, const NodeId& peer, Duration delay, bool news) {
   const auto it = sources_.find(peer);
-  // We call this again at the end of the session.
+  // A running session needs no schedule, because its end calls schedule() again.
   if (it == sources_.end() || sessions_.contains(peer)) return;
   Source& source = it->second;
   if (news) source.backoff = Duration{};
@@ -119,9 +119,9 @@ IntervalSet Fetcher::not_asked_of_others(const Moment& now, const LogId& log,
   return wanted;
 }
 
-// Adds missing entries of the peer's own logs. A Fetch has room for some logs only, so the next one
-// begins behind them. Otherwise logs that stay incomplete would keep the others waiting. Returns
-// false if another peer was asked for some of the entries.
+// Adds missing entries of the peer's own logs to the Fetch. Starts after the last log of the
+// previous Fetch, so that every log gets its turn. Returns false if another peer was already asked
+// for some of the entries.
 bool Fetcher::add_wants(const Moment& now, const NodeId& peer, Source& source, Fetch& fetch) {
   bool all = true;
   const auto [begin, end] = c_.table.of(peer);
@@ -154,7 +154,7 @@ void Fetcher::add_offers(const Moment& now, Source& source, Fetch& fetch) {
   }
 }
 
-// Adds the control tracks for which segments wait. Perhaps nobody has named these logs yet.
+// Adds the track-0 entries that waiting segments need, even if that track 0 is still unknown.
 void Fetcher::add_controls(const Moment& now, const NodeId& peer, Fetch& fetch) const {
   for (const Waiting& waiting : waiting_) {
     if (waiting.origin != peer && waiting.from != peer) continue;

@@ -40,8 +40,8 @@ class Fetcher {
 
   void on_peer_up(const Moment& now, const NodeId& peer);
   void on_peer_down(const NodeId& peer);
-  // Looks for missing entries of a peer after `delay`, or later if it brought nothing before.
-  // `news`: there is a new reason to ask, so the back-off starts afresh.
+  // Schedules a Fetch from a peer after `delay`, or after the back-off if that is longer. `news`
+  // resets the back-off.
   void schedule(const Moment& now, const NodeId& peer, Duration delay, bool news);
   // Notes what a peer has of a log of another node, and fetches it if it is missing here.
   void on_offer(const Moment& now, const NodeId& peer, const Digest::Log& offered);
@@ -52,8 +52,8 @@ class Fetcher {
 
   // Returns whether these segments answer the present session with the peer.
   bool on_answer(const Moment& now, const NodeId& peer, const Segments& answer);
-  // Call it when such an answer was processed. `useless` bytes of it are not written. They count
-  // like durable ones, because the peer has spent credit on them.
+  // Call it after processing an answer to a Fetch. `useless` counts the bytes that will not be
+  // stored; the peer gets its credit for them back.
   void on_taken(const Moment& now, const NodeId& peer, std::uint64_t useless, bool writes);
   // Call it when the write of an answer has finished; with 0 bytes if it failed.
   void on_written(const Moment& now, const NodeId& peer, std::uint64_t request, std::uint64_t bytes,
@@ -87,7 +87,7 @@ class Fetcher {
     bool done = false;                // the peer has nothing more to send
     bool progressed = false;
     Instant heard_at;
-    Instant news_at;  // the last new entries, or the beginning
+    Instant news_at;  // when the session began or last brought new entries
     std::map<LogId, IntervalSet> asked = {};
   };
   // What a peer has of a log and this node lacks.

@@ -61,7 +61,8 @@ void Forwarder::written(const std::vector<SegmentRecord>& segments) {
   forward(changes);
 }
 
-// Each agent that keeps tables hears their changes from one gateway. It finds lost ones by itself.
+// Sends table changes to the agents that keep tables and for which this gateway ranks first. An
+// agent fetches any change that it misses.
 void Forwarder::send_to_table_keepers(const std::vector<SegmentRecord>& segments, Lane lane) {
   const auto is_change = [](const SegmentRecord& s) { return s.info.log.track == kTablesTrack; };
   if (!c_.link_up || std::ranges::none_of(segments, is_change)) return;

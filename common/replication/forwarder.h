@@ -27,8 +27,8 @@ class Forwarder {
               Lane lane);
   // Sends changes of the tables that this gateway has made to the other gateways.
   void written(const std::vector<SegmentRecord>& segments);
-  // Notes that another gateway forwards these segments in that cell. Removes those from `segments`
-  // that wait here with the same bytes, because they are stored already.
+  // Notes that another gateway has forwarded these segments in `cell`. Removes a segment from
+  // `segments` if our queue has the same bytes, because this gateway has stored it already.
   void heard(const NodeId& gateway, CellIndex cell, Segments& segments);
   void on_gateway_down(const Moment& now);
   void on_link_down();
@@ -56,8 +56,8 @@ class Forwarder {
     Lane lane = Lane::live;
   };
 
-  // Returns the target cells for segments that came in `cell`, each with the cell whose gateways
-  // take turns.
+  // Returns where to forward segments that arrived in `cell`. Each pair holds a target cell and the
+  // cell whose gateways share this forwarding.
   std::vector<std::pair<CellIndex, CellIndex>> goals(const LogId& log, CellIndex cell) const;
   void forward(const std::vector<Waiting>& segments);
   void send_to_table_keepers(const std::vector<SegmentRecord>& segments, Lane lane);

@@ -40,7 +40,7 @@ struct Interest {
   std::vector<Followed> follows = {};  // at most kFollowsMax, with one for the tables
   bool tables = false;                 // also the tables tracks of all nodes
 
-  // Returns whether the agent is a keeper. Keeping tables makes no keeper.
+  // Returns whether the agent is a keeper. An agent that keeps only tables is not one.
   bool any() const { return scope != Scope::own || !follows.empty(); }
   bool keeps_cell() const { return scope != Scope::own; }
   // Returns whether the agent may keep logs of nodes in other cells.

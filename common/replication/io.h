@@ -24,8 +24,8 @@ using CellIndex = std::uint32_t;
 inline constexpr CellIndex kEveryCell = 0xffffffff;
 
 enum class TopicClass : std::uint8_t { hello, gate, authority, gossip, live, bulk, inbox };
-// Returns the topic for a node's Hello. All nodes of a cell hear `gate`, where gateways and keepers
-// are. Only these hear `hello`.
+// Returns the topic for a node's Hello. Gateways and keepers use `gate`, which all nodes hear.
+// Other agents use `hello`, which gateways and keepers hear.
 inline TopicClass presence_topic(bool keeps_others) {
   return keeps_others ? TopicClass::gate : TopicClass::hello;
 }
@@ -44,8 +44,8 @@ struct Append {
   Ticket ticket = 0;
   Instant since = {};  // when the caller handed it over; 0: now
 };
-// A change of the tables (common/doc/tables.md). It becomes an entry of `log`, this node's present
-// log for tables. Counters have totals for each log, so the change is void in another one.
+// A change of the tables (common/doc/tables.md). It is valid only in `log`, this node's present log
+// for tables, because it holds counter totals for that log.
 struct Change {
   LogId log;
   UnknownOp op;
@@ -96,7 +96,7 @@ struct Retire {
 struct Reconsider {
   std::vector<Quarantined> refused;
 };
-// A segment that a person brought to a gateway in a file. Imported follows.
+// A segment that an operator imports from a file. The replica answers with Imported.
 struct Import {
   std::shared_ptr<const Bytes> segment;
   Bytes certificate;  // of the segment's node; may be empty if the gateway knows the node
@@ -162,7 +162,7 @@ struct Replicated {
 struct Imported {
   Result<bool> stored;  // false: the node had these entries
 };
-// An event for the log.
+// An event for the program's diagnostic log.
 struct Notice {
   enum class Kind {
     refused,

@@ -42,7 +42,7 @@ class LogRecord {
 
   // Returns the newest entry that is known to exist.
   Seq known_head() const { return std::max(state.head(), claimed()); }
-  // The same, but ignores a claimed head that no peer has repeated since then.
+  // Like known_head(), but ignores a head that a peer last claimed before `claimed_since`.
   Seq known_head(Instant claimed_since) const {
     return pending_ && pending_->claimed_at >= claimed_since ? known_head() : state.head();
   }
@@ -86,16 +86,16 @@ struct NodeRecord {
   std::string name;
   UtcMicros last_seen = 0;            // as storage has it; 0: unknown
   std::optional<Epoch> present = {};  // the epoch in which the node writes, from its last Hello
-  std::optional<Instant> turned_away = {};  // since then it has no room for more logs
+  std::optional<Instant> turned_away = {};  // since when new logs of the node are refused
 };
 
-// All logs and nodes that the replica knows. Their order is fixed, so that runs repeat.
+// All logs and nodes that the replica knows. The maps are ordered to keep runs deterministic.
 struct LogTable {
   std::map<LogId, LogRecord> logs;
   std::map<NodeId, NodeRecord> nodes;
   std::set<LogId> forked;  // logs with a second branch
 
-  // Logs that changed since AntiEntropy last looked. Empty on nodes that are no replica.
+  // If `watched` is set, `touched` collects the logs that changed since AntiEntropy last read it.
   bool watched = false;
   std::set<LogId> touched;
   void touch(const NodeId& node);  // marks all logs of the node

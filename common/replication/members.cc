@@ -29,8 +29,8 @@ Result<bool> Members::admit(const Hello& hello) {
   if (says->node != hello.node || says->gateway != (hello.role == Role::gateway) ||
       says->name != hello.name)
     return refusal(Errc::untrusted, hello.node, " has another name or role in its certificate");
-  // A node may show two certificates by turns. We store only one that lasts longer and says
-  // something new.
+  // A node may alternate between two certificates. Keep the known one if the new one expires
+  // earlier or says the same.
   if (!same && check(hello.node).ok()) {
     const Admitted& counts = *shown_.at(hello.node).says;
     if (says->until < counts.until || *says == counts) return false;
@@ -93,7 +93,7 @@ Result<void> Members::check(const NodeId& node) {
   if (known->second.says) return {};
   Result<Admitted> says = admission_->examine(known->second.certificate);
   if (!says.ok() || says->node != node) {
-    shown_.erase(known);  // of another authority
+    shown_.erase(known);  // the stored certificate is not valid in this fleet
     return refusal(Errc::untrusted, node, " has not sent a certificate of this fleet");
   }
   known->second.says = *std::move(says);

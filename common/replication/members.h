@@ -63,7 +63,7 @@ class Members {
   // Returns where the log of a revoked node ends: at 0 if no entry counts. Returns nothing for
   // other nodes.
   std::optional<Revoke::End> end_of(const LogId& log) const;
-  // Checks whether entries up to `last` of a log count, whoever sends them.
+  // Checks whether the fleet accepts a log's entries up to `last`, regardless of their sender.
   Result<void> check(const LogId& log, Seq last);
   // Checks a decoded segment of a revoked node. The node's signature proves nothing any more. So
   // the segment must end where the authority said, or a verified successor must include its hash.

@@ -156,8 +156,8 @@ struct Segments {
   std::vector<Bytes> certificates = {};
 };
 
-// A gateway's signature for entries that are durable there. It lets the origin delete them. It is
-// void for other instances of the origin.
+// A gateway's signed statement that it has stored entries durably, so the origin may delete them.
+// An Ack that arrives after the origin has restarted is ignored.
 struct Ack {
   static constexpr std::uint64_t kCode = 6;
   NodeId origin;
@@ -182,8 +182,8 @@ struct TimeReply {
   bool operator==(const TimeReply&) const = default;
 };
 
-// Names the nodes that an agent follows, in place of former ones. A gateway answers with its logs
-// of these nodes, in a Digest with one leaf.
+// Names the nodes that an agent follows, and replaces its previous Follow. A gateway answers with
+// its logs of these nodes, in a Digest with one leaf.
 struct Follow {
   static constexpr std::uint64_t kCode = 9;
   std::vector<Followed> follows;

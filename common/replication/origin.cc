@@ -25,7 +25,7 @@ constexpr std::size_t kWriteBytes = 64 * 1024;
 constexpr Duration kLate = seconds(1);
 constexpr Duration kRetryFirst = seconds(1);
 constexpr Duration kRetryMax = seconds(30);
-// With more own logs, this node does not seal logs that it does not know.
+// Once this node has this many own logs, it stops sealing logs that only gateways know.
 constexpr std::ptrdiff_t kLogsNamedMax = 192;
 
 }  // namespace
@@ -274,7 +274,7 @@ void Origin::start_write(const Moment& now) {
   if (write_ || write_failed_) return;
   if (epoch_wanted_) switch_epoch(now);
   if (!has_work() && !(acks_due_ && *acks_due_ <= now.mono)) return;
-  // Somebody waits for a change, and the next one comes only after it.
+  // Write a table change at once: its caller waits, and no second change can share the commit.
   const bool urgent = !tracks_.back().cut.empty();
   if (!urgent && cut_bytes_ < kWriteBytes && now.mono < wrote_at_ + kWriteSpacing) return;
   Result<OwnWrite> write = build_write();
@@ -295,9 +295,9 @@ void Origin::start_write(const Moment& now) {
   emit(*write_);
 }
 
-// Writes control entries and deletions first, to make room for a write that found the disk full.
-// That write loses its control segments, because the new Lost must follow them. It keeps its
-// rollbacks, because they belong to the entries that it appends.
+// Makes room for a write that found the disk full, by committing deletions first. The failed
+// write's track-0 segments join this commit, because the new Lost entry must follow them. Its
+// rollbacks do not, because they must commit together with the moved entries.
 void Origin::start_relief() {
   const auto is_control = [&](const SegmentRecord& s) { return s.info.log == control_.log; };
   OwnWrite relief;
@@ -367,7 +367,7 @@ bool Origin::on_write_finished(const Moment& now, const WriteFinished& finished)
   return true;
 }
 
-// Keeps the write and tries the same bytes again later. Nothing in it was promised to anybody.
+// Keeps the failed write and retries the same bytes later. No entry in it was reported as durable.
 void Origin::on_write_failed(const Moment& now, const Error& error) {
   write_failed_ = true;
   retry_after_ = std::min(kRetryMax, retry_after_ == Duration{} ? kRetryFirst : retry_after_ * 2);
@@ -530,12 +530,11 @@ void Origin::roll_back(const Moment& now, const LogId& log, Seq last, const Hash
   start_write(now);
 }
 
-// Repeats what was declared lost of the log, because the track 0 that said so may be gone.
+// Also repeats each log's Lost declaration, because the track 0 that held it may be gone.
 void Origin::end_logs(const Moment& now, const std::vector<Vector::Item>& logs) {
   std::vector<Op> ops;
   for (const Vector::Item& item : logs) {
-    // Other nodes have room for a limited number of logs per node, and later epochs need some of
-    // it.
+    // Peers accept a limited number of logs per node, so leave room for future epochs.
     const auto [begin, end] = c_.table.of(c_.self());
     if (c_.table.find(item.log) == nullptr && std::distance(begin, end) >= kLogsNamedMax) continue;
     LogState& state = c_.table.log(item.log).state;

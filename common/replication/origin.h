@@ -12,7 +12,7 @@
 
 namespace dunlin::replication {
 
-// What the log has about the present boot.
+// Which kinds of entries this node has written during the present boot.
 struct BootTime {
   bool timeless = false;  // readings without UTC
   bool anchored = false;  // a TimeAnchor
@@ -36,13 +36,13 @@ class Origin {
   // nothing.
   Result<void> change(const Moment& now, const Change& change);
 
-  // Returns false for writes of other parts.
+  // Returns false if another part of the replica requested the write.
   bool on_write_finished(const Moment& now, const WriteFinished& finished);
   bool on_oldest_listed(const Moment& now, const OldestListed& listed);
   void on_storage_used(StorageUsed used);
   void on_retire(const Moment& now, const std::vector<OldSegment>& segments);
 
-  // Notes that the set of acked entries changed, so that others may be deleted.
+  // Notes that the set of acked entries changed, which may allow more deletions.
   void on_acks_changed(const Moment& now);
 
   // Starts a new epoch with the next write. Entries that were cut but not written move into it.
@@ -53,10 +53,10 @@ class Origin {
   // Appends the segment's entries beyond `last` to the present epoch and removes them from their
   // log. An error changes nothing.
   Result<void> move(const Moment& now, const StoredSegment& segment, Seq last);
-  // Ends a log at `last`. The entries beyond it are not here any more.
+  // Cuts a log back to `last`, when this node has already deleted the entries after it.
   void roll_back(const Moment& now, const LogId& log, Seq last, const Hash& hash);
   void end_move() { moving_log_.reset(); }
-  // Writes Seals for logs of former epochs, as gateways have these logs.
+  // Writes Seals that end logs of former epochs at the heads that gateways reported.
   void end_logs(const Moment& now, const std::vector<Vector::Item>& logs);
 
   // Writes the TimeAnchor of this boot once it is needed and the time is known. Call it after each
@@ -150,7 +150,7 @@ class Origin {
   BootTime boot_;
   std::size_t unwritten_bytes_ = 0;  // canonical size of all pending, cut and written entries
   std::optional<OwnWrite> write_;
-  // Goes before a `write_` that found the disk full, and makes room for it.
+  // A write of deletions that makes room after `write_` found the disk full.
   std::optional<OwnWrite> relief_;
   Instant wrote_at_{};  // time of the last write
   std::map<std::string, SourcePosition>
@@ -161,8 +161,8 @@ class Origin {
   Instant retry_at_{};
   Duration retry_after_{};
   bool epoch_wanted_ = false;
-  // Whether this database may be an older copy, or one of two, whose epoch went on elsewhere. No
-  // peer tells a gateway so. Its first change after a start therefore begins a new epoch.
+  // Whether this database may be a restored or copied one. A gateway cannot learn this from its
+  // peers, so its first table change after a start begins a new epoch.
   bool perhaps_copied_ = false;
   std::optional<Epoch> fresh_epoch_;  // for the next write
   std::vector<Rollback> rollbacks_;
@@ -171,7 +171,7 @@ class Origin {
   std::optional<LogId> moving_log_;  // a log whose segments move, one after the other
   std::vector<Release> releases_;
   std::map<LogId, IntervalSet> leaving_;  // in releases_ or in a write under way
-  std::optional<Instant> acks_due_;       // then acks are written, alone if no other write comes
+  std::optional<Instant> acks_due_;       // deadline for writing the acked entries to disk
   Ticket last_ticket_ = 0;
   Ticket durable_ticket_ = 0;
   StorageUsed used_;

@@ -28,8 +28,8 @@ void Origin::on_acks_changed(const Moment& now) {
   if (!acks_due_) acks_due_ = now.mono + kAckWriteDelay;
 }
 
-// Ignores a measurement while entries are being deleted. It may or may not include them, and we
-// would delete twice as much.
+// Ignores a measurement while a deletion is under way. The measurement may still count the deleted
+// entries, and we would then delete twice as much.
 void Origin::on_storage_used(StorageUsed used) {
   if (std::any_of(leaving_.begin(), leaving_.end(),
                   [](const auto& log) { return !log.second.empty(); }))
@@ -84,8 +84,8 @@ void Origin::look_after_room() {
                         (giver->refusing == track.refusing && held >= most);
     if (better) most = held, giver = &track;
   }
-  // The free space above the reserve belongs to other programs. Entries that nobody else has may
-  // use it, but acked ones may not.
+  // Below min_free_bytes, delete only acked entries. Other entries may go only when the database
+  // exceeds its bound or the disk is down to its last reserve.
   if (needed > 0) {
     const auto gives = [&](OwnTrack& track) {  // whether the track has acked entries to delete
       make_room(track, needed, Listing::Kind::acked);
@@ -126,8 +126,8 @@ void Origin::make_room(OwnTrack& track, std::uint64_t bytes, Listing::Kind kind)
   for (const auto& [log, held] : used_.own) {
     if (held == 0 || &owner_of(log) != &track || stuck_.contains(log) || log == moving_log_)
       continue;
-    // Entries that have moved must stay until the older ones have moved, too. Only a full disk
-    // cannot wait.
+    // During a repair, delete nothing of the present epoch unless the disk is full. The newest
+    // entries move first, so they would be deleted before older ones.
     if (moving_log_ && log.epoch == c_.epoch && !disk_full_) continue;
     const std::optional<Seq> acked = first_acked(log);
     if (!acked && kind == Listing::Kind::acked) continue;
@@ -171,8 +171,8 @@ void Origin::on_retire(const Moment& now, const std::vector<OldSegment>& segment
   start_write(now);
 }
 
-// Deletes a segment with the next write. Returns false if that is under way, because storage names
-// a segment until its write has finished. Returns false if the segment is about to move.
+// Queues a segment for deletion in the next write. Returns false if the segment is already queued,
+// or if a repair is moving its log.
 bool Origin::let_go(const OldSegment& old) {
   const LogId& log = old.release.log;
   IntervalSet& leaving = leaving_[log];
@@ -202,7 +202,7 @@ void Origin::thin(OwnTrack& track, const LogId& log, std::uint64_t bytes) {
     if (from <= interval.last) break;
     before -= interval.size();
   }
-  // The last segment exceeds the stretch, so ask for less.
+  // Storage rounds up to whole segments, so ask for only three quarters of a stretch.
   bytes = std::max(bytes, used_.own[log] / kStretches * 3 / 4);
   list(track, {log, bytes, Listing::Kind::stretch}, from);
 }
@@ -259,7 +259,7 @@ void Origin::declare_lost(const Moment& now, const LogId& log,
     const Interval interval = old.release.interval;
     entries += interval.size();
     readings += old.readings;
-    // Storage may have merged segments that were named before.
+    // The range may include earlier lost ranges, because storage may have merged segments.
     add_lost(lost,
              {interval.first, interval.last, old.release.before, old.release.after, old.readings});
   }

@@ -58,7 +58,7 @@ struct PeerRecord {
 
   // The nodes of other cells that this agent follows, and the cell in which it hears them.
   struct Subscription {
-    static constexpr std::int64_t kAnswerSeconds = 5;  // per answer, after the first four
+    static constexpr std::int64_t kAnswerSeconds = 5;  // per answer to a Follow, after four
     CellIndex cell = 0;
     std::vector<Followed> follows = {};
     TokenBucket answers{1, 4 * kAnswerSeconds};
@@ -90,9 +90,9 @@ class Peers {
   bool set_down(const NodeId& node);
 
   bool is_gateway(const NodeId& node) const;  // up or not
-  // Returns whether the peer keeps logs of other nodes, and may.
+  // Returns whether the peer keeps logs of other nodes and is allowed to.
   bool keeps_others(const NodeId& node) const;
-  // Returns whether the peer keeps all logs of a cell (or of the backbone), and may.
+  // Returns whether the peer keeps all logs of a cell (or of the backbone) and is allowed to.
   bool is_replica(const NodeId& node, CellIndex cell) const;
 
   // ---- cells ----
@@ -102,7 +102,7 @@ class Peers {
   const std::optional<CellIndex>& backbone() const { return backbone_; }
 
   void heard_in(const NodeId& node, CellIndex cell);  // a peer of the table
-  // Notes the cell of a node that never was heard: a keeper of that cell has its logs.
+  // Notes the cell of a node that is known only through a keeper of that cell.
   void place(const NodeId& node, CellIndex cell);
   bool in_cell(const NodeId& node, CellIndex cell) const;
   std::vector<NodeId> nodes_in(CellIndex cell) const;
@@ -119,9 +119,9 @@ class Peers {
 
   // Returns the other gateways that are up.
   const std::set<NodeId>& gateways() const { return gateways_; }
-  // Returns how many gateways of the cell come before this node for `origin`. 0: it is our turn.
+  // Returns this gateway's rank among the cell's gateways for serving `origin`; 0 is the first.
   std::size_t rank(const NodeId& origin, CellIndex cell) const;
-  // Returns the gateway whose turn it is, or null if it is ours.
+  // Returns the gateway that ranks first for `origin`, or null if this gateway does.
   const NodeId* first(const NodeId& origin, CellIndex cell) const;
   bool any_serves(CellIndex cell) const;  // another gateway that is not overdue
   // Returns whether the backbone has nodes that do not hear this cell.

@@ -241,7 +241,7 @@ void Receiver::introduce(const Moment& now, const NodeId& peer, const Segments& 
     const Result<std::optional<NodeId>> met = c_.members.introduce(certificate);
     if (!met.ok()) c_.refuse(peer, met.error());
     if (!met.ok() || !*met || !has_key(**met)) continue;
-    // Its log came when the fleet was open, or had another authority.
+    // We stored this node's log before the fleet had its present authority. Add the certificate.
     const auto node = c_.table.nodes.find(**met);
     keep({node->first, node->second.public_key, node->second.name, certificate});
     retry_waiting(now, node->first);
@@ -254,8 +254,8 @@ void Receiver::keep(KnownNode member) {
   write(std::move(batch));
 }
 
-// Takes the waiting segments of a node again. Decodes only some of them; the commit of these leads
-// back here for the rest.
+// Retries the segments of a node that waited for its track 0. Decodes a limited amount; the next
+// commit calls this function again for the rest.
 void Receiver::retry_waiting(const Moment& now, const NodeId& origin) {
   std::size_t decoded = 0;
   for (Fetcher::Waiting& item : fetcher_.take_waiting()) {
@@ -296,7 +296,7 @@ Result<void> Receiver::check_pieces(const LogRecord& log, const SegmentInfo& inf
   return {Errc::backpressure, "log " + info.log.to_string() + " has too many gaps"};
 }
 
-// The same for lost ranges that a control track declares.
+// Refuses a control segment that would give a log too many lost ranges.
 Result<void> Receiver::check_lost(const LogId& id, const std::vector<Entry>& entries) const {
   if (id.track != kControlTrack) return {};
   std::map<LogId, IntervalSet> lost;
@@ -398,9 +398,9 @@ void Receiver::on_failed(const Moment& now, const Batch& batch, const Error& err
   c_.notice(Notice::Kind::storage_failed, c_.self(), error.message());
   for (const SegmentRecord& segment : batch.segments)
     fetcher_.schedule(now, segment.info.log.node, Fetcher::kBackoffFirst, false);
-  // A node sends its certificate only once, so the next write has it again.
+  // A node sends its certificate only once, so retry storing it with the next write.
   unkept_.insert(unkept_.end(), batch.members.begin(), batch.members.end());
-  // A refused segment is not tried again, because it must not hold up the others.
+  // Do not retry writing a refused segment to quarantine, because that could block valid segments.
   for (const Quarantined& refused : batch.refused)
     c_.notice(Notice::Kind::storage_failed, refused.peer,
               "a refused segment was lost, because writing it to the quarantine failed");
@@ -455,11 +455,11 @@ void Receiver::acknowledge(const Moment& now, const NodeId& from, const NodeId& 
   const PeerRecord* const peer = c_.peers.find(origin);
   const bool in_reach = (peer != nullptr && peer->up) || from == origin;
   if (!options_.archives || !in_reach || c_.members.is_authority(origin)) return;
-  if (c_.peers.gateways().contains(origin)) {  // a writer there may wait for a second copy
+  if (c_.peers.gateways().contains(origin)) {  // a table writer there may wait for our Ack
     if (std::ranges::count(durable.logs, kTablesTrack, &LogId::track) > 0) sign_soon(now, origin);
     return;
   }
-  // All gateways of its cell sign, but only one tells the origin at once.
+  // Every gateway of the origin's cell sends an Ack, but only the first in rank sends a Vector now.
   if (c_.peers.rank(origin, c_.peers.inbox_cell(origin)) == 0) tell(origin, &durable.logs);
   sign_soon(now, origin, durable.bytes);
 }

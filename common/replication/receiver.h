@@ -42,7 +42,7 @@ class Receiver {
 
   // Sends an origin a Vector of its logs here: of all, or only of the `changed` ones.
   void tell(const NodeId& origin, const std::set<LogId>* changed = nullptr);
-  // Schedules an Ack for an origin, of which `more_bytes` have become durable.
+  // Schedules an Ack for an origin. `more_bytes` is the size of its newly durable segments.
   void sign_soon(const Moment& now, const NodeId& origin, std::size_t more_bytes = 0);
   // Sends the Acks that are due.
   void sign_acks(const Moment& now);
@@ -61,7 +61,7 @@ class Receiver {
     std::vector<Quarantined> refused;
     std::vector<std::int64_t> settled;  // ids in quarantine
     std::size_t bytes = 0;              // of the segments
-    std::size_t memory = 0;             // that they take until they are durable
+    std::size_t memory = 0;             // bytes in memory until the segments are durable
     std::size_t decoded = 0;            // canonical bytes of all segments that were decoded
   };
   // Segments of one origin that have become durable.
@@ -110,7 +110,7 @@ class Receiver {
   std::map<Token, Batch> writes_;                    // under way
   std::size_t writing_bytes_ = 0;                    // Batch::memory of all `writes_`
   std::map<std::pair<LogId, Seq>, Hash> arriving_;   // the hash before each segment in `writes_`
-  std::vector<KnownNode> unkept_;                    // their write failed; the next one has them
+  std::vector<KnownNode> unkept_;                    // certificates to retry with the next write
   std::map<NodeId, TokenBucket> quarantine_limits_;  // beyond many peers, others share one bucket
 };
 

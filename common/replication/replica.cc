@@ -93,7 +93,7 @@ Result<void> Replica::on_input(const Moment& now, const Input& input) {
     DUNLIN_CHECK(origin_.on_write_finished(now, *write) ||
                  receiver_.on_write_finished(now, *write));
   } else if (const auto* read = std::get_if<ReadFinished>(&input)) {
-    // No part takes the answer if it has replaced its request by another one in the meantime.
+    // The result is dropped if the part that requested the read no longer waits for it.
     (void)(uplink_.on_read_finished(now, *read) || branch_repair_.on_read_finished(now, *read) ||
            authority_relay_.on_read_finished(*read) || responder_.on_read_finished(now, *read));
   } else if (const auto* listed = std::get_if<OldestListed>(&input)) {
@@ -122,7 +122,7 @@ std::optional<Output> Replica::poll() {
 
 // Passes on what the parts found in this step. Each block uses the results of the blocks before it.
 void Replica::after_step(const Moment& now) {
-  // A revoked gateway takes back its Acks, and `news` has to include that.
+  // Expel revoked nodes first, so that `news` reflects the removal of their Acks.
   for (const NodeId& node : context_.members.take_revoked()) expel(now, node);
 
   const Uplink::News news = uplink_.take_news();
@@ -144,7 +144,7 @@ void Replica::after_step(const Moment& now) {
   subscriber_.look(now);
   origin_.look_at_clock(now);
 
-  // The Hello names the heads of own logs, and a repair may have just released one.
+  // Publish the Hello last, because a repair may have just allowed it to name another log.
   const bool names_heads = news.confirmed && context_.link_up;  // the last Hello named none
   if (time_sync_.look(now) || names_heads) publish_hello(now);
 
@@ -171,7 +171,7 @@ void Replica::on_deadline(const Moment& now) {
   if (due(Timer::last_seen)) write_last_seen(now);
 }
 
-// Sets the timers that follow from several fields of a part. The parts set the others themselves.
+// Sets the timers whose deadlines are computed from a part's state. The parts set all other timers.
 void Replica::set_timers() {
   Timers& timers = context_.timers;
   timers[Timer::own_log] = origin_.next_deadline();

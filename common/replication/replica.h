@@ -19,8 +19,8 @@ namespace dunlin::replication {
 
 struct ReplicaOptions {
   Role role = Role::agent;
-  // An agent is in the first cell. A gateway serves several cells and meets other gateways in the
-  // backbone (kBackboneName), if the list has it. So does an agent with an interest in the fleet.
+  // The cells that this node joins. An agent belongs to the first one; a gateway serves all. The
+  // list may include the backbone (kBackboneName), where gateways and keepers of the fleet meet.
   std::vector<std::string> cells{"default"};
   Interest interest = {};  // of an agent
   OriginOptions origin;

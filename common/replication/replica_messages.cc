@@ -154,7 +154,7 @@ Result<void> Replica::on_digest(const Moment& now, const Received& received, con
 
 Result<void> Replica::on_ack(const Moment& now, const NodeId& sender, const Ack& ack,
                              const Envelope& envelope) {
-  // An Ack for a former instance of this node is void. The peer made no mistake.
+  // Ignore an Ack that was meant for this node before its restart. The peer made no mistake.
   if (ack.origin != self() || ack.nonce != context_.nonce || !uplink_.ledger().counts(sender))
     return {};
   if (!context_.peers.is_gateway(sender))
@@ -266,12 +266,12 @@ bool Replica::wants(const LogId& log) const {
          subscriber_.follows(log);
 }
 
-// Returns whether an agent takes a segment that came this way. Gateways also forward segments for
-// other agents of the cell.
+// Returns whether this agent accepts a received segment of `log`. The agent also hears segments
+// that gateways forward for other agents of the cell.
 bool Replica::takes(const Received& received, const LogId& log) const {
   if (received.cell == context_.peers.backbone() || subscriber_.follows(log)) return true;
-  // An agent that keeps tables fetches a track 0 only when a change needs it. Gateways serve it no
-  // earlier.
+  // An agent that keeps tables accepts any track 0, because it fetches those that table changes
+  // need.
   if (options_.interest.tables && log.track == kControlTrack) return true;
   if (!options_.interest.keeps_cell()) return false;
   if (received.topic_node == log.node) return true;  // the origin itself is in our cell

@@ -144,7 +144,7 @@ bool Replica::update_peer(const Moment& now, const Received& received, const Hel
   const bool fresh = !peer.up || !same_instance || !peer.speaks;
   if (!same_instance) peer.last_ack = 0;
   peers.update(peer, hello);
-  // An agent is in one cell, and its will stays behind in a former one. Other nodes may be in
+  // An agent is in one cell at a time, so forget its former cell. Gateways and keepers may be in
   // several cells.
   if (!peers.keeps_others(hello.node) || !same_instance) peer.cells.clear();
   peers.heard_in(hello.node, received.cell);
@@ -161,7 +161,7 @@ bool Replica::update_peer(const Moment& now, const Received& received, const Hel
   return fresh;
 }
 
-// Does what follows from a Hello.
+// Tells the other parts of the replica about a peer's Hello and the heads that it names.
 Result<void> Replica::greet(const Moment& now, const Received& received, const Hello& hello,
                             bool fresh) {
   const bool gateway = hello.role == Role::gateway;
@@ -272,7 +272,7 @@ void Replica::expel(const Moment& now, const NodeId& node) {
   context_.notice(Notice::Kind::revoked, node, "the fleet's authority revoked the node");
   on_peer_down(now, node);
   uplink_.forget(node);
-  context_.table.touch(node);  // the digests count less of its logs now
+  context_.table.touch(node);  // digests now leave out the node's revoked entries
   const PeerRecord* const peer = context_.peers.find(node);
   const bool kept_others =
       context_.peers.is_gateway(node) ||

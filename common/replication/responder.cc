@@ -8,10 +8,11 @@
 namespace dunlin::replication {
 
 namespace {
-// Bytes of an answer. One segment may exceed them. Live segments wait for one answer at a time.
+// Size limit of one answer message; a single segment may exceed it. Answers are small because live
+// segments may have to wait while one is sent.
 constexpr std::uint64_t kAnswerBytes = 16 * 1024;
 static_assert(kAnswerBytes + kSegmentBytesMax + 1024 <= kMessageBytesMax);
-constexpr std::uint64_t kOldestShare = 3;  // newest bytes per byte of the oldest
+constexpr std::uint64_t kOldestShare = 3;  // newest bytes sent per byte of the oldest entries
 constexpr std::int64_t kOwedMax = kSegmentBytesMax;
 }  // namespace
 
@@ -70,8 +71,8 @@ void Responder::serve(const NodeId& requester, Request& request) {
                             std::min(request.credit, kAnswerBytes), Lane::bulk});
 }
 
-// Returns the oldest wanted entry, if its log will soon delete it and such entries have not had
-// their share of the bytes yet. The answer will have the whole segment.
+// Returns the oldest wanted entry of a log that will soon delete entries. Returns nothing if such
+// entries have used up their share of the answer's bytes (kOldestShare).
 std::optional<Interval> Responder::share_of_oldest(Request& request) {
   if (request.owed <= 0 || request.wants.front().log.track == kControlTrack) return std::nullopt;
   for (const Fetch::Want& want : request.wants) {

@@ -14,9 +14,9 @@ namespace dunlin::replication {
 // machines with one key do not seal each other's logs for ever.
 class SealSchedule {
  public:
-  // Notes that a gateway has this much of a log that this node does not continue.
+  // Notes the head that a gateway reports for an own log of a former epoch.
   void heard(const Moment& now, const Vector::Item& item);
-  // Forgets what was said of a log, because a gateway has another branch of it.
+  // Cancels the planned Seal of a log, because a gateway has another branch of it.
   void forget(const LogId& log);
   std::vector<Vector::Item> take_due(const Moment& now);
   std::optional<Instant> next_deadline() const;

@@ -27,7 +27,7 @@ struct Stats {
   std::uint64_t entries_appended = 0, readings_appended = 0;
   std::map<std::string_view, std::uint64_t> readings_refused;  // for good, by reason
   std::uint64_t flushes_late = 0;  // own writes that were a second later than flush_interval
-  Duration flush_late_max{};       // the latest one
+  Duration flush_late_max{};       // the longest delay of such a write
   std::uint64_t entries_received = 0, readings_received = 0;
   std::uint64_t decoded_bytes = 0;        // canonical bytes of other nodes' segments
   std::uint64_t duplicates = 0;           // segments that were here already
@@ -51,8 +51,8 @@ struct Stats {
 // Counts the readings that the log refused, and remembers the last reading of each stream.
 class InputStats {
  public:
-  // Also call it at the start for each known stream, so that a stream without readings counts as
-  // silent.
+  // Notes a reading of a stream. Also call it at the start for each known stream, so that a stream
+  // without readings counts as silent.
   void took(const std::string& stream, Instant now) { last_[stream] = now; }
   void refused(std::uint64_t readings) { refused_ += readings; }
 

@@ -38,7 +38,8 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
   if (!state.lost().empty()) {
     IntervalSet lost = state.lost();
     lost.erase(state.held());
-    // Lost own entries were released as well. On a gateway, released entries are not lost.
+    // An own entry is not lost if gateways acked it. Another node's entry is not lost if this node
+    // held it until retention deleted it.
     lost.erase(own ? state.acked() : state.released());
     status.lost_entries = lost.count();
     status.lost_readings = status.lost_entries > 0 ? state.lost_readings() : 0;
@@ -48,8 +49,8 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
 
 }  // namespace
 
-// A node's certificate names its cells, even if the node is off or revoked. Only readings count,
-// because gateways and the authority have none.
+// Uses certificates too, because they name the cells of nodes that are off or revoked. Ignores
+// track 0, which gateways and the authority write although they have no readings.
 bool Replica::keeps_other_cells() const {
   const auto is_ours = [&](const NodeId& node) {
     return !context_.peers.home(node).empty() ||
@@ -132,7 +133,8 @@ void Replica::describe(const Moment& now, const PeerRecord& peer, NodeStatus& st
   if (peer.report) {
     status.storage = peer.report->storage;
     status.inputs = peer.report->inputs;
-    // A node that is off cannot report its streams.
+    // Add the report's age to each stream's silence. Cap the age, because the streams of an
+    // unreachable node may still have readings.
     const auto since = std::chrono::duration_cast<std::chrono::seconds>(
         std::min(now.mono - peer.report->at, kStaleAfter));
     for (auto& [stream, silence] : status.inputs.silent)

@@ -23,8 +23,8 @@ struct LogStatus {
   std::uint64_t held_entries = 0;
   std::uint64_t missing_entries = 0;
   IntervalSet missing;
-  // Retention deleted these entries on a gateway that had them. They do not count as missing, but
-  // the node fetches them where they still are.
+  // Entries that a gateway's retention has deleted. They do not count as missing, but this node
+  // still fetches them from a peer that has them.
   std::uint64_t released_entries = 0;
   // For an own log: entries that gateways have, and held entries that they do not have.
   std::uint64_t acked_entries = 0;
@@ -52,7 +52,7 @@ struct NodeStatus {
     bool operator==(const Protocol&) const = default;
   };
   std::shared_ptr<const Protocol> speaks = {};  // from its last Hello; null: none since this start
-  // Whether its clock is synchronised, from its last fresh Hello. Nothing: none since this start.
+  // Whether the node's clock is synchronised. Empty until a Hello arrives that was not retained.
   std::optional<bool> synchronised = {};
   std::optional<Duration> skew = {};            // its clock minus ours, if both are synchronised
   std::optional<Vector::Storage> storage = {};  // from its last Vector
@@ -60,7 +60,7 @@ struct NodeStatus {
   UtcMicros certified_until = 0;                // expiry of its certificate; 0: unknown
   bool cloned = false;                          // two machines run with its key
   bool revoked = false;                         // by the fleet's authority
-  std::optional<Instant> turned_away = {};      // since then it has no room for more logs
+  std::optional<Instant> turned_away = {};      // since when new logs of the node are refused
   bool authority = false;                       // the fleet's authority, which is no peer
   std::vector<LogStatus> logs = {};
 };

@@ -32,7 +32,7 @@ std::size_t cell_bytes(const Cell& cell) {
 // Largest size of a number after scaling, as integer or as text.
 constexpr std::size_t kScaledBytesMax = 24;
 
-// Orders types by how much they can hold. Text is the first, because every field may hold text.
+// Orders types for widening a field. Text ranks lowest, because a field of any type may hold text.
 int rank(FieldType type) {
   switch (type) {
     case FieldType::text:

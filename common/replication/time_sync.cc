@@ -9,11 +9,11 @@ namespace {
 using std::chrono::seconds;
 
 constexpr Duration kLookFirst = seconds(2);
-constexpr Duration kLookMax = seconds(60);      // also until the own clock is examined again
+constexpr Duration kLookMax = seconds(60);      // longest pause between attempts to learn the time
 constexpr Duration kExchangeMax = seconds(30);  // ignores later answers
 constexpr Duration kJump = seconds(1);  // a clock that changed by this much is worth a new Hello
 constexpr Duration kAnnounceSpacing = seconds(10);
-constexpr std::size_t kAnswersPerSecond = 100;  // one per node
+constexpr std::size_t kAnswersPerSecond = 100;  // in total; each node gets at most one
 
 }  // namespace
 

@@ -69,7 +69,7 @@ void Uplink::push(const Moment& now, const std::vector<SegmentRecord>& segments)
     bytes = 0;
   };
   for (const SegmentRecord& segment : segments) {
-    // An entry of a former epoch was signed again, and peers know it already.
+    // A segment of a former epoch only signs old entries again, and peers already have those.
     if (segment.info.log.epoch != c_.epoch) continue;
     const std::size_t size = segment.bytes->size();
     if (pushed_bytes_ > 0 && pushed_bytes_ + size > options_.window_bytes) {
@@ -157,13 +157,14 @@ void Uplink::push_bytes(const Moment& now, const LogId& log,
 
 // ---- Vectors and Acks of gateways ----
 
-// Compares the gateway's head with our branch. The end of a sealed log may not be here any more, so
-// its Seal decides.
+// Compares the gateway's head with our branch. If we lack the last entries of a sealed log,
+// compares with the Seal instead.
 BranchCheck::Branch Uplink::branch_of(const Moment& now, const Vector::Item& item) {
   const LogRecord* log = c_.table.find(item.log);
   if (log == nullptr) return BranchCheck::Branch::another;  // of the present epoch
   const LogState& state = log->state;
-  // Another machine with our key may continue such a log. That is no reason for a repair.
+  // Own logs that this node fetches from peers need no repair, even if another machine continued
+  // them.
   if (c_.receives(item.log)) return BranchCheck::Branch::ours;
   const std::optional<LogState::Sealed>& sealed = state.sealed();
   if (!sealed || sealed->last < state.head() || item.head <= state.head())
@@ -200,9 +201,9 @@ void Uplink::on_vector(const Moment& now, const NodeId& gateway, const Vector& v
   if (vector.whole) show_missing(vector);
 }
 
-// Pushes the newest segment of each log that had arrived and that a gateway lacks now, because it
-// lost its database. A Vector cannot introduce a log there, but a signed segment can. Sends no
-// Vector: a gateway that refuses the log would answer in the same way, again and again.
+// Pushes the newest segment of each log that a gateway has lost with its database. Only a signed
+// segment, not a Vector, makes the gateway learn the log again. Sends no Vector, because a gateway
+// that refuses the log would answer it and cause an endless exchange.
 void Uplink::show_missing(const Vector& vector) {
   const auto [begin, end] = c_.table.of(c_.self());
   for (auto it = begin; it != end; ++it) {

@@ -36,7 +36,7 @@ class Uplink {
   void say_soon(const Moment& now);
   // Pushes what a new gateway should see first: track 0 and the newest segment of each track.
   void push_newest(const Moment& now);
-  // Returns false for reads of other parts.
+  // Returns false if another part of the replica requested the read.
   bool on_read_finished(const Moment& now, const ReadFinished& finished);
 
   // Notes what arrived at a gateway, which opens the send window.
@@ -65,10 +65,12 @@ class Uplink {
   bool confirmed() const { return confirmed_; }
   // Considers the present epoch confirmed.
   void confirm(const Moment& now);
+  // Withdraws the confirmation, so that no own log is sent until confirm().
   void doubt() { confirmed_ = false; }
-  // Returns whether other nodes may have this own log now. A log with another branch may not be
-  // sent before it is repaired.
+  // Returns whether this node may send an own log now. A diverged log is held back until its
+  // repair.
   bool may_serve(const LogId& log) const { return confirmed_ && !held_back_.contains(log); }
+  // Stops holding back a diverged log, because its repair has ended or was skipped.
   void settle(const LogId& log) { held_back_.erase(log); }
   void settle_all() { held_back_.clear(); }
   // Asks all gateways what they have of the own logs.
