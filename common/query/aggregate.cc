@@ -28,7 +28,7 @@ constexpr std::int64_t kPowers[] = {1,
                                     100'000'000'000'000'000,
                                     1'000'000'000'000'000'000};
 
-// Returns the number that a text of a decimal field stands for, because it has too many digits.
+// Parses a decimal that was stored as text because it has too many digits for its field.
 std::optional<double> number_in(std::string_view text, const Field& declared) {
   const char* const end = text.data() + text.size();
   double number = 0;
@@ -102,7 +102,7 @@ void Totals::add_number(double value) {
 
 void Totals::add_integers(const std::int64_t* values, std::size_t size, std::uint8_t decimals) {
   std::int64_t low = values[0], high = values[0];
-  std::uint64_t total = 0;  // wraps
+  std::uint64_t total = 0;  // may wrap around
   for (std::size_t i = 0; i < size; ++i) {
     low = std::min(low, values[i]);
     high = std::max(high, values[i]);

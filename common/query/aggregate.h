@@ -43,7 +43,7 @@ struct Totals {
   void add_number(double value);
 };
 
-// Also knows the first and the last value by time.
+// Totals, plus the earliest and the latest value of the bucket.
 struct Aggregate : Totals {
   UtcMicros first_time = 0, last_time = 0;
   Value first = {}, last = {};

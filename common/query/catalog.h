@@ -35,8 +35,9 @@ class Catalog {
   struct Shape {
     const Stream* stream = nullptr;
     std::vector<Field> fields;
-    std::vector<int>
-        field_of_column;  // by index in Stream::columns; -1 or beyond the end: not in this version
+    // Field index for each of Stream::columns. The index is -1 or absent if this version lacks the
+    // field.
+    std::vector<int> field_of_column;
 
     int field_at(std::size_t column) const {
       return column < field_of_column.size() ? field_of_column[column] : -1;

@@ -11,7 +11,8 @@ namespace dunlin::query {
 // How our virtual tables use the conditions of a statement to skip data. SQLite checks every
 // condition again, so a table may ignore any that does not help.
 
-// Returns one character for a comparison that helps: = ] [ > < for =, >=, <=, >, <; otherwise 0.
+// Encodes the comparisons =, >=, <=, > and < as '=', ']', '[', '>' and '<'. Returns 0 for other
+// operators.
 char operator_of(unsigned char op);
 
 // Narrows the range of an integer column by `column op value`. Returns false if nothing can match.

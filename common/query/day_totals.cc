@@ -12,14 +12,14 @@ namespace {
 
 enum DayFlags : std::uint8_t {
   kReals = 1,       // minimum, maximum and sum are doubles, not multiples of a power of ten
-  kFewNumbers = 2,  // some values are not numbers, so their number has a column
+  kFewNumbers = 2,  // some values are not numbers, so an extra column counts the numbers
 };
 
 struct DayColumns {
   std::vector<std::int64_t> counts, numbers, min, max, sum;
 };
 
-// Returns number * 10^decimals if that gives the number back exactly.
+// Returns number * 10^decimals as an integer, or nothing if the conversion would lose precision.
 std::optional<std::int64_t> mantissa_of(double number, std::uint8_t decimals) {
   const double scaled = number * kPowersOfTen[decimals];
   if (!(std::abs(scaled) < 0x1p53)) return std::nullopt;
@@ -27,7 +27,7 @@ std::optional<std::int64_t> mantissa_of(double number, std::uint8_t decimals) {
   return decimal_value(mantissa, decimals) == number ? std::optional(mantissa) : std::nullopt;
 }
 
-// Adds an hour as integers. Returns false if it has other numbers.
+// Adds the totals of an hour as scaled integers. Returns false if they have no exact integer form.
 bool add_exact(const Totals& hour, std::uint8_t decimals, DayColumns& out) {
   const std::optional<std::int64_t> low = hour.numbers == 0 ? 0 : mantissa_of(hour.min, decimals);
   const std::optional<std::int64_t> high = hour.numbers == 0 ? 0 : mantissa_of(hour.max, decimals);

@@ -9,7 +9,7 @@ namespace dunlin::query {
 
 namespace {
 
-// For one database file; `@` stands for its schema.
+// Lists the logs of one database file. `@` stands for the file's schema name.
 constexpr const char* kLogsOfASchema = R"sql(
 SELECT l.node, ifnull(n.name, '') AS name, l.epoch, l.track, l.state,
        (SELECT ifnull(sum(readings), 0) FROM @segments s WHERE s.log = l.id) AS readings, l.bytes,

@@ -13,7 +13,7 @@ namespace dunlin::query {
 Result<Table> inspect(const std::string& path);
 
 // Returns the fields of each stream's latest version on any node: stream, field, type and unit.
-// Errors as above.
+// Errors as for inspect().
 Result<Table> inspect_streams(const std::string& path);
 
 }  // namespace dunlin::query

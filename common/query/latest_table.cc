@@ -33,7 +33,7 @@ struct LatestQuery {
 struct LatestLine {
   UtcMicros time = 0;
   const Catalog::Log* log = nullptr;  // for node and name
-  std::string_view field;             // of the catalog
+  std::string_view field;             // points into the catalog
   Value value;
 };
 
@@ -65,18 +65,19 @@ class Latest {
   }
 
  private:
-  // Tells a reading from all others of a device: log, entry and row.
+  // Identifies a reading of a device by log, entry and row.
   using Identity = std::tuple<const Catalog::Log*, Seq, std::uint64_t>;
   struct Device {
     std::vector<const Catalog::Log*> logs;
-    std::vector<LatestLine> lines;  // as in fields_.columns; without `log` while not found
-    std::size_t unknown = 0;        // fields that the device has and that are not found yet
+    // One for each of fields_.columns; `log` is null until a value is found.
+    std::vector<LatestLine> lines;
+    std::size_t unknown = 0;  // fields that the device has and that are not found yet
     std::size_t readings = 0;
     UtcMicros time = 0;  // of the last reading
     std::vector<Identity> at_time;
   };
 
-  // Notes the logs of each device, and how many of the fields its versions of the stream have.
+  // Lists the logs of each device, and counts the wanted fields that the device declares.
   void list_devices() {
     std::map<std::string_view, std::vector<bool>> has;
     for (const Catalog::Log& log : context_.catalog->logs()) {

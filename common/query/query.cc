@@ -28,12 +28,12 @@ namespace {
 // size.
 constexpr int kValueBytesMax = 256 * 1024;  // any text or blob in a query
 constexpr std::size_t kStatementBytesMax = 16 * 1024;
-// For all of SQLite in this process, because SQLite offers no smaller scope; a store needs a few
-// MiB. Only this limit stops a short statement with WITH that expands to terabytes before it runs.
+// Memory limit for all of SQLite in this process; SQLite has no limit per connection. A store needs
+// a few MiB. Only this limit stops a short WITH statement that expands to terabytes before it runs.
 constexpr std::int64_t kMemoryMax = 256 * 1024 * 1024;
 constexpr int kWaitShare = 2;          // see QueryLimits::time_max
 constexpr int kOpsBetweenChecks = 50;  // SQLite operations; some microseconds
-constexpr int kFilesMax = 10;          // that SQLite attaches
+constexpr int kFilesMax = 10;          // SQLite attaches at most this many files
 
 // Returns the processor time that the calling thread has used.
 std::chrono::nanoseconds processor_time() {
@@ -48,9 +48,9 @@ bool contains(std::span<const char* const> names, const char* name) {
          });
 }
 
-// Authorizes the actions of a user's statement. `trusted` points to a bool that is false while the
-// statement is prepared and runs, because it may prepare others as it runs. Exchanging the
-// authorizer instead would expire our own prepared statements.
+// Authorizes the actions of a user's statement. `trusted` points to a bool that stays false until
+// the statement ends, because a running statement may prepare others. We switch this flag because
+// replacing the authorizer would expire our own prepared statements.
 int authorize(void* trusted, int action, const char* first, const char* second, const char*,
               const char*) {
   constexpr const char* kDescribing[] = {"table_info", "table_xinfo", "table_list",   "index_list",
@@ -63,7 +63,7 @@ int authorize(void* trusted, int action, const char* first, const char* second, 
   if (*static_cast<const bool*>(trusted)) return SQLITE_OK;
   switch (action) {
     case SQLITE_READ:
-      // The merge state of the replicated tables is of no use to others.
+      // Hide the internal merge state of the replicated tables from users.
       return std::string_view(first).starts_with("dunlin_") ? SQLITE_DENY : SQLITE_OK;
     case SQLITE_SELECT:
     case SQLITE_RECURSIVE:
@@ -178,7 +178,7 @@ struct Reader::Impl {
   using Clock = std::chrono::steady_clock;
 
   bool trusted = true;
-  Clock::time_point began{};  // of the present statement, as the next two
+  Clock::time_point began{};  // when the current statement began
   std::chrono::nanoseconds used_before{}, time_max{};
   bool timed_out = false;
   std::unique_ptr<const Catalog> catalog;
@@ -186,12 +186,12 @@ struct Reader::Impl {
   ino_t tables_file = 0;  // inode of the attached tables.db
   std::optional<SummaryReader> summaries;
   SamplesContext context;
-  storage::Connection db;  // closed after its statements, before what its tables point to
+  // Declared here to close after its statements, but before the data that its tables use is freed.
+  storage::Connection db;
   std::map<std::string, std::string> tables;  // of streams: name -> declaration
   std::vector<std::int64_t> data_versions;
-  // Number of rows in `streams`, `logs` and `anchors`. Nothing changes or deletes what the catalog
-  // uses of them unless `redefined` grows, so equal numbers mean no change. The last value is a
-  // hash of all node names.
+  // Row counts of `streams`, `logs` and `anchors`, the counter `redefined`, and a hash of all node
+  // names. The catalog is up to date while these values stay the same.
   using Counts = std::array<std::int64_t, 5>;
   Counts counts{-1};
   std::vector<storage::Statement> select_data_version;
@@ -215,7 +215,7 @@ struct Reader::Impl {
                       const QueryLimits& limits, const TakeRows& take);
 };
 
-// Reads the processor time late, because that takes a system call.
+// Checks the elapsed time first, because reading the processor time takes a system call.
 bool Reader::Impl::expired() {
   const auto passed = Clock::now() - began;
   timed_out = passed >= time_max &&
@@ -254,8 +254,8 @@ Result<void> Reader::Impl::configure() {
   return db.execute("PRAGMA cache_size = -8000; PRAGMA query_only = ON");
 }
 
-// Shows the replicated tables of tables.db, which the node may have replaced since the last query.
-// SQLite finds a table of the log before one of the same name there.
+// Attaches tables.db, again if the node has replaced the file since the last query. A table of the
+// log database hides a replicated table of the same name.
 void Reader::Impl::attach_tables() {
   const std::string& file = tables_path;
   struct stat info {};
@@ -263,7 +263,7 @@ void Reader::Impl::attach_tables() {
   if (now == tables_file) return;
   if (tables_file != 0) (void)db.execute("DETACH tables");
   sqlite3_limit(db.raw(), SQLITE_LIMIT_ATTACHED, kFilesMax);
-  // A query that needs the tables says that they are missing.
+  // Ignore a failure here: a query that needs the tables will report them as missing.
   tables_file = now != 0 && storage::attach(db, file, "tables").ok() ? now : 0;
   sqlite3_limit(db.raw(), SQLITE_LIMIT_ATTACHED, 0);
 }
@@ -489,7 +489,7 @@ Result<std::optional<Reader::Span>> Reader::span_of(const std::string& stream) {
     span = {*first, std::get<std::int64_t>(readings.rows[0][1])};
   if (impl_->context.summaries == nullptr) return span;
   const auto days = impl_->context.summaries->days_of(stream);
-  if (!days.ok() || !*days) return span;  // series() does without damaged summaries, too
+  if (!days.ok() || !*days) return span;  // ignore damaged summaries, as series() does
   const auto [first, last] = **days;
   const Span summarised{first * kDayMicros, (last + 1) * kDayMicros - 1};
   if (!span) return std::optional(summarised);

@@ -21,8 +21,8 @@ using Table = SqlResult;
 struct QueryLimits {
   std::size_t rows_max = 10'000;
   std::size_t bytes_max = 8 * 1024 * 1024;  // size of the values in memory
-  // Processor time, so that a query also ends well on a busy machine. At most twice as long
-  // passes in all.
+  // Limit on processor time, so that a busy machine does not end a query early. The elapsed time is
+  // limited to twice this value.
   std::chrono::milliseconds time_max{5'000};
 };
 
@@ -69,15 +69,15 @@ class Reader {
   // a schema means all files.
   const std::vector<std::string>& schemas() const;
 
-  // Returns the UTC, in microseconds, of the first and the last reading of a stream. Summaries
-  // outlive their readings; a day that only they have counts as a whole. Returns nothing if the
-  // stream has no reading with a known UTC.
+  // Returns the UTC, in microseconds, of the first and the last reading of a stream. If only the
+  // summary of a day remains, the whole day counts. Returns nothing if the stream has no reading
+  // with a known UTC.
   struct Span {
     std::int64_t first = 0, last = 0;
   };
   Result<std::optional<Span>> span_of(const std::string& stream);
 
-  // Returns the number over all queries, which shows how well filters avoid decoding.
+  // Returns how many segments all queries of this reader have decoded.
   std::uint64_t segments_decoded() const;
 
  private:

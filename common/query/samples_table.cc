@@ -29,7 +29,7 @@ std::string quoted_name(std::string_view name) {
 
 struct ReadingsTable : sqlite3_vtab {
   SamplesContext* context = nullptr;
-  std::optional<std::string> stream;  // nothing for `samples`
+  std::optional<std::string> stream;  // empty for the table `samples`
   bool names = true;
   bool is_samples() const { return !stream; }
   int key_of(int column) const {
@@ -46,7 +46,7 @@ struct ReadingsCursor : sqlite3_vtab_cursor {
   const ReadingsTable& table() const { return *static_cast<const ReadingsTable*>(pVtab); }
   SegmentScan scan;
   TimeScan by_time;
-  bool ordered = false;  // by_time has the readings
+  bool ordered = false;  // readings come from `by_time` instead of `scan`
   bool at_end = true;
   // Rows outside of this range cannot match.
   std::int64_t time_min = ScanFilter::kLowest, time_max = ScanFilter::kHighest;
@@ -101,12 +101,13 @@ int disconnect(sqlite3_vtab* vtab) {
   return SQLITE_OK;
 }
 
-// ---- Planning. A plan names the used columns as a number, and then has two characters for each
-// constraint: the column and the operator. Its number is the order of the lines. ----
+// ---- Planning. The text of a plan is a bit mask of the used columns, then two characters for each
+// constraint: column and operator. The number of a plan is its LineOrder. ----
 
 enum LineOrder : int { kByLog, kNewestFirst, kOldestFirst };
 
-// Estimates which part of the readings a constraint leaves; 0 if it does not prune.
+// Estimates the fraction of readings that pass a constraint. Returns 0 if the constraint skips no
+// data.
 double share_left(int key, char op) {
   switch (key) {
     case kStream:
@@ -125,8 +126,8 @@ double share_left(int key, char op) {
   }
 }
 
-// Returns the order by time that SQLite asks for, if we can give it without many decoded segments
-// at a time: the statement has a small LIMIT, or reads no field, as for min(time) and max(time).
+// Chooses the order of the lines. Follows ORDER BY time only if that needs little memory: the
+// statement has a small LIMIT, or reads no field, as in min(time) and max(time).
 int order_of(const ReadingsTable& table, const sqlite3_index_info* info) {
   constexpr int kLimitMax = 256;
   const auto key = [&](int column) { return column < 0 ? kValue : table.key_of(column); };

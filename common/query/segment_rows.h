@@ -43,7 +43,7 @@ class FieldColumn {
   std::string_view text(std::size_t row) const {
     return cells_.dictionary[static_cast<std::size_t>(cells_.texts[place(row)])];
   }
-  // For loops over whole columns: the tag of all rows, if they have one, and then their values.
+  // Returns the raw cells, for fast loops over a column whose rows all have the same kind.
   const CellColumn& cells() const { return cells_; }
 
  private:
@@ -53,7 +53,8 @@ class FieldColumn {
 
   bool decoded_ = false;
   CellColumn cells_;
-  std::vector<std::uint32_t> places_;  // of a row's value among those of its kind
+  // For each row, the index of its value among the values of the same kind.
+  std::vector<std::uint32_t> places_;
 };
 
 // The readings of a stored segment, column by column. Decodes only the fields that a query needs.
@@ -71,7 +72,7 @@ class SegmentRows {
     const Columns* columns = nullptr;
     std::size_t begin = 0, end = 0;
     Seq seq = 0;
-    std::optional<UtcMicros> started;  // what to add to the times; nothing: UTC is unknown
+    std::optional<UtcMicros> started;  // added to the times to get UTC; empty if UTC is unknown
     std::uint64_t row = 0;  // position of the first reading among those of its stream in the entry
     std::uint64_t cells = 0;  // cells before the part in the segment
 

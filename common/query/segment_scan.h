@@ -65,8 +65,8 @@ class SegmentScan {
   const Catalog::Log& log() const { return *log_; }
   const SegmentRows::Part& part() const { return rows_.parts()[next_part_ - 1]; }
   std::int64_t segment_id() const { return segment_id_; }
-  // For readers that need no seq: also takes the following parts whose readings lie side by side
-  // with those of part(), and returns the end of them all.
+  // Skips the following parts whose readings directly continue part(), and returns the end index of
+  // the joined range. Only for callers that need no sequence numbers.
   std::size_t take_adjacent();
 
  private:
@@ -97,7 +97,7 @@ class SegmentScan {
 
   std::int64_t segment_id_ = -1;  // the decoded segment; kept across start()
   SegmentRows rows_;
-  Seq take_from_ = 0;  // an earlier segment had the entries before it
+  Seq take_from_ = 0;  // first entry to read; an earlier segment had those before
   std::size_t next_part_ = 0;
 };
 

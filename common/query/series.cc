@@ -42,7 +42,7 @@ class Series {
     if (!added.ok()) {
       if (added.error().code == Errc::timeout || added.error().code == Errc::invalid_argument)
         return added.error();
-      c_.summaries = nullptr;  // the next query opens them again; here all readings count
+      c_.summaries = nullptr;  // fall back to the readings; the next query reopens the summaries
       buckets_.clear();
       last_ = nullptr;
       DUNLIN_TRY(add_readings(readings));
@@ -60,10 +60,10 @@ class Series {
   }
 
  private:
-  // Readings that lie side by side in a segment.
+  // Consecutive readings of a segment.
   struct Run {
     const Catalog::Log& log;
-    const SegmentRows::Part& part;  // the first of their parts
+    const SegmentRows::Part& part;  // the part in which the run begins
     std::size_t begin = 0, end = 0;
   };
   struct Key {
@@ -233,7 +233,7 @@ class Series {
   SamplesContext& c_;
   const SeriesQuery& query_;
   const Catalog::Stream* stream_ = nullptr;
-  std::vector<std::size_t> columns_;  // that were asked for
+  std::vector<std::size_t> columns_;  // the columns that the query asks for
   std::int64_t low_ = 0, high_ = 0;   // the range of the readings that are read now
   std::map<std::int64_t, const IntervalSet*> summarised_;  // by logs.id
   std::map<Key, Bucket> buckets_;

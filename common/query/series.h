@@ -23,13 +23,13 @@ struct SeriesQuery {
   // The range of readings. With a bucket length it consists of whole buckets.
   std::int64_t time_min = ScanFilter::kLowest, time_max = ScanFilter::kHighest;
 
-  std::int64_t start_of(UtcMicros time) const;  // of the bucket
+  std::int64_t start_of(UtcMicros time) const;  // returns the start of the time's bucket
 };
 
 struct SeriesLine {
   std::int64_t time = 0;
   const Catalog::Log* log = nullptr;  // for node and name
-  std::string_view field;             // of the catalog
+  std::string_view field;             // points into the catalog
   Aggregate values;
 };
 

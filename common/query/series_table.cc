@@ -70,7 +70,7 @@ Result<std::optional<SeriesQuery>> query_of(const char* plan, sqlite3_value** va
   if (!possible) return {std::nullopt};
   query.time_min = low, query.time_max = high;
   if (query.bucket == 0) return {std::move(query)};
-  // The readings of all buckets that begin in the range.
+  // Select the readings of all buckets that begin in the time range.
   if (low != ScanFilter::kLowest) {
     const std::int64_t start = query.start_of(low);
     if (start != low && __builtin_add_overflow(start, query.bucket, &query.time_min))
@@ -141,7 +141,8 @@ Result<std::int64_t> bucket_length(std::string_view text) {
   constexpr std::pair<std::string_view, std::int64_t> kUnits[] = {
       {"ms", 1'000},        {"s", 1'000'000},      {"m", 60'000'000},
       {"h", 3'600'000'000}, {"d", 86'400'000'000}, {"w", 604'800'000'000}};
-  constexpr std::int64_t kLengthMax = std::int64_t{1} << 61;  // sums of times stay in range
+  // Keeps sums of times from overflowing.
+  constexpr std::int64_t kLengthMax = std::int64_t{1} << 61;
   std::int64_t number = 0, length = 0;
   const auto [unit, error] = std::from_chars(text.data(), text.data() + text.size(), number);
   const std::string_view rest(unit, static_cast<std::size_t>(text.data() + text.size() - unit));

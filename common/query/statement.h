@@ -6,7 +6,8 @@
 
 namespace dunlin::query {
 
-// An SQL statement, as far as its first word tells. One that begins with WITH reads.
+// An SQL statement, classified by its first word. A statement that begins with WITH counts as a
+// read.
 struct Statement {
   enum class Kind {
     reads,    // Reader runs it

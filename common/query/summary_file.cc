@@ -8,9 +8,9 @@ namespace dunlin::query {
 
 namespace {
 
-// taken: encode_intervals(). rollbacks: of the log when they were taken. day: counted from 1970.
-// last: the last entry of the log with a reading of that day. hours: encode_day(). Readings before
-// `begins` are in no summary.
+// `taken` holds the summarised entries (encode_intervals()), and `rollbacks` the log's rollback
+// count at that time. `day` counts from 1970. `last` is the log's last entry with a reading of that
+// day. `hours` comes from encode_day(). Readings before `begins` are not summarised.
 constexpr const char* kSummaryTables = R"sql(
 CREATE TABLE logs(
   id INTEGER PRIMARY KEY, node BLOB NOT NULL, epoch INTEGER NOT NULL, track INTEGER NOT NULL,

@@ -23,7 +23,8 @@ class SummaryReader {
   // end().
   Result<void> start();
   void end();
-  // Summaries begin at this UTC in microseconds. Older readings are in none.
+  // Returns the UTC, in microseconds, at which the summaries begin. Older readings are not
+  // summarised.
   UtcMicros begin() const { return begin_; }
 
   struct Log {
@@ -59,7 +60,7 @@ class SummaryReader {
   storage::Connection db_;
   storage::Statement select_log_, select_field_, select_days_;
   UtcMicros begin_ = 0;
-  std::map<LogId, Log> logs_;  // that find() returned
+  std::map<LogId, Log> logs_;  // the logs that find() has returned
 };
 
 }  // namespace dunlin::query

@@ -19,8 +19,8 @@ constexpr std::int64_t kNoDay = std::numeric_limits<std::int64_t>::min();
 Result<storage::Connection> open_summaries(const std::string& path) {
   DUNLIN_ASSIGN(storage::Connection db,
                 storage::Connection::open(path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE));
-  // A crash may undo the last transactions. They are then done again, because the cursors go with
-  // them.
+  // A crash may undo the last transactions. It also undoes their cursor updates, so the writer
+  // summarises those entries again.
   DUNLIN_TRY(db.query_text("PRAGMA journal_mode = WAL"));
   DUNLIN_TRY(
       db.execute("PRAGMA synchronous = NORMAL; PRAGMA cache_size = -1000;"
@@ -70,9 +70,9 @@ Result<void> SummaryWriter::update(const std::stop_token& stop) {
   const Result<void> updated = add_changed_logs(stop);
   if (updated.ok() && !stop.stop_requested()) return {};
   feed_.reset();    // the next call looks at all logs again
-  fields_.clear();  // a rollback may have removed the newest
+  fields_.clear();  // a rollback may have removed the newest field ids
   days_.clear();
-  if (!updated.ok() && updated.error().code == Errc::corrupt) {  // which file is it?
+  if (!updated.ok() && updated.error().code == Errc::corrupt) {  // the log or the summaries?
     const Result<std::string> verdict = db_.query_text("PRAGMA quick_check(1)");
     damaged_ = damaged_ || !verdict.ok() || *verdict != "ok";
   }
@@ -117,8 +117,7 @@ Result<void> SummaryWriter::add_changed_logs(const std::stop_token& stop) {
   return {};
 }
 
-// Adds all new entries of a log in one transaction. So readers see a log that is summarised again
-// either before or after.
+// Adds all new entries of a log in one transaction, so readers never see half-rebuilt summaries.
 Result<void> SummaryWriter::add_log(const storage::FeedLog& log, const Catalog::Log& known,
                                     const std::stop_token& stop) {
   DUNLIN_ASSIGN(storage::Transaction transaction, storage::Transaction::begin(db_));
@@ -186,8 +185,8 @@ Result<void> SummaryWriter::write_cursor(const LogId& log, const Cursor& cursor)
   return upsert_log_.bind(5, storage::stored(cursor.feed.rollbacks)).run();
 }
 
-// Forgets the entries beyond `last`. Clears the days that they have readings of, so that these are
-// summarised again from the stored readings.
+// Forgets the entries beyond `last`. Clears every day with a reading from those entries; the writer
+// then rebuilds these days from the stored readings.
 Result<void> SummaryWriter::roll_back(Cursor& cursor, Seq last) {
   cursor.feed.taken.erase({last + 1, kSeqMax});
   cursor.before = cursor.feed.taken;
@@ -249,7 +248,7 @@ Result<void> SummaryWriter::add_part(const SegmentRows::Part& part, const Cursor
       addition.hours[hour].add(totals);
       addition.last = std::max(addition.last, part.seq);
     }
-    // Readings of an import may each be on a day of their own.
+    // Limit the memory, because each imported reading may fall on a different day.
     if (days_.size() >= kDaysInMemoryMax) DUNLIN_TRY(write_days(cursor));
   }
   return {};
@@ -305,8 +304,8 @@ Result<void> SummaryWriter::trim(std::int64_t bytes_min) {
                 db_.query_integer("SELECT (page_count - freelist_count) * page_size FROM"
                                   " pragma_page_count, pragma_freelist_count, pragma_page_size"));
   if (bytes <= bytes_max) return {};
-  // Pages are partly empty after deletions, so the rows alone tell what has to go: an eighth more
-  // than necessary, so that this is seldom done.
+  // Measure the rows, because deletions leave pages partly empty. Delete down to seven eighths of
+  // the limit, so that trimming is rare.
   DUNLIN_ASSIGN(std::int64_t rows_bytes,
                 db_.query_integer("SELECT sum(length(hours) + 16) FROM days"));
   DUNLIN_ASSIGN(

@@ -43,14 +43,14 @@ class SummaryWriter {
   struct Cursor {
     std::int64_t id = 0;
     storage::FeedCursor feed;
-    // After a rollback, the days with replaced entries are summarised again: `redone`. The entries
-    // in `before` are still in the summaries of all other days.
+    // After a rollback, `redone` lists the days to summarise again. The summaries of all other days
+    // still contain the entries in `before`.
     IntervalSet before = {};
     std::set<Day> redone = {};
   };
   // Entries of a log that cannot be summarised until another stream or the time of a boot is known.
   struct Waiting {
-    std::size_t known = 0;  // streams and boots
+    std::size_t known = 0;  // number of streams and boots that were known at the last attempt
     IntervalSet entries = {};
   };
 
@@ -78,15 +78,15 @@ class SummaryWriter {
   std::string database_;
   std::string damaged_file_;
   bool damaged_ = false;  // the summaries do not read back
-  // The log's files stay where they are in memory, because the feed refers to them.
+  // On the heap, because the feed keeps a reference to the files when the writer moves.
   std::unique_ptr<storage::LogFiles> files_;
   std::optional<storage::Feed> feed_;
-  std::string definitions_;  // see definitions(); of the last pass
+  std::string definitions_;  // result of definitions() at the last pass
   storage::Statement select_log_, upsert_log_, select_field_, insert_field_, select_day_,
       upsert_day_;
   std::map<std::pair<std::string, std::string>, std::int64_t> fields_;  // ids by stream and name
-  std::int64_t begins_ = 0;                                             // a day; see summary_file.h
-  std::map<std::int64_t, Waiting> waiting_;                             // by logs.id
+  std::int64_t begins_ = 0;                  // first day that has summaries
+  std::map<std::int64_t, Waiting> waiting_;  // by logs.id
   SegmentRows rows_;
   std::map<Day, Addition> days_;  // to add to the table
 };

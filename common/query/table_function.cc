@@ -9,7 +9,7 @@ namespace dunlin::query {
 
 int plan_call(sqlite3_vtab* vtab, sqlite3_index_info* info, const CallShape& shape) {
   std::string plan;
-  int given = 0;  // of the needed arguments
+  int given = 0;  // one bit for each required argument that the call has
   for (int i = 0; i < info->nConstraint; ++i) {
     const auto& constraint = info->aConstraint[i];
     const int column = constraint.iColumn;

@@ -22,7 +22,7 @@ void refuse(sqlite3_context* out, const std::string& why) {
   sqlite3_result_error(out, why.c_str(), static_cast<int>(why.size()));
 }
 
-// Returns the zone of a call, from its last argument if it has `count` of them.
+// Returns the time zone of a call. The zone is the last argument if the call has `count` arguments.
 Result<TimeZone> zone_of(int count, int given, sqlite3_value** values) {
   return given == count ? TimeZone::from(argument(values[count - 1])) : TimeZone();
 }

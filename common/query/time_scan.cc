@@ -46,7 +46,8 @@ Result<void> TimeScan::start(const Catalog& catalog, ScanFilter filter, Order or
   return {};
 }
 
-// Lists the segments by their UTC, and those that only an anchor gives a UTC.
+// Adds two sources for a shard: segments with UTC times, and segments whose UTC comes from a
+// TimeAnchor.
 Result<void> TimeScan::add_sources(std::size_t shard, bool anchored) {
   const std::string schema = storage::schema_of(shard) + ".";
   const bool newest = order_ == Order::newest_first;
@@ -64,8 +65,9 @@ Result<void> TimeScan::add_sources(std::size_t shard, bool anchored) {
     DUNLIN_ASSIGN(source.segments, db_->prepare(sql));
     source.segments.bind(1, filter_.time_min).bind(2, filter_.time_max);
   }
-  sources_.back().patience = ScanFilter::kHighest;  // it has sorted all its segments anyway
-  if (!anchored) sources_.pop_back();               // it would read all of boot_spans in vain
+  // The source for anchored segments sorts them all first, so list_logs() would save nothing.
+  sources_.back().patience = ScanFilter::kHighest;
+  if (!anchored) sources_.pop_back();  // without anchors, reading boot_spans is useless
   Shard& both = shards_[shard];
   DUNLIN_ASSIGN(both.body, db_->prepare("SELECT body FROM " + schema + "segments WHERE id = ?1"));
   // SegmentScan takes an entry from the first segment that has it, and so do we.
@@ -75,8 +77,8 @@ Result<void> TimeScan::add_sources(std::size_t shard, bool anchored) {
   return {};
 }
 
-// Lists only the segments of wanted logs from here on, if that takes fewer rows than the source has
-// passed over. Segments that were opened before are in seen_.
+// Restricts a source to the wanted logs, if they have no more segments than the source has already
+// skipped. seen_ prevents opening a segment twice.
 Result<void> TimeScan::list_logs(Source& source) {
   constexpr std::size_t kLogsMax = 10'000;  // bounds the statement
   const std::string schema = storage::schema_of(source.shard) + ".";
@@ -205,7 +207,7 @@ Result<bool> TimeScan::next() {
 
 Result<bool> TimeScan::next_timed() {
   constexpr auto kNext = [](const std::unique_ptr<Opened>& o) { return o->readings.back().key; };
-  if (place_.segment >= 0 && !opened_.empty()) {  // the first in the heap was the last result
+  if (place_.segment >= 0 && !opened_.empty()) {  // drop the reading that was returned last
     std::ranges::pop_heap(opened_, {}, kNext);
     opened_.back()->readings.pop_back();
     if (opened_.back()->readings.empty() || !logs_.contains(opened_.back()->log->id)) {

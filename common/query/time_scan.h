@@ -41,21 +41,22 @@ class TimeScan {
     const Catalog::Log* log;
     StreamIds ids;
   };
-  // Segments of one shard, by the time of their first result.
+  // Lists the segments of one shard in the order in which the scan needs them.
   struct Source {
     storage::Statement segments;
     std::size_t shard = 0;
     bool more = true;
     bool waiting = false;                     // the current segment is not opened yet
-    std::int64_t key = ScanFilter::kHighest;  // no later result is greater
-    // A source by time passes over segments of other logs. After this number of them, listing the
-    // wanted logs may be cheaper.
+    std::int64_t key = ScanFilter::kHighest;  // upper bound on the remaining Reading keys
+    // `passed` counts skipped segments of unwanted logs. After `patience` of them, the scan tries
+    // list_logs().
     std::uint64_t passed = 0, patience = 256;
   };
   struct Shard {
     storage::Statement body, earlier;
   };
-  // A result is the greater of two keys: the time, or its negative for the oldest first.
+  // The reading with the greatest key comes next. The key is the time, negated if the oldest come
+  // first.
   struct Reading {
     std::int64_t key;
     std::uint32_t part;
@@ -83,7 +84,7 @@ class TimeScan {
   std::uint64_t* decoded_;
   SegmentScan untimed_;      // the readings without a known UTC
   bool in_part_ = false;     // place_ is in a part of untimed_
-  bool first_phase_ = true;  // readings with and without UTC are a phase each
+  bool first_phase_ = true;  // readings with and without UTC are scanned in separate phases
 
   ScanFilter filter_;
   Order order_ = Order::newest_first;
@@ -91,7 +92,7 @@ class TimeScan {
   std::map<std::int64_t, WantedLog> logs_;  // by logs.id
   std::map<std::size_t, Shard> shards_;
   std::deque<Source> sources_;
-  std::set<std::int64_t> seen_;                  // segments that two sources name
+  std::set<std::int64_t> seen_;                  // prevents opening a segment twice
   std::vector<std::unique_ptr<Opened>> opened_;  // a heap by the next reading
   ReadingPlace place_;
 };

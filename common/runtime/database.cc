@@ -39,7 +39,8 @@ constexpr std::uint64_t kAgentWalBytesMax = 256 * 1024;
 constexpr std::uint64_t kWalShare = 8;
 // Bytes that may be written between two checks of the space.
 constexpr std::uint64_t kUnseenBytes = 512 * 1024;
-// A reading may stay this part of age_max longer, because its segment is younger than the reading.
+// A merged segment spans at most age_max / kAgeShare. Retention deletes whole segments, so a
+// reading may outlive age_max by that long.
 constexpr int kAgeShare = 8;
 
 // Warns about entries of a former key. A device that lost its key is a new node. Entries of the old
@@ -205,7 +206,7 @@ void bound_storage(const DatabaseOptions& options, storage::LogStore::Options& f
   if (bound > 0)
     node.disk.look_bytes = std::clamp<std::uint64_t>(bound / 64, 16 * 1024, node.disk.look_bytes);
 
-  // Retention by age deletes whole segments, so none may span much of that age.
+  // Retention by age deletes whole segments, so a segment may span only a fraction of age_max.
   for (const TrackOptions& track : options.tracks) {
     const Track id = replication::track_of(track.name);
     if (gateway && track.bytes_max > 0) node.disk.retain_track_bytes[id] = track.bytes_max;
@@ -298,7 +299,8 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   auto impl = std::make_unique<Impl>();
   DUNLIN_ASSIGN(impl->lock, lock(options.data_dir + "/lock"));
   DUNLIN_ASSIGN(auto key, security::NodeKey::load_or_create(security::key_file(options.data_dir)));
-  if (gateway || options.tables) {  // libcrypto is faster, but takes memory that other agents lack
+  // libcrypto is faster, but needs too much memory for agents without tables.
+  if (gateway || options.tables) {
     DUNLIN_ASSIGN(impl->key, security::make_openssl_signer(*key));
     impl->verifier = security::make_openssl_verifier();
   } else {

@@ -31,7 +31,7 @@ constexpr std::uint64_t kRetireShare = 32;            // part of a bound to free
 constexpr std::uint64_t kRoomLeast = 64 * 1024;       // with less room the disk stores nothing more
 constexpr std::uint64_t kRoomWanted =
     4 * 1024 * 1024;                     // room for new segments until old ones are deleted
-constexpr std::uint64_t kRoomShare = 8;  // the same as a part of a small database
+constexpr std::uint64_t kRoomShare = 8;  // a small database wants only 1/8 of its size as room
 // Segments younger than this are not deleted to make room. Agents still have newer ones, and send
 // them once the disk has room.
 constexpr Duration kYoung = std::chrono::hours(1);
@@ -41,7 +41,7 @@ constexpr auto kReconsiderAgain = std::chrono::minutes(10);
 constexpr int kRestsPerStep = 40;
 constexpr Duration kRestMax = std::chrono::seconds(1);
 constexpr int kRestsOfSlowStep = 4;      // a slow step shows that others need the disk
-constexpr std::size_t kLogsDueMax = 64;  // above it a busy disk compacts, too
+constexpr std::size_t kLogsDueMax = 64;  // with more due logs, compact even while busy
 constexpr auto kCompactAgain = std::chrono::seconds(60);  // after a failed step
 
 // scrub() reads at least one segment each time.
@@ -72,7 +72,8 @@ std::uint64_t bytes_of(const Held& held, Track track) {
   return found == held.tracks.end() ? 0 : found->second;
 }
 
-// Returns how many bytes to delete now. At least a share of the bound goes, so that this is rare.
+// Returns how many bytes to delete now. Rounds a small excess up to a fixed share of the bound, so
+// that deletions are rare.
 std::uint64_t excess_of(std::uint64_t bytes, std::uint64_t bound) {
   return bytes > bound ? std::max(bytes - bound, bound / kRetireShare) : 0;
 }
@@ -409,7 +410,7 @@ void Disk::look_after_space(bool force) {
   if (!store_) return;
   check_place();
   if (const Result<void> sound = store_->scrub(kScrubBytes); !sound.ok()) {
-    // Damage that stops the scan is found again at every look.
+    // Limit the warnings, because every scrub finds the same damage again.
     if (const auto repeated = warnings_.pass("scrub", steady_now())) {
       log::error(
           "segment_damaged",

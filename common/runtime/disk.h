@@ -48,8 +48,8 @@ class Disk {
  public:
   // Disk calls both functions on its own thread.
   using Reply = std::function<void(replication::Input)>;
-  using Together = std::function<Held(const Held&)>;  // takes the bytes of this shard and returns
-                                                      // those of all shards
+  // Takes the bytes of this shard and returns the total of all shards.
+  using Together = std::function<Held(const Held&)>;
 
   Disk(DiskOptions options, storage::LogStore store, Verifier& verifier, Reply reply,
        Together together = {});

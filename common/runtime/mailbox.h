@@ -57,9 +57,9 @@ class Mailbox {
   std::deque<Sender*> turns_;  // senders with waiting messages
 };
 
-// Returns the extra cost of a message of `bytes`, in bytes: for a refused part, and for content
-// that decoded to more than `bytes`. `decoded` counts canonical bytes. With this cost one sender
-// can keep the loop busy for at most half of its time.
+// Returns the extra bytes to charge a sender for a message of size `bytes`. Refused parts cost
+// extra, and so does content whose canonical size, `decoded`, exceeds `bytes`. The charge limits
+// one sender to half of the loop's time.
 std::size_t cost_besides(std::size_t bytes, std::uint64_t decoded, bool refused);
 
 }  // namespace dunlin::runtime

@@ -12,7 +12,7 @@ namespace dunlin::runtime {
 
 // Senders that flood and are ignored for a while. The node unsubscribes from them, because their
 // messages would delay all others on the shared connection even if we dropped them on arrival.
-// Honest nodes rarely get here: they send little before it is confirmed. Not thread-safe.
+// Honest nodes are rarely muted, because they limit their unconfirmed data. Not thread-safe.
 class Muted {
  public:
   explicit Muted(Duration time) : time_(time) {}
@@ -26,8 +26,8 @@ class Muted {
   // Counts a message that found no room in the mailbox. Returns true when the writer exceeded the
   // limit and is muted now.
   bool refused(const Writer& writer, std::size_t bytes, Instant now);
-  // Unmutes all writers and returns true once their time is over. They all end together, so that
-  // the node hears unknown writers again, too.
+  // Unmutes all writers and returns true once the mute has expired. All mutes end together, because
+  // the node cannot hear unknown writers in a cell with a muted writer.
   bool lift(Instant now);
   std::optional<Instant> deadline() const;
   const std::set<Writer>& writers() const { return writers_; }

@@ -17,7 +17,8 @@ constexpr std::chrono::minutes kExportTimeout(10);
 // Field values of one reading as text. Equal numbers have equal texts: 21, 21.0, and 2100 with two
 // decimals.
 using Values = std::map<std::string, std::string>;
-using Readings = std::map<std::pair<std::int64_t, Values>, int>;  // with the number of equal ones
+// Counts the readings that have the same time and values.
+using Readings = std::map<std::pair<std::int64_t, Values>, int>;
 
 std::string text_of(double number) {
   char digits[32];

@@ -15,7 +15,7 @@ namespace {
 using namespace replication;
 
 constexpr auto kIdleWait = std::chrono::seconds(60);
-constexpr std::size_t kNamedFiltersMax = 4096;        // more writers: subscribe to all
+constexpr std::size_t kNamedFiltersMax = 4096;        // above this, use wildcard subscriptions
 constexpr auto kStopFlush = std::chrono::seconds(3);  // a stop takes 5 s at most
 constexpr std::size_t kBulkUnsentBytes = 32 * 1024;   // the bulk lane waits while more is unsent
 constexpr Duration kUnsentLook = std::chrono::milliseconds(2);
@@ -133,7 +133,7 @@ void Node::stop() {
     closing_ = true;  // flush() below then covers every accepted append
   }
   (void)flush(kStopFlush);
-  if (transport_ != nullptr) transport_->stop(false);  // peers learn it from the will
+  if (transport_ != nullptr) transport_->stop(false);  // the MQTT will tells peers that we left
   {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
@@ -298,7 +298,7 @@ void Node::tell_of_connection() {
   if (on_connection_) on_connection_();
 }
 
-// Returns true once the loop has ended.
+// After the loop has ended, every node counts as revoked.
 bool Node::revoked(const NodeId& who) {
   return ask([&](const Moment&) { return replica_.revoked(who); }).value_or(true);
 }
@@ -409,7 +409,7 @@ void Node::read_ahead(Lane lane, Received message) {
 
 void Node::read_message(const Moment& now, Received message) {
   const NodeId sender = message.topic_node;
-  // Answers to Fetch are not charged for decoding: they decode to much, and we asked for them.
+  // Charge only live messages for decoding. Answers to Fetch are large, but we asked for them.
   const bool live = message.topic == TopicClass::live;
   const std::size_t bytes = message.payload.size();
   const std::uint64_t prepared = message.prepared.cost();
@@ -608,8 +608,9 @@ void Node::send(const Send& send) {
   }
 }
 
-// Clears this agent's retained presence in the backbone. Does so at each connection, because an old
-// will may arrive late. The agent does not subscribe there and cannot see it.
+// Clears this agent's retained presence in the backbone. Repeats at each connection, because the
+// broker may publish an old will late, and the agent no longer subscribes to the backbone to
+// notice.
 void Node::leave_backbone() {
   if (!options_.left_backbone) return;
   const std::string topic =
@@ -648,7 +649,7 @@ void Node::listen() {
     std::erase_if(writers, [&](const NodeId& node) { return muted.contains({cell, node}); });
     all = narrowed(std::move(all), options_.fleet, cells[cell], writers);
   }
-  // A broker may refuse that many filters. A flood is better than hearing no one.
+  // Keep the wildcards if there are too many filters: a broker that refuses them would cut us off.
   listens_narrowly_ = !muted.empty() && all.size() <= kNamedFiltersMax;
   if (!listens_narrowly_) all = all_subscriptions();
   transport_->listen(std::move(all));

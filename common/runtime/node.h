@@ -26,7 +26,7 @@ namespace dunlin::runtime {
 struct NodeOptions {
   std::string fleet;
   bool broker_exposed = false;  // the link is unencrypted and leaves this machine
-  bool left_backbone = false;   // clear our old retained message there
+  bool left_backbone = false;   // clear our old retained presence in the backbone
   replication::ReplicaOptions replica;
   DiskOptions disk;
   // Bytes of messages that may wait (see Mailbox). Answers to Fetch may take half as much again.
@@ -42,8 +42,8 @@ struct NodeOptions {
 class Node final : public NodeView, public ChangeLog, private TransportEvents {
  public:
   // The keys must outlive the node. `transport` may be null for a node that only keeps its own log.
-  // With `ahead`, a separate thread prepares waiting messages and verifies them with it; use it on
-  // a gateway with a spare core.
+  // If the verifier `ahead` is given, a separate thread decodes and verifies waiting messages. This
+  // helps a gateway with a spare core.
   static Result<std::unique_ptr<Node>> start(NodeOptions options, storage::Shards shards,
                                              std::unique_ptr<Transport> transport, Signer& signer,
                                              Verifier& verifier,
@@ -128,9 +128,8 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   std::unique_ptr<Disks> disks_;
 
   std::mutex stop_mutex_;
-  // The holder may do the loop's work. That is the loop while it is awake, or an appending thread
-  // while the loop sleeps and has nothing to do; this saves two thread switches. Lock it before
-  // mutex_.
+  // The thread that holds this mutex may do the loop's work. An appending thread takes it while the
+  // loop is idle, which saves two thread switches. Lock it before mutex_.
   std::mutex turn_;
   std::mutex mutex_;
   std::condition_variable wake_;
@@ -169,7 +168,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   std::uint64_t refused_ = 0;                       // refused messages and segments
   std::uint64_t mutes_ = 0;
   bool listens_narrowly_ = false;  // subscribed to named writers only
-  bool listens_anew_ = false;      // changed its subscriptions since the last read
+  bool listens_anew_ = false;      // the loop must renew its subscriptions
   OnReplicated on_replicated_;
   RateLimit notices_;
   std::thread thread_;

@@ -62,8 +62,8 @@ void ReadAhead::run() {
     if (stopping_) return;
     job->state = State::at_work;
     lock.unlock();
-    Received& message =
-        job->message;  // the job does not move: only the loop removes it, once it is done
+    // The reference stays valid, because the loop removes a job only when it is done.
+    Received& message = job->message;
     message.prepared =
         Prepared(message.payload, message.topic_node, std::move(job->key), *verifier_);
     lock.lock();

@@ -7,7 +7,8 @@
 
 namespace dunlin::runtime {
 
-// Converts the contents of a store into the start state of a replica; neither knows the other.
+// Converts the contents of a store into the start state of a replica, so that storage and
+// replication stay independent.
 inline replication::ReplicaStart replica_start(storage::LogStore::Contents contents) {
   replication::ReplicaStart start{contents.epoch,
                                   std::move(contents.logs),

@@ -41,8 +41,8 @@ SplitWrite::SplitWrite(Write write, const storage::Placement& placement, std::si
   for (const Sighting& sighting : write.sightings)
     part(placement.of(sighting.node)).sightings.push_back(sighting);
   if (!write.refused.empty()) part(0).refused = std::move(write.refused);
-  // The first shard has the quarantine. When another shard stores the segment, the entry leaves the
-  // quarantine at the next look, because two files share no transaction.
+  // The first shard has the quarantine, and two files share no transaction. So a segment that
+  // another shard stores leaves the quarantine only at the next check.
   const bool all_in_first =
       std::all_of(shard_of_.begin(), shard_of_.end(), [](std::size_t shard) { return shard == 0; });
   if (!write.settled.empty() && all_in_first) part(0).settled = std::move(write.settled);

@@ -13,8 +13,8 @@ namespace dunlin::runtime {
 
 namespace {
 
-constexpr auto kPause =
-    std::chrono::minutes(15);  // each pass rewrites the present day of every field
+// The pause is long, because each pass rewrites the current day of every field.
+constexpr auto kPause = std::chrono::minutes(15);
 constexpr int kPassesPerReport = 4;
 
 }  // namespace

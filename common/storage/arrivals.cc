@@ -11,7 +11,7 @@ namespace dunlin::storage {
 namespace {
 
 constexpr const char* kKey = "arrivals";
-constexpr std::int64_t kPrecision = 8;  // the error of an age is at most this part of it
+constexpr std::int64_t kPrecision = 8;  // ages are exact to 1/8
 
 }  // namespace
 

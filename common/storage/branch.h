@@ -15,8 +15,8 @@ struct Difference {
   Hash coming{};
 };
 
-// Returns the first entry, or the state before it, that has different hashes in the stored segment
-// and in `coming`. Errors: `corrupt` when the segment does not read back.
+// Returns the first entry whose hash differs between the stored segment and `coming`. Also compares
+// the hash before their first shared entry. Returns `corrupt` when the segment does not read back.
 Result<std::optional<Difference>> first_difference(ByteView stored, const EntryHashes& coming);
 
 // Returns the segment to store when the branch of `coming` wins: `coming`, preceded by the entries

@@ -22,7 +22,7 @@ std::uint64_t body_bytes(const StoredSpan& span) {
   return span.bytes - std::min(span.bytes, kFixedBytes);
 }
 
-// Merging does not change the weight of entries, but it changes their bytes.
+// Returns a measure of a segment's size that merging does not change, unlike its encoded bytes.
 std::uint64_t weight(const StoredSpan& span) {
   return span.readings + span.entries();
 }
@@ -134,7 +134,8 @@ std::vector<std::size_t> contained(std::span<const StoredSpan> spans) {
 }
 
 void CompactionQueue::add(const LogId& log, std::uint64_t segments, std::uint64_t bytes) {
-  // The last process merged these segments as far as it paid off, unless all are small.
+  // Assume that the previous run compacted this log, unless it has many segments of small average
+  // size.
   const bool worthwhile = segments >= fan_in_ && bytes / segments < kSmallBytes;
   if (!worthwhile) return;
   marks_[log] = {};

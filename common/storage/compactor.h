@@ -21,14 +21,14 @@ class Compactor {
       : policy_(std::move(policy)), queue_(policy_.fan_in) {}
   Result<void> prepare(Connection& db);
 
-  // The store reports its other work through these functions.
+  // The store calls these functions to tell the compactor how its logs change.
   void opened(const LogId& log, std::uint64_t segments, std::uint64_t bytes) {
     queue_.add(log, segments, bytes);
   }
   void committed(const Changes& changes, std::span<const WriteOutcome> outcomes);
   // Notes that the store listed the segments up to `last` for a Release. A Release names whole
-  // segments, so the compactor leaves these alone for the next 64 commits. A later Release may
-  // delete less; the next listing then names the rest.
+  // segments, so the compactor leaves these alone for the next 64 commits. A Release that comes
+  // even later may miss merged segments; the next listing includes them.
   void listed(const LogId& log, Seq last) {
     Listed& known = listed_[log];
     const Seq before = commits_ < known.until_commit ? known.last : 0;  // of an earlier listing
@@ -44,7 +44,7 @@ class Compactor {
   struct Replacement {
     std::vector<StoredSpan> gone;
     StoredSpan into;                      // replaced by `merged`; the segment that arrived last
-    std::optional<SegmentRecord> merged;  // nothing: other segments contain those that go
+    std::optional<SegmentRecord> merged;  // empty if other segments already contain all of `gone`
   };
   // Returns the next replacement in the due log, whose table row has the id `row`. Returns nothing
   // when this look is over; other logs may be due. Leaves segments that do not read back as they

@@ -20,7 +20,7 @@ struct Salvage {
 
 // The stored state from which the replica starts.
 struct Contents {
-  Epoch epoch;  // of this database: from its creation or a later commit
+  Epoch epoch;  // the current epoch of this database
   std::vector<LogState> logs;
   std::vector<KnownNode> nodes;
   std::vector<Define> own_streams;  // of this epoch

@@ -38,8 +38,8 @@ struct FeedCursor {
 //
 // A revocation also ends a log earlier than before; Catalog::Log::last says where.
 
-// How often entries of a log gave way to those of another branch. If `times` differs from the
-// cursor's number, taken entries beyond `kept` may be gone, and others may have their numbers.
+// Counts how often another branch replaced entries of a log. If `times` differs from the cursor's
+// count, entries after `kept` may have been deleted or replaced since the consumer took them.
 struct Rollbacks {
   std::uint64_t times = 0;
   Seq kept = kSeqMax;  // entries up to this number were never replaced

@@ -87,11 +87,12 @@ Result<std::size_t> forget_logs(const std::string& path, const NodeId& self,
   DUNLIN_TRY(check_schema(db, path, "main"));
   DUNLIN_ASSIGN(const std::string own, read_meta(db, "own_nodes"));
   DUNLIN_ASSIGN(const std::string former, read_meta(db, "interest"));
-  // The file may hold the only copy of what a former key wrote.
+  // Delete nothing if the node's key is new to this file, which may hold the only copy of a former
+  // key's logs.
   if (own.find(self.to_string()) == std::string::npos || former == interest) return std::size_t{0};
   DUNLIN_TRY(db.execute("PRAGMA synchronous = FULL"));
-  // Debian's SQLite would overwrite all deleted data with zeros, and move those from the WAL in one
-  // step.
+  // Debian's SQLite overwrites deleted data with zeros by default, which would cause one long
+  // checkpoint.
   DUNLIN_TRY(db.query_integer("PRAGMA secure_delete = FAST"));
   db.on_progress(std::move(on_progress));
   DUNLIN_ASSIGN(const std::vector<std::int64_t> logs, find(db, own, unwanted));

@@ -114,7 +114,7 @@ Result<void> LogStore::load_own_control(const LogRow& row, Contents& contents) {
           contents.own_anchors.push_back(*anchor);
         const auto* lost = std::get_if<Lost>(&op);
         if (lost == nullptr) continue;
-        // Each declaration repeats the earlier ones, so the largest is complete.
+        // Each declaration of loss includes the earlier ones, so keep the largest.
         auto& known = contents.own_lost;
         const auto same = std::find_if(known.begin(), known.end(), [&](const Lost& other) {
           return other.epoch == lost->epoch && other.track == lost->track;

@@ -160,7 +160,7 @@ Result<std::vector<WriteOutcome>> LogStore::commit(const Changes& changes) {
   std::map<LogId, LogRow> changed;
   Result<std::vector<WriteOutcome>> outcomes = write(changes, changed);
   if (!outcomes.ok() && outcomes.error().code == Errc::storage_full) {
-    // The WAL file may have been full. A checkpoint moves it into the database, so it starts again.
+    // The WAL may have been full. Retry after a checkpoint, which lets SQLite reuse the WAL file.
     changed.clear();
     epoch_ = former;
     DUNLIN_TRY(db_.query_integer("PRAGMA wal_checkpoint(PASSIVE)"));
@@ -348,8 +348,8 @@ Result<bool> LogStore::wins(const LogRow& row, const SegmentRecord& segment,
     DUNLIN_ASSIGN(const std::optional<Hash> coming, hash_in(*segment.bytes, end->last));
     if (coming == end->hash) return true;
   }
-  // If the stored branch lacks the differing entry, nobody can compare the hashes. The coming
-  // branch then wins, because it has more there; this may change when more of the other arrives.
+  // The lower hash wins. If the differing entry is not stored, the incoming branch wins for now;
+  // that may change when more of the stored branch arrives.
   DUNLIN_ASSIGN(const std::vector<StoredSegment> parts,
                 read_row(row.id, {parting.seq, parting.seq}, 0));
   return parts.empty() || parting.coming < parting.stored;
@@ -365,7 +365,7 @@ Result<std::optional<SegmentRecord>> LogStore::winner(const LogRow& row,
   if (left != nullptr && *left != info.before) return won;
   DUNLIN_ASSIGN(const bool wins_here, wins(row, segment, parting));
   if (!wins_here) return won;
-  // The earliest segment that holds the first entry contains all entries before it.
+  // Join with the earliest stored segment that holds the winner's first entry.
   select_earliest_.bind(1, row.id).bind(2, stored(earliest_with(info.first)));
   DUNLIN_ASSIGN(const bool around, select_earliest_.bind(3, stored(info.first)).step());
   if (!around) return std::optional(segment);
@@ -374,16 +374,16 @@ Result<std::optional<SegmentRecord>> LogStore::winner(const LogRow& row,
   return record;
 }
 
-// Returns nothing for an entry that is not stored, unless a run ends there.
+// Returns the hash of an entry that is stored or ends a run; otherwise returns nothing.
 Result<std::optional<Hash>> LogStore::hash_at(const LogRow& row, Seq seq) {
   if (const Hash* end = row.state.hash_after(seq)) return std::optional(*end);
   DUNLIN_ASSIGN(const std::vector<StoredSegment> found, read_row(row.id, {seq, seq}, 0));
   return found.empty() ? std::optional<Hash>() : hash_in(found.front().bytes, seq);
 }
 
-// Moves the losing branch to `forks` and deletes it from the log. It may have been acknowledged, so
-// we keep as many whole segments as there is room for. Segments that end before the branches part
-// are equal in the winner and can go.
+// Moves the losing branch from the log to `forks`. Keeps as many whole segments as fit, because
+// they may have been acknowledged. Drops segments that end before the fork, because the winner has
+// the same entries.
 Result<void> LogStore::set_aside(LogRow& row, Seq from, const SegmentInfo& winner, Seq parting) {
   DUNLIN_ASSIGN(Statement select, db_.prepare("SELECT first, last, body FROM segments"
                                               " WHERE log = ?1 AND first >= ?2 AND last >= ?3"));
@@ -630,7 +630,7 @@ Result<void> LogStore::pass(Duration running, Duration spacing) {
 
 Result<std::vector<OldSegment>> LogStore::collect_oldest(const LogRow& row, const Oldest& what) {
   constexpr std::size_t kOldestMax = 4096;
-  constexpr std::size_t kYoungMax = 16;  // a backlog arrives later than live segments
+  constexpr std::size_t kYoungMax = 16;  // young segments to skip, since a backlog arrives late
   std::vector<OldSegment> found;
   std::size_t young = 0;
   std::uint64_t total = 0;
@@ -672,8 +672,8 @@ Result<std::vector<OldSegment>> LogStore::collect_oldest(const LogRow& row, cons
 
 Result<std::vector<OldSegment>> LogStore::first_arrived(std::uint64_t bytes_min,
                                                         std::optional<Track> track, Duration age) {
-  // First count how much each log has among the first arrivals. Then take that much from the front
-  // of each log, because a log can only lose its oldest entries.
+  // First count each log's bytes among the segments that arrived first. Then take that many bytes
+  // from the front of each log, because a log can only lose its oldest entries.
   std::map<std::int64_t, std::uint64_t> shares;
   select_first_arrived_.bind(1, track ? stored(track->value) : -1);
   std::uint64_t total = 0;

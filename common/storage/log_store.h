@@ -47,8 +47,8 @@ class LogStore {
                                std::optional<Salvage>* salvage);
   // Makes the next open() check the whole file, whatever its size, by creating "<path>.suspect".
   static void suspect(const std::string& path);
-  // Reads the next segments, up to `bytes_max` bytes but at least one, round and round, to find
-  // silent disk errors. Returns `corrupt` when a segment is not as it was stored.
+  // Checks the next segments for silent disk errors: up to `bytes_max` bytes, but at least one.
+  // Starts over after the last segment. Returns `corrupt` when a segment has changed.
   Result<void> scrub(std::uint64_t bytes_max);
 
   // Moves committed pages from the WAL into the database file and empties the WAL. Returns

@@ -30,7 +30,7 @@ constexpr const char* kRoom = ".room";
 constexpr std::uint64_t kWalIndexBytes = 64 * 1024;  // the -shm file and its directory entry
 constexpr std::uint64_t kFrameHeader = 24;           // of each page in a WAL
 constexpr std::uint64_t kCommitPages = 16;           // a WAL may exceed its bound by one commit
-constexpr std::uint64_t kGrowShare = 4;  // a database file grows by this part of the WAL's bound
+constexpr std::uint64_t kGrowShare = 4;  // a database file grows in steps of 1/4 of the WAL's bound
 
 bool has_room_for_copy(const std::string& path) {
   std::error_code error;
@@ -100,7 +100,7 @@ void write_ahead(const std::string& path, std::uint64_t bytes, bool in_part = fa
   for (auto at = static_cast<std::uint64_t>(end); at < bytes;) {
     const auto size = static_cast<std::size_t>(std::min<std::uint64_t>(zeros.size(), bytes - at));
     const ssize_t written = ::pwrite(file.get(), zeros.data(), size, static_cast<off_t>(at));
-    if (written <= 0) {  // no room: leave it to others
+    if (written <= 0) {  // the disk is full
       if (!in_part) std::ignore = ::ftruncate(file.get(), end);
       return;
     }

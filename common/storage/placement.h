@@ -18,7 +18,7 @@ class Placement {
   struct Options {
     NodeId self;
     std::optional<NodeId> authority = {};
-    std::size_t spread = 1;  // new nodes use the first so many shards
+    std::size_t spread = 1;  // number of shards that take new nodes
   };
   using Found = std::pair<NodeId, std::uint8_t>;
 

@@ -42,8 +42,9 @@ Result<void> forget_restatement(Connection& db, const LogId& log) {
   return erase.bind(1, std::string_view(key)).run();
 }
 
-// Returns all entries before the segments that hold `keep`, because only whole segments can go.
-// Returns nothing if these segments begin the log, or if no segment holds `keep`.
+// Returns a Release of all entries before the segments that hold `keep`, because only whole
+// segments can be deleted. Returns nothing if these segments begin the log, or if no segment holds
+// `keep`.
 Result<std::optional<Release>> release_before(LogStore& store, const LogId& log, Seq keep) {
   while (keep > 1) {
     DUNLIN_ASSIGN(const std::vector<StoredSegment> around, store.read(log, {keep, keep}, ~0ULL));

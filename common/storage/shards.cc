@@ -44,7 +44,7 @@ Result<void> tell_all(std::vector<LogStore>& stores, std::vector<Contents>& cont
   return {};
 }
 
-// Joins the contents of all shards. Fields that only the first shard needs come from there.
+// Joins the logs, nodes and forks of all shards. All other fields come from the first shard.
 Contents join(std::vector<Contents> contents) {
   Contents all = std::move(contents.front());
   const auto append = [](auto& to, auto& from) {

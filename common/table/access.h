@@ -6,8 +6,8 @@ namespace dunlin::table {
 
 enum class Role : std::uint8_t { agent, gateway, fleet_operator };
 
-// The log that a change comes from, and what its node may do. The caller knows this from the node's
-// certificate, and must say the same for an entry on every node.
+// The log that a change comes from, and the rights of its node. The caller takes the rights from
+// the node's certificate. Every node must use the same rights for a given entry.
 struct Author {
   LogId log;
   Role role = Role::agent;
@@ -19,9 +19,9 @@ struct Author {
 Result<void> may_write(const TableDefinition& table, const Author& author, const NodeId& node,
                        const std::vector<Value>& key);
 
-// Returns the stamp of a row's cells in a change that was made at `time`. It is later than all that
-// the author had seen in the row, unless that was the last possible stamp. Versions count by
-// themselves, and gateways may beat all others.
+// Returns the stamp for a row's cells in a change made at `time`. The stamp is later than any that
+// the author had seen in the row, up to the greatest possible stamp. With RowRule::versions it is a
+// version number. With RowRule::gateways, a gateway's stamp exceeds every agent's.
 UtcMicros stamp_of(const TableDefinition& table, Role role, UtcMicros time, const Change::Row& row);
 
 }  // namespace dunlin::table

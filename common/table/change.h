@@ -14,9 +14,9 @@ namespace dunlin::table {
 struct Change {
   struct Cell {
     std::uint32_t column = 0;  // an index into Part::columns; cells are in this order
-    Value value;               // of a counter: the total of the log
+    Value value;               // for a counter: the total that this log has added
     UtcMicros time = 0;        // in a restatement only
-    std::int64_t added = 0;    // to a counter by this change; 0 in a restatement
+    std::int64_t added = 0;    // what this change adds to a counter; 0 in a restatement
     bool operator==(const Cell&) const = default;
   };
   struct Row {
@@ -42,7 +42,7 @@ struct Change {
   };
 
   UtcMicros time = 0;             // of the write (stamp_of()); 0 only in a restatement
-  std::optional<LogId> restates;  // the log whose changes this one says again
+  std::optional<LogId> restates;  // the log whose changes this restatement repeats
   std::vector<Defined> definitions;
   std::vector<Part> parts;
   bool operator==(const Change&) const = default;

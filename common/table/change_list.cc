@@ -4,13 +4,14 @@ namespace dunlin::table {
 
 namespace {
 
-// The number of a line is that of the line before, plus its size. So numbers also limit the bytes.
-constexpr std::int64_t kLineBytes = 64;  // without the rows
+// A line's number is the previous line's number plus the new line's size. So the difference of two
+// numbers measures the bytes between them.
+constexpr std::int64_t kLineBytes = 64;  // size of a line without its rows
 constexpr std::int64_t kListBytesMax = 8 << 20;
 constexpr std::int64_t kTrimEach = 256 << 10;
 constexpr std::size_t kRowsBytesMax = 64 << 10;  // of one line
 
-// [name, value, name, value, ...], or nothing if there was no row.
+// Encodes a row as [name, value, name, value, ...]. An absent row gives no bytes.
 void encode_row(const Table& table, const std::vector<Value>& key, const std::vector<Value>* values,
                 Bytes& out) {
   out.clear();
@@ -31,7 +32,7 @@ void encode_row(const Table& table, const std::vector<Value>& key, const std::ve
 
 Result<void> ChangeList::begin(std::uint32_t mark, UtcMicros now) {
   mark_ = mark;
-  // Line 0 has the time when the file was created. If the clock was ahead then, it is corrected.
+  // Line 0 holds the file's creation time. Lower that time if it lies in the future.
   DUNLIN_ASSIGN(storage::Statement created,
                 db_->prepare("INSERT INTO dunlin_changes(number, time) VALUES(0, ?1)"
                              " ON CONFLICT DO UPDATE SET time = min(time, ?1)"));
@@ -40,7 +41,7 @@ Result<void> ChangeList::begin(std::uint32_t mark, UtcMicros now) {
   DUNLIN_ASSIGN(newest_, db_->query_integer("SELECT max(number) FROM dunlin_changes"));
   DUNLIN_ASSIGN(insert_,
                 db_->prepare("INSERT INTO dunlin_changes VALUES(?1, ?2, ?3, ?4, ?5, ?6, ?7)"));
-  return insert("", {}, {}, 0, now);  // a line to begin after
+  return insert("", {}, {}, 0, now);  // gives the first cursor a line to point to
 }
 
 Result<void> ChangeList::add(const Table& table, const std::vector<Value>& key,

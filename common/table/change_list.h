@@ -11,11 +11,11 @@ class ChangeList {
  public:
   explicit ChangeList(storage::Connection& db) : db_(&db) {}
 
-  // Lists all changes from now on. `mark` is a random number that names the lines of this session:
-  // a power failure may undo the last lines, and others then get their numbers.
+  // Lists all changes from now on. `mark` is a random number that identifies this session's lines.
+  // Cursors need it because line numbers may be reused after a power failure.
   Result<void> begin(std::uint32_t mark, UtcMicros now);
-  // Returns whether a change was made after the file was created. Earlier ones are a newcomer's
-  // backlog: use add_reset() for them.
+  // Returns whether a change was made after the file was created. For earlier changes, which a new
+  // node catches up on, call add_reset() instead of add().
   bool is_news(UtcMicros time) const { return time >= since_; }
 
   // Adds the change of a row; `before` or `after` is null if there was no row. `log` is the local

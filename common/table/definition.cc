@@ -24,7 +24,7 @@ bool is_digit(char c) {
   return c >= '0' && c <= '9';
 }
 
-// Returns whether a name ends like those that a schema gives to definitions without their own name.
+// Returns whether a name ends like the id suffix that Schema appends when two names collide.
 bool ends_like_an_id(std::string_view name) {
   if (name.size() < kIdDigits + 2 || name[name.size() - kIdDigits - 1] != '_') return false;
   return std::all_of(name.end() - kIdDigits, name.end(),
@@ -49,7 +49,7 @@ Result<void> check_name(std::string_view name) {
 Result<void> check_exact(const ColumnDefinition& column) {
   const Value& fallback = column.fallback;
   if (column.type == Type::any && fallback.kind == Value::Kind::real) {
-    // Earlier rows would have 1 where later ones have 1.0.
+    // Rows from before ALTER TABLE would read a DEFAULT of 1.0 as the integer 1.
     return invalid(column.name + ": a DEFAULT with a decimal point needs the type REAL");
   }
   if (fallback.kind == Value::Kind::text &&
@@ -157,7 +157,7 @@ struct Encoder {
 template <typename Enum>
 Result<void> read_enum(CborReader& r, Enum& out, Enum last) {
   DUNLIN_ASSIGN(const std::uint64_t value, r.uint());
-  // A later version may know the number, so this is no mistake of the sender.
+  // An unknown value may come from a later version, so it does not count as malformed.
   if (value > static_cast<std::uint64_t>(last)) return r.error(Errc::unsupported, "a later rule");
   out = static_cast<Enum>(value);
   return {};

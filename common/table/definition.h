@@ -58,31 +58,31 @@ struct IndexDefinition {
 using Definition = std::variant<TableDefinition, ColumnDefinition, IndexDefinition>;
 
 DefinitionId id_of(const Definition& definition);
-// Returns `invalid_argument` with the reason if the definition breaks a rule of its own.
+// Checks a definition without regard to the schema. Returns `invalid_argument` with the reason.
 Result<void> check_definition(const Definition& definition);
 void encode_definition(CborWriter& writer, const Definition& definition);
-// Checks the definition, too.
+// Decodes a definition and checks it with check_definition().
 Result<Definition> decode_definition(CborReader& reader);
 
 // Returns whether a column may hold the value.
 bool fits(Type type, const Value& value);
-// Returns whether a key may have the value: neither null, nor a real in a column of any type, where
-// SQLite takes 1 and 1.0 for one key.
+// Returns whether a key column may hold the value. Refuses null. Also refuses reals for Type::any,
+// because SQLite treats 1 and 1.0 as the same key.
 bool fits_key(Type type, const Value& value);
 std::string_view to_string(Type type);  // the type's name in SQL
 
-// A table that exists, as far as SQL about it needs to know it.
+// Describes an existing table, for parsing statements that refer to it.
 struct KnownTable {
   DefinitionId id = 0;
   std::string name;
-  std::vector<std::string> columns;  // with those of the key
+  std::vector<std::string> columns;  // including the key columns
 };
 
 // Returns the statements of a text, without semicolons and without comments around them.
 std::vector<std::string_view> split_statements(std::string_view sql);
 
 // Parses CREATE TABLE, CREATE INDEX or ALTER TABLE ... ADD COLUMN. The words COUNTER, MAX and MIN
-// in a column's type choose its rule. After the closing parenthesis of a table may stand `WRITERS
+// in a column's type choose its rule. A table's closing parenthesis may be followed by `WRITERS
 // gateways|operator|owner` and `MERGE versions|gateways`. Returns `invalid_argument` with the
 // reason for SQL that cannot merge.
 Result<std::vector<Definition>> parse_definitions(std::string_view sql,

@@ -6,7 +6,7 @@ namespace dunlin::table {
 
 namespace {
 
-// When a row took the value of a UNIQUE: the latest stamp in its columns.
+// Returns when a row got its value in a UNIQUE index: the latest stamp of the indexed columns.
 Stamp claim_of(const Table& table, const IndexDefinition& unique, RowState& state,
                const MergeRules& rules) {
   Stamp claim;
@@ -185,7 +185,8 @@ Result<void> Folder::list_losses(const Table& table, const std::vector<Value>& k
   return {};
 }
 
-// The row that took a UNIQUE value first holds it, on every node. Lists the others.
+// Lists conflicts among rows with the same UNIQUE value. On every node, the row that had the value
+// first wins.
 Result<void> Folder::list_twins(Table& table, const std::vector<Value>& key, RowState& state) {
   for (std::size_t i = 0; i < table.unique.size(); ++i) {
     DUNLIN_ASSIGN(const auto twins, store_.twins(table, i, key));

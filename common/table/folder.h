@@ -21,7 +21,7 @@ class Folder {
 
   // Folds all rows of a change or none. Errors are those of the storage.
   Result<Outcome> fold(const ChangeBytes& bytes);
-  std::uint64_t rows() const { return rows_; }  // changed so far
+  std::uint64_t rows() const { return rows_; }  // number of rows changed so far
   // Returns the number of changes, definitions and rows, also of changes that were not folded.
   std::uint64_t looked_at() const { return looked_at_; }
   bool defined() const { return defined_; }  // whether a definition was new
@@ -49,12 +49,12 @@ class Folder {
 
   Store& store_;
   const Author& author_;
-  std::uint32_t log_ = 0;            // whose writes the present change has
+  std::uint32_t log_ = 0;            // local number of the log whose writes are being folded
   std::optional<Epoch> moved_from_;  // of the present change
   std::deque<Value> totals_;         // for MovedTotals::before of the present row
   std::uint64_t rows_ = 0, looked_at_ = 0;
   bool defined_ = false;
-  std::set<std::uint32_t> outdated_;  // numbers of tables with changes that are no news
+  std::set<std::uint32_t> outdated_;  // tables that got a reset in the change list
 };
 
 }  // namespace dunlin::table

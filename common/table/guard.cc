@@ -4,11 +4,11 @@ namespace dunlin::table {
 
 namespace {
 
-// Between two looks at a running statement. One operation may take milliseconds, if it works on a
-// long text.
+// SQLite operations between two checks of a running statement. One operation on a long text may
+// take milliseconds.
 constexpr int kOperationsEach = 100;
 constexpr int kValueBytesMax = 32 << 20;
-constexpr int kPatternBytesMax = 100;  // LIKE may compare all of it with each byte of a text
+constexpr int kPatternBytesMax = 100;             // LIKE may take pattern length times text length
 constexpr sqlite3_int64 kRecordedMax = 16 << 20;  // bytes of recorded changes
 
 constexpr const char* kOnlyRows =
@@ -52,7 +52,7 @@ const char* Guard::refuse(int action, std::string_view first, std::string_view s
     case SQLITE_DELETE:
       // json_each() asks for this permission but writes nothing. SQLite refuses real updates.
       if (action == SQLITE_UPDATE && first == "sqlite_master") return nullptr;
-      if (first.starts_with("sqlite_")) return kOnlyRows;  // a definition begins like this
+      if (first.starts_with("sqlite_")) return kOnlyRows;  // a schema change writes here first
       return internal || first == "conflicts" ? "this table is read-only" : nullptr;
     case SQLITE_PRAGMA:
       // The session extension reads the columns of tables while a user's statement runs.

@@ -22,10 +22,10 @@ class Guard {
   // Watches the connection, which must not outlive the guard, and limits the size of its values.
   void install(sqlite3* db);
 
-  // Statements are a user's until leave(). `session` records their changes.
+  // Treats all statements as a user's until leave(). `session` records their changes.
   void enter(sqlite3_session* session);
   void leave() { session_ = nullptr; }
-  // Returns the error of a user's statement with the reason of the guard, if it had one.
+  // Returns the guard's reason if the guard stopped the statement, and otherwise `error`.
   Error explain(const Error& error) const { return reason_.value_or(error); }
 
  private:

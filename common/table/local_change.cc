@@ -21,7 +21,7 @@ constexpr const char* kLastStamp =
     "another node wrote this row with the last possible time; delete it, and insert it again in"
     " another write";
 
-// Puts the columns that the rows use into the part, and refers to them there.
+// Lists the used columns in Part::columns, and renumbers the cells to index that list.
 void name_columns_of(Change::Part& part, const Table& table) {
   std::vector<std::uint32_t> place(table.columns.size(), 0);
   for (const Change::Row& row : part.rows) {
@@ -57,7 +57,7 @@ Result<void> LocalChange::read(ByteView changeset) {
     DUNLIN_TRY(read_row(made));
   }
   for (const Row& row : rows_) DUNLIN_TRY(check(row));
-  // Rows near each other in the tables' files are near each other here.
+  // Sort the rows, so that consecutive rows touch neighbouring database pages.
   std::sort(rows_.begin(), rows_.end(), [](const Row& a, const Row& b) {
     return a.table != b.table ? a.table->number < b.table->number : a.key_cbor < b.key_cbor;
   });
@@ -137,8 +137,8 @@ Result<void> LocalChange::check(const Row& row) const {
     return refused(Errc::invalid_argument, table, row.key, "text must be UTF-8");
   }
   if (table.definition.rule != RowRule::gateways || self_.role != Role::agent) return {};
-  // The write would lose on every node, so it must not succeed here. Deletes and new extremes win,
-  // and a counter loses only to what this node wrote as a gateway.
+  // Refuse an agent's write that would lose to a gateway's on every node. Deletes and MAX or MIN
+  // columns never lose that way. A counter loses only if this node wrote it earlier as a gateway.
   for (const CellState& cell : row.state.cells) {
     if (cell.stamp.time < kGatewayStamps) continue;
     const auto loses = [&](const Write& write) {
@@ -256,7 +256,7 @@ std::optional<Value> LocalChange::stamp_cell(Row& row, const Write& write, const
   return write.after;
 }
 
-// Undoes a write that was no new extreme.
+// Undoes a write to a MAX or MIN column that did not beat the stored value.
 Result<void> LocalChange::put_back(Row& row, const std::vector<const Write*>& writes) {
   for (const Write* write : writes) row.after[write->column] = write->before;
   return store_.write_values(*row.table, row.key, row.after, row.state);

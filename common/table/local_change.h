@@ -35,7 +35,7 @@ class LocalChange {
   Result<void> read_row(sqlite3_changeset_iter* iterator);
   Result<void> check(const Row& row) const;
   Result<void> check_unique(const Row& row);
-  // Stamps a row and writes its state. Returns false if nothing is left to say.
+  // Stamps a row and writes its state. Returns false if the row has no change to replicate.
   Result<bool> stamp(Row& row, UtcMicros now, Change::Row& out);
   // Stamps one cell and returns its value for the change; nothing if the present value stays.
   std::optional<Value> stamp_cell(Row& row, const Write& write, const Stamp& stamp, UtcMicros seen);

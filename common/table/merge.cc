@@ -44,7 +44,7 @@ class RowMerge {
   }
 
  private:
-  // Writes that a delete overtook.
+  // Lists incoming writes that lost to a concurrent delete of the row.
   void list_late_cells() {
     if (in_.restated || in_.generation % 2 == 0) return;
     const CellState* row = state_.cells.empty() ? nullptr : &state_.cells.front();
@@ -179,8 +179,9 @@ bool merge_row(const MergeRules& rules, const IncomingRow& in, RowState& state,
   return RowMerge(rules, in, state, values, losses).run();
 }
 
-// The generation, and for each cell: column << 2 | has a total << 1 | has the stamp of the cell
-// before. Then the stamp, if it is another one, and the total.
+// Writes the generation, then the cells. A cell begins with column << 2 | has_total << 1 |
+// same_stamp. Its stamp follows unless it equals the previous cell's, and then its total unless
+// that is 0.
 Bytes encode_row_state(const RowState& state) {
   Bytes out;
   out.reserve(24 + 2 * state.cells.size());

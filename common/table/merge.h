@@ -32,10 +32,11 @@ struct RowState {
   std::vector<CellState> cells;  // ordered by column, then by log
 
   bool exists() const { return generation % 2 == 1; }
-  // Returns a stamp that none of the row exceeds; 0 without one. Agents' times count like those of
-  // gateways once a gateway has written to the row.
+  // Returns an upper bound on the row's stamps, or 0 if it has none. This is the latest time of any
+  // cell, plus kGatewayStamps if any cell has that offset.
   UtcMicros latest() const;
-  // Returns the cell of a column, or that of one log for a counter; adds it when it is absent.
+  // Both return the cell of a column; for a counter, pass the log. If the cell is absent, find()
+  // returns null and cell() adds it.
   CellState* find(std::uint32_t column, const std::uint32_t* log = nullptr);
   CellState& cell(std::uint32_t column, const std::uint32_t* log = nullptr);
   std::int64_t sum(std::uint32_t column) const;  // of all totals; wraps around
@@ -49,9 +50,10 @@ inline std::int64_t counter_difference(std::int64_t a, std::int64_t b) {
   return static_cast<std::int64_t>(static_cast<std::uint64_t>(a) - static_cast<std::uint64_t>(b));
 }
 
-// Totals in moved changes include what the former log had counted before its branches parted. So a
-// counter has two cells for the changes that moved from one epoch into a log: the total after the
-// last change, and the negative total before the first. These ids stand for the two cells.
+// After a fork, changes move from the losing branch into a new log. Their counter totals include
+// amounts from before the fork, which must not count twice. So a counter gets two cells: the total
+// after the last moved change, and the negated total before the first. These ids name the two
+// cells.
 struct MovedTotals {
   LogId after, before;
 };
@@ -72,14 +74,14 @@ struct IncomingCell {
   std::size_t column = 0;  // an index into MergeRules::columns
   const Value* value = nullptr;
   UtcMicros time = 0;
-  std::uint32_t log = 0;  // that of the row, or one of MovedTotals
+  std::uint32_t log = 0;  // the row's log, or an id from MovedTotals
 };
 struct IncomingRow {
   std::uint32_t log = 0;
   std::uint64_t generation = 1;
   UtcMicros seen = 0;
-  bool restated = false;  // then nothing counts as concurrent
-  UtcMicros time = 0;     // of the row itself; 0 if the cells are all
+  bool restated = false;  // restated cells never count as conflicts
+  UtcMicros time = 0;     // stamp of the row itself; 0 if only cells are merged
   std::vector<IncomingCell> cells;
 };
 

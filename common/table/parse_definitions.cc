@@ -3,8 +3,8 @@
 #include "common/storage/sqlite.h"
 #include "common/table/definition.h"
 
-// SQLite parses the SQL in an empty database in memory, and PRAGMAs tell the result. A look at the
-// words finds what PRAGMAs do not tell, and our own words behind a table.
+// SQLite runs the SQL in an empty in-memory database, and we read the result with PRAGMAs. A scan
+// of the words finds clauses that PRAGMAs do not show, and our own WRITERS and MERGE clauses.
 
 namespace dunlin::table {
 
@@ -92,7 +92,7 @@ bool is(const std::vector<Word>& words, std::size_t at, std::string_view text) {
   return at < words.size() && !words[at].quoted && words[at].text == text;
 }
 
-// Takes our own words from behind the closing parenthesis, and blanks them in the SQL.
+// Parses the WRITERS and MERGE clauses after the closing parenthesis, and blanks them in the SQL.
 Result<void> take_suffix(std::string& sql, const std::vector<Word>& words, TableDefinition& table) {
   std::size_t at = words.size();
   while (at > 0 && !is(words, at - 1, ")")) --at;
@@ -202,7 +202,7 @@ struct TableInfo {
   std::vector<ColumnDefinition> columns;
 };
 
-// Reads the columns of a table; passes by those that are `known`.
+// Reads the columns of a table, except those in `known`.
 Result<TableInfo> read_table_info(Connection& db, const std::string& table,
                                   const std::vector<std::string>& known) {
   TableInfo info;
@@ -222,7 +222,8 @@ Result<TableInfo> read_table_info(Connection& db, const std::string& table,
     DUNLIN_ASSIGN(const Declared declared, read_type(std::string(select.text(1))));
     if (const std::int64_t position = select.integer(4); position > 0) {
       if (declared.rule != Rule::latest) return cannot_merge(name + ": a key has no merge rule");
-      // INSERT without names would otherwise put values into other columns than the user meant.
+      // Key columns must come first, or an INSERT without column names would fill the wrong
+      // columns.
       if (position != select.integer(6) + 1) {
         return cannot_merge(name + ": write the columns of the key first, and in its order");
       }

@@ -9,9 +9,10 @@
 
 namespace dunlin::table {
 
-// Makes the changes that say again what a node's log still decides: cells with their old stamps,
-// totals of counters, and deleted rows. Works in short steps, and the tables may change between
-// them. A restated cell that is out of date by then loses against the newer write.
+// Builds a restatement: changes that repeat all writes of a node's log that are still in effect.
+// These are cells with their old stamps, totals of counters, and deleted rows. Works in short
+// steps, and the tables may change between them. An outdated restated cell loses against the newer
+// write.
 class Restatement {
  public:
   Restatement(Store& store, const Author& self);

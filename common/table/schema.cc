@@ -15,8 +15,8 @@ using storage::stored;
 
 namespace {
 
-// Of all nodes together; SQLite allows 2,000 with the key. One node defines fewer (tables.cc), so
-// that the order of arrival does not matter.
+// Limit on the columns that all nodes together add to a table; SQLite allows 2,000 with the key.
+// Each node has a lower limit (tables.cc), so that the order of arrival does not matter.
 constexpr std::size_t kColumnsMax = 1900;
 
 std::string hex_id(DefinitionId id) {
@@ -39,7 +39,7 @@ Result<std::string> literal(storage::Connection& db, const Value& value) {
 
 std::string create_table(const std::string& name, const TableDefinition& table) {
   std::string columns, key;
-  // An id that is left out must be unique across nodes.
+  // An id that is generated because an INSERT omits it must be unique across nodes.
   const bool ids = table.key.size() == 1 && table.key[0].type == Type::integer;
   for (const TableDefinition::Key& part : table.key) {
     columns += in_quotes(part.name) + " " + std::string(to_string(part.type)) + " NOT NULL" +
@@ -126,7 +126,7 @@ Result<void> Schema::load() {
   }
 }
 
-// Looks at what a definition refers to.
+// Checks a column or index definition against its table.
 Result<void> Schema::check(const Definition& definition) {
   const auto* column = std::get_if<ColumnDefinition>(&definition);
   const auto* index = std::get_if<IndexDefinition>(&definition);
@@ -170,7 +170,7 @@ Result<bool> Schema::add(const Definition& definition, UtcMicros time) {
   DUNLIN_ASSIGN(const std::optional<UtcMicros> known, time_of(id));
   if (known && *known <= time) return false;
   if (!known) DUNLIN_TRY(check(definition));
-  // SQLite may refuse what passed the checks. Then nothing of the definition stays.
+  // SQLite may still refuse the definition. The savepoint then undoes all its effects.
   DUNLIN_TRY(db_->execute("SAVEPOINT definition"));
   const Result<void> done = known ? set_time(id, time) : make(definition, id, time);
   if (done.ok()) {

@@ -40,7 +40,7 @@ std::string column_list(const Table& table) {
   return sql.empty() ? "1" : sql;
 }
 
-// A time as people know it, without the offset of gateways' stamps.
+// Returns the UTC of a stamp, without the offset kGatewayStamps.
 UtcMicros plain_time(UtcMicros time) {
   return time >= kGatewayStamps ? time - kGatewayStamps : time;
 }
@@ -62,8 +62,8 @@ Result<std::unique_ptr<Store>> Store::open(const std::string& path) {
 }
 
 Result<void> Store::create() {
-  // A crash may undo the last transactions. They are then folded again, because the cursors go with
-  // them.
+  // A crash may undo the last transactions. It also undoes their cursor updates, so those entries
+  // are folded again.
   DUNLIN_TRY(db_.query_text("PRAGMA journal_mode = WAL"));
   DUNLIN_TRY(
       db_.execute("PRAGMA synchronous = NORMAL; PRAGMA cache_size = -8000;"
@@ -72,7 +72,7 @@ Result<void> Store::create() {
                   " PRAGMA wal_autocheckpoint = 2048; PRAGMA journal_size_limit = 8388608"));
   DUNLIN_ASSIGN(const std::int64_t version, db_.query_integer("PRAGMA user_version"));
   if (version > 3) return {Errc::unsupported, "tables.db is of a later version"};
-  // The caller then builds the file again from the logs.
+  // Report an old format as an error, so that the caller rebuilds the file from the logs.
   if (version > 0 && version < 3) return {Errc::corrupt, "tables.db is of an earlier version"};
   if (version == 0) {
     DUNLIN_ASSIGN(storage::Transaction transaction, storage::Transaction::begin(db_));

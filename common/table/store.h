@@ -57,7 +57,7 @@ class Store {
   // Adds a line to the table `conflicts`, which keeps the newest 10,000. Cuts long values.
   Result<void> add_conflict(const Conflict& conflict);
 
-  // Collects the events of the open transaction. An event that comes again counts once.
+  // Records an event of the open transaction. Ignores duplicates.
   void note(Event::Kind kind, const std::string& subject, const std::string& detail = {});
   std::vector<Event> take_events() { return std::exchange(events_, {}); }
 

@@ -16,9 +16,11 @@ namespace {
 
 constexpr const char* kBuiltIn = "CREATE TABLE kv(key TEXT PRIMARY KEY, value)";
 constexpr std::uint64_t kFoldRowsMax = 1000;  // in one transaction: some 10 ms
-constexpr std::size_t kOwnColumnsMax = 500;   // of a table to which this node may add another one
+// This node adds no column to a table that has this many.
+constexpr std::size_t kOwnColumnsMax = 500;
 
-// Other nodes may have made two definitions of one name. One node makes no second one.
+// Refuses a local definition whose name is taken. Only definitions from different nodes may share a
+// name.
 Result<void> check_own(Schema& schema, const Definition& definition) {
   if (const auto* table = std::get_if<TableDefinition>(&definition)) {
     const Table* known = schema.find_name(table->name);
@@ -99,7 +101,7 @@ Result<void> Tables::begin(Scope scope) {
   DUNLIN_ASSIGN(storage::Transaction transaction, storage::Transaction::begin(store_->db()));
   transaction_.emplace(std::move(transaction));
   scope_ = scope;
-  (void)store_->take_events();  // of a transaction that was rolled back
+  (void)store_->take_events();  // drop the events of a rolled-back transaction
   return {};
 }
 
@@ -112,7 +114,7 @@ Result<void> Tables::check_complete() const {
 void Tables::roll_back() {
   if (!transaction_) return;
   transaction_.reset();
-  if (scope_ == Scope::restatement) restating_ = {};  // it would lack this operation
+  if (scope_ == Scope::restatement) restating_ = {};  // abandon the incomplete restatement
   if (scope_ != Scope::structure) return;
   statements_.clear();
   (void)store_->reload();
@@ -131,7 +133,7 @@ Result<void> Tables::commit(Seq seq) {
   }
   if (done.ok()) done = transaction_->commit();
   if (!done.ok()) {
-    // Another write would build on rows without this one, and counters would lose it.
+    // Block writes until this entry is folded, or counters would lose its amounts.
     missed_ = seq;
     roll_back();
     return done;
@@ -189,7 +191,7 @@ Result<Change> Tables::apply_definitions(std::string_view sql, UtcMicros now) {
     for (const Definition& definition : definitions) {
       DUNLIN_TRY(check_own(schema, definition));
       DUNLIN_ASSIGN(const std::optional<UtcMicros> known, schema.time_of(id_of(definition)));
-      if (known) continue;  // no log would tell others of another time
+      if (known) continue;  // keep the time that other nodes know
       DUNLIN_TRY(schema.add(definition, change.time));
       change.definitions.push_back({definition, change.time});
     }
@@ -267,7 +269,7 @@ Result<void> Tables::fold_entries(const Author& author, std::span<const Entry> e
     }
     ++folded.next;
     if (const auto restatement = restatement_of(entry); restatement && !taken.contains(entry.seq)) {
-      // The entry stays in the log until the tables have the whole restatement.
+      // Take the last entry of a restatement only after all its earlier entries are folded.
       if (taken.first_absent(restatement->first) < entry.seq) continue;
       taken.insert({1, entry.seq});
       cursor.bytes = 0;

@@ -20,7 +20,7 @@ struct Sql {
   std::vector<Value> values = {};
 };
 
-// What a local write asks of the log.
+// The result of a local write, which the caller appends to the log.
 struct Written {
   std::optional<UnknownOp> op;  // to append to the own log; nothing if no row changed
   std::size_t rows = 0;
@@ -29,12 +29,12 @@ struct Written {
 // Says when a node restates its log. Both limits apply to the changes since the last restatement.
 struct RestatePolicy {
   std::uint64_t bytes_min = 256 << 10;
-  std::uint64_t times = 2;  // the size of a new restatement
+  std::uint64_t times = 2;  // as a multiple of the size of a new restatement
 };
 
 struct Folded {
-  IntervalSet taken;          // of the entries that were passed
-  std::uint64_t rows = 0;     // changed
+  IntervalSet taken;          // the offered entries that are now folded
+  std::uint64_t rows = 0;     // number of changed rows
   std::uint64_t refused = 0;  // changes that are malformed, or that the author may not make
   // Entries that need a definition of another log, or a later version of this program. They are not
   // taken. Offer them again once a fold, of any log, has `defined` something.
@@ -103,15 +103,16 @@ class Tables {
 
   // Returns what was folded of a log.
   Result<LogCursor> cursor(const LogId& log) { return store_->cursor(log); }
-  // Folds entries of a log, in one transaction with the log's cursor. Passes by entries that were
+  // Folds entries of a log, in one transaction with the log's cursor. Skips entries that were
   // folded before. `rollbacks` is FeedLog::rollbacks. Returns `revoked` if that number has changed:
   // a fold cannot be undone, so delete the file, open it again and fold all logs.
   Result<Folded> fold(const Author& author, std::uint64_t rollbacks,
                       std::span<const Entry> entries);
 
-  // Does one step to keep the own log small: first measures what the log still decides, and then
-  // writes a restatement if the policy says so. Handle the result like that of write(). Call it
-  // after each write, and again while restating() is true. Writes and folds may come in between.
+  // Does one step to keep the own log small: first measures the log's writes that are still in
+  // effect, and then writes a restatement if the policy says so. Handle the result like that of
+  // write(). Call it after each write, and again while restating() is true. Writes and folds may
+  // come in between.
   Result<Written> restate(const RestatePolicy& policy);
   bool restating() const { return restating_.pass != nullptr; }
 
@@ -135,7 +136,8 @@ class Tables {
 
   Author self_;
   OnEvent on_event_;
-  // Makes ids for rows without one. They grow with time, and hardly ever meet those of other logs.
+  // Generates ids for rows without one. The ids grow with time and rarely collide with those of
+  // other logs.
   struct Ids {
     std::uint64_t log = 0;  // 21 bits that stand for the own log
     UtcMicros now = 0;
@@ -155,7 +157,8 @@ class Tables {
   } restating_;
   std::optional<Seq> missed_;  // an own entry whose commit failed
   Scope scope_ = Scope::rows;  // of the transaction
-  std::map<std::string, storage::Statement, std::less<>> statements_;  // of users, by SQL
+  // Prepared statements of users, by their SQL text.
+  std::map<std::string, storage::Statement, std::less<>> statements_;
 };
 
 }  // namespace dunlin::table

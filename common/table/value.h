@@ -41,7 +41,7 @@ std::string to_text(const Value& value);
 // "...".
 Value shortened(Value value, std::size_t bytes_max);
 
-// Returns an integer as the real that a REAL column makes of it, and any other value as it is.
+// Converts an integer to a real, as a REAL column does. Returns other values unchanged.
 Value as_real(const Value& value);
 
 // Read a value from SQLite and pass one to a statement. The value must outlive the statement's run.

@@ -22,7 +22,7 @@ Error cannot_record(int code) {
   return {Errc::io, std::string("cannot record a write: ") + sqlite3_errstr(code)};
 }
 
-// A value that SQLite refuses is the statement's mistake.
+// Reports a value that SQLite refuses as a mistake in the user's statement.
 Error as_mistake(sqlite3* db, const Error& error) {
   const int code = sqlite3_extended_errcode(db);
   if ((code & 0xff) != SQLITE_CONSTRAINT) return error;

@@ -15,7 +15,7 @@ using ByteView = std::span<const std::uint8_t>;
 
 // Lower-case hexadecimal, two digits a byte.
 std::string to_hex(ByteView bytes);
-// The inverse; refuses odd lengths and anything but hex digits with `malformed`.
+// Decodes hexadecimal text. Returns `malformed` for an odd length or any other character.
 Result<Bytes> from_hex(std::string_view text);
 
 inline ByteView as_bytes(std::string_view text) {

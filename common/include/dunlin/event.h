@@ -8,16 +8,18 @@ namespace dunlin {
 
 // Something that happened at a node with tables; see SharedTables::on_event().
 struct Event {
-  // The comments name the subject. The local socket sends the numbers, so they never change.
+  // Each comment says what Event::subject holds. The numbers never change, because the local socket
+  // sends them.
   enum class Kind {
     peer_up,    // the id of a node that came within reach
     peer_down,  // the id of a node that the broker has lost
-    caught_up,  // the id of a gateway: this agent has all changes that it had when they met
-    change,     // a table whose rows changed; SharedTables::watch() returns the rows
-    conflict,   // a table in which a concurrent write lost; `conflicts` has both values
-    refused,    // the id of a node whose write was refused here
-    schema,     // the id of a node that added a table, a column or an index
-    error,      // no subject: the disk or the broker failed, or events were dropped
+    // The id of a gateway; this agent now has all changes that the gateway had when they met.
+    caught_up,
+    change,    // a table whose rows changed; SharedTables::watch() returns the rows
+    conflict,  // a table in which a concurrent write lost; `conflicts` has both values
+    refused,   // the id of a node whose write was refused here
+    schema,    // the id of a node that added a table, a column or an index
+    error,     // no subject: the disk or the broker failed, or events were dropped
   };
   Kind kind = Kind::error;
   std::string subject;

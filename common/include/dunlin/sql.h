@@ -9,7 +9,7 @@
 
 namespace dunlin {
 
-// An SQL value: NULL, INTEGER, REAL, TEXT (UTF-8 if its writer kept to that) or BLOB.
+// An SQL value: NULL, INTEGER, REAL, TEXT (normally UTF-8, but not checked) or BLOB.
 using SqlValue = std::variant<std::monostate, std::int64_t, double, std::string, Bytes>;
 using SqlValues = std::vector<SqlValue>;
 

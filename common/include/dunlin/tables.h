@@ -14,15 +14,15 @@ class Database;
 
 // What happened to one row in one transaction.
 struct RowEvent {
-  std::string cursor;  // to go on after this event
+  std::string cursor;  // pass it to watch() to continue after this event
   // {"id": cursor, "table", "kind", "before", "after", "node", "time"}; see common/doc/tables.md,
   // "Events".
   std::string json;
   bool reset = false;  // rows changed that are not listed: read the table again
 };
 struct RowEvents {
-  std::vector<RowEvent> events;  // at most some 256 KiB; ask again for more
-  std::string cursor;            // to go on after these events
+  std::vector<RowEvent> events;  // about 256 KiB at most; call watch() again for more
+  std::string cursor;            // pass it to watch() to continue after these events
 };
 
 // SQLite tables that the whole fleet shares. Every node may read and write them, also offline
@@ -49,8 +49,8 @@ class SharedTables {
 
   struct Written {
     std::size_t rows = 0;     // inserted, changed or deleted
-    std::uint64_t entry = 0;  // in the node's log for tables; 0: nothing changed
-    std::uint64_t epoch = 0;  // of that log
+    std::uint64_t entry = 0;  // sequence number in the node's log for tables; 0 if nothing changed
+    std::uint64_t epoch = 0;  // epoch of the log that has the entry
   };
   // Runs statements in one transaction: either INSERT, UPDATE and DELETE, or CREATE TABLE, CREATE
   // INDEX and ALTER TABLE. Returns once the change is durable on this node.
@@ -64,21 +64,21 @@ class SharedTables {
 
   // Returns how many gateways have signed that they store a write. A gateway counts itself.
   virtual Result<std::size_t> gateways_holding(const Written& written) = 0;
-  // Waits until so many gateways store a write, which takes about a second. After `timeout` the
-  // write still counts and replicates later, so do not repeat it.
+  // Waits until the given number of gateways store a write, which takes about a second. After
+  // `timeout` the write still counts and replicates later, so do not repeat it.
   Result<void> wait_for_gateways(const Written& written, std::size_t gateways,
                                  std::chrono::milliseconds timeout);
 
   // Returns the events of a table after a cursor, in the order of their commits, and does not wait.
-  // Cursors survive restarts. With an empty one, the only event is a `reset`: read the table then,
-  // and all later changes follow. Errors: `not_found` for an unknown table; `compacted` if events
-  // after the cursor were deleted, or tables.db was built again: begin with an empty cursor.
+  // Cursors survive restarts. An empty cursor gives a single `reset` event. Read the table after a
+  // reset; later calls return all later changes. Errors: `not_found` for an unknown table;
+  // `compacted` if events after the cursor were deleted, or tables.db was built again: begin with
+  // an empty cursor.
   virtual Result<RowEvents> watch(const std::string& table, const std::string& cursor);
-  // Sets the function that gets all later events; an empty one removes it. The former function does
-  // not run after this call. One thread of this object calls the function and does nothing else. So
-  // the function may block, and may use all calls but this one. If it is too slow, an `error` event
-  // says that events were dropped. After connect(), an `error` also tells that the program has
-  // ended, and another one that it runs again.
+  // Sets the callback for all later events; an empty callback removes it. The former callback does
+  // not run after this call. The callback has its own thread, so it may block and may call anything
+  // except on_event(). If it is too slow, an `error` event reports dropped events. After connect(),
+  // `error` events also report when the agent or gateway stops and when it runs again.
   virtual Result<void> on_event(OnEvent callback) = 0;
 
   // ---- Values under keys such as config/interval: the rows of the built-in table `kv`. ----
@@ -95,8 +95,8 @@ class SharedTables {
   // if they are long. Returns none at the end.
   Result<std::vector<std::string>> keys(const std::string& prefix, const std::string& after = {});
   // Puts the value, or deletes the key if there is no value, but only if `accepts` returns true for
-  // the present value. No other write of this node comes in between. Returns what `accepts` said.
-  // It may be called several times.
+  // the present value. No other write of this node comes in between. May call `accepts` several
+  // times, and returns its last result.
   using Accepts = std::function<bool(const std::optional<std::string>& present)>;
   Result<bool> put_if(const std::string& key, const std::optional<std::string>& value,
                       const Accepts& accepts);

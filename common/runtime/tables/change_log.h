@@ -12,7 +12,7 @@ class ChangeLog {
  public:
   virtual ~ChangeLog() = default;
 
-  // Returns the log for changes of the tables. It ends with the epoch.
+  // Returns the node's current log for table changes. Each epoch has a new log.
   virtual LogId tables_log() = 0;
   // Appends a change to that log as one entry, and returns the entry's number when it is durable.
   // One thread at a time. Errors: `revoked` when the log has ended, `storage_full`, `too_large`;

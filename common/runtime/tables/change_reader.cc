@@ -14,7 +14,7 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 
-constexpr std::size_t kBytesMax = 256 << 10;  // of one read, about
+constexpr std::size_t kBytesMax = 256 << 10;  // approximate limit for one read
 
 Result<Json> value_of(CborReader& reader) {
   switch (reader.peek()) {

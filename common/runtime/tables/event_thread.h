@@ -9,7 +9,7 @@
 
 namespace dunlin::runtime {
 
-// Returns the event that a slow receiver gets instead of those for which there was no room.
+// Returns the `error` event that tells a slow receiver that events were dropped.
 Event events_dropped();
 
 // Calls a user's function for events, on a thread that does nothing else. Thread-safe.

@@ -67,7 +67,7 @@ table::Change change_of(const Entry& entry) {
   return change.ok() ? *std::move(change) : table::Change{};
 }
 
-// A restatement has no time of its own, so that of its entry counts.
+// Returns the time of a change. A restatement has none, so it gets the time of its entry.
 UtcMicros time_of(const Entry& entry, const table::Change& change) {
   return change.time > 0 ? change.time : static_cast<UtcMicros>(entry.hlc.millis() * 1000);
 }
@@ -95,7 +95,7 @@ Result<void> build_tables_as_of(const std::string& data_dir, UtcMicros time,
   History history;
   DUNLIN_TRY(history.open(data_dir));
   DUNLIN_ASSIGN(const auto tables, table::Tables::open(file, {}));
-  // A change may need a definition of a log that comes later, so repeat until none is new.
+  // A change may need a definition from a later log, so repeat until a pass adds no definition.
   for (bool defined = true; std::exchange(defined, false);) {
     for (const History::Log& log : history.logs) {
       DUNLIN_ASSIGN(const table::LogCursor cursor, tables->cursor(log.feed.log));
@@ -132,7 +132,7 @@ Result<SqlResult> row_history(const std::string& data_dir, const std::string& ta
   DUNLIN_TRY(names.load(data_dir));
   if (names.schema.find_name(table) == nullptr)
     return {Errc::not_found, "no replicated table has the name " + table};
-  const std::string wanted = table::to_text(key);  // cuts a long key like those of the rows
+  const std::string wanted = table::to_text(key);  // shortened like the keys it is compared with
   SqlResult result{{"time", "node", "change"}, {}};
   for (const History::Log& log : history.logs) {
     DUNLIN_TRY(history.read(log, {}, [&](const std::vector<Entry>& entries) -> Result<void> {

@@ -58,11 +58,11 @@ Result<void> TableFeed::look() {
   return look();
 }
 
-// Notes a log with new entries. Returns `revoked` if the tables have entries that do not count any
-// more: of another branch, after a revocation, or because log.db was replaced by an older copy.
+// Notes a log with new entries. Returns `revoked` if the tables contain entries that are no longer
+// valid. That happens after a fork, after a revocation, or when an older copy replaced log.db.
 Result<void> TableFeed::add(const storage::FeedLog& log) {
   DUNLIN_ASSIGN(const std::optional<Author> author, stored_->author_of(log.log));
-  if (!author) return look_at_all(), Result<void>{};  // until the certificate is here
+  if (!author) return look_at_all(), Result<void>{};  // retry until the certificate arrives
   DUNLIN_ASSIGN(const table::LogCursor cursor, tables_->cursor(log.log));
   DUNLIN_ASSIGN(const Seq last, stored_->last_of(log));
   const bool replaced = !cursor.taken.empty() && cursor.rollbacks != log.rollbacks.times;

@@ -17,7 +17,7 @@
 namespace dunlin::runtime {
 
 // Folds the changes in a node's log into its tables.db, step by step. Builds that file again when
-// it is damaged, or when entries that it has do not count any more. Not thread-safe.
+// it is damaged, or when it contains entries that are no longer valid. Not thread-safe.
 class TableFeed {
  public:
   struct Options {
@@ -33,11 +33,12 @@ class TableFeed {
   Result<void> look();
   // Folds some 1,000 rows. Returns false when nothing is left. Errors as for look().
   Result<bool> step();
-  // Folds the node's own log to its end. A write builds on all own changes, so call it before.
+  // Folds the node's own log to its end. Call it before a write, which builds on all own changes.
   // Folds all logs if the tables are being built, because an UPDATE would miss rows. Returns
   // `backpressure` if an own change needs a definition that is not here yet.
   Result<void> complete_own(const std::stop_token& stop);
-  // Builds the tables again from all logs. Keeps the file if `why` is `corrupt`. Call look() next.
+  // Builds the tables again from all logs. Renames the old file if `why` is `corrupt`, and deletes
+  // it otherwise. Call look() next.
   Result<void> begin_anew(const Error& why);
   // Makes the next look() see all logs again, because the tables lack a change.
   void look_at_all() { all_ = true; }
@@ -49,10 +50,10 @@ class TableFeed {
   struct Log {
     storage::FeedLog feed;
     table::Author author;
-    IntervalSet seen;    // entries that need no look
-    bool waits = false;  // some of them wait for definitions
+    IntervalSet seen;    // entries that need not be read again
+    bool waits = false;  // some seen entries wait for definitions
   };
-  // Entries of a segment, which one step may not finish.
+  // The entries of one segment. Folding them may take several steps.
   struct Batch {
     LogId log;
     std::vector<Entry> entries;

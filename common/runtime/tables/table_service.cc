@@ -11,8 +11,9 @@ namespace {
 using std::chrono::seconds;
 
 constexpr std::size_t kJobsMax = 64;
-constexpr auto kPatience = seconds(10);  // of a caller
-// The thread then looks at all logs, because nobody reports new certificates and moved entries.
+constexpr auto kPatience = seconds(10);  // how long a caller waits for its write
+// The thread checks all logs at this interval, because no event reports new certificates or moved
+// entries.
 constexpr auto kLookAgain = seconds(60);
 
 table::Value value_of(const SqlValue& value) {
@@ -223,7 +224,7 @@ Result<Seq> TableService::append(const UnknownOp& op, const std::stop_token& sto
   if (!entry.ok()) return feed_->tables().roll_back(), entry;
   wrote_ = true;
   if (const Result<void> done = feed_->tables().commit(*entry); !done.ok()) {
-    // The write counts, because the log has it. Fold it.
+    // The commit failed, but the write is in the log. Folding the log will apply it to the tables.
     warn("tables_behind", done.error());
     feed_->look_at_all();
     const std::lock_guard lock(mutex_);

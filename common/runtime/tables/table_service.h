@@ -60,7 +60,7 @@ class TableService final : public SharedTables {
   Result<Seq> append(const UnknownOp& op, const std::stop_token& stop);
 
   ChangeLog& log_;
-  std::optional<TableFeed> feed_;  // for the thread; nothing before it is open, and after an error
+  std::optional<TableFeed> feed_;  // thread only; empty until opened, and after an error
   bool wrote_ = false;  // for the thread: the own log has grown, so a restatement may be due
   RateLimit warnings_;  // for the thread
 

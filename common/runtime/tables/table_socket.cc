@@ -120,7 +120,8 @@ void TableSocket::publish(const Event& event) {
 bool TableSocket::tell_of_misses() {
   const std::lock_guard lock(mutex_);
   std::erase_if(listeners_, [](const Listener& each) {
-    pollfd polled{each.socket.get(), 0, 0};  // reports only that the process is gone
+    // With no events set, poll() reports only a hang-up or error.
+    pollfd polled{each.socket.get(), 0, 0};
     return ::poll(&polled, 1, 0) > 0;
   });
   for (Listener& each : listeners_) {

@@ -25,7 +25,7 @@ class TableSocket {
  private:
   struct Listener {
     FileDescriptor socket;
-    bool missed = false;  // its buffer was full, and it does not know that yet
+    bool missed = false;  // events were dropped, and the listener has not been told yet
   };
   void run(const LocalSocket& socket, const std::stop_token& stop);
   void answer(FileDescriptor asker);
