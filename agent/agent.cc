@@ -37,7 +37,7 @@ int run(const runtime::NodeConfig& config, std::vector<ConfiguredInput>& inputs,
   Sampler sampler(**database);
   std::unique_ptr<api::HttpApi> http;
   bool told = false;
-  // The agent records readings without HTTP, so retry later if the port is taken.
+  // If the HTTP port is taken, the agent keeps recording readings and tries the port again later.
   const auto start_http = [&] {
     if (config.http_listen.empty() || http) return;
     Result<std::unique_ptr<api::HttpApi>> started =
@@ -67,7 +67,7 @@ int run(const runtime::NodeConfig& config, std::vector<ConfiguredInput>& inputs,
   runtime::announce(**database, config, http ? http->port() : 0);
   for (ConfiguredInput& input : inputs) sampler.start(input.type, std::move(input.input));
   drop_startup_pages();
-  // A TLS handshake uses much code, so drop its pages during and after it.
+  // A TLS handshake loads many pages of code. Unmap them during and after the handshake.
   (*database)->node().on_connection(drop_startup_pages);
   runtime::wait_until(stop, config.database.data_dir, (*database)->node(),
                       [&] { sampler.look_after(), start_http(); });

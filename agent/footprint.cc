@@ -11,7 +11,7 @@ namespace dunlin::agent {
 
 namespace {
 
-// Read-only segments have the content of the file, so the kernel can load them again.
+// Read-only segments equal the file on disk, so the kernel can load them again.
 int drop_clean_segments(dl_phdr_info* object, std::size_t, void*) {
   const auto page = static_cast<std::uintptr_t>(sysconf(_SC_PAGESIZE));
   for (int i = 0; i < object->dlpi_phnum; ++i) {

@@ -23,7 +23,7 @@ struct Wanted {
   std::string file, stream;
   bool dry_run = false, yes = false;
   std::map<std::string, std::string> keys;  // keys of the csv input as TOML values
-  std::string columns;                      // its [input.columns], one per line
+  std::string columns;                      // the lines of [input.columns]
 };
 
 std::string toml_text(std::string_view text) {
@@ -130,7 +130,7 @@ class Counter final : public InputSink {
   }
 
   std::uint64_t readings = 0, problems = 0;
-  std::uint64_t stored = 0;  // new readings; the database had the others
+  std::uint64_t stored = 0;  // readings that were not in the database yet
   std::string first_problem;
   std::int64_t first_us = INT64_MAX, last_us = INT64_MIN;
 

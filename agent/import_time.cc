@@ -66,7 +66,7 @@ std::size_t count_fitting(const std::string& format, const std::vector<std::stri
                     [&](const std::string& time) { return reader.parse(time).ok(); }));
 }
 
-// Returns the format of most times. The import reports lines with another one.
+// Returns the format that fits most of `times`. The import reports lines in other formats.
 Result<std::string> format_of(const std::vector<std::string>& times) {
   std::vector<std::string> best;
   std::size_t most = times.size() / 2;
@@ -86,7 +86,8 @@ Result<std::string> format_of(const std::vector<std::string>& times) {
                                       "\" or \"" + best[1] + "\""};
 }
 
-// With `usual` only accepts columns with a common name; else also names that suggest a time.
+// Finds the time column by a common name. Unless `usual` is set, also accepts any name that
+// suggests a time.
 Result<TimeColumn> find_column(const std::string& path, bool usual) {
   std::ifstream file(path, std::ios::binary);
   if (!file) return Error{Errc::not_found, "cannot open " + path};

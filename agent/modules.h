@@ -9,8 +9,8 @@
 
 namespace dunlin::agent {
 
-// Most agents serve no HTTP and keep no tables. They save the memory of these modules, which lie in
-// lib/dunlin beside bin/. Both functions return `io` when their module is missing.
+// HTTP and tables are loadable modules, which saves memory on agents that use neither. The modules
+// are in lib/dunlin beside bin/. Both functions return `io` when their module is missing.
 
 // Loads dunlin-agent-http.so and starts the HTTP endpoints.
 Result<std::unique_ptr<api::HttpApi>> load_http_api(runtime::NodeView& node,

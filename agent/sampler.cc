@@ -20,8 +20,8 @@ using Clock = std::chrono::steady_clock;
 constexpr std::size_t kPlacesMax = 64;  // places with their own rate limit, per input
 constexpr auto kRestartFirst = std::chrono::seconds(1);
 constexpr auto kRestartMax = std::chrono::seconds(300);
-constexpr auto kStoredWithin = std::chrono::seconds(5);  // else the input restarts later
-constexpr auto kRanWell = std::chrono::minutes(1);       // after that long, back-off starts anew
+constexpr auto kStoredWithin = std::chrono::seconds(5);  // timeout of the flush in position()
+constexpr auto kRanWell = std::chrono::minutes(1);       // a run this long resets the back-off
 
 std::int64_t seconds_since(Clock::time_point since) {
   return std::chrono::duration_cast<std::chrono::seconds>(Clock::now() - since).count();
@@ -69,8 +69,8 @@ class Sampler::Runner final : public InputSink {
                      const std::function<Result<void>(std::stop_token)>& append);
   bool hangs() const { return patience_ && !storing_ && Clock::now() - since_ > *patience_; }
   void refused(const StreamSchema& schema, const Error& error, std::size_t readings);
-  // Allows a warning a minute for each place and kind of fault, so that one does not hide another.
-  // Returns the number of suppressed warnings, or nothing if this one must not be logged.
+  // Allows one warning a minute for each place and kind of fault. Returns the number of suppressed
+  // warnings, or nullopt if this warning must be suppressed, too.
   std::optional<std::uint64_t> may_warn(std::string_view place, const Error& error);
 
   const std::string type_;
@@ -136,7 +136,7 @@ Result<void> Sampler::Runner::store(const StreamSchema& schema, std::size_t read
   return result;
 }
 
-// Readings of an earlier run must be on the disk first.
+// Flushes first, so that the position includes the readings of the input's previous run.
 Result<SourcePosition> Sampler::Runner::position(const std::string& source) {
   DUNLIN_TRY(database_.flush(kStoredWithin));
   return database_.position(source);

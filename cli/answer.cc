@@ -55,7 +55,7 @@ Result<Membership> read_answer(std::string_view body, const Certificate& authori
   DUNLIN_TRY(verify(certificate, authority, std::nullopt));
   if (!std::ranges::equal(certificate.public_key(), public_key))
     return {Errc::untrusted, "the answer has a certificate for another key"};
-  // The authority's certificate may have been extended since.
+  // The answer may carry a newer certificate of the authority, with a longer validity.
   const Result<Certificate> newer = Certificate::from_pem(text_of(signed_by_it, "authority"));
   const bool takes = newer.ok() && succeeds(*newer, authority);
   return Membership{std::move(certificate),

@@ -52,7 +52,7 @@ Result<void> AuthorityLog::append(UtcMicros now, Op op, security::NodeKey& key) 
   Chain chain;
   DUNLIN_TRY(chain.add({state == nullptr ? 1 : state->head() + 1, hlc, {std::move(op)}}, before));
   DUNLIN_ASSIGN(std::vector<SegmentRecord> segments, build_segments(id, before, 0, chain, key));
-  // Check that other nodes can read the entry, because we can never take it back.
+  // Check that other nodes can read the entry, because an appended entry cannot be removed.
   for (const SegmentRecord& segment : segments) {
     DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(*segment.bytes));
     DUNLIN_TRY(decode_segment(header));

@@ -24,7 +24,7 @@ Error cannot_make(const std::string& path) {
   return {Errc::io, "cannot make " + path + ": " + last_os_error()};
 }
 
-// Gives a finished file or folder its name, and flushes its file system before and after.
+// Renames a finished file or folder to `path`. Flushes the file system before and after.
 Result<void> put_in_place(const std::string& unfinished, const std::string& path) {
   const FileDescriptor file(::open(unfinished.c_str(), O_RDONLY | O_CLOEXEC));
   if (::syncfs(file.get()) != 0 || ::rename(unfinished.c_str(), path.c_str()) != 0 ||
@@ -35,7 +35,7 @@ Result<void> put_in_place(const std::string& unfinished, const std::string& path
 
 // ---- snapshots ----
 
-// Copies one state of a database, which its program may be writing.
+// Copies a consistent snapshot of a database, even while a node writes to it.
 Result<void> copy_database(const std::string& from, const std::string& to) {
   DUNLIN_ASSIGN(auto db, storage::Connection::open(from, SQLITE_OPEN_READONLY));
   DUNLIN_ASSIGN(storage::Statement copy, db.prepare("VACUUM INTO ?1"));
@@ -44,8 +44,8 @@ Result<void> copy_database(const std::string& from, const std::string& to) {
   return {done.error().code, "cannot copy " + from + ": " + done.error().context};
 }
 
-// Copies key, certificates and databases into a new or empty folder, for the owner of that folder.
-// log.db gets its name last, so a copy that was cut off does not pass for a whole one.
+// Copies key, certificates and databases into a new or empty folder. The folder's owner owns the
+// copies. Renames log.db into place last, so that an interrupted copy does not look complete.
 Result<void> copy_node(const fs::path& from, const fs::path& to) {
   if (!storage::database_exists(from / "log.db"))
     return {Errc::not_found, from.string() + " is no data directory and no complete snapshot"};
@@ -63,7 +63,7 @@ Result<void> copy_node(const fs::path& from, const fs::path& to) {
   std::vector<fs::path> names;
   for (const fs::directory_entry& entry : fs::directory_iterator(from, error)) {
     const std::string name = entry.path().filename();
-    // Leaves out WALs and damaged files. The node builds tables.db from its log.
+    // Skip WALs, damaged files and tables.db, which the node rebuilds from its log.
     const bool wanted =
         name.ends_with(".db") ? name != "tables.db" : name.find(".db") == std::string::npos;
     if (std::error_code gone; wanted && entry.is_regular_file(gone)) names.emplace_back(name);
@@ -113,7 +113,8 @@ Result<std::size_t> write_segments(const std::string& data_dir, const std::strin
        "; BEGIN; CREATE TABLE segments(id INTEGER PRIMARY KEY, body BLOB, certificate BLOB)")
           .c_str()));
   DUNLIN_ASSIGN(auto insert, out.prepare("INSERT INTO segments(body, certificate) VALUES(?1, ?2)"));
-  // Other tracks need track 0. Revocations come last, because they refuse the certificates.
+  // Export track 0 first, because other tracks depend on it. Export the authority's log last,
+  // because its revocations would make the importer refuse the certificates of other logs.
   DUNLIN_ASSIGN(auto logs,
                 files.db.prepare("SELECT l.id, iif(l.node = ?1, ?2, n.certificate) FROM logs l "
                                  "LEFT JOIN nodes n ON n.node = lower(hex(l.node))"

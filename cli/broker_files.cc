@@ -70,7 +70,7 @@ std::string broker_rights(const std::string& fleet, const NodeId& authority,
         out += "topic write " + name.substr(0, name.rfind('/')) + "/+\n";
       };
       own(replication::presence_topic(gateway || keeper));
-      if (keeper) own(TopicClass::hello);  // for the time when it keeps no logs of others
+      if (keeper) own(TopicClass::hello);  // a keeper may also run as a plain agent
       own(TopicClass::live);
       own(TopicClass::gossip);
       own(TopicClass::bulk);

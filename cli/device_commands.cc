@@ -56,7 +56,7 @@ Result<int> revoke(const DeviceOptions& asked) {
   const NodeId node = member.node();
   const bool has_logs = member.member()->role != "reader";
   Result<std::vector<Revoke::End>> ends = std::vector<Revoke::End>();
-  // Ask the gateway before locking the folder, so that nobody has to wait.
+  // Ask the gateway before locking the folder, so that a slow answer blocks no other command.
   if (has_logs && !asked.nothing_counts) {
     ends = ends_of(asked.gateway_url, node);
     if (ends.ok() && ends->empty())

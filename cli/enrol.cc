@@ -22,7 +22,7 @@ using security::Certificate;
 using security::Membership;
 using security::NodeKey;
 
-// `member`: data directory of the certificate to show; "" = show none.
+// Makes an HTTPS client that presents the certificate in the data directory `member`, if given.
 httplib::Client client_of(const std::string& gateway, const std::string& member = {}) {
   httplib::Client client(gateway, member.empty() ? member : security::certificate_file(member),
                          member.empty() ? member : security::key_file(member));
@@ -40,7 +40,7 @@ Error unreached(const std::string& gateway, const httplib::Result& answer) {
   return {Errc::io, gateway + ": " + httplib::to_string(answer.error())};
 }
 
-// Fetches the authority's certificate. Checks that it has the expected key, which also signed it.
+// Fetches the authority's certificate and checks that it is self-signed with the expected key.
 Result<Certificate> fetch_authority(const std::string& gateway, const NodeId& authority) {
   httplib::Client client = client_of(gateway);
   client.enable_server_certificate_verification(false);

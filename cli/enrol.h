@@ -19,9 +19,9 @@ namespace dunlin::cli {
 Result<security::Membership> enrol(const security::Token& token, const std::string& data_dir,
                                    UtcMicros now);
 
-// Renews the certificate of a member, which shows its current one. Asks `gateway`, or if that is ""
-// the gateway from its bundle or token. The gateway may return the current certificate if it is
-// still valid for long.
+// Renews a member's certificate, authenticating with the current one. If `gateway` is "", asks the
+// gateway that the bundle or token named. The gateway may return the same certificate if it is far
+// from expiry.
 Result<security::Membership> renew(const std::string& data_dir, const std::string& gateway,
                                    UtcMicros now);
 

@@ -44,7 +44,7 @@ Result<int> run_renew(const EnrolOptions& asked) {
   if (there.ok() && *there && !asked.now) {
     const UtcMicros now = utc_now();
     const security::Validity& valid = (*there)->certificate.validity();
-    // Without the time, always ask; the gateway returns the current certificate or a newer one.
+    // If the clock is not set, always ask the gateway, which decides whether renewal is due.
     if (now > kEarliestPlausibleUtc && now < valid.until - kRenewBefore)
       return std::printf("no need to renew yet: valid until %s\n", day_of(valid.until).c_str()),
              kOk;

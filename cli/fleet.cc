@@ -124,9 +124,9 @@ Result<Fleet> Fleet::create(const std::string& folder, const Plan& plan, UtcMicr
   }
   DUNLIN_ASSIGN(FileDescriptor lock, lock_folder(root));
   if (fs::exists(key_path(root)) || !fs::is_empty(root + "/members", failed) || failed)
-    return exists;  // another process made it meanwhile, or its key is elsewhere
-  // The key is written last. Without it an earlier attempt was interrupted, and no node has its log
-  // yet, so we can delete it.
+    return exists;  // the fleet was created meanwhile, or its key is kept elsewhere
+  // The key is written last, so a log without a key is left from an interrupted attempt. No node
+  // has a copy of that log, so we can delete it.
   for (const char* each : {"", "-wal", "-shm"}) {
     fs::remove(log_path(root) + each, failed);
     if (failed) return {Errc::io, log_path(root) + each + ": " + failed.message()};

@@ -40,8 +40,8 @@ class Fleet {
     std::string passphrase;  // for the authority's key; "" = none
   };
   // Creates a fleet. Returns `exists` if the folder has one. The certificates of authority and
-  // broker are valid from 1970, because devices without a clock battery start there, until kYears
-  // after `now`.
+  // broker expire kYears after `now`. They are valid from 1970, for devices without a clock
+  // battery.
   static Result<Fleet> create(const std::string& folder, const Plan& plan, UtcMicros now);
   static Result<Fleet> open(const std::string& folder, Passphrase passphrase = {});
 
@@ -53,7 +53,7 @@ class Fleet {
   // Checks that `node` can become this member. Returns `exists` when another node has the same cell
   // and name, `invalid_argument` when the member's data are invalid.
   Result<void> check_free(const security::Member& member, const NodeId& node);
-  // Checks that a token for this member can be made, when the node is still unknown. A name becomes
+  // Checks that a token can be made for this member, whose node id is not known yet. A name becomes
   // free when the certificate of its owner has expired.
   Result<void> check_inviting(const security::Member& member, UtcMicros now);
   // Issues a certificate for the holder of a key, who must have proved to own it. The broker
@@ -70,7 +70,7 @@ class Fleet {
   Result<security::Certificate> renew(const NodeId& node, UtcMicros now, int days);
   // Returns a member's certificate; `not_found` when the node never had one.
   Result<security::Certificate> member(const NodeId& node) const;
-  // Returns the answer for the holder of a certificate; see cli/answer.h.
+  // Returns the signed enrolment answer that delivers a certificate; see cli/answer.h.
   Result<std::string> answer(const security::Certificate& certificate);
   // Returns all issued certificates by cell and name, including revoked ones.
   Result<std::vector<security::Certificate>> members() const;
@@ -100,7 +100,7 @@ class Fleet {
         addresses_(std::move(addresses)),
         passphrase_(std::move(passphrase)) {}
 
-  // Returns the certificate of the current, not revoked holder of a member's name.
+  // Returns the certificate of the node that now has this member's name. Ignores revoked nodes.
   Result<std::optional<security::Certificate>> holder(const security::Member& member);
   Result<AuthorityLog> log() const;
   Result<void> append(UtcMicros now, Revoke revoke);

@@ -62,7 +62,7 @@ Result<std::vector<Revoke::End>> ends_of(const std::string& url, const NodeId& n
   } catch (const json::exception& error) {
     return {Errc::malformed, url + "/v1/nodes: " + error.what()};
   }
-  // Keep the longest logs. A thief of a key could start a thousand short ones to push them out.
+  // Keep the longest logs, so that a thief of the key cannot displace them with many short logs.
   std::ranges::stable_sort(ends, std::ranges::greater(), &Revoke::End::last);
   ends.resize(std::min(ends.size(), kRevokedLogsMax));
   return ends;

@@ -13,7 +13,7 @@ namespace dunlin::cli {
 
 namespace {
 
-constexpr std::size_t kImportValuesMax = 2000;  // of one write
+constexpr std::size_t kImportValuesMax = 2000;  // values in one INSERT
 constexpr std::size_t kRecordBytesMax = 128 * 1024;
 
 // Returns the value of a field without quotes. A field becomes a number only if a TEXT column would
@@ -76,7 +76,7 @@ class RowImport {
     insert_ = "INSERT INTO " + sql_name(table) + "(" + insert_ + ") VALUES";
   }
 
-  // Writes all rows before the first one with a mistake.
+  // Imports rows until the first invalid one. The rows before that one stay imported.
   Result<void> run(std::istream& in) {
     SqlValues values;
     while (true) {
@@ -94,7 +94,8 @@ class RowImport {
   std::vector<SharedTables::Written> writes;
 
  private:
-  // Halves a refused write until its parts fit into an entry, or the row with the mistake is alone.
+  // Inserts rows. If the write is refused, retries each half, until the parts fit into a log entry
+  // or the invalid row is found.
   Result<void> write(std::span<const SqlValue> values) {
     const std::size_t count = values.size() / columns_;
     if (count == 0) return {};

@@ -58,8 +58,8 @@ Result<Certificate> enrol(Fleet& fleet, const Request& asked, const security::Re
     Result<Certificate> certificate = fleet.member(node);
     if (!certificate.ok() && certificate.error().code != Errc::not_found) return certificate;
     if (certificate.ok() && certificate->validity().until >= now) {
-      // An earlier process may have been killed after writing the certificate and before the
-      // rights.
+      // An earlier process may have been killed between writing the certificate and the broker's
+      // ACL.
       DUNLIN_TRY(fleet.write_rights());
       return certificate;
     }
@@ -144,7 +144,7 @@ int serve_enrolments(const std::string& folder, const std::string& listen, int d
                  listen + ": use an address of this machine such as 127.0.0.1:7390, because the "
                           "requests are not encrypted"});
   std::string name;
-  // Ask only once, although each request opens the fleet again.
+  // Ask for the passphrase only once, although each request opens the fleet again.
   std::optional<std::string> known;
   const Fleet::Passphrase once = [&]() -> Result<std::string> {
     if (!known) {

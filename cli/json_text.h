@@ -5,7 +5,7 @@
 
 namespace dunlin::cli {
 
-// Returns the text under a key of foreign JSON; "" if there is no text.
+// Returns the string under a key of untrusted JSON; "" if the value is absent or not a string.
 inline std::string text_of(const nlohmann::json& from, const char* key) {
   if (!from.is_object()) return {};
   const auto found = from.find(key);

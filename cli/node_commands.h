@@ -15,8 +15,8 @@ struct NodeArguments {
   bool dry_run = false;
 };
 
-// Adds such a command with the option --data-dir. Before `run` is called, the command finds the
-// data directory if the user named none.
+// Adds a command that works on the local node and has the option --data-dir. Without that option,
+// the command looks for the data directory before it calls `run`.
 struct NodeCommand {
   NodeCommand(CLI::App& parent, Command& chosen, const char* name, const char* help,
               Result<int> (*run)(const NodeArguments&));

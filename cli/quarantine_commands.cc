@@ -39,8 +39,8 @@ std::string second_of(UtcMicros time) {
   return utc_text(time).substr(0, 19) + "Z";
 }
 
-// Lists refused segments, which are in the first database file, and losing branches, which are in
-// the file of their log.
+// Lists refused segments and the losing branches of forked logs. Refused segments are in the first
+// database file; a branch is in the same file as its log.
 Result<std::vector<Quarantine::Item>> items_of(const QuarantineOptions& asked) {
   std::vector<std::size_t> shards = storage::further_shards(database_of(asked));
   shards.insert(shards.begin(), 0);

@@ -22,13 +22,13 @@ Result<int> print_rows(const Result<SqlResult>& rows, const NodeArguments& asked
   return kOk;
 }
 
-// Builds the tables of that time in a temporary folder.
+// Rebuilds the tables as they were at --as-of in a temporary folder, and queries them.
 Result<void> query_as_of(const NodeArguments& asked, SharedTables& tables, const std::string& sql) {
   const bool number = asked.as_of.find_first_not_of("0123456789") == std::string::npos;
   DUNLIN_ASSIGN(
       const SqlResult time,
       tables.query(number ? "SELECT CAST(? AS INTEGER)" : "SELECT time_of(?)", {asked.as_of}));
-  // `history` shows milliseconds, so a text stands for the end of its millisecond.
+  // `history` prints times in milliseconds, so a time given as text includes its whole millisecond.
   const UtcMicros until = std::get<std::int64_t>(time.rows[0][0]) + (number ? 0 : 999);
   std::error_code ignored;
   std::string folder = std::filesystem::temp_directory_path(ignored) / "dunlin-XXXXXX";
@@ -67,20 +67,21 @@ Result<int> print_outbox(const NodeArguments& asked) {
   return print_rows(runtime::outbox(asked.data_dir), asked);
 }
 
-// Waits, and returns whether the reader of the output has ended.
+// Waits briefly. Returns whether the process that reads our output has closed the pipe.
 bool output_ended(int wait_ms) {
   pollfd out{STDOUT_FILENO, 0, 0};
   return std::fflush(stdout) != 0 || ::poll(&out, 1, wait_ms) > 0;
 }
 
-// Reads tables.db, so the program may run or not.
+// Prints the changes of a table. Reads tables.db directly, so the node need not be running.
 Result<int> watch_table(const NodeArguments& asked) {
   const auto tables = SharedTables::connect(asked.data_dir);
   std::string cursor = asked.cursor;
   for (bool begun = false;; begun = true) {
     Result<RowEvents> read = tables->watch(asked.table, cursor);
     if (!read.ok() && read.error().code == Errc::compacted) read = tables->watch(asked.table, "");
-    // Later errors pass: the program builds its tables again.
+    // Only the first read may fail the command. Later reads fail while the node rebuilds its
+    // tables.
     if (!read.ok() && !begun) return read.error();
     const bool news = read.ok() && !read->events.empty();
     if (read.ok()) cursor = read->cursor;

@@ -35,7 +35,8 @@ int run(const runtime::NodeConfig& config, std::stop_token stop) {
   if (!http.ok()) return runtime::fail_to_start(http.error());
   runtime::announce(**database, config, (*http)->port(), (*http)->https_port());
   {
-    // Stops before the database closes, because SQLite leaves a WAL that somebody still reads.
+    // The summariser must stop before the database closes. SQLite does not remove a WAL that still
+    // has a reader.
     const runtime::Summariser summariser((*database)->path());
     runtime::wait_until(stop, config.database.data_dir, (*database)->node());
   }

@@ -131,7 +131,8 @@ std::optional<std::string> ChildProgram::ended() {
   if (waitid(P_PID, id, &info, WEXITED | WNOHANG | WNOWAIT) == 0 && info.si_pid == 0) {
     return std::nullopt;
   }
-  // The process id stays reserved until we reap the program, so this can only kill its own group.
+  // The process id stays reserved until we reap the program, so the signal cannot hit another
+  // process group.
   ::kill(-pid_, SIGKILL);
   waitid(P_PID, id, &info, WEXITED);
   pid_ = -1;

@@ -38,8 +38,8 @@ class ChildProgram {
   // failure.
   std::optional<std::string> ended();
 
-  // Terminates the group and kills it 100 ms later. Returns `timeout` if it still has not ended
-  // after another 100 ms, because the kernel does not release it.
+  // Sends SIGTERM to the process group, and SIGKILL 100 ms later. Returns `timeout` if the program
+  // is still stuck in the kernel after another 100 ms.
   Result<void> kill();
 
  private:

@@ -21,10 +21,10 @@ namespace {
 using Clock = std::chrono::steady_clock;
 constexpr std::size_t kCsvLineBytesMax = 1 << 20;
 constexpr std::chrono::seconds kLookEvery(1);  // at the end of a followed file
-// Reads of a renamed file without new rows, before the input leaves it.
+// The input stops following a renamed file after this many reads that find no new rows.
 constexpr int kLastLooks = 5;
-// Re-read this many bytes before the saved position. When clocks showed an hour twice, the times
-// there tell which of the two the next row belongs to.
+// Re-read this many bytes before the saved position. When daylight saving ends, an hour repeats.
+// The earlier rows tell whether the next row is in the first or the second of these hours.
 constexpr std::uint64_t kTimesBefore = 64 * 1024;
 
 struct CsvOptions {
@@ -68,8 +68,8 @@ class Replay {
   Result<void> run() {
     while (!stop_.stop_requested()) {
       const std::uint64_t before = rows_;
-      // First read what was written to the old file before its rotation, while the agent did not
-      // run.
+      // The file may have been rotated while the agent was down. Read the rest of the old file
+      // first.
       const std::string rotated = options_.file + ".1";
       if (std::exchange(rotated_, false) && ::access(rotated.c_str(), R_OK) == 0)
         DUNLIN_TRY(read_file(rotated, Pass::rest));
@@ -94,8 +94,8 @@ class Replay {
     rest,    // like `resume`, but only if the log has some of the file
   };
 
-  // Reads a file to its end, or until another file replaces it. Returns false, and takes nothing,
-  // if its first row shows that the log does not know the file.
+  // Reads a file to its end, or until another file replaces it. Returns false and stores no rows if
+  // the file turns out to differ from the one that the log remembers.
   Result<bool> read_file(const std::string& path, Pass pass) {
     const bool follows = options_.follow && pass != Pass::rest;
     const FileDescriptor file(open(path.c_str(), O_RDONLY | O_CLOEXEC));
@@ -196,8 +196,9 @@ class Replay {
     return {};
   }
 
-  // Looks the file up in the log by a hash of its lines up to the first reading, whatever its name.
-  // If the file is unknown, it may be a rewritten one, whose readings the log may still have.
+  // Looks up the file's saved position in the log. The key is a hash of the lines up to the first
+  // reading, so renaming does not matter. An unknown file may be a rewritten one, whose readings
+  // the log already has.
   Result<void> identify() {
     identified_ = true;
     const std::string source = options_.stream + " " + std::to_string(check_);
@@ -215,7 +216,8 @@ class Replay {
     return {};
   }
 
-  // Returns whether the log has the line that ends at `offset`. May find that this is another file.
+  // Returns whether the log has the line that ends at `offset`. Sets other_file_ if the checksum at
+  // the saved position differs.
   bool was_read(std::uint64_t offset) {
     if (other_file_) return true;
     if (!skip_to_ || offset < skip_to_->offset) return skip_to_.has_value();

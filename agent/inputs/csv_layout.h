@@ -31,10 +31,10 @@ class CsvRow {
 // Returns the first of tab, semicolon and comma that `line` has outside of quotes; else a comma.
 char delimiter_of(std::string_view line);
 
-// The format of CSV files. The header is the first row that has all configured columns. Rows below
-// it whose time has no digit belong to it, and the first of them holds the units. A byte-order
-// mark is skipped, and text that is not UTF-8 is read as Latin-1. docs/inputs.md describes the
-// keys.
+// The format of CSV files. The header is the first row that has all configured columns. The next
+// rows also belong to the header while their time cell has no digit. The first such row holds the
+// units. A byte-order mark is skipped, and text that is not UTF-8 is read as Latin-1.
+// docs/inputs.md describes the keys.
 struct CsvFormat {
   std::string time;
   TimeFormat time_format;
@@ -44,7 +44,7 @@ struct CsvFormat {
   std::optional<char> delimiter;
   std::optional<bool> decimal_comma;
 
-  // Records mistakes in the table.
+  // Reads the settings from `table`, and records invalid ones as its mistakes.
   static CsvFormat from(config::Table& table, bool header_default);
 };
 

@@ -111,7 +111,7 @@ bool CsvReader::is_units_row() {
                                          [&](auto at) { return has_digit(cell(at)); })) {
     return false;
   }
-  // A row with values is a reading without its time.
+  // A row that has numbers is a reading with a missing time, so it is not part of the header.
   for (const Column& column : columns_) {
     NamedValue value;
     guess_value(number(cell(column.cell)), value);

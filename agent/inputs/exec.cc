@@ -36,7 +36,7 @@ class ExecInput final : public Input {
  public:
   struct Options {
     std::vector<std::string> command;
-    std::optional<std::chrono::microseconds> interval;  // nothing: keep it running
+    std::optional<std::chrono::microseconds> interval;  // empty: the program runs continuously
     std::optional<std::chrono::microseconds> timeout;
     LineFormat format;
   };
@@ -63,8 +63,8 @@ class ExecInput final : public Input {
 
   // Runs the program from its start to its end.
   Result<void> run_once(InputSink& sink, const std::stop_token& stop) {
-    // The former program may still run, because the kernel did not release it. End it first, so
-    // that there are never two.
+    // The previous process may still be stuck in the kernel. End that process first, so that two
+    // never run at once.
     if (running_) {
       DUNLIN_TRY(running_->kill());
       running_.reset();
@@ -95,7 +95,8 @@ class ExecInput final : public Input {
       if (poll(waits, 4, wait_ms(program, event, heard)) < 0 && errno != EINTR) {
         return {Errc::io, place() + ": " + last_os_error()};
       }
-      // Check for the end first, so that all output before it is read below.
+      // Check whether the program has ended before reading, so that we miss none of its last
+      // output.
       const std::optional<std::string> end = program.ended();
       if (waits[3].revents != 0 || end) {
         DUNLIN_ASSIGN(more_errors, take_output(end.has_value(), [&] {
@@ -133,7 +134,7 @@ class ExecInput final : public Input {
 
   const Options options_;
   std::optional<ChildProgram> running_;
-  int failures_ = 0;  // in a row
+  int failures_ = 0;  // consecutive failures
 };
 
 }  // namespace

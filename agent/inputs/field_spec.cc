@@ -171,14 +171,14 @@ Result<void> read_value(std::string_view text, NamedValue& value) {
 }
 
 void guess_value(std::string_view text, NamedValue& value) {
-  constexpr std::uint8_t kDecimalsMax = 9;  // more digits come from a printed double
+  constexpr std::uint8_t kDecimalsMax = 9;  // longer fractions count as doubles
   value.cell = Cell();
   value.text.clear();
   value.field.type = FieldType::text;
   value.field.decimals = 0;
   if (is_missing(text)) return;
   const auto number = parse_decimal(text);
-  // An integer that does not fit is an identifier, such as that of a SIM card.
+  // Keep an integer that exceeds int64 as text. It is an identifier, such as a SIM card's number.
   const bool named = !number && text.find_first_not_of("0123456789") == std::string_view::npos;
   const bool exact = number && number->decimals <= kDecimalsMax;
   const auto real = exact || named ? std::nullopt : parse_real(text);

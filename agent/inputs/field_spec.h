@@ -25,9 +25,9 @@ Result<void> check_field_name(std::string_view name);
 bool is_missing(std::string_view text);
 
 // Parses `text` into `value` by the type of its field. Rounds decimals to the field's resolution.
-// Returns `malformed` when `text` does not fit the type; `value` then keeps the text with the type
-// that it looks like. A word in a numeric field becomes missing instead, because averages would
-// count it as 0.
+// Returns `malformed` when `text` does not fit the type; `value` then holds the input with a
+// guessed type. A word in a numeric field becomes missing instead, because averages would count it
+// as 0.
 Result<void> read_value(std::string_view text, NamedValue& value);
 
 // Parses `text` into `value` and guesses its type: an integer, a decimal of up to nine digits after

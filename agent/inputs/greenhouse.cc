@@ -10,7 +10,7 @@ namespace {
 constexpr std::uint64_t kUpdateReadings = 64;  // readings between updates of the slow processes
 constexpr std::int64_t kOne = 65536;
 
-// Returns the height of the sun, of 65536: half a sine from 6:00 to 18:00. Uses Bhaskara's
+// Returns the height of the sun from 0 to 65536: half a sine from 6:00 to 18:00. Uses Bhaskara's
 // approximation, sin(pi x) = 16 x (1 - x) / (5 - 4 x (1 - x)), which is within 0.2 %.
 std::int64_t sun(std::int64_t second_of_day) {
   constexpr std::int64_t kDay = 43'200;

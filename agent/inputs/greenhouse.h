@@ -46,7 +46,7 @@ class Greenhouse {
   Options options_;
   Random random_;
   std::uint64_t count_ = 0;
-  std::int64_t cloud_ = 45'000;       // part of the light that passes, of 65536
+  std::int64_t cloud_ = 45'000;       // share of light that passes; 65536 = all
   std::int64_t weather_ = 0;          // 0.01 Cel
   std::int64_t moisture_ = 0;         // 0.1 %
   std::int64_t warmth_ = 1600 << 16;  // delayed temperature, 0.01 Cel / 65536

@@ -20,7 +20,8 @@ constexpr Kind kKinds[] = {{"temp", {"Cel", 3}}, {"in", {"V", 3}},     {"curr", 
                            {"power", {"W", 6}},  {"energy", {"J", 6}}, {"humidity", {"%", 3}},
                            {"fan", {"/min", 0}}};
 
-// Returns the channel numbers of one kind, each with whether it only has an average.
+// Returns the channel numbers of one kind. A number maps to true if the channel only reports an
+// average.
 std::map<int, bool> channels(const std::vector<std::string>& names, const Kind& kind) {
   std::map<int, bool> out;
   for (const std::string& name : names) {

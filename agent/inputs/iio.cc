@@ -12,7 +12,8 @@ namespace dunlin::agent {
 
 namespace {
 
-// A channel type. The kernel's unit (Documentation/ABI/testing/sysfs-bus-iio) / 10^shift is ours.
+// A channel type. Divide the kernel's value (Documentation/ABI/testing/sysfs-bus-iio) by 10^shift
+// to get our unit.
 struct Channel {
   std::string_view type;
   Quantity quantity;

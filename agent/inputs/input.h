@@ -40,7 +40,7 @@ class InputSink {
     return append(schema, std::move(rows), false);
   }
 
-  // Returns how far the log has stored the readings of a source; see Rows::reached().
+  // Returns the position in a source up to which the log has the readings; see Rows::reached().
   virtual Result<SourcePosition> position(const std::string&) { return SourcePosition(); }
 
   // Reports a malformed line, row or file: logs it and counts `times`. `where` is its position

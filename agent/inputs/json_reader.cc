@@ -203,7 +203,8 @@ struct JsonReader::Access {
     return {};
   }
 
-  // Adds the values of a document or element to `to`, which has the values of the outer document.
+  // Adds the values of a document or array element to `to`. For an element, `to` already has the
+  // values of the enclosing document.
   Result<void> read_one(const Json& json, Reading to) {
     const Json* values = &json;
     if (wrapped && json.is_object() && json.contains("fields") && json["fields"].is_object()) {

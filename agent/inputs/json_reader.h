@@ -18,14 +18,14 @@ namespace dunlin::agent {
 // describes the keys.
 class JsonReader {
  public:
-  // Records mistakes in the table.
+  // Reads the settings from `table`, and records invalid ones as its mistakes.
   static JsonReader from(config::Table& table, const std::string& time_default);
 
   // Appends the readings of one document to `out`. They belong to `stream` unless the document
   // names another one. A plain value, or text that is no JSON ("ON", "online", "2024.2.1"), becomes
   // the field "value". With `wrapped`, a document {"stream":..,"time":..,"fields":{..}} names its
-  // own stream. Returns `malformed` for anything else and appends nothing. A reading with a value
-  // that does not fit has a complaint.
+  // own stream. Returns `malformed` for anything else and appends nothing. Sets Reading::complaint
+  // if a value does not fit its type.
   Result<void> read(std::string_view json, const std::string& stream, bool wrapped,
                     std::vector<Reading>& out) const;
 

@@ -106,7 +106,7 @@ Result<void> LineIntake::parse_json(std::string_view line) {
   const bool opens = line.front() == '{' || line.front() == '[';
   if (document_.empty() && !opens && json != nullptr) {
     if (has_numbers_in_cells(line)) return parse_row(line, json->stream);
-    // This may also be the end of a document whose start was lost.
+    // A line that is not JSON may be the tail of a document whose start was lost.
     if (line.front() != '"' && line.find_first_of(" \"{}[]") != std::string_view::npos) {
       return {Errc::malformed, excerpt(line) + " is not JSON"};
     }

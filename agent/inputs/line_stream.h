@@ -11,8 +11,8 @@ namespace dunlin::agent {
 
 enum class ReadState { some, nothing, end };
 
-// Passes the result of one read(2) to `lines`; at the end of the input also a last line without a
-// newline. Returns `io` with a text that starts with `place`.
+// Passes the result of one read(2) to `lines`; the last line of the input needs no newline. Returns
+// `io` with a text that starts with `place`.
 Result<ReadState> read_lines(int fd, const std::string& place, LineSplitter& lines,
                              const LineSplitter::OnLine& on_line);
 

@@ -26,7 +26,7 @@ using Clock = std::chrono::steady_clock;
 
 constexpr std::chrono::microseconds kPauseMax = std::chrono::minutes(1);
 
-constexpr std::uint16_t kPort = 502;  // of Modbus TCP
+constexpr std::uint16_t kPort = 502;  // default port of Modbus TCP
 
 std::optional<HostPort> parse_url(std::string_view url) {
   constexpr std::string_view kScheme = "tcp://";
@@ -51,7 +51,7 @@ enum class Failure {
 };
 
 Failure failure_of(int error) {
-  if (error == EMBXGPATH || error == EMBXGTAR) return Failure::away;  // a gateway reports it
+  if (error == EMBXGPATH || error == EMBXGTAR) return Failure::away;  // from a Modbus gateway
   if (error > MODBUS_ENOBASE && error < EMBBADCRC) return Failure::refused;
   return error == ETIMEDOUT || error >= EMBBADCRC ? Failure::away : Failure::broken;
 }
@@ -64,7 +64,7 @@ class ModbusInput final : public Input {
  public:
   struct Options {
     std::string stream;
-    std::optional<HostPort> tcp;  // else
+    std::optional<HostPort> tcp;  // empty: use `serial`
     SerialPort serial;
     std::chrono::microseconds interval, timeout;
     std::vector<ModbusRegister> registers;
@@ -86,7 +86,7 @@ class ModbusInput final : public Input {
   }
 
  private:
-  // A slave that may not answer.
+  // Tracks the pause in requests to a slave that does not answer.
   struct Slave {
     Clock::time_point ask_at;
     std::chrono::microseconds pause{0};  // 0 = the slave answers
@@ -135,8 +135,8 @@ class ModbusInput final : public Input {
   }
 
   // Sends a request. Returns whether the slave answered with values, or an error if the connection
-  // cannot be opened. A slave that breaks the connection each time is paused; the next one opens it
-  // again.
+  // cannot be opened. Pauses a slave that keeps breaking the connection. The request to the next
+  // slave reconnects.
   Result<bool> ask(const ModbusRequest& request, Slave& slave, Rows& rows, InputSink& sink) {
     int error = read_words(request);
     if (error != 0 && failure_of(error) == Failure::broken) {

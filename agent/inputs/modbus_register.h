@@ -9,7 +9,7 @@
 
 namespace dunlin::agent {
 
-enum class ModbusTable { coil, discrete, input, holding };  // the first two have bits
+enum class ModbusTable { coil, discrete, input, holding };  // coil and discrete hold bits
 
 // One value of a slave, as configured by an [[input.register]].
 struct ModbusRegister {
@@ -22,7 +22,7 @@ struct ModbusRegister {
   Type type = Type::u16;
   bool low_word_first = false;
 
-  // Records mistakes in the table.
+  // Reads the settings from `table`, and records invalid ones as its mistakes.
   static ModbusRegister from(config::Table& table, int slave_default, bool tcp);
   static int slave_key(config::Table& table, int fallback,
                        bool tcp);  // 1 to 247; with TCP also 255

@@ -131,7 +131,7 @@ class MqttInput final : public Input {
   }
 
   Result<void> take(const Message& message, InputSink& sink) {
-    if (message.payload.empty()) return {};  // this clears a retained message
+    if (message.payload.empty()) return {};  // an empty payload clears a retained message
     if (message.payload.size() > kPayloadBytesMax) {
       return {Errc::too_large, "the payload is longer than 64 KiB"};
     }
@@ -219,8 +219,7 @@ Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table) {
   options.transport.url = table.required_text("url");
   options.transport.client_id = table.text("client_id");
   if (options.transport.client_id.empty()) options.transport.client_id = fresh_client_id();
-  options.transport.plain =
-      true;  // allow unencrypted connections, because many sensors have no other
+  options.transport.plain = true;  // many sensors cannot use TLS
   runtime::read_broker_access(table, options.transport);
   options.transport.seed = std::random_device{}();
   if (options.topics.empty()) table.mistake("topics", "name at least one topic filter");

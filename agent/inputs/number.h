@@ -27,7 +27,7 @@ std::optional<DecimalNumber> parse_decimal(std::string_view text);
 std::optional<std::int64_t> to_mantissa(DecimalNumber number, std::uint8_t decimals,
                                         bool* rounded = nullptr);
 
-// The same for a double, by its shortest text: 21.5 with two decimals is 2150.
+// Converts a double to a mantissa, using its shortest text: 21.5 with two decimals is 2150.
 std::optional<std::int64_t> to_mantissa(double value, std::uint8_t decimals);
 
 }  // namespace dunlin::agent

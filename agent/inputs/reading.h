@@ -31,8 +31,7 @@ struct Reading {
   void clear() {
     stream.clear(), time_us.reset(), values.clear(), reached.reset(), complaint.reset();
   }
-  // Adds a fault. Keeps earlier ones, because one that appears in every reading would hide the
-  // others.
+  // Adds a fault to the complaint. Keeps earlier faults, so that a recurring one hides no others.
   void complain(const Error& error) {
     constexpr std::size_t kBytes = 256;
     if (!complaint) {

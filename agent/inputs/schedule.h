@@ -33,10 +33,10 @@ class SensorWait {
   InputSink& sink_;
 };
 
-// Turns `closed` into success, because it only means that the agent stops.
+// Turns the error `closed`, which only means that the agent is stopping, into success.
 Result<void> unless_closed(Result<void> result);
 
-// Read keys that many drivers have. Record mistakes in the table.
+// These functions read keys that many drivers share. They record invalid settings in `table`.
 std::string stream_key(config::Table& table, const std::string& fallback);
 std::chrono::microseconds interval_key(config::Table& table, std::chrono::microseconds fallback);
 

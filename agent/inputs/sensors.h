@@ -22,7 +22,7 @@ struct Quantity {
   std::uint8_t decimals = 0;
 };
 
-// Names for devices, by a permanent id: the table `names` of an [[input]].
+// Maps permanent device ids to names. Comes from the table `names` of an [[input]].
 using SensorNames = std::map<std::string, std::string>;
 
 // Builds one reading from sensors that have names.
@@ -31,7 +31,7 @@ class Sensors {
   Sensors(InputSink& sink, std::stop_token stop, const SensorNames& names)
       : sink_(sink), stop_(std::move(stop)), given_(names), missing_(names) {}
 
-  // Returns the name of a device: the one in `names`, or else that of name().
+  // Returns the configured name of the device `id`, or name(wanted) if none is configured.
   std::string device_name(const std::string& id, std::string_view wanted);
   // Returns a unique field name for a device that calls itself `wanted`. Bytes that a stream's name
   // cannot have become '_', and the second device of a name gets "_2". Call it for every device,

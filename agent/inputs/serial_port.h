@@ -17,7 +17,7 @@ struct SerialPort {
   char parity = 'N';
   int stop_bits = 1;
 
-  // Records mistakes in the table.
+  // Reads the settings from `table`, and records invalid ones as its mistakes.
   static SerialPort from(config::Table& table);
 
   // Opens the line for non-blocking reads and discards old input.

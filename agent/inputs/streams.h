@@ -15,15 +15,16 @@ namespace dunlin::agent {
 // appended. Values may change their type, because the log widens types. Collects readings in one
 // batch per stream, in order of arrival, until flush(). For one thread.
 //
-// Some times show that a source's clock is not set: times more than a day ahead of this machine,
-// times before 2000 from a live source, and 1 January 1970 in a recording. Such a reading gets the
-// current time. Its field `device_time` keeps the source's time in microseconds since 1970.
+// These timestamps mean that the source's clock is not set: times more than a day ahead of this
+// machine, times before 2000 from a live source, and 1 January 1970 in a recording. Such a reading
+// gets the current time. Its field `device_time` keeps the source's time in microseconds since
+// 1970.
 class SelfDefiningStreams {
  public:
   enum class Times { live, recorded, believed };
   explicit SelfDefiningStreams(Times times = Times::live) : times_(times) {}
-  // Names the source to which Reading::reached refers. Its readings can be read again, so add() and
-  // flush() return the errors of the sink instead of reporting them.
+  // Names the source to which Reading::reached refers. Such a source can be read again, so add()
+  // and flush() return the errors of the sink instead of reporting them.
   void set_source(std::string name) { source_ = std::move(name); }
 
   // Says whether the log may already have the next readings; see InputSink::append_new().
@@ -34,7 +35,7 @@ class SelfDefiningStreams {
   static constexpr std::size_t kBatchRowsMax = 1000;
   static constexpr std::size_t kBatchTextBytesMax = 32 * 1024;
 
-  // Takes one reading; one without a time gets that of `stamp`. Leaves out a value with an invalid
+  // Adds one reading, using `stamp` if the reading has no time. Leaves out a value with an invalid
   // name or above a limit and sets `reading.complaint`. Returns `too_large` or `malformed` when no
   // value is left or the stream is refused. Passes full batches to the sink; see flush().
   Result<void> add(Reading& reading, const Stamp& stamp, InputSink& sink);
@@ -71,7 +72,8 @@ class SelfDefiningStreams {
   std::vector<const NamedValue*> slots_;  // values of the current reading by position
 };
 
-// Appends one batch. Reports errors with `where` and drops the batch; returns only `closed`.
+// Appends one batch. If the sink refuses, reports the error at `where` and drops the batch. The
+// only error returned is `closed`.
 Result<void> hand_over(InputSink& sink, const StreamSchema& schema, Rows rows, bool since_boot,
                        const std::string& where);
 

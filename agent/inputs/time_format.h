@@ -41,8 +41,9 @@ class TimeFormat {
   //   timezone     "UTC": the zone of times without an offset; see TimeZone::from()
   static TimeFormat from(config::Table& table);
 
-  // Returns `malformed` when `text` does not follow the format or is beyond the year 9999. When
-  // clocks showed an hour twice, returns the first possible time after `previous_us`.
+  // Returns `malformed` when `text` does not follow the format or is beyond the year 9999. For the
+  // hour that repeats when daylight saving ends, returns the first possible time after
+  // `previous_us`.
   Result<std::int64_t> parse(std::string_view text,
                              std::optional<std::int64_t> previous_us = {}) const;
 

@@ -26,8 +26,8 @@ bool is_thermometer(std::string_view id) {
                      [&](std::string_view family) { return id.starts_with(family); });
 }
 
-// Reads the older interface (w1_slave), which also shows a reset. Without that file we cannot tell
-// 85 degrees from a reset, and then return nothing rather than a wrong value.
+// Reads the older file w1_slave, which shows whether the sensor was reset. A reset sensor reports
+// 85 degrees. Without the file we cannot trust that value and return nullopt.
 Result<std::optional<std::int64_t>> read_sensor(const std::string& folder) {
   DUNLIN_ASSIGN(const std::optional<std::string> raw, read_attribute(folder + "/w1_slave"));
   if (raw) {

@@ -11,7 +11,7 @@ namespace {
 
 using nlohmann::ordered_json;
 
-constexpr int kSchemaVersion = 39;  // of Grafana 11; later versions migrate it
+constexpr int kSchemaVersion = 39;  // Grafana 11; later versions migrate the schema
 constexpr std::uint64_t kColumns = 24;
 
 const ordered_json kSource = {{"type", "prometheus"}, {"uid", "${datasource}"}};
@@ -200,7 +200,7 @@ ordered_json panels(const Dashboard& dashboard) {
   return out;
 }
 
-// Returns a variable: the user selects by one label, and queries use another.
+// Returns a Grafana variable that shows the values of one label and passes another to queries.
 ordered_json variable(const Choice& choice) {
   const std::string among = promql(choice.among, {});
   const bool same = choice.value == choice.text;

@@ -13,7 +13,7 @@ namespace {
 
 using config::Table;
 
-// Returns an enumerator by its name; `names` must have their order.
+// Reads `key` as an enumerator. `names` must be in the order of the enum.
 template <typename Kind>
 Kind one_of(Table& table, std::string_view key, const std::vector<std::string>& names) {
   const std::string name = table.choice(key, names.front(), names);

@@ -65,8 +65,8 @@ struct Row {
   std::vector<Panel> panels;
 };
 
-// The selection of a dashboard: the user sees the values of the label `text`, and queries use those
-// of the label `value`.
+// A drop-down list of a dashboard. The list shows the label `text`, and queries use the label
+// `value`.
 struct Choice {
   std::string name;
   std::string title;

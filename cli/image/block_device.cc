@@ -79,7 +79,7 @@ void add_swaps(const std::string& proc, const Names& names, std::vector<std::str
   }
 }
 
-// Adds uses by RAID, encryption and logical volumes.
+// Records whether RAID, encryption or logical volumes use the disk.
 void add_holders(const fs::path& disk, const Names& names, std::vector<std::string>& uses) {
   for (const auto& [number, name] : names) {
     const fs::path of = name == disk.filename() ? disk : disk / name;

@@ -22,7 +22,7 @@ struct BlockDevice {
 // partition.
 Result<BlockDevice> look_at_device(const std::string& path);
 
-// The same by device number. `sys` and `proc` are the mount points of sysfs and procfs.
+// Describes a disk by its device number. `sys` and `proc` are the mount points of sysfs and procfs.
 struct DeviceNumber {
   unsigned major = 0, minor = 0;
 };

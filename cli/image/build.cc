@@ -143,8 +143,8 @@ class Build {
     return copy_file(base("initrd/init"), initrd_.path("init"), 0755);
   }
 
-  // Sets one time for all files of an image: that of the newest file from Debian, so that it only
-  // changes with the packages. A device's clock cannot be earlier than that.
+  // Gives all files of the image the time of the newest Debian file, so that the time only changes
+  // with the packages. A device treats an earlier clock as wrong.
   Result<void> stage_boot() {
     const char* given = std::getenv("SOURCE_DATE_EPOCH");
     manifest_.time = given == nullptr ? root_.newest() : std::atoll(given);
@@ -264,7 +264,7 @@ class Build {
       const bool of_slot = each.path().parent_path() == boot_.path("a");
       if (each.is_regular_file()) taken += each.file_size() * (of_slot ? 2 : 1);
     }
-    const std::uint64_t room = profile_.partitions.boot / 32 * 31;  // FAT needs the rest
+    const std::uint64_t room = profile_.partitions.boot / 32 * 31;  // 1/32 is FAT's overhead
     if (taken <= room) return {};
     return {Errc::too_large, "the boot files of both slots need " + std::to_string(taken) +
                                  " bytes, but the boot partition has room for " +

@@ -25,7 +25,7 @@ struct BuildOptions {
 
 struct BuiltImage {
   Manifest manifest;
-  std::uint64_t size = 0;  // of the file
+  std::uint64_t size = 0;  // bytes of the image file
 };
 
 // Builds a disk image; equal inputs give equal bytes. Anybody with the card can later change the

@@ -14,7 +14,7 @@ struct Manifest {
 
   std::string profile, architecture, boot;
   std::string version, revision;  // of Dunlin
-  std::string kernel;             // release
+  std::string kernel;             // the kernel's release
   bool security_updates = false;  // includes Debian's security updates of the build time
   std::int64_t time = 0;          // of all files, in seconds since 1970
   struct Part {

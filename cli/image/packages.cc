@@ -57,7 +57,7 @@ Result<void> list_contents(const std::string& root, const std::string& contents)
     for (std::string line; std::getline(lines, line);) {
       const std::size_t start = line.find(" ./");
       if (start == std::string::npos || line[0] == 'd') continue;
-      // Remove the targets of symbolic and hard links.
+      // Cut the link target from the listing's line for a symbolic or hard link.
       const std::size_t end = std::min(line.find(" -> ", start), line.find(" link to ", start));
       const std::string path = line.substr(start + 3, end - start - 3);
       text += path + "\t" + package.name + "\t" + package.version + "\n";

@@ -12,7 +12,7 @@ namespace dunlin::image {
 Result<bool> provide_disk(const std::string& image, const std::string& disk);
 
 struct RunOptions {
-  std::string disk;               // of the virtual machine
+  std::string disk;               // the virtual machine's disk file
   std::string profiles;           // the folder of all profiles
   bool clock = true;              // false: the machine starts in 1970
   std::vector<std::string> qemu;  // further options, after ours

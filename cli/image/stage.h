@@ -23,11 +23,11 @@ class Stage {
 
   // Creates usr/bin for all programs, usr/lib, links with their other names, and the mount points.
   Result<void> make_folders(const std::vector<std::string>& mount_points);
-  // Add a program from a package or a file of the host, with the libraries that it needs.
+  // These functions add a program and its libraries, from a package or from the host.
   Result<void> add_program(const std::string& path);
   Result<void> add_own_program(const std::string& file);
-  // Add a file or folder of a package at the same path, the files that match a last name with `*`,
-  // or a file at another path.
+  // add_files() copies a file or folder from a package to the same path; the last path component
+  // may contain `*`. add_file() copies one file to the path `to`.
   Result<void> add_files(const std::string& path);
   Result<void> add_file(const std::string& path, const std::string& to);
   // Adds kernel modules and the files that depmod makes for them.

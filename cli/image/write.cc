@@ -100,7 +100,7 @@ Result<Writing> Writing::prepare(const std::string& image, const std::string& pa
 
 Result<void> Writing::write(const Progress& progress) const {
   DUNLIN_ASSIGN(const Opened from, Opened::open(disk(), O_RDONLY));
-  // For a disk, O_EXCL fails if it is mounted or otherwise in use, and prevents that afterwards.
+  // With O_EXCL, opening a disk fails if it is in use. While the disk is open, nobody can mount it.
   DUNLIN_ASSIGN(const Opened to, Opened::open(device_.path, O_RDWR | O_EXCL));
   const auto put = [&](const std::vector<char>& chunk, std::uint64_t at) -> Result<void> {
     DUNLIN_TRY(to.write(chunk.data(), chunk.size()));
@@ -125,7 +125,7 @@ Result<void> Writing::write(const Progress& progress) const {
 }
 
 Result<void> Writing::expand() const {
-  // GPT has a second table at the end of the disk, which must move; other tables have none.
+  // Only GPT has a backup table, which must move to the end of the disk.
   DUNLIN_ASSIGN(const std::string table, run({{"sfdisk", "--dump", device_.path}}));
   if (table.find("label: gpt") != std::string::npos)
     DUNLIN_TRY(run({{"sfdisk", "--quiet", "--relocate", "gpt-bak-std", device_.path}}));

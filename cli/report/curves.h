@@ -28,7 +28,7 @@ class Source {
   virtual ~Source() = default;
   // Returns the curves of a series over the report's range, or with `last` only at its end.
   virtual Result<Curves> ask(const Series& series, const Chosen& chosen, bool last) = 0;
-  virtual std::string about() const = 0;  // for people
+  virtual std::string about() const = 0;  // describes the source to readers
 };
 
 }  // namespace dunlin::cli

@@ -53,7 +53,7 @@ std::string moment_text(double at) {
   return text;
 }
 
-// One possible selection of a dashboard.
+// One entry of a dashboard's drop-down list, such as a node or a gateway.
 struct Subject {
   std::string value;
   std::string text;
@@ -93,7 +93,7 @@ Result<std::string> furthest_behind(Source& source) {
   return worst == nodes.end() ? std::string() : worst->first;
 }
 
-// Returns the subjects to draw.
+// Returns the nodes or gateways for which the report draws a dashboard.
 Result<std::vector<Subject>> chosen_of(const Choice& choice, Source& source,
                                        const ReportPlan& plan) {
   DUNLIN_ASSIGN(std::vector<Subject> all, subjects_of(choice, source));

@@ -80,7 +80,7 @@ std::vector<Last> last_values(const Panel& panel, const std::vector<Curves>& val
   return out;
 }
 
-// Sorts names with their numbers by size: 60s before 600s.
+// Compares the numbers in names by value, so that 60s sorts before 600s.
 bool by_name(const page::Plot::Line& a, const page::Plot::Line& b) {
   const auto digits_from = [](const std::string& text, std::size_t at) {
     return text.find_first_not_of("0123456789", at) - at;

@@ -13,7 +13,7 @@ namespace {
 
 using nlohmann::json;
 
-constexpr double kPoints = 240;          // per range
+constexpr double kPoints = 240;          // points in each curve
 constexpr double kRateSecondsMin = 120;  // covers two scrapes that are a minute apart
 
 std::string seconds_text(double value) {

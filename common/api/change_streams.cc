@@ -6,14 +6,14 @@ namespace {
 
 constexpr int kStreamsMax = 32;
 
-// A client after one of the events.
+// The state of one client that follows the changes of a table.
 struct Watcher {
   SharedTables& tables;
   const std::string table;
   std::string cursor;
-  const std::shared_ptr<void> place;  // among the open streams
+  const std::shared_ptr<void> place;  // counts this stream as open
 
-  // Returns the next events as text. A client whose cursor is too old begins again.
+  // Returns the next events as text. If the client's cursor is too old, the stream starts over.
   Result<std::string> next() {
     Result<RowEvents> read = tables.watch(table, cursor);
     if (!read.ok() && read.error().code == Errc::compacted) read = tables.watch(table, "");
@@ -30,7 +30,7 @@ struct Watcher {
   std::string operator()(bool idle) {
     const Result<std::string> news = next();  // fails for a moment while the tables are built again
     const std::string text = news.ok() ? *news : "";
-    // The id keeps the client's place while only other tables change.
+    // The keep-alive carries the cursor, which also advances when only other tables change.
     return text.empty() && idle ? ": still here\nid: " + cursor + "\n\n" : text;
   }
 };

@@ -8,11 +8,11 @@
 
 namespace dunlin::api {
 
-// Answers GET /v1/changes: the changes of one table as server-sent events, without an end
+// Answers GET /v1/changes: the changes of one table as an endless stream of server-sent events
 // (common/doc/http.md, "Changes"). Thread-safe.
 class ChangeStreams {
  public:
-  // `tables` must outlive all answers; null: the node has none.
+  // `tables` must outlive all responses. Pass null if the node keeps no tables.
   explicit ChangeStreams(SharedTables* tables) : tables_(tables) {}
 
   http::Response open(const http::Request& request);

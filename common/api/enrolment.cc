@@ -54,8 +54,8 @@ http::Response authority(const std::string& file) {
 }  // namespace
 
 bool EnrolmentLimit::Share::take(const std::string& asker, Instant now) {
-  // If there are too many askers, forget them all. A client with a thousand names could avoid its
-  // limit anyway.
+  // Forget all clients when there are too many. An attacker with that many addresses could avoid
+  // the per-client limit anyway.
   if (of_each.size() >= kAskersMax) of_each.clear();
   const auto of_one = of_each.try_emplace(asker, kPerSecondOfOne, kBurstOfOne).first;
   return of_one->second.take(now) && of_all.take(now);

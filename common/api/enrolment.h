@@ -33,9 +33,9 @@ class EnrolmentLimit {
 
 // Lets devices with a token request their first certificate, and members renew theirs. The gateway
 // shows the authority's certificate (GET /v1/authority). It forwards all other requests (POST
-// /v1/enrol) to the program that has the authority's key (`dunlin fleet serve`).
-// Anybody may ask, so the gateway forwards 1 request a second for each address and 4 in all, with
-// bodies of up to 16 KiB. Members that show their certificate have the same limits for themselves.
+// /v1/enrol) to the program that has the authority's key (`dunlin fleet serve`). Anybody may ask,
+// so the gateway forwards 1 request a second for each address and 4 in all, with bodies of up to 16
+// KiB. Members that show their certificate have a separate budget of the same size.
 void add_enrolment(http::Server& server, const std::string& issuer_url,
                    const std::string& authority_file);
 

@@ -28,8 +28,8 @@ class Guard {
   // For plain HTTP: returns the answer 421 if the request names another host; else nothing. See
   // http::is_own_host().
   std::optional<http::Response> wrong_host(const http::Request& request);
-  // Returns the answer 403 to a request that may not change anything: one of a foreign web page, of
-  // a reader, or over plain HTTP of another machine. Call it after the checks above.
+  // Returns a 403 response if the request may not write. Refuses other sites' web pages, readers,
+  // and plain HTTP from other machines. Call it after the checks above.
   std::optional<http::Response> write_refusal(const http::Request& request);
   // Counts a client whose TLS handshake failed.
   void note_no_handshake(const Error& why);
@@ -38,7 +38,7 @@ class Guard {
 
  private:
   bool covers(const std::string& cell)
-      const;  // whether a certificate's cell covers all that are stored here
+      const;  // whether a certificate for `cell` may read every cell that this node stores
   void note(const std::string& code, const std::string& detail);
   http::Response refuse(int status, const std::string& code, const std::string& detail);
 

@@ -36,7 +36,7 @@ class Serving final : public HttpApi {
         if (server != nullptr) server->wake_streams();
     };
     DUNLIN_TRY(options_.tables->on_event(wake));
-    wake({});  // for a change just before
+    wake({});  // a table may have changed before we subscribed
     return {};
   }
   int port() const override { return port_; }

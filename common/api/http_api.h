@@ -25,7 +25,7 @@ struct HttpApiOptions {
   std::string version;
   std::string revision;
   std::function<InputCounts()> input_counts;  // may be empty
-  log::Level log_level = log::Level::info;    // agents load this as a module with its own logger
+  log::Level log_level = log::Level::info;    // the agent's HTTP module has its own logger
   log::Format log_format = log::Format::logfmt;
   bool http_exposed = false;                 // `listen` is open to other machines; logs a warning
   std::vector<std::string> http_hosts = {};  // names of this machine that HTTP clients may use

@@ -38,7 +38,7 @@ class KeyValueEndpoints {
             .headers = {{"ETag", tag_of(**value)}}};
   }
 
-  // Puts a value, or deletes the key without one.
+  // Stores `value` under the key. Deletes the key if `value` is nullopt.
   http::Response change(const http::Request& request, const std::optional<std::string>& value) {
     if (std::optional<http::Response> refused = guard_.write_refusal(request)) return *refused;
     const std::string match = request.header("if-match"), none = request.header("if-none-match");

@@ -75,15 +75,15 @@ Result<query::Reader::Span> range_of(query::Reader& reader, const http::Request&
   return range;
 }
 
-// Returns the length of a bucket for at most `points` of them.
+// Returns a bucket length that divides `range` into at most `points` buckets.
 Result<std::string> bucket_for(const std::string& points, const query::Reader::Span& range) {
   constexpr std::int64_t kPointsMax = 10'000;
   const std::int64_t count = std::strtoll(points.c_str(), nullptr, 10);
   if (count < 2 || count > kPointsMax)
     return {Errc::invalid_argument, "points must be a number from 2 to 10000"};
-  // Buckets begin at multiples of their length, so a range may touch one more.
+  // Buckets begin at multiples of their length, so the range may overlap one extra bucket.
   const std::int64_t micros = std::max<std::int64_t>(range.last - range.first, 0) / (count - 1) + 1;
-  // Summaries have whole hours.
+  // Summaries cover whole hours, so round long buckets to hours.
   const std::int64_t unit = micros > query::kHourMicros ? query::kHourMicros : 1000;
   return std::to_string((micros + unit - 1) / unit * (unit / 1000)) + "ms";
 }
@@ -124,14 +124,14 @@ http::Response change_tables(SharedTables& tables, const json& body, const std::
   const bool held =
       !has_wait ||
       tables.wait_for_gateways(*written, wait->get<std::size_t>(), kWaitForGateways).ok();
-  // Clients repeat a request after an error status, but this write counts in any case.
+  // The write is stored even if the wait failed. Answer 202, because clients retry after an error.
   return {.status = held ? 200 : 202,
           .body = json{{"changed", written->rows}, {"entry", written->entry}}.dump() + "\n"};
 }
 
 }  // namespace
 
-// Holds the turn until the query ends. (ThreadSanitizer does not support std::timed_mutex.)
+// A lock that lets one query run at a time. (ThreadSanitizer does not support std::timed_mutex.)
 class Queries::Turn {
  public:
   explicit Turn(Queries& queries) : queries_(queries) {}

@@ -20,20 +20,19 @@ class Queries {
  public:
   explicit Queries(std::string path) : path_(std::move(path)) {}
 
-  // Changes `tables` if the statement says so. Without them, or if `guard` refuses, the answer is a
-  // problem.
+  // Runs an SQL statement. A write gets an error response if `tables` is null or `guard` refuses.
   http::Response sql(const http::Request& request, Guard& guard, SharedTables* tables);
   http::Response series(const http::Request& request);
   // Runs a handler that writes to the tables. Answers with `backpressure` while two other writes
   // are under way, because a full disk must not take all threads of the server.
   http::Response write(const std::function<http::Response()>& handler);
-  // Answers a request for tables at a node that has none.
+  // Returns the error response of a node that keeps no tables.
   static http::Response no_tables();
 
  private:
   class Turn;
   using Ask = std::function<Result<query::Table>(query::Reader& reader)>;
-  // Waits for its turn, and answers in a background thread.
+  // Waits until no other query runs, then computes the response in a background thread.
   http::Response answer(const Ask& ask, bool csv = false);
   http::Response run(const Ask& ask, bool csv);
 
@@ -41,8 +40,8 @@ class Queries {
   std::mutex mutex_;
   std::condition_variable free_;
   bool busy_ = false;
-  std::size_t writes_ = 0;               // under way
-  std::optional<query::Reader> reader_;  // of the query that has its turn
+  std::size_t writes_ = 0;               // writes in progress
+  std::optional<query::Reader> reader_;  // only the running query may use the reader
 };
 
 }  // namespace dunlin::api

@@ -11,7 +11,7 @@ using query::Table;
 using query::Value;
 using telemetry::Snapshot;
 
-// The values for one page.
+// The newest readings for one /metrics page.
 class Readings::Collection {
  public:
   explicit Collection(UtcMicros now) : oldest_(now - kAgeMax.count()) {}
@@ -23,7 +23,7 @@ class Readings::Collection {
   }
   void leave_out(const std::string& reason, std::uint64_t values) { left_out_[reason] += values; }
 
-  // Takes rows of latest(), which come by name. So the first kShownMax of a stream are enough.
+  // Adds rows of latest(). They are sorted by name, so a stream's first kShownMax rows suffice.
   void add(const std::string& stream, const Table& part) {
     for (const std::vector<Value>& row : part.rows) {
       const auto* integer = std::get_if<std::int64_t>(&row[4]);

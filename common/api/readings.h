@@ -37,7 +37,7 @@ class Readings {
   const Fields fields_;
   std::mutex mutex_;
   std::optional<query::Reader> reader_;  // opened at the first call
-  std::set<std::string> missing_;        // fields that the log has named
+  std::set<std::string> missing_;        // fields already logged as missing
 };
 
 }  // namespace dunlin::api

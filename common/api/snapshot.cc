@@ -50,7 +50,7 @@ Lag lag_of(const NodeStatus& node, const Moment& now) {
     lag.entries += log.missing_entries;
     lag.age = std::max(lag.age, lag_of(log, now));
   }
-  if (node.turned_away) {  // the size of its backlog is unknown
+  if (node.turned_away) {  // the size of the node's backlog is unknown
     lag.entries = std::max<std::uint64_t>(lag.entries, 1);
     lag.age = std::max(lag.age, now.mono - *node.turned_away);
   }

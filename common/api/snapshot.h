@@ -12,8 +12,8 @@ namespace dunlin::api {
 std::string_view name_of(Role role);
 std::string_view name_of(replication::PeerState state);
 
-// Returns whether the lag and silence of a node matter. They do not for this node itself, the
-// authority and revoked nodes.
+// Returns whether to monitor a node's lag and silence. Returns false for this node, the authority
+// and revoked nodes.
 bool is_awaited(const replication::NodeStatus& node, const runtime::NodeReport& report);
 
 // The entries that are known to exist but are missing here.

@@ -14,18 +14,18 @@ namespace {
 // The first version of Linux's sched_attr. Its header cannot be included together with <sched.h>.
 struct Attributes {
   std::uint32_t size = sizeof(Attributes);
-  std::uint32_t policy = 0;  // the usual one
+  std::uint32_t policy = 0;  // SCHED_OTHER, the default
   std::uint64_t flags = 0;
   std::int32_t nice = 0;
   std::uint32_t priority = 0;
-  // The time that the thread may run while another one waits, in nanoseconds. Since Linux 6.12;
-  // 3 ms otherwise, which would delay each message of the replication.
+  // The thread's time slice in nanoseconds, supported since Linux 6.12. The default of 3 ms would
+  // delay each replication message.
   std::uint64_t runtime = 100'000;
   std::uint64_t deadline = 0, period = 0;
 };
 
-// On Linux, this changes only the calling thread. SCHED_IDLE would leave a busy machine's thread
-// almost no time, also while it holds a lock of SQLite that the disk thread waits for.
+// On Linux, this call changes only the calling thread. We avoid SCHED_IDLE: on a busy machine the
+// thread would starve while holding an SQLite lock that the disk thread needs.
 void yield_to_others() {
   Attributes attributes;
   attributes.nice = std::min(::getpriority(PRIO_PROCESS, 0) + 10, 19);

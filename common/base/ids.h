@@ -20,7 +20,7 @@ struct NodeId {
   static Result<NodeId> from_string(std::string_view hex);
 };
 
-// A number that only compares with its own kind. Use `value` to convert it.
+// A strongly typed number, which only compares with the same type. `value` is the plain number.
 template <typename Tag>
 struct StrongId {
   std::uint64_t value = 0;
@@ -36,8 +36,8 @@ inline constexpr Track kControlTrack{0};
 inline constexpr Track kSamplesTrack{1};
 inline constexpr Track kTablesTrack{2};
 
-// Returns whether a track stays whole. Retention and overflow policies delete nothing of it,
-// because a newcomer needs all entries.
+// Returns whether a track is exempt from retention and overflow policies. A new node needs all
+// entries of such a track.
 constexpr bool is_kept_whole(Track track) {
   return track == kControlTrack || track == kTablesTrack;
 }

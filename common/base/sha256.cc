@@ -8,8 +8,8 @@ namespace dunlin {
 
 namespace {
 
-// Keeps a context for each thread, because these functions allocate memory. They have the same
-// names in Mbed TLS 2 and 3, unlike the SHA-256 functions.
+// Keeps a context for each thread, because setting one up allocates memory. Uses the generic digest
+// functions, whose names are the same in Mbed TLS 2 and 3.
 struct Context {
   mbedtls_md_context_t md;
   Context() {

@@ -25,9 +25,9 @@ class TimeZone {
   // data.
   static Result<TimeZone> parse(ByteView file);
 
-  // Converts local time to UTC, both in seconds since 1970. When clocks showed a time twice,
-  // returns the first possible time after `previous` (in UTC), or simply the first. When clocks
-  // skipped a time, uses the offset from before the change.
+  // Converts local time to UTC, both in seconds since 1970. For a time that repeats when daylight
+  // saving ends, returns the first occurrence after `previous` (UTC), or else the first one. For a
+  // skipped time, uses the offset from before the change.
   std::int64_t to_utc(std::int64_t local, std::optional<std::int64_t> previous = {}) const;
   // Returns the offset in seconds at a UTC time in seconds; positive east of Greenwich.
   std::int64_t offset_at(std::int64_t utc) const;
@@ -37,7 +37,7 @@ class TimeZone {
   struct Change {
     enum class Kind : std::uint8_t { month_week_day, day_of_year, day_without_leap } kind;
     int month = 0, week = 0, day = 0;
-    std::int64_t second = 7200;                // of that day, on the clock before the change
+    std::int64_t second = 7200;                // local time of day before the change
     std::int64_t in(std::int64_t year) const;  // returns a local time
   };
   struct Rule {

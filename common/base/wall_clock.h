@@ -10,7 +10,7 @@ namespace dunlin {
 // only, never for the core.
 UtcMicros utc_now();
 
-// Returns the time of the clock that never jumps, for Moment::mono. Same restriction.
+// Returns the monotonic time, for Moment::mono. The core must not call this function.
 Instant steady_now();
 
 // Formats a time as "2026-11-22T09:30:00.250Z".

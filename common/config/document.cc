@@ -36,8 +36,8 @@ std::vector<std::string> drop_ins(const std::string& path) {
   return out;
 }
 
-// Reports unknown keys. Searches tables that the program opened; any other table is one unknown
-// key.
+// Reports unknown keys, also in nested tables. A table that the program never opened counts as one
+// unknown key.
 void find_unknown(const Tree& table, const std::string& path, bool in_array,
                   std::vector<std::string>& mistakes) {
   for (const auto& [key, member] : table.members) {

@@ -68,7 +68,7 @@ Tree* Table::ask(std::string_view key) const {
 std::string Table::where(std::string_view key) const {
   const Tree* member = tree_ == nullptr ? nullptr : tree_->find(key);
   const Tree* at = member != nullptr ? member : tree_;
-  // The root and absent tables have no line.
+  // The root table and absent tables have no line number.
   std::string place = at == nullptr || at->file.empty() ? state_->root.file : at->place();
   if (member == nullptr && tree_ == &state_->root) place = state_->root.file;
   std::string section = in_array_ ? "[[" + path_ + "]] " : "[" + path_ + "] ";

@@ -20,7 +20,8 @@ Tree from_toml(const toml::node& node, const std::string& name) {
               [](const auto& a, const auto& b) { return a.first < b.first; });
     for (const auto& [position, key] : order) {
       Tree member = from_toml(*table->get(key->str()), name);
-      // Messages should name the line of the key; implicit tables have none.
+      // Prefer the key's line number for messages, because implicit tables have no line of their
+      // own.
       if (!member.is_array_of_tables() || member.line == 0) member.line = position.line;
       tree.members.push_back({std::string(key->str()), std::move(member)});
     }

@@ -41,7 +41,7 @@ struct Tree::Member {
   Tree value;
 };
 
-// What a document shares with its tables, which may outlive it.
+// State that a document shares with its tables. The tables may outlive the document.
 struct State {
   Tree root;
   std::vector<std::string> mistakes;

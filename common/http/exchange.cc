@@ -141,7 +141,7 @@ void Exchange::handle(const Router& router) {
   }
   if (whole_) return answer(router.dispatch(request), !reader_.keeps_alive());
   enter(Phase::request, patience(options_.body_timeout));
-  // This cannot block: the client has read everything so far, and a socket has room for one line.
+  // This write cannot block: the client has read all earlier output, and one line fits the socket.
   if (reader_.awaits_continue()) (void)connection_.write("HTTP/1.1 100 Continue\r\n\r\n");
 }
 

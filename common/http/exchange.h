@@ -11,8 +11,8 @@
 namespace dunlin::http {
 
 // Handles the requests of one client, one after another. Never blocks: a slow client costs memory,
-// not a thread. Each phase has one deadline, which single bytes do not extend. For one thread at a
-// time.
+// not a thread. Each phase has one deadline, which a trickle of bytes does not extend. For one
+// thread at a time.
 class Exchange {
  public:
   using Clock = std::chrono::steady_clock;
@@ -28,11 +28,11 @@ class Exchange {
 
   // Reads and writes what is possible without blocking.
   Next advance();
-  // Calls the guard when the request's head is complete, and the router when all of it is. Asks for
-  // the next part of an answer without an end, unless the guard now refuses the client.
+  // Calls the guard once the request's head has arrived, and the router once the body has. For a
+  // streaming response, checks the guard again and fetches the next part.
   void handle(const Router& router);
 
-  // Returns whether an answer without an end waits for its next part.
+  // Returns whether a streaming response is waiting for its next part.
   bool streams() const { return phase_ == Phase::stream; }
   void wake_stream() { awake_ = true; }  // the next part may be ready
 
@@ -53,7 +53,7 @@ class Exchange {
   void continue_stream();
   void say_farewell();
   Next on_timeout();
-  // Each function continues its phase. Returns nothing when the next phase has begun.
+  // Each function advances one phase of the exchange. Returns nullopt when the next phase begins.
   std::optional<Next> shake_hands();
   std::optional<Next> read_request();
   std::optional<Next> write_answer();
@@ -75,10 +75,10 @@ class Exchange {
   bool admitted_ = false;  // the guard admitted the request
   bool whole_ = false;     // the request is complete
   std::string output_;
-  std::size_t written_ = 0;  // of `output_`
+  std::size_t written_ = 0;  // bytes of `output_` already sent
   bool last_ = false;        // the connection ends after this answer
   std::function<std::optional<std::string>(bool idle)> more_;  // see Response
-  bool awake_ = false;                                         // call more_
+  bool awake_ = false;                                         // more_ may have a new part
 };
 
 }  // namespace dunlin::http

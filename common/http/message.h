@@ -17,7 +17,7 @@ struct Request {
   std::string method;                             // "GET" also for a HEAD request
   std::string path;                               // decoded, without the query
   std::multimap<std::string, std::string> query;  // decoded
-  std::map<std::string, std::string> headers;     // names in lower case; of equal names the first
+  std::map<std::string, std::string> headers;     // lower-case names; the first duplicate wins
   std::string body;
   Bytes client_certificate;    // DER, verified; empty if the client showed none
   std::string client_address;  // see address_of_peer()
@@ -28,7 +28,7 @@ struct Request {
   std::string header(const std::string& name) const;
 };
 
-// Returns whether an address as in Request::client_address is of this machine.
+// Returns whether a Request::client_address is a loopback address.
 bool is_loopback(std::string_view client_address);
 
 struct Response {
@@ -36,10 +36,10 @@ struct Response {
   std::string content_type = "application/json";
   std::string body{};
   std::vector<std::pair<std::string, std::string>> headers{};
-  // For an answer without an end, of which `body` is the beginning. Returns the next part, "" if
-  // there is none yet, or nothing to end the answer. The server calls it until it returns "", and
-  // again after Server::wake_streams(), or with `idle` when nothing was sent for 15 s. It runs on
-  // the threads of handlers, and must not throw.
+  // Set for a streaming response, which starts with `body`. Returns the next part, "" if none is
+  // ready, or nullopt to end the stream. The server calls this function until it returns "", and
+  // again after Server::wake_streams(). After 15 s without output the server calls it with `idle`
+  // set. Runs on a handler thread and must not throw.
   std::function<std::optional<std::string>(bool idle)> more{};
 };
 

@@ -31,9 +31,9 @@ namespace {
 using Clock = Exchange::Clock;
 
 constexpr std::size_t kClientsMax = 128;
-// Bound on all requests and answers in memory; a single one may exceed it.
+// Limits the total bytes of requests and responses in memory. A single one may exceed the limit.
 constexpr std::size_t kHeldBytesMax = 16 << 20;
-constexpr std::chrono::seconds kPauseOfAccepting{1};  // after a failure
+constexpr std::chrono::seconds kPauseOfAccepting{1};  // after accept() fails
 
 // Blocks SIGPIPE. OpenSSL writes to sockets whose client is gone, which would end the process.
 void block_sigpipe() {
@@ -52,7 +52,7 @@ struct Server::Impl {
         : exchange(std::move(fd), std::move(address), options) {}
     Exchange exchange;
     Exchange::Next next = Exchange::Next::client;
-    bool awake = false;  // its stream may have a next part
+    bool awake = false;  // the client's stream may have a new part
   };
 
   explicit Impl(ServerOptions wanted) : options(std::move(wanted)) {
@@ -169,8 +169,8 @@ struct Server::Impl {
     }
   }
 
-  // Closes connections above the limit. The address with the most connections loses the one that
-  // has kept us waiting for longest. So a client cannot take the room of others.
+  // Closes connections above the limit. Picks the address with the most connections and closes its
+  // longest-waiting one, so that one client cannot crowd out others.
   void make_room() {
     while (clients.size() > kClientsMax && close_one([](const Client&) { return true; })) {
     }

@@ -46,7 +46,7 @@ struct ServerOptions {
 class Server {
  public:
   explicit Server(ServerOptions options = {});
-  ~Server();  // stops
+  ~Server();  // calls stop()
   Server(const Server&) = delete;
   Server& operator=(const Server&) = delete;
 
@@ -59,7 +59,7 @@ class Server {
   // Call it once.
   Result<int> start(const std::string& address);
 
-  // Asks all answers without an end for their next part (Response::more). Never blocks.
+  // Asks all streaming responses for their next part (Response::more). Never blocks.
   void wake_streams();
 
   // Closes all connections and joins all threads; running handlers finish first. Idempotent. Do not

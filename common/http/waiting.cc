@@ -21,7 +21,7 @@ std::optional<Waiting::Job> Waiting::pop() {
     const auto found = served_.find(each.address);
     return found == served_.end() ? 0 : found->second;
   };
-  const auto next = std::ranges::min_element(jobs_, {}, served);  // of equals the first
+  const auto next = std::ranges::min_element(jobs_, {}, served);  // the oldest job wins a tie
   Job job = std::move(*next);
   jobs_.erase(next);
   served_[job.address] += 1;

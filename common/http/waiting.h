@@ -36,8 +36,8 @@ class Waiting {
   bool closed_ = false;
 };
 
-// Returns the address of a socket's peer as bytes, or "" if it is unknown. For IPv6 only the first
-// 64 bits, because one customer has all addresses that begin with them.
+// Returns the address of a socket's peer as bytes, or "" if it is unknown. For IPv6, returns only
+// the first 64 bits, because one customer usually owns a whole /64.
 std::string address_of_peer(int fd);
 
 }  // namespace dunlin::http

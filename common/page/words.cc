@@ -23,7 +23,7 @@ struct Unit {
   double from;  // the smallest value that uses this unit
 };
 
-// Uses the first unit that is small enough for the value, or else the last one.
+// Formats a value in the first unit whose threshold it reaches, or else in the last unit.
 std::string scaled(double value, std::initializer_list<Unit> units) {
   const Unit* unit = units.begin();
   while (unit + 1 != units.end() && std::abs(value) < unit->from) ++unit;

@@ -46,7 +46,8 @@ std::string line(std::string_view name, const std::string& value) {
   return value.empty() ? value : std::string(name) + value + "\n";
 }
 
-// Addresses are written as lines above PEM blocks, so none may contain a line break or a block.
+// Addresses are written as lines above PEM blocks, so they must not contain line breaks or PEM
+// markers.
 Result<void> check_addresses(const Addresses& addresses) {
   if (!addresses.broker.empty() && !is_url(addresses.broker, "mqtts://"))
     return {Errc::malformed, "the broker's address must look like mqtts://HOST[:PORT]"};

@@ -69,8 +69,8 @@ class Certificate {
 Result<void> verify(const Certificate& certificate, const Certificate& authority,
                     std::optional<UtcMicros> now);
 
-// Returns whether a certificate's own key signed it. That protects all fields of an authority's
-// certificate, including its validity.
+// Returns whether a certificate's own key signed it. The signature protects all fields of an
+// authority's certificate, including its validity.
 bool is_signed_by_itself(const Certificate& certificate);
 
 // Returns whether `newer` may replace `former`: the same authority signed it with the same key, and

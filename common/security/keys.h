@@ -38,9 +38,9 @@ class NodeKey final : public Signer {
   Bytes public_key_;
 };
 
-// The reference implementation; makes about 1,000 checks a second and core.
+// Returns the reference verifier (Mbed TLS), which checks about 1,000 signatures a second per core.
 std::unique_ptr<Verifier> make_mbedtls_verifier();
-// The same with libcrypto, which Paho links anyway: some 15 times faster. For nodes with tables.
+// Returns a verifier that uses libcrypto and is about 15 times faster.
 std::unique_ptr<Verifier> make_openssl_verifier();
 // Signs with a copy of the key in libcrypto, which is faster. Signatures are random and low-s. For
 // one thread at a time.

@@ -1,6 +1,6 @@
 #include "common/security/token.h"
 
-extern "C" {  // the header of 2.28 lacks this
+extern "C" {  // the header of Mbed TLS 2.28 lacks extern "C"
 #include <mbedtls/constant_time.h>
 }
 #include <mbedtls/md.h>

@@ -95,7 +95,7 @@ bool is_bare(std::string_view text) {
   return true;
 }
 
-// Replaces special characters, so that a foreign key cannot break the line.
+// Replaces special characters, so that an untrusted key cannot break the log line.
 void append_key(std::string& out, std::string_view key) {
   for (const char c : key) {
     const bool plain = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
@@ -106,7 +106,7 @@ void append_key(std::string& out, std::string_view key) {
 
 template <typename T>
 void append_number(std::string& out, T number) {
-  std::array<char, 32> text;  // the shortest form of a double has at most 24
+  std::array<char, 32> text;  // a double needs at most 24 characters
   const auto end = std::to_chars(text.data(), text.data() + text.size(), number).ptr;
   out.append(text.data(), end);
 }
@@ -128,7 +128,7 @@ struct AppendValue {
   void operator()(double value) const {
     if (std::isfinite(value)) return append_number(out, value);
     const char* const name = std::isnan(value) ? "nan" : value > 0 ? "inf" : "-inf";
-    (*this)(std::string_view(name));  // JSON has no such numbers
+    (*this)(std::string_view(name));  // JSON has no NaN or infinity
   }
 };
 
@@ -204,7 +204,7 @@ void detail::write(Level line_level, std::string_view event, Fields fields) {
   const int caller_errno = errno;
   std::string line = format_line(current_format, utc_now(), line_level, event, fields);
   line += '\n';
-  // A pipe keeps lines up to 4 KiB together; the lock does so for longer ones.
+  // The lock keeps long lines from interleaving. A pipe guarantees that only up to 4 KiB.
   static std::mutex writing;
   static std::uint64_t lost = 0;  // lines dropped since the last success
   const std::lock_guard lock(writing);

@@ -126,9 +126,9 @@ void add_peers(Page& page, const std::vector<Snapshot::Node>& nodes) {
   }
 }
 
-// Chooses the nodes with their own series, in the order of their ids. If there are too many, takes
-// the worst nodes for each kind of problem, up to a quarter of the room each, and then the first of
-// all others. So nodes without a problem stay the same from scrape to scrape.
+// Chooses the nodes that get their own series, sorted by id. If there are too many, the worst nodes
+// of each kind of problem get up to a quarter of `nodes_max`. The lowest ids fill the rest, so that
+// the choice is stable between scrapes.
 std::vector<const Snapshot::Node*> choose_listed(const std::vector<Snapshot::Node>& nodes,
                                                  std::size_t nodes_max) {
   using Node = Snapshot::Node;

@@ -12,8 +12,8 @@ namespace dunlin::telemetry {
 struct MetricsOptions {
   std::string version;
   std::string revision;
-  // Number of nodes with their own series, in the order of their ids, so that a node stays listed.
-  // All others still count in the totals for each cell and in dunlin_nodes_unlisted.
+  // At most this many nodes get their own series. All others still count in the totals for each
+  // cell and in dunlin_nodes_unlisted.
   std::size_t nodes_max = 1000;
 };
 

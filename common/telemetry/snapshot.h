@@ -28,7 +28,7 @@ struct Snapshot {
     UtcMicros last_seen = 0;            // 0 = never
     std::optional<Duration> skew = {};  // how far its clock is ahead of ours, if known
     std::string name = {};
-    std::uint64_t lost_entries = 0;  // as declared by its origin
+    std::uint64_t lost_entries = 0;  // as reported by the node itself
     UtcMicros certified_until = 0;   // 0 = no known certificate
     struct Storage {
       std::uint64_t log_bytes = 0;

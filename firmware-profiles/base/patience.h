@@ -5,8 +5,8 @@
 
 namespace dunlin {
 
-// Decides when to reset a machine whose program is not ready: after kGiveUp, or later while the
-// program reports progress, but after kMost at the latest.
+// Decides when to reset a machine whose program does not become ready. The limit is kGiveUp.
+// Progress reports extend the limit up to kMost.
 class Patience {
  public:
   using Time = std::chrono::steady_clock::time_point;

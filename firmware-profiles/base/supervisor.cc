@@ -102,7 +102,8 @@ struct User {
       ::setresgid(user.gid, user.gid, user.gid) != 0 ||
       ::setresuid(user.uid, user.uid, user.uid) != 0 ||
       ::prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 ||
-      // Kill the program if the supervisor dies. Otherwise the next one could not open the log.
+      // Kill the program if the supervisor dies. Otherwise the orphan would keep the database
+      // locked.
       ::prctl(PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0) != 0) {
     say("cannot become %s: %s", user.name.c_str(), std::strerror(errno));
     ::_exit(126);
@@ -166,7 +167,7 @@ class Supervisor {
     if (pid_ < 0) start_at_ = now + kBackOffMax;
   }
 
-  // Kills the program, and again later if it still exists.
+  // Kills the program and sets a deadline for trying again.
   void kill_it() {
     say("%s does not respond, so it is killed", command_[0]);
     ::kill(pid_, SIGKILL);

@@ -11,9 +11,9 @@ namespace dunlin {
 // Sends no MQTT.
 Error explain_failure(const BrokerUrl& url, const TransportOptions& options);
 
-// Check that OpenSSL can read the PEM files that a configuration names for TLS. An empty `ca_file`
-// means the system's authorities; if the other two are empty, there is no certificate. Return
-// `config` with the name of the wrong file.
+// These functions check that OpenSSL can read the configured PEM files. They return `config` with
+// the name of an unreadable file. An empty `ca_file` means the system's authorities. Empty
+// `cert_file` and `key_file` mean no client certificate.
 Result<void> check_authorities(const std::string& ca_file);
 Result<void> check_certificate(const std::string& cert_file, const std::string& key_file);
 

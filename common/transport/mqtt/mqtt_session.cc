@@ -25,8 +25,8 @@ constexpr int kReasonRefused = 0x80;  // this and higher MQTT 5 reason codes are
 // system's OpenSSL configuration may permit older ones.
 const char* const kCiphers = "DEFAULT:!TLSv1.0:!SSLv3";
 
-// One connection at a time: a session recognises its socket as the one that is new since the
-// CONNECT.
+// Lets only one session connect at a time. A session finds its socket by looking for the one that
+// appeared during its CONNECT.
 std::mutex& connecting() {
   static std::mutex mutex;
   return mutex;
@@ -263,7 +263,7 @@ void MqttSession::expect(mqtt::token::Type request, std::size_t answers) {
   answers_missing_ = answers;
 }
 
-// Returns false if the time is over before all answers, a refusal or the end arrived.
+// Waits for all answers, a refusal or the end of the session. Returns false on timeout.
 bool MqttSession::settles_within(std::chrono::milliseconds time) {
   std::unique_lock lock(mutex_);
   return changed_.wait_for(
@@ -357,7 +357,8 @@ Result<void> MqttSession::publish(const std::string& topic, ByteView payload,
 }
 
 // Returns whether a message fits into the socket's buffer. A write that fills the buffer makes
-// Paho's sender sleep for up to a second. A message larger than the buffer may go alone.
+// Paho's sender sleep for up to a second. A message larger than the buffer may be sent if no other
+// is waiting.
 bool MqttSession::fits_socket(std::size_t in_flight, std::size_t size) const {
   const auto buffer = socket_ ? send_buffer(*socket_) : std::nullopt;
   if (!buffer) return true;

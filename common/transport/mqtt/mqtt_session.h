@@ -66,8 +66,8 @@ class MqttSession final : private mqtt::callback {
    private:
     MqttSession& session_;
   };
-  // Counts messages that Paho has not completed. A token's context holds the weight to subtract:
-  // twice the bytes, plus one for a message that waits for an acknowledgement.
+  // Counts messages that Paho has not completed. Each token's context encodes its message as 2 *
+  // bytes, plus 1 if the message needs an acknowledgement.
   class InFlight final : public mqtt::iaction_listener {
    public:
     void on_success(const mqtt::token& token) override;
@@ -113,7 +113,7 @@ class MqttSession final : private mqtt::callback {
   bool connected_ = false;
   std::vector<Transport::Subscription> subscribed_;  // sorted
   // In MQTT 5, the first topics of a connection get a number (alias), which later messages use.
-  std::mutex publishing_;  // guards the aliases, and keeps a number from overtaking its topic
+  std::mutex publishing_;  // guards the aliases, so that none is sent before its topic
   std::map<std::string, std::uint16_t> aliases_;
   std::size_t aliases_max_ = 0;
   std::unique_ptr<mqtt::async_client> client_;  // last: its destructor still calls the listeners

@@ -64,7 +64,8 @@ class MqttTransport final : public Transport {
   bool stopping_ = false;
   bool graceful_ = true;
 
-  // Hold it shared to use session_ from outside, and exclusively to change the members below.
+  // Other threads take a shared lock to use session_. Changing the members below needs an exclusive
+  // lock.
   std::shared_mutex session_mutex_;
   std::vector<Subscription> subscriptions_;
   MqttSession* session_ = nullptr;    // connecting or connected; owned by run()

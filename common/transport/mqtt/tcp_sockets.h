@@ -11,8 +11,8 @@ namespace dunlin {
 // has no options for TCP_NODELAY and buffer sizes, sleeps up to a second when a socket's buffer is
 // full, and always sends a DISCONNECT before closing. These functions work around that.
 
-// A connected TCP socket of this process. The ports tell it from a later socket with the same
-// descriptor.
+// A connected TCP socket of this process. The ports distinguish it from a later socket with the
+// same descriptor.
 struct TcpSocket {
   int fd = -1;
   std::uint16_t local_port = 0;
