@@ -57,7 +57,7 @@ void each_line(const fs::path& path, const OnLine& on_line) {
 TEST(Documents, HaveShortLinesAndParagraphs) {
   const std::regex item(R"(^\s*([-*]|\d+\.)\s)");
   for (const fs::path& path : documents()) {
-    int lines = 0;  // of this paragraph
+    int lines = 0;  // lines in the current paragraph
     each_line(path, [&](int number, const std::string& line) {
       const std::string place = path.string() + ":" + std::to_string(number);
       const bool in_table = line.starts_with('|');
@@ -71,7 +71,7 @@ TEST(Documents, HaveShortLinesAndParagraphs) {
   }
 }
 
-TEST(Documents, LinkToWhatIsThere) {
+TEST(Documents, HaveNoBrokenLinks) {
   const std::regex link(R"(\]\(([^)#\s]+)[^)]*\))");
   std::size_t links = 0;
   for (const fs::path& path : documents()) {

@@ -145,7 +145,7 @@ const Ban kBans[] = {
 
 struct Exception {
   const char* path;
-  const char* fragment;  // of the line
+  const char* fragment;  // text that the allowed line contains
   const char* reason;
 };
 

@@ -42,16 +42,16 @@ TEST_F(ImportTest, AFileMayBeImportedAgain) {
   const std::string copy = folder_.write("copy.csv", text + "30.01.2024;9:00;30,5\n");
   ASSERT_EQ(import_file(config_, {copy, "--stream", "attic", "--yes"}), 0);
   EXPECT_EQ(count("attic"), "21 30.5");
-  // A corrected row adds one reading and doubles no other.
+  // Importing a corrected row adds one reading and duplicates no others.
   text.replace(text.find("29,5"), 4, "99,5");
   ASSERT_EQ(import_file(config_, {folder_.write("attic.csv", text), "--yes"}), 0);
   EXPECT_EQ(count("attic"), "22 99.5");
-  // With another time zone, the same rows are other readings.
+  // In another time zone the same rows have different times, so they count as new readings.
   ASSERT_EQ(import_file(config_, {file, "--yes", "--timezone", "+01:00"}), 0);
   EXPECT_EQ(count("attic"), "42 99.5");
 }
 
-TEST_F(ImportTest, WhatCannotBeUnderstoodIsSaid) {
+TEST_F(ImportTest, ReportsBadArgumentsAndFiles) {
   EXPECT_EQ(import_file(config_, {}), 2);
   EXPECT_EQ(import_file(config_, {"none.csv", "--yes"}), 1);
   const std::string file = folder_.write("a.csv", "time,v\n2024-01-01,1\n");
@@ -59,11 +59,11 @@ TEST_F(ImportTest, WhatCannotBeUnderstoodIsSaid) {
   EXPECT_EQ(import_file(config_, {file, "--time"}), 2);
   const auto database = open_offline(config_.database);
   ASSERT_TRUE(database.ok());
-  // While another process has the database open.
+  // The import fails while another process has the database open.
   EXPECT_EQ(import_file(config_, {file, "--yes"}), 1);
 }
 
-TEST_F(ImportTest, TimesAreFoundOut) {
+TEST_F(ImportTest, DetectsTimes) {
   const auto found = [&](const std::string& text) {
     const auto time = find_time_column(folder_.write("t.csv", text));
     return time.ok() ? time->time + "|" + time->format : time.error().context;

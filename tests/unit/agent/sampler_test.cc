@@ -108,7 +108,7 @@ class SamplerTest : public ::testing::Test {
   const std::shared_ptr<Seen> good_ = std::make_shared<Seen>();
 };
 
-TEST_F(SamplerTest, WhoHangsOrFailsIsToldOfAndTheOthersGoOn) {
+TEST_F(SamplerTest, ReportsHangingAndFailedInputsWhileOthersContinue) {
   Sampler sampler(*database_);
   sampler.start("w1", std::make_unique<Hanging>(pipe_, hanging_));
   sampler.start("serial", std::make_unique<Failing>(failing_));
@@ -137,7 +137,7 @@ TEST_F(SamplerTest, WhoHangsOrFailsIsToldOfAndTheOthersGoOn) {
   answer();
 }
 
-TEST_F(SamplerTest, WhatHangsIsLeftBehindAndReachesNothing) {
+TEST_F(SamplerTest, AbandonsAHangingDriverSafely) {
   {
     Sampler sampler(*database_);
     sampler.start("w1", std::make_unique<Hanging>(pipe_, hanging_));
@@ -149,13 +149,13 @@ TEST_F(SamplerTest, WhatHangsIsLeftBehindAndReachesNothing) {
   EXPECT_TRUE(database_->flush(10s).ok());
   database_->close();
   database_.reset();
-  answer();  // long after
+  answer();  // unblocks the driver after the database is gone
   EXPECT_TRUE(test::eventually([&] { return hanging_->answers == 1; }));
   EXPECT_EQ(hanging_->last, Errc::closed);
   EXPECT_EQ(good_->appended, taken);
 }
 
-TEST_F(SamplerTest, WhatEndsIsNotDown) {
+TEST_F(SamplerTest, AFinishedInputIsNotDown) {
   class Short final : public Input {
     Result<void> run(InputSink& sink, std::stop_token) override { return say(sink, 1); }
   };

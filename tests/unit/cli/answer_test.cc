@@ -45,7 +45,7 @@ TEST_F(AnswerTest, IsReadAsWritten) {
   EXPECT_EQ(read->addresses, member_.addresses);
 }
 
-TEST_F(AnswerTest, WhoPassesItOnChangesNothing) {
+TEST_F(AnswerTest, ARelayCannotAlterTheAnswer) {
   const json good = json::parse(body_);
   for (const char* key : {"broker", "gateway"}) {
     for (const std::string value : {"mqtts://other:8883", "", "mqtt://10.0.0.1"}) {

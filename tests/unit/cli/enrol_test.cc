@@ -99,7 +99,7 @@ TEST_F(EnrolTest, MakesAMember) {
             membership->certificate.der());
 }
 
-TEST_F(EnrolTest, WhoLetItsCertificateEndComesBack) {
+TEST_F(EnrolTest, AnExpiredMemberEnrolsAgain) {
   Authority authority = own();
   serve(authority);
   const Certificate first = enrol(invite(), data_dir_, now_)->certificate;
@@ -114,7 +114,7 @@ TEST_F(EnrolTest, WhoLetItsCertificateEndComesBack) {
             again->certificate.der());
 }
 
-TEST_F(EnrolTest, WhoRenewsShowsItsCertificate) {
+TEST_F(EnrolTest, ARenewingMemberShowsItsCertificate) {
   Authority authority = own();
   serve(authority);
   const Certificate first = enrol(invite(), data_dir_, now_)->certificate;

@@ -54,7 +54,7 @@ TEST_F(FleetTest, IsOpenedAsItWasMade) {
   EXPECT_EQ(Fleet::open(folder_.file("none")).error().code, Errc::not_found);
 }
 
-TEST_F(FleetTest, IsMadeOnceMoreWhenThatWasCutShort) {
+TEST_F(FleetTest, AnInterruptedCreationCanBeRepeated) {
   const Fleet::Plan plan{"mountain", {"b"}};
   create();
   std::filesystem::remove(path_ + "/authority.key");  // the last file
@@ -68,7 +68,7 @@ TEST_F(FleetTest, IsMadeOnceMoreWhenThatWasCutShort) {
   EXPECT_TRUE(Fleet::open(path_)->revocations().ok());
 }
 
-TEST_F(FleetTest, IsMadeOnceByTwo) {
+TEST_F(FleetTest, ConcurrentCreationsMakeOneFleet) {
   const Fleet::Plan plan{"mountain", {"b"}};
   auto other =
       std::async(std::launch::async, [&] { return Fleet::create(path_, plan, kNow).ok(); });
@@ -98,7 +98,7 @@ TEST_F(FleetTest, APassphraseKeepsTheAuthoritysKey) {
   EXPECT_EQ(asked, 1);
 }
 
-TEST_F(FleetTest, RotatesWhatIsInDailyUse) {
+TEST_F(FleetTest, RotatesTheKeysInDailyUse) {
   Fleet fleet = create();
   const auto certificate = [&](const std::string& name) {
     return security::Certificate::from_pem(read(path_ + name)).value();
@@ -125,7 +125,7 @@ TEST_F(FleetTest, RotatesWhatIsInDailyUse) {
     EXPECT_EQ(now.hosts(), before.hosts()) << name;
     EXPECT_TRUE(verify(now, authority, kLater).ok()) << name;
   }
-  // Everybody refuses the former operator, and members stay.
+  // The former operator is revoked, and the members keep their rights.
   EXPECT_TRUE(fleet.revocations()->contains(operator_before.node()));
   const std::string rights = read(path_ + "/broker/acl");
   EXPECT_EQ(rights.find(operator_before.node().to_string()), std::string::npos);
@@ -162,7 +162,7 @@ TEST_F(FleetTest, KnowsItsMembers) {
   EXPECT_TRUE(verify(certificate, fleet.authority(), kNow).ok());
   EXPECT_EQ(verify(certificate, fleet.authority(), kNow + 11LL * 86'400'000'000).error().code,
             Errc::expired);
-  // A certificate of somebody else in the folder is no member's.
+  // A foreign certificate in the members folder is an error.
   const security::Authority other =
       security::Authority::create(security::NodeKey::generate().value(), "mountain", {0, 2 * kNow})
           .value();
@@ -211,8 +211,7 @@ TEST_F(FleetTest, RightsAreThoseOfTheTopics) {
   }
 }
 
-// A keeper hears its cell and writes to the inboxes there. A keeper of another cell does so in its
-// own.
+// A keeper may read the topics of its own cell and write to the inboxes of that cell.
 TEST_F(FleetTest, AKeeperHasTheRightsOfItsCell) {
   Fleet fleet = create();
   const auto keeper = fleet.add({"mountain", "north", "keeper", "pump"}, kNow, 10).value();
@@ -254,12 +253,12 @@ TEST_F(FleetTest, PublishingWritesTheRightsAnew) {
   Fleet fleet = create();
   const std::string file = path_ + "/broker/acl", rights = read(file);
   std::ofstream(file) << "of before";
-  EXPECT_TRUE(std::move(fleet).publish().ok());  // nobody gets it, because there are no members
+  EXPECT_TRUE(std::move(fleet).publish().ok());  // succeeds without any members
   EXPECT_EQ(read(file), rights);
 }
 
 // The name is taken while its owner is a member. A former owner may return.
-TEST_F(FleetTest, InvitesWhoseCertificateIsOver) {
+TEST_F(FleetTest, InvitesExpiredMembers) {
   Fleet fleet = create();
   const security::Member pond{"mountain", "north", "agent", "pond"};
   const security::Bundle made = fleet.add(pond, kNow, 10).value();
@@ -285,7 +284,7 @@ TEST_F(FleetTest, RevokedMembersHaveNoRightsAndLeaveTheirName) {
   EXPECT_TRUE(fleet.revocations()->at(node).ends.empty());
 }
 
-TEST_F(FleetTest, NamesMembersThatCanBe) {
+TEST_F(FleetTest, AcceptsOnlyValidMembers) {
   Fleet fleet = create();
   const auto fault = [&](const security::Member& member) {
     return fleet.add(member, kNow, 10).error().code;

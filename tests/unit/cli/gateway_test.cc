@@ -62,7 +62,7 @@ TEST_F(GatewayTest, OfAThousandLogsTheLongestCount) {
   EXPECT_EQ(ends.back().last, 1000u - kRevokedLogsMax + 1);
 }
 
-TEST_F(GatewayTest, WhatNoLogCanBeIsMalformed) {
+TEST_F(GatewayTest, RefusesImpossibleLogs) {
   logs_ = {log(1, kSeqMax + 1)};
   EXPECT_EQ(ends_of(url_, NodeId{}).error().code, Errc::malformed);
   logs_ = {{{"epoch", 7}}};

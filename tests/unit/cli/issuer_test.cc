@@ -115,7 +115,7 @@ TEST_F(IssuerTest, ATokenIsGoodOnceAndForItsTime) {
   EXPECT_EQ(Fleet::open(folder_)->members()->size(), 1u);
 }
 
-TEST_F(IssuerTest, WhoHasNoTokenGetsNothing) {
+TEST_F(IssuerTest, RefusesRequestsWithoutAToken) {
   const security::Token token = invite("pond");
   security::Token guessed = token;
   guessed.secret[3] ^= 1;
@@ -157,7 +157,7 @@ TEST_F(IssuerTest, NamesAreNotGivenTwice) {
   EXPECT_EQ(outcome(body(*other_, two)), "409 exists");
 }
 
-TEST_F(IssuerTest, WhoLetItsCertificateEndComesBackWithAToken) {
+TEST_F(IssuerTest, AnExpiredMemberReturnsWithAToken) {
   const security::Token token = invite("pond", kIssuedAt + 1000 * kIssuerDay);
   const Certificate first = certificate(ask(body(*key_, token)));
   const UtcMicros late = kIssuedAt + (kDays + 1) * kIssuerDay;
@@ -173,7 +173,7 @@ TEST_F(IssuerTest, WhoLetItsCertificateEndComesBackWithAToken) {
   EXPECT_EQ(outcome(body(*key_, invite("pond", 2 * late)), late), "403 revoked");
 }
 
-TEST_F(IssuerTest, RenewsWhatEndsSoon) {
+TEST_F(IssuerTest, RenewsCertificatesThatExpireSoon) {
   const security::Token token = invite("pond");
   const Certificate first = certificate(ask(body(*key_, token)));
   const json renewal{{"request", request_of(*key_)}};
@@ -205,7 +205,7 @@ TEST_F(IssuerTest, ListensOnThisMachine) {
     EXPECT_EQ(serve_enrolments(folder_, listen, kDays, {}), 1) << listen;
 }
 
-TEST_F(IssuerTest, WhoWasRevokedStaysOut) {
+TEST_F(IssuerTest, RefusesRevokedMembers) {
   const security::Token token = invite("pond"), more = invite("pond 2");
   EXPECT_EQ(outcome(body(*key_, token)), "200");
   ASSERT_TRUE(Fleet::open(folder_)->revoke(key_->node(), {}, kIssuedAt).ok());

@@ -23,7 +23,7 @@ TEST(Wifi, ThePassphraseIsTheFirstLineOfItsFile) {
   EXPECT_EQ(read_wifi("IEEE", folder.file("none")).error().code, Errc::not_found);
 }
 
-TEST(Wifi, WhatIsNoNameOrPassphraseIsRefused) {
+TEST(Wifi, RefusesInvalidNamesAndPassphrases) {
   for (const std::string& name : {std::string(), std::string(33, 'n')})
     EXPECT_EQ(make_wifi(name, "password").error().code, Errc::invalid_argument);
   for (const std::string& passphrase :

@@ -55,7 +55,7 @@ TEST_F(CsvInputTest, MappedColumns) {
             (Field{"temperature", FieldType::decimal, "Cel", 2}));
 }
 
-TEST_F(CsvInputTest, EachValueSaysWhatItIs) {
+TEST_F(CsvInputTest, InfersTheTypeOfEachValue) {
   ASSERT_TRUE(
       replay(
           "ts,n,d,f,s,,none\n100001,1,1.5,1.0000000000001,a,7,\n100002,-2,1.25,2,\"b,\"\"c\",8,\n"
@@ -66,7 +66,7 @@ TEST_F(CsvInputTest, EachValueSaysWhatItIs) {
                                    "n=-2 d=1.25 f=2 s='b,\"c' column_6=8", "d=3 f=3 column_6=9"));
 }
 
-// A rain gauge was dry for a week, and then a battery has more decimals than before.
+// After 1000 rows, the rain column gets its first fraction and the voltage gets more decimals.
 TEST_F(CsvInputTest, AColumnMayCarryFractionsLater) {
   std::string text = "time,rain,volt\n";
   for (int i = 0; i < 1200; ++i) {
@@ -199,7 +199,7 @@ TEST_F(CsvInputTest, AfterARestartItGoesOnWhereItWas) {
   EXPECT_THAT(lines(), ElementsAre("v=1", "v=2", "v=3"));
   ASSERT_TRUE(replay(text + "\n100004,4\n", keys).ok());
   EXPECT_THAT(lines(), ElementsAre("v=1", "v=2", "v=3", "v=4"));
-  // A row was corrected, the first rows are gone, and a logger restarted. No reading is doubled.
+  // No reading is stored twice when a row is corrected, old rows vanish and the logger restarts.
   for (int again = 0; again < 2; ++again)
     ASSERT_TRUE(replay("ts,v\n100001,1\n100002,2\n100003,9\n100004,4\n", keys).ok());
   EXPECT_EQ(lines().back(), "v=9");
@@ -253,7 +253,7 @@ TEST_F(CsvFollowTest, AFileThatIsRotated) {
   std::ofstream writer(file_, std::ios::app | std::ios::binary);
   std::filesystem::rename(file_, old);
   dir_.write("data.csv", "ts,v\n1700000005,5\n");
-  (writer << "00002,2\n").flush();  // its writer has not noticed the rotation yet
+  (writer << "00002,2\n").flush();  // the logger still writes to the old file
   ASSERT_TRUE(comes_to(3));
   EXPECT_TRUE(run.stop().ok());
   // The file is rotated again while the agent does not run.
@@ -280,7 +280,7 @@ TEST_F(CsvFollowTest, AFileThatIsEmptied) {
   EXPECT_THAT(lines(), ElementsAre("v=1", "v=2", "v=3"));
 }
 
-TEST_F(CsvInputTest, WhatALogRefusesIsReadAgainLater) {
+TEST_F(CsvInputTest, RereadsRowsThatTheLogRefused) {
   sink_.set_refuse([](const StreamSchema&) -> Result<void> {
     return {Errc::storage_full, "full"};
   });

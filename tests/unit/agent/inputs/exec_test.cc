@@ -67,7 +67,7 @@ TEST_F(ExecInputTest, RunsEveryIntervalWithItsArguments) {
   EXPECT_THAT(sink_.reports(), IsEmpty());
 }
 
-TEST_F(ExecInputTest, OneThatIsKeptRunningIsHeardAtOnce) {
+TEST_F(ExecInputTest, ReadsALongRunningProgramAtOnce) {
   test::InputRun run(sink_, input("echo 1.5; echo oops; echo 2.5\nsleep 100 & echo $! > " +
                                       file("child") + "\necho $$ > " + file("self") + "\nwait\n",
                                   "format = \"number\"\nfield = \"t:decimal(1):Cel\"\n"));
@@ -79,13 +79,13 @@ TEST_F(ExecInputTest, OneThatIsKeptRunningIsHeardAtOnce) {
   EXPECT_TRUE(is_gone("child"));  // with its whole process group
 }
 
-TEST_F(ExecInputTest, OneThatIsKeptRunningShouldNotEnd) {
+TEST_F(ExecInputTest, ALongRunningProgramMustNotExit) {
   test::InputRun run(sink_, input("echo 1", "format = \"number\"\n"));
   EXPECT_THAT(run.wait().error().message(), HasSubstr("sensor: the program ended"));
   EXPECT_EQ(sink_.rows(), 1u);
 }
 
-TEST_F(ExecInputTest, AFailureIsReportedWithWhatItSaidAndTheThirdEndsIt) {
+TEST_F(ExecInputTest, ReportsFailuresAndStopsAfterTheThird) {
   test::InputRun run(sink_, input("echo 7; echo 'no such\tbus' >&2; exit 3",
                                   "interval = \"1ms\"\nformat = \"number\"\n"));
   EXPECT_THAT(run.wait().error().message(), HasSubstr("sensor: exit code 3"));
@@ -103,7 +103,7 @@ TEST_F(ExecInputTest, ASuccessForgivesFailures) {
   EXPECT_TRUE(run.stop().ok());
 }
 
-TEST_F(ExecInputTest, WhatHangsIsKilledWithItsGroup) {
+TEST_F(ExecInputTest, KillsAHangingProgramWithItsGroup) {
   // The program and its child ignore the signal to terminate.
   test::InputRun run(sink_, input("trap '' TERM\necho $$ > " + file("self") +
                                       "\nsh -c 'trap \"\" TERM; echo $$ > " + file("child") +
@@ -114,14 +114,14 @@ TEST_F(ExecInputTest, WhatHangsIsKilledWithItsGroup) {
   EXPECT_TRUE(is_gone("child"));
 }
 
-TEST_F(ExecInputTest, OneThatIsKeptRunningMayBeSilentForSoLong) {
+TEST_F(ExecInputTest, LimitsTheSilenceOfALongRunningProgram) {
   test::InputRun run(sink_, input("for i in 1 2 3 4 5 6 7 8; do echo $i; sleep 0.05; done; sleep 9",
                                   "timeout = \"1s\"\nformat = \"number\"\n"));
   EXPECT_THAT(run.wait().error().message(), HasSubstr("wrote nothing for too long"));
   EXPECT_EQ(sink_.rows(), 8u);
 }
 
-TEST_F(ExecInputTest, WhatItLeavesBehindIsKilled) {
+TEST_F(ExecInputTest, KillsLeftoverChildProcesses) {
   test::InputRun run(sink_, input("sleep 100 & echo $! > " + file("child") + "; echo 1",
                                   "interval = \"1h\"\nformat = \"number\"\n"));
   ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 1; })) << errors();
@@ -160,7 +160,7 @@ std::string said_by(const std::vector<std::string>& command) {
 TEST(ChildProgram, GetsNoDescriptor) {
   const FileDescriptor leak(::dup(STDERR_FILENO));  // open on exec
   ASSERT_EQ(::fcntl(leak.get(), F_GETFD) & FD_CLOEXEC, 0);
-  // The last descriptor is that of the folder itself.
+  // `ls` itself opens descriptor 3 to read the folder.
   EXPECT_EQ(said_by({"ls", "/proc/self/fd"}), "0\n1\n2\n3\n");
 }
 
@@ -194,7 +194,7 @@ TEST(ChildProgram, SaysHowItEnded) {
   EXPECT_EQ(end_of("kill -9 $$"), "killed by signal 9");
 }
 
-TEST(ChildProgram, NothingIsLeftWhenItGoes) {
+TEST(ChildProgram, DestructorLeavesNoProcess) {
   pid_t pid = -1;
   {
     auto program = ChildProgram::start({"sh", "-c", "echo $$; exec sleep 100"});

@@ -44,7 +44,7 @@ TEST(FieldSpec, ValuesFollowTheirType) {
             2150);
 }
 
-TEST(FieldSpec, WhatDoesNotFitIsKeptButTextAmongNumbers) {
+TEST(FieldSpec, KeepsMismatchedValuesExceptTextInNumberFields) {
   const auto kept = [](FieldType type, std::uint8_t decimals, std::string_view text) {
     NamedValue value;
     value.field = {"a", type, "", decimals};

@@ -131,7 +131,7 @@ TEST(GpioInput, KeysAreChecked) {
               2u);
 }
 
-TEST(GpioLine, WhatIsNoChipIsAnError) {
+TEST(GpioLine, RefusesAFileThatIsNotAChip) {
   EXPECT_THAT(request_gpio_line({.chip = "/nowhere/gpiochip0", .line = "1"}).error().context,
               HasSubstr("/nowhere/gpiochip0: No such file"));
   EXPECT_THAT(request_gpio_line({.chip = "/dev/null", .line = "1"}).error().context,

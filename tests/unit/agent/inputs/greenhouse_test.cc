@@ -96,7 +96,7 @@ TEST(Greenhouse, ValuesAreThoseOfAGreenhouse) {
   for (const std::size_t changed : changes) EXPECT_GT(changed, rows.size() / 10);
 }
 
-TEST(Greenhouse, ItsSchemaSaysWhatItIs) {
+TEST(Greenhouse, TheSchemaDescribesTheFields) {
   const StreamSchema schema = Greenhouse::schema();
   EXPECT_EQ(schema.name, "greenhouse_model");
   ASSERT_EQ(schema.fields.size(), 4u);

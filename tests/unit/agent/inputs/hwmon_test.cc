@@ -67,7 +67,7 @@ TEST_F(HwmonInputTest, TwinsAreToldApartAndFaultyOnesAreMissing) {
   EXPECT_TRUE(sink_.reports().empty());
 }
 
-// The remaining chip has the name without a number, wherever the kernel lists it.
+// A configured name belongs to a bus address, whichever hwmon number the kernel gives the chip.
 TEST_F(HwmonInputTest, NamesFollowTheDevice) {
   sys_.write("class/hwmon/hwmon0", {{"name", "lm75"}, {"temp1_input", "2"}});
   sys_.link("class/hwmon/hwmon0/device", "devices/i2c-1/1-0049");
@@ -78,7 +78,7 @@ TEST_F(HwmonInputTest, NamesFollowTheDevice) {
   EXPECT_THAT(sink_.reports()[0].error.context, HasSubstr("\"inlet\" was not found"));
 }
 
-TEST_F(HwmonInputTest, WhatFailsIsReportedAndTheOthersStay) {
+TEST_F(HwmonInputTest, ReportsAFailedSensorAndReadsTheOthers) {
   sys_.write("class/hwmon/hwmon0", {{"name", "a"}, {"in1_input", "oops"}, {"in2_input", "2"}});
   std::filesystem::create_directories(sys_.path("class/hwmon/hwmon0/in3_input"));  // EISDIR
   EXPECT_EQ(first_line("kinds = [\"in\"]\n"), "hwmon 1700000000000000 a.in2=2");

@@ -58,7 +58,7 @@ TEST_F(IioInputTest, NamesFollowTheDevice) {
   EXPECT_THAT(sink_.reports()[0].error.context, testing::HasSubstr("\"inlet\" was not found"));
 }
 
-TEST_F(IioInputTest, RawValuesAreScaledByWhatHoldsForThem) {
+TEST_F(IioInputTest, ScalesRawValuesByTheirAttributes) {
   sys_.write("bus/iio/devices/iio:device1", {{"name", "ads1015"},
                                              {"in_voltage0_raw", "1024"},
                                              {"in_voltage0_scale", "3.000000000"},
@@ -90,7 +90,7 @@ TEST_F(IioInputTest, RawValuesAreScaledByWhatHoldsForThem) {
   EXPECT_TRUE(sink_.reports().empty());
 }
 
-TEST_F(IioInputTest, WhatDoesNotReadIsMissing) {
+TEST_F(IioInputTest, UnreadableValuesAreMissing) {
   sys_.write("bus/iio/devices/iio:device0", {{"name", "x"},
                                              {"in_voltage0_raw", "12"},
                                              {"in_voltage1_raw", "twelve"},

@@ -99,7 +99,7 @@ note = "note"
   EXPECT_THAT(shown(json, R"({"other":1})"), HasSubstr("has no value to store"));
 }
 
-TEST(JsonReader, OneValueThatDoesNotFitCostsItsNeighboursNothing) {
+TEST(JsonReader, ABadValueDoesNotAffectOthers) {
   const JsonReader json = reader("[fields]\nt = \"t:decimal(1)\"\nn = \"n:int64\"\n", "time");
   EXPECT_THAT(shown(json, R"({"t":"hot","n":5})"),
               AllOf(HasSubstr("s t:decimal=- n:int64=5 ("), HasSubstr("\"hot\" is not a decimal")));
@@ -112,7 +112,7 @@ TEST(JsonReader, OneValueThatDoesNotFitCostsItsNeighboursNothing) {
   EXPECT_THAT(shown(json, R"({"time":true,"n":5})"), HasSubstr("neither"));
 }
 
-TEST(JsonReader, WhatIsNoNumberIsMissing) {
+TEST(JsonReader, InvalidNumbersAreMissing) {
   const JsonReader json = reader("");
   EXPECT_EQ(shown(json, R"({"a":17.3,"b":{"c":nan,"d":-Infinity},"e":"nan, \" NaN"})"),
             "s a:double=17.300 b.c:text=- b.d:text=- e:text=nan, \" NaN");

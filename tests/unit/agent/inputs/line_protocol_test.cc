@@ -84,7 +84,7 @@ TEST(LineProtocol, MistakesNameTheirColumn) {
   EXPECT_THAT(error_of(" m f=1"), HasSubstr("column 1: a line must not start with a space"));
 }
 
-TEST(LineProtocol, AValueThatDoesNotFitCostsItsNeighboursNothing) {
+TEST(LineProtocol, ABadValueDoesNotAffectOthers) {
   for (const char* value : {"9223372036854775808i", "18446744073709551615u", "-1u", "1.5i", "1e999",
                             "i", "u", "0x1", "yes"}) {
     const Reading reading = parsed(std::string("m f=") + value + ",g=2");

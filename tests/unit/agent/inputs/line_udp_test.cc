@@ -73,7 +73,7 @@ TEST_F(LineUdpTest, TheLargestDatagramFits) {
   EXPECT_TRUE(run.stop().ok());
 }
 
-TEST_F(LineUdpTest, WhatTheKernelDropsIsCounted) {
+TEST_F(LineUdpTest, CountsDatagramsThatTheKernelDrops) {
   std::atomic<bool> waiting = false, open = false;
   sink_.set_refuse([&](const StreamSchema&) {
     waiting = true;

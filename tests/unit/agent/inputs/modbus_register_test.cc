@@ -79,7 +79,7 @@ ModbusRegister at(int address, Type type = Type::u16, int slave = 1,
       .slave = slave, .table = table, .address = static_cast<std::uint16_t>(address), .type = type};
 }
 
-TEST(ModbusRequests, NeighboursAreOne) {
+TEST(ModbusRequests, AdjacentRegistersShareARequest) {
   EXPECT_EQ(planned({at(12), at(10, Type::u32), at(14), at(13), at(16)}),
             "1/3:10+5[1,0,3,2,] 1/3:16+1[4,] ");
   EXPECT_EQ(planned({at(10, Type::u32), at(11), at(10)}), "1/3:10+2[0,2,1,] ");  // overlapping

@@ -60,7 +60,7 @@ TEST_F(ModbusInputTest, EveryTableByTcp) {
   EXPECT_TRUE(reads("u=2305 p=65930221 t=2030 on=true off=false open=true"));
   EXPECT_TRUE(run.stop().ok());
   EXPECT_THAT(sink_.reports(), IsEmpty());
-  // Each reading takes four requests, because neighbours share one.
+  // Each reading takes four requests, because adjacent registers share a request.
   EXPECT_LE(slaves.requests(1), 4 * (sink_.rows() + 1));
 }
 
@@ -97,7 +97,7 @@ TEST_F(ModbusInputTest, ASlaveThatDoesNotAnswerStopsNobodyElseOnALine) {
   EXPECT_THAT(sink_.reports()[0].where, HasSubstr(" slave 1"));
 }
 
-TEST_F(ModbusInputTest, ALateAnswerIsThatOfNoOtherRequest) {
+TEST_F(ModbusInputTest, ALateAnswerIsNotMatchedToAnotherRequest) {
   const auto slaves = test::ModbusSlaves::on_a_line({1, 2});
   slaves->silence(1, true);
   test::InputRun run(sink_, input("port = \"" + slaves->path() + "\"\n",
@@ -110,7 +110,7 @@ TEST_F(ModbusInputTest, ALateAnswerIsThatOfNoOtherRequest) {
   EXPECT_TRUE(run.stop().ok());
 }
 
-TEST_F(ModbusInputTest, WhatASlaveRefusesIsMissing) {
+TEST_F(ModbusInputTest, RefusedRegistersAreMissing) {
   test::ModbusSlaves slaves({1});
   test::InputRun run(sink_, tcp(slaves, reg("a", 200) + reg("b", 1)));
   ASSERT_TRUE(reads("b=1001"));
@@ -156,7 +156,7 @@ TEST_F(ModbusInputTest, ASlaveThatHangsUpStopsNobodyElse) {
   EXPECT_TRUE(run.stop().ok());
 }
 
-TEST_F(ModbusInputTest, WhereNobodyAnswersItEndsAndTheAgentTriesAgain) {
+TEST_F(ModbusInputTest, FailsWhenNoSlaveAnswers) {
   std::string url;
   {
     test::ModbusSlaves slaves({1});

@@ -13,7 +13,7 @@ namespace {
 using ::testing::IsEmpty;
 using ::testing::SizeIs;
 
-TEST(ModelInput, FlatOutItIsTheSeriesInBatches) {
+TEST(ModelInput, WritesBatchesAtFullSpeed) {
   auto made = test::make_input(
       "type = \"model\"\nseed = 9\nreadings = 2500\nspeed = 0\nbatch = 1000\nstream = \"m\"\n"
       "start = \"1970-01-02\"\n");
@@ -50,7 +50,7 @@ TEST(ModelInput, FasterThanRealItCountsFromItsStart) {
   EXPECT_GE(sink.batches()[2].rows.time(0), 1'767'225'601'998'000);
 }
 
-TEST(ModelInput, EndlessItStops) {
+TEST(ModelInput, AnEndlessRunCanBeStopped) {
   auto made = test::make_input("type = \"model\"\nperiod = \"1d\"\n");
   test::FakeSink sink;
   test::InputRun run(sink, std::move(made.input));

@@ -31,7 +31,7 @@ TEST(Number, DecimalsAreExact) {
   expect("0e999", 0, 0);
 }
 
-TEST(Number, WhatIsNoDecimalIsRefused) {
+TEST(Number, RefusesInvalidDecimals) {
   for (const char* text :
        {"", "-", ".", "1.2.3", "1e", "e5", "0x10", " 1", "1 ", "9223372036854775808", "1e19",
         "1e99999999999", "1e-19", "nan", "inf", "--1", "+-1", "1,5"}) {

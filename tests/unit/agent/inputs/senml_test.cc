@@ -39,7 +39,7 @@ TEST(Senml, OneNameIsTheStream) {
   EXPECT_EQ(shown(R"([{"v":1,"t":-60}])"), "pack -60000000 value=1.000000\n");
 }
 
-TEST(Senml, AValueThatDoesNotFitCostsItsNeighboursNothing) {
+TEST(Senml, ABadValueDoesNotAffectOthers) {
   std::vector<Reading> readings;
   ASSERT_TRUE(read_senml(R"([{"bn":"a/","n":"t","v":"err"},{"n":"h","v":45},{"n":"p","v":null}])",
                          "pack", kNow, readings)
@@ -53,7 +53,7 @@ TEST(Senml, AValueThatDoesNotFitCostsItsNeighboursNothing) {
   EXPECT_NE(readings[0].complaint->context.find("\"t\""), std::string::npos);
 }
 
-TEST(Senml, WhatIsNoPackIsRefused) {
+TEST(Senml, RefusesInvalidPacks) {
   for (const char* text : {"", "{}", "[1]", R"([{"n":5,"v":1}])"}) {
     EXPECT_EQ(shown(text), "malformed") << text;
   }

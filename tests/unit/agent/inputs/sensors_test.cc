@@ -45,8 +45,8 @@ TEST(SensorInput, WithoutSensorsItReportsOnceAndLooksOn) {
   EXPECT_EQ(sink.rows(), 0u);
 }
 
-TEST(SensorInput, SaysWhenItWaitsForThem) {
-  // The sink's record of when the driver read its sensors.
+TEST(SensorInput, ReportsWhenItWaitsForSensors) {
+  // A sink that records when the driver waits for its sensors.
   class Watched final : public InputSink {
    public:
     Stamp now() override { return {}; }

@@ -21,8 +21,8 @@ class SerialInputTest : public ::testing::Test {
   std::unique_ptr<Input> input(const std::string& keys) {
     return test::make_input("type = \"serial\"\nport = \"" + line_.path() + "\"\n" + keys).input;
   }
-  // Repeats a line until the driver has read it. The driver skips input from before it opened the
-  // line, and the first line.
+  // Repeats `text` until the sink has `rows` rows. The driver skips everything that was sent before
+  // it opened the port, and the first line after that.
   bool say_until_heard(std::string_view text, std::size_t rows) {
     return test::eventually([&] { return line_.say(text) && sink_.rows() >= rows; });
   }
@@ -46,15 +46,15 @@ TEST_F(SerialInputTest, NumbersOfOneField) {
   EXPECT_THAT(sink_.reports()[0].where, HasSubstr(line_.path() + ":"));
 }
 
-TEST_F(SerialInputTest, TheEndOfALineIsNoLine) {
-  ASSERT_TRUE(line_.say("7\n8\n"));  // long before; the kernel keeps it
+TEST_F(SerialInputTest, SkipsAPartialFirstLine) {
+  ASSERT_TRUE(line_.say("7\n8\n"));  // buffered before the driver opens the port
   const FileDescriptor other(::open(line_.path().c_str(), O_RDONLY | O_NOCTTY | O_CLOEXEC));
   int waiting = 0;
   ASSERT_TRUE(test::eventually(
       [&] { return ::ioctl(other.get(), FIONREAD, &waiting) == 0 && waiting == 4; }));
   test::InputRun run(sink_, input("baud = 19200\nformat = \"number\"\n"));
   ASSERT_TRUE(test::eventually([&] { return line_.speed() == B19200; }));
-  ASSERT_TRUE(line_.say("5\n23\n"));  // perhaps the rest of 21.5
+  ASSERT_TRUE(line_.say("5\n23\n"));  // "5" could be the end of "21.5"
   ASSERT_TRUE(test::eventually([&] { return sink_.rows() >= 1; }));
   EXPECT_TRUE(run.stop().ok());
   EXPECT_THAT(sink_.lines(), ElementsAre("serial 1700000000000000 value=23"));
@@ -97,7 +97,7 @@ TEST(SerialPort, KeysAreChecked) {
   EXPECT_THAT(test::make_input("type = \"serial\"\n").mistakes, ElementsAre(HasSubstr("port")));
 }
 
-TEST(SerialPort, WhatIsNoSerialLineIsAnError) {
+TEST(SerialPort, RefusesAFileThatIsNotASerialPort) {
   SerialPort port;
   port.path = "/dev/null";
   EXPECT_THAT(port.open().error().context, HasSubstr("/dev/null: "));

@@ -75,7 +75,7 @@ TEST_F(LinesInputTest, NumbersOfOneField) {
 
 TEST_F(LinesInputTest, ADocumentMaySpanLines) {
   test::InputRun run(sink_, make_lines_input(json_format(), out_.get(), "in"));
-  // The second line was cut off, and the third one follows it.
+  // The second document is cut off. The driver must still read the third.
   send(
       "{\n  \"disk\": { \"name\": \"sda\" },\n\n  \"warm\": [\n 31,\n 32 ]\n}\n"
       "{\"a\":1,\n{\"a\":2}\n[\n{\"a\":3},\n{\"a\":4}\n]\n{\"a\":\n");

@@ -29,7 +29,7 @@ class SelfDefiningStreamsTest : public ::testing::Test {
   }
   test::FakeSink sink_;
   SelfDefiningStreams streams_{SelfDefiningStreams::Times::believed};
-  std::optional<Error> complaint_;  // of the last reading
+  std::optional<Error> complaint_;  // the error of the last reading
 };
 
 TEST_F(SelfDefiningStreamsTest, OneBatchPerStreamInOrder) {
@@ -65,7 +65,7 @@ TEST_F(SelfDefiningStreamsTest, AValueMayBeOfAnotherTypeThanTheOneBefore) {
   EXPECT_THAT(sink_.reports(), IsEmpty());
 }
 
-TEST_F(SelfDefiningStreamsTest, OneImpossibleValueCostsItsNeighboursNothing) {
+TEST_F(SelfDefiningStreamsTest, ABadValueDoesNotAffectOthers) {
   Reading mixed;
   mixed.stream = "a";
   mixed.add_real("x", 1);

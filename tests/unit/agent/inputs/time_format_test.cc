@@ -86,7 +86,7 @@ TEST(TimeFormat, Patterns) {
   EXPECT_EQ(parsed("%Y %j 100%%", "2026 32 100%"), 1'769'904'000'000'000);
 }
 
-TEST(TimeFormat, WhatDoesNotFollowIsRefused) {
+TEST(TimeFormat, RefusesTimesThatDoNotMatchTheFormat) {
   const auto refused = [](const char* format, const char* text) {
     return !TimeFormat::from(format).value().parse(text).ok();
   };

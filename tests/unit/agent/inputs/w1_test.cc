@@ -27,7 +27,7 @@ constexpr const char* kStarved =
 constexpr const char* kFrost =
     "5e ff 4b 46 7f ff 02 10 d0 : crc=d0 YES\n5e ff 4b 46 7f ff 02 10 d0 t=-10125\n";
 
-TEST(W1Slave, TellsMeasurementsFromWhatIsNone) {
+TEST(W1Slave, RecognisesInvalidMeasurements) {
   const auto code = [](std::string_view text) { return parse_w1_slave(text).error().code; };
   EXPECT_EQ(parse_w1_slave(kGood).value(), 23125);
   EXPECT_EQ(parse_w1_slave(kFrost).value(), -10125);
@@ -53,7 +53,7 @@ class W1InputTest : public ::testing::Test {
 TEST_F(W1InputTest, SensorsByNameOrId) {
   const std::string bus = "bus/w1/devices/";
   sys_.write(bus + "28-00000a/w1_slave", kGood);
-  sys_.write(bus + "28-00000a/temperature", "99000\n");  // ignored, because w1_slave says more
+  sys_.write(bus + "28-00000a/temperature", "99000\n");  // ignored in favour of w1_slave
   sys_.write(bus + "10-00000b/temperature", "19500\n");
   sys_.write(bus + "28-00000c/w1_slave", kBadChecksum);
   sys_.write(bus + "28-00000d/temperature", "85000\n");

@@ -45,7 +45,7 @@ TEST(AgentSettings, MoreOfThemAreTomlOfOneNameEach) {
   EXPECT_THAT(mistake.context, HasSubstr(bad + ":2:"));
 }
 
-TEST(AgentSettings, AnImageIsMadeOfNoMistakes) {
+TEST(AgentSettings, RefusesInvalidSettings) {
   BuildOptions options;
   options.out = "a.img";
   options.settings = {"sensors.conf"};

@@ -89,7 +89,7 @@ TEST_F(BlockDeviceTest, AnythingBuiltOnItIsAUse) {
   EXPECT_TRUE(card->read_only);
 }
 
-TEST_F(BlockDeviceTest, WhatIsNoDeviceIsNoDisk) {
+TEST_F(BlockDeviceTest, RefusesAPathThatIsNotADevice) {
   put("file.img", "x");
   EXPECT_EQ(look_at_device(folder_.file("file.img")).error().code, Errc::invalid_argument);
   EXPECT_EQ(look_at_device(folder_.file("none")).error().code, Errc::not_found);

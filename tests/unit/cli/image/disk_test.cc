@@ -37,7 +37,7 @@ TEST(Disk, ATableOfEitherKindReadsBack) {
   }
 }
 
-TEST(Disk, WhatHasNoSuchTableIsNoneOfOurs) {
+TEST(Disk, RefusesADiskWithoutOurPartitionTable) {
   const test::TempDir folder;
   EXPECT_FALSE(read_layout(folder.write("empty.img", std::string(kMiB, '\0'))).ok());
   EXPECT_FALSE(read_layout(folder.file("missing.img")).ok());

@@ -46,7 +46,7 @@ TEST(Modules, SoftDependenciesMayBeCircles) {
   EXPECT_THAT(files({"a"}), ElementsAre("kernel/b.ko", "kernel/a.ko"));
 }
 
-TEST(Modules, WhatIsPartOfTheKernelNeedsNoFile) {
+TEST(Modules, BuiltInModulesNeedNoFile) {
   EXPECT_THAT(files({"rtc_pl031"}), IsEmpty());
 }
 

@@ -25,7 +25,7 @@ struct ProfileFolder : ::testing::Test {
   test::TempDir folder_;
 };
 
-TEST_F(ProfileFolder, AClassAddsToWhatAllHave) {
+TEST_F(ProfileFolder, AClassExtendsTheCommonRecipe) {
   const Recipe recipe =
       load(
           "kernel = \"linux-image-arm64\"\nboot = \"uefi\"\npartition_table = \"mbr\"\n"

@@ -8,7 +8,7 @@
 namespace dunlin::image {
 namespace {
 
-TEST(Stage, TakesNothingThatIsOfNoPackage) {
+TEST(Stage, TakesOnlyFilesFromPackages) {
   const test::TempDir cache, folder;
   const test::StandIn unpack("mmdebstrap",
                              "for root; do :; done\n"

@@ -23,7 +23,7 @@ TEST(Exposition, ReadsNamesLabelsAndValues) {
   EXPECT_TRUE(std::isnan(read->at(3).value));
 }
 
-TEST(Exposition, RefusesWhatIsNone) {
+TEST(Exposition, RefusesInvalidInput) {
   for (const char* text : {"a", "a x", "{} 1", "a{x} 1", "a{x=1} 1", "a{x=\"1} 1", "a{x=\"1\" 1",
                            "a{x=\"1\\", "a{x=\"1\",x=\"2\"} 1", "a 1x", "<html>", "a  1"}) {
     const auto read = parse_exposition(std::string("ok 1\n") + text + "\n");

@@ -52,7 +52,7 @@ TEST_F(EnrolmentTest, PassesOnWhatIsAskedAndAnswered) {
   EXPECT_EQ(authority->body, "-----BEGIN CERTIFICATE-----\nMAA=\n") << "and no addresses";
 }
 
-TEST_F(EnrolmentTest, WhatIsTooLargeOrTooManyStaysHere) {
+TEST_F(EnrolmentTest, DoesNotForwardOversizedOrExcessRequests) {
   const test::HttpReply large = post(std::string(16 * 1024 + 1, 'x'));
   EXPECT_EQ(large.status, 413);
   EXPECT_EQ(code(large), "too_large");
@@ -67,8 +67,8 @@ TEST_F(EnrolmentTest, WhatIsTooLargeOrTooManyStaysHere) {
   EXPECT_GE(taken, 5);
 }
 
-// Each address has its own share, and so do members.
-TEST(EnrolmentLimit, NobodyTakesItAll) {
+// Each client address has its own rate limit, and members have a separate one.
+TEST(EnrolmentLimit, NoClientUsesUpTheLimit) {
   EnrolmentLimit limit;
   const Instant now{std::chrono::seconds(1)};
   const auto takes = [&](const std::string& address, Bytes certificate) {

@@ -80,14 +80,14 @@ TEST_F(GuardTest, AReaderReadsItsCells) {
   EXPECT_EQ(ask("/v1/nodes", certificate("operator", "").der()), "200");
 }
 
-TEST_F(GuardTest, WhatOtherGatewaysBroughtIsForReadersOfTheBackbone) {
+TEST_F(GuardTest, OnlyBackboneReadersSeeDataFromOtherGateways) {
   node_.others = true;
   EXPECT_EQ(ask("/v1/nodes", certificate("reader", "north,south").der()), "403 not_allowed");
   EXPECT_EQ(ask("/v1/nodes", certificate("reader", "_core").der()), "200");
   EXPECT_EQ(ask("/v1/nodes", certificate("operator").der()), "200");
 }
 
-TEST_F(GuardTest, WhoWasRevokedReadsNothing) {
+TEST_F(GuardTest, ARevokedClientReadsNothing) {
   const Certificate reader = certificate("reader"), other = certificate("reader");
   EXPECT_EQ(ask("/v1/nodes", reader.der()), "200");
   node_.out.insert(reader.node());
@@ -96,7 +96,7 @@ TEST_F(GuardTest, WhoWasRevokedReadsNothing) {
   EXPECT_EQ(guard_.refused(), (std::map<std::string, std::uint64_t>{{"revoked", 1}}));
 }
 
-TEST_F(GuardTest, CountsWhomTlsLetsNotIn) {
+TEST_F(GuardTest, CountsClientsThatTlsRefuses) {
   guard_.note_no_handshake({Errc::expired, "over"});
   guard_.note_no_handshake({Errc::expired, "over"});
   guard_.note_no_handshake({Errc::untrusted, "foreign"});

@@ -32,7 +32,7 @@ class QuietNode final : public runtime::NodeView {
   void on_replicated(OnReplicated) override {}
 };
 
-// Notes what was written, and refuses texts with "no".
+// Records each write. Refuses SQL that contains "no".
 class NotingTables final : public SharedTables {
  public:
   NotingTables() : SharedTables("") {}
@@ -46,7 +46,7 @@ class NotingTables final : public SharedTables {
     return Written{2, 7};
   }
 
-  // The numbers up to `last` are the events, and 5 is the oldest that is still known.
+  // The events are numbered up to `last`. Events before 5 are forgotten.
   std::atomic<int> last = 7;
   OnEvent changed;
   Result<RowEvents> watch(const std::string& table, const std::string& cursor) override {
@@ -171,7 +171,7 @@ TEST_F(HttpApiTest, BoundsTheStreams) {
   std::vector<std::future<int>> streams;
   for (int i = 0; i < 32; ++i) {
     streams.push_back(std::async(std::launch::async, [&] {
-      int got = 0;  // a call of status() below may have taken the place for a moment
+      int got = 0;  // retries, because status() below may briefly take a stream slot
       test::eventually([&] {
         const auto reply = test::http_follow(port(), "/v1/changes?table=stock", "7", "8}");
         return reply.ok() && (got = reply->status) == 200;
@@ -232,7 +232,7 @@ TEST_F(HttpApiTest, ListsItsEndpoints) {
   EXPECT_EQ(endpoints, 10);
 }
 
-TEST_F(HttpApiTest, SaysWhatItsProcessTakes) {
+TEST_F(HttpApiTest, ReportsItsResourceUsage) {
   const std::string page = test::http_get(port(), "/metrics")->body;
   const auto value = [&](const std::string& metric) {
     const std::size_t at = page.find("\n" + metric + " ");
@@ -247,7 +247,7 @@ TEST_F(HttpApiTest, SaysWhatItsProcessTakes) {
   EXPECT_EQ(value("dunlin_certificate_expiry_timestamp_seconds"), -1) << "it has none";
 }
 
-TEST_F(HttpApiTest, NobodyWaitsForWhoWasRevoked) {
+TEST_F(HttpApiTest, NobodyWaitsForARevokedNode) {
   const auto lacks = [&](std::uint8_t number, std::uint64_t entries) {
     replication::NodeStatus& node = node_.told.nodes.emplace_back(
         replication::NodeStatus{.node = NodeId{{number}}, .name = {}, .cell = "north"});

@@ -21,7 +21,7 @@ TEST(TokenBucket, GivesItsBurstAndThenItsFlow) {
   EXPECT_FALSE(bucket.take(now));
 }
 
-TEST(TokenBucket, WhatIsLargerThanItLeavesADebt) {
+TEST(TokenBucket, AnOversizedRequestLeavesADebt) {
   TokenBucket bucket(10, 20);
   Instant now(1h);
   EXPECT_TRUE(bucket.take(now, 50));

@@ -308,7 +308,7 @@ TEST(Columns, RefusesEveryTruncation) {
   }
 }
 
-// A test for each seed, because processes share the tests.
+// Each seed is a separate test, so that several processes can share the work.
 class ColumnsWithAFlippedBit : public testing::TestWithParam<std::uint64_t> {};
 
 TEST_P(ColumnsWithAFlippedBit, GiveAnErrorOrEntriesThatRoundTrip) {
@@ -425,7 +425,7 @@ TEST(Columns, RefusesWhatNobodyWrites) {
   EXPECT_EQ(code(rows(2).constant(5).number(0).constant(0)), Errc::malformed);
 }
 
-TEST(Columns, RefusesClocksThatAreNone) {
+TEST(Columns, RefusesInvalidClocks) {
   const auto with = [](const std::string& clock) {
     return decode_columns(one_op(1).constant(0).constant(0).hex(clock).bytes, 1, 1);
   };

@@ -76,7 +76,7 @@ TEST(EntryCodec, MatchesTheGoldenBytes) {
   }
 }
 
-TEST(EntryCodec, RefusesEveryTruncationAndEveryMore) {
+TEST(EntryCodec, RefusesTruncationsAndTrailingBytes) {
   for (const EntryCase& c : entry_cases()) {
     Bytes bytes = encode_entry(c.entry);
     for (std::size_t n = 0; n < bytes.size(); ++n) {

@@ -60,7 +60,7 @@ TEST(LogStateCodec, MatchesTheGoldenBytes) {
   }
 }
 
-TEST(LogStateCodec, RefusesEveryTruncationAndEveryMore) {
+TEST(LogStateCodec, RefusesTruncationsAndTrailingBytes) {
   const LogId log = test::test_log(kSamplesTrack);
   for (const auto& [name, state] : log_state_cases()) {
     Bytes bytes = encode_log_state(state);

@@ -150,7 +150,7 @@ TEST(SegmentCodec, SummarizesWhatIsInside) {
   EXPECT_EQ(timeless.readings, 4U);
 }
 
-TEST(SegmentCodec, RefusesEveryTruncationAndEveryMore) {
+TEST(SegmentCodec, RefusesTruncationsAndTrailingBytes) {
   for (const SegmentCase& c : segment_cases()) {
     Bytes bytes = *built(c.log, c.needs, c.entries).front().bytes;
     for (std::size_t n = 0; n < bytes.size(); ++n) {
@@ -233,7 +233,7 @@ TEST(SegmentCodec, MergesUnderTheSignatureOfTheLastEntry) {
   const Chain entries = chained(log, test::many_entries());
   const std::size_t n = entries.entries.size();
   const SegmentRecord last =
-      built(log, 2, test::many_entries()).front();  // its last entry is also the last one of all
+      built(log, 2, test::many_entries()).front();  // has the signature of the final entry
   const Signature signature = parse_segment(*last.bytes)->signature;
   const Result<SegmentRecord> merged =
       build_signed_segment(log, chain_start(log), 2, entries, signature);

@@ -12,7 +12,7 @@ TEST(Host, AddressesLocalhostAndConfiguredNamesAreOwn) {
   }
 }
 
-TEST(Host, ANameThatAWebPageBringsIsNot) {
+TEST(Host, RefusesForeignHostNames) {
   for (const char* host : {"evil.example", "evil.example:7380", "127.0.0.1.evil.example", "[evil]",
                            "localhost.evil.example", "gate.example.org.evil", "[::1", ":7380"}) {
     EXPECT_FALSE(is_own_host(host, {"gate.example.org"})) << host;

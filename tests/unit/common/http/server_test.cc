@@ -333,7 +333,7 @@ TEST_F(HttpServer, KeepsConnectionsAliveAndTakesPipelinedRequests) {
   EXPECT_TRUE(both.ends_with("ok"));
 }
 
-TEST_F(HttpServer, GarbageBehindARequestEndsTheConnection) {
+TEST_F(HttpServer, GarbageAfterARequestEndsTheConnection) {
   start();
   const std::string request = "GET /hello/x HTTP/1.1\r\nHost: h\r\n\r\n";
   for (const std::string& garbage :
@@ -391,7 +391,7 @@ TEST_F(HttpServer, ASlowBodyHoldsNobodyUp) {
   EXPECT_EQ(status_of(get("/hello/x")), 200);
 }
 
-TEST_F(HttpServer, WhoDoesNotReadItsAnswerHoldsNobodyUp) {
+TEST_F(HttpServer, AClientThatDoesNotReadBlocksNobody) {
   start({.threads = 1, .write_timeout = milliseconds(200)});
   const auto deaf = clients(3, "GET /large HTTP/1.1\r\nHost: h\r\n\r\n");
   EXPECT_EQ(status_of(get("/hello/x")), 200);

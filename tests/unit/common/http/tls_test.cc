@@ -95,7 +95,7 @@ class TlsTest : public testing::Test {
   int port_ = 0;
 };
 
-TEST_F(TlsTest, TellsWhoAsks) {
+TEST_F(TlsTest, IdentifiesTheClient) {
   EXPECT_EQ(client()->Get("/who")->body, "");
   const Files device = make(authority_, "device", {});
   EXPECT_EQ(client(device)->Get("/who")->body, to_hex(device.der));
@@ -132,7 +132,7 @@ TEST_F(TlsTest, LetsNobodyInWithAWrongCertificate) {
   server_->stop();
 }
 
-TEST_F(TlsTest, ClientsTellAnotherServer) {
+TEST_F(TlsTest, ClientsDetectAWrongServer) {
   own_ = make(authority_, "elsewhere", {"elsewhere.example.org"});
   tls_ = TlsContext::load({own_.certificate, own_.key, fleet_}).value();
   server_->stop();
@@ -158,7 +158,7 @@ TEST_F(TlsTest, ShowsANewCertificateWithoutARestart) {
   EXPECT_TRUE(test::eventually([&] { return bool(held->Get("/who")); }));
 }
 
-TEST_F(TlsTest, WhoDoesNotShakeHandsHoldsNobodyUp) {
+TEST_F(TlsTest, AClientWithoutAHandshakeBlocksNobody) {
   server_->stop();
   start({.threads = 1, .head_timeout = milliseconds(300)});
   httplib::Client plain("localhost", port_);
@@ -183,7 +183,7 @@ TEST_F(TlsTest, AByteOfAHandshakeNowAndThenHoldsNobodyUp) {
   for (int i = 0; i < 6; ++i) sockets.push_back(connected());
   std::atomic<bool> done{false};
   std::thread feeder([&] {
-    const std::string hello("\x16\x03\x01\x3f\xff\x01\x00\x3f\xfb\x03\x03", 11);  // of 16 KiB
+    const std::string hello("\x16\x03\x01\x3f\xff\x01\x00\x3f\xfb\x03\x03", 11);  // claims 16 KiB
     std::vector<pollfd> open;
     for (const int fd : sockets) open.push_back({fd, POLLIN, 0});
     for (std::size_t at = 0; !open.empty() && !done; ++at) {
@@ -230,7 +230,7 @@ TEST_F(TlsTest, ASlowBodyHoldsNobodyUp) {
   EXPECT_TRUE(!refused || refused->status == 400);
 }
 
-TEST_F(TlsTest, WhoShowsNoCertificateSendsLittle) {
+TEST_F(TlsTest, LimitsRequestSizeWithoutACertificate) {
   EXPECT_EQ(client()->Post("/echo", std::string(16 << 10, 'x'), "text/plain")->status, 200);
   EXPECT_EQ(client()->Post("/echo", std::string((16 << 10) + 1, 'x'), "text/plain")->status, 413);
   const auto chunked = [](std::size_t, httplib::DataSink& sink) {
@@ -269,7 +269,7 @@ TEST_F(TlsTest, TheGuardIsAskedBeforeTheBody) {
   server_->stop();
 }
 
-TEST_F(TlsTest, SpeaksNothingOld) {
+TEST_F(TlsTest, RefusesOldProtocols) {
   for (const int version : {TLS1_VERSION, TLS1_1_VERSION, TLS1_2_VERSION, TLS1_3_VERSION}) {
     auto old = client();
     SSL_CTX_set_security_level(old->ssl_context(), 0);

@@ -13,7 +13,7 @@ int next(Waiting& waiting, int& ran) {
   return ran;
 }
 
-TEST(Waiting, WhoIsServedLeastIsNext) {
+TEST(Waiting, TheLeastServedClientIsNext) {
   Waiting waiting;
   int ran = 0;
   const auto push = [&](int number, const std::string& address) {

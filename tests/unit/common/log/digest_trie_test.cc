@@ -249,7 +249,7 @@ RC_GTEST_PROP(DigestTrie, IsAFunctionOfItsLogsAlone, ()) {
   for (std::uint64_t n = 1 + test::below(8); n > 0; --n) {
     step();
     RC_ASSERT(trie.size() == rows.size());
-    // Or leave the hashes out of date.
+    // Skips the checks at random, so that later changes also meet outdated hashes.
     if (test::one_in(2)) RC_ASSERT(trie.roots() == Place(rows).hash());
     if (test::one_in(4)) assert_right(trie, Place(rows), any_path());
   }
@@ -321,12 +321,12 @@ struct Replica {
 
 struct Part {
   TriePath path;
-  std::optional<ChildHashes> children;  // or else the logs of the place
+  std::optional<ChildHashes> children;  // if empty, `rows` lists the logs under `path`
   TrieRows rows;
 };
 struct Message {
   std::vector<Part> places;
-  TrieRows told;  // logs that answer a list, which show the reader the differences
+  TrieRows told;  // logs sent in reply to a peer's list of logs
   bool empty() const { return places.empty() && told.empty(); }
   std::size_t bytes() const {
     std::size_t sum = kEnvelopeBytes + told.size() * kRowBytes;

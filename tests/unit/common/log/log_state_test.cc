@@ -144,7 +144,7 @@ class Machine {
     for (Seq s = first; s <= last; ++s) model_.held.erase(s), model_.released.insert(s);
   }
 
-  // The node knows hash(last) from its own log, because nobody else sends it.
+  // Rolls both the state and the model back to a random entry.
   void roll_back() {
     const Seq last = random_.below(model_.head + 1);
     state_.roll_back(last, hash_of(last));
@@ -237,7 +237,7 @@ TEST(LogState, SeesForksAtBothEnds) {
   EXPECT_EQ(state.fit(right), Fit::fork);
 }
 
-TEST(LogState, WhatIsLostMayStillTurnUp) {
+TEST(LogState, LostEntriesMayStillArrive) {
   LogState state;
   state.admit(segment(1, 2));
   state.declare_lost({{3, 5, hash_of(2), hash_of(5), 9}});
@@ -262,7 +262,7 @@ TEST(LogState, DeclarationsComeInAnyOrder) {
   EXPECT_EQ(back.lost_readings(), 12U);
 }
 
-TEST(LogState, WhatIsRolledBackComesAnew) {
+TEST(LogState, RolledBackEntriesCanArriveAgain) {
   LogState whole, again;
   whole.admit(segment(1, 4));
   again.admit(segment(1, 6));
@@ -277,7 +277,7 @@ TEST(LogState, WhatIsRolledBackComesAnew) {
   EXPECT_EQ(again, LogState());
 }
 
-TEST(LogState, NothingBehindTheHeadIsRolledBack) {
+TEST(LogState, NothingAfterTheHeadIsRolledBack) {
   LogState state;
   state.admit(segment(1, 4));
   state.acknowledge(intervals_of({{1, 9}}));

@@ -48,7 +48,7 @@ TEST(TriePath, RootHoldsAllAndTheLongestOneKey) {
   EXPECT_EQ(TriePath::step(0x123456789abcdef3, 15), 3U);
 }
 
-TEST(TriePath, RefusesWhatIsNone) {
+TEST(TriePath, RefusesInvalidInput) {
   EXPECT_FALSE(TriePath::of(17, 0));
   EXPECT_FALSE(TriePath::of((1ULL << 32) + 1, 0));
   EXPECT_FALSE(TriePath::of(0, 1));

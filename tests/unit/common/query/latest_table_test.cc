@@ -61,7 +61,7 @@ class LatestTest : public FleetTest {
     }
     return out;
   }
-  std::uint64_t decoded_ = 0;  // segments, for the last answer
+  std::uint64_t decoded_ = 0;  // segments that the last query decoded
 };
 
 // Devices with random readings: late ones, missing values, several epochs, boots without a clock

@@ -22,7 +22,7 @@ constexpr std::int64_t kMinute = 60'000'000;
 class QueryAnswers : public FleetTest, public testing::WithParamInterface<int> {
  protected:
   void SetUp() override {
-    if (GetParam() % 2 == 0) {  // as a gateway's store
+    if (GetParam() % 2 == 0) {  // even seeds open the store as a gateway does
       store_.reset();
       const storage::LogStore::Options options{
           .path = path_, .fresh_epoch = Epoch{1}, .time_index = true};
@@ -158,7 +158,7 @@ class QueryAnswers : public FleetTest, public testing::WithParamInterface<int> {
             << sql_of_ours << "\nrow " << row << ", column " << i;
     }
   }
-  void expect_same(const std::string& sql) {  // with the table as @
+  void expect_same(const std::string& sql) {  // "@" in `sql` stands for the table
     const auto in = [&](const std::string& table) {
       std::string out = sql;
       for (std::size_t at = 0; (at = out.find('@')) != std::string::npos;)
@@ -171,7 +171,7 @@ class QueryAnswers : public FleetTest, public testing::WithParamInterface<int> {
   static constexpr double kNull = -12345.678;
   Random random_{static_cast<std::uint64_t>(GetParam())};
   std::unique_ptr<storage::Connection> plain_;
-  std::unique_ptr<SummaryWriter> summaries_;  // of a part of the readings
+  std::unique_ptr<SummaryWriter> summaries_;  // covers only some readings
   std::unique_ptr<Reader> reader_;
   std::uint64_t decoded_ = 0;
   std::uint64_t untimed_ = 0;  // entries whose readings have no known UTC

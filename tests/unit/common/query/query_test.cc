@@ -238,7 +238,7 @@ TEST_F(QueryTest, MemoryIsLimited) {
   for (int i = 0; i < 1900; ++i) wide += ",hex(a)";
   EXPECT_EQ(code_of(reader.query(wide + " FROM (SELECT zeroblob(130000) AS a)")),
             Errc::invalid_argument);
-  // Each name stands for the one before, twice. This makes 2^60 rows before the first result.
+  // Each subquery reads the previous one twice, which makes 2^60 rows before the first result.
   std::string doubling = "WITH a0 AS (SELECT 1 AS x)";
   for (int i = 1; i <= 60; ++i) {
     const std::string below = " SELECT x FROM a" + std::to_string(i - 1);

@@ -177,7 +177,7 @@ TEST_F(SamplesTableTest, UnknownTimeIsNullAndDuplicatesAndLateReadingsStay) {
             (Lines{"1,0,,1.0", "2,0,1700000000000000,2.0", "2,1,1700000000000000,2.0",
                    "3,0,1699996400000000,3.0"}));
   EXPECT_EQ(lines("SELECT seq FROM stream_s WHERE time < 1700000000000000"), Lines{"3"});
-  EXPECT_EQ(decoded_, 1U);  // the first segment knows no time
+  EXPECT_EQ(decoded_, 1U);  // skips the first segment, which has no times
   EXPECT_EQ(lines("SELECT seq FROM stream_s WHERE time IS NULL"), Lines{"1"});
 }
 
@@ -425,7 +425,7 @@ TEST_F(PruningTest, Time) {
   expect_pruned("samples", "time > " + at(1000), 0);
 }
 
-TEST_F(PruningTest, WhatCannotBePrunedIsStillRight) {
+TEST_F(PruningTest, QueriesWithoutPruningStayCorrect) {
   EXPECT_EQ(lines("SELECT count(*) FROM samples WHERE node = upper('" + first_.node() +
                   "') COLLATE NOCASE"),
             Lines{"200"});
@@ -437,7 +437,7 @@ TEST_F(PruningTest, WhatCannotBePrunedIsStillRight) {
             Lines{"2"});
 }
 
-// A join with `nodes` has two columns of that name. A node may get another name at any time.
+// Both a stream and `nodes` have a column `name`. Queries must show the current name of a node.
 TEST_F(PruningTest, NodesGoByTheirPresentNames) {
   Reader reader = Reader::open(path_).value();
   const auto answer = [&](const std::string& sql) { return format_csv(reader.query(sql).value()); };

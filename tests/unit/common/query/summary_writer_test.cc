@@ -84,7 +84,7 @@ TEST_F(Summaries, FollowARollback) {
   update();
   release(1, 24);
   origin_.roll_back(72);
-  // Until the summaries follow, the stored readings count alone.
+  // Until the summaries are updated, queries use only the stored readings.
   EXPECT_EQ(days(), "2:24:2 3:24:3 ");
   update();
   // The first day has lost its readings, but not its summary.

@@ -117,7 +117,8 @@ TEST(AnswerTimer, FewAnswerWhereManyCould) {
   }
 }
 
-// A tenth of the time is short for many gateways, but a cell has few.
+// Gateways answer within the first tenth of the delay. That is enough for the few gateways of a
+// cell.
 TEST(AnswerTimer, NotAllOfAFewGatewaysAnswer) {
   for (const auto& [nodes, most] : {std::pair(2u, 1.9), {3u, 2.6}, {5u, 3.7}}) {
     const Answers answers = simulate(nodes, 100ms, true);

@@ -166,7 +166,7 @@ TEST_F(AntiEntropyTest, ComparesLessOftenWhenNobodyHasTheEntries) {
     const Instant from = now_.mono;
     const auto next = next_said(460s);
     say(other_, theirs);
-    pass(kAnswered);  // it answers
+    pass(kAnswered);  // the gateway answers
     outputs_.clear();
     return next ? next->at - from : Duration{};
   };
@@ -210,7 +210,7 @@ TEST_F(AntiEntropyTest, StaysSilentWhenAnotherGatewayHasAnswered) {
   pass(5s);
   EXPECT_TRUE(said().empty());
   say(other_, other_digest());
-  answer.roots = ours;  // even with the roots that we would have sent
+  answer.roots = ours;  // the answer has the same roots as our gateway
   say(third_, answer);
   pass(5s);
   EXPECT_TRUE(said().empty());
@@ -220,7 +220,7 @@ TEST_F(AntiEntropyTest, StaysSilentWhenAnotherGatewayHasAnswered) {
   EXPECT_EQ(replica_->stats().suppressed, 2u);
 }
 
-// The node that asked walks with every node that answered. The others wait for their own Digest.
+// Only the gateway whose Digest was answered walks the trie, once with each peer that answered.
 TEST_F(AntiEntropyTest, OnlyTheAskingGatewayWalks) {
   start_among({&other_});
   const Digest answer{{Digest16{3}, Digest16{}}, {}, {{TriePath{}, false, {}}}};
@@ -236,7 +236,7 @@ TEST_F(AntiEntropyTest, OnlyTheAskingGatewayWalks) {
   say(third_, {ours, {}, {}});  // a stranger
   say(other_, answer);
   EXPECT_TRUE(told(other_).empty());
-  say(other_, {ours, {}, {}});  // it asks in our place
+  say(other_, {ours, {}, {}});  // the peer publishes our roots first
   say(other_, answer);
   EXPECT_EQ(told(other_).size(), 1u);
 }
@@ -257,8 +257,8 @@ TEST_F(AntiEntropyTest, AnswersAnInboxInAnInbox) {
   EXPECT_TRUE(told(other_).empty()) << "nothing to say";
 }
 
-// A fetch after a walk may have brought only some of the missing entries. Other fetches say nothing
-// about differences.
+// The gateway compares again after a fetch that a trie walk caused, because entries may still be
+// missing. Other fetches start no comparison.
 TEST_F(AntiEntropyTest, ComparesAgainOnlyAfterAWalk) {
   start_among({&other_});
   const SegmentRecord open = other_.open();
@@ -405,7 +405,7 @@ TEST_F(AntiEntropyTest, AnAgentTakesNoPart) {
   hear(TopicClass::inbox, other_.node(), other_.wrap(other_digest()), kNorth);
   pass(5s);
   EXPECT_TRUE(sent<Digest>().empty());
-  // An agent is no replica.
+  // An ordinary agent does not compare Digests.
   start(agent_options());
   serve();
   ASSERT_TRUE(step(LinkUp{}).ok());
@@ -419,7 +419,7 @@ TEST_F(AntiEntropyTest, AnAgentTakesNoPart) {
 
 TEST_F(AntiEntropyTest, PublishesNothingWithoutAConnection) {
   start_among({&other_});
-  say(other_, other_digest());  // which asks for an answer
+  say(other_, other_digest());  // differing roots make an answer due
   ASSERT_TRUE(step(LinkDown{}).ok());
   EXPECT_FALSE(next_said(1h).has_value());
   ASSERT_TRUE(step(LinkUp{}).ok());

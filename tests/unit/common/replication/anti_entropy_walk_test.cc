@@ -176,7 +176,7 @@ TEST_F(AntiEntropyWalkTest, TheIdleDigestIsSmallHoweverManyLogsThereAre) {
       count += 1;
     }
     sizes.push_back(most);
-    // One of them publishes in each period of 300 to 450 s, not all.
+    // Only one gateway publishes a Digest in each period of 300 to 450 s.
     EXPECT_GE(count, 8u);
     EXPECT_LE(count, 13u);
   }

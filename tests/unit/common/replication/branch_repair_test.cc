@@ -171,12 +171,12 @@ TEST_F(BranchRepairTest, EntriesOfAnOldCopyMoveToANewEpoch) {
   EXPECT_EQ(stored(log).head(), 3u);
   EXPECT_EQ(stored(own()).held(), set_of(1, 3));
   sign(there_);
-  pass(60s);  // until the Seal for track 0, which did not change
+  pass(60s);  // waits for the Seal of the unchanged track 0
   serve();
   EXPECT_EQ(seals(old), (std::map<Track, Seq>{{kControlTrack, 2}, {kSamplesTrack, 5}}));
   EXPECT_EQ(replica_->stats().entries_moved, 3u);
   EXPECT_EQ(replica_->stats().branches, 1u);
-  // Nobody has seen two entries 4 of one log.
+  // The agent never sent its conflicting entry 4 under the old epoch.
   for (const auto& message : sent<Segments>()) {
     for (const auto& bytes : message.segments) {
       const SegmentHeader header = parse_segment(*bytes).value();
@@ -473,8 +473,8 @@ TEST_F(BranchRepairTest, FormerEpochsAreSealedOnce) {
   EXPECT_EQ(seals(former.epoch), (std::map<Track, Seq>{{kSamplesTrack, 14}}));
 }
 
-// A gateway may invent epochs. They must not fill track 0, nor the room for logs of this node in
-// other tables.
+// A gateway may invent epochs. Their Seals must not fill track 0 or use up this node's quota of
+// logs on its peers.
 TEST_F(BranchRepairTest, OnlySomeUnknownEpochsAreSealed) {
   start(agent_options());
   serve();
@@ -486,7 +486,7 @@ TEST_F(BranchRepairTest, OnlySomeUnknownEpochsAreSealed) {
     sign(items);
     pass(70s);
     serve();
-    start(agent_options());  // the agent starts again with an empty memory
+    start(agent_options());  // a restart clears the agent's in-memory state
     serve();
     link();
   }
@@ -593,7 +593,7 @@ TEST_F(BranchRepairTest, AnAckBeyondASealDoesNotCount) {
   be_the_gateway();
   ASSERT_NE(replica_->epoch(), log.epoch);
   say(there_);
-  // The gateway deleted all of it, so this Ack covers no entries.
+  // The gateway deleted the whole log, so this Ack covers no entries.
   sign({{log, 3, item(log, 3).hash, set_of(1, 3)}});
   pass(70s);
   serve();

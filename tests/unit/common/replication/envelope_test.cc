@@ -250,7 +250,7 @@ TEST(Envelope, TheSignatureCoversAllOfAHello) {
           const Result<Envelope> decoded = decode_envelope(flipped);
           if (!decoded.ok() || !std::holds_alternative<Hello>(decoded->message)) return;
           const auto& hello = std::get<Hello>(decoded->message);
-          // The bit may be in the nonce or counter of the envelope.
+          // A flipped bit in the envelope's nonce or counter leaves the Hello's signature valid.
           const bool of_envelope = hello == *sent && decoded->later == c.envelope.later;
           const auto genuine = verifier->verify(
               hello.public_key, hello_statement(hello, decoded->later), hello.signature);

@@ -124,7 +124,7 @@ TEST_F(OffersTest, EntriesThatGatewaysDeletedAreNoGap) {
   now = status(far.log());
   EXPECT_EQ(now.missing_entries, 0u);
   EXPECT_EQ(now.released_entries, 0u);
-  // Keepers delete entries that gateways have, so their floor says nothing.
+  // Entries that a keeper deleted still count as missing, because a gateway may have them.
   Peer keeper, other;
   keeper.capabilities = {std::string(kKeepsFleet)};
   hear(TopicClass::gate, keeper.node(), keeper.hello(), kCore);
@@ -171,7 +171,7 @@ TEST_F(OffersTest, AreFetchedFromOnePeerAtATime) {
   Peer& other = silent == first_.node() ? second_ : first_;
   pass(2s);
   EXPECT_TRUE(asked().empty());
-  // The silent peer had its turn.
+  // The first peer stays silent, so the gateway asks the other peer.
   pass(5s);
   fetches = asked();
   ASSERT_EQ(fetches.size(), 1u);
@@ -197,7 +197,7 @@ TEST_F(OffersTest, ThatBringNothingAreDropped) {
   EXPECT_EQ(asked().size(), 1u) << "it says so once more";
 }
 
-// Only the offers that were asked for in vain are dropped.
+// The gateway drops an offer only if fetching it brought no entries.
 TEST_F(OffersTest, ThatBringSomethingLeadToAnotherFetch) {
   start_between();
   Peer far;

@@ -314,7 +314,7 @@ TEST_F(FollowingAgentTest, SendsAFollowAfterEachHelloOfAGateway) {
   EXPECT_EQ(asked(), 1u);
 }
 
-// The log says another name than the gateway.
+// The gateway offers a node as the pump, but the node's own log names it "pond".
 TEST_F(FollowingAgentTest, TheNameInTheLogCounts) {
   tell({{pond_.log(kControlTrack), 1}});
   hear_live(gateway_, {pond_.open("pond")});

@@ -41,7 +41,7 @@ class ForwarderTest : public GatewayTest {
     for (const Segments& message : forwarded()) count += message.segments.size();
     return count;
   }
-  // Returns an agent for which the other gateway of our cell comes first.
+  // Returns an agent whose segments the other gateway of our cell forwards first.
   Peer of_near() {
     Peer agent = of_rank(1, {near_.node()});
     hear_forwarded(near_, {meet_agent(agent)});
@@ -196,8 +196,8 @@ TEST_F(ForwarderTest, TheSecondGatewayReplacesASilentFirstOne) {
   EXPECT_EQ(count_forwarded(), 0u);
 }
 
-// Its queue has segments that others have already forwarded. The messages that say so are further
-// back in the queue.
+// After a suspension, a gateway receives old segments before it hears that other gateways have
+// already forwarded them.
 TEST_F(ForwarderTest, ASuspendedGatewayWaitsLikeTheSecond) {
   start_among(true);
   Peer agent = of_rank(0, {near_.node()});
@@ -221,7 +221,7 @@ TEST_F(ForwarderTest, ASuspendedGatewayWaitsLikeTheSecond) {
   EXPECT_EQ(count_forwarded(), 1u) << "it is as before";
 }
 
-// There is no other gateway that could have forwarded them.
+// No other gateway could have forwarded the segments during the suspension.
 TEST_F(ForwarderTest, ALoneSuspendedGatewayForwardsAtOnce) {
   start_among(false);
   Peer agent;
@@ -234,7 +234,7 @@ TEST_F(ForwarderTest, ALoneSuspendedGatewayForwardsAtOnce) {
   EXPECT_EQ(count_forwarded(), 1u);
 }
 
-// It does not watch the time while it forwards nothing.
+// An idle gateway does not take a long pause between its steps for a suspension.
 TEST_F(ForwarderTest, AnIdleGatewayWasNotSuspended) {
   start_among(true);
   Peer agent = of_rank(0, {near_.node()});

@@ -58,7 +58,8 @@ class GatewayTest : public ReplicaTest {
     serve();
     return open;
   }
-  // Returns an agent for which `rank` of the other gateways come before this one.
+  // Returns an agent for which this gateway has position `rank` in the forwarding order (0 is
+  // first).
   Peer of_rank(std::size_t rank, const std::vector<NodeId>& others) {
     const Members open_fleet(nullptr);
     Peers peers(key_->node(), {"north"}, open_fleet);

@@ -57,8 +57,8 @@ class GatewayNet {
     start(added, std::move(more));
     return added;
   }
-  // Returns a copy of the gateway's database, and starts it again without a link. Puts `copy` back
-  // before that, if there is one.
+  // Restarts the gateway without a link, from the backup `copy` if one is given. Returns a backup
+  // of the database from before the restart.
   std::any restart(Gateway& gateway, const std::any& copy = {}) {
     gateway.replica.reset();
     gateway.store.reset();

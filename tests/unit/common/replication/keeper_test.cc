@@ -1,4 +1,4 @@
-// Tests agents that keep all logs of their cell, and who may.
+// Tests keepers (agents that keep all logs of their cell) and their permissions.
 #include <gmock/gmock.h>
 
 #include "tests/unit/common/replication/gateway_fixture.h"
@@ -135,7 +135,7 @@ TEST_F(KeeperTest, KeepsOnlyLogsOfAgents) {
   EXPECT_THAT(sent<Fetch>(), IsEmpty());
 }
 
-// Somebody must confirm the database of an origin. A lone keeper always does.
+// An origin waits for a peer to confirm its database. Without a gateway, the keeper does that.
 TEST_F(KeeperTest, AnswersOriginsIfThereIsNoGateway) {
   start_keeper();
   Peer other{Role::agent};

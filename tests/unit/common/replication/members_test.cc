@@ -50,7 +50,7 @@ class MembersTest : public ReplicaTest {
   }
   std::uint64_t untrusted() const { return refused("untrusted"); }
 
-  // Returns the owner of the authority's log, as the broker retains it.
+  // Returns a peer that signs its log with the authority's key.
   Peer authority_log() {
     return Peer{Role::agent, NodeKey::from_pem(authority_.key().to_pem().value()).value()};
   }
@@ -147,7 +147,7 @@ TEST_F(MembersTest, SignAcksOnlyAsGateways) {
     gateway.certificate = certificate(authority_, gateway.key(), as_gateway, "peer");
     greet(gateway, Role::gateway);
     acknowledge(gateway, own(), 1);
-    pass(5min);  // acks are written with the next write, or alone by then
+    pass(5min);  // long enough for the Acks to be written
     serve();
     EXPECT_EQ(stored(own()).acked().contains(1), as_gateway);
   }
@@ -321,7 +321,7 @@ TEST_F(MembersTest, AreRevokedAtOnce) {
   EXPECT_EQ(let_in(peer_), 0u);
 }
 
-// An agent deletes nothing because of a gateway that was revoked.
+// Acks of a revoked gateway do not let an agent delete entries.
 TEST_F(MembersTest, AcksOfARevokedGatewayAreVoid) {
   ReplicaOptions options = closed(agent_options());
   options.uplink.archive.acks = 2;
@@ -365,8 +365,8 @@ TEST_F(MembersTest, AreRevokedOnlyByTheAuthority) {
   peer_.certificate = certificate(authority_, peer_.key(), false, "peer");
   start_gateway();
   ASSERT_EQ(let_in(peer_), 2u);
-  // A Revoke in the log of a member, in the log of a stranger, in the authority's log with a
-  // foreign key, and with a wrong signature.
+  // Tries four forged Revokes: in a member's log, in a stranger's log, in the authority's log with
+  // a foreign key, and with a wrong signature.
   hear_live(peer_, {peer_.control({Revoke{peer_.node(), {}}})});
   serve();
   Peer stranger{Role::agent};
@@ -405,7 +405,7 @@ TEST_F(MembersTest, GetTheAuthoritysLogFromGateways) {
   const std::vector<std::vector<SegmentRecord>> lacking{{open}, {revoke}, {open, other}, {}};
   for (const auto& segments : lacking) {
     hear_authority(authority, segments);
-    hear_authority(authority, {open, revoke});  // for example in another cell
+    hear_authority(authority, {open, revoke});  // another cell may have the full log
     pass(10s);
     serve();
     EXPECT_TRUE(publishes_authority());

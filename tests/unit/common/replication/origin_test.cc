@@ -20,7 +20,7 @@ class OriginTest : public ReplicaTest {
     acknowledge(gateway_, own(), 1);
     outputs_.clear();
   }
-  // The same with a bound of a million bytes.
+  // Like start_linked(), but limits storage to a million bytes.
   void start_bounded(Overflow overflow = Overflow::drop_oldest) {
     ReplicaOptions options = agent_options();
     options.origin.storage_bytes_max = 1'000'000;
@@ -213,8 +213,8 @@ TEST_F(OriginTest, RetentionDeletesOnlyAckedEntries) {
   EXPECT_EQ(stored(own()).held().intervals(), (std::vector<Interval>{{4, 5}}));
 }
 
-// Acked entries go first. Then every other stretch of the older half goes, and then every other one
-// of the rest.
+// The origin deletes acked entries first. Then it deletes every second range of the older half, and
+// then every second range that remains.
 TEST_F(OriginTest, DropAlternateThinsTheOlderHalf) {
   constexpr Seq kEntries = 34;
   ReplicaOptions options = agent_options();
@@ -332,8 +332,8 @@ TEST_F(OriginTest, AckedEntriesGoFirstAmongTracks) {
   EXPECT_TRUE(stored(own()).lost().empty());
 }
 
-// Deleting entries returns no space to the file system. Entries that only this node has may use a
-// part of the space for others.
+// When other programs fill the disk, the origin deletes acked entries. Unacked entries may use a
+// part of the free-space reserve.
 TEST_F(OriginTest, OtherProgramsOnAFullDiskCostOnlyAckedEntries) {
   constexpr std::uint64_t kReserve = 16 << 20;
   ReplicaOptions options = agent_options();
@@ -352,7 +352,7 @@ TEST_F(OriginTest, OtherProgramsOnAFullDiskCostOnlyAckedEntries) {
   report(kReserve - 5'000'000);
   EXPECT_EQ(stored(own()).held(), set_of(21, 101));
   EXPECT_TRUE(stored(own()).lost().empty());
-  report(kReserve / 8);  // now it makes room for its own writes only
+  report(kReserve / 8);  // the origin now drops entries to fit its own writes
   EXPECT_GT(stored(own()).lost().count(), 8u);
   EXPECT_LT(stored(own()).lost().count(), 40u);
 }
@@ -463,7 +463,7 @@ TEST_F(OriginTest, OtherTracksGoOnWhileOneRefusesReadings) {
   EXPECT_TRUE(alarm().ok());
 }
 
-// It ignores jumps of the wall clock, and continues after a restart.
+// The hybrid clock never goes back, even after a jump of the wall clock or a restart.
 TEST_F(OriginTest, TheHybridClockOnlyGrows) {
   start_linked();
   Hlc last{};
@@ -540,7 +540,8 @@ TEST_F(OriginTest, AGatewayCanTakeBackItsAck) {
   EXPECT_EQ(stored(own()).acked(), set_of(3, 4));
 }
 
-// Such a gateway knows of no log, and a Vector cannot introduce one. So it gets a segment of each.
+// A gateway without its database knows no logs, and a Vector cannot introduce them. The origin
+// therefore sends one segment of each log.
 TEST_F(OriginTest, AGatewayThatLostItsDatabaseSeesEveryLog) {
   start_linked();
   store_entry();
@@ -555,7 +556,7 @@ TEST_F(OriginTest, AGatewayThatLostItsDatabaseSeesEveryLog) {
     for (const auto& segment : message.segments) seen.insert(parse_segment(*segment)->log);
   }
   EXPECT_EQ(seen, (std::set<LogId>{own(), own(kControlTrack)}));
-  // A full gateway stores nothing. If the answer to it led to another Vector, this would never end.
+  // The origin sends no further Vector. With a full gateway, that exchange would never end.
   pass(10s);
   EXPECT_EQ(sent<Vector>().size(), 0u);
 }

@@ -323,7 +323,7 @@ TEST_F(ReceiverLimitsTest, ALogWithTooManyGapsTakesOnlyJoiningSegments) {
   EXPECT_TRUE(replica_->stats().quarantined.empty());
   serve();
   EXPECT_EQ(stored(peer_.log()).runs().size(), 3u);
-  hear_live(peer_, {all[9], all[6], all[2]});  // the first of them would be another piece
+  hear_live(peer_, {all[9], all[6], all[2]});  // all[9] would open another gap
   serve();
   EXPECT_EQ(replica_->stats().refused.at("backpressure"), 2u);
   EXPECT_EQ(stored(peer_.log()).runs().size(), 2u);

@@ -153,7 +153,7 @@ TEST_F(ReceiverTest, AGapIsFetchedAfterItsGrace) {
   hear_live(peer_, {first});
   hear_live(peer_, {third});
   for (const Write& write : take<Write>()) finish(write);
-  EXPECT_EQ(told(peer_.log()).missing, IntervalSet{});  // as the first Vector says
+  EXPECT_EQ(told(peer_.log()).missing, IntervalSet{});  // the first Vector shows no gap
   EXPECT_EQ(status(peer_.log()).missing, set_of(3, 5));
   EXPECT_TRUE(sent<Fetch>().empty());
   pass(50ms);
@@ -390,7 +390,7 @@ TEST_F(ReceiverTest, ADeviceThatLosesItsDatabaseIsHeardAtEveryStart) {
   const auto logs = known(peer_.node())->logs;
   EXPECT_EQ(logs.size(), 600u);
   EXPECT_TRUE(std::ranges::all_of(logs, [](const LogStatus& log) { return log.proven == 1; }));
-  // A Vector has no room for all logs. The device needs to know about its present ones.
+  // Not all logs fit into the Vector, so it must include those of the device's current epoch.
   (void)sent<Vector>();
   hear(TopicClass::gossip, peer_.node(), peer_.wrap(Vector{}));
   const Vector vector = sent<Vector>().at(0);
@@ -420,7 +420,7 @@ TEST_F(ReceiverTest, ANewPeerGetsAVector) {
   EXPECT_EQ(vectors[0].logs[0].log, peer_.log());
   EXPECT_EQ(vectors[0].logs[0].head, 2u);
   EXPECT_EQ(vectors[0].logs[0].hash, stored(peer_.log()).head_hash());
-  hear(TopicClass::gossip, peer_.node(), peer_.wrap(Vector{}));  // it asks
+  hear(TopicClass::gossip, peer_.node(), peer_.wrap(Vector{}));  // asks for a Vector
   vectors = sent<Vector>();
   ASSERT_EQ(vectors.size(), 1u);
   EXPECT_TRUE(vectors[0].whole);

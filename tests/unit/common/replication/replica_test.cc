@@ -371,7 +371,7 @@ TEST_F(PresenceTest, ANodeOfANewerMinorVersionIsUnderstood) {
   peer_.later = {2, {0x18, 0x2a, 0x81, 0xf6}};  // 42, [null]
   const Bytes hello = peer_.hello();
   Bytes altered = hello;
-  altered[altered.size() - 3] ^= 1;  // makes 43 of the 42
+  altered[altered.size() - 3] ^= 1;  // changes 42 to 43
   hear(TopicClass::hello, peer_.node(), altered);
   EXPECT_EQ(replica_->stats().refused.at("bad_signature"), 1u);
   Envelope shortened = decode_envelope(hello).value();

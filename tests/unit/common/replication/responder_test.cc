@@ -9,7 +9,7 @@ using namespace test;
 using Carried = std::vector<std::pair<Track, Interval>>;
 
 constexpr std::uint64_t kAmple = 1 << 20;
-constexpr std::uint64_t kBound = 1 << 30;  // of the database
+constexpr std::uint64_t kBound = 1 << 30;  // size limit of the database, in bytes
 
 // Tests an agent with two entries in track 0 and five segments of readings, some 4000 bytes each.
 class ResponderTest : public ReplicaTest {
@@ -57,7 +57,7 @@ TEST_F(ResponderTest, SendsTheNewestFirst) {
   }
 }
 
-// Other agents may not have the readings.
+// Ordinary agents are not allowed to fetch another agent's readings.
 TEST_F(ResponderTest, ServesOnlyGateways) {
   Peer agent{Role::agent};
   greet(agent, Role::agent);
@@ -146,7 +146,7 @@ TEST_F(ResponderTest, SendsDoneIfItHasNoEntries) {
   EXPECT_TRUE(messages[0].segments.empty());
 }
 
-// Otherwise the origin would delete the oldest entries while it sends newer ones.
+// Near its storage bound, the origin also sends its oldest entries, before it must delete them.
 TEST_F(ResponderTest, SendsAQuarterOfTheOldestEntriesNearABound) {
   for (int i = 0; i < 35; ++i) store_entry(4000);
   serve();

@@ -120,14 +120,14 @@ TEST(TablesOfGateways, ReachTheOthersAtOnce) {
   net.pass(1s);
   for (const Seq seq : {1u, 2u}) {
     net.step(north, change_of(*north.replica));
-    net.pass(seq == 1 ? 1s : 20ms);  // the first one needs the other's track 0
+    net.pass(seq == 1 ? 1s : 20ms);  // change 1 waits for the writer's track 0
     const LogId log{north.node(), north.replica->epoch(), kTablesTrack};
     EXPECT_EQ(GatewayNet::held(south, log).head(), seq);
   }
 }
 
-// The backup lacks a change that the others have. Another one with its number would replace it
-// there, or never get there.
+// The backup lacks a change that other gateways have. A new change must not reuse that sequence
+// number, or one of the two changes would be lost.
 TEST(TablesOfGateways, KeepChangesAfterABackupWasRestored) {
   GatewayNet net;
   auto& north = net.add({"north", std::string(kBackboneName)});
@@ -236,7 +236,7 @@ TEST_F(KeepingTablesTest, FetchesTheTrackZeroOfTheWriter) {
   const auto follows = sent<Follow>();
   ASSERT_THAT(follows, SizeIs(1));
   EXPECT_THAT(follows[0].follows, ElementsAre(Followed{"*", kTablesTrack}));
-  // The gateway would not answer, and the first change would wait until this Fetch is given up.
+  // The agent fetches nothing yet. An unanswered Fetch would delay the first change.
   EXPECT_THAT(sent<Fetch>(), IsEmpty());
   const SegmentRecord open = writer_.open();
   hear(TopicClass::inbox, gateway_.node(),

@@ -171,7 +171,7 @@ TEST_F(TimeSyncTest, TheOwnClockCanAnchorABoot) {
   append_since_boot();
   EXPECT_TRUE(anchors().empty());
   now_.utc = kUtc, now_.synchronised = true;
-  pass(60s);  // it notices the change by itself
+  pass(60s);  // the agent notices that its clock was set
   const auto found = anchors();
   ASSERT_EQ(found.size(), 1u);
   EXPECT_EQ(found[0].utc_us - found[0].monotonic_us,
@@ -201,7 +201,7 @@ TEST_F(TimeSyncTest, ARestartInTheSameBootContinues) {
   now_.synchronised = false;
   start(options);
   append_since_boot();
-  EXPECT_TRUE(anchors().empty());  // there is one already
+  EXPECT_TRUE(anchors().empty());  // this boot already has an anchor
   ASSERT_TRUE(step(LinkUp{}).ok());
   EXPECT_NEAR(static_cast<double>(sent<Hello>().at(0).utc.value_or(0)),
               static_cast<double>(now_.utc), 1e6);  // the anchor has the right time
@@ -235,7 +235,7 @@ TEST_F(TimeSyncTest, AGatewayAnswersWhileItKnowsTheTime) {
   ask(6);
   EXPECT_TRUE(sent<TimeReply>().empty());
   now_.synchronised = true;
-  // Each answer costs a signature, so one node must not use them all.
+  // Each answer costs a signature, so one node must not use up the gateway's budget of answers.
   for (std::uint64_t n = 0; n < 1000; ++n) ask(100 + n);
   EXPECT_EQ(sent<TimeReply>().size(), 0u);
   Peer other;
@@ -282,7 +282,7 @@ TEST_F(TimeSyncTest, PublishesHelloAfterAJumpAndForANewGateway) {
   pass(1min);
   EXPECT_TRUE(sent<Hello>().empty());
   now_.utc -= 3'600'000'000;
-  pass(5min);  // it notices at its next step, at the latest with its Vector
+  pass(5min);  // the replica notices the jump by its next Vector
   const auto after = sent<Hello>();
   ASSERT_EQ(after.size(), 1u);
   EXPECT_LE(std::abs(*after[0].utc - now_.utc), 301'000'000);

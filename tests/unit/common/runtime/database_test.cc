@@ -77,7 +77,7 @@ TEST_F(DatabaseTest, NothingIsLostOrDoubledOverRestarts) {
   EXPECT_EQ(query("SELECT count(*) FROM streams").rows[0][0], query::Value{std::int64_t{1}});
 }
 
-TEST_F(DatabaseTest, AFieldMoreOrFinerIsANewVersion) {
+TEST_F(DatabaseTest, ANewOrFinerFieldMakesANewVersion) {
   auto database = open();
   ASSERT_TRUE((*database)->append(kAir, air(0, 1)).ok());
   StreamSchema more = kAir;
@@ -163,7 +163,7 @@ TEST_F(DatabaseTest, APositionIsStoredWithTheReadingsBeforeIt) {
   EXPECT_EQ(*(*database)->position("file"), (SourcePosition{70, 7}));
 }
 
-TEST_F(DatabaseTest, WhatCannotBeAppendedIsSaidAndNothingIsTaken) {
+TEST_F(DatabaseTest, AnInvalidAppendFailsAndStoresNothing) {
   auto database = open();
   Rows narrow(1);
   narrow.begin_row(1), narrow.add_integer(1);

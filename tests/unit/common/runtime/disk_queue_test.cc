@@ -40,7 +40,7 @@ class DiskQueueTest : public testing::Test {
   Token last_token_ = 0;
 };
 
-TEST_F(DiskQueueTest, KeepsTheOrderOfWhatIsLive) {
+TEST_F(DiskQueueTest, KeepsLiveRequestsInOrder) {
   EXPECT_TRUE(queue_.empty());
   std::vector<Token> all{write(Lane::live), read(Lane::live), list(), write(Lane::live)};
   EXPECT_FALSE(queue_.empty());
@@ -48,7 +48,7 @@ TEST_F(DiskQueueTest, KeepsTheOrderOfWhatIsLive) {
   EXPECT_TRUE(queue_.empty());
 }
 
-TEST_F(DiskQueueTest, WhatIsLiveOvertakesTheBacklog) {
+TEST_F(DiskQueueTest, LiveRequestsOvertakeTheBacklog) {
   const Token old = write(Lane::bulk), answer = read(Lane::bulk);
   const Token fresh = write(Lane::live), newest = read(Lane::live);
   EXPECT_EQ(round(), (std::vector<Token>{fresh, newest, old, answer}));

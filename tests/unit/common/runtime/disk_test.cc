@@ -101,7 +101,7 @@ class DiskTest : public testing::Test {
       replies_.take(std::move(input));
       if (busy_) disk_->submit(Read{0, maker_.log(), {1, 1}, 1});
     });
-    if (held) replies_.wait_until_standing();  // with its first check of the free space
+    if (held) replies_.wait_until_standing();  // blocks in its first report of free space
   }
   void TearDown() override {
     busy_ = false;
@@ -245,7 +245,7 @@ TEST_F(DiskTest, AnswersReadsAndListsInTheirOrder) {
   EXPECT_EQ((*oldest)[0].release.interval, (Interval{1, 4}));
 }
 
-TEST_F(DiskTest, StoresNothingBelowItsFreeSpaceButLetsGo) {
+TEST_F(DiskTest, OnlyDeletesWhenFreeSpaceIsLow) {
   start();
   const SegmentRecord old = maker_.samples(4);
   ASSERT_TRUE(finished(write({old})).ok());
@@ -258,7 +258,7 @@ TEST_F(DiskTest, StoresNothingBelowItsFreeSpaceButLetsGo) {
   ASSERT_FALSE(finished(refused).ok());
   EXPECT_EQ(finished(refused).error().code, Errc::storage_full);
   EXPECT_TRUE(finished(freed).ok());
-  // A store that only releases segments has not shown that it can write.
+  // Deleting segments alone does not mark the disk as writable again.
   EXPECT_FALSE(disk_->state().writable);
   disk_.reset();
   EXPECT_EQ(stored_entries(), 0u);
@@ -374,7 +374,7 @@ TEST_F(DiskTest, TellsWhatIsUsedAndWhatIsOwn) {
   EXPECT_EQ(disk_->state().database_bytes, used.bytes);
 }
 
-TEST_F(DiskTest, RetiresByAgeWhatItHadForSoLong) {
+TEST_F(DiskTest, RetiresSegmentsByTimeSinceArrival) {
   start({.retain_age = {{kSamplesTrack, std::chrono::seconds(1)}}, .look_bytes = 1});
   test::SegmentMaker other(Epoch{9});
   const SegmentRecord old = other.samples(4);
@@ -465,7 +465,7 @@ TEST_F(DiskTest, RetiresByBytesWhatArrivedFirst) {
   EXPECT_TRUE(replies_.of<Retire>().empty());
   for (int i = 0; i < 10; ++i) ASSERT_TRUE(finished(write({maker_.samples(10, 3000)})).ok());
   EXPECT_TRUE(eventually([&] { return !replies_.of<Retire>().empty(); }));
-  // Includes the log that arrived later, although the disk checked late.
+  // The first Retire also covers the start of the log that arrived later.
   const std::vector<OldSegment> first = replies_.of<Retire>().front().segments;
   EXPECT_TRUE(std::any_of(first.begin(), first.end(), [&](const OldSegment& old) {
     return old.release.log == other.log() && old.release.interval.first == 1;
@@ -481,7 +481,7 @@ TEST_F(DiskTest, RetiresByBytesOfATrack) {
   EXPECT_EQ(replies_.of<Retire>().front().segments.front().release.log, maker_.log());
 }
 
-// Segments that arrive late are deleted at once, and others as well.
+// Retention by size applies to both late and live segments while a backlog arrives.
 TEST_F(DiskTest, BytesAreBoundWhileABacklogArrives) {
   start({.retain_bytes = 512 * 1024, .look_bytes = 1});
   const auto release = [&](std::vector<Release> releases) {

@@ -98,7 +98,7 @@ class DisksTest : public testing::Test {
   std::unique_ptr<Disks> disks_;
 };
 
-TEST_F(DisksTest, AWriteOfSeveralShardsIsOneToWhoAsked) {
+TEST_F(DisksTest, AWriteToSeveralShardsGetsOneReply) {
   start();
   Changes changes;
   for (int i = 0; i < 2; ++i) {

@@ -27,7 +27,7 @@ bool goes(const Interest& interest, const KnownNode& node) {
   return is_unwanted(interest, "north", node);
 }
 
-TEST(Interest, SaysWhatMayGo) {
+TEST(Interest, DecidesWhichLogsMayBeDeleted) {
   const KnownNode here = known("pump", "agent", "north"), there = known("pond", "agent", "south"),
                   gateway = known("gate", "gateway", "north");
   for (const KnownNode* node : {&here, &there, &gateway}) {
@@ -74,7 +74,7 @@ TEST(Interest, RemembersThatItKeptTheFleet) {
 }
 
 // Without certificates, the cell of a node is unknown.
-TEST(Interest, WhatNobodyKnowsStays) {
+TEST(Interest, KeepsLogsOfNodesWithAnUnknownCell) {
   const KnownNode node{NodeId{{1}}, {}, "pond"};
   EXPECT_FALSE(goes({Scope::cell}, node));
   EXPECT_TRUE(goes({Scope::own, {{"pump"}}}, node));

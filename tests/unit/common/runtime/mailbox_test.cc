@@ -64,7 +64,7 @@ TEST_F(MailboxTest, OneSenderHasAQuarterOfTheRoom) {
 }
 
 // Each sender may bring 16 MiB a second, and each message counts as 1 KiB more.
-TEST_F(MailboxTest, WhoSendsTooFastIsCutOff) {
+TEST_F(MailboxTest, CutsOffASenderThatIsTooFast) {
   const auto send_all = [&] {
     int taken = 0;
     while (push(1, 'a', 1024)) {
@@ -79,7 +79,7 @@ TEST_F(MailboxTest, WhoSendsTooFastIsCutOff) {
   EXPECT_EQ(send_all(), (8 << 20) / 2048);
 }
 
-TEST_F(MailboxTest, WhatWasRefusedCostsMore) {
+TEST_F(MailboxTest, RefusedMessagesCostMore) {
   EXPECT_TRUE(push(1, 'a'));
   mailbox_.charge(sender(1), 100 << 20);
   EXPECT_FALSE(push(1, 'b'));
@@ -90,7 +90,7 @@ TEST_F(MailboxTest, WhatWasRefusedCostsMore) {
   EXPECT_TRUE(push(1, 'b'));
 }
 
-// A sender gains nothing by using many names.
+// Using many sender names does not raise an attacker's share of the mailbox.
 TEST_F(MailboxTest, BeyondAThousandSendersTheOthersShareATurn) {
   for (std::uint32_t n = 0; n < 2000; ++n) EXPECT_TRUE(push(n, 'a'));
   EXPECT_EQ(round().size(), 1025u);
@@ -104,7 +104,7 @@ TEST_F(MailboxTest, BeyondAThousandSendersTheOthersShareATurn) {
 }
 
 // A message of some hundred bytes may decode to a megabyte.
-TEST(Mailbox, WhatDecodesToMuchCostsMore) {
+TEST(Mailbox, MessagesWithALargeDecodedSizeCostMore) {
   EXPECT_EQ(cost_besides(20'000, 0, false), 0U);
   EXPECT_EQ(cost_besides(20'000, 10'000, false), 0U);
   EXPECT_EQ(cost_besides(20'000, 128'000, false), 108'000U);

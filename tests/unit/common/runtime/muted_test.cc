@@ -33,13 +33,13 @@ TEST_F(MutedTest, ManyMessagesOrManyBytesAreAFlood) {
   EXPECT_TRUE(muted_.writers().contains(writer(1)));
 }
 
-TEST_F(MutedTest, WhoIsRefusedNowAndThenIsHeard) {
+TEST_F(MutedTest, OccasionalRefusalsDoNotMuteAWriter) {
   EXPECT_EQ(refused_until_muted(writer(1), 250us), 0);  // 4000 a second
   EXPECT_EQ(refused_until_muted(writer(1), 10ms, 512 << 10), 0);
   EXPECT_EQ(muted_.deadline(), std::nullopt);
 }
 
-TEST_F(MutedTest, OneIsMutedWhereItWrites) {
+TEST_F(MutedTest, MutesAWriterInItsCell) {
   EXPECT_GT(refused_until_muted(writer(1, 3), 1us), 0);
   EXPECT_TRUE(muted_.writers().contains(writer(1, 3)));
   EXPECT_FALSE(muted_.writers().contains(writer(1, 2)));

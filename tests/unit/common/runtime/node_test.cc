@@ -182,11 +182,11 @@ class NodeTest : public testing::Test {
   std::unique_ptr<security::NodeKey> key_ = security::NodeKey::generate().value();
   std::unique_ptr<Verifier> verifier_ = security::make_mbedtls_verifier();
   NodeOptions options_;
-  Wire* wire_ = nullptr;  // the node's
+  Wire* wire_ = nullptr;  // owned by node_
   std::unique_ptr<Node> node_;
 };
 
-TEST_F(NodeTest, WhatIsFlushedIsOnTheDisk) {
+TEST_F(NodeTest, FlushedReadingsAreOnTheDisk) {
   start();
   EXPECT_TRUE(node_->flush(20s).ok());  // nothing yet
   ASSERT_TRUE(append(1, 10).ok());
@@ -213,7 +213,7 @@ class WatchedSigner final : public Signer {
 };
 
 // A reading wakes a sleeping device once. It does not need two threads in turn.
-TEST_F(NodeTest, WhoAppendsDoesTheWorkWhileTheLoopSleeps) {
+TEST_F(NodeTest, TheAppendingThreadWorksWhileTheLoopSleeps) {
   options_.replica.origin.tracks[0].flush_readings = 1;
   WatchedSigner signer(*key_);
   start({}, &signer);
@@ -292,7 +292,7 @@ TEST_F(NodeTest, AppendsThatWaitForRoomKeepTheirOrder) {
   options_.replica.origin.tracks[0].flush_readings = 10;
   start();
   std::stop_source stopped;
-  // A caller that is stopped while it waits leaves its readings in their place.
+  // Readings stay queued in order even if their caller is stopped while it waits.
   stopped.request_stop();
   int waiting = 0;
   {
@@ -339,7 +339,7 @@ TEST_F(NodeTest, AMailboxThatIsFullDropsMessagesAndCountsThem) {
 }
 
 // A refused message costs its sender more than its size, and other senders nothing.
-TEST_F(NodeTest, WhoSendsGarbageIsNotReadAnyMore) {
+TEST_F(NodeTest, StopsReadingASenderOfGarbage) {
   start_gateway();
   wire_->events().on_connected();
   test::Peer hostile, honest;
@@ -364,7 +364,7 @@ TEST_F(NodeTest, WhoSendsGarbageIsNotReadAnyMore) {
 }
 
 // The node also unsubscribes from the flooding sender for a while. It still hears the others.
-TEST_F(NodeTest, WhoFloodsIsNotListenedTo) {
+TEST_F(NodeTest, MutesAFloodingSender) {
   options_.muted_for = 1h;
   start_gateway();
   wire_->events().on_connected();
@@ -385,7 +385,7 @@ TEST_F(NodeTest, WhoFloodsIsNotListenedTo) {
   }));
   EXPECT_TRUE(eventually([&] { return !hears(hostile) && hears(honest); }));
   EXPECT_FALSE(wire_->listens_to("cell/hello/" + hostile.node().to_string()));
-  // The node also does not hear strangers until it knows them.
+  // While a sender is muted, the node hears a new peer only after that peer's Hello.
   EXPECT_FALSE(hears(late));
   wire_->deliver("cell/hello/" + late.node().to_string(), late.hello());
   EXPECT_TRUE(eventually([&] { return hears(late); }));
@@ -393,8 +393,9 @@ TEST_F(NodeTest, WhoFloodsIsNotListenedTo) {
   EXPECT_EQ(node_->report().mutes, 1u);
 }
 
-// A broker may refuse some of so many filters, and then there would be no connection.
-TEST_F(NodeTest, AmongVeryManyAFloodIsEndured) {
+// Muting takes topic filters for each other peer. With hundreds of peers the broker might refuse
+// them, so the node mutes nobody.
+TEST_F(NodeTest, MutesNobodyInAVeryLargeCell) {
   options_.muted_for = 1h;
   start_gateway();
   wire_->events().on_connected();
@@ -414,7 +415,7 @@ TEST_F(NodeTest, AmongVeryManyAFloodIsEndured) {
   EXPECT_TRUE(wire_->listens_to("cell/live/" + others.back().node().to_string()));
 }
 
-TEST_F(NodeTest, WhoFloodedIsListenedToAgain) {
+TEST_F(NodeTest, UnmutesASenderAfterAWhile) {
   options_.muted_for = 1ms;
   start_gateway();
   wire_->events().on_connected();
@@ -429,7 +430,7 @@ TEST_F(NodeTest, WhoFloodedIsListenedToAgain) {
 }
 
 // Many messages arrive at once in both lanes. The thread prepares some while the loop takes others.
-TEST_F(NodeTest, WhatIsReadAheadIsStoredAsEver) {
+TEST_F(NodeTest, StoresSegmentsThatWereReadAhead) {
   start_gateway(security::make_openssl_verifier());
   wire_->events().on_connected();
   std::vector<test::Peer> origins(4);
@@ -464,7 +465,7 @@ TEST_F(NodeTest, TheBulkLaneLeavesRoomForLiveMessages) {
       .lane = replication::Lane::bulk, .segments = {std::make_shared<const Bytes>(300)}});
   const std::string id = peer.node().to_string();
   for (int i = 0; i < 10; ++i) wire_->deliver("cell/bulk/" + id, bulk);
-  // A sender may use a quarter of half of the mailbox.
+  // The bulk lane gets half of the mailbox, and one sender gets a quarter of that half.
   const std::size_t kept = 4000 / (bulk.size() + 128);
   const Bytes noise(300, 0xff);
   for (int i = 0; i < 4; ++i) wire_->deliver("cell/gossip/" + id, noise);
@@ -478,7 +479,7 @@ TEST_F(NodeTest, TheBulkLaneLeavesRoomForLiveMessages) {
   EXPECT_TRUE(eventually([&] { return taken() == kept + 1; }));
 }
 
-TEST_F(NodeTest, TakesWhatIsLiveBeforeTheBacklog) {
+TEST_F(NodeTest, TakesLiveMessagesBeforeTheBacklog) {
   start_gateway();
   std::mutex mutex;
   std::vector<Seq> order;

@@ -89,7 +89,7 @@ TEST_F(ReadAheadTest, TheThreadBeginsWithTheLastAndNoOrderChanges) {
   const bool first = prepared(ahead.take(Lane::bulk), 0);
   EXPECT_NE(first, prepared(ahead.take(Lane::bulk), 1));
   verifier.hold(false);
-  EXPECT_TRUE(prepared(ahead.take(Lane::live), 3));  // waited for
+  EXPECT_TRUE(prepared(ahead.take(Lane::live), 3));  // take() waits for the thread
   EXPECT_EQ(ahead.size(Lane::live) + ahead.size(Lane::bulk), 0u);
 }
 
@@ -122,7 +122,7 @@ TEST_F(ReadAheadTest, BothWorkOnManyInBothLanes) {
   }
 }
 
-TEST_F(ReadAheadTest, WhatWaitsMayBeLeftBehind) {
+TEST_F(ReadAheadTest, StopsWhileMessagesWait) {
   auto held = std::make_unique<HeldVerifier>();
   HeldVerifier& verifier = *held;
   verifier.hold(true);

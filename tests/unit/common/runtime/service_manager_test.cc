@@ -87,7 +87,7 @@ TEST(ServiceManager, WithoutOneNothingHappens) {
   EXPECT_TRUE(ServiceManager("").ready().ok());
 }
 
-TEST(ServiceManager, ReportsAnAddressThatCannotBe) {
+TEST(ServiceManager, ReportsAnInvalidAddress) {
   EXPECT_EQ(ServiceManager("relative").ready().error().code, Errc::invalid_argument);
   EXPECT_EQ(ServiceManager("/" + std::string(200, 'x')).ready().error().code,
             Errc::invalid_argument);

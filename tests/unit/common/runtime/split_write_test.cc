@@ -24,7 +24,7 @@ class SplitWriteTest : public testing::Test {
   test::SegmentMaker self_, authority_, a_, b_, c_;
 };
 
-TEST_F(SplitWriteTest, WhatOneShardHasIsOnePart) {
+TEST_F(SplitWriteTest, AWriteToOneShardHasOnePart) {
   SplitWrite split(
       write_of({.segments = {b_.open(), b_.samples()}, .members = {{b_.node(), {}, "b"}}}), place(),
       3);
@@ -36,7 +36,7 @@ TEST_F(SplitWriteTest, WhatOneShardHasIsOnePart) {
   EXPECT_EQ(parts.at(1).lane, Lane::bulk);
 }
 
-TEST_F(SplitWriteTest, EmptyIsAPartOfTheFirst) {
+TEST_F(SplitWriteTest, AnEmptyWriteGoesToTheFirstShard) {
   SplitWrite split(write_of({}), place(), 3);
   EXPECT_TRUE(split.take_parts().contains(0));
 }
@@ -98,7 +98,7 @@ TEST_F(SplitWriteTest, EveryShardLearnsWhatTheAuthorityRevokes) {
                    place(), 3);
   auto parts = split.take_parts();
   ASSERT_EQ(parts.size(), 3u);
-  EXPECT_TRUE(parts.at(0).revocations.empty());  // it has the log
+  EXPECT_TRUE(parts.at(0).revocations.empty());  // shard 0 stores the authority's log
   for (const std::size_t shard : {1u, 2u}) {
     ASSERT_EQ(parts.at(shard).revocations.size(), 1u);
     EXPECT_EQ(parts.at(shard).revocations[0].second, revoke);

@@ -51,7 +51,7 @@ TEST(Topics, AGatewaysWillIsForTheOtherGateways) {
             topic_name("farm", "north", TopicClass::gate, kNode));
 }
 
-TEST(Topics, WhatIsNotOursIsNothing) {
+TEST(Topics, RefusesForeignTopics) {
   for (const char* name :
        {"", "dunlin", "dunlin/v1/", "dunlin/v2/farm/north/gossip", "dunlin/v1/other/north/gossip",
         "dunlin/v1/farm/north", "dunlin/v1/farm/north/nonsense", "dunlin/v1/farm/north/live",
@@ -82,8 +82,7 @@ TEST(Topics, EachRoleListensToWhatItNeeds) {
   }
 }
 
-// Replaces the subscriptions only in the cell of the muted writer, and there for all topics but the
-// authority's.
+// Muting narrows the subscriptions only in the writer's cell. The authority's topic is unaffected.
 TEST(Topics, AWriterIsLeftOutByNamingTheOthers) {
   const auto all = subscriptions("farm", {"north", "south"}, Role::gateway, kNode);
   const auto few = narrowed(all, "farm", "north", {kReader});
@@ -102,7 +101,7 @@ TEST(Topics, AWriterIsLeftOutByNamingTheOthers) {
     EXPECT_TRUE(hears(few, "south", topic, hostile));
   }
   EXPECT_TRUE(hears(few, "north", TopicClass::authority, hostile));
-  // One filter for each writer; with one writer the number stays the same.
+  // Each wildcard becomes one filter per writer, so a single writer leaves the count unchanged.
   EXPECT_EQ(few.size(), all.size());
 }
 

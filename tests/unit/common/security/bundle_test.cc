@@ -63,7 +63,7 @@ TEST_F(BundleTest, AKeyIsMadeOnce) {
   }
 }
 
-TEST_F(BundleTest, WhatDoesNotBelongTogetherIsRefused) {
+TEST_F(BundleTest, RefusesMismatchedParts) {
   const Bundle good = bundle();
   Bundle other_key = good;
   other_key.key_pem = bundle().key_pem;
@@ -81,7 +81,7 @@ TEST_F(BundleTest, WhatDoesNotBelongTogetherIsRefused) {
     EXPECT_FALSE(read_bundle(std::string_view(text).substr(0, size)).ok()) << size;
 }
 
-TEST_F(BundleTest, MakesADirectoryThatOfItsMember) {
+TEST_F(BundleTest, InstallsTheMemberInADirectory) {
   EXPECT_FALSE(load_membership(data_dir_).value());
   const Bundle good = bundle();
   for (int again = 0; again < 2; ++again) ASSERT_TRUE(install(good, data_dir_).ok());
@@ -98,9 +98,9 @@ TEST_F(BundleTest, MakesADirectoryThatOfItsMember) {
             good.membership.certificate.der());
 }
 
-// Otherwise text could stand above the authority's certificate, in the file that says whom to
-// trust.
-TEST_F(BundleTest, AnAddressIsAnAddress) {
+// An address with a line break could inject a foreign certificate into the file of the trusted
+// authority.
+TEST_F(BundleTest, RefusesMalformedAddresses) {
   const std::string foreign =
       Authority::create(NodeKey::generate().value(), "x", kAlways)->certificate().to_pem();
   for (const std::string& broker : {std::string("mqtt://10.0.0.1"), std::string("broker:8883"),

@@ -21,7 +21,7 @@ class CertificateTest : public testing::Test {
   }
   Errc fault(const Certificate& certificate, std::optional<UtcMicros> now = kNow) const {
     const auto result = verify(certificate, authority_.certificate(), now);
-    return result.ok() ? Errc::closed : result.error().code;  // closed: no fault
+    return result.ok() ? Errc::closed : result.error().code;  // Errc::closed stands for success
   }
 
   Authority authority_ = Authority::create(key(), "mountain", kYears).value();
@@ -134,7 +134,7 @@ TEST_F(CertificateTest, AdmitsAgentsAndGateways) {
   EXPECT_EQ(admission->examine({}).error().code, Errc::malformed);
 }
 
-TEST_F(CertificateTest, HasItsTime) {
+TEST_F(CertificateTest, HasAValidityPeriod) {
   const auto device = key();
   EXPECT_EQ(fault(issue(*device, {kNow - 2 * kDay, kNow - kDay})), Errc::expired);
   EXPECT_EQ(fault(issue(*device, {kNow + kDay, kNow + 2 * kDay})), Errc::expired);
@@ -171,7 +171,7 @@ TEST_F(CertificateTest, EveryFlippedBitIsNoticed) {
   EXPECT_FALSE(Certificate::from_der(longer).ok());
 }
 
-TEST_F(CertificateTest, IsOneAndOfAP256Key) {
+TEST_F(CertificateTest, AcceptsOnlyOneCertificateWithAP256Key) {
   const auto device = key();
   const std::string pem = issue(*device).to_pem();
   EXPECT_EQ(Certificate::from_pem(pem + pem).error().code, Errc::malformed);

@@ -21,7 +21,7 @@ TEST(LockedKey, OpensWithItsPassphraseAlone) {
   EXPECT_NE(lock_key(open, "correct horse").value(), locked);
 }
 
-TEST(LockedKey, WhatIsNoneIsRefused) {
+TEST(LockedKey, RefusesInvalidInput) {
   const std::string open = NodeKey::generate().value()->to_pem().value();
   EXPECT_EQ(lock_key(open, "").error().code, Errc::invalid_argument);
   EXPECT_EQ(lock_key("-----BEGIN EC PRIVATE KEY-----\n", "x").error().code, Errc::malformed);
@@ -31,7 +31,7 @@ TEST(LockedKey, WhatIsNoneIsRefused) {
 
 // Made by: echo -n secret >p; openssl ecparam -name prime256v1 -genkey -noout | openssl pkey
 // -aes256 -passout file:p
-TEST(LockedKey, OpenssLsOwnAreRead) {
+TEST(LockedKey, ReadsKeysMadeByOpenssl) {
   constexpr char kMade[] =
       "-----BEGIN ENCRYPTED PRIVATE KEY-----\n"
       "MIHsMFcGCSqGSIb3DQEFDTBKMCkGCSqGSIb3DQEFDDAcBAh19iIXpW4nkwICCAAw\n"

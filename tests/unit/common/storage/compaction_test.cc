@@ -51,7 +51,7 @@ TEST(ChooseMerge, WaitsUntilEnoughHaveGathered) {
   EXPECT_EQ(range(choose(Spans().large().add(40, 1200, 1, 200))), (Range{1, 33}));
 }
 
-TEST(ChooseMerge, LeavesLargeOnesAndWhatIsAlone) {
+TEST(ChooseMerge, SkipsLargeAndLoneSegments) {
   const MergeChoice none = choose(Spans().large().large().add(1).large());
   EXPECT_EQ(none.begin, none.end);
   EXPECT_EQ(none.resume, 1502U);
@@ -78,14 +78,14 @@ TEST(ChooseMerge, OwnOnesMergeByWhetherAGatewayHoldsThem) {
   spans.all[40].on_its_way = true;
   const MergeChoice waits = choose(spans);
   EXPECT_EQ(range(waits), (Range{0, 0}));
-  EXPECT_EQ(waits.resume, 1U);  // the next look sees it again
+  EXPECT_EQ(waits.resume, 1U);  // the next scan starts at this run again
   spans.all[40].acked = true, spans.all[40].on_its_way = false;
   EXPECT_EQ(range(choose(spans)), (Range{0, 70}));
   for (StoredSpan& span : spans.all) span.acked = false;
   EXPECT_EQ(range(choose(spans)), (Range{0, 110}));
 }
 
-TEST(ChooseMerge, TakesInWhatIsNoHeavier) {
+TEST(ChooseMerge, IncludesSegmentsThatAreNoLarger) {
   EXPECT_EQ(range(choose(Spans().add(1, 600, 64, 64).add(64))), (Range{0, 65}));
   EXPECT_EQ(range(choose(Spans().add(1, 900, 128, 128).add(64))), (Range{1, 65}));
   EXPECT_EQ(range(choose(Spans().add(1, 900, 128, 128).add(1, 600, 64, 64).add(64))),
@@ -111,7 +111,7 @@ TEST(ChooseMerge, ARunThatTheWindowCutsIsSeenAsAWhole) {
   EXPECT_EQ(cut.begin, cut.end);
   EXPECT_EQ(cut.resume, 501U);
   EXPECT_EQ(range(choose(Spans().add(100), false)), (Range{0, 100}));
-  EXPECT_GT(choose(Spans().add(10), false).resume, 1U);  // and the look continues
+  EXPECT_GT(choose(Spans().add(10), false).resume, 1U);  // the scan still advances
 }
 
 // Appends and merges in turn, like a store. Few segments remain, and each reading was rewritten

@@ -215,7 +215,7 @@ TEST_F(CompactorTest, OneReadingPerFlushEndsAsABatchDevice) {
   EXPECT_LT(write(2, 1), 1.2 * batch);
 }
 
-TEST_F(CompactorTest, WhatWasListedStaysUntilItIsReleased) {
+TEST_F(CompactorTest, ListedSegmentsStayUntilReleased) {
   fleet::Origin origin(*store_, 5);
   for (int n = 0; n < 40; ++n) append(origin), origin.flush();
   const auto old = *store_->oldest(origin.log(), 700);
@@ -237,7 +237,7 @@ TEST_F(CompactorTest, WhatWasListedStaysUntilItIsReleased) {
 }
 
 // A peer that merged its log sends a large segment, although only one entry was missing.
-TEST_F(CompactorTest, WhatIsInsideAnotherGoes) {
+TEST_F(CompactorTest, DeletesASegmentThatAnotherCovers) {
   fleet::Origin origin(*store_, 5);
   for (int n = 0; n < 20; ++n) append(origin);
   for (Seq seq = 1; seq <= 20; ++seq) {

@@ -45,7 +45,7 @@ class ForgetTest : public testing::Test {
   std::unique_ptr<Verifier> verifier_;
 };
 
-TEST_F(ForgetTest, NothingIsLeftAndItMayComeAgain) {
+TEST_F(ForgetTest, AForgottenLogIsGoneAndCanBeStoredAgain) {
   test::SegmentMaker pump, pond;
   const std::vector<SegmentRecord> said{pump.open("pump"), pump.define(1), pump.samples(3)};
   store(said);
@@ -85,7 +85,7 @@ TEST_F(ForgetTest, TheRestOfANodeStays) {
 }
 
 // The file may belong to another program or a former key, and may be the only copy.
-TEST_F(ForgetTest, OnlyWhatAnInterestBroughtMayGo) {
+TEST_F(ForgetTest, DeletesOnlyLogsOfAFormerInterest) {
   test::SegmentMaker pump, pond;
   (void)open().commit({.segments = {pump.open("pump"), pump.define(1), pump.samples(3)}});
   const auto forgotten = [&](const NodeId& node) { return forget(all_of(node)); };
@@ -102,7 +102,7 @@ TEST_F(ForgetTest, OnlyWhatAnInterestBroughtMayGo) {
 }
 
 // Deleting may take long, even for one log, so the caller needs signs of progress.
-TEST_F(ForgetTest, TellsThatItGetsOn) {
+TEST_F(ForgetTest, ReportsProgress) {
   test::SegmentMaker pump, pond;
   store({pump.open("pump"), pump.define(1)});
   std::vector<SegmentRecord> many{pond.open("pond"), pond.define(1)};
@@ -126,7 +126,7 @@ TEST_F(ForgetTest, TheSameInterestForgetsNothing) {
   EXPECT_EQ(forget_logs(path_, own_->node(), "other", all_of(pump.node())).value(), 1u);
 }
 
-TEST_F(ForgetTest, WhatIsNoLogIsLeftAlone) {
+TEST_F(ForgetTest, LeavesForeignFilesAlone) {
   EXPECT_EQ(forget(all_of(own_->node())), 0u);
   EXPECT_FALSE(std::ifstream(path_).good()) << "nor made";
   std::ofstream(path_) << "no database, and longer than the header of one: "

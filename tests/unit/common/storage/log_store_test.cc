@@ -112,7 +112,7 @@ class LogStoreTest : public testing::Test {
   std::unique_ptr<Verifier> verifier_;
 };
 
-TEST_F(LogStoreTest, WhatWasCommittedIsThereAfterReopening) {
+TEST_F(LogStoreTest, CommitsSurviveReopening) {
   const auto entries = chain(20);
   {
     LogStore store = open();
@@ -322,7 +322,7 @@ TEST_F(LogStoreTest, ASealOverrulesTheHash) {
   EXPECT_EQ(commit_one(behind, segment(first, 1, 12)).kind, WriteOutcome::Kind::won);
 }
 
-// Entries that both branches share stay before the winner.
+// When the winning branch replaces the loser, the entries that both share stay stored.
 TEST_F(LogStoreTest, ABranchWinsInsideStoredSegments) {
   const std::pair<Chain, Chain> both = branches(10, 8);
   const Chain &winner = both.first, &loser = both.second;
@@ -361,7 +361,7 @@ TEST_F(LogStoreTest, ABranchThatDoesNotJoinDoesNotWin) {
   EXPECT_EQ(state_of(apart, log()).held().intervals(), (std::vector<Interval>{{6, 10}}));
 }
 
-// This holds even if the first differing entry arrives last.
+// All nodes keep the same branch, even if the first differing entry arrives last.
 TEST_F(LogStoreTest, EveryNodeKeepsTheSameBranch) {
   for (const bool winner_fills : {false, true}) {
     const auto [winner, loser] = branches(12, 8);
@@ -549,7 +549,7 @@ TEST_F(LogStoreTest, AcksAreRemembered) {
   EXPECT_FALSE(state_of(store, log()).acked().contains(Seq{8}));
 }
 
-TEST_F(LogStoreTest, WhatIsRolledBackIsGoneAndComesAnew) {
+TEST_F(LogStoreTest, RolledBackEntriesAreGoneAndCanBeStoredAgain) {
   const auto before = chain(20);
   const auto after = chain(20, 1000, 11);
   {

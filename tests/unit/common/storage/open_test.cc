@@ -126,7 +126,7 @@ TEST_F(OpenTest, AWalInPlaceKeepsItsSize) {
     ASSERT_EQ(fs::file_size(path + "-wal"), kWal) << n;
   }
   EXPECT_GT(fs::file_size(path), 10 * 1024u);
-  // The state after a power failure: the last commits are only in the WAL, with zeros behind them.
+  // After a power failure, the last commits are only in the WAL, followed by zeros.
   const std::string copy = folder_.file("copy.db");
   for (const char* suffix : {"", "-wal"}) fs::copy_file(path + suffix, copy + suffix);
   auto again = open_it(copy);
@@ -165,7 +165,7 @@ TEST_F(OpenTest, ADamagedFileIsLeftToTheStartThatSalvages) {
   EXPECT_EQ(refusal(), Errc::corrupt);
   EXPECT_TRUE(bytes_of(path_) == damaged);
   for (const std::string& name : files()) EXPECT_TRUE(name.find("damaged") == name.npos) << name;
-  // The next start may salvage the file, and the refused one before does not disturb it.
+  // The failed open left the file unchanged, so the next start can salvage it.
   std::optional<LogStore::Salvage> salvage;
   auto store = open(&salvage);
   ASSERT_TRUE(store.ok()) << store.error().message();

@@ -36,11 +36,11 @@ TEST_F(PlacementTest, SpreadsOthersAndKeepsItsOwn) {
   EXPECT_FALSE(placement.is_authority(self_));
 }
 
-TEST_F(PlacementTest, WhoIsStoredSomewhereStaysThere) {
+TEST_F(PlacementTest, AStoredNodeStaysInItsShard) {
   std::vector<Placement::Found> found;
   for (int i = 0; i < 100; ++i) {
     found.emplace_back(node_of(random_), static_cast<std::uint8_t>(i % 4));
-    found.push_back(found.back());  // known by its key, and by a log
+    found.push_back(found.back());  // each node is found twice: by key and by log
   }
   for (const std::size_t spread : {1u, 2u, 3u, 8u}) {
     const Placement placement = place(spread, found);
@@ -49,7 +49,7 @@ TEST_F(PlacementTest, WhoIsStoredSomewhereStaysThere) {
   }
 }
 
-TEST_F(PlacementTest, RefusesWhatIsInTwoPlaces) {
+TEST_F(PlacementTest, RefusesANodeInTwoShards) {
   const NodeId other = node_of(random_);
   const auto twice = Placement::make({.self = self_, .spread = 2}, {{other, 0}, {other, 1}});
   ASSERT_FALSE(twice.ok());

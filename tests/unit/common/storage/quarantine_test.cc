@@ -38,7 +38,7 @@ TEST_F(QuarantineTest, KeepsWhatWasRefusedAndWhy) {
   EXPECT_EQ(store_->quarantine().count().value(), 2u);
 }
 
-TEST_F(QuarantineTest, WhoHasMostThereLosesTheOldest) {
+TEST_F(QuarantineTest, EvictsTheOldestItemOfTheLargestSender) {
   keep(peer(1), Bytes(100, 'a'));
   Changes flood;
   const auto add = [&](std::uint8_t from, std::size_t size, std::uint32_t n) {

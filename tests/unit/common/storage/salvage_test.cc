@@ -143,7 +143,7 @@ TEST_F(SalvageTest, ASuccessorVouchesForWhatDoesNotVerify) {
   EXPECT_EQ(salvaged(), 0u);
 }
 
-TEST_F(SalvageTest, WhatWasReleasedAndAckedIsKnown) {
+TEST_F(SalvageTest, RecoversReleasedAndAckedRanges) {
   const auto old = store_->oldest(origin_.log(), 100'000);
   ASSERT_TRUE(old.ok());
   std::vector<Release> releases;

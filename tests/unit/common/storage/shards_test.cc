@@ -55,7 +55,7 @@ class ShardsTest : public testing::Test {
   std::vector<LogStore::Salvage> salvages_;
 };
 
-TEST_F(ShardsTest, OneIsOneFileAsItEverWas) {
+TEST_F(ShardsTest, OneShardUsesOneFile) {
   Shards shards = open(1).value();
   store(shards, self_);
   SegmentMaker other;
@@ -65,7 +65,7 @@ TEST_F(ShardsTest, OneIsOneFileAsItEverWas) {
   EXPECT_EQ(shards.stores.front().logs().size(), 4u);
 }
 
-TEST_F(ShardsTest, NodesStayWhereTheyAreUpAndDown) {
+TEST_F(ShardsTest, NodesStayInPlaceWhenTheShardCountChanges) {
   std::vector<SegmentMaker> makers(24);
   std::map<NodeId, std::size_t> home;
   std::size_t begun = 0;
@@ -196,7 +196,7 @@ std::string answer(const std::string& path, const std::string& sql) {
   return table.ok() ? query::format_csv(*table) : table.error().message();
 }
 
-TEST_F(ShardsTest, SqlOverManyIsSqlOverOne) {
+TEST_F(ShardsTest, ShardingDoesNotChangeQueryResults) {
   Shards one = open(1, "one.db").value(), many = open(4, "many.db").value();
   std::vector<SegmentMaker> makers(16);
   const auto both = [&](const SegmentRecord& segment) {

@@ -10,7 +10,7 @@ namespace {
 
 constexpr UtcMicros kTime = 1'700'000'000'000'000;
 
-// What `CREATE TABLE` makes, an insert and an update, and a restatement of both.
+// Example changes: a `CREATE TABLE`, a write with an insert and an update, and their restatement.
 struct Examples {
   Examples() {
     const auto stock = *parse_definitions(
@@ -66,7 +66,7 @@ TEST(Change, RefusesDamage) {
       EXPECT_FALSE(decode_change(ByteView(good).first(size)).ok()) << size;
     }
     test::for_each_flip(good, [](const Bytes& bad, std::size_t bit) {
-      // A flip in a value gives another change, which has these bytes.
+      // If the damaged bytes still decode, the change must encode to the same bytes.
       const Result<Change> decoded = decode_change(bad);
       if (decoded.ok()) {
         EXPECT_EQ(encode_change(*decoded).cbor, bad) << bit;

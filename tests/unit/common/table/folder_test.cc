@@ -98,7 +98,7 @@ TEST_F(FolderTest, RefusedChangesCountAsWorkAndLeaveNoLog) {
   EXPECT_TRUE(folded.more);
   EXPECT_LT(folded.next, entries.size());
   EXPECT_EQ(folded.refused, folded.next);
-  EXPECT_EQ(a_.query("SELECT count(*) FROM dunlin_logs"), "2\n");  // its own, and the author's
+  EXPECT_EQ(a_.query("SELECT count(*) FROM dunlin_logs"), "2\n");  // a_'s log and the author's
 }
 
 TEST_F(FolderTest, ConflictsHaveTheBeginningOfLongValues) {

@@ -169,7 +169,7 @@ void run(std::uint64_t seed) {
   std::vector<std::unique_ptr<Pair>> pairs;
   const auto add = [&] {
     pairs.push_back(std::make_unique<Pair>(static_cast<int>(pairs.size()) + 1));
-    // Every node knows the definitions, but only the first one says them in its log.
+    // Every node knows the definitions, but only the first node writes them to its log.
     const Result<Written> made = pairs.back()->replica.tables().define(
         "CREATE TABLE t(id INTEGER PRIMARY KEY, a, b, m INTEGER MAX, n INTEGER COUNTER)", kNow);
     ASSERT_TRUE(made.ok() && pairs.back()->replica.tables().commit(9'000'000'000).ok());

@@ -69,7 +69,7 @@ class Replica {
     do {
       keep(tables_->restate({.bytes_min = 0, .times = 0}));
     } while (tables_->restating());
-    log_.pop_back();  // only the store needs the end of the restatement
+    log_.pop_back();  // drops the end marker, which only the store needs
   }
 
   // Returns the rows of a query as "a|b", each with a line break.

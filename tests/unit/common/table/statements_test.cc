@@ -69,7 +69,7 @@ class Comparison {
     return std::move(Connection::open(path, flags)).value();
   }
 
-  // A record has conditions, a line with its kind, the SQL, and the answer behind "----".
+  // A record has conditions, a line with its kind, the SQL, and the answer after "----".
   void run(const std::vector<std::string>& record) {
     std::string kind, sql;
     for (const std::string& line : record) {
@@ -139,7 +139,7 @@ class Comparison {
     ++compared_;
   }
 
-  // Replicated tables stay for good, so an empty one has to do.
+  // Drops the plain table and empties the replicated one, which cannot be dropped.
   void drop(const std::string& table) {
     if (refused_.erase(table) > 0) return;
     EXPECT_TRUE(plain_.execute(("DROP TABLE " + table).c_str()).ok());
@@ -153,7 +153,7 @@ class Comparison {
 
   Connection plain_;
   test::Replica writer_{1}, reader_{2};
-  std::vector<Connection> files_;  // of both nodes
+  std::vector<Connection> files_;  // the databases of writer_ and reader_
   std::set<std::string> refused_;  // tables and other names
   std::size_t compared_ = 0;
   std::map<std::string, std::size_t> left_out_;  // number of statements by reason

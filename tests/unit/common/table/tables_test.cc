@@ -161,7 +161,7 @@ TEST_F(TablesTest, AgentsWriteWhatWinsAgainstGateways) {
   a_.write("UPDATE jobs SET done = done + 1, best = 20");
   exchange();
   expect_all("SELECT * FROM jobs", "1|ann|6|20\n");
-  // A gateway that became an agent cannot change what it counted as a gateway.
+  // A gateway that became an agent cannot change a counter that it wrote as a gateway.
   Replica demoted(3);
   demoted.pull(gateway_);
   EXPECT_EQ(demoted.refusal("UPDATE jobs SET done = done + 1"),
@@ -183,7 +183,7 @@ TEST_F(TablesTest, AgentsBeatEachOtherBesideAGateway) {
   expect_all("SELECT * FROM plan", "1|clean|bob\n");
 }
 
-TEST_F(TablesTest, WritersAreCheckedHereAndThere) {
+TEST_F(TablesTest, AuthorAndReceiverBothCheckWriteRights) {
   gateway_.define("CREATE TABLE rules(id INTEGER PRIMARY KEY, text) WRITERS gateways");
   gateway_.define("CREATE TABLE own(node TEXT, k TEXT, v, PRIMARY KEY(node, k)) WRITERS owner");
   gateway_.define("CREATE TABLE root(id INTEGER PRIMARY KEY) WRITERS operator");
@@ -198,7 +198,7 @@ TEST_F(TablesTest, WritersAreCheckedHereAndThere) {
   gateway_.write("INSERT INTO rules VALUES(1, 'x')");
   exchange();
   expect_all("SELECT k, v FROM own", "k|1\n");
-  // The same entries in the name of somebody without the right.
+  // The same entries are refused when their author has no right to write the table.
   Author agent = b_.self();
   agent.log.epoch.value = 99;
   EXPECT_EQ(a_.fold(agent, gateway_.log()).refused, 1U);
@@ -504,7 +504,7 @@ TEST_F(TablesTest, AHostileChangeIsRefusedWhole) {
   EXPECT_EQ(stock(b_), "");
 }
 
-// Whatever a member writes, its log and those of others must go on.
+// No change, however damaged, may stop a node from folding later entries.
 TEST_F(TablesTest, NoChangeStopsAFold) {
   a_.define("ALTER TABLE stock ADD COLUMN size REAL NOT NULL DEFAULT 1.5");
   exchange();

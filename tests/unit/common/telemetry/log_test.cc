@@ -187,7 +187,7 @@ TEST(Log, LinesOfManyThreadsNeverMix) {
 
 // A stopped terminal or a hanging journal must not stop the program. Later it logs how many lines
 // are missing.
-TEST(Log, WhoDoesNotReadStopsNobody) {
+TEST(Log, ABlockedOutputDoesNotBlockTheProgram) {
   Captured captured;
   const std::string filler(1'000, 'x');
   for (int i = 0; i < 200; ++i) log::info("line", {{"filler", filler}});  // a pipe holds 64 KiB

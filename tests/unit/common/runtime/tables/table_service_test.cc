@@ -153,7 +153,7 @@ TEST_F(TableServiceTest, WritesWaitUntilTheTablesAreBuilt) {
     ASSERT_TRUE((*tables)->commit(segments.size() - 1).ok());
   };
   add((*tables)->define("CREATE TABLE stock(item INTEGER PRIMARY KEY, n INTEGER)", 1));
-  for (std::int64_t item = 0; item < 5000; item += 1000)  // more than one step folds
+  for (std::int64_t item = 0; item < 5000; item += 1000)  // too many rows to fold in one step
     add((*tables)->write(table::Sql{"INSERT INTO stock WITH RECURSIVE r(i) AS (SELECT ?1 UNION ALL"
                                     " SELECT i + 1 FROM r WHERE i < ?1 + 999) SELECT i, 0 FROM r",
                                     {item}},
@@ -185,8 +185,8 @@ TEST_F(TableServiceTest, FoldsAnOwnEntryBeforeTheFirstWrite) {
   EXPECT_EQ(text("SELECT n FROM stock"), "115");
 }
 
-// An older copy of log.db has lost entries, whose numbers then mean others. An agent continues its
-// epoch until a gateway tells it.
+// After log.db is restored from a backup, the agent reuses the numbers of the lost entries. The
+// tables must forget the changes of those entries.
 TEST_F(TableServiceTest, ForgetsWhatTheLogHasLost) {
   const auto create = "CREATE TABLE stock(item TEXT PRIMARY KEY, n INTEGER COUNTER)";
   role_ = Role::agent;
@@ -206,7 +206,7 @@ TEST_F(TableServiceTest, ForgetsWhatTheLogHasLost) {
   }
 }
 
-// A full disk or a wrong owner must not keep the node from its readings.
+// The node still stores readings if it cannot open tables.db, for example on a full disk.
 TEST_F(TableServiceTest, StartsWithoutTheFile) {
   stop();
   remove_tables();
