@@ -83,7 +83,7 @@ std::string user_name() {
 
 Result<void> check_cells(const Member& member) {
   for (const std::string& each : security::cells_of(member.cell)) {
-    // Readers and keepers may have the backbone as their cell, which means all cells.
+    // A reader or keeper may name the backbone instead of a cell, to get all cells.
     const bool reads = member.role == "reader" || member.role == "keeper";
     if (reads && each == kBackboneName) continue;
     if (!runtime::is_cell_name(each))

@@ -13,7 +13,7 @@ using std::chrono::seconds;
 constexpr Duration kPublishDelay = seconds(5);   // also the shortest period
 constexpr Duration kPublishSpread = seconds(5);  // so that gateways publish at different times
 
-// The part of a log that a message shows.
+// The entry ranges and end hashes that a message reports for a log.
 struct Extent {
   IntervalSet entries;
   std::set<Hash> ends;

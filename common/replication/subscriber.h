@@ -20,7 +20,8 @@ class Subscriber {
   Subscriber(Context& context, Fetcher& fetcher, const Interest& interest)
       : c_(context), fetcher_(fetcher), interest_(interest) {}
 
-  // Returns whether the agent follows this log, as far as the node's name is known.
+  // Returns whether the agent follows this log. If the node's name is unknown, decides by node id
+  // and track.
   bool follows(const LogId& log) const;
   // Notes the name of a node in this cell.
   void met(const NodeId& node, std::string_view name);

@@ -237,7 +237,7 @@ LogId Node::tables_log() {
 }
 
 Result<Seq> Node::change(const LogId& log, UnknownOp op, const std::stop_token& stop) {
-  // The log cannot take back an entry, so refuse it before the disk does.
+  // Refuse the change now if the disk is full, because an appended entry cannot be removed.
   if (!disks_->state().writable)
     return {Errc::storage_full, "the disk has no room for changes of the tables"};
   auto result = std::make_shared<std::promise<Result<Seq>>>();

@@ -37,8 +37,8 @@ Seq earliest_with(Seq seq) {
   return seq > kSegmentEntriesMax ? seq - kSegmentEntriesMax : 1;
 }
 
-// Returns the first difference within `shared`, reading as few stored segments as possible.
-// `farthest` is select_farthest_.
+// Returns the first difference between stored and incoming entries within `shared`. `farthest`
+// selects the segment that contains an entry and ends last.
 Result<std::optional<Difference>> first_parting(Statement& farthest, std::int64_t row,
                                                 Interval shared, const EntryHashes& coming) {
   for (Seq next = shared.first; next <= shared.last;) {

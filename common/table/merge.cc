@@ -21,7 +21,7 @@ bool replaces(const MergeRules& rules, Rule rule, const Stamp& stamp, const Valu
     return first_counts ? stamp.time < known.stamp.time : stamp.time > known.stamp.time;
   }
   if ((rule == Rule::max || rule == Rule::min) && value != present) {
-    // Null is no extreme.
+    // Under MIN and MAX, any other value wins over NULL.
     if (value.is_null() || present.is_null()) return present.is_null();
     return rule == Rule::max ? value > present : value < present;
   }

@@ -11,7 +11,7 @@
 
 namespace dunlin::table {
 
-// What the tables have folded of a log.
+// Records which entries of a log the tables have applied.
 struct LogCursor : storage::FeedCursor {
   std::uint64_t bytes = 0;  // of the changes since the log's last restatement
 };

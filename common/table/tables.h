@@ -36,8 +36,8 @@ struct Folded {
   IntervalSet taken;          // the offered entries that are now folded
   std::uint64_t rows = 0;     // number of changed rows
   std::uint64_t refused = 0;  // changes that are malformed, or that the author may not make
-  // Entries that need a definition of another log, or a later version of this program. They are not
-  // taken. Offer them again once a fold, of any log, has `defined` something.
+  // Counts entries left unapplied because they need a definition from another log, or a newer
+  // program. Pass them again after any fold sets `defined`.
   std::uint64_t waiting = 0;
   bool defined = false;
   std::size_t next = 0;  // the first entry that the call did not look at

@@ -40,7 +40,7 @@ class History {
     return {};
   }
 
-  // Passes the entries of a log that are not in `skipped`, a segment at a time.
+  // Calls `take` with each segment's entries, except those in `skipped`.
   Result<void> read(const Log& log, IntervalSet skipped, const Take& take) {
     DUNLIN_ASSIGN(const Seq last, stored_->last_of(log.feed));
     skipped.insert({last + 1, kSeqMax});

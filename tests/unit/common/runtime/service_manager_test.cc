@@ -63,7 +63,7 @@ TEST(ServiceManager, SpeaksToAPathAndToAnAbstractSocket) {
   }
 }
 
-// systemd ignores the report of a reload with another start time.
+// A reload notification must carry the current monotonic time, or systemd ignores it.
 TEST(ServiceManager, TellsOfAReload) {
   const std::string address = "@dunlin-reload-" + std::to_string(::getpid());
   const Listener listener(address);
