@@ -13,6 +13,8 @@ constexpr Duration kAnswerTimeout = std::chrono::seconds(3);
 constexpr Duration kReordering = std::chrono::milliseconds(500);  // of messages at the broker
 constexpr int kAsksMax = 4;
 constexpr Duration kIgnoredFor = std::chrono::minutes(10);
+constexpr Duration kShowAgain =
+    std::chrono::seconds(2);  // the push of a winning branch may be lost
 constexpr std::size_t kIgnoredMax = 64;
 constexpr Duration kGapPatience = std::chrono::seconds(5);  // for another machine to fill a gap
 
@@ -211,8 +213,8 @@ void BranchRepair::found(const Moment& now, Seq last, const Hash& hash) {
   }
   if (log.epoch == c_.epoch) origin_.begin_epoch(now);
   if (job_->first && ours_stays(*job_->first, last)) {
-    uplink_.show(log, {job_->first->seq, job_->first->seq}, 0);
-    ignore(now);
+    uplink_.show_winner(log, job_->first->seq);
+    ignore(now.mono + kShowAgain);
     return next(now);
   }
   job_->found = true;
@@ -258,7 +260,8 @@ void BranchRepair::begin_data() {
 void BranchRepair::finish(const Moment& now) {
   const bool sealed = c_.table.log(job_->said.log).state.sealed().has_value();
   if (!control_ && !sealed) origin_.end_logs(now, {job_->said});
-  if (sealed) ignore(now);  // the log has a Seal already, so there is nothing more to do
+  if (sealed)
+    ignore(now.mono + kIgnoredFor);  // the log has a Seal already, so there is nothing more to do
   next(now);
 }
 
@@ -280,9 +283,9 @@ void BranchRepair::next(const Moment& now) {
   look(now);
 }
 
-void BranchRepair::ignore(const Moment& now) {
+void BranchRepair::ignore(Instant until) {
   if (ignored_.size() >= kIgnoredMax) ignored_.clear();
-  ignored_[{job_->gateway, job_->said.log}] = now.mono + kIgnoredFor;
+  ignored_[{job_->gateway, job_->said.log}] = until;
 }
 
 // Ends the repair without a result. Gateways will report the log again.
@@ -294,7 +297,7 @@ void BranchRepair::drop() {
 }
 
 void BranchRepair::give_up(const Moment& now, std::string why) {
-  ignore(now);
+  ignore(now.mono + kIgnoredFor);
   const Job job = *std::exchange(job_, std::nullopt);
   c_.refuse(job.gateway, {Errc::bad_signature, "the gateway claims another branch of " +
                                                    job.said.log.to_string() + ", but " + why});

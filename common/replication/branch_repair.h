@@ -78,7 +78,7 @@ class BranchRepair {
   void found(const Moment& now, Seq last, const Hash& hash);
   bool ours_stays(const Job::Difference& first, Seq shared) const;
   void begin_data();
-  void ignore(const Moment& now);
+  void ignore(Instant until);
   void drop();
   void give_up(const Moment& now, std::string why);
   void finish(const Moment& now);

@@ -192,7 +192,8 @@ void Uplink::on_vector(const Moment& now, const NodeId& gateway, const Vector& v
       for (const Vector::Item& data : news_.strays.back().data) held_back_.insert(data.log);
     }
     if (branch == BranchCheck::Branch::ours && head > 0) on_arrived(now, item);
-    ours = ours && (branch == BranchCheck::Branch::ours || branch == BranchCheck::Branch::beyond);
+    ours = ours && (branch == BranchCheck::Branch::ours || branch == BranchCheck::Branch::beyond ||
+                    winning_.contains(item.log));
     doubtful = doubtful || branch == BranchCheck::Branch::unknown;
   }
   if (doubtful) doubtful_[gateway] = vector;

@@ -82,6 +82,12 @@ class Uplink {
   bool public_beyond(const LogId& log, Seq last) const;
   // Pushes the newest segments of the interval again, up to `bytes_max`.
   void show(const LogId& log, Interval interval, std::uint64_t bytes_max);
+  // Pushes the first entry of our branch, which wins against a gateway's branch. That gateway may
+  // confirm our logs before it has changed over, because it may first have to fetch our track 0.
+  void show_winner(const LogId& log, Seq first) {
+    winning_.insert(log);
+    show(log, {first, first}, 0);
+  }
 
   void on_push_timeout(const Moment& now);
   void on_probe(const Moment& now);
@@ -118,6 +124,7 @@ class Uplink {
   bool linked_ = false;  // there was a connection since this start
   bool opened_ = false;  // a gateway has confirmed the own logs since this start
   News news_;
+  std::set<LogId> winning_;  // see show_winner()
   std::set<LogId> held_back_;
   std::map<NodeId, Vector> doubtful_;  // Vectors that wait for storage to tell the branches apart
   std::map<NodeId, Ack> doubtful_acks_;

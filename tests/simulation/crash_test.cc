@@ -112,5 +112,43 @@ TEST(Crash, GatewayThatMissesEveryHello) {
   });
 }
 
+// Clones take the connection from each other. For some seeds the copy's branch wins, and the
+// message that tells the gateway so is lost.
+TEST(Clones, DeliverTheirReadingsAfterALostPushOfTheWinningBranch) {
+  using namespace std::chrono_literals;
+  for_seeds(6, [](std::uint64_t seed) {
+    Cluster cluster({.seed = seed, .agents = 1, .light = true});
+    const std::size_t original = cluster.first_agent();
+    std::int64_t written = 0;
+    const auto write = [&](std::size_t node) {
+      const std::int64_t value[] = {++written};
+      cluster.node(node).sample({"air", {{"n", FieldType::int64, "", 0}}}, value);
+    };
+    write(original);
+    cluster.run_for(30s);
+    cluster.crash(original);
+    const std::size_t copy = cluster.clone(original);
+    cluster.start(original);
+    cluster.run_for(3s);
+    cluster.partition_for(copy, 12s);
+    bool cut = false;
+    cluster.watch([&](std::size_t node, const replication::Output& output) {
+      const auto* const notice = std::get_if<replication::Notice>(&output);
+      if (node == copy && notice && notice->kind == replication::Notice::Kind::fork &&
+          !std::exchange(cut, true))
+        cluster.partition_for(copy, 3s);
+    });
+    for (int second = 0; second < 30; ++second) write(original), write(copy), cluster.run_for(1s);
+    cluster.run_for(3min);
+    EXPECT_TRUE(cut);
+    std::uint64_t stored = 0;
+    for (const LogId& log : cluster.gateway().store()->logs()) {
+      const auto segments = cluster.gateway().store()->oldest(log, ~0ULL);
+      for (const OldSegment& segment : *segments) stored += segment.readings;
+    }
+    EXPECT_EQ(stored, static_cast<std::uint64_t>(written));
+  });
+}
+
 }  // namespace
 }  // namespace dunlin::simulation
