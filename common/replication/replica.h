@@ -137,6 +137,7 @@ class Replica {
                            Nonce instance);
   Result<void> on_follow(const Moment& now, const Received& received, const Follow& follow);
   void send_followed(const NodeId& agent, CellIndex cell, const std::vector<Followed>& follows);
+  void offer(const NodeId& gateway, const std::vector<LogId>& logs);
   void answer_origin(const NodeId& node);
   bool keeps_others() const {
     const Interest& interest = options_.interest;

@@ -138,7 +138,13 @@ Result<void> Replica::on_digest(const Moment& now, const Received& received, con
       meet(now, sender, received.cell);
       // A Digest without roots answers our Follow.
       if (received.topic == TopicClass::inbox && digest.roots == DigestPair{})
-        return subscriber_.on_answer(now, sender, digest), Result<void>{};
+        return offer(sender, subscriber_.on_answer(now, sender, digest)), Result<void>{};
+    } else if (options_.role == Role::gateway && digest.roots == DigestPair{} &&
+               digest.leaves.size() == 1 && digest.leaves[0].last) {
+      for (const Digest::Log& log : digest.leaves[0].logs) {  // an agent's offer()
+        if (is_kept_whole(log.item.log.track)) fetcher_.on_offer(now, sender, log);
+      }
+      return {};
     }
     // Only a keeper sends Digests. The Hello that names it as one may be lost.
     if (peer != nullptr && !context_.peers.keeps_others(sender) &&
@@ -254,6 +260,17 @@ void Replica::send_followed(const NodeId& agent, CellIndex cell,
     }
   }
   if (tables || !leaf.logs.empty()) answer();
+}
+
+// Tells a gateway of logs that it can fetch from this agent.
+void Replica::offer(const NodeId& gateway, const std::vector<LogId>& logs) {
+  Digest::Leaf leaf{{}, true, {}};
+  for (const LogId& log : logs) {
+    Digest::Log described = anti_entropy_.log_of(log);
+    if (described.item.head > 0) leaf.logs.push_back(std::move(described));
+  }
+  if (!leaf.logs.empty())
+    context_.send(TopicClass::inbox, gateway, Lane::live, Digest{{}, {}, {leaf}});
 }
 
 // ---- access to logs ----

@@ -43,6 +43,7 @@ void Subscriber::follow_soon(const Moment& now) {
 void Subscriber::on_link_down() {
   c_.timers[Timer::follow].reset();
   catch_ups_.clear();
+  listed_.clear();
 }
 
 void Subscriber::await(const NodeId& gateway, const Digest::Leaf& leaf) {
@@ -70,18 +71,38 @@ bool Subscriber::has_all(std::map<LogId, IntervalSet>& awaited) const {
   return true;
 }
 
-void Subscriber::on_answer(const Moment& now, const NodeId& gateway, const Digest& answer) {
-  if (!follows_any()) return;
+std::vector<LogId> Subscriber::on_answer(const Moment& now, const NodeId& gateway,
+                                         const Digest& answer) {
+  if (!follows_any() || answer.leaves.empty()) return {};
   for (const Digest::Leaf& leaf : answer.leaves) {
     await(gateway, leaf);
     for (const Digest::Log& log : leaf.logs) {
-      if (log.item.log.track != kTablesTrack) learn(log.item.log.node);
-      if (!follows(log.item.log)) continue;
+      const LogId& id = log.item.log;
+      if (id.track != kTablesTrack) learn(id.node);
+      if (!follows(id)) continue;
       fetcher_.on_offer(now, gateway, log);
-      if (!c_.receives(log.item.log) && (!unsettled_ || log.item.log.epoch != c_.epoch))
-        unsettled_ = log.item.log;
+      if (!c_.receives(id) && (!unsettled_ || id.epoch != c_.epoch)) unsettled_ = id;
+      if (interest_.tables && log.item.head > 0 && c_.table.find(id) != nullptr)
+        listed_[gateway][id] = log.item.missing.complement({1, log.item.head});
     }
   }
+  const bool complete = interest_.tables && answer.leaves.back().logs.size() < kFollowAnswerLogs;
+  return complete ? lacking_at(gateway) : std::vector<LogId>();
+}
+
+std::vector<LogId> Subscriber::lacking_at(const NodeId& gateway) {
+  std::vector<LogId> logs;
+  for (const auto& [id, log] : c_.table.logs) {
+    if (id.track != kTablesTrack || id.node == c_.self() || logs.size() + 2 > kFollowAnswerLogs)
+      continue;
+    IntervalSet lacking = log.state.held();
+    lacking.erase(listed_[gateway][id]);
+    if (lacking.empty()) continue;
+    if (c_.table.find(id.control()) != nullptr) logs.push_back(id.control());
+    logs.push_back(id);
+  }
+  listed_.erase(gateway);
+  return logs;
 }
 
 void Subscriber::look(const Moment& now) {

@@ -28,7 +28,9 @@ class Subscriber {
   // Sends a Follow soon, because a gateway is new or may have lost the subscription.
   void on_gateway_up(const Moment& now, const NodeId& gateway);
   void on_link_down();
-  void on_answer(const Moment& now, const NodeId& gateway, const Digest& answer);
+  // Returns logs with changes of tables that this agent has and the gateway lacks, with their
+  // tracks 0. The gateway may have lost its database.
+  std::vector<LogId> on_answer(const Moment& now, const NodeId& gateway, const Digest& answer);
   // Call it after each step.
   void look(const Moment& now);
   void on_deadline(const Moment& now);
@@ -40,6 +42,7 @@ class Subscriber {
   void follow_soon(const Moment& now);
   void await(const NodeId& gateway, const Digest::Leaf& leaf);
   bool has_all(std::map<LogId, IntervalSet>& awaited) const;
+  std::vector<LogId> lacking_at(const NodeId& gateway);
   void learn(const NodeId& node);
 
   Context& c_;
@@ -54,6 +57,8 @@ class Subscriber {
     bool answered = false;  // `awaited` is complete
   };
   std::map<NodeId, CatchUp> catch_ups_;  // by gateway
+  // The entries of tables that each gateway has listed in its unfinished answer.
+  std::map<NodeId, std::map<LogId, IntervalSet>> listed_;
   Duration period_{};
 };
 

@@ -356,5 +356,19 @@ TEST(SharedTables, TheCommandLineImportsRowsAndShowsTheirPast) {
               HasSubstr(gateway.node() + "  name = good"));
 }
 
+TEST(SharedTables, TheOnlyGatewayGetsItsTablesBackFromAnAgent) {
+  DUNLIN_FLEET(fleet);
+  Member& gateway = fleet.add_gateway();
+  const Member& van = fleet.add_agent("van", {.more = "[tables]\n"});
+  DUNLIN_ASSERT_OK(fleet.start());
+  EXPECT_EQ(gateway.dunlin({"put", "a", "1"}).code, 0);
+  ASSERT_TRUE(after_replication([&] { return van.dunlin({"get", "a"}).text == "1"; }));
+  gateway.stop();
+  for (const char* file : {"/log.db", "/tables.db"})
+    DUNLIN_ASSERT_OK(storage::delete_database(gateway.data_dir() + file));
+  DUNLIN_ASSERT_OK(gateway.start());
+  EXPECT_TRUE(after_replication([&] { return gateway.dunlin({"get", "a"}).text == "1"; }));
+}
+
 }  // namespace
 }  // namespace dunlin

@@ -39,6 +39,8 @@ RunResult tables_restored(const RunOptions& options) {
     cluster.reflash(node);
     fleet.check("after a reflash");
   }
+  for (std::size_t gateway = 0; gateway < cluster.gateways(); ++gateway) cluster.reflash(gateway);
+  fleet.check("after the loss of all gateways");
   return fleet.finish();
 }
 
