@@ -38,6 +38,8 @@ Result<void> put_in_place(const std::string& unfinished, const std::string& path
 // Copies a consistent snapshot of a database, even while a node writes to it.
 Result<void> copy_database(const std::string& from, const std::string& to) {
   DUNLIN_ASSIGN(auto db, storage::Connection::open(from, SQLITE_OPEN_READONLY));
+  if (const auto read = db.query_integer("SELECT count(*) FROM sqlite_schema"); !read.ok())
+    return {read.error().code, "cannot read " + from + ": " + sqlite3_errmsg(db.raw())};
   DUNLIN_ASSIGN(storage::Statement copy, db.prepare("VACUUM INTO ?1"));
   const Result<void> done = copy.bind(1, std::string_view(to)).run();
   if (done.ok()) return {};
@@ -55,10 +57,8 @@ Result<void> copy_node(const fs::path& from, const fs::path& to) {
   std::error_code error;
   for (const fs::directory_entry& entry : fs::directory_iterator(to, error)) {
     if (entry.path().filename() != "lost+found")
-      return {
-          Errc::exists,
-          to.string() +
-              " is not empty; name another folder, or stop its program and move its files away"};
+      return {Errc::exists,
+              to.string() + " is not empty; a snapshot and a restore need an empty folder"};
   }
   std::vector<fs::path> names;
   for (const fs::directory_entry& entry : fs::directory_iterator(from, error)) {
@@ -153,6 +153,8 @@ Result<int> export_segments(const NodeArguments& asked) {
 }
 
 Result<storage::Connection> open_export(const std::string& path) {
+  if (std::error_code ignored; !fs::is_regular_file(path, ignored))
+    return {Errc::not_found, path + " is not a file"};
   DUNLIN_ASSIGN(auto db, storage::Connection::open(path, SQLITE_OPEN_READONLY));
   sqlite3_db_config(db.raw(), SQLITE_DBCONFIG_TRUSTED_SCHEMA, 0, nullptr);
   sqlite3_db_config(db.raw(), SQLITE_DBCONFIG_ENABLE_VIEW, 0, nullptr);

@@ -8,6 +8,7 @@
 
 #include "cli/node_commands.h"
 #include "common/base/files.h"
+#include "common/base/utf8.h"
 
 namespace dunlin::cli {
 
@@ -46,6 +47,7 @@ Result<SqlValues> read_record(std::istream& in) {
     } else if (c == '"' && (open || text.empty())) {
       open = !open, has_quotes = true;
     } else if (!open && (c == ',' || c == '\n' || c == '\r' || c == EOF)) {
+      if (!is_utf8(text)) return {Errc::malformed, "save the file with the encoding UTF-8"};
       fields.push_back(has_quotes ? SqlValue(text) : bare_value(text));
       if (c != ',') return fields;
       text.clear(), has_quotes = false;
@@ -126,6 +128,8 @@ Result<int> import_rows(const NodeArguments& asked) {
   if (in.peek() == 0xef) in.ignore(3);  // a byte-order mark
   DUNLIN_ASSIGN(const SqlValues header, read_record(in));
   if (header.empty()) return {Errc::malformed, asked.file + " is empty"};
+  if (sql_name(header[0]).find_first_of(";\t") != std::string::npos)
+    return {Errc::malformed, asked.file + " must separate its fields with commas"};
   const auto tables = SharedTables::connect(asked.data_dir);
   RowImport job(*tables, asked.table, header);
   const Result<void> done = job.run(in);

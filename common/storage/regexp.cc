@@ -124,6 +124,7 @@ class PatternParser {
   }
 
   Result<Steps> atom(int depth) {
+    if (eat("(?i")) return mistake("cannot ignore case; use lower(text) REGEXP ...");
     if (eat("(?:") || eat("(")) {
       DUNLIN_ASSIGN(Steps steps, choice(depth + 1));
       if (!eat(")")) return mistake("lacks a )");

@@ -13,6 +13,9 @@ namespace {
 using storage::Connection;
 using storage::Statement;
 
+constexpr std::string_view kLaterTypeWords =
+    " big char character int integer precision signed time unsigned varying with without zone ";
+
 Error cannot_merge(std::string reason) {
   return {Errc::invalid_argument, std::move(reason)};
 }
@@ -154,6 +157,12 @@ Result<Declared> read_type(const std::string& declared) {
                       : word.text == "min"   ? Rule::min
                                              : Rule::latest;
     if (rule == Rule::latest) {
+      // SQLite accepts any words, but a mistyped rule would lose writes, and no column can change.
+      const bool later_word = !type.empty() && word.text[0] >= 'a';
+      if (word.text.starts_with("count") ||
+          (later_word && kLaterTypeWords.find(' ' + word.text + ' ') == std::string_view::npos))
+        return cannot_merge("unknown word '" + word.text + "' in the type " + declared +
+                            "; the merge rules are COUNTER, MAX and MIN");
       type += word.text + ' ';
     } else if (out.rule != Rule::latest) {
       return cannot_merge("a column has one merge rule, not two: " + declared);

@@ -63,6 +63,8 @@ TEST(Definition, RefusesWhatCannotMergeAndSaysWhy) {
       {"CREATE TABLE t(a INTEGER PRIMARY KEY AUTOINCREMENT)", "AUTOINCREMENT does not merge"},
       {"CREATE TABLE t(a PRIMARY KEY, b REFERENCES stock)", "foreign keys do not merge"},
       {"CREATE TABLE t(a PRIMARY KEY, b, FOREIGN KEY(b) REFERENCES stock)", "foreign keys"},
+      {"CREATE TABLE t(k TEXT PRIMARY KEY, n COUNTR)", "unknown word"},
+      {"CREATE TABLE t(k TEXT PRIMARY KEY, n INTEGER MAXIMUM)", "unknown word"},
       {"CREATE TRIGGER x AFTER INSERT ON stock BEGIN SELECT 1; END", "one definition at a time"},
       {"CREATE TRIGGER x AFTER INSERT ON stock", "triggers, views and other statements"},
       {"CREATE VIEW v AS SELECT 1", "triggers, views and other statements"},
