@@ -39,6 +39,9 @@ std::optional<Decimal> exact(const Value& value) {
 // The type of a field may have grown since, for example from whole numbers to decimals.
 bool equal(const Value& appended, const Value& found) {
   const std::optional<Decimal> before = exact(appended), after = exact(found);
+  // A whole number that is too large for a decimal field keeps its digits as text.
+  if (before && before->decimals == 0 && found == Value(std::to_string(before->mantissa)))
+    return true;
   if (!before || !after) return appended == found;
   std::int64_t mantissa = before->mantissa;
   for (int d = before->decimals; d < after->decimals; ++d) mantissa *= 10;
