@@ -235,6 +235,9 @@ bool BranchRepair::ours_stays(const Job::Difference& first, Seq shared) const {
     const Hash* own = state.hash_after(state.sealed()->last);
     return own != nullptr && *own == state.sealed()->hash;
   }
+  // These readings need definitions that are about to move. If the readings stayed, the definitions
+  // of the other machine would apply to them.
+  if (control_ && !uplink_.arrived_beyond(job_->said.log, shared)) return false;
   return uplink_.public_beyond(job_->said.log, shared) && first.own < first.theirs;
 }
 

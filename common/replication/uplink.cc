@@ -304,10 +304,10 @@ void Uplink::rolled_back(const LogId& log, Seq last) {
   });
 }
 
-bool Uplink::public_beyond(const LogId& log, Seq last) const {
+bool Uplink::arrived_beyond(const LogId& log, Seq last) const {
   const auto arrived = arrived_.find(log);
   const LogRecord* record = c_.table.find(log);
-  return opened_ || (arrived != arrived_.end() && arrived->second.last().value_or(0) > last) ||
+  return (arrived != arrived_.end() && arrived->second.last().value_or(0) > last) ||
          (record != nullptr && record->state.acked().last().value_or(0) > last);
 }
 

@@ -79,7 +79,11 @@ class Uplink {
   void written(const SegmentInfo& segment) { branch_check_.written(segment); }
   void rolled_back(const LogId& log, Seq last);
   // Returns whether another node may have entries of an own log beyond `last`.
-  bool public_beyond(const LogId& log, Seq last) const;
+  bool public_beyond(const LogId& log, Seq last) const {
+    return opened_ || arrived_beyond(log, last);
+  }
+  // Returns whether a gateway has reported such entries.
+  bool arrived_beyond(const LogId& log, Seq last) const;
   // Pushes the newest segments of the interval again, up to `bytes_max`.
   void show(const LogId& log, Interval interval, std::uint64_t bytes_max);
   // Pushes the first entry of our branch, which wins against a gateway's branch. That gateway may

@@ -24,6 +24,12 @@ TEST_P(Scenarios, Written) {
 INSTANTIATE_TEST_SUITE_P(Of, Scenarios, testing::ValuesIn(scenarios().begin(), scenarios().end()),
                          [](const auto& of) { return std::string(of.param.name); });
 
+// In this run, one clone loses the fork in track 0 and has the smaller hash in its data log.
+TEST(Clones, KeepReadingsTogetherWithTheirDefinitions) {
+  const auto copied = std::ranges::find(scenarios(), "copied_database", &Scenario::name);
+  EXPECT_THAT(copied->run({.seed = 5}).problems, testing::IsEmpty());
+}
+
 TEST(RandomScenarios, PassAllChecks) {
   for_seeds(10, [](std::uint64_t seed) {
     EXPECT_THAT(run_random({.seed = seed}).problems, testing::IsEmpty())
