@@ -286,6 +286,7 @@ Result<std::string> Fleet::admit(const Member::Options& member) {
     return count;
   };
   const std::size_t before = reloads();
+  const bool was_running = accepts_connections(broker_->port());
   std::string bundle = folder_.file(member.name + ".bundle");
   std::vector<std::string> args{"device", "add", member.name, "--out", bundle};
   if (member.gateway) args.push_back("--gateway");
@@ -293,6 +294,8 @@ Result<std::string> Fleet::admit(const Member::Options& member) {
   if (!member.cells.empty()) args.insert(args.end(), {"--cell", joined(member.cells, ",")});
   DUNLIN_TRY(dunlin(*authority_, std::move(args)));
   eventually([&] { return !accepts_connections(broker_->port()) || reloads() > before; });
+  if (was_running && !accepts_connections(broker_->port()))
+    return {Errc::io, "mosquitto ended when it had to reload:\n" + broker_->log()};
   return bundle;
 }
 

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include <fstream>
+#include <random>
 #include <sstream>
 
 #include "tests/support/eventually.h"
@@ -31,16 +32,33 @@ std::string current_user() {
   return entry ? entry->pw_name : "root";
 }
 
+// Mosquitto listens before it handles signals. A request to reload would kill it until then.
+bool handles_sighup(pid_t pid) {
+  std::ifstream status("/proc/" + std::to_string(pid) + "/status");
+  std::uint64_t caught = 0;
+  for (std::string word; status >> word;) {
+    if (word == "SigCgt:") status >> std::hex >> caught;
+  }
+  return (caught >> (SIGHUP - 1) & 1) != 0;
+}
+
 }  // namespace
 
+// Takes a port below those that Linux gives to other sockets, so it stays free while a broker is
+// stopped. A UDP socket on 127.0.0.2 marks the port for other tests until this process ends.
 std::uint16_t free_port() {
-  const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  sockaddr_in address = loopback(0);
-  socklen_t size = sizeof(address);
-  DUNLIN_CHECK(bind(fd, reinterpret_cast<sockaddr*>(&address), size) == 0);
-  DUNLIN_CHECK(getsockname(fd, reinterpret_cast<sockaddr*>(&address), &size) == 0);
-  close(fd);
-  return ntohs(address.sin_port);
+  const int mark = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+  for (int tries = 0;; ++tries) {
+    DUNLIN_CHECK(tries < 1000);
+    const auto port = static_cast<std::uint16_t>(20'000 + std::random_device()() % 12'000);
+    sockaddr_in address = loopback(port);
+    const int probe = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    const bool unused = bind(probe, reinterpret_cast<sockaddr*>(&address), sizeof address) == 0;
+    close(probe);
+    address.sin_addr.s_addr = htonl(INADDR_LOOPBACK + 1);
+    if (unused && bind(mark, reinterpret_cast<sockaddr*>(&address), sizeof address) == 0)
+      return port;
+  }
 }
 
 bool accepts_connections(std::uint16_t port) {
@@ -121,7 +139,11 @@ Result<void> Mosquitto::restart() {
                                                .env = {},
                                                .output_file = folder_.file("log")}));
   const bool settled = eventually(
-      [this] { return !process_.running() || accepts_connections(port_); }, kStartTimeout);
+      [this] {
+        return !process_.running() ||
+               (handles_sighup(process_.pid()) && accepts_connections(port_));
+      },
+      kStartTimeout);
   if (!settled || !process_.running()) return {Errc::io, "mosquitto did not start:\n" + log()};
   return {};
 }
