@@ -15,8 +15,6 @@ dunlin_program(dunlin
   SOURCES commands.cc device_commands.cc enrol_commands.cc fleet_commands.cc image_commands.cc image_write.cc main.cc passphrase.cc quarantine_commands.cc report_commands.cc
     backup_commands.cc import_command.cc key_value_commands.cc node_commands.cc table_commands.cc
   DEPS dunlin::cli dunlin::image dunlin::shared_tables nlohmann_json::nlohmann_json)
-# Each batch compiles CLI11 again.
-set_target_properties(dunlin PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
 target_compile_options(dunlin PRIVATE $<$<CONFIG:Release>:-Os>)
 install(TARGETS dunlin RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT firmware)
 add_subdirectory(packaging)

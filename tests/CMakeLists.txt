@@ -1,6 +1,7 @@
 find_package(GTest REQUIRED)
 find_package(rapidcheck REQUIRED)
 include(GoogleTest)
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 20)  # bounds the memory of the compiler
 
 # Turns off conversion warnings on 32-bit processors, because tests use 64-bit random numbers as
 # sizes. Link this library last, so that its option overrides the others.

@@ -1,3 +1,3 @@
 dunlin_library(base
-  SOURCES background_thread.cc bytes.cc errc.cc file_descriptor.cc files.cc host_port.cc ids.cc rows.cc sha256.cc stop_event.cc time_zone.cc utf8.cc wall_clock.cc
+  SOURCES background_thread.cc bytes.cc file_descriptor.cc files.cc host_port.cc ids.cc result.cc rows.cc sha256.cc stop_event.cc time_zone.cc utf8.cc wall_clock.cc
   PRIVATE_DEPS dunlin_mbedcrypto)

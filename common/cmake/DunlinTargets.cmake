@@ -8,11 +8,11 @@ set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 set(CMAKE_CXX_FLAGS_RELEASE "-O2 -DNDEBUG")
 include(GNUInstallDirs)
 
-# Compiles a dozen sources of a target at a time. Most of the time goes into headers, so a clean build
-# takes a third of the time. The preset `dev` compiles each file alone, which is faster after a small
-# change.
+# Compiles all sources of a library as one. Most of the time goes into headers and their templates,
+# so a clean build takes a quarter of the time. The preset `dev` compiles each file alone, which is
+# faster after a small change.
 option(CMAKE_UNITY_BUILD "Compile several sources as one" ON)
-set(CMAKE_UNITY_BUILD_BATCH_SIZE 12)
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 0)
 
 find_program(DUNLIN_CCACHE ccache)
 if(DUNLIN_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)

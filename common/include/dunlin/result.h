@@ -1,5 +1,6 @@
 #pragma once
 
+#include <new>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -41,64 +42,91 @@ struct Error {
   Errc code;
   std::string context;
 
-  std::string message() const { return std::string(to_string(code)) + ": " + context; }
+  std::string message() const;  // "kind: context"
 };
 
 namespace detail {
 [[noreturn]] void fail_check(const char* file, int line, const char* what);
-}
+
+// The part of every Result that owns the Error. Errors are rare, so their code is not inline. That
+// keeps programs small and builds short.
+class Status {
+ public:
+  Status() = default;
+  [[gnu::cold]] explicit Status(const Error& error);
+  [[gnu::cold]] Status(Errc code, std::string_view context);
+  Status(const Status& other) : error_(other.ok() ? nullptr : other.copy()) {}
+  Status& operator=(const Status& other);
+  ~Status() {
+    if (!ok()) destroy(error_);
+  }
+
+  bool ok() const { return error_ == nullptr; }
+  explicit operator bool() const { return ok(); }
+  const Error& error() const {
+    if (ok()) misused(error_);
+    return *error_;
+  }
+
+ protected:
+  void check() const {
+    if (!ok()) misused(error_);
+  }
+
+ private:
+  [[gnu::cold]] const Error* copy() const;
+  [[gnu::cold]] static void destroy(const Error* error) noexcept;
+  [[noreturn]] static void misused(const Error* error) noexcept;
+
+  const Error* error_ = nullptr;
+};
+}  // namespace detail
 
 // A value or an Error. Our code never throws; every fallible function returns a Result. Reading the
 // value of an error, or the error of a value, is a bug and aborts.
 template <typename T>
-class [[nodiscard]] Result {
+class [[nodiscard]] Result : public detail::Status {
  public:
   using value_type = T;
-  Result(T value) : state_(std::in_place_index<0>, std::move(value)) {}      // NOLINT: implicit
-  Result(Error error) : state_(std::in_place_index<1>, std::move(error)) {}  // NOLINT: implicit
-  Result(Errc code, std::string context) : Result(Error{code, std::move(context)}) {}
+  Result(T value) : value_(std::move(value)) {}  // NOLINT: implicit
+  Result(const Error& error) : Status(error) {}  // NOLINT: implicit
+  Result(Errc code, std::string_view context) : Status(code, context) {}
+  Result(const Result& other) requires std::is_copy_constructible_v<T> : Status(other) {
+    if (ok()) new (&value_) T(other.value_);
+  }
+  Result(Result&& other) noexcept : Status(other) {
+    if (ok()) new (&value_) T(std::move(other.value_));
+  }
+  Result& operator=(Result other) noexcept {
+    this->~Result();
+    return *new (this) Result(std::move(other));
+  }
+  ~Result() {
+    if (ok()) value_.~T();
+  }
 
-  bool ok() const { return state_.index() == 0; }
-  explicit operator bool() const { return ok(); }
-
-  T& value() & { return check(), *std::get_if<0>(&state_); }
-  const T& value() const& { return check(), *std::get_if<0>(&state_); }
-  T&& value() && { return check(), std::move(*std::get_if<0>(&state_)); }
+  T& value() & { return check(), value_; }
+  const T& value() const& { return check(), value_; }
+  T&& value() && { return check(), std::move(value_); }
   T& operator*() & { return value(); }
   const T& operator*() const& { return value(); }
   T&& operator*() && { return std::move(*this).value(); }
   T* operator->() { return &value(); }
   const T* operator->() const { return &value(); }
 
-  const Error& error() const {
-    if (ok()) detail::fail_check(__FILE__, __LINE__, "Result::error() on a value");
-    return *std::get_if<1>(&state_);
-  }
-
  private:
-  void check() const {
-    if (!ok()) detail::fail_check(__FILE__, __LINE__, error().message().c_str());
-  }
-  std::variant<T, Error> state_;
+  union {
+    T value_;  // exists only if ok()
+  };
 };
 
 template <>
-class [[nodiscard]] Result<void> {
+class [[nodiscard]] Result<void> : public detail::Status {
  public:
   using value_type = void;
   Result() = default;
-  Result(Error error) : error_(std::move(error)) {}  // NOLINT: implicit
-  Result(Errc code, std::string context) : error_(Error{code, std::move(context)}) {}
-
-  bool ok() const { return !error_; }
-  explicit operator bool() const { return ok(); }
-  const Error& error() const {
-    if (ok()) detail::fail_check(__FILE__, __LINE__, "Result::error() on a value");
-    return *error_;
-  }
-
- private:
-  std::optional<Error> error_;
+  Result(const Error& error) : Status(error) {}  // NOLINT: implicit
+  Result(Errc code, std::string_view context) : Status(code, context) {}
 };
 
 }  // namespace dunlin

@@ -53,11 +53,40 @@ std::string_view to_string(Errc code) {
   return "unknown";
 }
 
+std::string Error::message() const {
+  return std::string(to_string(code)) + ": " + context;
+}
+
 namespace detail {
+
 void fail_check(const char* file, int line, const char* what) {
   std::fprintf(stderr, "%s:%d: check failed: %s\n", file, line, what);
   std::abort();
 }
+
+Status::Status(const Error& error) : error_(new Error(error)) {}
+
+Status::Status(Errc code, std::string_view context)
+    : error_(new Error{code, std::string(context)}) {}
+
+Status& Status::operator=(const Status& other) {
+  delete std::exchange(error_, other.ok() ? nullptr : other.copy());
+  return *this;
+}
+
+const Error* Status::copy() const {
+  return new Error(*error_);
+}
+
+void Status::destroy(const Error* error) noexcept {
+  delete error;
+}
+
+void Status::misused(const Error* error) noexcept {
+  fail_check(__FILE__, __LINE__,
+             error == nullptr ? "Result::error() on a value" : error->message().c_str());
+}
+
 }  // namespace detail
 
 }  // namespace dunlin
