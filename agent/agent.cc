@@ -67,7 +67,8 @@ int run(const runtime::NodeConfig& config, std::vector<ConfiguredInput>& inputs,
   runtime::announce(**database, config, http ? http->port() : 0);
   for (ConfiguredInput& input : inputs) sampler.start(input.type, std::move(input.input));
   drop_startup_pages();
-  // A TLS handshake loads many pages of code. Unmap them during and after the handshake.
+  // A TLS handshake maps many pages of library code that are rarely needed later. Unmap them
+  // whenever the agent connects, to keep its resident memory small.
   (*database)->node().on_connection(drop_startup_pages);
   runtime::wait_until(stop, config.database.data_dir, (*database)->node(),
                       [&] { sampler.look_after(), start_http(); });

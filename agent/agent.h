@@ -4,8 +4,8 @@
 
 namespace dunlin::agent {
 
-// Returns dunlin-agent, which reads the sensors of [[input]] into the log of this device and
-// replicates it.
+// Returns the definition of the program dunlin-agent. The agent appends readings from the
+// configured inputs to this device's log, and replicates the log.
 runtime::Program program();
 
 }  // namespace dunlin::agent

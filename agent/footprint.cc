@@ -11,7 +11,8 @@ namespace dunlin::agent {
 
 namespace {
 
-// Read-only segments equal the file on disk, so the kernel can load them again.
+// Frees the memory pages of the read-only ELF segments of one program or library. This is safe
+// because the kernel reloads them from the file when they are needed.
 int drop_clean_segments(dl_phdr_info* object, std::size_t, void*) {
   const auto page = static_cast<std::uintptr_t>(sysconf(_SC_PAGESIZE));
   for (int i = 0; i < object->dlpi_phnum; ++i) {

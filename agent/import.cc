@@ -178,8 +178,8 @@ Result<bool> agrees() {
   return std::fgets(answer, sizeof answer, stdin) != nullptr && (answer[0] | 0x20) == 'y';
 }
 
-// Makes the disk bound refuse imported readings, instead of dropping older ones that no gateway
-// has.
+// Returns options under which a full database refuses imported readings. Otherwise an import could
+// push out older readings that no gateway has received yet.
 DatabaseOptions careful(DatabaseOptions options) {
   for (TrackOptions& track : options.tracks) track.overflow = Overflow::refuse_new;
   return options;

@@ -24,7 +24,8 @@ std::string lower(std::string text) {
   return text;
 }
 
-// Returns the first column whose name suggests a time, or the number of columns.
+// Returns the index of the first column whose name contains a word such as "time" or "date".
+// Returns columns.size() if there is none.
 std::size_t column_like_time(const std::vector<std::string>& columns) {
   constexpr std::string_view kWords[] = {"time", "date", "zeit", "datum", "last_changed"};
   for (std::size_t i = 0; i < columns.size(); ++i) {
@@ -36,7 +37,8 @@ std::size_t column_like_time(const std::vector<std::string>& columns) {
   return columns.size();
 }
 
-// Returns the column with the first of `names` that exists, or the number of columns.
+// Tries `names` in order and returns the index of the column with that name, ignoring case. Returns
+// columns.size() if no name matches.
 template <std::size_t N>
 std::size_t column_of(const std::vector<std::string>& columns, const std::string_view (&names)[N]) {
   for (const std::string_view name : names) {
@@ -86,8 +88,8 @@ Result<std::string> format_of(const std::vector<std::string>& times) {
                                       "\" or \"" + best[1] + "\""};
 }
 
-// Finds the time column by a common name. Unless `usual` is set, also accepts any name that
-// suggests a time.
+// Finds the time column of a CSV file. If `usual` is set, only well-known column names match.
+// Otherwise a name that contains a word such as "time" or "date" matches, too.
 Result<TimeColumn> find_column(const std::string& path, bool usual) {
   std::ifstream file(path, std::ios::binary);
   if (!file) return Error{Errc::not_found, "cannot open " + path};

@@ -64,13 +64,14 @@ class Sampler::Runner final : public InputSink {
 
  private:
   void run();
-  // Stores `readings` of a stream by calling `append`, which uses the database on this thread.
+  // Calls `append` on this thread to write to the database, unless the agent has stopped.
+  // `readings` is the number of readings to report as refused if `append` fails.
   Result<void> store(const StreamSchema& schema, std::size_t readings,
                      const std::function<Result<void>(std::stop_token)>& append);
   bool hangs() const { return patience_ && !storing_ && Clock::now() - since_ > *patience_; }
   void refused(const StreamSchema& schema, const Error& error, std::size_t readings);
-  // Allows one warning a minute for each place and kind of fault. Returns the number of suppressed
-  // warnings, or nullopt if this warning must be suppressed, too.
+  // Limits warnings to one a minute for each source (such as a file) and kind of error. Returns
+  // nullopt to suppress this warning, else the number of warnings suppressed before it.
   std::optional<std::uint64_t> may_warn(std::string_view place, const Error& error);
 
   const std::string type_;
@@ -227,7 +228,7 @@ void Sampler::Runner::run() {
     set_failed(false);
     pause = std::min<std::chrono::seconds>(pause * 2, kRestartMax);
   }
-  // Warnings are rate-limited, so log the total.
+  // Log the total of refused values, because the rate limit may have hidden their warnings.
   if (refused_ > 0) log::warn("input_refused", {{"input", type_}, {"values", refused_.load()}});
   const std::lock_guard lock(mutex_);
   ended_ = true;

@@ -11,8 +11,9 @@ inline constexpr const char* kStreamTypesHelp =
     "List the streams with their fields and types. With STREAM FIELD TYPE, such as "
     "air temperature decimal(1):Cel, widen a type or add a unit";
 
-// Runs the command `stream` and returns the exit code. Types can only be widened, because stored
-// values stay as they are. Widening needs the database, so the agent must not run.
+// Runs the command `stream`, which shows or widens the types of a stream's fields, and returns the
+// exit code. A type cannot be narrowed, because stored values are never rewritten. Widening writes
+// to the database, so the agent must be stopped.
 int stream_types(const runtime::NodeConfig& config, const std::vector<std::string>& arguments);
 
 // Opens the agent's database without a broker. Returns `exists` when the agent is running.

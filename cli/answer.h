@@ -12,9 +12,10 @@ namespace dunlin::cli {
 // whom the device will contact.
 Result<std::string> write_answer(const security::Membership& membership, Signer& authority);
 
-// Reads the answer on the device; `body` may come from anybody. Returns `untrusted` unless the
-// authority signed it for this key, else `bad_signature` or `malformed`. The result has the given
-// `authority` certificate, or its valid successor.
+// Parses and verifies the untrusted answer to a device's enrolment request. Errors: `malformed`;
+// `bad_signature` if `authority` did not sign the answer; `untrusted` if it did not issue the
+// enclosed certificate for `public_key`. If the answer carries a valid renewal of the authority's
+// own certificate, the result contains that one instead of `authority`.
 Result<security::Membership> read_answer(std::string_view body,
                                          const security::Certificate& authority,
                                          ByteView public_key);

@@ -9,11 +9,12 @@
 
 namespace dunlin::cli {
 
-// The log of the fleet's authority: a normal log.db in the fleet's folder, which only `dunlin`
-// writes. It begins with an Open and has one Revoke for each revocation.
+// The log in which the fleet's certificate authority records revoked nodes. It is a normal log.db
+// in the fleet's folder, and only the `dunlin` command writes it. After the initial `Open` entry,
+// it has one `Revoke` entry for each revocation.
 class AuthorityLog {
  public:
-  // Creates the log with an Open. Returns `exists` if there is one.
+  // Creates the log and writes its first entry. Returns `exists` if the log exists already.
   static Result<AuthorityLog> create(const std::string& path, security::NodeKey& key, UtcMicros now,
                                      const std::string& fleet);
   // Opens the log. Returns `not_found`, or `corrupt` if it is damaged. Never replaces a damaged
@@ -24,9 +25,9 @@ class AuthorityLog {
   // `too_large` when the log would no longer fit into a message, `malformed` when other nodes could
   // not read the entry.
   Result<void> append(UtcMicros now, Op op, security::NodeKey& key);
-  // Returns the valid revocation of each revoked node.
+  // Returns, for each revoked node, the `Revoke` entry that is in effect.
   Result<std::map<NodeId, Revoke>> revocations();
-  // Returns the whole log as the message that brokers retain.
+  // Encodes the whole log as one message, to be published as a retained MQTT message.
   Result<Bytes> message();
 
  private:

@@ -113,8 +113,9 @@ Result<std::size_t> write_segments(const std::string& data_dir, const std::strin
        "; BEGIN; CREATE TABLE segments(id INTEGER PRIMARY KEY, body BLOB, certificate BLOB)")
           .c_str()));
   DUNLIN_ASSIGN(auto insert, out.prepare("INSERT INTO segments(body, certificate) VALUES(?1, ?2)"));
-  // Export track 0 first, because other tracks depend on it. Export the authority's log last,
-  // because its revocations would make the importer refuse the certificates of other logs.
+  // Export logs of track 0 first: they describe each node's other logs, which hold the data. Export
+  // the authority's log last. Once the importing gateway has read its revocations, it refuses the
+  // certificates of revoked nodes.
   DUNLIN_ASSIGN(auto logs,
                 files.db.prepare("SELECT l.id, iif(l.node = ?1, ?2, n.certificate) FROM logs l "
                                  "LEFT JOIN nodes n ON n.node = lower(hex(l.node))"
@@ -197,7 +198,8 @@ Result<int> import_segments(const NodeArguments& asked) {
   DUNLIN_ASSIGN(auto one, db.prepare("SELECT id, body, certificate FROM segments WHERE id = ?1"));
   SegmentImport job{asked.data_dir};
   DUNLIN_TRY(job.send(all));
-  // The gateway accepts the logs of a revoked node only from their ends backwards.
+  // The gateway accepts a revoked node's segments only newest first, but the file has them oldest
+  // first. Resend the refused segments until a round stores nothing new.
   for (std::size_t before = 0; std::exchange(before, job.stored) < job.stored;) {
     for (const auto& each : std::exchange(job.refused, {}))
       DUNLIN_TRY(job.send(one.bind(1, each.first)));

@@ -20,7 +20,7 @@ namespace {
 
 constexpr auto kPatience = std::chrono::seconds(10);
 
-// Waits for the message that the broker sends back.
+// Waits until the broker delivers our own published message back to us, which confirms its receipt.
 class Echo final : public TransportEvents {
  public:
   explicit Echo(const Bytes& message) : message_(message) {}

@@ -82,8 +82,8 @@ std::string broker_rights(const std::string& fleet, const NodeId& authority,
         const std::string nobodys = NodeId{}.to_string();
         out += "topic write " + any.replace(any.find(nobodys), nobodys.size(), "+") + "\n";
       } else {
-        // Name each inbox. With a wildcard, an agent could make the broker retain messages for
-        // made-up names.
+        // List each inbox topic that the agent may write. With a wildcard, it could fill the broker
+        // with retained messages for nodes that do not exist.
         for (const NodeId& each : fetching[cell]) out += "topic write " + inbox(each) + "\n";
       }
       if (!gateway) continue;

@@ -29,7 +29,7 @@ void add_backup_commands(CLI::App& app, Command& chosen);
 // Helpers for all commands.
 std::string day_of(UtcMicros time);  // 2026-11-22
 CLI::Option* add_folder(CLI::App* command, std::string& folder);
-// For commands that sign with the authority's key; see cli/passphrase.h.
+// Adds the option that names the file with the passphrase of the authority's key.
 CLI::Option* add_passphrase(CLI::App* command, std::string& file);
 
 }  // namespace dunlin::cli

@@ -92,8 +92,8 @@ Result<Membership> ask(const GatewayRequest& asking, const Certificate& authorit
 
 Result<Membership> enrol(const security::Token& token, const std::string& data_dir, UtcMicros now) {
   const Result<std::optional<Membership>> there = security::load_membership(data_dir);
-  // Continue if the certificate is missing: an earlier enrolment was interrupted, or the file was
-  // lost.
+  // `not_found` means that some membership files are missing, perhaps after an interrupted
+  // enrolment. Continue, because enrolling restores them.
   if (!there.ok() && there.error().code != Errc::not_found) return there.error();
   const bool member = there.ok() && *there && (*there)->authority.node() == token.authority;
   if (member && (*there)->certificate.validity().until >= now) return **there;

@@ -10,8 +10,8 @@ namespace dunlin::cli {
 
 namespace {
 
-// A certificate is renewed when less than this time is left. We cannot use a share of its lifetime,
-// because gateways' certificates are valid from 1970.
+// Ask for renewal when a certificate expires within this time. A fraction of the validity period
+// would not work: gateways' certificates start in 1970, so they would always seem nearly expired.
 constexpr UtcMicros kRenewBefore = 275 * UtcMicros{86'400'000'000};
 
 struct EnrolOptions {

@@ -83,7 +83,8 @@ std::string user_name() {
 
 Result<void> check_cells(const Member& member) {
   for (const std::string& each : security::cells_of(member.cell)) {
-    // A reader or keeper may name the backbone instead of a cell, to get all cells.
+    // The roles "reader" and "keeper" may use the reserved name `_core`, which grants read access
+    // to all cells (groups of nodes).
     const bool reads = member.role == "reader" || member.role == "keeper";
     if (reads && each == kBackboneName) continue;
     if (!runtime::is_cell_name(each))
@@ -217,7 +218,8 @@ Result<void> Fleet::rotate(UtcMicros now) {
   authority_ = unlocked_->certificate();
   DUNLIN_TRY(write_authority());
   DUNLIN_TRY(make_broker(validity, broker.hosts()));
-  // Revoke the old key first, because the next steps can be repeated after a crash.
+  // Revoke the operator's old key before overwriting its certificate. In the other order, a crash
+  // in between would leave the old key valid, and a retry would not know it.
   DUNLIN_TRY(append(now, {former.node(), {}}));
   DUNLIN_TRY(make_operator(validity));
   return write_rights();
@@ -353,7 +355,8 @@ Result<void> Fleet::revoke(const NodeId& node, std::vector<Revoke::End> ends, Ut
 }
 
 Result<void> Fleet::publish() && {
-  // An earlier process may have been killed between appending to the log and updating the broker.
+  // Rewrite the broker's ACL, in case an earlier command recorded a revocation and crashed before
+  // it updated the ACL.
   DUNLIN_TRY(write_rights());
   DUNLIN_ASSIGN(const std::vector<Certificate> known, members());
   std::set<std::string> cells;

@@ -62,7 +62,8 @@ Result<std::vector<Revoke::End>> ends_of(const std::string& url, const NodeId& n
   } catch (const json::exception& error) {
     return {Errc::malformed, url + "/v1/nodes: " + error.what()};
   }
-  // Keep the longest logs, so that a thief of the key cannot displace them with many short logs.
+  // A revocation can list only kRevokedLogsMax logs that stay valid. Choose the longest, so that an
+  // attacker with the node's key cannot crowd out the real logs by creating many short ones.
   std::ranges::stable_sort(ends, std::ranges::greater(), &Revoke::End::last);
   ends.resize(std::min(ends.size(), kRevokedLogsMax));
   return ends;

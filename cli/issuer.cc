@@ -58,15 +58,16 @@ Result<Certificate> enrol(Fleet& fleet, const Request& asked, const security::Re
     Result<Certificate> certificate = fleet.member(node);
     if (!certificate.ok() && certificate.error().code != Errc::not_found) return certificate;
     if (certificate.ok() && certificate->validity().until >= now) {
-      // An earlier process may have been killed between writing the certificate and the broker's
-      // ACL.
+      // Rewrite the broker's ACL, in case the first attempt crashed after it issued the certificate
+      // but before it updated the ACL.
       DUNLIN_TRY(fleet.write_rights());
       return certificate;
     }
   }
   if (now > invitation->until) return {Errc::expired, "the token has expired"};
   DUNLIN_TRY(fleet.check_free(invitation->member, node));
-  // Mark the token as used first. The next steps can be repeated for the same key.
+  // Bind the token to this node before issuing the certificate. After a crash in between, the same
+  // node can retry, but no second node can use the token.
   invitation->used_by = node;
   DUNLIN_TRY(write_invitation(fleet.folder(), asked.token, *invitation));
   return fleet.admit(request.public_key, invitation->member, now, days);

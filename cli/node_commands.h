@@ -20,7 +20,7 @@ struct NodeArguments {
 struct NodeCommand {
   NodeCommand(CLI::App& parent, Command& chosen, const char* name, const char* help,
               Result<int> (*run)(const NodeArguments&));
-  // Adds an option, or an argument that is required.
+  // Adds an option if `name` starts with "--", or else a required positional argument.
   NodeCommand& with(const std::string& name, std::string NodeArguments::*field, const char* help);
   NodeCommand& with_text(const char* name, const char* help);
   NodeCommand& with_format();  // --format and --json

@@ -27,7 +27,7 @@ std::string database_of(const QuarantineOptions& asked) {
   return asked.data_dir + "/log.db";
 }
 
-// Opens the database; its program may be running.
+// Opens a node's database, which a running agent or gateway may be using at the same time.
 Result<Connection> open(const std::string& path) {
   DUNLIN_ASSIGN(Connection db, Connection::open(path, SQLITE_OPEN_READWRITE));
   sqlite3_busy_timeout(db.raw(), 10'000);
@@ -39,8 +39,8 @@ std::string second_of(UtcMicros time) {
   return utc_text(time).substr(0, 19) + "Z";
 }
 
-// Lists refused segments and the losing branches of forked logs. Refused segments are in the first
-// database file; a branch is in the same file as its log.
+// Lists quarantined data from all database files (shards): segments that the node refused, and
+// entries that it set aside because a log had two conflicting histories.
 Result<std::vector<Quarantine::Item>> items_of(const QuarantineOptions& asked) {
   std::vector<std::size_t> shards = storage::further_shards(database_of(asked));
   shards.insert(shards.begin(), 0);

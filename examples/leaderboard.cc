@@ -16,7 +16,7 @@ void show(dunlin::SharedTables& tables) {
 int main(int argc, char** argv) {
   if (argc != 2) return usage("example-leaderboard DATA_DIR");
   const auto tables = dunlin::SharedTables::connect(argv[1]);
-  // An error may stand for missed events, so read the table then, too.
+  // Also print the board after an error event, because we may have missed a change of the scores.
   const auto following = tables->on_event([&](const dunlin::Event& event) {
     if (event.subject == "scores" || event.kind == dunlin::Event::Kind::error) show(*tables);
   });

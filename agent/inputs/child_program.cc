@@ -34,8 +34,8 @@ struct Pipe {
   }
 };
 
-// Returns whether a variable must not be inherited. Overrides may contain secrets, and a program
-// that knows the notify socket could speak for the agent.
+// Returns whether to hide an environment variable from child programs. DUNLIN_* settings may
+// contain secrets. With systemd's variables, a child could report status in the agent's name.
 bool is_ours(std::string_view variable) {
   return variable.starts_with("DUNLIN_") || variable.starts_with("NOTIFY_SOCKET=") ||
          variable.starts_with("WATCHDOG_");

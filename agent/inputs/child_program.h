@@ -29,8 +29,8 @@ class ChildProgram {
 
   int out() const { return out_.get(); }  // both are non-blocking
   int err() const { return err_.get(); }
-  // Readable once the program has ended. -1 on kernels before 5.3; pass it to poll(2) anyway, with
-  // the timeout below.
+  // Returns a descriptor that becomes readable when the program ends, or -1 on kernels before 5.3.
+  // In both cases, pass it to poll(2) with poll_ms() as the timeout.
   int end() const { return end_.get(); }
   int poll_ms() const { return end_.get() < 0 ? 50 : -1; }
 

@@ -38,7 +38,7 @@ struct CsvOptions {
   bool follow = false;
   std::uint64_t meaning = 0;  // hash of the settings; a change makes the input read the file again
 
-  // Returns whether readings get other times than those in the file.
+  // Returns whether the input replays the file with shifted timestamps.
   bool is_played() const { return repeat || shift_to_now; }
 };
 
@@ -80,7 +80,7 @@ class Replay {
       if (rows_ == before && !stop_.stop_requested()) {
         return {Errc::malformed, options_.file + ": no row could be read"};
       }
-      // The next round starts one step after the last row.
+      // Shift the timestamps so that the next replay starts one row interval after the last row.
       const std::int64_t step = last_us_ - before_last_us_;
       offset_us_ += last_us_ - first_us_ + (step > 0 ? step : options_.interval.count());
     }
@@ -95,7 +95,7 @@ class Replay {
   };
 
   // Reads a file to its end, or until another file replaces it. Returns false and stores no rows if
-  // the file turns out to differ from the one that the log remembers.
+  // the read position saved in the log turns out not to belong to this file.
   Result<bool> read_file(const std::string& path, Pass pass) {
     const bool follows = options_.follow && pass != Pass::rest;
     const FileDescriptor file(open(path.c_str(), O_RDONLY | O_CLOEXEC));
@@ -155,7 +155,8 @@ class Replay {
   }
 
   enum class Place { same, renamed, truncated };
-  // Returns whether the open file, of which `size` bytes were read, is still the followed one.
+  // Detects rotation: returns whether the open file is still at the configured path, was renamed,
+  // or was truncated below the `size` bytes already read.
   Place place_of(int file, std::uint64_t size) const {
     struct stat open {
     }, named{};
@@ -196,9 +197,9 @@ class Replay {
     return {};
   }
 
-  // Looks up the file's saved position in the log. The key is a hash of the lines up to the first
-  // reading, so renaming does not matter. An unknown file may be a rewritten one, whose readings
-  // the log already has.
+  // Asks the log how far this file was read before. A hash of the lines up to the first reading
+  // identifies the file, even after a rename. A file with an unknown hash may be a rewritten copy,
+  // so the log may already have some of its readings.
   Result<void> identify() {
     identified_ = true;
     const std::string source = options_.stream + " " + std::to_string(check_);
@@ -216,8 +217,8 @@ class Replay {
     return {};
   }
 
-  // Returns whether the log has the line that ends at `offset`. Sets other_file_ if the checksum at
-  // the saved position differs.
+  // Returns whether to skip the line that ends at `offset` because an earlier run stored it. Sets
+  // other_file_ if the file's checksum at the saved read position differs from the saved one.
   bool was_read(std::uint64_t offset) {
     if (other_file_) return true;
     if (!skip_to_ || offset < skip_to_->offset) return skip_to_.has_value();
@@ -251,7 +252,8 @@ class Replay {
     } else {
       reading_.time_us = time_us;
     }
-    // Keep readings with the same time in one batch, or the later ones would look repeated.
+    // Never split readings with the same time across batches. The check for duplicates could
+    // mistake those in the second batch for copies of those in the first.
     if (rows_since_flush_ >= options_.batch && before_last_us_ != last_us_) {
       DUNLIN_TRY(streams_.flush(sink_));
       rows_since_flush_ = 0;

@@ -44,7 +44,7 @@ struct CsvFormat {
   std::optional<char> delimiter;
   std::optional<bool> decimal_comma;
 
-  // Reads the settings from `table`, and records invalid ones as its mistakes.
+  // Reads the CSV settings from a TOML table. Reports invalid ones through table.mistake().
   static CsvFormat from(config::Table& table, bool header_default);
 };
 

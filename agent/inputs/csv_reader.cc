@@ -83,7 +83,8 @@ Result<void> CsvReader::choose_columns(const std::vector<std::string>& names) {
   return {};
 }
 
-// Finds the columns. Returns true if the row itself is a reading.
+// Tries to determine the columns from a line at the start of the input. Returns true if that line
+// holds a reading rather than a header.
 Result<bool> CsvReader::begin(std::string_view line) {
   delimiter_ = format_.delimiter.value_or(delimiter_of(line));
   decimal_comma_ = format_.decimal_comma.value_or(delimiter_ != ',');
@@ -208,7 +209,7 @@ void CsvReader::read_values(Reading& out) {
   }
 }
 
-// Returns a cell. Without a header, rows may lack their last cells.
+// Returns the cell at index `at`, or "" if the current row is shorter.
 std::string_view CsvReader::cell(std::size_t at) const {
   return at < row_.cells().size() ? row_.cells()[at] : std::string_view();
 }

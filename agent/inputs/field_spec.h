@@ -30,9 +30,9 @@ bool is_missing(std::string_view text);
 // as 0.
 Result<void> read_value(std::string_view text, NamedValue& value);
 
-// Parses `text` into `value` and guesses its type: an integer, a decimal of up to nine digits after
-// the point, a double, missing or text. Sets the field's type to it. For a decimal the field is
-// int64 and the cell has the number of decimals.
+// Parses `text` into `value` and sets value.field.type to the guessed type: int64, float64 or text.
+// A number with up to nine digits after the point stays exact: "21.5" becomes the int64 215 with
+// cell.decimals = 1. Words such as "NA" become a missing value.
 void guess_value(std::string_view text, NamedValue& value);
 
 // Accepts t, T, true, True, TRUE, 1 and their opposites.

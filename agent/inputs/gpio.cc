@@ -40,7 +40,8 @@ class GpioInput final : public Input {
   }
 
  private:
-  // The kernel keeps the newest edges of each line, and numbers them from 1 after the request.
+  // Counts the edges of one GPIO line. The kernel buffers only the newest edge events, but numbers
+  // all of them from 1, so the last number gives the full count.
   struct Counter {
     FileDescriptor events;
     std::uint32_t seen = 0;  // the number of the last edge

@@ -20,8 +20,8 @@ constexpr Kind kKinds[] = {{"temp", {"Cel", 3}}, {"in", {"V", 3}},     {"curr", 
                            {"power", {"W", 6}},  {"energy", {"J", 6}}, {"humidity", {"%", 3}},
                            {"fan", {"/min", 0}}};
 
-// Returns the channel numbers of one kind. A number maps to true if the channel only reports an
-// average.
+// Finds the channels of one kind among file names: "temp2_input" is channel 2 of kind "temp". Maps
+// each channel number to true if it has only an _average file and no _input file.
 std::map<int, bool> channels(const std::vector<std::string>& names, const Kind& kind) {
   std::map<int, bool> out;
   for (const std::string& name : names) {

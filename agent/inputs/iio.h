@@ -17,10 +17,9 @@ namespace dunlin::agent {
 // (quaternions) are skipped. docs/inputs.md describes the keys.
 Result<std::unique_ptr<Input>> make_iio_input(config::Table& table);
 
-// A raw value with its conversion. to_mantissa() returns (raw + offset) * scale / 10^shift with the
-// given decimals, half rounded away from zero; nothing if the result does not fit. The result is
-// exact if 64 bits hold the product, which is so for 24-bit converters; else it uses floating
-// point.
+// A sensor's raw value with its offset and scale. to_mantissa() computes (raw + offset) * scale /
+// 10^shift as a fixed-point integer, rounding half away from zero; it returns nullopt on overflow.
+// It falls back to floating point only if the product exceeds 64 bits.
 struct IioValue {
   DecimalNumber raw;
   DecimalNumber offset;

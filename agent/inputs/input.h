@@ -40,11 +40,12 @@ class InputSink {
     return append(schema, std::move(rows), false);
   }
 
-  // Returns the position in a source up to which the log has the readings; see Rows::reached().
+  // Returns how far the named source, such as a file, has been read into the log. A driver resumes
+  // from there after a restart; see Rows::reached().
   virtual Result<SourcePosition> position(const std::string&) { return SourcePosition(); }
 
-  // Reports a malformed line, row or file: logs it and counts `times`. `where` is its position
-  // ("data.csv:17").
+  // Logs a malformed line, row or file, and adds `times` to the input's error count. `where` is the
+  // position of the error, such as "data.csv:17".
   virtual void report(const std::string& where, const Error& error, std::uint64_t times = 1) = 0;
 
   // Reports that the driver starts to wait for a sensor. Call it without a value when the wait is

@@ -18,7 +18,8 @@ class JsonLines {
   };
   State add(std::string_view line);
 
-  // Returns the lines so far. After `whole`, the next add() starts a new document.
+  // Returns the lines collected so far. Once add() has returned State::whole, the next add()
+  // replaces them with a new document.
   const std::string& document() const { return text_; }
   bool empty() const { return text_.empty(); }
   void clear();

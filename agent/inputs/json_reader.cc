@@ -82,7 +82,8 @@ Json parse(std::string_view text) {
   return cleared == text ? document : Json::parse(cleared, nullptr, false);
 }
 
-// Returns whether a text was not meant to be JSON.
+// Returns whether `text` is printable UTF-8 that does not start like a JSON object, array or
+// string.
 bool is_plain(std::string_view text) {
   const std::size_t first = text.find_first_not_of(" \t\r\n");
   return first != std::string_view::npos && is_utf8(text) &&

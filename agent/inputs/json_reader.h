@@ -18,7 +18,7 @@ namespace dunlin::agent {
 // describes the keys.
 class JsonReader {
  public:
-  // Reads the settings from `table`, and records invalid ones as its mistakes.
+  // Reads the JSON settings from a TOML table. Reports invalid ones through table.mistake().
   static JsonReader from(config::Table& table, const std::string& time_default);
 
   // Appends the readings of one document to `out`. They belong to `stream` unless the document

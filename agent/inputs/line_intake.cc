@@ -13,7 +13,8 @@ namespace dunlin::agent {
 
 namespace {
 
-// Returns the CSV format for rows in an input that is not CSV.
+// Returns a CSV format without a header. An input that expects JSON uses it for lines of bare
+// numbers, such as "23.5,45.2".
 CsvFormat plain_rows() {
   CsvFormat format;
   format.header = false;

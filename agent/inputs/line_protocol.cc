@@ -108,7 +108,8 @@ class Parser {
     return {};
   }
 
-  // Leaves out a value that does not fit and keeps the others.
+  // Marks the current field as missing and records why its value is invalid. The line's other
+  // fields are kept.
   void leave_out(const std::string& why) {
     ++left_out_;
     out_.add_missing(key_);

@@ -27,7 +27,8 @@ class LineStream {
   // Skips the first line, which may be incomplete.
   void begin_in_the_middle() { skip_ = true; }
 
-  // Handles the result of one read(2). Returns `io`, or `closed` when the agent stops.
+  // Reads once from `fd` and turns the complete lines into readings. Returns `io` if the read
+  // fails, or `closed` when the agent stops.
   Result<ReadState> read_some(int fd);
 
   // Reads until the end of the input or until `stop`.

@@ -43,7 +43,7 @@ void close_and_free(modbus_t* bus) {
 }
 using Bus = Owned<modbus_t, close_and_free>;
 
-// The meaning of a failed request.
+// Why a Modbus request failed.
 enum class Failure {
   refused,  // the slave answered with a refusal
   away,     // the slave gave no valid answer

@@ -22,7 +22,7 @@ struct ModbusRegister {
   Type type = Type::u16;
   bool low_word_first = false;
 
-  // Reads the settings from `table`, and records invalid ones as its mistakes.
+  // Reads the settings from a TOML table. Reports invalid ones through table.mistake().
   static ModbusRegister from(config::Table& table, int slave_default, bool tcp);
   static int slave_key(config::Table& table, int fallback,
                        bool tcp);  // 1 to 247; with TCP also 255

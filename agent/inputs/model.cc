@@ -30,7 +30,7 @@ class ModelInput final : public Input {
     const auto pace = std::chrono::microseconds(std::max<std::int64_t>(
         1, static_cast<std::int64_t>(static_cast<double>(options_.greenhouse.period_us) /
                                      options_.speed)));
-    // The tick returns `closed` after the last reading; run_every() treats that as success.
+    // hand_one() returns `closed` after the last reading, which ends run_every() with success.
     return run_every(pace, stop, [&] { return hand_one(sink); });
   }
 

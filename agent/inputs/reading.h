@@ -31,7 +31,8 @@ struct Reading {
   void clear() {
     stream.clear(), time_us.reset(), values.clear(), reached.reset(), complaint.reset();
   }
-  // Adds a fault to the complaint. Keeps earlier faults, so that a recurring one hides no others.
+  // Appends an error to `complaint`. Earlier errors stay, so that a field that is always invalid
+  // does not hide errors in other fields.
   void complain(const Error& error) {
     constexpr std::size_t kBytes = 256;
     if (!complaint) {

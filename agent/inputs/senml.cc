@@ -14,7 +14,8 @@ using Json = nlohmann::ordered_json;
 constexpr int kVersionMax = 10;
 constexpr double kRelativeBelow = 268'435'456;  // seconds
 
-// Base values, which apply to the following records.
+// SenML's base fields (bn, bu, bt, bv, bs). Once a record sets one, it also applies to later
+// records.
 struct Base {
   std::string name, unit;
   double time = 0, value = 0, sum = 0;
@@ -68,7 +69,8 @@ class Pack {
     record[key].is_number() ? to.add_real(field, base + record[key].get<double>())
                             : leave_out(record[key], field, to);
   }
-  // Leaves out a value that does not fit and keeps the others of its pack.
+  // Marks a field as missing because its value is invalid. Records an error unless the value is
+  // null.
   static void leave_out(const Json& value, const std::string& field, Reading& to) {
     to.add_missing(field);
     if (!value.is_null())

@@ -31,7 +31,8 @@ class Sensors {
   Sensors(InputSink& sink, std::stop_token stop, const SensorNames& names)
       : sink_(sink), stop_(std::move(stop)), given_(names), missing_(names) {}
 
-  // Returns the configured name of the device `id`, or name(wanted) if none is configured.
+  // Returns the name that the user configured for the device `id`. Without one, derives a unique
+  // name from `wanted`; see name().
   std::string device_name(const std::string& id, std::string_view wanted);
   // Returns a unique field name for a device that calls itself `wanted`. Bytes that a stream's name
   // cannot have become '_', and the second device of a name gets "_2". Call it for every device,

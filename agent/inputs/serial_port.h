@@ -17,7 +17,7 @@ struct SerialPort {
   char parity = 'N';
   int stop_bits = 1;
 
-  // Reads the settings from `table`, and records invalid ones as its mistakes.
+  // Reads the settings from a TOML table. Reports invalid ones through table.mistake().
   static SerialPort from(config::Table& table);
 
   // Opens the line for non-blocking reads and discards old input.

@@ -19,8 +19,8 @@ Result<void> hand_over(InputSink& sink, const StreamSchema& schema, Rows rows, b
   return {};
 }
 
-// Finds the position of each value and the new fields, without changing the stream. A value that
-// cannot be used gets no position.
+// Fills positions_ with the index of each value's field in the stream, or kNowhere for an unusable
+// value. Collects fields that the stream lacks in `added`, without changing the stream.
 Result<void> SelfDefiningStreams::place(const Stream& stream, Reading& reading,
                                         std::vector<Field>& added) {
   if (reading.values.empty()) return {Errc::malformed, "the reading has no field"};
@@ -74,7 +74,8 @@ void SelfDefiningStreams::check_time(Reading& reading, const Stamp& stamp) const
                                          ", so the reading gets the present time"});
 }
 
-// Appends the values to which place() gave a position; the other fields are missing.
+// Appends the reading as a row, using the field indexes that place() computed. Fields that the
+// reading lacks get a missing value.
 void SelfDefiningStreams::append_row(Stream& stream, const Reading& reading, std::int64_t time_us) {
   slots_.assign(stream.schema.fields.size(), nullptr);
   for (std::size_t i = 0; i < positions_.size(); ++i) {

@@ -23,8 +23,9 @@ class SelfDefiningStreams {
  public:
   enum class Times { live, recorded, believed };
   explicit SelfDefiningStreams(Times times = Times::live) : times_(times) {}
-  // Names the source to which Reading::reached refers. Such a source can be read again, so add()
-  // and flush() return the errors of the sink instead of reporting them.
+  // Names the source, such as a file, whose read position (Reading::reached) is saved in the log.
+  // Afterwards add() and flush() return the sink's errors instead of only logging them, because the
+  // caller can read the source again.
   void set_source(std::string name) { source_ = std::move(name); }
 
   // Says whether the log may already have the next readings; see InputSink::append_new().

@@ -18,7 +18,8 @@ void read_thermal(const std::string& sys, bool hwmon, Sensors& sensors) {
     std::string type = read_label(zone + "/type");
     if (type.empty()) continue;
     sensors.add_attribute(sensors.name(type), zone + "/temp", {"Cel", 3});
-    // The kernel's hwmon class has the same sensor under this name.
+    // The kernel also lists this sensor under hwmon, with '_' for '-'. Remember that name to skip
+    // the duplicate below.
     std::replace(type.begin(), type.end(), '-', '_');
     zone_types.insert(std::move(type));
   }

@@ -142,8 +142,8 @@ bool scan_iso8601(Scanner& in, Parts& t) {
   return in.done() || (in.offset(t.offset_minutes) && in.done());
 }
 
-// Reads "20240131", optionally with "2359" or "235959". Read as Unix times, such numbers would be
-// implausibly old.
+// Reads a date without separators: YYYYMMDD, optionally followed by HHMM or HHMMSS. Accepts only
+// the years 1990 to 2099, so that a recent Unix time is not mistaken for such a date.
 bool scan_compact(Scanner& in, Parts& t) {
   const bool date = in.number(4, 4, t.year) && in.number(2, 2, t.month) && in.number(2, 2, t.day);
   if (!date || t.year < 1990 || t.year > 2099 || t.month > 12 || t.day > 31) return false;

@@ -11,9 +11,9 @@
 
 namespace dunlin::cli {
 
-// How a metric is shown. `rate` and `buckets` are per second, `increase` is over the visible range,
-// `age` and `left` are for timestamps. `buckets` and `quantile` are for histograms, named without
-// _bucket.
+// How a panel transforms a metric. `rate` is the growth per second, `increase` the growth over the
+// visible time range. `age` and `left` are the time since and until a timestamp. `buckets` and
+// `quantile` take a histogram, whose name is given without the suffix _bucket.
 enum class Form : std::uint8_t { value, magnitude, rate, increase, age, left, buckets, quantile };
 
 struct Matcher {

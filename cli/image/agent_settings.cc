@@ -32,7 +32,7 @@ std::string agent_settings(const Profile& profile) {
   for (const char* type : kNeedNoSettings) {
     if (!has(type)) continue;
     text += "\n[[input]]\ntype = \"" + std::string(type) + "\"\n";
-    // The hwmon input already reports these temperatures.
+    // By default the thermal input also reads hwmon sensors. Avoid recording them twice.
     if (std::string_view(type) == "thermal" && has("hwmon")) text += "hwmon = false\n";
   }
   return text;

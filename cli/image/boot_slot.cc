@@ -75,7 +75,7 @@ Result<void> BootSlot::write_uefi(Stage& stage) const {
 // The firmware reads all files of a slot from the folder that os_prefix names. For a single boot, a
 // special reboot makes it read tryboot.txt instead of config.txt.
 Result<void> BootSlot::write_raspberrypi(Stage& stage) const {
-  // Other variants, for debugging, more cameras or less memory, are not needed.
+  // Copy only the standard Raspberry Pi firmware, not its debug, camera or low-memory variants.
   for (const char* each : {"bootcode.bin", "start.elf", "fixup.dat", "start4.elf", "fixup4.dat"})
     DUNLIN_TRY(stage.add_file(std::string("usr/lib/raspi-firmware/") + each, each));
   const std::string trees = "usr/lib/linux-image-" + release + "/broadcom/";

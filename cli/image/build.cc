@@ -74,7 +74,8 @@ class Build {
  private:
   std::string base(const std::string& name) const { return options_.profiles + "/base/" + name; }
 
-  // Reads the inputs for a single device.
+  // Reads the credentials that tie the image to one device, if given: a bundle with key and
+  // certificate, or an enrolment token.
   Result<void> read_own() {
     if (!options_.bundle.empty()) {
       DUNLIN_ASSIGN(bundle_, security::read_private_file(options_.bundle));
@@ -157,8 +158,8 @@ class Build {
     return slot.write(boot_);
   }
 
-  // Chooses the seed of the disk's unique ids. It depends on the programs and the owner, so that
-  // two disks in one machine have different ids.
+  // Chooses the seed of the disk's UUIDs. It includes the programs' hashes and the device's node id
+  // or token id, so that disks with different images do not clash in one machine.
   Result<void> choose_seed() {
     seed_ = profile_.name + " " + release_ + " " + std::to_string(manifest_.time) + " " + owner_;
     for (const char* each : kPrograms) {

@@ -135,7 +135,7 @@ Result<std::string> Packages::find(const std::string& path) const {
   for (const char* prefix : {"/", "/usr/"}) {
     std::string file = root_ + prefix + path;
     std::error_code ignored;
-    // Links in packages are relative to the packages' root.
+    // Follow symlinks by hand: an absolute target refers to the unpacked packages, not to the host.
     for (int links = 0; links < 8 && fs::is_symlink(file, ignored); ++links) {
       const fs::path target = fs::read_symlink(file, ignored);
       file = target.is_absolute()
@@ -157,7 +157,7 @@ Result<std::string> Packages::find_library(const std::string& name) const {
 }
 
 const Package* Packages::owner(const std::string& file) const {
-  // Folders in the path may be links into other packages.
+  // Resolve symlinks in the path first, because owners_ lists files by their real paths.
   std::error_code failed;
   const fs::path path =
       fs::canonical(file, failed).lexically_relative(fs::canonical(root_, failed));

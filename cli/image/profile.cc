@@ -101,7 +101,7 @@ Profile::Partitions partitions(Table table, Table& root, std::uint64_t flash) {
 
 Profile::Limits limits(Table table, const Profile& profile) {
   Profile::Limits out{size(table, "max_bytes", kMiB), size(table, "min_free_bytes", 0), {}};
-  // The file system itself needs a tenth.
+  // Reserve a tenth of the data partition for the file system's overhead.
   const std::uint64_t room = profile.partitions.data - profile.partitions.data / 10;
   if (room != 0 && out.max_bytes + out.min_free_bytes > room) {
     table.mistake("max_bytes", "together with min_free_bytes, needs " +

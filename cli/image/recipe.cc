@@ -16,7 +16,7 @@ Boot boot_of(const std::string& name) {
   return name == "uefi" ? Boot::uefi : name == "raspberrypi" ? Boot::raspberrypi : Boot::u_boot;
 }
 
-// Reads the keys that both files may have.
+// Reads the keys that are allowed both in base/image.toml and in a profile's own image.toml.
 void read_shared(config::Table& table, Recipe& recipe) {
   add(recipe.components, table.texts("components"));
   add(recipe.packages, table.texts("packages"));

@@ -7,12 +7,12 @@
 
 namespace dunlin::image {
 
-// How a disk of this class boots.
+// The boot loader or firmware that starts an image's kernel.
 enum class Boot { u_boot, uefi, raspberrypi };
 std::string to_string(Boot boot);
 
-// The content of a class's images: base/image.toml, which all classes share, plus the class's own
-// image.toml. Packages are Debian's; paths are those inside the packages.
+// Lists what goes into the disk images of one device profile. Combines the shared base/image.toml
+// with the profile's own image.toml. Paths refer to files inside the listed Debian packages.
 struct Recipe {
   std::string kernel;  // the package that contains the kernel
   Boot boot = Boot::u_boot;
@@ -25,7 +25,7 @@ struct Recipe {
   std::vector<std::string> early_modules;  // kernel modules needed to find the disk
   std::vector<std::string> modules;        // kernel modules, loaded for present hardware
   std::vector<std::string> arguments;      // of the kernel
-  // For the machine in QEMU:
+  // The settings below apply only when the image runs in QEMU.
   std::string firmware;                // a file on the host
   std::vector<std::string> variables;  // NAME=value, replaces its U-Boot's defaults
 };

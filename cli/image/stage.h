@@ -21,7 +21,8 @@ class Stage {
   const std::string& folder() const { return folder_; }
   std::string path(const std::string& name) const { return folder_ + "/" + name; }
 
-  // Creates usr/bin for all programs, usr/lib, links with their other names, and the mount points.
+  // Creates usr/bin and usr/lib, the usual symlinks to them (such as bin and lib), and the mount
+  // points.
   Result<void> make_folders(const std::vector<std::string>& mount_points);
   // These functions add a program and its libraries, from a package or from the host.
   Result<void> add_program(const std::string& path);

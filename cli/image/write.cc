@@ -20,7 +20,7 @@ namespace dunlin::image {
 namespace {
 
 constexpr std::size_t kChunk = 4 << 20;
-// Flush to the disk after this many bytes, so that the progress is real.
+// Flush after this many bytes, so that the progress bar shows data on the disk, not in the cache.
 constexpr std::uint64_t kSyncEvery = 32 << 20;
 
 // An open file or device, read and written in whole chunks.

@@ -31,7 +31,8 @@ Values increases(const Values& values) {
   return out;
 }
 
-// Returns rates per second, each over a window of pages that ends at its time.
+// Returns a counter's rate per second at each time in `at`, averaged over the preceding `window`
+// scrapes.
 Values rates(const Values& values, const std::vector<double>& at, std::size_t window) {
   const Values up_to = increases(values);
   Values out(values.size());

@@ -12,11 +12,11 @@
 
 namespace dunlin::api {
 
-// Decides which clients may use which endpoints over HTTPS. The operator, and readers of all cells
-// that this gateway stores, may use every endpoint unless they were revoked. A gateway that also
-// stores logs of other cells requires the cell `_core`. Anybody may ask whether the program is
-// alive, and enrol. Agents and other gateways may read nothing. Counts refusals, and logs them once
-// a minute for each reason. Thread-safe.
+// Authorises HTTPS clients by the role in their certificate. Anybody may check liveness and enrol.
+// Other endpoints need the role "operator" or "reader" and a certificate that is not revoked. A
+// reader's certificate must name every cell (group of nodes) of this gateway, or `_core`, which
+// means all cells. Only `_core` suffices if the gateway also stores logs from outside its cells.
+// Counts refusals, and logs them once a minute for each reason. Thread-safe.
 class Guard {
  public:
   // `hosts`: names of this machine for plain HTTP, besides IP addresses and localhost.
@@ -28,12 +28,14 @@ class Guard {
   // For plain HTTP: returns the answer 421 if the request names another host; else nothing. See
   // http::is_own_host().
   std::optional<http::Response> wrong_host(const http::Request& request);
-  // Returns a 403 response if the request may not write. Refuses other sites' web pages, readers,
-  // and plain HTTP from other machines. Call it after the checks above.
+  // Returns a 403 response if the request may not write: it comes from another site's web page,
+  // from a client with the role "reader", or over plain HTTP from another machine. Call it only for
+  // requests that passed refusal() or wrong_host().
   std::optional<http::Response> write_refusal(const http::Request& request);
   // Counts a client whose TLS handshake failed.
   void note_no_handshake(const Error& why);
-  // Returns the number of refusals, by the problem's code or the name of the error.
+  // Returns the number of refused requests and failed handshakes for each reason, such as
+  // "revoked".
   std::map<std::string, std::uint64_t> refused() const;
 
  private:

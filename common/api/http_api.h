@@ -13,7 +13,7 @@
 
 namespace dunlin::api {
 
-// Counters that only the program has, by input type.
+// Failure counts of the agent's sensor inputs, which the agent supplies for /metrics.
 struct InputCounts {
   std::map<std::string, std::uint64_t> errors;  // malformed lines and files, by input type
   std::map<std::string, std::uint64_t> down;    // inputs that hang or wait after a failure, by type
@@ -33,7 +33,7 @@ struct HttpApiOptions {
   http::TlsFiles tls = {};                   // for HTTPS
   std::vector<std::string> cells = {};       // stored here; HTTPS readers need all of them
   std::string issuer = {};                   // http://HOST:PORT that serves /v1/enrol; "" = none
-  // Fields by stream whose newest values /metrics shows.
+  // Maps a stream's name to the fields whose newest values appear in /metrics.
   std::map<std::string, std::vector<std::string>> readings = {};
   SharedTables* tables = nullptr;  // for statements that write; null: the node has none
 };

@@ -83,7 +83,8 @@ Result<std::string> bucket_for(const std::string& points, const query::Reader::S
     return {Errc::invalid_argument, "points must be a number from 2 to 10000"};
   // Buckets begin at multiples of their length, so the range may overlap one extra bucket.
   const std::int64_t micros = std::max<std::int64_t>(range.last - range.first, 0) / (count - 1) + 1;
-  // Summaries cover whole hours, so round long buckets to hours.
+  // Round buckets above an hour up to whole hours, so that precomputed hourly summaries can be
+  // used.
   const std::int64_t unit = micros > query::kHourMicros ? query::kHourMicros : 1000;
   return std::to_string((micros + unit - 1) / unit * (unit / 1000)) + "ms";
 }
@@ -124,7 +125,8 @@ http::Response change_tables(SharedTables& tables, const json& body, const std::
   const bool held =
       !has_wait ||
       tables.wait_for_gateways(*written, wait->get<std::size_t>(), kWaitForGateways).ok();
-  // The write is stored even if the wait failed. Answer 202, because clients retry after an error.
+  // The write is stored locally even if the gateways did not confirm it in time. Answer 202 then:
+  // an error status would make the client retry and write twice.
   return {.status = held ? 200 : 202,
           .body = json{{"changed", written->rows}, {"entry", written->entry}}.dump() + "\n"};
 }

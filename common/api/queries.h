@@ -23,8 +23,8 @@ class Queries {
   // Runs an SQL statement. A write gets an error response if `tables` is null or `guard` refuses.
   http::Response sql(const http::Request& request, Guard& guard, SharedTables* tables);
   http::Response series(const http::Request& request);
-  // Runs a handler that writes to the tables. Answers with `backpressure` while two other writes
-  // are under way, because a full disk must not take all threads of the server.
+  // Runs a handler that writes to the tables, or answers `backpressure` if two are running already.
+  // Writes can block on a full disk, and without this limit they could occupy all server threads.
   http::Response write(const std::function<http::Response()>& handler);
   // Returns the error response of a node that keeps no tables.
   static http::Response no_tables();

@@ -23,7 +23,8 @@ class Readings::Collection {
   }
   void leave_out(const std::string& reason, std::uint64_t values) { left_out_[reason] += values; }
 
-  // Adds rows of latest(). They are sorted by name, so a stream's first kShownMax rows suffice.
+  // Adds the result of the SQL function latest() for one stream. Leaves out texts, stale values and
+  // all values after the stream's first kShownMax.
   void add(const std::string& stream, const Table& part) {
     for (const std::vector<Value>& row : part.rows) {
       const auto* integer = std::get_if<std::int64_t>(&row[4]);
@@ -47,7 +48,8 @@ class Readings::Collection {
     }
   }
 
-  // Keeps the first values by name, so that the same series stay from scrape to scrape.
+  // Moves at most kShownMax readings into `out`. Sorts them by node name first, so that every
+  // scrape shows the same subset.
   void move_to(Snapshot& out) {
     std::ranges::stable_sort(readings_, {}, [](const Snapshot::Reading& reading) {
       return std::tie(reading.name, reading.node);

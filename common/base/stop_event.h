@@ -12,8 +12,8 @@ class StopEvent {
  public:
   explicit StopEvent(const std::stop_token& stop);
 
-  // Readable after a stop request. -1 if the system had no descriptor left; pass it to poll(2)
-  // anyway, with the timeout below.
+  // Returns a descriptor that becomes readable after a stop request, or -1 if none could be
+  // created. In both cases, pass it to poll(2) with timeout_ms().
   int fd() const { return fd_.get(); }
   int timeout_ms() const { return fd_.get() < 0 ? 100 : -1; }
 

@@ -16,7 +16,8 @@ enum class CellTag : std::uint8_t { missing = 0, integer = 1, real = 2, no = 3, 
 enum class HlcMode : std::uint8_t { absolute = 0, relative = 1 };
 enum class RealMode : std::uint8_t { xored = 0, dictionary = 1 };
 
-// Samples of one shape share their columns.
+// The shape of a Samples operation: its stream, kind of timestamp and number of fields. A segment
+// stores all readings of the same shape in one set of columns.
 struct ColumnShape {
   std::uint64_t stream = 0;  // Define::id
   bool has_boot = false;
@@ -26,8 +27,8 @@ struct ColumnShape {
 
 using IntColumn = std::vector<std::int64_t>;
 
-// The values of one field in all readings of a shape. Each kind of value has a column of its own,
-// in the order of the readings.
+// The values of one field in all readings with the same ColumnShape. Each type of value (integer,
+// text and so on) has a separate array, in the order of the readings.
 struct CellColumn {
   std::optional<CellTag> only;  // the tag of all cells; `tags` is empty then
   std::vector<CellTag> tags;    // the tag of each cell
@@ -54,7 +55,7 @@ class ColumnReader {
   };
   static constexpr std::size_t kRaw = ~std::size_t{0};
 
-  // The columns that all fields of a shape share.
+  // The columns of a ColumnShape that belong to no single field, such as row counts and timestamps.
   struct SamplesColumns {
     IntColumn boots;       // of each operation; empty if the shape has none
     IntColumn counts;      // readings of each operation

@@ -44,8 +44,9 @@ std::size_t huffman_size(ByteView bytes) {
   return bits / 8;
 }
 
-// Predicts the milliseconds of an entry's clock from the last reading of its first Samples with
-// UTC. Returns 0 if the entry has no such reading.
+// Predicts an entry's timestamp in milliseconds, so that only the difference needs storing. Uses
+// the last reading of the entry's first Samples operation that has UTC times, or 0 if there is
+// none.
 std::int64_t hlc_anchor(const Entry& entry) {
   for (const Op& op : entry.ops) {
     const auto* samples = std::get_if<Samples>(&op);

@@ -223,7 +223,7 @@ Result<void> read_packed(PayloadReader& in, std::span<std::int64_t> out) {
   return {};
 }
 
-// Turns zigzagged steps after `first` into values.
+// Decodes zigzag-encoded deltas into values, in place. `first` is the value before the first delta.
 void sum_steps(std::span<std::int64_t> steps, std::int64_t first, std::uint64_t scale) {
   std::uint64_t value = to_unsigned(first);
   for (std::int64_t& slot : steps) {
@@ -232,7 +232,8 @@ void sum_steps(std::span<std::int64_t> steps, std::int64_t first, std::uint64_t 
   }
 }
 
-// Turns zigzagged changes of the step into values. `step` is the one that led to `first`.
+// Decodes zigzag-encoded deltas of deltas into values, in place. `first` is the preceding value,
+// and `step` is that value's delta.
 void sum_changes(std::span<std::int64_t> changes, std::int64_t first, std::uint64_t step,
                  std::uint64_t scale) {
   std::uint64_t value = to_unsigned(first);
@@ -277,8 +278,8 @@ IntPlan plan_ints(Values values) {
   size_of(IntMode::plain) = 1 + plain.varints;
   size_of(IntMode::delta) = head1 + steps.varints;
   size_of(IntMode::delta2) = head2 + steps2.varints;
-  // If the values lie too far apart, their steps may wrap around. Their distances from the minimum
-  // may then not be multiples of the scale.
+  // The `packed` mode stores (value - minimum) / scale. Skip it if the values span a huge range:
+  // the scale comes from deltas that may then have overflowed, so the division could be inexact.
   if (to_unsigned(*high) - to_unsigned(*low) < kScaleMax) {
     const Cost distances = cost_of(Distance{values, scale, *low}, count);
     if (distances.packable)

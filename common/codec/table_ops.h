@@ -18,7 +18,8 @@ UnknownOp restated_op(Seq first);
 // Returns the entries of the restatement that this entry ends; nothing for other entries.
 std::optional<Interval> restatement_of(const Entry& entry);
 
-// Wraps a change that the repair of a diverged log moves out of the epoch `from`.
+// Wraps a table change together with its original epoch `from`. The repair of a diverged log uses
+// this when it moves the change into a new epoch.
 UnknownOp moved_op(Epoch from, const UnknownOp& change);
 
 struct ChangeBytes {

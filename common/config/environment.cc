@@ -115,7 +115,8 @@ void apply_overrides(Tree& root, const Environment& environment,
     auto path = path_of(std::string_view(variable).substr(kPrefix.size()));
     if (!path.empty()) overrides.push_back({variable, value, std::move(path)});
   }
-  // Apply nested overrides first: a stray DUNLIN_LOG=1 must not block DUNLIN_LOG__LEVEL.
+  // Apply variables for nested keys first. Otherwise an unrelated DUNLIN_LOG=1 would make `log` a
+  // plain value, and DUNLIN_LOG__LEVEL could not set log.level.
   std::stable_partition(overrides.begin(), overrides.end(),
                         [](const Override& entry) { return entry.path.size() > 1; });
   for (const auto& [variable, value, path] : overrides) {

@@ -52,7 +52,8 @@ class Table {
 
   // Records a mistake about a key of this table; `what` describes it.
   void mistake(std::string_view key, const std::string& what);
-  // Records an error whose text begins with where(), unless that key has a mistake already.
+  // Records `error` as a configuration mistake. Its text must begin with where(key) for the faulty
+  // key. Does nothing if that key already has a mistake.
   void mistake(const Error& error);
   // Returns the position of a key: "agent.toml:12: [[input]] stream". For an override this is the
   // name of its environment variable, for an absent key the position of its table.

@@ -26,7 +26,8 @@ class RequestReader {
   // body, of at most `body_bytes_max` bytes.
   State read(std::string& input, std::size_t body_bytes_max);
 
-  // Returns the request as far as it was read, with all fields that a client sends.
+  // Returns the request as parsed so far. The parser does not set the client's address and
+  // certificate.
   Request& request() { return request_; }
   const Request& request() const { return request_; }
   const Response& refusal() const { return *refusal_; }

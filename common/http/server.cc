@@ -85,8 +85,8 @@ struct Server::Impl {
     }
   }
 
-  // Advances a client. Passes a request that needs a handler to the handler threads, which return
-  // the client afterwards.
+  // Does a client's pending I/O. If its request is ready for a handler, queues a job for the
+  // handler threads. The job gives the client back to the serving thread through `handled`.
   void advance(Client& client) {
     if (std::exchange(client.awake, false)) client.exchange.wake_stream();
     client.next = client.exchange.advance();

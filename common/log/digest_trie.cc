@@ -17,7 +17,8 @@ std::array<std::uint8_t, Size> start_of(const Hash& hash) {
   return start;
 }
 
-// Hashes a sequence of digest halves: either all `head` or all `missing` halves.
+// Hashes the concatenated `head` (or `missing`) hashes of several DigestPairs. Returns zeros if the
+// input is all zeros.
 Digest16 hash_row(std::string_view label, ByteView row) {
   if (std::all_of(row.begin(), row.end(), [](std::uint8_t byte) { return byte == 0; })) return {};
   return start_of<16>(sha256({as_bytes(label), row}));

@@ -16,7 +16,8 @@ namespace dunlin {
 
 using Digest16 = std::array<std::uint8_t, 16>;  // the first 16 bytes of a SHA-256
 
-// Two hashes for one log, or for all logs under a path: how far they go, and what they lack.
+// Summarises one log, or all logs under a trie path. `head` is a hash over the newest entry of each
+// log, and `missing` is a hash over the gaps.
 struct DigestPair {
   Digest16 head{};
   Digest16 missing{};
@@ -68,9 +69,9 @@ class DigestTrie {
   // ---- Walking down with a peer. Every path has hashes, even without a node in this trie. They
   // depend only on the logs under the path, so any two peers can compare them. ----
 
-  // Returns the number of logs under a path. By it a caller decides whether to list the logs or to
-  // send the hashes of its children. Listing up to 8 logs finds one changed log of 100,000 within
-  // 1.5 KB. O(depth).
+  // Returns the number of logs under a path. O(depth). Callers send a peer the list of these logs
+  // if they are few, and the child hashes otherwise. With a threshold of 8 logs, finding one
+  // changed log among 100,000 takes at most 1.5 KB of messages.
   std::size_t count(const TriePath& path) const;
   // Returns the logs under a path, by ascending (key, log id). O(depth + result).
   std::vector<LogId> logs(const TriePath& path) const;
@@ -109,7 +110,7 @@ class DigestTrie {
   static ChildHash child_hash(const DigestPair& digest);
   // Returns the node at a path, or the leaf above it.
   const Node& nearest(const TriePath& path) const;
-  // Returns the logs under a path from a leaf that stands at or above it.
+  // Returns those logs of `leaf` whose keys begin with `path`.
   static Items under(const Items& leaf, const TriePath& path);
 
   Node root_;

@@ -93,9 +93,9 @@ struct TimeAnchor {
   bool operator==(const TimeAnchor&) const = default;
 };
 
-// Ends a node's membership; valid in the log of the fleet's authority. For each named log, entries
-// up to `last` count if the chain has `hash` there. Logs that are not named do not count at all. A
-// later Revoke for the same node replaces this one.
+// Removes a node from the fleet; only the fleet's authority may write this operation. Each log in
+// `ends` stays valid up to entry `last`, whose hash must be `hash`. All other logs of the node
+// become invalid. A later Revoke for the same node replaces this one.
 struct Revoke {
   static constexpr std::uint64_t kCode = 9;
   struct End {
@@ -107,7 +107,7 @@ struct Revoke {
   };
   NodeId node;
   std::vector<End> ends;
-  // Returns the end of a log of that node; null if no entry of the log counts.
+  // Returns the last valid entry of one of the revoked node's logs, or null if no entry is valid.
   const End* end_of(const LogId& log) const;
   bool operator==(const Revoke&) const = default;
 };

@@ -92,7 +92,8 @@ void IntervalSet::erase(const IntervalSet& other) {
   auto hole = other.intervals_.begin();
   for (Interval i : intervals_) {
     while (hole != other.intervals_.end() && hole->last < i.first) ++hole;
-    // A hole that ends beyond this interval may continue in the next one.
+    // Do not advance past a `hole` (an interval to erase) that reaches the end of `i`, because it
+    // may overlap our next interval too.
     for (; hole != other.intervals_.end() && hole->first <= i.last; ++hole) {
       if (hole->first > i.first) kept.push_back({i.first, hole->first - 1});
       if (hole->last >= i.last) break;

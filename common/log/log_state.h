@@ -62,26 +62,27 @@ class LogState {
   // Returns the largest n such that none of [1..n] is missing.
   Seq complete() const;
 
-  // Returns the number of runs and released intervals, which determines the size of the row in
-  // memory and in each commit.
+  // Returns the number of separate ranges of stored entries and of entries that retention deleted.
+  // The size of this object, in memory and on disk, grows with that number.
   std::size_t pieces() const;
-  // Returns whether the interval touches a run or a released interval, so that pieces() does not
-  // grow.
+  // Returns whether `interval` touches one of the ranges that pieces() counts.
   bool joins(Interval interval) const;
 
   Fit fit(const SegmentInfo& segment) const;
-  // Returns the sequence number with two hashes if an end of the segment does not join a neighbour.
+  // Compares the hashes at both ends of a segment with the adjacent stored entries. Returns the
+  // sequence number at which they disagree, or nothing.
   std::optional<Seq> misfit(const SegmentInfo& segment) const;
-  // Returns the hash(first - 1) against which a held run [first..] was verified. A segment that
-  // ends at first - 1 with this hash needs no signature check.
+  // Returns the chain hash of entry `first - 1` if a range of stored entries starts at `first`;
+  // else null. The hash is already verified, so a segment that ends with it needs no signature
+  // check.
   const Hash* hash_before(Seq first) const;
   // Returns the newest run that ends before `seq`; null if there is none.
   const Run* last_run_before(Seq seq) const;
   // Returns hash(last) if a held run ends at `last`; else null.
   const Hash* hash_after(Seq last) const;
 
-  // Adds the entries of a segment. Requires a fit() of fresh or overlaps; for the latter, the
-  // caller compares the hashes first.
+  // Adds the entries of a segment. fit() must have returned `fresh` or `overlaps`. After
+  // `overlaps`, the caller must first check that the overlapping entries have equal hashes.
   void admit(const SegmentInfo& segment);
   // Records that retention deleted the entries of an interval. `before` is hash(first - 1), `after`
   // is hash(last).
@@ -90,9 +91,9 @@ class LogState {
   void acknowledge(IntervalSet durable) { acked_ = std::move(durable); }
   // Applies the origin's cumulative declarations, in any order and also twice.
   void declare_lost(const std::vector<LostRange>& ranges);
-  // Forgets all entries after `last` and moves the head back; `hash` is hash(last). Keeps the seal.
-  // lost_readings() may be too high while any lost entry remains. In a log for tables, all released
-  // entries count as missing again.
+  // Forgets all entries after `last`, whose chain hash is `hash`. Does not change sealed().
+  // lost_readings() may be too high afterwards, unless no lost entry remains. In a log of table
+  // changes, entries that retention deleted count as missing again.
   void roll_back(Seq last, const Hash& hash);
   // Applies a Seal. Seals may arrive in any order; the one with the greater `last` counts.
   void seal(Seq last, const Hash& hash);

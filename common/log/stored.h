@@ -76,7 +76,8 @@ struct Changes {
   std::vector<Acked> acks = {};
   std::vector<Rollback> rollbacks = {};
   std::vector<KnownNode> members = {};  // newly admitted nodes
-  // Revocations by the fleet's authority, for files that do not store its log.
+  // Copies of the authority's revocations, for database shards that do not store the authority's
+  // log.
   std::vector<std::pair<Hlc, Revoke>> revocations = {};
   std::vector<Quarantined> refused = {};
   std::vector<std::int64_t> settled = {};  // ids to remove from the table `quarantine`
@@ -102,8 +103,8 @@ struct Changes {
 
 // The result of handing a segment to storage.
 struct WriteOutcome {
-  // won: the segment replaced another branch, whose entries from fork_seq on are in quarantine. The
-  // stored log now ends with this segment.
+  // `won` means that the log had forked and this segment's branch replaced the stored one. The log
+  // now ends with this segment, and the replaced entries from `fork_seq` on are in quarantine.
   enum class Kind { stored, duplicate, fork, won } kind = Kind::stored;
   Seq fork_seq = 0;    // the first sequence number with two hashes
   bool known = false;  // this fork is recorded already, or too many of its log are

@@ -20,7 +20,7 @@ TrieKey trie_key(const LogId& log);
 // Paths are ordered depth first: a path, then all paths under it, then its next sibling.
 class TriePath {
  public:
-  // The length of a key. Only logs whose hashes agree in 64 bits share such a path.
+  // The greatest depth of a path: all 16 nibbles of a 64-bit key.
   static constexpr unsigned kDepthMax = 16;
 
   TriePath() = default;

@@ -98,7 +98,8 @@ class Drawing {
     if (!path.empty())
       canvas_.raw("<path class=\"line " + colour("line", index) + "\" d=\"" + path + "\"/>\n");
   }
-  // Starts at the first position with a value. After that, missing values count as 0.
+  // Draws the lines as stacked areas, from the first point at which any line has a value. Later
+  // missing values count as 0.
   void add_areas() {
     const auto any = [&](std::size_t k) {
       return std::ranges::any_of(

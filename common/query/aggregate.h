@@ -26,7 +26,7 @@ class Sum {
   bool has_inexact_ = false;
 };
 
-// The numbers of one field in one bucket of time, without their order.
+// The count, minimum, maximum and sum of one field in one time bucket.
 struct Totals {
   std::uint64_t count = 0;    // values that are not missing
   std::uint64_t numbers = 0;  // numbers and booleans among them

@@ -10,7 +10,7 @@ namespace dunlin::query {
 
 namespace {
 
-// Columns before the fields. A field with such a name gets another name.
+// The columns that every stream table has. A field with one of these names is renamed in SQL.
 constexpr const char* kFixedColumns[] = {"node", "name", "epoch", "seq", "row", "time"};
 
 // Returns the name in lower case, because SQL ignores the case of ASCII letters.

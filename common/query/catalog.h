@@ -26,8 +26,8 @@ class Catalog {
   struct Stream {
     std::string name;
     std::string table;
-    // The fields of all versions on all nodes, without repeats, in the order of (node, epoch,
-    // version).
+    // Every field that any node has declared for this stream, listed once. The order is that of the
+    // declarations, sorted by (node, epoch, stream version).
     std::vector<Column> columns;
   };
 
@@ -62,8 +62,8 @@ class Catalog {
   // A stream table has at most this many field columns; `samples` shows further fields.
   static constexpr std::size_t kColumnsMax = 1000;
 
-  // Reads the tables `streams`, `anchors` and `logs`, and `nodes` as a Reader shows it. Returns
-  // `corrupt` when a definition does not read back.
+  // Builds the catalog from the tables `streams`, `anchors` and `logs` and the view `nodes`.
+  // Returns `corrupt` when a stream definition cannot be decoded.
   static Result<std::unique_ptr<const Catalog>> load(storage::Connection& db);
   Catalog(const Catalog&) = delete;
   Catalog& operator=(const Catalog&) = delete;

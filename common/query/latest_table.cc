@@ -69,7 +69,7 @@ class Latest {
   using Identity = std::tuple<const Catalog::Log*, Seq, std::uint64_t>;
   struct Device {
     std::vector<const Catalog::Log*> logs;
-    // One for each of fields_.columns; `log` is null until a value is found.
+    // One result row for each requested field. A row's `log` is null until its value is found.
     std::vector<LatestLine> lines;
     std::size_t unknown = 0;  // fields that the device has and that are not found yet
     std::size_t readings = 0;

@@ -23,9 +23,9 @@ namespace dunlin::query {
 
 namespace {
 
-// SQLite checks the time only between operations, and only in loops. So we bound the size of values
-// and statements: a row is in memory as a whole, and searching a text may take the square of its
-// size.
+// The query timeout cannot interrupt a single SQLite operation, such as a text search that takes
+// quadratic time. So we limit the size of values and statements. This also limits the memory that
+// one row needs.
 constexpr int kValueBytesMax = 256 * 1024;  // any text or blob in a query
 constexpr std::size_t kStatementBytesMax = 16 * 1024;
 // Memory limit for all of SQLite in this process; SQLite has no limit per connection. A store needs
@@ -48,9 +48,10 @@ bool contains(std::span<const char* const> names, const char* name) {
          });
 }
 
-// Authorizes the actions of a user's statement. `trusted` points to a bool that stays false until
-// the statement ends, because a running statement may prepare others. We switch this flag because
-// replacing the authorizer would expire our own prepared statements.
+// SQLite's authorizer callback: lets a user's statement only read. `trusted` points to a bool that
+// turns the checks off for our own statements. Keep it false until the user's statement ends,
+// because a running statement may prepare others. We use a flag because replacing the callback
+// would invalidate our prepared statements.
 int authorize(void* trusted, int action, const char* first, const char* second, const char*,
               const char*) {
   constexpr const char* kDescribing[] = {"table_info", "table_xinfo", "table_list",   "index_list",
@@ -71,8 +72,8 @@ int authorize(void* trusted, int action, const char* first, const char* second, 
     case SQLITE_FUNCTION:
       return contains(kFunctionsRefused, second) ? SQLITE_DENY : SQLITE_OK;
     case SQLITE_UPDATE:
-      // Declaring a virtual table asks for this permission but writes nothing. SQLite itself
-      // refuses real updates of the schema, because writable_schema is always off.
+      // SQLite asks to update sqlite_master when a virtual table is declared, but writes nothing.
+      // Allowing that is safe: with writable_schema off, SQLite refuses real updates itself.
       return contains(kSchemaTables, first) ? SQLITE_OK : SQLITE_DENY;
     case SQLITE_PRAGMA:
       if (contains(kDescribing, first)) return SQLITE_OK;
@@ -186,12 +187,13 @@ struct Reader::Impl {
   ino_t tables_file = 0;  // inode of the attached tables.db
   std::optional<SummaryReader> summaries;
   SamplesContext context;
-  // Declared here to close after its statements, but before the data that its tables use is freed.
+  // Member order matters: the connection must close after the statements below are destroyed, and
+  // before the members above, which its virtual tables use.
   storage::Connection db;
   std::map<std::string, std::string> tables;  // of streams: name -> declaration
   std::vector<std::int64_t> data_versions;
-  // Row counts of `streams`, `logs` and `anchors`, the counter `redefined`, and a hash of all node
-  // names. The catalog is up to date while these values stay the same.
+  // A fingerprint that tells when to reload the catalog: the row counts of `streams`, `logs` and
+  // `anchors`, the counter `redefined` in `meta`, and a hash of all node names.
   using Counts = std::array<std::int64_t, 5>;
   Counts counts{-1};
   std::vector<storage::Statement> select_data_version;
@@ -254,8 +256,8 @@ Result<void> Reader::Impl::configure() {
   return db.execute("PRAGMA cache_size = -8000; PRAGMA query_only = ON");
 }
 
-// Attaches tables.db, again if the node has replaced the file since the last query. A table of the
-// log database hides a replicated table of the same name.
+// Attaches tables.db, or reattaches it if the file was replaced since the last query. If log.db and
+// tables.db both have a table of some name, the unqualified name means the one in log.db.
 void Reader::Impl::attach_tables() {
   const std::string& file = tables_path;
   struct stat info {};
@@ -283,7 +285,8 @@ Result<Reader::Impl::Counts> Reader::Impl::count() {
   return now;
 }
 
-// Counts rows only if another connection has committed since the last look.
+// Returns whether the loaded catalog still matches the database. Skips the comparison if no other
+// connection has committed since the last check.
 Result<bool> Reader::Impl::catalog_is_current() {
   std::vector<std::int64_t> versions;
   for (storage::Statement& select : select_data_version) {
@@ -365,7 +368,7 @@ void Reader::Impl::end() {
   if (!sqlite3_get_autocommit(db.raw())) (void)db.execute("ROLLBACK");
 }
 
-// Shows or hides the column `name` from the next transaction on.
+// Shows or hides the node's `name` in the tables of readings, starting with the next transaction.
 Result<void> Reader::Impl::show_names(bool shown) {
   context.names = shown;
   data_versions.clear();

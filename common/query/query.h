@@ -54,7 +54,7 @@ class Reader {
 
   // Runs exactly one statement. Binds parameters by position; all must be given. Errors:
   // `invalid_argument` for SQL that is wrong, forbidden or too large, in SQLite's words; `timeout`
-  // after time_max; `corrupt` when the database or a needed segment does not read back.
+  // after time_max; `corrupt` when the database or a needed segment cannot be decoded.
   Result<Table> query(const std::string& sql, std::span<const Value> parameters = {},
                       const QueryLimits& limits = {});
 

@@ -12,7 +12,7 @@ namespace dunlin::query {
 
 namespace {
 
-// The columns of both tables, numbered as in `samples`; a stream's table starts at kNode.
+// Column numbers of the table `samples`. A `stream_<name>` table lacks kStream and starts at kNode.
 enum Key : int { kStream, kNode, kName, kEpoch, kSeq, kRow, kTime, kField, kValue };
 
 // Returns the declarations of the columns before the fields of a stream's table.
@@ -90,7 +90,8 @@ int connect_stream(sqlite3* db, void* aux, int, const char* const* arguments, sq
                  {{}, context, stream->name, context->names}, out);
 }
 
-// Must differ from connect_stream, or else SQLite would create a table with the module's name.
+// This wrapper gives xCreate a different address than xConnect. If the two were equal, SQLite would
+// offer the module itself as a table (an "eponymous" virtual table).
 int create_stream(sqlite3* db, void* aux, int count, const char* const* arguments,
                   sqlite3_vtab** out, char** message) {
   return connect_stream(db, aux, count, arguments, out, message);
@@ -126,8 +127,8 @@ double share_left(int key, char op) {
   }
 }
 
-// Chooses the order of the lines. Follows ORDER BY time only if that needs little memory: the
-// statement has a small LIMIT, or reads no field, as in min(time) and max(time).
+// Chooses the order in which the scan returns rows. The scan handles ORDER BY time itself only if
+// that needs little memory: the statement has a small LIMIT or reads no field, like max(time).
 int order_of(const ReadingsTable& table, const sqlite3_index_info* info) {
   constexpr int kLimitMax = 256;
   const auto key = [&](int column) { return column < 0 ? kValue : table.key_of(column); };
@@ -187,7 +188,7 @@ std::vector<bool> columns_of(const ReadingsTable& table, std::uint64_t used) {
   return wanted;
 }
 
-// Returns nothing if no line can match.
+// Returns nothing if no result row can match.
 std::optional<ScanFilter> filter_of(const ReadingsTable& table, const char* plan,
                                     sqlite3_value** values) {
   ScanFilter filter;
@@ -272,7 +273,7 @@ Result<void> next_reading(ReadingsCursor& cursor) {
   return {};
 }
 
-// Moves to the next reading that has a line.
+// Moves to the next reading that yields at least one result row.
 int next_line(ReadingsCursor& cursor) {
   do {
     const Result<void> moved = next_reading(cursor);
@@ -325,9 +326,9 @@ int at_end(sqlite3_vtab_cursor* base) {
   return static_cast<ReadingsCursor*>(base)->at_end ? 1 : 0;
 }
 
-// Returns a unique id that stays the same when a statement sees the line again, as SQLite requires
-// for OR. It consists of the segment and the place in it. A segment has fewer than 2^20 cells,
-// because each takes at least a byte of its decoded form.
+// Returns a stable, unique row id, which SQLite needs to remove duplicates when it evaluates OR.
+// The id is the segment id * 2^20 plus the index of the value in the segment. The size limit of a
+// decoded segment keeps that index below 2^20.
 int rowid(sqlite3_vtab_cursor* base, sqlite3_int64* out) {
   const auto& cursor = *static_cast<ReadingsCursor*>(base);
   const SegmentRows::Part& part = *cursor.reading.part;
@@ -338,7 +339,7 @@ int rowid(sqlite3_vtab_cursor* base, sqlite3_int64* out) {
   return SQLITE_OK;
 }
 
-// For text in the catalog, which outlives the statement.
+// Passes text to SQLite without a copy. The text must outlive the statement, as the catalog does.
 void result_static(sqlite3_context* out, const std::string& text) {
   sqlite3_result_text(out, text.data(), static_cast<int>(text.size()), SQLITE_STATIC);
 }

@@ -33,7 +33,7 @@ inline double decimal_value(std::int64_t mantissa, std::uint8_t decimals) {
   return long_decimal_value(mantissa, decimals);
 }
 
-// One field of the readings of a shape, with access by row.
+// The decoded values of one field in a segment, with access by row.
 class FieldColumn {
  public:
   bool decoded() const { return decoded_; }
@@ -53,7 +53,7 @@ class FieldColumn {
 
   bool decoded_ = false;
   CellColumn cells_;
-  // For each row, the index of its value among the values of the same kind.
+  // The values are stored separately by type. This maps a row to its index within its type.
   std::vector<std::uint32_t> places_;
 };
 
@@ -85,7 +85,7 @@ class SegmentRows {
   };
 
   // Decodes the stored segment [first, last] of `log`, which must outlive this object, as must its
-  // catalog. Returns `corrupt` when the segment does not read back.
+  // catalog. Returns `corrupt` when the segment cannot be decoded.
   Result<void> decode(ByteView body, const Catalog::Log& log, Seq first, Seq last,
                       const WantedFields& wanted);
   const std::vector<Part>& parts() const { return parts_; }  // in the order of the log

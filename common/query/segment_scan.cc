@@ -46,9 +46,9 @@ Result<SegmentScan::Statements*> SegmentScan::statements_of(std::size_t shard) {
   Statements& both = at->second;
   if (!fresh) return &both;
   const std::string schema = storage::schema_of(shard) + ".";
-  // The format limits the length of a segment, which bounds where the index search starts. A
-  // segment has time_max < time_min if its readings came without UTC; the anchors of their boots
-  // may tell their time.
+  // Selects a log's segments by sequence number and time. Segments have a maximum length, so the
+  // search can put a lower bound on `first`. Readings taken without a UTC clock match through
+  // `anchored_spans`, which converts their time since boot to UTC.
   DUNLIN_ASSIGN(both.segments,
                 db_->prepare("SELECT id, first, last, streams FROM " + schema +
                              "segments s"

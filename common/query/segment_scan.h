@@ -57,16 +57,17 @@ class SegmentScan {
 
   // Starts from the beginning. `catalog` must outlive the walk.
   void start(const Catalog& catalog, ScanFilter filter);
-  // Moves to the next readings of one operation that may match; returns false at the end. Returns
-  // `corrupt`, which ends the scan, when a segment does not read back.
+  // Moves to the next batch of readings (a SegmentRows::Part) that may match the filter. Returns
+  // false at the end. Returns `corrupt`, which ends the scan, when a segment cannot be decoded.
   Result<bool> next();
 
   // Call these only after next() returned true. References are valid until the next call of next().
   const Catalog::Log& log() const { return *log_; }
   const SegmentRows::Part& part() const { return rows_.parts()[next_part_ - 1]; }
   std::int64_t segment_id() const { return segment_id_; }
-  // Skips the following parts whose readings directly continue part(), and returns the end index of
-  // the joined range. Only for callers that need no sequence numbers.
+  // Consumes the batches of readings that directly follow part() in the same decoded columns, so
+  // that the caller can process them as one range. Returns the end index of that range. The caller
+  // does not learn the sequence numbers of these batches.
   std::size_t take_adjacent();
 
  private:

@@ -19,7 +19,7 @@ std::int64_t saturating_sub(std::int64_t a, std::int64_t b) {
   return b > 0 ? ScanFilter::kLowest : ScanFilter::kHighest;
 }
 
-// Computes the lines of a call.
+// Computes the result rows for one call of the SQL function series().
 class Series {
  public:
   Series(SamplesContext& context, const SeriesQuery& query) : c_(context), query_(query) {}
@@ -103,7 +103,8 @@ class Series {
     }
   }
 
-  // Adds the hours of all logs with summaries, and notes which entries they contain.
+  // Adds the precomputed hourly summaries to the buckets. Notes which log entries they cover, so
+  // that the scan of the segments does not count those entries again.
   Result<void> add_summaries() {
     DUNLIN_ASSIGN(const auto rollbacks, storage::read_rollbacks(*c_.db, c_.schemas));
     for (const Catalog::Log& log : c_.catalog->logs()) {
@@ -137,7 +138,7 @@ class Series {
     return nullptr;
   }
 
-  // Adds a run to its buckets, in stretches of one bucket each.
+  // Splits consecutive readings at the bucket boundaries and adds each piece to its bucket.
   Result<void> add(const Run& run) {
     const std::vector<std::int64_t>& times = run.part.columns->times;
     const std::int64_t started = *run.part.started;
@@ -206,7 +207,7 @@ class Series {
     return filled(std::move(out));
   }
 
-  // Adds lines for the buckets without a value, separately for each node and field.
+  // Adds result rows for the buckets without a value, separately for each node and field.
   Result<std::vector<SeriesLine>> filled(std::vector<SeriesLine> lines) const {
     std::map<std::pair<std::string_view, std::string_view>, const SeriesLine*> former;
     std::vector<SeriesLine> added;

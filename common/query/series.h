@@ -33,9 +33,9 @@ struct SeriesLine {
   Aggregate values;
 };
 
-// Computes the lines of a call, by time, node and field. Uses the summaries of whole hours, and
-// reads only segments that are not in them yet. Errors: `invalid_argument` for unknown names and
-// too many lines, `timeout`, `corrupt`.
+// Computes the result rows of a call, by time, node and field. Uses the summaries of whole hours,
+// and reads only segments that are not in them yet. Errors: `invalid_argument` for unknown names
+// and too many result rows, `timeout`, `corrupt`.
 Result<std::vector<SeriesLine>> series_lines(SamplesContext& context, const SeriesQuery& query);
 
 }  // namespace dunlin::query

@@ -52,7 +52,7 @@ Result<void> read_argument(int column, const std::string& text, SeriesQuery& que
   return {};
 }
 
-// Reads the arguments and conditions. Returns nothing if no line can match.
+// Reads the arguments and conditions. Returns nothing if no result row can match.
 Result<std::optional<SeriesQuery>> query_of(const char* plan, sqlite3_value** values) {
   SeriesQuery query;
   bool possible = true;

@@ -80,7 +80,7 @@ std::optional<std::string> from_both_ends(std::string_view sql) {
     if (std::ranges::find(tokens, clause) != tokens.end()) return std::nullopt;
   }
   const auto split = static_cast<std::size_t>(table.data() - lower.data());
-  // The condition leaves out readings without a time, which would come first.
+  // The comparison `time >= ...` filters out NULL times, which ORDER BY would put first.
   return "WITH all_times AS NOT MATERIALIZED (SELECT time FROM " + text.substr(split) + ") " +
          text.substr(0, split) +
          "(SELECT (SELECT time FROM all_times WHERE time >= -9223372036854775807 ORDER BY time "

@@ -8,9 +8,12 @@ namespace dunlin::query {
 
 namespace {
 
-// `taken` holds the summarised entries (encode_intervals()), and `rollbacks` the log's rollback
-// count at that time. `day` counts from 1970. `last` is the log's last entry with a reading of that
-// day. `hours` comes from encode_day(). Readings before `begins` are not summarised.
+// The schema of summaries.db. Days count from 1970.
+//   logs.taken      the entries that are summarised, from encode_intervals()
+//   logs.rollbacks  how often the log had been rolled back when they were summarised
+//   days.last       the log's last entry with a reading of that day
+//   days.hours      the hourly totals, from encode_day()
+//   begins.day      readings before this day are not summarised
 constexpr const char* kSummaryTables = R"sql(
 CREATE TABLE logs(
   id INTEGER PRIMARY KEY, node BLOB NOT NULL, epoch INTEGER NOT NULL, track INTEGER NOT NULL,

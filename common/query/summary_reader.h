@@ -31,8 +31,9 @@ class SummaryReader {
     std::int64_t id = 0;
     IntervalSet taken;  // the entries in the summaries
   };
-  // Returns a log; null if none of its readings are summarised, or if entries were replaced since.
-  // `rollbacks` is from read_rollbacks(). Valid until the next start().
+  // Looks up which entries of `log` are summarised. Returns null if none are, or if a rollback has
+  // made the summaries stale. `rollbacks` is from read_rollbacks(). The result is valid until the
+  // next start().
   Result<const Log*> find(const Catalog::Log& log,
                           const std::map<std::int64_t, storage::Rollbacks>& rollbacks);
 
@@ -50,7 +51,7 @@ class SummaryReader {
   };
   using TakeHour = std::function<Result<void>(UtcMicros hour, const Totals& totals)>;
   // Passes the hours of a field that have values, in the order of time. Returns `corrupt` when a
-  // summary does not read back.
+  // summary cannot be decoded.
   Result<void> read(const Log& log, const SummaryField& field, Range range, const TakeHour& take);
 
  private:

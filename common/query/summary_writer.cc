@@ -81,7 +81,8 @@ Result<void> SummaryWriter::update(const std::stop_token& stop) {
   return updated;
 }
 
-// Opens the log. Looks at all logs again when something has changed that the feed does not report.
+// Opens the log database if necessary. The Feed reports only new segments, so restart it when
+// streams, time anchors, revocations or rollbacks have changed.
 Result<void> SummaryWriter::open_log() {
   if (!files_) {
     DUNLIN_ASSIGN(storage::LogFiles files, storage::open_log_files(database_));
@@ -304,8 +305,8 @@ Result<void> SummaryWriter::trim(std::int64_t bytes_min) {
                 db_.query_integer("SELECT (page_count - freelist_count) * page_size FROM"
                                   " pragma_page_count, pragma_freelist_count, pragma_page_size"));
   if (bytes <= bytes_max) return {};
-  // Measure the rows, because deletions leave pages partly empty. Delete down to seven eighths of
-  // the limit, so that trimming is rare.
+  // Add up the row sizes, because the page count overstates the size after deletions. Delete down
+  // to seven eighths of the limit, so that trimming is rare.
   DUNLIN_ASSIGN(std::int64_t rows_bytes,
                 db_.query_integer("SELECT sum(length(hours) + 16) FROM days"));
   DUNLIN_ASSIGN(

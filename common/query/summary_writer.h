@@ -43,8 +43,8 @@ class SummaryWriter {
   struct Cursor {
     std::int64_t id = 0;
     storage::FeedCursor feed;
-    // After a rollback, `redone` lists the days to summarise again. The summaries of all other days
-    // still contain the entries in `before`.
+    // Used after a log was rolled back. `before` holds the surviving entries that were summarised
+    // already. The writer adds them again only to the days in `redone`, which it had to clear.
     IntervalSet before = {};
     std::set<Day> redone = {};
   };

@@ -46,8 +46,8 @@ Result<void> TimeScan::start(const Catalog& catalog, ScanFilter filter, Order or
   return {};
 }
 
-// Adds two sources for a shard: segments with UTC times, and segments whose UTC comes from a
-// TimeAnchor.
+// Prepares two queries that list a shard's segments by time. One lists segments with UTC times. The
+// other lists segments with times since boot, which a TimeAnchor converts to UTC.
 Result<void> TimeScan::add_sources(std::size_t shard, bool anchored) {
   const std::string schema = storage::schema_of(shard) + ".";
   const bool newest = order_ == Order::newest_first;
@@ -65,20 +65,23 @@ Result<void> TimeScan::add_sources(std::size_t shard, bool anchored) {
     DUNLIN_ASSIGN(source.segments, db_->prepare(sql));
     source.segments.bind(1, filter_.time_min).bind(2, filter_.time_max);
   }
-  // The source for anchored segments sorts them all first, so list_logs() would save nothing.
+  // Never narrow the second query with list_logs(). SQLite sorts that query's whole result before
+  // the first row, so the work is already done by then.
   sources_.back().patience = ScanFilter::kHighest;
   if (!anchored) sources_.pop_back();  // without anchors, reading boot_spans is useless
   Shard& both = shards_[shard];
   DUNLIN_ASSIGN(both.body, db_->prepare("SELECT body FROM " + schema + "segments WHERE id = ?1"));
-  // SegmentScan takes an entry from the first segment that has it, and so do we.
+  // Finds how far earlier segments overlap a given one. An entry that is in several segments is
+  // read only from the first, as in SegmentScan.
   DUNLIN_ASSIGN(both.earlier, db_->prepare("SELECT ifnull(max(last), 0) FROM " + schema +
                                            "segments WHERE log = ?1 AND first BETWEEN ?2 AND ?3"
                                            " AND (first < ?3 OR last < ?4)"));
   return {};
 }
 
-// Restricts a source to the wanted logs, if they have no more segments than the source has already
-// skipped. seen_ prevents opening a segment twice.
+// Replaces the source's query over all segments by a query over the wanted logs only. Does so only
+// if these logs have no more segments than the old query has already skipped. The new query may
+// repeat segments; seen_ filters those out.
 Result<void> TimeScan::list_logs(Source& source) {
   constexpr std::size_t kLogsMax = 10'000;  // bounds the statement
   const std::string schema = storage::schema_of(source.shard) + ".";

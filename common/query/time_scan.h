@@ -11,11 +11,10 @@
 namespace dunlin::query {
 
 // Walks readings by time, starting with the newest or the oldest. Decodes a segment only when it
-// may have the next reading. Readings without a known UTC come last if the newest come first, and
-// else first, as SQL sorts NULL.
+// may have the next reading. Readings without a known UTC sort as the oldest, like NULL in SQL.
 //
-// Holds one decoded segment for each log whose segments overlap in time, but at most one for each
-// reading that the caller takes.
+// Segments that overlap in time are in memory together, typically one for each log. A caller that
+// takes only n readings causes at most n segments to be held.
 class TimeScan {
  public:
   enum class Order { newest_first, oldest_first };
@@ -28,7 +27,7 @@ class TimeScan {
   // overlapping segments come twice. That saves an index search for each decoded segment.
   Result<void> start(const Catalog& catalog, ScanFilter filter, Order order, bool repeats = false);
   // Moves to the next reading; returns false at the end. Returns `corrupt`, which ends the scan,
-  // when a segment does not read back.
+  // when a segment cannot be decoded.
   Result<bool> next();
   // Skips all further readings of a log that have a known UTC. Invalidates place().
   void leave_out(const Catalog::Log& log) { logs_.erase(log.id); }
@@ -48,8 +47,8 @@ class TimeScan {
     bool more = true;
     bool waiting = false;                     // the current segment is not opened yet
     std::int64_t key = ScanFilter::kHighest;  // upper bound on the remaining Reading keys
-    // `passed` counts skipped segments of unwanted logs. After `patience` of them, the scan tries
-    // list_logs().
+    // `passed` counts the segments skipped because the filter excludes their log. When it reaches
+    // `patience`, the scan tries to switch to a query over the wanted logs only (list_logs()).
     std::uint64_t passed = 0, patience = 256;
   };
   struct Shard {

@@ -21,8 +21,8 @@ IntervalSet AckLedger::heard(const LogId& log, const NodeId& gateway, IntervalSe
   return acked(words);
 }
 
-// Forgets a gateway without withdrawing its Acks. As after a restart, the entries stay acked until
-// another gateway sends an Ack that lacks them.
+// Forgets a gateway to bound the ledger's memory. Entries that counted as acked stay acked, until a
+// later Ack of any gateway lacks them.
 void AckLedger::retire(NodeId gateway) {
   std::erase(known_, gateway);
   for (auto& [log, words] : words_) {

@@ -9,14 +9,16 @@
 
 namespace dunlin::replication {
 
-// Says whose Acks let an origin delete entries, and how many Acks that takes.
+// Configures when a node may delete its own entries: which gateways may acknowledge the entries,
+// and how many of these gateways must do so.
 struct ArchivePolicy {
   std::vector<NodeId> gateways;  // empty: every gateway of the fleet
   std::size_t acks = 1;          // from different gateways
 };
 
-// Collects the Acks for this node's own logs. Only the latest Ack of each gateway counts, so a
-// gateway that lost its database takes back its former Acks. A silent gateway delays nobody.
+// Tracks which entries of this node's own logs the gateways have acknowledged. Each Ack replaces
+// the same gateway's previous Ack, because the gateway may have lost its database in between. An
+// entry is acked once enough gateways report it; the ledger does not wait for the others.
 class AckLedger {
  public:
   explicit AckLedger(ArchivePolicy policy) : policy_(std::move(policy)) {}
@@ -31,7 +33,8 @@ class AckLedger {
   // Notes which entries a gateway signed as durable. Returns the entries that enough gateways hold.
   // O(intervals log intervals).
   IntervalSet heard(const LogId& log, const NodeId& gateway, IntervalSet durable);
-  // Returns how many gateways have signed for entries. Acks from before this start count as one.
+  // Returns how many gateways have acknowledged all of `entries`. Returns 1 if the only Acks date
+  // from before this node's restart, because their senders are no longer known.
   std::size_t holders(const LogId& log, Interval entries) const;
   // Returns whether roll_back() has removed an entry with this number since the start.
   bool rolled_back(const LogId& log, Seq seq) const;

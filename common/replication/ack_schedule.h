@@ -10,9 +10,9 @@
 
 namespace dunlin::replication {
 
-// Decides when a gateway signs an Ack. Signing takes a third of a millisecond, and checking takes
-// the agent four times as long. So many commits share one Ack: it follows the first of them after a
-// second, or earlier if they hold kBytes.
+// Decides when a gateway signs an Ack. One Ack covers many commits, because signing takes a third
+// of a millisecond and verifying takes four times as long. The Ack is due one second after the
+// first unacknowledged commit, or as soon as kBytes are unacknowledged.
 class AckSchedule {
  public:
   static constexpr Duration kDelay = std::chrono::seconds(1);

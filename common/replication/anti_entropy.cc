@@ -75,7 +75,8 @@ void AntiEntropy::on_replica_up(const Moment& now, const NodeId& node, CellIndex
   DUNLIN_CHECK(c_.peers.find(node)->up);
   const auto scope = scopes_.find(cell);
   if (scope == scopes_.end() || !scope->second.replicas.insert(node).second) return;
-  // Either node may have missed something. A random time keeps nodes from comparing at once.
+  // Send a Digest soon, because the peer or this node may have missed entries while they were
+  // apart. The random delay keeps all nodes from sending their Digests at the same moment.
   const Instant soon = now.mono + Duration(c_.random.below(kGreetingSpread));
   if (scope->second.replicas.size() == 1) scope->second.due = soon;
   scope->second.due = std::min(scope->second.due, soon);
@@ -160,8 +161,8 @@ Digest::Log AntiEntropy::log_of(const LogId& log) const {
   gone.erase(state.held());
   Digest::Log out{counted(log)};
   out.floor = std::min(gone.prefix(), out.item.head) + 1;
-  // A log in many pieces has too many gaps for the message, so we leave out the oldest ones. A peer
-  // that fetches such entries gets nothing.
+  // If the log has more gaps than fit into the message, leave out the oldest gaps. A peer may then
+  // ask us for entries that we lack, and simply receives none.
   IntervalSet& gaps = out.item.missing;
   if (const std::size_t n = gaps.intervals().size(); n > kListedGapsMax)
     gaps.erase({1, gaps.intervals()[n - kListedGapsMax - 1].last});
@@ -225,7 +226,8 @@ Result<void> AntiEntropy::on_digest(const Moment& now, const Received& received,
           now.mono + timer_.draw(c_.random, scope.replicas.size() + 1, role_ == Role::gateway);
     return {};
   }
-  // Only a node that recently asked for a comparison follows up on a broadcast answer.
+  // All replicas hear a broadcast answer to a Digest. Continue the comparison only if this node
+  // recently asked for one.
   if (to_all && (!scope.asked_at || *scope.asked_at + kAsked < now.mono)) return {};
   settle(received.cell, digest);
   if (!bare) scope.walked.insert(peer);
@@ -240,8 +242,8 @@ Result<void> AntiEntropy::on_digest(const Moment& now, const Received& received,
   return {};
 }
 
-// Compares all places of a message. The answer may not have room for all differences. The next walk
-// finds the rest, because it begins at another child.
+// The reply may not have room for all differing subtrees. Starting at a random child lets later
+// comparisons find the subtrees that this reply leaves out.
 void AntiEntropy::walk(const Moment& now, Scope& scope, const NodeId& peer, const Digest& theirs,
                        Digest& out) {
   for (const Digest::Leaf& leaf : theirs.leaves) compare(now, scope, peer, leaf, out);

@@ -21,7 +21,8 @@ namespace dunlin::replication {
 // the rules.
 class AntiEntropy {
  public:
-  // `only_cell`: this agent keeps its cell and nothing else, so all of its logs belong to the cell.
+  // Set `only_cell` for an agent that replicates only the logs of its own cell. Every stored log
+  // then counts as part of that cell.
   AntiEntropy(Context& context, Fetcher& fetcher, Role role, bool only_cell);
 
   // Makes this node a replica of the cell, or of the backbone.
@@ -39,7 +40,7 @@ class AntiEntropy {
   void look(const Moment& now);
   void on_deadline(const Moment& now);
   std::optional<Instant> next_deadline() const;
-  // Describes a log of the table as other nodes see it.
+  // Returns a log's description for a Digest: its head, its gaps and its first retained entry.
   Digest::Log log_of(const LogId& log) const;
 
  private:
@@ -65,7 +66,8 @@ class AntiEntropy {
 
   bool belongs(CellIndex cell, const LogId& log) const;
   void refresh();  // brings the tries up to date
-  // Schedules the next Digest. The period doubles if the roots are the `same` as last time.
+  // Schedules the next Digest. `same` says that the trie's root hashes have not changed, which
+  // doubles the interval between Digests.
   void rest(const Moment& now, Scope& scope, bool same);
   void leave_answer(Scope& scope);                            // cancels our pending answer
   void say(const Moment& now, CellIndex cell, Scope& scope);  // publishes a Digest with the roots
@@ -74,7 +76,8 @@ class AntiEntropy {
   // Describes a trie path in `out`: lists its logs if they are few, else the hashes of its
   // children.
   void show(const Scope& scope, const TriePath& path, Digest& out) const;
-  // Answers a step of a walk: adds to `out` what differs from the peer's Digest.
+  // Compares the trie nodes in a peer's Digest with ours, and adds the differences to the reply
+  // `out`.
   void walk(const Moment& now, Scope& scope, const NodeId& peer, const Digest& theirs, Digest& out);
   void settle(CellIndex cell, const Digest& theirs);  // notes the cells of unknown nodes
   // Compares the logs that a peer listed with ours.

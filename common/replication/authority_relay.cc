@@ -75,7 +75,8 @@ void AuthorityRelay::on_deadline() {
   }
 }
 
-// Publishes the log when all reads have finished. A part of the log is of no use to others.
+// Collects segments of the authority's log from storage, and publishes them after the last read.
+// Never publishes an incomplete log, because a new node needs all entries.
 bool AuthorityRelay::on_read_finished(const ReadFinished& finished) {
   const auto read = reads_.find(finished.token);
   if (read == reads_.end()) return false;

@@ -6,21 +6,23 @@
 
 namespace dunlin::replication {
 
-// Keeps the log of the fleet's authority retained in each cell, so that a new node finds all of it.
-// The authority's signatures prove the log, whoever publishes it. A gateway publishes its copy some
-// seconds after each connection, and when the broker shows another copy or none.
+// Keeps the log of the fleet's certificate authority in a retained MQTT message in each cell, so
+// that a new node receives the whole log. Any gateway may publish the log, because the authority
+// has signed it. A gateway does so some seconds after connecting, and whenever the broker's copy is
+// missing or differs from its own.
 class AuthorityRelay {
  public:
-  // `publishes`: this node is a gateway. Agents only read.
+  // Set `publishes` on a gateway. An agent receives the authority's log but never publishes it.
   AuthorityRelay(Context& context, Receiver& receiver, bool publishes)
       : c_(context), receiver_(receiver), publishes_(publishes) {}
 
-  // Takes in a retained copy. `topic_node` is the authority that the topic names.
+  // Handles the broker's retained copy of the authority's log. `topic_node` is the authority's id
+  // from the MQTT topic.
   Result<void> on_segments(const Moment& now, const NodeId& topic_node, const Segments& segments);
   void on_link_up(const Moment& now) { publish_soon(now); }
   void on_link_down() { c_.timers[Timer::authority].reset(), reads_.clear(); }
   void publish_soon(const Moment& now);
-  // Returns false if another part of the replica requested the read.
+  // Handles the result of a storage read. Returns false if this object did not request the read.
   bool on_read_finished(const ReadFinished& finished);
   void on_deadline();
 

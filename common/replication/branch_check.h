@@ -7,8 +7,9 @@
 
 namespace dunlin::replication {
 
-// Checks whether a gateway has this database's branch of an own log. A restored backup and a copied
-// database continue the same log with other entries. The hash of the head tells the branches apart.
+// Checks whether a gateway's copy of one of this node's logs matches the local copy. After a
+// database was restored or copied, a log can have two branches: different entries with the same
+// sequence numbers. The check compares the hashes at the gateway's newest entry.
 class BranchCheck {
  public:
   explicit BranchCheck(Context& context) : c_(context) {}
@@ -19,15 +20,16 @@ class BranchCheck {
     beyond,   // the gateway has entries after the log's Seal; this node ignores them
     unknown,  // storage was asked; repeat the question when on_read_finished() returns true
   };
-  // Compares a gateway's hash of entry `head` with ours. An entry that this node has deleted counts
-  // as ours. Returns `unknown` while a read from storage is pending or rate-limited.
+  // Compares a gateway's hash of entry `head` with the local hash. Assumes a match if this node has
+  // deleted the entry. Returns `unknown` while the local hash has yet to be read from storage.
   Branch of(const Moment& now, const LogId& log, Seq head, const Hash& hash);
 
-  // Notes a segment that was handed to storage. Gateways may have it before its write is reported.
+  // Remembers the last hash of a segment that is being written. A gateway may report that hash
+  // before storage tells us that the write has finished.
   void written(const SegmentInfo& segment);
   void rolled_back(const LogId& log) { ends_.erase(log); }
-  // Returns true if of() can now answer, and false if the read failed. Returns nothing if another
-  // part of the replica requested the read.
+  // Handles the storage read that of() started to look up a hash. Returns whether the read
+  // succeeded, or nothing if this object did not request the read.
   std::optional<bool> on_read_finished(const ReadFinished& finished);
 
  private:

@@ -60,8 +60,8 @@ void BranchRepair::read(const LogId& log, Seq seq) {
   c_.outputs.push_back(Read{*job_->reading, log, {seq, seq}, 0});
 }
 
-// Takes the hashes of a segment that answers our Fetch. Only a segment that our own key signed
-// counts.
+// Records the entry hashes of a segment from the gateway's branch. Returns false unless the segment
+// contains the requested entry and is signed with this node's key.
 bool BranchRepair::take_theirs(const SegmentHeader& header) {
   const Seq wanted = job_->proven ? job_->at : job_->said.head;
   if (header.log != job_->said.log || header.first > wanted || header.last < wanted) return false;
@@ -90,16 +90,17 @@ void BranchRepair::on_segments(const Moment& now, const Segments& segments) {
     job_->proven = true;
     return compare(now);
   }
-  // Segments that the gateway sent earlier may arrive after this message.
+  // The gateway says `done` but has not delivered the entry. Wait briefly before giving up, because
+  // the broker may have reordered the gateway's messages.
   if (segments.done && !job_->denied) job_->denied = true, job_->asked_at = now.mono;
 }
 
-// Handles a Fetch that ended without the entry.
+// Continues the repair after the gateway has failed to deliver the requested entry.
 void BranchRepair::denied(const Moment& now) {
   job_->request = 0;
   if (!job_->proven) return give_up(now, "it did not send the segment");
-  // The gateway has deleted these entries. Acked entries count as shared, because other nodes have
-  // them in any case.
+  // The gateway has deleted the older entries, so we cannot compare their hashes. Assume that both
+  // branches agree up to our last acked entry, because gateways have stored the acked entries.
   const Seq acked = c_.table.log(job_->said.log).state.acked().last().value_or(0);
   job_->at = std::min(job_->at, acked);
   job_->first.reset();
@@ -159,18 +160,19 @@ void BranchRepair::compare(const Moment& now) {
   found(now, job_->at, job_->at == 0 ? chain_start(job_->said.log) : job_->own.at(job_->at));
 }
 
-// Returns whether to wait for another machine to fill the gateway's gap in which the branches
-// diverge. That machine may share our entries in the gap. Moving them now would duplicate them.
+// Returns whether to postpone the repair when the branches diverge within entries that the gateway
+// lacks. The machine with the other branch gets kGapPatience to deliver these entries. Some may
+// equal ours, and moving ours to a new log would then store them twice.
 bool BranchRepair::may_close(const Moment& now) {
   if (gaps_.size() >= kIgnoredMax) gaps_.clear();
   Instant& met = gaps_.try_emplace(job_->said.log, now.mono).first->second;
-  // A record this old belongs to an earlier gap, so restart the wait.
+  // If the wait for this log began long ago, it was for an earlier gap. Start a new wait.
   if (met + kIgnoredFor <= now.mono) met = now.mono;
   return now.mono < met + kGapPatience;
 }
 
-// Looks for a shared entry where the hashes of both sides overlap. If there is none, `at` moves on
-// to the next older entry.
+// Searches the loaded hashes backwards for an entry that is equal in both branches. Returns true
+// with `job_->at` at that entry, or false with `job_->at` just before the searched range.
 bool BranchRepair::meet() {
   const Seq low = std::max(job_->own.before, job_->theirs.before);
   for (; job_->at > 0 && job_->at >= low; --job_->at) {
@@ -182,7 +184,8 @@ bool BranchRepair::meet() {
   return false;
 }
 
-// Skips entries that this node has deleted and continues with older ones, which may have to move.
+// Handles a storage read that found nothing because this node has deleted the entry. The repair
+// continues at the next older entry that is still stored.
 void BranchRepair::skip_absent(const Moment& now) {
   if (job_->needs_beyond) return finish(now);
   const LogState& state = c_.table.log(job_->said.log).state;
@@ -227,16 +230,18 @@ void BranchRepair::found(const Moment& now, Seq last, const Hash& hash) {
   look(now);
 }
 
-// Returns whether our branch wins the fork: by a Seal, or else by the smaller hash. The hash counts
-// only if other nodes may have our branch.
+// Returns whether the fleet keeps our branch of the log instead of the gateway's. If a Seal ends
+// the log after the fork, the sealed branch wins. Otherwise ours wins only if other nodes may
+// already have it and its first differing entry has the smaller hash.
 bool BranchRepair::ours_stays(const Job::Difference& first, Seq shared) const {
   const LogState& state = c_.table.find(job_->said.log)->state;
   if (state.sealed() && state.sealed()->last > shared) {
     const Hash* own = state.hash_after(state.sealed()->last);
     return own != nullptr && *own == state.sealed()->hash;
   }
-  // These readings need definitions that are about to move. If the readings stayed, the definitions
-  // of the other machine would apply to them.
+  // This data log uses stream definitions in track 0 that the repair will move to a new epoch. Move
+  // the readings too, unless a gateway has them. If they stayed, they would be interpreted with the
+  // other branch's definitions.
   if (control_ && !uplink_.arrived_beyond(job_->said.log, shared)) return false;
   return uplink_.public_beyond(job_->said.log, shared) && first.own < first.theirs;
 }
@@ -249,8 +254,8 @@ void BranchRepair::look(const Moment& now) {
   read(job_->said.log, head);
 }
 
-// Starts the repair of the next data log. Data logs move before their track 0, because they may
-// depend on the part of track 0 that moves.
+// Starts repairing the next data log of an epoch whose track 0 has diverged. The data logs come
+// first, because their readings may use stream definitions that the repair removes from track 0.
 void BranchRepair::begin_data() {
   job_ = Job{};
   job_->gateway = control_->gateway;
@@ -309,7 +314,8 @@ void BranchRepair::give_up(const Moment& now, std::string why) {
   if (!uplink_.confirmed()) uplink_.confirm(now);
 }
 
-// Once the shared part is known, the repair needs no gateway.
+// Cancels the repair only if it is still searching for the last entry that both branches share. The
+// later steps work without a connection.
 void BranchRepair::on_link_down() {
   if (job_ && !job_->found) drop();
 }

@@ -31,7 +31,7 @@ class BranchRepair {
   // Starts a repair. Ignores the log if another repair is under way; gateways will report it again.
   void begin(const Moment& now, const Uplink::Stray& stray);
   void on_segments(const Moment& now, const Segments& segments);  // answers to a Fetch
-  // Returns false if another part of the replica requested the read.
+  // Handles the result of a storage read. Returns false if this object did not request the read.
   bool on_read_finished(const Moment& now, const ReadFinished& finished);
   // Continues after a write has become durable.
   void look(const Moment& now);

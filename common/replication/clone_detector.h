@@ -8,9 +8,10 @@
 
 namespace dunlin::replication {
 
-// Detects two machines that run with the key of one node. A node draws a new nonce at each start,
-// so a replaced nonce never returns. If a replaced nonce returns three times, with a greater
-// counter, there are two machines. Once is not enough, because a message may be late.
+// Detects two machines that run with the key of one node. Each Hello carries a counter and a nonce
+// that the node draws at startup, so a single machine never goes back to an earlier nonce. The
+// detector reports a clone when an earlier nonce has reappeared three times with a greater counter.
+// A single reappearance may just be a delayed message.
 class CloneDetector {
  public:
   // Notes a Hello with its counter. Returns true if it shows that the node is a clone.

@@ -8,8 +8,8 @@ namespace {
 
 constexpr std::size_t kGapsMax = 256;  // of one log; a message has room for eight times as many
 
-// Describes a log. If it has too many gaps for the message, describes only the part before them,
-// because a gap must not be left out. `head` is 0 if nothing fits.
+// Returns a log's head and gaps for a Vector message that has `room` for more gaps. If not all gaps
+// fit, reports a lower head (possibly 0), because omitting a gap would claim entries that we lack.
 Vector::Item describe(const LogId& log, const LogState& state, std::size_t& room) {
   Vector::Item item{log, state.head(), state.head_hash(), state.missing()};
   const std::size_t gaps_max = std::min(kGapsMax, room);
@@ -27,8 +27,9 @@ Vector::Item describe(const LogId& log, const LogState& state, std::size_t& room
 
 bool Context::receives(const LogId& log) const {
   if (log.node != self()) return true;
-  // A gateway starts a new log for tables after each start, so it can safely fetch its old ones. It
-  // also fetches their track 0, which agents need to read them.
+  // A gateway writes table changes to a new log after each start, so fetching its old table logs
+  // cannot conflict with its writes. It also fetches track 0 of its former epochs, which agents
+  // need to verify those logs.
   if (role == Role::gateway)
     return log.track == kTablesTrack || (log.track == kControlTrack && log.epoch != epoch);
   if (log.track != kTablesTrack || log.epoch == epoch) return false;
@@ -42,8 +43,8 @@ Vector Context::vector_of(const NodeId& origin, const std::set<LogId>* only) {
   std::size_t room = 8 * kGapsMax;
   Vector vector{{}, only == nullptr};
   const auto add = [&](const LogId& log, const LogRecord& record) {
-    // A newer entry is being written. The Vector is not whole, so that the receiver does not take
-    // this head for the end of the log.
+    // Entries beyond the head are still being written. Mark the Vector as incomplete, so that the
+    // receiver does not mistake this head for the end of the log.
     if (record.writing().last().value_or(0) > record.state.head()) vector.whole = false;
     if (record.state.head() == 0) return;
     Vector::Item item = describe(log, record.state, room);
@@ -59,8 +60,9 @@ Vector Context::vector_of(const NodeId& origin, const std::set<LogId>* only) {
     }
     return vector;
   }
-  // The present epoch comes first. The Vector counts as whole without former epochs that do not
-  // fit, because nobody writes them any more.
+  // List the logs of the origin's present epoch first, then those of former epochs as far as they
+  // fit. Omitting former epochs does not mark the Vector as incomplete, because their logs no
+  // longer grow.
   const auto node = table.nodes.find(origin);
   const std::optional<Epoch> present = origin == self()            ? std::optional(epoch)
                                        : node != table.nodes.end() ? node->second.present

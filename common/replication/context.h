@@ -70,11 +70,12 @@ struct Context {
     sent.bytes += payload.size();
     outputs.push_back(Send{topic, target, std::move(payload), lane, name, cell});
   }
-  // Returns whether this node accepts entries of a log from peers. True for logs of other nodes.
-  // Also true for own table logs that cannot fork any more, so that a lost database can be
-  // refilled.
+  // Returns whether this node accepts entries of `log` from peers. It always does for other nodes'
+  // logs. It also accepts its own logs of table changes once it has stopped appending to them, so
+  // that it can recover them after losing its database.
   bool receives(const LogId& log) const;
-  // Describes the logs of `origin` that are here, or only some of them.
+  // Returns a Vector message that describes the stored logs of `origin`, or just the logs in
+  // `only`.
   Vector vector_of(const NodeId& origin, const std::set<LogId>* only = nullptr);
   void notice(Notice::Kind kind, const NodeId& node, std::string detail) {
     outputs.push_back(Notice{kind, node, std::move(detail)});

@@ -74,8 +74,8 @@ void write_hello(CborWriter& w, const Hello& hello, const LaterFields& later, bo
   if (with_signature) w.bytes(hello.signature);
 }
 
-// Writes the message, or the signed statement. The statement names the sender instead of the
-// signature.
+// Encodes a TimeReply. With `signed_by`, writes the bytes to be signed instead: these include the
+// sender's id and omit the signature.
 void write_reply(CborWriter& w, const TimeReply& reply, const LaterFields& later,
                  const NodeId* signed_by) {
   begin_message(w, 5, later, TimeReply::kCode);

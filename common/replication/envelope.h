@@ -17,7 +17,8 @@ struct LaterFields {
   bool operator==(const LaterFields&) const = default;
 };
 
-// Return the bytes that are signed. They include later fields.
+// These functions return the bytes that the signature of a Hello or TimeReply covers, including any
+// fields that a newer protocol version has added.
 Bytes hello_statement(const Hello& hello, const LaterFields& later = {});
 Bytes time_statement(const NodeId& sender, const TimeReply& reply, const LaterFields& later = {});
 
@@ -35,10 +36,11 @@ struct Envelope {
 Bytes ack_statement(const NodeId& sender, const Ack& ack, const Envelope& envelope);
 
 Bytes encode_envelope(const Envelope& envelope);
-// Accepts additions of newer minor versions, and nothing else that is not exact. Returns
+// Decodes an envelope strictly, but accepts additions of newer minor protocol versions. Returns
 // `unsupported` for another major version or key id.
 Result<Envelope> decode_envelope(ByteView bytes);
-// Reads only the first items. Returns `bulk` for Segments of that lane, else `live`.
+// Returns a message's lane (its priority) without decoding the whole envelope: `bulk` for a
+// Segments message that is marked as bulk, and `live` for everything else.
 Lane peek_lane(ByteView envelope);
 
 std::string_view message_name(const Message& message);  // "hello", "vector", ...

@@ -47,11 +47,11 @@ void Fetcher::on_peer_down(const NodeId& peer) {
 
 void Fetcher::schedule(const Moment& now, const NodeId& peer, Duration delay, bool news) {
   const auto it = sources_.find(peer);
-  // A running session needs no schedule, because its end calls schedule() again.
+  // If a Fetch from this peer is in progress, schedule() is called again when that Fetch ends.
   if (it == sources_.end() || sessions_.contains(peer)) return;
   Source& source = it->second;
   if (news) source.backoff = Duration{};
-  // Several keepers of a cell may miss the same entries. They ask at different times.
+  // Several agents may lack the same entries. A random delay keeps them from all asking at once.
   if (!options_.archives) delay += Duration(c_.random.below(kGreetingSpread));
   const Instant at = now.mono + std::max(delay, source.backoff);
   fetch_at(peer, source, std::min(source.fetch_at.value_or(at), at));
@@ -84,8 +84,8 @@ void Fetcher::on_offer(const Moment& now, const NodeId& peer, const Digest::Log&
   schedule(now, peer, kOfferGrace, true);
 }
 
-// Returns the offered entries that are neither here nor on the way, lost or released. For a revoked
-// node, it ignores entries beyond the end that the authority named.
+// Returns the entries of a peer's offer that this node still needs. Leaves out entries that are
+// stored, being written, declared lost, deleted by retention or invalidated by a revocation.
 IntervalSet Fetcher::wanted_of_offer(const LogId& id, const Offer& offer) const {
   IntervalSet wanted = offer.held;
   if (const auto end = c_.members.end_of(id)) wanted.erase({end->last + 1, kSeqMax});
@@ -98,7 +98,8 @@ IntervalSet Fetcher::wanted_of_offer(const LogId& id, const Offer& offer) const 
     have.erase(log->state.missing());
     wanted.erase(have);
   }
-  // The peer has another branch. Its last entry is enough for storage to decide which one stays.
+  // If the peer's last entry has a different hash than our copy, the log has forked. Fetch that
+  // entry, so that storage can decide which branch to keep.
   const Hash* ours = log->state.hash_after(offer.head);
   if (ours != nullptr && *ours != offer.hash && offer.held.contains(offer.head))
     wanted.insert({offer.head, offer.head});
@@ -108,7 +109,8 @@ IntervalSet Fetcher::wanted_of_offer(const LogId& id, const Offer& offer) const 
 
 // ---- the contents of a Fetch ----
 
-// Removes entries for which another peer was asked, as long as that peer brings new entries.
+// Returns `wanted` without the entries that we are already fetching from another peer. Disregards
+// peers that have delivered nothing new for kPatience.
 IntervalSet Fetcher::not_asked_of_others(const Moment& now, const LogId& log,
                                          IntervalSet wanted) const {
   for (const auto& [peer, session] : sessions_) {
@@ -142,7 +144,8 @@ bool Fetcher::add_wants(const Moment& now, const NodeId& peer, Source& source, F
   return all;
 }
 
-// Adds what the peer offers of other nodes' logs, and drops offers that arrived in the meantime.
+// Adds to the Fetch the entries that the peer has offered from other nodes' logs. Forgets offers
+// whose entries this node no longer needs.
 void Fetcher::add_offers(const Moment& now, Source& source, Fetch& fetch) {
   std::erase_if(source.offers, [&](const auto& offer) {
     return wanted_of_offer(offer.first, offer.second).empty();
@@ -154,7 +157,8 @@ void Fetcher::add_offers(const Moment& now, Source& source, Fetch& fetch) {
   }
 }
 
-// Adds the track-0 entries that waiting segments need, even if that track 0 is still unknown.
+// Some received segments cannot be verified until more of their origin's track 0 arrives. Adds
+// those track-0 entries to the Fetch.
 void Fetcher::add_controls(const Moment& now, const NodeId& peer, Fetch& fetch) const {
   for (const Waiting& waiting : waiting_) {
     if (waiting.origin != peer && waiting.from != peer) continue;
@@ -165,7 +169,8 @@ void Fetcher::add_controls(const Moment& now, const NodeId& peer, Fetch& fetch) 
                                    [&](const Fetch::Want& want) { return want.log == control; });
     if (asked || fetch.wants.size() == kFetchLogsMax) continue;
     const LogRecord* const known = c_.table.find(control);
-    // The node's certificate comes only with the first entry.
+    // If we lack the origin's certificate, fetch track 0 from its start: peers attach the
+    // certificate only to the first entry.
     const bool whole = known == nullptr || !c_.members.knows(control.node);
     const Seq understood = whole ? 0 : known->state.complete();
     IntervalSet wanted;

@@ -11,7 +11,7 @@
 
 namespace dunlin::replication {
 
-// Bounds for what a node receives: of the Receiver and of the Fetcher.
+// Options and resource limits that the Receiver and the Fetcher share.
 struct ReceiverOptions {
   bool archives = true;  // a gateway: tells origins what arrived, and signs Acks
   std::size_t writing_bytes_max = 8 * 1024 * 1024;  // received and not yet durable, in memory
@@ -20,8 +20,8 @@ struct ReceiverOptions {
   std::size_t sessions_max = 16;                    // peers to fetch from at the same time
   std::size_t logs_max = 100'000;
   std::size_t pieces_max = 4096;  // of a log: LogState::pieces(), and its lost ranges
-  // Bytes of refused segments that each peer may put into quarantine. The rate protects the flash
-  // and the segments of other peers.
+  // Limits how many bytes of refused segments this node quarantines for each peer. Otherwise one
+  // peer could wear out the flash and push other peers' segments out of the quarantine.
   std::int64_t quarantine_per_second = 16 * 1024;
   std::int64_t quarantine_burst = 1024 * 1024;
 };
@@ -52,8 +52,8 @@ class Fetcher {
 
   // Returns whether these segments answer the present session with the peer.
   bool on_answer(const Moment& now, const NodeId& peer, const Segments& answer);
-  // Call it after processing an answer to a Fetch. `useless` counts the bytes that will not be
-  // stored; the peer gets its credit for them back.
+  // Call it after processing a peer's answer to a Fetch. `useless` is the number of received bytes
+  // that will not be stored; the peer may send that many bytes more.
   void on_taken(const Moment& now, const NodeId& peer, std::uint64_t useless, bool writes);
   // Call it when the write of an answer has finished; with 0 bytes if it failed.
   void on_written(const Moment& now, const NodeId& peer, std::uint64_t request, std::uint64_t bytes,
@@ -68,7 +68,8 @@ class Fetcher {
     std::uint64_t request = 0;
     std::shared_ptr<const Bytes> bytes;
   };
-  // Keeps the segment and fetches the track 0 that it needs. A full buffer drops the oldest one.
+  // Buffers a segment that depends on missing entries of its origin's track 0, and fetches those
+  // entries. A full buffer drops its oldest segment.
   void wait_for_control(const Moment& now, Waiting segment);
   std::deque<Waiting> take_waiting();
   void put_back(Waiting segment);

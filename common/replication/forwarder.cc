@@ -117,8 +117,8 @@ void Forwarder::forward(const std::vector<Waiting>& segments) {
     to = item.to;
     message.segments.push_back(item.bytes);
     bytes += item.bytes->size();
-    // Another gateway may not know the node yet. It needs the certificate with the beginning of
-    // track 0.
+    // Attach the origin's certificate to the first segment of its track 0, because the receiving
+    // gateway may not know the origin yet.
     if (!item.begins || message.certificates.size() == kSegmentCertificatesMax) continue;
     const Bytes* certificate = c_.members.certificate_of(item.origin);
     if (certificate == nullptr || !shown.insert(item.origin).second) continue;

@@ -9,15 +9,15 @@
 
 namespace dunlin::replication {
 
-// Forwards segments that a gateway has stored, byte for byte: from a cell into the backbone, and
-// into cells where an agent follows their node.
+// Forwards a gateway's stored segments unchanged: to other gateways through the backbone, and into
+// cells where an agent follows the segments' origin.
 //
-// For each node, one gateway of the cell forwards at once (Peers::rank). The others keep the
-// segment for a second per rank. They drop it when they hear it from the first gateway, and
-// otherwise forward it themselves. The queue is bounded, and digests find what nobody forwarded.
+// The gateways of a cell are ranked for each origin (Peers::rank), and the first one forwards at
+// once. The others wait one second per rank, and forward the segment only if no gateway has done so
+// by then. Their queue is bounded; AntiEntropy finds segments that no gateway forwarded.
 //
-// A gateway that was suspended finds a queue of segments that others have forwarded. So it waits
-// like the second gateway for as long as it was away.
+// After its process was suspended, a gateway receives old segments that others have probably
+// forwarded. It therefore ranks itself second at best, for as long as the suspension lasted.
 class Forwarder {
  public:
   explicit Forwarder(Context& context) : c_(context) {}
@@ -56,8 +56,8 @@ class Forwarder {
     Lane lane = Lane::live;
   };
 
-  // Returns where to forward segments that arrived in `cell`. Each pair holds a target cell and the
-  // cell whose gateways share this forwarding.
+  // Returns where to forward segments that arrived in `cell`. Each pair holds the target cell, and
+  // the cell whose gateways are ranked to decide which of them forwards.
   std::vector<std::pair<CellIndex, CellIndex>> goals(const LogId& log, CellIndex cell) const;
   void forward(const std::vector<Waiting>& segments);
   void send_to_table_keepers(const std::vector<SegmentRecord>& segments, Lane lane);

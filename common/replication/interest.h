@@ -11,8 +11,8 @@
 
 namespace dunlin::replication {
 
-// The logs of the nodes with this name, in any cell: all tracks or one. Track 0 always belongs to
-// them, because the other tracks need it.
+// Selects logs for an agent to replicate: one track or all tracks of the nodes named `node`, in any
+// cell. Track 0 is always included, because it holds the node's key and stream definitions.
 struct Followed {
   std::string node;
   std::optional<Track> track = {};
@@ -21,7 +21,7 @@ struct Followed {
   bool covers(Track other) const { return !track || other == kControlTrack || other == *track; }
 };
 
-// In a Follow, this name stands for all nodes whose tables track the agent wants.
+// The wildcard node name with which an agent subscribes to the table changes of all nodes.
 inline constexpr std::string_view kEveryNode = "*";
 inline bool is_for_tables(const Followed& each) {
   return each.node == kEveryNode && each.track == kTablesTrack;
@@ -40,7 +40,8 @@ struct Interest {
   std::vector<Followed> follows = {};  // at most kFollowsMax, with one for the tables
   bool tables = false;                 // also the tables tracks of all nodes
 
-  // Returns whether the agent is a keeper. An agent that keeps only tables is not one.
+  // Returns whether the agent is a keeper, which means that it replicates logs of other nodes.
+  // Replicating only the shared tables does not count.
   bool any() const { return scope != Scope::own || !follows.empty(); }
   bool keeps_cell() const { return scope != Scope::own; }
   // Returns whether the agent may keep logs of nodes in other cells.

@@ -24,8 +24,8 @@ using CellIndex = std::uint32_t;
 inline constexpr CellIndex kEveryCell = 0xffffffff;
 
 enum class TopicClass : std::uint8_t { hello, gate, authority, gossip, live, bulk, inbox };
-// Returns the topic for a node's Hello. Gateways and keepers use `gate`, which all nodes hear.
-// Other agents use `hello`, which gateways and keepers hear.
+// Returns the topic for a node's Hello. Nodes that store other nodes' logs publish on `gate`, to
+// which every node subscribes. Ordinary agents publish on `hello`, to which they do not subscribe.
 inline TopicClass presence_topic(bool keeps_others) {
   return keeps_others ? TopicClass::gate : TopicClass::hello;
 }
@@ -44,8 +44,8 @@ struct Append {
   Ticket ticket = 0;
   Instant since = {};  // when the caller handed it over; 0: now
 };
-// A change of the tables (common/doc/tables.md). It is valid only in `log`, this node's present log
-// for tables, because it holds counter totals for that log.
+// A change of the shared tables (common/doc/tables.md). The change contains running totals of
+// counter columns that were computed for `log`, so it must be appended to exactly that log.
 struct Change {
   LogId log;
   UnknownOp op;
@@ -80,8 +80,8 @@ struct StorageUsed {
   std::uint64_t written = 0;           // to disks, by this process
   std::map<LogId, std::uint64_t> own;  // size of each own data log, also of former epochs
 
-  // Returns how many bytes can be stored while `left` bytes of the file system stay free. Deleted
-  // entries leave unused space in the file, which counts.
+  // Returns how many more bytes the database can store while `left` bytes of the file system stay
+  // free. Includes the unused space inside the database file.
   std::uint64_t room(std::uint64_t left) const {
     return spare + (disk_free > left ? disk_free - left : 0);
   }
@@ -109,11 +109,12 @@ using Input =
 
 // ---- outputs ----
 
-// Asks storage to make these changes durable and to answer with WriteFinished. Changes that concern
-// one node are in one transaction. After an error nothing counts as stored, although it may be.
-// Live writes go before waiting bulk ones. Within a lane the order stays. Answers for the same node
-// come in the order of the commits. Waiting writes may share a commit, unless
-// Changes::stands_alone().
+// Asks storage to commit these changes and to answer with WriteFinished. The changes to one node's
+// logs are atomic, and their answers arrive in commit order. After an error the replica assumes
+// that nothing was stored, although the commit may have succeeded.
+//
+// Writes of the live lane overtake queued writes of the bulk lane; each lane keeps its own order.
+// Queued writes may share a commit, unless Changes::stands_alone() is true.
 struct Write : Changes {
   Token token = 0;
   Lane lane = Lane::live;

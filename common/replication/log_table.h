@@ -32,7 +32,7 @@ class HeadTimes {
   std::vector<Mark> marks_;  // ascending in both fields
 };
 
-// A claimed head is believed for this long.
+// How long this node believes a peer's report of a log's newest entry without receiving that entry.
 inline constexpr Duration kClaimLifetime = std::chrono::minutes(15);
 
 // The state of one log in a replica.
@@ -48,11 +48,11 @@ class LogRecord {
   }
   // Returns the entries on their way to storage.
   const IntervalSet& writing() const;
-  // Returns the entries to fetch: those that are not here, not on their way, not lost and not
-  // released.
+  // Returns the entries to fetch: all known entries except those that are stored, being written,
+  // declared lost or deleted by retention.
   IntervalSet wanted() const;
-  // Returns the first entry that retention has left on another node; 0: unknown. Missing entries
-  // before it may be gone everywhere.
+  // Returns the sequence number before which a gateway has deleted this log's entries, or 0 if
+  // unknown. Missing entries before that number may no longer exist on any node.
   Seq let_go_before() const { return pending_ ? pending_->let_go_before : 0; }
   // Notes that a gateway has deleted the entries before `before`.
   void say_let_go(Seq before);
@@ -67,7 +67,8 @@ class LogRecord {
   void settle(Instant now);
 
  private:
-  // Only logs with missing entries have this. Most logs have none.
+  // Tracks entries that are missing or being written. Allocated on demand, because most logs are
+  // complete.
   struct Pending {
     Seq claimed = 0;  // the claimed head, if it is beyond the proven one
     Instant claimed_at{};
@@ -102,9 +103,9 @@ struct LogTable {
 
   LogRecord& log(const LogId& id);  // for changes; creates the log if it is unknown
   const LogRecord* find(const LogId& id) const;
-  // Returns `too_large` if there is no room for the new ones among these logs of one node. A device
-  // that loses its database begins new logs at every start. So a node with many logs may use only
-  // half of the table.
+  // Checks that the table has room for the `named` logs of one node; returns `too_large` if not. A
+  // node with many logs may add more only while the table is at most half full. Otherwise a device
+  // that loses its database at every start would fill the table with new logs.
   Result<void> check_room(Instant now, const std::set<LogId>& named, std::size_t logs_max);
   // Returns the half-open range of a node's logs.
   std::pair<std::map<LogId, LogRecord>::iterator, std::map<LogId, LogRecord>::iterator> of(

@@ -7,11 +7,12 @@
 
 namespace dunlin::replication {
 
-// Adds a range to the lost ranges of a log. These stay sorted and never touch or overlap. If the
-// range contains former ones, their readings do not count twice.
+// Inserts a range into the sorted list `lost`, and merges ranges that touch or overlap.
+// `range.readings` must already include the readings of any listed range that `range` contains.
 void add_lost(std::vector<LostRange>& lost, LostRange range);
-// Merges neighbouring ranges, oldest first, until at most `max` are left. Prefers pairs with no
-// held entries between them: the entries in such a gap were acked, so gateways have them.
+// Merges neighbouring ranges, oldest first, until at most `max` are left. A merge also declares the
+// entries between the two ranges lost. So it prefers pairs where none of these entries is `held`:
+// this node deleted them after an Ack, and they are safe on the gateways.
 void bound_lost(std::vector<LostRange>& lost, const IntervalSet& held, std::size_t max);
 
 }  // namespace dunlin::replication

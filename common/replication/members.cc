@@ -112,7 +112,8 @@ Result<void> Members::check(const LogId& log, Seq last) {
     return {};
   const auto revoked = revoked_.find(log.node);
   if (revoked == revoked_.end()) return check(log.node);
-  // The authority has confirmed entries up to this end, so no certificate is needed.
+  // The revocation names the last valid entry of each log. Entries up to that one are accepted
+  // without the node's certificate.
   const Revoke::End* end = revoked->second.revoke.end_of(log);
   if (end == nullptr || last > end->last)
     return refusal(Errc::revoked, log.node, " was revoked before these entries");

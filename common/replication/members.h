@@ -32,8 +32,8 @@ class Members {
   // if the certificate says something else than the Hello. Returns true if the certificate is newer
   // than the known one and should be stored.
   Result<bool> admit(const Hello& hello);
-  // Examines a certificate that another peer has shown, which costs a signature check. Returns its
-  // node if it was unknown before.
+  // Verifies a third node's certificate that a peer has passed on, which costs a signature check.
+  // Returns the id of the certified node if that node was unknown before.
   Result<std::optional<NodeId>> introduce(const Bytes& certificate);
   // Return whether an agent may have the logs of other nodes in its cell, or in the fleet.
   bool may_keep_cell(const NodeId& node) const;
@@ -60,13 +60,14 @@ class Members {
     return admission_ == nullptr || shown_.contains(node) || revoked_.contains(node) ||
            node == admission_->authority();
   }
-  // Returns where the log of a revoked node ends: at 0 if no entry counts. Returns nothing for
-  // other nodes.
+  // Returns the last valid entry of a revoked node's log; `last` is 0 if no entry is valid. Returns
+  // nothing if the node is not revoked.
   std::optional<Revoke::End> end_of(const LogId& log) const;
   // Checks whether the fleet accepts a log's entries up to `last`, regardless of their sender.
   Result<void> check(const LogId& log, Seq last);
-  // Checks a decoded segment of a revoked node. The node's signature proves nothing any more. So
-  // the segment must end where the authority said, or a verified successor must include its hash.
+  // Checks a segment whose origin may be revoked, in which case its signature is not trusted. Such
+  // a segment must end with the hash that the revocation names, or be `vouched`: the next segment
+  // of the log is verified and continues its hash chain.
   Result<void> check(const SegmentInfo& info, bool vouched) const;
 
  private:

@@ -70,9 +70,9 @@ struct Hello {
   bool operator==(const Hello&) const = default;
 };
 
-// Says which entries the sender has or had: of each log, [1..head] without `missing`. The hash of
-// the head tells two branches apart. A gateway's Vector tells an origin what arrived. An origin's
-// Vector says how far its logs go, and asks the gateway for its Vector.
+// A version vector: for each log, the sender has received entries [1..head] except `missing`. The
+// head's hash reveals a fork. A gateway sends a Vector to tell an agent which entries arrived. An
+// agent sends one to announce its newest entries and to ask for the gateway's Vector.
 struct Vector {
   static constexpr std::uint64_t kCode = 3;
   struct Item {
@@ -102,9 +102,9 @@ struct Vector {
   bool operator==(const Vector&) const = default;
 };
 
-// Compares the logs of a cell, or of the backbone, between their replicas. A Digest to all has the
-// two roots of a DigestTrie. Later messages also have hashes of the children of some places, and
-// the logs of places with few of them.
+// Lets two replicas find the logs in which they differ. The first Digest is a broadcast with only
+// the root hashes of the sender's DigestTrie. Replies descend into the differing subtrees: they
+// carry the child hashes of a large subtree, or list the logs of a small one.
 struct Digest {
   static constexpr std::uint64_t kCode = 2;
   struct Place {
@@ -129,8 +129,9 @@ struct Digest {
   bool operator==(const Digest&) const = default;
 };
 
-// Asks for entries, at most `credit` bytes of segments, newest first within each log. A Fetch with
-// wants replaces the requester's former one. A Fetch without wants adds credit to `request`.
+// Requests the entries in `wants`, newest first within each log, and replaces the sender's previous
+// request. The peer may send up to `credit` bytes of segments. If `wants` is empty, the message
+// only adds `credit` to the running request.
 struct Fetch {
   static constexpr std::uint64_t kCode = 4;
   struct Want {
@@ -182,8 +183,8 @@ struct TimeReply {
   bool operator==(const TimeReply&) const = default;
 };
 
-// Names the nodes that an agent follows, and replaces its previous Follow. A gateway answers with
-// its logs of these nodes, in a Digest with one leaf.
+// Subscribes an agent to the logs of the named nodes, and replaces its previous subscription. The
+// gateway answers with a Digest that lists the matching logs.
 struct Follow {
   static constexpr std::uint64_t kCode = 9;
   std::vector<Followed> follows;

@@ -17,15 +17,16 @@ using std::chrono::seconds;
 // Upper bounds for the canonical size of an entry, which grows while rows arrive.
 constexpr std::size_t kSamplesOverhead = 32;  // per stream in an entry, without its rows
 
-// Under load, writes are this far apart, unless a segment's worth of entries waits. So they share
-// signatures and commits. An idle node writes at once.
+// The minimum time between writes, so that under load many entries share a signature and a commit.
+// A write starts earlier when kWriteBytes of entries are waiting.
 constexpr Duration kWriteSpacing = milliseconds(2);
 constexpr std::size_t kWriteBytes = 64 * 1024;
 // A write that is later than flush_interval by more than this is reported.
 constexpr Duration kLate = seconds(1);
 constexpr Duration kRetryFirst = seconds(1);
 constexpr Duration kRetryMax = seconds(30);
-// Once this node has this many own logs, it stops sealing logs that only gateways know.
+// Sealing a log that only gateways still store adds it to this node's own logs. The node seals no
+// more such logs once it has this many own logs.
 constexpr std::ptrdiff_t kLogsNamedMax = 192;
 
 }  // namespace
@@ -33,7 +34,7 @@ constexpr std::ptrdiff_t kLogsNamedMax = 192;
 Track track_of(std::string_view name) {
   if (name == "samples") return kSamplesTrack;
   const Hash hash = sha256(as_bytes(name));
-  // The formats reserve the numbers below 16.
+  // Track numbers below 16 are reserved for built-in tracks.
   return Track{16 + (std::uint64_t{hash[0]} << 24 | std::uint64_t{hash[1]} << 16 |
                      std::uint64_t{hash[2]} << 8 | hash[3])};
 }
@@ -103,7 +104,8 @@ Samples& Origin::pending_samples(OwnTrack& track, std::uint64_t stream, std::siz
 Result<void> Origin::append(const Moment& now, const Append& append) {
   Result<void> taken = take(now, append);
   if (!taken.ok() && taken.error().code != Errc::backpressure) {
-    // The readings are refused for good, so nobody waits until they are durable.
+    // The refused readings will never be written. Mark their ticket as done, so that a flush does
+    // not wait for them.
     last_ticket_ = std::max(last_ticket_, append.ticket);
     report_durable();
     c_.inputs.refused(append.rows.size());
@@ -230,7 +232,7 @@ void Origin::cut_entry(const Moment& now, OwnTrack& track, std::vector<Op> ops) 
 
 // ---- from entries to durable segments ----
 
-// Encodes and signs all cut entries. An error changes nothing.
+// Encodes the finished but unwritten entries as signed segments. An error changes nothing.
 Result<Origin::OwnWrite> Origin::build_write() {
   OwnWrite write;
   const auto build = [&](const OwnTrack& track, Seq needs) -> Result<void> {
@@ -244,7 +246,8 @@ Result<Origin::OwnWrite> Origin::build_write() {
     return {};
   };
   DUNLIN_TRY(build(control_, 0));
-  // A change of the tables needs only the key in the first entry of track 0.
+  // Each segment states how many entries of track 0 a receiver needs first. Readings need all of
+  // them; table changes need only entry 1, which holds the public key.
   for (const OwnTrack& track : tracks_)
     DUNLIN_TRY(build(track, track.policy.track == kTablesTrack ? 1 : control_.next_seq - 1));
   return write;
@@ -295,9 +298,9 @@ void Origin::start_write(const Moment& now) {
   emit(*write_);
 }
 
-// Makes room for a write that found the disk full, by committing deletions first. The failed
-// write's track-0 segments join this commit, because the new Lost entry must follow them. Its
-// rollbacks do not, because they must commit together with the moved entries.
+// Commits deletions to make room after a write failed on a full disk. The deletions may add a Lost
+// entry to track 0, so this commit takes over the failed write's earlier track-0 segments.
+// Rollbacks stay in the failed write, which holds the new copies of the entries that they remove.
 void Origin::start_relief() {
   const auto is_control = [&](const SegmentRecord& s) { return s.info.log == control_.log; };
   OwnWrite relief;
@@ -436,8 +439,9 @@ void Origin::begin_epoch(const Moment& now) {
   start_write(now);
 }
 
-// Begins a new epoch. Entries that were cut and not written get new numbers there, because nobody
-// has seen them. Streams keep their ids, so entries that move here keep their meaning.
+// Begins a new epoch, in which every track starts a new log. Unwritten entries move to the new
+// logs; renumbering them is safe because no peer has seen them. Streams keep their ids, so moved
+// entries still refer to the right streams.
 void Origin::switch_epoch(const Moment& now) {
   epoch_wanted_ = false;
   c_.epoch = Epoch{c_.random.next()};
@@ -470,8 +474,8 @@ void Origin::switch_epoch(const Moment& now) {
   uplink_.confirm(now);
 }
 
-// Appends operations of an entry to the new epoch. Leaves out Open and Define, because the new
-// epoch has its own.
+// Appends the operations of an old entry as a new entry of the present epoch. Omits Open and Define
+// operations, because switch_epoch() has already written those.
 void Origin::cut_again(const Moment& now, OwnTrack& track, std::vector<Op> ops) {
   std::erase_if(ops, [](const Op& op) {
     return std::holds_alternative<Open>(op) || std::holds_alternative<Define>(op);
@@ -495,14 +499,16 @@ Result<void> Origin::move(const Moment& now, const StoredSegment& segment, Seq l
   // From here on nothing fails.
   OwnTrack& track = header.log.track == kControlTrack ? control_ : owner_of(header.log);
   for (Entry& entry : entries) {
-    // The end of a restatement names entries by their numbers, so it is void in another log.
+    // Skip entries that stay in the old log. Also skip the end marker of a table snapshot (a
+    // restatement), because it refers to sequence numbers of the old log.
     if (entry.seq <= last || restatement_of(entry)) continue;
     for (Op& op : entry.ops) {
       const auto* change = std::get_if<UnknownOp>(&op);
       if (change != nullptr && change->code == kChangeCode)
         op = moved_op(header.log.epoch, *change);
     }
-    // The new epoch declares losses and Seals itself, once all entries have moved.
+    // Do not copy Lost and Seal operations. end_logs() writes new ones after the entries have
+    // moved.
     std::erase_if(entry.ops, [](const Op& op) {
       return std::holds_alternative<Lost>(op) || std::holds_alternative<Seal>(op);
     });
@@ -530,7 +536,8 @@ void Origin::roll_back(const Moment& now, const LogId& log, Seq last, const Hash
   start_write(now);
 }
 
-// Also repeats each log's Lost declaration, because the track 0 that held it may be gone.
+// Writes a Seal for each log, and declares the log's lost entries again. The earlier declaration
+// was in track 0 of a former epoch, which may no longer exist.
 void Origin::end_logs(const Moment& now, const std::vector<Vector::Item>& logs) {
   std::vector<Op> ops;
   for (const Vector::Item& item : logs) {

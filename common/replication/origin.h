@@ -18,9 +18,9 @@ struct BootTime {
   bool anchored = false;  // a TimeAnchor
 };
 
-// This node's own logs. Readings become entries, entries become signed segments, and durable
-// segments go to the Uplink. An entry gets its sequence number and hash when it is cut. Nobody else
-// sees it before it is durable, so a crash may use the number again.
+// Writes this node's own logs. Buffered readings are "cut" into an entry, which gets a sequence
+// number and a hash. Entries become signed segments, and durable segments go to the Uplink. No peer
+// sees an entry before it is durable, so the number of an entry lost in a crash can be reused.
 class Origin {
  public:
   Origin(Context& context, Uplink& uplink, OriginOptions options);
@@ -31,12 +31,12 @@ class Origin {
 
   Result<void> append(const Moment& now, const Append& append);
   void flush(const Moment& now);
-  // Makes an entry of a change of the tables at once. Changed follows when it is durable, or when a
-  // new epoch has dropped it; until then, another change returns `backpressure`. Errors change
-  // nothing.
+  // Appends a table change as an entry and starts writing it. The replica outputs Changed when the
+  // entry is durable, or was dropped because a new epoch began. Until then, further calls return
+  // `backpressure`. An error changes nothing.
   Result<void> change(const Moment& now, const Change& change);
 
-  // Returns false if another part of the replica requested the write.
+  // Handles the result of a storage write. Returns false if this object did not request the write.
   bool on_write_finished(const Moment& now, const WriteFinished& finished);
   bool on_oldest_listed(const Moment& now, const OldestListed& listed);
   void on_storage_used(StorageUsed used);
@@ -45,10 +45,11 @@ class Origin {
   // Notes that the set of acked entries changed, which may allow more deletions.
   void on_acks_changed(const Moment& now);
 
-  // Starts a new epoch with the next write. Entries that were cut but not written move into it.
+  // Starts a new epoch with the next write. Unwritten entries move into the new epoch's logs.
   void begin_epoch(const Moment& now);
-  // Returns whether the newest segment of a log of a former epoch may move now. Earlier changes
-  // must be durable first. Until end_move(), no entries of the log are deleted to make room.
+  // Prepares to move entries from a diverged log into the present epoch. Returns false while
+  // earlier changes are not yet durable. Until end_move(), no entries of `log` are deleted to make
+  // room.
   bool begin_move(const LogId& log);
   // Appends the segment's entries beyond `last` to the present epoch and removes them from their
   // log. An error changes nothing.
@@ -115,10 +116,10 @@ class Origin {
   void on_write_failed(const Moment& now, const Error& error);
   void became_durable(const OwnWrite& write, const std::vector<WriteOutcome>& outcomes);
   void report_durable();
-  // A question to storage for segments that could be deleted.
+  // A pending request for storage to list segments that could be deleted.
   struct Listing {
-    // acked: only entries that enough gateways have. any: all entries that the track's policy
-    // allows to delete. stretch: a part of a log that drop_alternate has chosen.
+    // Selects the entries to delete. `acked`: only entries that enough gateways store. `any`: all
+    // that the track's overflow policy allows. `stretch`: the range that thin() has chosen.
     enum class Kind { acked, any, stretch };
     LogId log;
     std::uint64_t bytes = 0;  // to delete
@@ -161,8 +162,8 @@ class Origin {
   Instant retry_at_{};
   Duration retry_after_{};
   bool epoch_wanted_ = false;
-  // Whether this database may be a restored or copied one. A gateway cannot learn this from its
-  // peers, so its first table change after a start begins a new epoch.
+  // True on a gateway that started with an existing database, which might be a restored backup.
+  // Appending to the old logs could fork them, so the first table change begins a new epoch.
   bool perhaps_copied_ = false;
   std::optional<Epoch> fresh_epoch_;  // for the next write
   std::vector<Rollback> rollbacks_;

@@ -39,15 +39,15 @@ void Origin::on_storage_used(StorageUsed used) {
   look_after_room();
 }
 
-// Returns how much must be deleted so that the log can grow within its own file. Deleting entries
-// does not return space to the file system.
+// Returns how many bytes of entries to delete so that new entries fit while `left_free` bytes of
+// the disk stay free. Deleting does not shrink the database file, but new entries reuse the space.
 std::uint64_t Origin::room_lacking(std::uint64_t left_free) const {
   if (disk_full_ && !relief_) return kRoomWanted;
   const std::uint64_t room = used_.room(left_free);
   return options_.disk_free_min > 0 && room < kRoomWanted ? 2 * kRoomWanted - room : 0;
 }
 
-// Returns how much must be deleted, from whichever track.
+// Returns how many bytes to delete so that the database as a whole stays within its disk limits.
 std::uint64_t Origin::excess() const {
   const std::uint64_t bound = options_.storage_bytes_max;
   const std::uint64_t above =
@@ -126,8 +126,9 @@ void Origin::make_room(OwnTrack& track, std::uint64_t bytes, Listing::Kind kind)
   for (const auto& [log, held] : used_.own) {
     if (held == 0 || &owner_of(log) != &track || stuck_.contains(log) || log == moving_log_)
       continue;
-    // During a repair, delete nothing of the present epoch unless the disk is full. The newest
-    // entries move first, so they would be deleted before older ones.
+    // While a repair moves entries into the present epoch, delete from that epoch only if the disk
+    // is full. The repair moves the newest entries first, so deleting from the front of the new log
+    // would drop the newest readings.
     if (moving_log_ && log.epoch == c_.epoch && !disk_full_) continue;
     const std::optional<Seq> acked = first_acked(log);
     if (!acked && kind == Listing::Kind::acked) continue;
@@ -186,8 +187,9 @@ bool Origin::let_go(const OldSegment& old) {
   return true;
 }
 
-// Chooses the next stretch that drop_alternate deletes. Each round goes through the older half of
-// the log and keeps every other stretch. Stretches are long, so that few lost ranges describe them.
+// Chooses the next range of entries that the overflow policy drop_alternate deletes. Successive
+// calls go through the older half of the log, and alternately keep and delete a range. The ranges
+// are long, so that the list of lost ranges stays short.
 void Origin::thin(OwnTrack& track, const LogId& log, std::uint64_t bytes) {
   IntervalSet held = c_.table.log(log).state.held();
   held.erase(leaving_[log]);
@@ -202,7 +204,7 @@ void Origin::thin(OwnTrack& track, const LogId& log, std::uint64_t bytes) {
     if (from <= interval.last) break;
     before -= interval.size();
   }
-  // Storage rounds up to whole segments, so ask for only three quarters of a stretch.
+  // Ask for only three quarters of the range's bytes, because storage rounds up to whole segments.
   bytes = std::max(bytes, used_.own[log] / kStretches * 3 / 4);
   list(track, {log, bytes, Listing::Kind::stretch}, from);
 }
@@ -259,7 +261,8 @@ void Origin::declare_lost(const Moment& now, const LogId& log,
     const Interval interval = old.release.interval;
     entries += interval.size();
     readings += old.readings;
-    // The range may include earlier lost ranges, because storage may have merged segments.
+    // This segment may span ranges that were declared lost before, because storage merges segments.
+    // add_lost() does not count their readings twice.
     add_lost(lost,
              {interval.first, interval.last, old.release.before, old.release.after, old.readings});
   }

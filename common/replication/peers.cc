@@ -9,7 +9,8 @@ namespace dunlin::replication {
 
 namespace {
 
-// The gateway with the greatest weight comes first for an origin.
+// Returns the weight for rendezvous hashing: the gateway with the greatest weight ranks first among
+// the gateways that serve `origin`.
 Hash weight(const NodeId& gateway, const NodeId& origin) {
   Bytes both(gateway.bytes.begin(), gateway.bytes.end());
   both.insert(both.end(), origin.bytes.begin(), origin.bytes.end());
@@ -218,7 +219,8 @@ bool Peers::subscribe(Instant now, const NodeId& agent, CellIndex cell,
   return its.answers.take(now, PeerRecord::Subscription::kAnswerSeconds);
 }
 
-// Keeps the count of answers, so that an agent which comes back is not answered more often.
+// Ends an agent's subscription but keeps its rate limit for Follow messages, so that the agent
+// cannot reset the limit by reconnecting.
 void Peers::unsubscribe(const NodeId& agent, PeerRecord& peer) {
   if (!peer.subscription) return;
   for (const Followed& each : std::exchange(peer.subscription->follows, {})) {

@@ -30,7 +30,8 @@ struct PeerRecord {
   Nonce nonce{};
   std::uint64_t counter = 0;
   Bytes public_key = {};  // of a gateway, to verify its Acks and the time that it tells
-  // Also true for the sender of a Digest whose Hello was lost: only keepers of a cell send Digests.
+  // `keeper` normally comes from the peer's Hello. A Digest from an agent sets it too, because only
+  // agents that replicate their cell send Digests.
   bool keeper = false;  // an agent that keeps logs of other nodes
   bool keeps_cell = false, keeps_fleet = false;
 
@@ -66,8 +67,8 @@ struct PeerRecord {
   std::optional<Subscription> subscription = {};
 };
 
-// Every node that this one has heard: presence, cells and subscriptions. All parts of the replica
-// ask this table whether a peer is up. Its certificate is in Members, which outlives the peer.
+// The table of all nodes that this node has heard from: whether they are up, their cells and their
+// subscriptions. Certificates are in Members instead, because this table may forget a peer.
 class Peers {
  public:
   Peers(const NodeId& self, std::vector<std::string> cells, const Members& members);
@@ -86,7 +87,7 @@ class Peers {
   // Copies a Hello into the peer's record. Does not change whether the peer is up.
   void update(PeerRecord& peer, const Hello& hello);
   void set_up(const NodeId& node);  // a peer of the table
-  // Also ends the peer's subscription. Returns true if the peer was a gateway that was up.
+  // Marks a peer as down and ends its subscription. Returns true if it was a gateway and was up.
   bool set_down(const NodeId& node);
 
   bool is_gateway(const NodeId& node) const;  // up or not
@@ -106,8 +107,8 @@ class Peers {
   void place(const NodeId& node, CellIndex cell);
   bool in_cell(const NodeId& node, CellIndex cell) const;
   std::vector<NodeId> nodes_in(CellIndex cell) const;
-  // Returns the cell in which the node reads its inbox: the backbone if it is there. Returns our
-  // first cell for an unknown node.
+  // Returns the cell through which to send a direct message to the node. Prefers the backbone if
+  // the node has joined it. Returns our first cell for an unknown node.
   CellIndex inbox_cell(const NodeId& node) const;
   // Returns the name of the node's first cell other than the backbone, or an empty string.
   std::string_view home(const NodeId& node) const;
@@ -156,7 +157,8 @@ class Peers {
   std::set<NodeId> gateways_;
   std::set<NodeId> backbone_agents_;
   std::map<std::string, std::set<NodeId>> followers_;  // by the name of the followed node
-  // Shared by the records of peers with equal values.
+  // The protocol version and capabilities from the latest Hello. Peers that announce the same
+  // values share this object to save memory.
   std::shared_ptr<const NodeStatus::Protocol> speaks_;
 };
 

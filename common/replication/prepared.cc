@@ -11,8 +11,8 @@ namespace dunlin::replication {
 
 namespace {
 
-// Signature checks per message. A pushed message has few segments. In a message with many segments,
-// one signature covers several of them.
+// The most signatures to check in advance for one message. Few suffice: pushed messages have few
+// segments, and in longer messages one signature covers several segments through the hash chain.
 constexpr std::size_t kChecksMax = 16;
 
 }  // namespace

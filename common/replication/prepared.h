@@ -28,8 +28,8 @@ class Prepared {
   };
 
   Prepared() = default;  // without any result
-  // Works on an encoded envelope, as far as a replica would decode it. Skips track 0, because its
-  // entries would have to stay in memory. `key` is the sender's key.
+  // Decodes the segments in `envelope` up to the limit kDecodedMax, and checks signatures with the
+  // sender's `key`. Skips segments of track 0, whose decoded entries would have to stay in memory.
   Prepared(ByteView envelope, const NodeId& sender, Bytes key, Verifier& verifier);
 
   // Returns the result for a segment with exactly these bytes, or null.

@@ -12,8 +12,8 @@ namespace {
 
 constexpr std::size_t kQuarantineLimitsMax = 1024;
 
-// Returns an upper bound for the memory that a segment takes until it is durable. Decoded
-// operations are larger than their bytes, and their contents up to 16 times as large.
+// Returns an upper bound for the memory that a segment takes until it is durable. A track-0 segment
+// also keeps its decoded entries, whose contents take up to 16 times their encoded size.
 std::size_t memory_of(const DecodedSegment& segment, std::size_t bytes) {
   const std::size_t sum = bytes + segment.info.streams.size() * sizeof(segment.info.streams[0]);
   if (segment.info.log.track != kControlTrack) return sum;
@@ -95,8 +95,8 @@ void Receiver::on_import(const Moment& now, const Import& brought) {
   c_.outputs.push_back(Imported{taken.ok() ? Result<bool>(false) : taken.error()});
 }
 
-// Adds a segment to `batch`. Ignores a duplicate, and returns an error for a refused segment. A
-// segment that needs more of its track 0 waits in the Fetcher.
+// Adds a segment to `batch`. Ignores a duplicate, and returns an error for a refused segment. If
+// the segment depends on missing entries of its origin's track 0, the Fetcher buffers it.
 Result<void> Receiver::take(const Moment& now, const std::shared_ptr<const Bytes>& bytes,
                             std::uint64_t request, const Prepared& prepared, Batch& batch) {
   DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(*bytes));
@@ -109,8 +109,8 @@ Result<void> Receiver::take(const Moment& now, const std::shared_ptr<const Bytes
     fetcher_.wait_for_control(now, {id.node, batch.from, batch.cell, request, bytes});
     return {};
   };
-  // A peer that keeps logs of others may know the certificate of a node that we do not know. It
-  // sends that certificate with the beginning of track 0.
+  // If a peer relays a segment of an unknown node, buffer the segment instead of refusing it. We
+  // then fetch the node's track 0, and the peer sends the node's certificate along.
   const PeerRecord* const from = c_.peers.find(batch.from);
   const bool brings_others = from != nullptr && from->up && c_.peers.keeps_others(batch.from);
   const bool own = id.node == c_.self();
@@ -174,11 +174,13 @@ void Receiver::accept(const Moment& now, DecodedSegment decoded, const std::set<
   if (!has_key(id.node)) {
     const auto& open = std::get<Open>(decoded.entries.front().ops.front());
     c_.table.nodes[id.node].public_key = open.public_key;
-    // If another peer introduced the node, its own Hello may never come here.
+    // Store the node's certificate now. If a peer relayed it, we may never receive the node's
+    // Hello, which normally brings the certificate.
     if (const Bytes* certificate = c_.members.certificate_of(id.node))
       batch.members.push_back({id.node, open.public_key, open.name, *certificate});
   }
-  // The table counts new logs now and not after the commit, because more may arrive before that.
+  // Add new logs to the table before the commit, so that they already count against `logs_max` when
+  // the next segment arrives.
   for (const LogId& other : named) (void)c_.table.log(other);
   LogRecord& log = c_.table.log(id);
   const Seq proven = std::max(log.state.head(), log.writing().last().value_or(0));
@@ -276,8 +278,8 @@ void Receiver::retry_waiting(const Moment& now, const NodeId& origin) {
 
 // ---- checks ----
 
-// Returns whether a verified successor, stored or on its way to the disk, includes the hash of this
-// segment. Then the signature needs no check.
+// Returns whether the next segment of the log is already verified and continues this segment's hash
+// chain. That proves this segment too, so its signature needs no check.
 bool Receiver::vouched_for(const SegmentInfo& info) const {
   const LogRecord* known = c_.table.find(info.log);
   const Hash* successor = known == nullptr ? nullptr : known->state.hash_before(info.last + 1);
@@ -448,8 +450,8 @@ void Receiver::admit(const Moment& now, const SegmentRecord& segment) {
 
 // ---- answers to origins ----
 
-// Tells an origin of a commit and schedules its Ack. An origin that is not in reach asks when it
-// returns.
+// Tells an origin that its segments are stored, and schedules the signed Ack. Skips an origin that
+// is offline, because the origin asks for an Ack when it reconnects.
 void Receiver::acknowledge(const Moment& now, const NodeId& from, const NodeId& origin,
                            const Committed& durable) {
   const PeerRecord* const peer = c_.peers.find(origin);

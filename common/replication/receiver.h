@@ -37,7 +37,7 @@ class Receiver {
   void reconsider(const Moment& now, const std::vector<Quarantined>& refused);
   // Verifies and stores a segment from a file, like one from a peer.
   void on_import(const Moment& now, const Import& brought);
-  // Returns false if another part of the replica requested the write.
+  // Handles the result of a storage write. Returns false if this object did not request the write.
   bool on_write_finished(const Moment& now, const WriteFinished& finished);
 
   // Sends an origin a Vector of its logs here: of all, or only of the `changed` ones.
@@ -48,7 +48,7 @@ class Receiver {
   void sign_acks(const Moment& now);
 
  private:
-  // What one Write stores.
+  // Received segments and related records that go to storage in one Write.
   struct Batch {
     Lane lane = Lane::live;
     CellIndex cell = 0;         // in which the segments came

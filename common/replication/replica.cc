@@ -40,7 +40,7 @@ Replica::Replica(ReplicaOptions options, Nonce nonce, Signer& signer, Verifier& 
 Result<void> Replica::start(const Moment& now, ReplicaStart start) {
   context_.epoch = start.epoch;
   context_.table.nodes = std::move(start.nodes);
-  // A time in the future came from a wrong clock, of this start or of a former one.
+  // Discard last-seen times that lie in the future: the clock is wrong now, or was wrong then.
   for (auto& [node, record] : context_.table.nodes)
     if (record.last_seen > now.utc) record.last_seen = 0;
   if (options_.role == Role::gateway)
@@ -93,7 +93,8 @@ Result<void> Replica::on_input(const Moment& now, const Input& input) {
     DUNLIN_CHECK(origin_.on_write_finished(now, *write) ||
                  receiver_.on_write_finished(now, *write));
   } else if (const auto* read = std::get_if<ReadFinished>(&input)) {
-    // The result is dropped if the part that requested the read no longer waits for it.
+    // Offer the result to each component in turn. If none still waits for this read, drop the
+    // result.
     (void)(uplink_.on_read_finished(now, *read) || branch_repair_.on_read_finished(now, *read) ||
            authority_relay_.on_read_finished(*read) || responder_.on_read_finished(now, *read));
   } else if (const auto* listed = std::get_if<OldestListed>(&input)) {
@@ -120,16 +121,19 @@ std::optional<Output> Replica::poll() {
   return output;
 }
 
-// Passes on what the parts found in this step. Each block uses the results of the blocks before it.
+// Passes results between the replica's components after each input. The order matters: each block
+// below uses the results of the blocks before it.
 void Replica::after_step(const Moment& now) {
-  // Expel revoked nodes first, so that `news` reflects the removal of their Acks.
+  // Expel revoked nodes first. That discards their Acks, and take_news() below must report the
+  // change.
   for (const NodeId& node : context_.members.take_revoked()) expel(now, node);
 
   const Uplink::News news = uplink_.take_news();
   if (news.acks) origin_.on_acks_changed(now);
   if (!news.written.empty()) forwarder_.written(news.written);
 
-  // A log with another branch must not be sealed before its repair. So begin the repairs first.
+  // Start repairing diverged logs before writing due Seals, because a diverged log must not be
+  // sealed until it is repaired.
   for (const Uplink::Stray& stray : news.strays) {
     seal_schedule_.forget(stray.item.log);
     branch_repair_.begin(now, stray);
@@ -137,14 +141,15 @@ void Replica::after_step(const Moment& now) {
   for (const Vector::Item& item : news.ended) seal_schedule_.heard(now, item);
   origin_.end_logs(now, seal_schedule_.take_due(now));
 
-  // These parts do not depend on each other. Their order only fixes the order of the outputs. What
-  // they report to the Uplink is passed on after the next step.
+  // The next four calls are independent of each other. Any news that they leave in the Uplink is
+  // handled by the next after_step().
   branch_repair_.look(now);
   anti_entropy_.look(now);
   subscriber_.look(now);
   origin_.look_at_clock(now);
 
-  // Publish the Hello last, because a repair may have just allowed it to name another log.
+  // Publish the Hello last. It lists only logs that this node may send, and a repair above may have
+  // just unblocked a log.
   const bool names_heads = news.confirmed && context_.link_up;  // the last Hello named none
   if (time_sync_.look(now) || names_heads) publish_hello(now);
 

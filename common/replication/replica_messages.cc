@@ -7,7 +7,7 @@ namespace dunlin::replication {
 
 namespace {
 
-// Returns whether a message may come on such a topic.
+// Returns whether the protocol allows this type of message on this class of topic.
 bool belongs_on(TopicClass topic, const Message& message) {
   if (std::holds_alternative<UnknownMessage>(message)) return true;
   switch (topic) {
@@ -100,7 +100,7 @@ Result<void> Replica::on_vector(const Moment& now, const Received& received, con
   const Peers& peers = context_.peers;
   if (PeerRecord* const peer = context_.peers.find(sender); peer != nullptr && vector.storage)
     peer->report = {*vector.storage, vector.inputs.value_or(Vector::Inputs{}), now.mono};
-  // Keepers replace the gateways of a cell that has none.
+  // While no gateway is up, treat the Vector of an agent that replicates our logs like a gateway's.
   const bool stands_in =
       peers.gateways().empty() && received.topic == TopicClass::inbox && peers.keeps_others(sender);
   if (peers.is_gateway(sender) || stands_in)
@@ -112,7 +112,8 @@ Result<void> Replica::on_vector(const Moment& now, const Received& received, con
   if (options_.role == Role::gateway && received.topic == TopicClass::inbox)
     receiver_.sign_soon(now, sender);
   for (const Vector::Item& item : vector.logs) {
-    // A Vector has no signature, so it cannot introduce a log. A Hello or a segment does that.
+    // Ignore logs that we do not know yet, because a Vector is unsigned. Only a signed Hello or
+    // segment may add a log to the table.
     if (item.log.node == sender && context_.table.find(item.log) != nullptr && wants(item.log))
       DUNLIN_TRY(receiver_.on_claim(now, item.log, item.head));
   }
@@ -136,7 +137,7 @@ Result<void> Replica::on_digest(const Moment& now, const Received& received, con
     PeerRecord* const peer = context_.peers.find(sender);
     if (context_.peers.is_gateway(sender)) {
       meet(now, sender, received.cell);
-      // A Digest without roots answers our Follow.
+      // A gateway answers our Follow message with a Digest whose root hashes are zero.
       if (received.topic == TopicClass::inbox && digest.roots == DigestPair{})
         return offer(sender, subscriber_.on_answer(now, sender, digest)), Result<void>{};
     } else if (options_.role == Role::gateway && digest.roots == DigestPair{} &&
@@ -146,7 +147,8 @@ Result<void> Replica::on_digest(const Moment& now, const Received& received, con
       }
       return {};
     }
-    // Only a keeper sends Digests. The Hello that names it as one may be lost.
+    // An agent that sends a Digest replicates its cell. Record that, in case we missed the Hello in
+    // which the agent announced it.
     if (peer != nullptr && !context_.peers.keeps_others(sender) &&
         context_.members.may_keep_cell(sender)) {
       peer->keeper = peer->keeps_cell = true;
@@ -166,8 +168,8 @@ Result<void> Replica::on_ack(const Moment& now, const NodeId& sender, const Ack&
   if (!context_.peers.is_gateway(sender))
     return {Errc::bad_signature, "the sender of the Ack is not a gateway"};
   PeerRecord& peer = *context_.peers.find(sender);
-  // Only the latest Ack counts, because a gateway that lost its disk takes back former ones. The
-  // gateway repeats an Ack that came before its Hello.
+  // Ignore an Ack that is older than the last one: the gateway may have lost entries in between.
+  // Also ignore the Ack of a restarted gateway whose new Hello has not arrived; we will ask again.
   if (envelope.nonce != peer.nonce || envelope.counter <= peer.last_ack) return {};
   DUNLIN_TRY(context_.verifier.verify(peer.public_key, ack_statement(sender, ack, envelope),
                                       ack.signature));
@@ -287,12 +289,13 @@ bool Replica::wants(const LogId& log) const {
 // that gateways forward for other agents of the cell.
 bool Replica::takes(const Received& received, const LogId& log) const {
   if (received.cell == context_.peers.backbone() || subscriber_.follows(log)) return true;
-  // An agent that keeps tables accepts any track 0, because it fetches those that table changes
-  // need.
+  // An agent with shared tables accepts track 0 of any node, because it needs the key in that track
+  // to verify the node's table changes.
   if (options_.interest.tables && log.track == kControlTrack) return true;
   if (!options_.interest.keeps_cell()) return false;
   if (received.topic_node == log.node) return true;  // the origin itself is in our cell
-  // An answer to a Fetch may arrive when that Fetch is over.
+  // Accept segments that another replica sends directly to us even if no Fetch is running, because
+  // answers may arrive late.
   return received.topic == TopicClass::inbox && context_.peers.keeps_others(received.topic_node);
 }
 

@@ -97,7 +97,7 @@ Result<void> Replica::on_hello(const Moment& now, const Received& received, cons
     // Our own will arrived late. Without a new Hello, all others would consider us down.
     if (hello.nonce == context_.nonce && hello.state == NodeState::down && context_.link_up)
       publish_hello(now);
-    // The Hello is from a time when this node had another interest, and so another topic.
+    // Our own Hello on the wrong topic is left over from an earlier configuration. Remove it.
     if (topic != presence()) clear_hello(self(), topic);
     return {};
   }
@@ -120,7 +120,8 @@ Result<void> Replica::on_hello(const Moment& now, const Received& received, cons
                     "two machines run with the key of " + hello.name);
   }
   if (same_instance && peer->up && hello.counter < peer->counter) {
-    // An older Hello says nothing new, but it may come from another cell.
+    // This Hello is older than the last one from the peer. Use it only to learn that the peer is
+    // also in the cell where the Hello arrived.
     if (context_.peers.keeps_others(hello.node)) meet(now, hello.node, received.cell);
     return {};
   }
@@ -131,7 +132,8 @@ Result<void> Replica::on_hello(const Moment& now, const Received& received, cons
 void Replica::on_will(const Moment& now, const Hello& will, PeerRecord& peer) {
   if (peer.up) context_.notice(Notice::Kind::peer_down, will.node, will.name);
   if (peer.last_heard == Instant{}) peer.last_heard = now.mono;
-  // The node was alive when it made its will.
+  // If we have never heard from the node, use the creation time of its MQTT will as its last-seen
+  // time.
   if (peer.last_heard_utc == 0)
     peer.last_heard_utc = std::min(now.utc, static_cast<UtcMicros>(will.hlc.millis() * 1000));
   on_peer_down(now, will.node);

@@ -71,8 +71,9 @@ void Responder::serve(const NodeId& requester, Request& request) {
                             std::min(request.credit, kAnswerBytes), Lane::bulk});
 }
 
-// Returns the oldest wanted entry of a log that will soon delete entries. Returns nothing if such
-// entries have used up their share of the answer's bytes (kOldestShare).
+// Returns the oldest requested entry of a log that will soon drop old entries, so that the entry is
+// sent before it is lost. Returns nothing once such entries have used up their share of the sent
+// bytes (kOldestShare).
 std::optional<Interval> Responder::share_of_oldest(Request& request) {
   if (request.owed <= 0 || request.wants.front().log.track == kControlTrack) return std::nullopt;
   for (const Fetch::Want& want : request.wants) {
@@ -132,7 +133,8 @@ void Responder::answer(const NodeId& requester, Request& request,
   const bool others = request.log.node != c_.self() && request.log.node != requester;
   if (certificate != nullptr && others && request.log.track == kControlTrack && lowest == 1)
     message.certificates.push_back(*certificate);
-  // Entries between the returned segments are not here.
+  // Mark the whole range as answered, including gaps between the segments that storage returned.
+  // This node does not have the entries in those gaps.
   if (lowest <= request.asked.last) wanted.erase({lowest, request.asked.last});
   c_.send(TopicClass::inbox, requester, Lane::bulk, std::move(message));
 }

@@ -15,7 +15,7 @@ class Responder {
   explicit Responder(Context& context) : c_(context) {}
 
   Result<void> on_fetch(const Moment& now, const NodeId& requester, const Fetch& fetch);
-  // Returns false if another part of the replica requested the read.
+  // Handles the result of a storage read. Returns false if this object did not request the read.
   bool on_read_finished(const Moment& now, const ReadFinished& finished);
   void on_link_down() { requests_.clear(); }
 

@@ -9,9 +9,10 @@
 
 namespace dunlin::replication {
 
-// Decides when to seal own logs of former epochs: a minute after the last news of the log from a
-// gateway. By then its branches are settled. The time doubles after each Seal of a log. So two
-// machines with one key do not seal each other's logs for ever.
+// Decides when this node writes a Seal, which declares the end of one of its logs of a former
+// epoch. The Seal is due a minute after a gateway last reported a new head, which leaves time to
+// resolve forks. The delay doubles after each Seal of the same log. This back-off slows down two
+// cloned machines that keep sealing each other's logs.
 class SealSchedule {
  public:
   // Notes the head that a gateway reports for an own log of a former epoch.

@@ -49,8 +49,9 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
 
 }  // namespace
 
-// Uses certificates too, because they name the cells of nodes that are off or revoked. Ignores
-// track 0, which gateways and the authority write although they have no readings.
+// A node belongs to one of our cells if we heard it there or its certificate allows that cell; the
+// certificate covers offline and revoked nodes. Logs of track 0 are ignored, because they hold no
+// readings.
 bool Replica::keeps_other_cells() const {
   const auto is_ours = [&](const NodeId& node) {
     return !context_.peers.home(node).empty() ||
@@ -77,7 +78,7 @@ std::size_t Replica::gateways_holding(const LogId& log, Seq seq) const {
 std::vector<NodeStatus> Replica::status(const Moment& now, const NodeId* after,
                                         std::size_t max) const {
   const std::map<NodeId, PeerRecord>& peers = context_.peers.all();
-  // The three maps have the same order.
+  // The maps of nodes, peers and logs are all sorted by node id, so walk through them together.
   auto record = context_.table.nodes.begin();
   auto peer = peers.begin();
   auto log = context_.table.logs.begin();
@@ -133,8 +134,9 @@ void Replica::describe(const Moment& now, const PeerRecord& peer, NodeStatus& st
   if (peer.report) {
     status.storage = peer.report->storage;
     status.inputs = peer.report->inputs;
-    // Add the report's age to each stream's silence. Cap the age, because the streams of an
-    // unreachable node may still have readings.
+    // The peer reported how long each stream has had no reading; add the time since that report.
+    // Add at most kStaleAfter, because an unreachable node may be taking readings that we cannot
+    // see.
     const auto since = std::chrono::duration_cast<std::chrono::seconds>(
         std::min(now.mono - peer.report->at, kStaleAfter));
     for (auto& [stream, silence] : status.inputs.silent)

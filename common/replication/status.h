@@ -52,7 +52,8 @@ struct NodeStatus {
     bool operator==(const Protocol&) const = default;
   };
   std::shared_ptr<const Protocol> speaks = {};  // from its last Hello; null: none since this start
-  // Whether the node's clock is synchronised. Empty until a Hello arrives that was not retained.
+  // Whether the node's clock is synchronised. Empty until the node sends a fresh Hello; a Hello
+  // that the broker retained may be outdated.
   std::optional<bool> synchronised = {};
   std::optional<Duration> skew = {};            // its clock minus ours, if both are synchronised
   std::optional<Vector::Storage> storage = {};  // from its last Vector

@@ -8,7 +8,8 @@
 
 namespace dunlin::replication {
 
-// Logs in one message of the answer to a Follow. For tables, the last message has fewer, or none.
+// The most logs that a gateway lists in one message when it answers a Follow. An agent with shared
+// tables recognises the end of the answer by a message with fewer logs.
 inline constexpr std::size_t kFollowAnswerLogs = 128;
 
 // Subscribes an agent to nodes that it follows by name. It sends a Follow to all gateways, and
@@ -49,15 +50,18 @@ class Subscriber {
   Fetcher& fetcher_;
   const Interest& interest_;
   std::set<NodeId> nodes_;  // nodes with a followed name, as far as known
-  // An own log for tables that a gateway offered while its repair was not over.
+  // One of this agent's own table logs that a gateway offered before the agent could accept it
+  // (Context::receives). Once the agent can, it sends another Follow to get the offer again.
   std::optional<LogId> unsettled_;
-  // The changes of tables that a gateway offered in this connection, until all are here.
+  // Tracks the table changes that a gateway has offered. When all of them have arrived, the agent
+  // reports `caught_up`.
   struct CatchUp {
     std::map<LogId, IntervalSet> awaited;
     bool answered = false;  // `awaited` is complete
   };
   std::map<NodeId, CatchUp> catch_ups_;  // by gateway
-  // The entries of tables that each gateway has listed in its unfinished answer.
+  // The log entries with table changes that each gateway has listed so far in its answer to our
+  // Follow. An answer may span several messages.
   std::map<NodeId, std::map<LogId, IntervalSet>> listed_;
   Duration period_{};
 };

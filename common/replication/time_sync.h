@@ -16,7 +16,8 @@ class TimeSync {
  public:
   explicit TimeSync(Context& context) : c_(context) {}
 
-  // `newcomer`: the gateway came after our last Hello, so it does not know our present clock.
+  // Handles a gateway that came online. Set `newcomer` if the gateway connected after our last
+  // Hello, and so needs a new Hello to learn this node's time.
   void on_gateway_up(const Moment& now, bool newcomer);
   void on_link_down() { c_.timers[Timer::announce].reset(); }
 

@@ -49,14 +49,14 @@ void Uplink::start(const Moment& now) {
   opened_ = confirmed_;
 }
 
-// Confirmations of a former connection do not count in this one.
+// After a reconnect, a gateway must confirm again that its copy of our logs matches ours.
 void Uplink::on_link_up() {
   doubtful_.clear();
   doubtful_acks_.clear();
   if (std::exchange(linked_, true) && options_.pushes) confirmed_ = false;
 }
 
-// Pushes what fits the window. The gateways fetch the other segments.
+// Publishes new segments as far as the send window has room. Gateways fetch the others later.
 void Uplink::push(const Moment& now, const std::vector<SegmentRecord>& segments) {
   if (!options_.pushes) news_.written.insert(news_.written.end(), segments.begin(), segments.end());
   if (!c_.link_up || !options_.pushes || !confirmed_) return;
@@ -69,7 +69,8 @@ void Uplink::push(const Moment& now, const std::vector<SegmentRecord>& segments)
     bytes = 0;
   };
   for (const SegmentRecord& segment : segments) {
-    // A segment of a former epoch only signs old entries again, and peers already have those.
+    // Skip segments of former epochs. A repair writes them when it shortens a log, and they contain
+    // only entries that peers already have.
     if (segment.info.log.epoch != c_.epoch) continue;
     const std::size_t size = segment.bytes->size();
     if (pushed_bytes_ > 0 && pushed_bytes_ + size > options_.window_bytes) {
@@ -157,14 +158,14 @@ void Uplink::push_bytes(const Moment& now, const LogId& log,
 
 // ---- Vectors and Acks of gateways ----
 
-// Compares the gateway's head with our branch. If we lack the last entries of a sealed log,
-// compares with the Seal instead.
+// Checks whether the newest entry that a gateway reports matches our copy of the log. If the log is
+// sealed and we lack its last entries, compares with the end that the Seal records.
 BranchCheck::Branch Uplink::branch_of(const Moment& now, const Vector::Item& item) {
   const LogRecord* log = c_.table.find(item.log);
   if (log == nullptr) return BranchCheck::Branch::another;  // of the present epoch
   const LogState& state = log->state;
-  // Own logs that this node fetches from peers need no repair, even if another machine continued
-  // them.
+  // A log that this node fetches back from peers never needs a repair: the node no longer appends
+  // to that log, and accepts the peers' entries.
   if (c_.receives(item.log)) return BranchCheck::Branch::ours;
   const std::optional<LogState::Sealed>& sealed = state.sealed();
   if (!sealed || sealed->last < state.head() || item.head <= state.head())
@@ -185,7 +186,8 @@ void Uplink::on_vector(const Moment& now, const NodeId& gateway, const Vector& v
         head == 0 && item.log.epoch != c_.epoch ? BranchCheck::Branch::ours : branch_of(now, item);
     const bool control = item.log.track == kControlTrack;
     if (branch == BranchCheck::Branch::another && (vector.whole || !control)) {
-      // Data logs may have to move with their track 0, so no gateway may fetch them now.
+      // The log has diverged, so request a repair and stop serving the log. For track 0, also stop
+      // serving the epoch's data logs, because the repair may move their entries too.
       news_.strays.push_back({gateway, item, {}});
       if (control) news_.strays.back().data = data_of(item.log.epoch, vector);
       held_back_.insert(item.log);
@@ -236,8 +238,8 @@ void Uplink::on_ack(const Moment& now, const NodeId& gateway, const Ack& ack) {
     const BranchCheck::Branch branch = head == 0 ? BranchCheck::Branch::ours : branch_of(now, item);
     if (branch == BranchCheck::Branch::unknown) doubtful_acks_[gateway] = ack;
     if (branch != BranchCheck::Branch::ours) continue;
-    // This former log has no Seal yet, so other nodes may not know its end. The gateway has signed
-    // that it stores the log, so we can seal it.
+    // If the gateway acknowledges a log of a former epoch up to our last entry, schedule a Seal
+    // unless one exists. The Seal tells other nodes where the log ends.
     const bool sealed =
         log != nullptr && log->state.sealed() && log->state.sealed()->last >= item.head;
     if (options_.pushes && confirmed_ && former && item.head >= head && !sealed)
@@ -277,8 +279,8 @@ std::vector<Vector::Item> Uplink::data_of(Epoch epoch, const Vector& vector) {
   return items;
 }
 
-// Handles Vectors and Acks again when storage has told the branches apart. If storage failed,
-// gateways will send them again.
+// Processes the Vectors and Acks that waited while BranchCheck read a hash from storage. Drops them
+// if the read failed (`known` is false); gateways will send them again.
 void Uplink::ask_again(const Moment& now, bool known) {
   const auto vectors = std::exchange(doubtful_, {});
   const auto acks = std::exchange(doubtful_acks_, {});
@@ -324,8 +326,8 @@ void Uplink::on_arrived(const Moment& now, const Vector::Item& item) {
   c_.timers[Timer::probe].reset();
   if (!behind()) return;
   expect_arrival(now);
-  // The window is free, but it had no room for the newest segments. So tell the gateways how far
-  // the log goes.
+  // All pushed segments have arrived, but push() skipped others while the send window was full.
+  // Announce our newest entries, so that the gateways fetch the skipped segments.
   if (skipped_ && pushed_.empty()) publish_vector(now);
 }
 

@@ -32,11 +32,11 @@ class Uplink {
   void on_link_up();
 
   void push(const Moment& now, const std::vector<SegmentRecord>& segments);
-  // Publishes a Vector soon, because a peer came that may know other heads.
+  // Schedules a Vector message, so that a new peer learns the newest entries of this node's logs.
   void say_soon(const Moment& now);
   // Pushes what a new gateway should see first: track 0 and the newest segment of each track.
   void push_newest(const Moment& now);
-  // Returns false if another part of the replica requested the read.
+  // Handles the result of a storage read. Returns false if this object did not request the read.
   bool on_read_finished(const Moment& now, const ReadFinished& finished);
 
   // Notes what arrived at a gateway, which opens the send window.
@@ -56,14 +56,15 @@ class Uplink {
     bool confirmed = false;  // a gateway has just confirmed the own logs
     bool acks = false;       // the set of acked entries changed
     std::vector<Stray> strays;
-    // Logs of former epochs that gateways have signed for and that this node does not continue.
+    // This node's logs of former epochs that a gateway has acknowledged and that still need a Seal.
     std::vector<Vector::Item> ended;
     std::vector<SegmentRecord> written;  // own segments of a node that does not push: a gateway
   };
   News take_news() { return std::exchange(news_, {}); }
 
   bool confirmed() const { return confirmed_; }
-  // Considers the present epoch confirmed.
+  // Lets this node send its logs, and pushes the newest segments. Call it once the logs of the
+  // present epoch are taken to match the gateways' copies.
   void confirm(const Moment& now);
   // Withdraws the confirmation, so that no own log is sent until confirm().
   void doubt() { confirmed_ = false; }
@@ -82,12 +83,13 @@ class Uplink {
   bool public_beyond(const LogId& log, Seq last) const {
     return opened_ || arrived_beyond(log, last);
   }
-  // Returns whether a gateway has reported such entries.
+  // Returns whether a gateway has reported entries of `log` after `last`.
   bool arrived_beyond(const LogId& log, Seq last) const;
   // Pushes the newest segments of the interval again, up to `bytes_max`.
   void show(const LogId& log, Interval interval, std::uint64_t bytes_max);
-  // Pushes the first entry of our branch, which wins against a gateway's branch. That gateway may
-  // confirm our logs before it has changed over, because it may first have to fetch our track 0.
+  // Pushes the first differing entry of a forked log, so that the gateway switches to our winning
+  // branch. From now on this fork does not stop us from sending our logs, because the gateway may
+  // need our track 0 before it can switch.
   void show_winner(const LogId& log, Seq first) {
     winning_.insert(log);
     show(log, {first, first}, 0);

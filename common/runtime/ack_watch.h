@@ -18,7 +18,7 @@ class AckWatch {
   const std::string& warning() const { return warning_; }
 
  private:
-  // Time of the last Ack, or of the first reading without one.
+  // When the wait began: at the last acknowledgement, or at the first unacknowledged reading.
   std::optional<Instant> since_;
   std::uint64_t acked_ = 0;
   Duration silence_{0};  // until the next warning

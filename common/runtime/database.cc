@@ -224,8 +224,8 @@ void bound_storage(const DatabaseOptions& options, storage::LogStore::Options& f
   }
   node.replica.origin.storage_bytes_max = bound;
   node.replica.origin.disk_free_min = options.disk_free_min;
-  // Other nodes' logs may use half of the bound, less the size of the agent's own logs. Beyond
-  // that, the agent deletes their oldest segments.
+  // Once all logs together exceed half of the storage limit, the agent deletes the oldest segments
+  // of other nodes. The other half stays free for its own readings.
   if (node.replica.interest.any()) node.disk.retain_bytes = bound / 2;
 }
 

@@ -32,8 +32,8 @@ constexpr std::uint64_t kRoomLeast = 64 * 1024;       // with less room the disk
 constexpr std::uint64_t kRoomWanted =
     4 * 1024 * 1024;                     // room for new segments until old ones are deleted
 constexpr std::uint64_t kRoomShare = 8;  // a small database wants only 1/8 of its size as room
-// Segments younger than this are not deleted to make room. Agents still have newer ones, and send
-// them once the disk has room.
+// A full disk never deletes segments younger than this, and refuses new segments instead. Agents
+// keep the refused segments and send them again once the disk has room.
 constexpr Duration kYoung = std::chrono::hours(1);
 constexpr auto kArrivalSpacing = std::chrono::hours(1);
 constexpr int kAgeParts = 16;
@@ -291,7 +291,8 @@ void Disk::write(std::vector<Write> batch) {
     next += item.segments.size();
     const auto end = outcomes->begin() + static_cast<std::ptrdiff_t>(next);
     reply_(replication::WriteFinished{item.token, std::vector<WriteOutcome>(begin, end)});
-    // After a restatement, look at once for the entries that it replaces.
+    // A snapshot of table writes (restatement) makes older entries obsolete. Count it as
+    // `look_bytes`, so that the next retention check runs at once and deletes them.
     for (const SegmentRecord& segment : item.segments)
       written_since_look_ += segment.info.restatement ? options_.look_bytes : segment.bytes->size();
   }
@@ -350,8 +351,8 @@ void Disk::compact() {
     reopen_after(merged.error());
 }
 
-// Asks the replica to release segments that are too old, or a part of those that arrived first. Age
-// comes first, because it also makes room.
+// Applies retention: asks the replica to delete expired segments, or the earliest arrivals if a
+// size limit is exceeded. Expired segments go first, because that may already free enough room.
 void Disk::retire(const Held& here, const Held& all, std::uint64_t room) {
   std::vector<OldSegment> due;
   const auto add = [&](Result<std::vector<OldSegment>> found) {
@@ -387,15 +388,15 @@ void Disk::retire(const Held& here, const Held& all, std::uint64_t room) {
   ask(Retire::Reason::disk);
 }
 
-// Passes segments that a person released from quarantine to the replica, and again after some
-// minutes if they are not settled.
+// Passes segments that an operator released from quarantine to the replica for another check.
+// Retries after kReconsiderAgain if the outcome has not been stored by then.
 void Disk::reconsider() {
   const auto now = steady_clock::now();
   if (now >= reconsider_at_) reconsidered_.clear(), reconsider_at_ = now + kReconsiderAgain;
   Result<std::vector<Quarantined>> released = store_->quarantine().released();
   if (!released.ok())
     return log::warn("quarantine_failed", {{"error", released.error().message()}});
-  // Forget segments that were settled or refused again.
+  // Forget segments that have left the quarantine or were refused again.
   std::erase_if(reconsidered_, [&](std::int64_t id) {
     return std::ranges::none_of(*released, [&](const Quarantined& item) { return item.id == id; });
   });

@@ -100,9 +100,10 @@ class Disk {
   std::thread thread_;
 };
 
-// Returns the pause after a compaction step that took `step`: 40 times `step`, at most a second,
-// but at least 4 times `step`; all divided by the number of due logs. So a few due logs hardly load
-// a busy disk. On a gateway with many due logs, each log still gets its turn.
+// Returns the pause after a compaction step that took `step`:
+//   max(min(40 * step, 1 s), 4 * step) / logs_due
+// Long pauses leave the disk to other work. They shrink when many logs wait for compaction, so that
+// a large gateway keeps up.
 Duration compaction_rest(Duration step, std::size_t logs_due);
 
 }  // namespace dunlin::runtime

@@ -8,11 +8,12 @@
 
 namespace dunlin::runtime {
 
-// Requests that wait for the disk. The disk works in rounds: next_round() returns all live requests
-// in their order, plus a little of the bulk lane. That is 256 KiB of writes, which share the last
-// commit, and one read. So a live request waits for at most one short round, and the bulk lane
-// always makes progress. Writes that span several shards count as live. A Write that must stand
-// alone gets its own round. A plain value: Disk and the simulation add threads and time.
+// Orders disk requests so that catching up on old data (bulk) hardly delays new data (live).
+// next_round() returns all live requests in order, plus 256 KiB of bulk writes and one bulk read.
+// So a live request waits for at most one short round, and bulk work always makes progress.
+//
+// Bulk writes share the round's last commit. Writes that span several shards count as live. A Write
+// that must not share a commit gets its own round. The class uses no threads and no clock.
 class DiskQueue {
  public:
   using Request = std::variant<replication::Write, replication::Read, replication::ListOldest>;

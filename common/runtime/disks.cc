@@ -44,7 +44,7 @@ void Disks::write(Write write) {
   SplitWrite split(std::move(write), placement_, disks_.size());
   std::map<std::size_t, Write> parts = split.take_parts();
   if (parts.size() > 1) {
-    // All parts use one lane, so that each shard commits them in the order of their tokens.
+    // Give all split writes the same priority, so that every shard commits them in the same order.
     for (auto& [shard, part] : parts) part.lane = replication::Lane::live;
     const std::lock_guard lock(mutex_);
     splits_.emplace(token, std::move(split));
@@ -53,7 +53,7 @@ void Disks::write(Write write) {
 }
 
 void Disks::on_reply(std::size_t shard, Input input) {
-  // The first shard has the node's own logs.
+  // Only the first shard's storage report matters, because that shard holds this node's own logs.
   if (shard > 0 && std::holds_alternative<StorageUsed>(input)) return;
   const std::lock_guard lock(mutex_);
   auto* const finished = std::get_if<WriteFinished>(&input);

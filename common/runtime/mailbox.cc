@@ -9,7 +9,8 @@ namespace {
 constexpr std::int64_t kBytesPerSecond = 16 << 20, kBurst = 32 << 20;
 constexpr std::int64_t kBytesBesides = 1024;
 constexpr std::size_t kSendersMax = 1024;
-// This cost allows a sender some 60 refused messages a second.
+// A refused message counts as this many bytes against its sender's rate limit. That allows about 60
+// refused messages a second.
 constexpr std::size_t kRefusedCost = 256 * 1024;
 
 }  // namespace

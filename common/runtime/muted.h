@@ -26,8 +26,8 @@ class Muted {
   // Counts a message that found no room in the mailbox. Returns true when the writer exceeded the
   // limit and is muted now.
   bool refused(const Writer& writer, std::size_t bytes, Instant now);
-  // Unmutes all writers and returns true once the mute has expired. All mutes end together, because
-  // the node cannot hear unknown writers in a cell with a muted writer.
+  // Unmutes all senders and returns true once the mute has expired. All mutes end together so that
+  // the wildcard subscriptions return; without them the node cannot discover new peers.
   bool lift(Instant now);
   std::optional<Instant> deadline() const;
   const std::set<Writer>& writers() const { return writers_; }

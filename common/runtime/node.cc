@@ -20,9 +20,11 @@ constexpr auto kStopFlush = std::chrono::seconds(3);  // a stop takes 5 s at mos
 constexpr std::size_t kBulkUnsentBytes = 32 * 1024;   // the bulk lane waits while more is unsent
 constexpr Duration kUnsentLook = std::chrono::milliseconds(2);
 constexpr std::size_t kBulkReadsMax = 64;
-// While live segments arrive, the bulk lane rests as long as it worked.
+// For this long after a segment with new readings arrives, the loop spends at most half of its time
+// on backlog (bulk) messages.
 constexpr Duration kLiveComes = std::chrono::milliseconds(200);
-// Bulk messages taken at once for ReadAhead while no live segments arrive.
+// How many backlog (bulk) messages the loop passes to ReadAhead at once when no new readings
+// arrive.
 constexpr std::size_t kBulkAhead = 4;
 // The loop reads messages for this long before it looks at the disk's answers again.
 constexpr Duration kReadingTime = std::chrono::milliseconds(2);
@@ -59,7 +61,7 @@ std::string_view notice_name(Notice::Kind kind) {
   return "notice";
 }
 
-// Returns the event for programs that a notice stands for, if there is one.
+// Converts a notice of the replica to an Event of the public API, if it has an equivalent.
 std::optional<Event> event_for(const Notice& notice) {
   switch (notice.kind) {
     case Notice::Kind::peer_up:
@@ -185,7 +187,8 @@ Result<void> Node::append(StreamSchema schema, Rows rows, bool since_boot, std::
   if (wake) wake_.notify_one();
   while (done.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready) {
     if (!stop.stop_requested()) continue;
-    // The loop may have the append already, so we cannot take it back. Wait a moment, then give up.
+    // A stop was requested, but the append cannot be cancelled: the loop thread may be running it.
+    // Wait briefly for its result, then give up.
     if (done.wait_for(std::chrono::milliseconds(100)) == std::future_status::ready) break;
     return {Errc::closed, "the node stopped while it waited for the disk"};
   }
@@ -397,8 +400,9 @@ void Node::on_message(std::string_view topic, ByteView payload, bool retained) {
   wake_.notify_one();
 }
 
-// Hands a message to ReadAhead. The thread does not prepare messages of strangers, messages without
-// segments, and what gateways forward to each other: the replica may refuse those at a lower cost.
+// Queues a message in ReadAhead, whose thread decodes and verifies it early if given the key.
+// Passes no key for unknown senders, topics without segments, and messages forwarded between
+// gateways, because the replica may discard those without verifying them.
 void Node::read_ahead(Lane lane, Received message) {
   const bool pushed = message.topic == TopicClass::live || message.topic == TopicClass::bulk;
   const bool handed_on = pushed && options_.replica.cells[message.cell] == kBackboneName;
@@ -608,9 +612,9 @@ void Node::send(const Send& send) {
   }
 }
 
-// Clears this agent's retained presence in the backbone. Repeats at each connection, because the
-// broker may publish an old will late, and the agent no longer subscribes to the backbone to
-// notice.
+// Clears the retained MQTT presence message that this agent left on the gateways' shared topics
+// (the backbone). Runs at every connection: the broker may publish an old last will there at any
+// time, and the agent, no longer subscribed, would not notice.
 void Node::leave_backbone() {
   if (!options_.left_backbone) return;
   const std::string topic =
@@ -631,8 +635,8 @@ void Node::mute(const Muted::Writer& writer, const std::string& topic) {
   listens_anew_ = true;
 }
 
-// Subscribes to all writers. In a cell with a muted writer, subscribes to each known other writer
-// by name, because a filter cannot exclude one.
+// Subscribes to the topics of all peers. An MQTT wildcard cannot exclude a muted peer, so in that
+// peer's cell the node subscribes to each other known peer separately.
 void Node::listen() {
   if (transport_ == nullptr) return;
   std::set<Muted::Writer> muted;

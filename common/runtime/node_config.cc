@@ -70,7 +70,8 @@ std::optional<security::Membership> read_membership(config::Table& node, Role ro
   return membership;
 }
 
-// A keeper keeps exactly the logs that its certificate allows.
+// Reads whose logs this agent replicates. If its certificate has the role "keeper" (an agent that
+// stores other nodes' logs), the setting must match the certificate.
 void read_interest(config::Table& root, config::Table& node, const security::Member* member,
                    DatabaseOptions& out) {
   const bool keeper = member != nullptr && member->role == "keeper";

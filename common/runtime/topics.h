@@ -18,7 +18,8 @@ std::string topic_name(std::string_view fleet, std::string_view cell, replicatio
 // Returns the topics on which `self` publishes a message: in one of its cells or in all.
 std::vector<std::string> topic_names(std::string_view fleet, const std::vector<std::string>& cells,
                                      const replication::Send& send, const NodeId& self);
-// Returns the topic of a connection's only will. Gateways put it where they meet other gateways.
+// Returns the topic for the MQTT last will. A connection has only one will, so a gateway with
+// several cells uses the cell that it shares with the other gateways.
 std::string will_topic(std::string_view fleet, const std::vector<std::string>& cells,
                        replication::TopicClass presence, const NodeId& self);
 

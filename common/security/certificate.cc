@@ -168,7 +168,7 @@ class DerWriter {
   void object(const std::string& id) {
     note(mbedtls_asn1_write_oid(&at_, buffer_.data(), id.data(), id.size()));
   }
-  // Wraps everything written so far into one sequence.
+  // Wraps everything written so far in an ASN.1 SEQUENCE and returns its DER bytes.
   Result<Bytes> sequence() {
     const std::size_t size = static_cast<std::size_t>(buffer_.data() + buffer_.size() - at_);
     note(mbedtls_asn1_write_len(&at_, buffer_.data(), size));
@@ -420,8 +420,8 @@ Result<bool> is_signed_by(const Certificate& certificate, const Certificate& aut
 }  // namespace
 
 bool is_signed_by_itself(const Certificate& certificate) {
-  // is_signed_by() would accept any certificate that is trusted already, so check the signature
-  // here.
+  // Check the signature directly. is_signed_by(certificate, certificate) would not do so, because
+  // Mbed TLS skips the signature of a certificate that is itself the trust anchor.
   ParsedCertificate parsed;
   return parse(certificate.der(), parsed).ok() && is_signed(parsed->raw, parsed->tbs, parsed->pk);
 }

@@ -31,7 +31,7 @@ struct Validity {
   UtcMicros until = 0;
 };
 
-// An X.509 certificate with a P-256 key, as read. Do not trust it before verify(). A value.
+// A parsed X.509 certificate with a P-256 key. Do not trust it before verify() succeeds. Copyable.
 class Certificate {
  public:
   // Reads exactly one certificate. Returns `malformed` for anything else, also for other kinds of
@@ -43,7 +43,8 @@ class Certificate {
   std::string to_pem() const;
   const Bytes& public_key() const { return public_key_; }  // SubjectPublicKeyInfo, DER
   NodeId node() const { return node_id_of(public_key_); }
-  // Nothing for an authority, or when the URI name has another form.
+  // Returns the identity in the certificate's URI name, dunlin://FLEET/CELL/ROLE/NAME. Returns
+  // nullopt if there is no such name, as in the authority's certificate.
   const std::optional<Member>& member() const { return member_; }
   const std::vector<std::string>& hosts() const {
     return hosts_;

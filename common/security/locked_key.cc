@@ -48,7 +48,7 @@ Result<std::string> lock_key(std::string_view key_pem, std::string_view passphra
   const Key key(PEM_read_bio_PrivateKey(in.get(), nullptr, no_passphrase, nullptr));
   if (key == nullptr) return failed(Errc::malformed, "not a private key in PEM form");
   const Plain plain(EVP_PKEY2PKCS8(key.get()));
-  // nullptr: random salt and initial vector
+  // The null arguments make OpenSSL choose a random salt and initialisation vector.
   X509_ALGOR* how =
       PKCS5_pbe2_set_iv(EVP_aes_256_cbc(), kRounds, nullptr, 0, nullptr, NID_hmacWithSHA256);
   if (plain == nullptr || how == nullptr) {

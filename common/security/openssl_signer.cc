@@ -33,7 +33,8 @@ class OpensslSigner final : public Signer {
     const unsigned char* at = der;
     const Owned<ECDSA_SIG, ECDSA_SIG_free> pair(
         d2i_ECDSA_SIG(nullptr, &at, static_cast<long>(size)));
-    // Verifiers accept only the lower one of s and order - s.
+    // An ECDSA signature (r, s) is equally valid as (r, order - s). Our verifiers accept only the
+    // form with the smaller second number ("low-s"), so choose that one.
     const Owned<BIGNUM, BN_free> other(BN_new());
     const BIGNUM* const s = pair ? ECDSA_SIG_get0_s(pair.get()) : nullptr;
     if (s == nullptr || !other || BN_sub(other.get(), EC_GROUP_get0_order(group_.get()), s) != 1)

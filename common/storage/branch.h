@@ -16,15 +16,16 @@ struct Difference {
 };
 
 // Returns the first entry whose hash differs between the stored segment and `coming`. Also compares
-// the hash before their first shared entry. Returns `corrupt` when the segment does not read back.
+// the hash before their first shared entry. Returns `corrupt` when the segment cannot be decoded.
 Result<std::optional<Difference>> first_difference(ByteView stored, const EntryHashes& coming);
 
-// Returns the segment to store when the branch of `coming` wins: `coming`, preceded by the entries
-// that the stored segment has before it. `stored` must hold the first entry of `coming`. Returns
-// nothing when the two do not join or exceed a segment. Errors as above.
+// Builds the segment that replaces `stored` when the incoming segment `coming` wins a fork. The
+// result has the entries of `stored` that precede `coming`, then all of `coming`. `stored` must
+// cover the first sequence number of `coming`. Returns nothing if the hashes do not chain or the
+// result is too large, and `corrupt` if a segment cannot be decoded.
 Result<std::optional<SegmentRecord>> joined(ByteView stored, const SegmentRecord& coming);
 
-// Returns hash(seq) if the segment contains that entry. Errors as above.
+// Returns the hash of entry `seq` if the segment contains it; `corrupt` for a damaged segment.
 Result<std::optional<Hash>> hash_in(ByteView segment, Seq seq);
 
 }  // namespace dunlin::storage

@@ -9,10 +9,11 @@ namespace dunlin::storage {
 
 namespace {
 
-// Normal sensor data of kSegmentTargetBytes encodes to at least three times this size.
+// Only segments below this encoded size count as small enough to merge. A full segment of typical
+// sensor data is at least three times as large.
 constexpr std::uint64_t kSmallBytes = 6 * 1024;
 constexpr std::uint64_t kSmallEntries = kSegmentEntriesMax / 4;
-// Header and signature; a merged segment has them once.
+// The bytes that every segment spends on its header and signature.
 constexpr std::uint64_t kFixedBytes = 180;
 // Bounds for one merge, which limit the work and memory of a step.
 constexpr std::uint64_t kMergeBodyBytes = 32 * 1024;  // without header and signature
@@ -58,8 +59,9 @@ std::size_t fitting(std::span<const StoredSpan> group, std::optional<Duration> s
   return n;
 }
 
-// Returns the run's groups, oldest first. Splits a run that may still grow where a segment is
-// heavier than all newer ones together.
+// Divides consecutive segments into groups to merge, oldest first. If more segments may follow
+// (`grows`), a group ends at each segment whose weight() exceeds that of all newer ones together.
+// This avoids rewriting a large segment for a small addition.
 std::vector<Group> groups_of(std::span<const StoredSpan> spans, Group run, bool grows) {
   if (!grows) return {run};
   std::vector<Group> groups;
@@ -134,8 +136,8 @@ std::vector<std::size_t> contained(std::span<const StoredSpan> spans) {
 }
 
 void CompactionQueue::add(const LogId& log, std::uint64_t segments, std::uint64_t bytes) {
-  // Assume that the previous run compacted this log, unless it has many segments of small average
-  // size.
+  // Assume that the log was compacted before the restart, unless it has many segments of small
+  // average size.
   const bool worthwhile = segments >= fan_in_ && bytes / segments < kSmallBytes;
   if (!worthwhile) return;
   marks_[log] = {};
@@ -144,7 +146,8 @@ void CompactionQueue::add(const LogId& log, std::uint64_t segments, std::uint64_
 
 void CompactionQueue::stored(const LogId& log, Seq first, std::uint64_t bytes) {
   Mark& mark = marks_.try_emplace(log, Mark{.from = first}).first->second;
-  // Small neighbours of a segment begin at most this far before it.
+  // Move the compactor's start back by one maximum segment length, so that it also sees the segment
+  // just before the new one.
   if (first < mark.from) mark.from = first > kSegmentEntriesMax ? first - kSegmentEntriesMax : 1;
   if (bytes < kSmallBytes && ++mark.fresh >= fan_in_) due_.insert(log);
 }

@@ -40,9 +40,9 @@ struct StoredSpan {
   std::uint64_t readings = 0;
   UtcMicros time_min = 0;
   UtcMicros time_max = -1;
-  // Set for own logs only. `acked`: gateways acknowledged the whole segment. `on_its_way`: they
-  // acknowledged only a part of it, or later entries. Compaction skips segments that are on their
-  // way, because a partly acknowledged segment could be neither released nor declared lost.
+  // Set only for this node's own logs. `acked`: gateways acknowledged the whole segment.
+  // `on_its_way`: they acknowledged only a part of it, or later entries. Compaction skips the
+  // latter: a partly acknowledged segment can be deleted neither as delivered nor as lost.
   bool acked = false;
   bool on_its_way = false;
 
@@ -83,8 +83,8 @@ class CompactionQueue {
   const LogId* next() const { return due_.empty() ? nullptr : &*due_.begin(); }
   std::size_t due() const { return due_.size(); }
   Seq from(const LogId& log) { return marks_[log].from; }
-  // Records that the compactor has examined `log` and will continue at `resume`. With `over`, the
-  // log is no longer due.
+  // Records that the compactor will continue `log` at sequence number `resume`. If `over` is true,
+  // removes the log from the queue of logs that wait for compaction.
   void looked(const LogId& log, Seq resume, bool over);
 
  private:

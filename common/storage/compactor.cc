@@ -20,7 +20,7 @@ struct Run {
   Signature signature{};
   std::size_t canonical_bytes = 0;
 
-  // Adds a segment. Returns false and changes nothing when it does not read back or does not fit.
+  // Adds a segment. Returns false and changes nothing when it cannot be decoded or does not fit.
   bool add(const LogId& log, const StoredSpan& span, ByteView body) {
     const Result<SegmentHeader> header = parse_segment(body);
     if (!header.ok() || header->log != log || header->first != span.first ||

@@ -26,9 +26,9 @@ class Compactor {
     queue_.add(log, segments, bytes);
   }
   void committed(const Changes& changes, std::span<const WriteOutcome> outcomes);
-  // Notes that the store listed the segments up to `last` for a Release. A Release names whole
-  // segments, so the compactor leaves these alone for the next 64 commits. A Release that comes
-  // even later may miss merged segments; the next listing includes them.
+  // Notes that the store offered the segments up to `last` for deletion. The request to delete them
+  // (Release) names their boundaries, so the compactor does not merge them for 64 commits. If the
+  // request comes too late, the merged segment stays until the store offers it again.
   void listed(const LogId& log, Seq last) {
     Listed& known = listed_[log];
     const Seq before = commits_ < known.until_commit ? known.last : 0;  // of an earlier listing
@@ -46,9 +46,9 @@ class Compactor {
     StoredSpan into;                      // replaced by `merged`; the segment that arrived last
     std::optional<SegmentRecord> merged;  // empty if other segments already contain all of `gone`
   };
-  // Returns the next replacement in the due log, whose table row has the id `row`. Returns nothing
-  // when this look is over; other logs may be due. Leaves segments that do not read back as they
-  // are. `acked` is for own data logs; null for all others.
+  // Returns the next merge for `log`, whose id in the table `logs` is `row`. Returns nothing when
+  // this pass over the log is finished. Skips damaged segments. `acked` holds the acknowledged
+  // entries if this is one of the node's own data logs, and is null otherwise.
   Result<std::optional<Replacement>> next(const LogId& log, std::int64_t row,
                                           const IntervalSet* acked);
 

@@ -60,7 +60,7 @@ struct FeedSegment {
   UtcMicros time_min = 0, time_max = -1;
   ByteView body;  // valid until the next call of next()
 
-  // Decodes the fresh entries. Returns `corrupt` when the segment does not read back.
+  // Decodes the fresh entries. Returns `corrupt` when the segment cannot be decoded.
   Result<std::vector<Entry>> entries() const;
 };
 

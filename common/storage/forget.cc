@@ -87,8 +87,8 @@ Result<std::size_t> forget_logs(const std::string& path, const NodeId& self,
   DUNLIN_TRY(check_schema(db, path, "main"));
   DUNLIN_ASSIGN(const std::string own, read_meta(db, "own_nodes"));
   DUNLIN_ASSIGN(const std::string former, read_meta(db, "interest"));
-  // Delete nothing if the node's key is new to this file, which may hold the only copy of a former
-  // key's logs.
+  // Delete nothing if this node has not used the file before. The device's key may have changed:
+  // its old logs then look like another node's, and this file may hold their only copy.
   if (own.find(self.to_string()) == std::string::npos || former == interest) return std::size_t{0};
   DUNLIN_TRY(db.execute("PRAGMA synchronous = FULL"));
   // Debian's SQLite overwrites deleted data with zeros by default, which would cause one long

@@ -9,15 +9,16 @@
 
 namespace dunlin::storage {
 
-// Deletes logs of other nodes that an agent no longer wants after a change of its interest. Logs
-// that another program, or this one with a former key, kept in the file must stay. So the file
-// records its owner and the interest by which it kept logs (meta: `own_nodes`, `interest`).
+// An agent's "interest" setting says which other nodes' logs it replicates. These functions delete
+// the logs that it no longer wants after the setting changes. The table `meta` records the last
+// setting (`interest`) and the nodes whose logs must never be deleted this way (`own_nodes`), such
+// as this device under a former key.
 
 // Returns the recorded interest; "" if none was recorded or the file does not exist.
 Result<std::string> noted_interest(const std::string& path);
 
-// Records the interest of this node in an open database. The first call counts everything in the
-// file as the node's own.
+// Records which logs this node replicates (its interest); the database may be open. The first call
+// also protects all nodes that already have logs in the file from forget_logs().
 Result<void> note_interest(const std::string& path, const NodeId& self,
                            const std::string& interest);
 

@@ -218,7 +218,8 @@ Result<void> LogStore::allocate() {
   return {Errc::storage_full, "the disk has no room for " + options_.path + " to grow"};
 }
 
-// Stores the clock first, because the logs of the new epoch do not contain its value yet.
+// Switches this node to a new epoch, whose logs start empty. First saves the hybrid logical clock
+// in `meta`, because a restart could not recover the clock from empty logs.
 Result<void> LogStore::begin_epoch(Epoch epoch) {
   DUNLIN_TRY(keep_own_hlc());
   epoch_ = epoch;
@@ -236,8 +237,8 @@ Result<void> LogStore::insert_boot_spans(std::int64_t segment, const SegmentInfo
   return {};
 }
 
-// Stores the latest own clock value and the latest boot without UTC. Both must outlive the entries
-// that contain them.
+// Remembers two facts about a segment that this node wrote: its logical clock value, and the last
+// boot with readings that lack UTC. The node still needs both after the segment is deleted.
 Result<void> LogStore::note_own(const SegmentInfo& info) {
   own_hlc_ = std::max(own_hlc_, info.hlc_last);
   if (info.boots.empty()) return {};
@@ -302,9 +303,8 @@ Result<void> LogStore::insert(LogRow& row, const SegmentRecord& segment) {
   return insert_boot_spans(last_segment_, info);
 }
 
-// Finds the first difference between a segment and the stored entries. Hashes are chained: if the
-// last entry that a run shares with the segment has the same hash, all entries before it are equal,
-// too.
+// Finds the first difference between a segment and the stored entries. Hashes are chained, so one
+// comparison clears a gapless range: if its last entry matches, all earlier ones match, too.
 Result<std::optional<Difference>> LogStore::difference(const LogRow& row,
                                                        const SegmentRecord& segment) {
   const SegmentInfo& info = segment.info;
@@ -327,7 +327,8 @@ Result<std::optional<Difference>> LogStore::difference(const LogRow& row,
   return std::optional<Difference>();
 }
 
-// Returns the end of a log as named by the authority's Revoke, or else by its node's Seal.
+// Returns the final entry of a closed log. If the node was revoked, the revocation names that
+// entry. Otherwise the node may have closed the log itself with a Seal.
 Result<std::optional<LogState::Sealed>> LogStore::end_of(const LogRow& row) {
   const LogId& log = row.state.id();
   DUNLIN_ASSIGN(Statement select, db_.prepare("SELECT operation FROM revocations WHERE node = ?1"));
@@ -348,14 +349,15 @@ Result<bool> LogStore::wins(const LogRow& row, const SegmentRecord& segment,
     DUNLIN_ASSIGN(const std::optional<Hash> coming, hash_in(*segment.bytes, end->last));
     if (coming == end->hash) return true;
   }
-  // The lower hash wins. If the differing entry is not stored, the incoming branch wins for now;
-  // that may change when more of the stored branch arrives.
+  // The branch with the lower hash at the first differing entry wins. If we do not hold that entry
+  // of our branch, the incoming branch wins for now; later segments may reverse that.
   DUNLIN_ASSIGN(const std::vector<StoredSegment> parts,
                 read_row(row.id, {parting.seq, parting.seq}, 0));
   return parts.empty() || parting.coming < parting.stored;
 }
 
-// Returns what to store of a segment whose branch wins; nothing if it loses or does not join.
+// Decides a fork between an incoming segment and the stored log. Returns the segment to store, or
+// nothing if the incoming one loses or does not chain to the stored entries before it.
 Result<std::optional<SegmentRecord>> LogStore::winner(const LogRow& row,
                                                       const SegmentRecord& segment,
                                                       const Difference& parting) {
@@ -374,16 +376,16 @@ Result<std::optional<SegmentRecord>> LogStore::winner(const LogRow& row,
   return record;
 }
 
-// Returns the hash of an entry that is stored or ends a run; otherwise returns nothing.
+// Returns the hash of entry `seq` from the log's state or a stored segment, if either has it.
 Result<std::optional<Hash>> LogStore::hash_at(const LogRow& row, Seq seq) {
   if (const Hash* end = row.state.hash_after(seq)) return std::optional(*end);
   DUNLIN_ASSIGN(const std::vector<StoredSegment> found, read_row(row.id, {seq, seq}, 0));
   return found.empty() ? std::optional<Hash>() : hash_in(found.front().bytes, seq);
 }
 
-// Moves the losing branch from the log to `forks`. Keeps as many whole segments as fit, because
-// they may have been acknowledged. Drops segments that end before the fork, because the winner has
-// the same entries.
+// Moves the losing branch of a fork from the log to the table `forks`. Saves as many segments as
+// the quota allows, because their author may have deleted them after an acknowledgement. Does not
+// save segments that end before the fork, because the winner has the same entries.
 Result<void> LogStore::set_aside(LogRow& row, Seq from, const SegmentInfo& winner, Seq parting) {
   DUNLIN_ASSIGN(Statement select, db_.prepare("SELECT first, last, body FROM segments"
                                               " WHERE log = ?1 AND first >= ?2 AND last >= ?3"));
@@ -469,7 +471,8 @@ Result<void> LogStore::note_redefined() {
   return write_meta(db_, "redefined", std::to_string(times + 1));
 }
 
-// Restores the definitions from the rest of a control log.
+// Rebuilds a node's rows in `streams` and `anchors` from the entries that remain in its control log
+// after a rollback.
 Result<void> LogStore::apply_definitions_again(const LogRow& row) {
   const LogId& log = row.state.id();
   DUNLIN_TRY(note_redefined());
@@ -529,8 +532,8 @@ Result<void> LogStore::delete_range(LogRow& row, Interval interval) {
 Result<void> LogStore::delete_segments(const Release& release, std::map<LogId, LogRow>& changed) {
   DUNLIN_ASSIGN(LogRow row, row_of(release.log, changed));
   DUNLIN_TRY(delete_range(row, release.interval));
-  // Compaction may have merged the named segments with their neighbours. They stay until a later
-  // Release names the merged segment.
+  // Compaction may have merged the entries to delete into a larger segment. In that case they stay
+  // stored until a later request deletes that whole segment.
   select_farthest_.bind(1, row.id).bind(2, stored(earliest_with(release.interval.first)));
   DUNLIN_ASSIGN(const bool found, select_farthest_.bind(3, stored(release.interval.first)).step());
   const bool merged = found && loaded(select_farthest_.integer(1)) >= release.interval.last;
@@ -546,7 +549,8 @@ Result<std::uint64_t> LogStore::compact_step() {
   if (due == nullptr) return std::uint64_t{0};
   LogRow row = rows_.at(*due);
   const LogId& log = row.state.id();
-  // An own log of a former epoch may be rolled back segment by segment, so do not merge it.
+  // Do not merge this node's logs of earlier epochs. They may still be rolled back to one of their
+  // segment boundaries, and merging would remove that boundary.
   if (log.node == node_ && log.epoch != epoch_) return compactor_.pass(log), std::uint64_t{0};
   const bool own = log.node == node_ && log.track != kControlTrack;
   DUNLIN_ASSIGN(const std::optional<Compactor::Replacement> replacement,
@@ -645,7 +649,8 @@ Result<std::vector<OldSegment>> LogStore::collect_oldest(const LogRow& row, cons
                        (row.state.id().node == node_ && !row.state.acked().contains(interval)));
     const Result<SegmentHeader> header = parse_segment(select_oldest_.blob(4));
     if (!header.ok()) return select_oldest_.reset(), as_corrupt(header.error());
-    // The hash after a segment is in the next segment's header, or at the end of its run.
+    // A request to delete a segment needs the hash of the segment's last entry. Take it from the
+    // next segment's header, or from the log's state if no segment follows directly.
     if (!found.empty() && found.back().release.interval.last + 1 == interval.first) {
       found.back().release.after = header->before;
     }
@@ -663,8 +668,8 @@ Result<std::vector<OldSegment>> LogStore::collect_oldest(const LogRow& row, cons
     total += item.bytes;
     found.push_back(std::move(item));
   }
-  // Where segments overlap, the hash inside a run may be unknown. Such a segment waits for its
-  // neighbour.
+  // Leave out segments whose last hash we did not find, which can happen where segments overlap.
+  // The request to delete a segment needs that hash.
   std::erase_if(found, [](const OldSegment& old) { return old.release.after == Hash{}; });
   if (!found.empty()) compactor_.listed(row.state.id(), found.back().release.interval.last);
   return found;

@@ -92,11 +92,12 @@ class LogStore {
   Result<std::vector<OldSegment>> first_arrived(std::uint64_t bytes_min,
                                                 std::optional<Track> track = std::nullopt,
                                                 Duration age = Duration(0));
-  // Returns some segments of other nodes that arrived after newer ones were released, of `track` or
-  // of all data tracks.
+  // Returns some segments of other nodes that arrived so late that retention had already deleted
+  // newer entries of their log. Searches `track`, or all data tracks if none is given.
   Result<std::vector<OldSegment>> overtaken(std::optional<Track> track = std::nullopt);
-  // Returns the entries of logs for tables that a stored restatement replaces, also entries that
-  // never arrived. An agent keeps its own entries until they are acked.
+  // Returns the ranges of table changes that can be deleted because a later snapshot in the same
+  // log (a restatement) replaces them. The ranges may include entries that never arrived. An agent
+  // keeps its own entries until they are acknowledged.
   Result<std::vector<OldSegment>> restated(Role role);
 
   // Merges some small segments of one log in a transaction of its own, which takes a few

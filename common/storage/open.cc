@@ -89,9 +89,9 @@ Result<void> migrate(Connection& db, const std::string& path) {
   return transaction.commit();
 }
 
-// Fills a file with zeros, which SQLite does not read as frames. A file that grows costs the file
-// system several journal blocks at each commit. If the disk has no room for all zeros, removes them
-// again, unless `in_part`.
+// Preallocates a WAL file by padding it to `bytes` with zeros, which SQLite ignores. Commits then
+// need not grow the file, which saves writes to the file system's journal. If the disk fills up,
+// removes the padding again, unless `in_part` is set.
 void write_ahead(const std::string& path, std::uint64_t bytes, bool in_part = false) {
   const FileDescriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
   const off_t end = file.get() < 0 ? -1 : ::lseek(file.get(), 0, SEEK_END);
@@ -156,8 +156,9 @@ Result<std::string> swap_in_salvaged(const std::string& path) {
 
 }  // namespace
 
-// Starts a new epoch unless the stored one has entries. The entries of an empty epoch may have been
-// in a lost WAL, and a gateway may hold them.
+// Continues the stored epoch if this node has entries in it, and otherwise starts a new one. An
+// epoch may only look empty because its WAL was lost. Continuing it would then reuse sequence
+// numbers that a gateway already holds.
 Result<void> LogStore::take_epoch(Epoch fresh_epoch) {
   DUNLIN_ASSIGN(Statement select, db_.prepare("SELECT value FROM meta WHERE key = 'epoch'"));
   DUNLIN_ASSIGN(const bool known, select.step());
@@ -209,8 +210,8 @@ Result<LogStore> LogStore::open_file(const Options& options, const NodeId& node)
   DUNLIN_TRY(store.prepare());
   store.node_ = node;
   DUNLIN_TRY(store.load_rows());
-  // A scrub that finds damage leads to a copy of the sound segments. Without room for the copy, the
-  // damaged segments stay.
+  // Check all segments of a suspect file. Any damage makes open() copy the intact segments to a new
+  // file, so skip the check if the disk has no room for that copy.
   if (suspected && has_room_for_copy(options.path)) DUNLIN_TRY(store.scrub(~std::uint64_t{0}));
   DUNLIN_TRY(store.take_epoch(options.fresh_epoch));
   DUNLIN_TRY(store.load());

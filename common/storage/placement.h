@@ -9,10 +9,10 @@
 
 namespace dunlin::storage {
 
-// Says which shard stores the logs of a node. All logs of a node share one shard, because its track
-// 0 is committed together with what that says about its other logs. The first shard has the node's
-// own logs and those of the fleet's authority. Other known nodes stay in the shard where they were
-// found; the id of a new node decides.
+// Says which database file (shard) stores the logs of a node. All logs of a node share one shard,
+// because an entry of its control log may update its other logs in the same transaction. The first
+// shard has the logs of this node and of the fleet's authority. Other known nodes stay where they
+// are. A new node's shard is computed from its id.
 class Placement {
  public:
   struct Options {

@@ -36,7 +36,8 @@ class Quarantine {
   // an unknown id.
   Result<bool> release(std::int64_t id);
   Result<bool> discard(std::int64_t id);
-  // Returns released segments. Each one stays in the table until a commit settles it.
+  // Returns the segments that an operator marked for another try with release(). Each stays in the
+  // table until the node has checked it again and committed the outcome.
   Result<std::vector<Quarantined>> released();
 
  private:

@@ -42,9 +42,8 @@ Result<void> forget_restatement(Connection& db, const LogId& log) {
   return erase.bind(1, std::string_view(key)).run();
 }
 
-// Returns a Release of all entries before the segments that hold `keep`, because only whole
-// segments can be deleted. Returns nothing if these segments begin the log, or if no segment holds
-// `keep`.
+// Returns a request to delete the entries before `keep`, rounded down to a segment boundary.
+// Returns nothing if no entries precede that boundary, or if entry `keep` is not stored.
 Result<std::optional<Release>> release_before(LogStore& store, const LogId& log, Seq keep) {
   while (keep > 1) {
     DUNLIN_ASSIGN(const std::vector<StoredSegment> around, store.read(log, {keep, keep}, ~0ULL));

@@ -5,10 +5,12 @@
 
 namespace dunlin::storage {
 
-// The table `meta` names the newest restatement of each log for tables, until the entries before
-// the restatement are deleted. LogStore::restated() finds these entries.
+// A restatement is a snapshot in a log of table changes that makes all earlier entries obsolete.
+// The table `meta` records each log's newest restatement until those entries are deleted.
+// LogStore::restated() finds them.
 
-// Notes the restatement that ends in a segment, unless a later one is known.
+// If `segment` completes a restatement, records that one as the log's newest, unless a later one is
+// recorded already.
 Result<void> note_restatement(Connection& db, const SegmentInfo& segment);
 // Finds the newest restatement in the stored segments again, after a log was rolled back to `kept`.
 // `before` is the state before the rollback, and `row` the id in `logs`.

@@ -165,9 +165,9 @@ class Salvager {
     return add(bytes, *std::move(decoded));
   }
 
-  // Takes segments that a verified successor vouches for. Such a segment was once accepted without
-  // a check of its own signature. Starts with the newest, so that each can vouch for the one
-  // before.
+  // Recovers segments whose signature does not verify, if the hash chain links them to a verified
+  // successor. Replication accepts such segments, too. Works from newest to oldest, so that each
+  // recovered segment can prove its predecessor.
   Result<void> take_vouched(Statement& select) {
     std::sort(doubtful_.begin(), doubtful_.end(), [](const Doubtful& a, const Doubtful& b) {
       return a.log != b.log ? a.log < b.log : a.last > b.last;
@@ -215,8 +215,8 @@ class Salvager {
     return {};
   }
 
-  // Restores released ranges and acks, which only the stored states contain. A state counts if it
-  // agrees with the salvaged entries.
+  // Restores which entries were acknowledged or deliberately deleted. Only the column `logs.state`
+  // records that. Ignores a state that contradicts the salvaged entries.
   Result<void> take_states(Connection& db) {
     Result<Statement> rows = db.prepare("SELECT node, epoch, track, state FROM logs");
     if (!rows.ok()) return {};

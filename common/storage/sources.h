@@ -8,8 +8,8 @@
 
 namespace dunlin::storage {
 
-// Records how far sources were read, in the table `meta`. Keeps a thousand sources and drops those
-// that were read longest ago.
+// Records the read position of each input source, such as a file, in the table `meta`. Keeps the
+// thousand most recently read sources.
 Result<void> keep_sources(Connection& db, const std::vector<ReadSource>& sources);
 
 // Returns how far a source was read; the beginning for an unknown source. Another connection may

@@ -14,14 +14,15 @@ struct Author {
   bool may_define = true;  // whether the node may define tables, columns and indexes
 };
 
-// Returns `untrusted` if the author may not write this row. `node` is the author itself, or the
-// node whose log it restates.
+// Returns `untrusted` if the author may not write this row. `node` made the original write. It
+// differs from the author only if the author repeats another node's writes in a Restatement.
 Result<void> may_write(const TableDefinition& table, const Author& author, const NodeId& node,
                        const std::vector<Value>& key);
 
-// Returns the stamp for a row's cells in a change made at `time`. The stamp is later than any that
-// the author had seen in the row, up to the greatest possible stamp. With RowRule::versions it is a
-// version number. With RowRule::gateways, a gateway's stamp exceeds every agent's.
+// Returns the stamp, the timestamp that decides conflicts, for a row written at `time`. It exceeds
+// every stamp that the author had seen in the row, unless it reaches the maximum. With
+// RowRule::versions it is a version number. With RowRule::gateways, a gateway's stamp exceeds every
+// agent's.
 UtcMicros stamp_of(const TableDefinition& table, Role role, UtcMicros time, const Change::Row& row);
 
 }  // namespace dunlin::table

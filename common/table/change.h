@@ -22,9 +22,11 @@ struct Change {
   struct Row {
     std::uint64_t generation = 1;  // odd: the row exists; even: it was deleted
     std::vector<Value> key;
-    // RowState::latest() of the row before the change; 0 in a restatement.
+    // The newest timestamp that the author saw in the row before this change (RowState::latest()).
+    // Merging uses it to detect concurrent writes. 0 in a Restatement.
     UtcMicros seen = 0;
-    // In a restatement, the stamp of the row itself, or 0 if another log decides it.
+    // Used only in a Restatement: the timestamp of the row as a whole, as opposed to its cells. 0
+    // if the write that set this timestamp came from another log.
     UtcMicros time = 0;
     std::vector<Cell> cells;  // none after a delete
     bool operator==(const Row&) const = default;
@@ -48,8 +50,8 @@ struct Change {
   bool operator==(const Change&) const = default;
 };
 
-// Times of changes are below this limit. In tables where gateways win, a gateway's stamps lie that
-// much later, so they beat all others.
+// An offset greater than any valid time of a change. In tables with `MERGE gateways`, gateways add
+// it to their timestamps, so that their writes beat those of all agents.
 inline constexpr UtcMicros kGatewayStamps = UtcMicros{1} << 60;
 
 inline constexpr std::size_t kChangeRowsMax = 1000;

@@ -4,8 +4,8 @@ namespace dunlin::table {
 
 namespace {
 
-// A line's number is the previous line's number plus the new line's size. So the difference of two
-// numbers measures the bytes between them.
+// Each record ("line") in dunlin_changes is numbered like a byte offset: the previous number plus
+// its own size. Subtracting two numbers thus gives the bytes between two records.
 constexpr std::int64_t kLineBytes = 64;  // size of a line without its rows
 constexpr std::int64_t kListBytesMax = 8 << 20;
 constexpr std::int64_t kTrimEach = 256 << 10;
@@ -32,7 +32,8 @@ void encode_row(const Table& table, const std::vector<Value>& key, const std::ve
 
 Result<void> ChangeList::begin(std::uint32_t mark, UtcMicros now) {
   mark_ = mark;
-  // Line 0 holds the file's creation time. Lower that time if it lies in the future.
+  // Record 0 of dunlin_changes holds the creation time of tables.db. If the clock has since been
+  // set back before that time, use `now` instead.
   DUNLIN_ASSIGN(storage::Statement created,
                 db_->prepare("INSERT INTO dunlin_changes(number, time) VALUES(0, ?1)"
                              " ON CONFLICT DO UPDATE SET time = min(time, ?1)"));

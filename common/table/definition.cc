@@ -45,7 +45,8 @@ Result<void> check_name(std::string_view name) {
   return {};
 }
 
-// SQLite must give the same DEFAULT to rows from before and after ALTER TABLE.
+// Refuses a DEFAULT that SQLite might not reproduce exactly. A row must get the same value whether
+// it was inserted before or after the column was added.
 Result<void> check_exact(const ColumnDefinition& column) {
   const Value& fallback = column.fallback;
   if (column.type == Type::any && fallback.kind == Value::Kind::real) {

@@ -44,7 +44,8 @@ Result<Folder::Outcome> Folder::fold(const ChangeBytes& bytes) {
   std::vector<Target> targets;
   DUNLIN_ASSIGN(const Outcome resolved, resolve(*change, targets));
   if (resolved != Outcome::folded) return resolved;
-  // A refused change must not add a log.
+  // number_of() registers an unknown log in the store, so call it only after all checks have
+  // passed.
   DUNLIN_ASSIGN(log_, store_.number_of(moved_from_ ? author_.log : log));
   for (std::size_t i = 0; i < targets.size(); ++i) {
     for (const Change::Row& row : change->parts[i].rows) {
@@ -172,7 +173,8 @@ Result<void> Folder::list_change(const Change& change, const Change::Row& row, c
   store_.note(Event::Kind::change, table.name);
   if (store_.changes().is_news(change.time))
     return store_.changes().add(table, row.key, before, after, log_, change.time);
-  // One reset is enough, because readers see the whole transaction at once.
+  // Tell watchers to read the table again. Once for each table is enough, because they see the
+  // whole transaction at once.
   return outdated_.insert(table.number).second ? store_.changes().add_reset(table) : Result<void>();
 }
 

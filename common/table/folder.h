@@ -8,7 +8,7 @@
 
 namespace dunlin::table {
 
-// Folds changes of one log into a store, inside a transaction of the caller.
+// Applies ("folds") the changes of one log to the tables, inside a transaction of the caller.
 class Folder {
  public:
   enum class Outcome {
@@ -19,10 +19,10 @@ class Folder {
 
   Folder(Store& store, const Author& author) : store_(store), author_(author) {}
 
-  // Folds all rows of a change or none. Errors are those of the storage.
+  // Applies all rows of a change or none. Returns an error only if the storage fails.
   Result<Outcome> fold(const ChangeBytes& bytes);
   std::uint64_t rows() const { return rows_; }  // number of rows changed so far
-  // Returns the number of changes, definitions and rows, also of changes that were not folded.
+  // Measures the work so far: the number of changes, definitions and rows examined, applied or not.
   std::uint64_t looked_at() const { return looked_at_; }
   bool defined() const { return defined_; }  // whether a definition was new
 

@@ -50,7 +50,8 @@ const char* Guard::refuse(int action, std::string_view first, std::string_view s
     case SQLITE_INSERT:
     case SQLITE_UPDATE:
     case SQLITE_DELETE:
-      // json_each() asks for this permission but writes nothing. SQLite refuses real updates.
+      // SQLite asks to update sqlite_master when a statement uses json_each(), but writes nothing.
+      // Allowing that is safe, because SQLite itself refuses real updates of that table.
       if (action == SQLITE_UPDATE && first == "sqlite_master") return nullptr;
       if (first.starts_with("sqlite_")) return kOnlyRows;  // a schema change writes here first
       return internal || first == "conflicts" ? "this table is read-only" : nullptr;

@@ -93,7 +93,7 @@ Result<void> LocalChange::read_row(sqlite3_changeset_iter* iterator) {
       row.before.push_back(read(sqlite3changeset_old));
       continue;
     }
-    // An update may leave the column alone.
+    // Skip columns that the UPDATE did not change.
     if (value(sqlite3changeset_new, key.size() + i) == nullptr) continue;
     Write write{i, insert ? typed(column.fallback) : read(sqlite3changeset_old),
                 read(sqlite3changeset_new)};
@@ -137,8 +137,9 @@ Result<void> LocalChange::check(const Row& row) const {
     return refused(Errc::invalid_argument, table, row.key, "text must be UTF-8");
   }
   if (table.definition.rule != RowRule::gateways || self_.role != Role::agent) return {};
-  // Refuse an agent's write that would lose to a gateway's on every node. Deletes and MAX or MIN
-  // columns never lose that way. A counter loses only if this node wrote it earlier as a gateway.
+  // In this table a gateway's value beats an agent's, so refuse a write that would have no effect.
+  // Deletes and MAX or MIN columns are exempt from that rule. Counters keep a total for each log,
+  // so they are affected only if this node wrote the counter while it was a gateway.
   for (const CellState& cell : row.state.cells) {
     if (cell.stamp.time < kGatewayStamps) continue;
     const auto loses = [&](const Write& write) {

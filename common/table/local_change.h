@@ -7,7 +7,8 @@ struct sqlite3_changeset_iter;
 
 namespace dunlin::table {
 
-// Makes a Change from the rows that users' statements changed, and stamps these rows in the store.
+// Builds the Change to replicate from the rows that a user's statements modified. Also stores the
+// timestamps that decide later conflicts on these rows.
 class LocalChange {
  public:
   LocalChange(Store& store, const Author& self, std::uint32_t log)
@@ -35,9 +36,11 @@ class LocalChange {
   Result<void> read_row(sqlite3_changeset_iter* iterator);
   Result<void> check(const Row& row) const;
   Result<void> check_unique(const Row& row);
-  // Stamps a row and writes its state. Returns false if the row has no change to replicate.
+  // Timestamps a modified row and stores its merge state. Returns false if the row has no change to
+  // replicate.
   Result<bool> stamp(Row& row, UtcMicros now, Change::Row& out);
-  // Stamps one cell and returns its value for the change; nothing if the present value stays.
+  // Records the timestamp of a write to one cell and returns the value to replicate. Returns
+  // nothing if the write does not replace the stored value.
   std::optional<Value> stamp_cell(Row& row, const Write& write, const Stamp& stamp, UtcMicros seen);
   Result<void> put_back(Row& row, const std::vector<const Write*>& writes);
 

@@ -9,7 +9,7 @@ namespace dunlin::table {
 
 namespace {
 
-// Bits in the tracks of MovedTotals.
+// Flags in the top bits of a track number. They mark the two synthetic log ids of MovedTotals.
 constexpr std::uint64_t kMovedAfter = 2ULL << 62, kMovedBefore = 3ULL << 62;
 
 // Whether a cell of the new row replaces the one that the row has.

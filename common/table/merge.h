@@ -50,10 +50,10 @@ inline std::int64_t counter_difference(std::int64_t a, std::int64_t b) {
   return static_cast<std::int64_t>(static_cast<std::uint64_t>(a) - static_cast<std::uint64_t>(b));
 }
 
-// After a fork, changes move from the losing branch into a new log. Their counter totals include
-// amounts from before the fork, which must not count twice. So a counter gets two cells: the total
-// after the last moved change, and the negated total before the first. These ids name the two
-// cells.
+// A counter is the sum of one running total for each log. After a fork, a node moves its changes
+// from the losing branch into a new log. Their totals include amounts from before the fork, which
+// must not count twice. So the counter adds the total after the last moved change and subtracts the
+// total before the first. It stores these two terms under these synthetic log ids.
 struct MovedTotals {
   LogId after, before;
 };

@@ -157,7 +157,8 @@ Result<Declared> read_type(const std::string& declared) {
                       : word.text == "min"   ? Rule::min
                                              : Rule::latest;
     if (rule == Rule::latest) {
-      // SQLite accepts any words, but a mistyped rule would lose writes, and no column can change.
+      // Refuse likely typos of COUNTER, MAX and MIN. SQLite would accept them as a type name, and
+      // the column would be last-write-wins for good, because columns cannot be altered.
       const bool later_word = !type.empty() && word.text[0] >= 'a';
       if (word.text.starts_with("count") ||
           (later_word && kLaterTypeWords.find(' ' + word.text + ' ') == std::string_view::npos))

@@ -24,11 +24,11 @@ class Restatement::Builder {
     change_.definitions.push_back({std::move(definition), time});
   }
 
-  // Begins a row whose stamp is `time`; 0 if another log decides the row itself.
+  // Begins a row. `time` is the timestamp of the row as a whole, or 0 if another log set it.
   void add_row(const Table& table, std::vector<Value> key, std::size_t key_size,
                std::uint64_t generation, UtcMicros time) {
-    // A reader refuses an operation as a whole. So definitions and each table get their own ones,
-    // because they need different rights.
+    // Start a new operation for each table. Write permissions differ by table, and a receiver
+    // refuses a whole operation if any part of it is forbidden.
     if (change_.parts.empty() || change_.parts.back().table != table.id) finish();
     table_ = &table;
     row_ = {.generation = generation, .key = std::move(key), .time = time};
@@ -65,7 +65,8 @@ class Restatement::Builder {
 
   bool fits_in(std::size_t bytes) const { return bytes_ + bytes <= kEntryOpsBytesMax - kHeadBytes; }
 
-  // Makes sure that the row is in the present operation. A row may need several.
+  // Reserves `bytes` for the current row in the operation being built. If that operation is full,
+  // starts a new one and continues the row there.
   void open_row(std::size_t bytes) {
     const bool full = !open_ && rows_ >= kChangeRowsMax;
     if (full || !fits_in(bytes + (open_ ? 0 : row_bytes_))) finish();
@@ -107,8 +108,8 @@ Result<std::optional<UnknownOp>> Restatement::step() {
   return op;
 }
 
-// Adds all definitions, because the store does not know which log made them. Those without a time
-// are built in.
+// Adds the schema definitions of all nodes, because the store does not record their authors. Skips
+// the built-in definitions, which have time 0.
 Result<void> Restatement::add_definitions() {
   DUNLIN_ASSIGN(storage::Statement select,
                 store_.db().prepare("SELECT definition, time FROM dunlin_definitions WHERE time > 0"

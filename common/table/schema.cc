@@ -15,8 +15,9 @@ using storage::stored;
 
 namespace {
 
-// Limit on the columns that all nodes together add to a table; SQLite allows 2,000 with the key.
-// Each node has a lower limit (tables.cc), so that the order of arrival does not matter.
+// Limit on the columns that all nodes together add to a table; SQLite allows 2,000 with the key. At
+// this limit, nodes would keep different columns, depending on which arrived first. To stay clear
+// of it, a node stops adding columns of its own much earlier (tables.cc).
 constexpr std::size_t kColumnsMax = 1900;
 
 std::string hex_id(DefinitionId id) {
@@ -235,7 +236,8 @@ Result<void> Schema::place(const Definition& definition, std::uint32_t number, D
   return name_columns(*table, ddl);
 }
 
-// UNIQUE holds for local writes only, so no index refuses a row of another node.
+// Creates a plain SQLite index even for UNIQUE, because rows from other nodes must never be
+// refused. We check uniqueness ourselves, for local writes only.
 Result<void> Schema::add_index(Table& table, const IndexDefinition& index, DefinitionId id,
                                Ddl ddl) {
   if (index.unique) {

@@ -133,7 +133,8 @@ Result<void> Tables::commit(Seq seq) {
   }
   if (done.ok()) done = transaction_->commit();
   if (!done.ok()) {
-    // Block writes until this entry is folded, or counters would lose its amounts.
+    // The entry is in the log but not in the tables. Block writes until fold() applies it, or else
+    // the next write would compute counter totals without this entry's increments.
     missed_ = seq;
     roll_back();
     return done;
@@ -229,7 +230,8 @@ Result<std::optional<UnknownOp>> Tables::restate_step(const RestatePolicy& polic
     if (own.bytes < worth_at) {
       restating_ = {.measure_at = std::max(worth_at, own.bytes + own.bytes / 4)};
     } else {
-      // The restatement replaces only entries that the tables have folded.
+      // Start writing the snapshot. It is built from the tables, so it replaces only the log
+      // entries that they have already applied.
       restating_ = {std::make_unique<Restatement>(*store_, self_), own.taken.first_absent(1)};
     }
   }
@@ -269,7 +271,8 @@ Result<void> Tables::fold_entries(const Author& author, std::span<const Entry> e
     }
     ++folded.next;
     if (const auto restatement = restatement_of(entry); restatement && !taken.contains(entry.seq)) {
-      // Take the last entry of a restatement only after all its earlier entries are folded.
+      // This entry completes a snapshot (restatement), which marks all earlier entries as applied.
+      // So skip it until the snapshot's other entries have been applied.
       if (taken.first_absent(restatement->first) < entry.seq) continue;
       taken.insert({1, entry.seq});
       cursor.bytes = 0;

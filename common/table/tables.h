@@ -26,7 +26,8 @@ struct Written {
   std::size_t rows = 0;
 };
 
-// Says when a node restates its log. Both limits apply to the changes since the last restatement.
+// Says when a node replaces its logged table changes by a snapshot (a Restatement). The bytes
+// logged since the last snapshot must reach both limits.
 struct RestatePolicy {
   std::uint64_t bytes_min = 256 << 10;
   std::uint64_t times = 2;  // as a multiple of the size of a new restatement
@@ -64,8 +65,8 @@ struct Folded {
 class Tables {
  public:
   // Opens or creates the file. Sets a damaged file aside and begins anew; then all logs have to be
-  // folded again. `self` is the node's own log for tables, and its rights. Statements of a write
-  // that run longer than `write_time_max` end with `timeout`.
+  // folded again. `self` is the node's own log of table changes, and its rights. Statements of a
+  // write that run longer than `write_time_max` end with `timeout`.
   static Result<std::unique_ptr<Tables>> open(const std::string& path, const Author& self,
                                               Duration write_time_max = std::chrono::seconds(5));
   ~Tables();
@@ -76,7 +77,8 @@ class Tables {
     return store_->changes().begin(mark, now);
   }
 
-  // A new file counts as building, also across restarts, until the caller has folded all its logs.
+  // Returns whether a new file is still being filled from the logs. Stays true, also across
+  // restarts, until finish_building().
   Result<bool> building();
   Result<void> finish_building() { return store_->db().execute("DELETE FROM dunlin_building"); }
 
@@ -96,20 +98,21 @@ class Tables {
   Result<Written> write(const Sql& statement, UtcMicros now) { return write({&statement, 1}, now); }
   // Describes the write of the open transaction, in the columns `table`, `key` and `change`.
   SqlResult describe(const Written& written);
-  // Commits the open transaction. `seq` is the number that the own log gave to the entry. A write
-  // whose commit fails must not be repeated (see above).
+  // Commits the open transaction. `seq` is the number that this node's log gave to the entry. A
+  // write whose commit fails must not be repeated (see above).
   Result<void> commit(Seq seq);
   void roll_back();
 
-  // Returns what was folded of a log.
+  // Returns which entries of a log have been applied to the tables.
   Result<LogCursor> cursor(const LogId& log) { return store_->cursor(log); }
-  // Folds entries of a log, in one transaction with the log's cursor. Skips entries that were
-  // folded before. `rollbacks` is FeedLog::rollbacks. Returns `revoked` if that number has changed:
-  // a fold cannot be undone, so delete the file, open it again and fold all logs.
+  // Applies ("folds") entries of a log to the tables and records them as applied, in one
+  // transaction. Skips entries that were applied before. `rollbacks` is FeedLog::rollbacks. Returns
+  // `revoked` if that number has changed. Applied entries cannot be undone, so then delete the
+  // file, open it again and apply all logs.
   Result<Folded> fold(const Author& author, std::uint64_t rollbacks,
                       std::span<const Entry> entries);
 
-  // Does one step to keep the own log small: first measures the log's writes that are still in
+  // Does one step to keep this node's log small: first measures the log's writes that are still in
   // effect, and then writes a restatement if the policy says so. Handle the result like that of
   // write(). Call it after each write, and again while restating() is true. Writes and folds may
   // come in between.
@@ -120,10 +123,11 @@ class Tables {
   Tables(std::unique_ptr<Store> store, const Author& self, Duration write_time_max)
       : self_(self), guard_(write_time_max), store_(std::move(store)) {}
   Result<void> prepare();
-  // What a transaction may change: rows, also definitions and logs, or only the own cursor.
+  // What a transaction may change. `rows`: table rows. `structure`: also the schema and the list of
+  // logs. `restatement`: only the record of which own entries are applied.
   enum class Scope { rows, structure, restatement };
   Result<void> begin(Scope scope);
-  // Returns `backpressure` while the tables lack an entry of the own log.
+  // Returns `backpressure` while the tables lack an entry of this node's log.
   Result<void> check_complete() const;
   void committed();
   Result<void> run(const Sql& sql);
@@ -147,7 +151,8 @@ class Tables {
   Guard guard_;
   std::unique_ptr<Store> store_;
   std::optional<storage::Transaction> transaction_;
-  // The size of the transaction's operation; nothing if the operation ends a restatement.
+  // The encoded size of the change that the open transaction adds to the log. Absent if that change
+  // completes a Restatement.
   std::optional<std::size_t> op_bytes_;
   struct Restating {
     std::unique_ptr<Restatement> pass;

@@ -38,8 +38,8 @@ double seconds(Duration duration) {
   return std::chrono::duration<double>(duration).count();
 }
 
-// The last metric family of a page. Keeps the order in which samples are added. Valid until the
-// next family begins.
+// Appends samples to the metric family that was last added to the /metrics page. Adding another
+// family invalidates this object.
 class Family {
  public:
   explicit Family(prometheus::MetricFamily& family) : family_(family) {}

@@ -13,8 +13,8 @@ struct Registry {
   std::map<std::string, TransportFactory, std::less<>> factories;
 };
 
-// Names all adapters here. The linker would drop static objects that register themselves from a
-// static library.
+// Returns the transport factories by URL scheme. Built-in transports are listed here instead of
+// registering themselves, because the linker drops unreferenced objects from a static library.
 Registry& registry() {
   static Registry instance{
       .mutex = {}, .factories = {{"mqtt", MqttTransport::make}, {"mqtts", MqttTransport::make}}};

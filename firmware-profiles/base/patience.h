@@ -5,8 +5,8 @@
 
 namespace dunlin {
 
-// Decides when to reset a machine whose program does not become ready. The limit is kGiveUp.
-// Progress reports extend the limit up to kMost.
+// Decides when to reset a machine whose supervised program does not become ready. The program gets
+// 30 minutes (kGiveUp), or up to 6 hours (kMost) if it keeps reporting progress.
 class Patience {
  public:
   using Time = std::chrono::steady_clock::time_point;

@@ -104,7 +104,7 @@ Result<void> Device::change_profiles(const Options& options) {
   if (!options.flush_interval.empty()) {
     DUNLIN_TRY(change(profile, "flush_interval = .*",
                       "flush_interval = \"" + options.flush_interval + "\""));
-    // Allow any wear, because we measure how much the agent writes.
+    // Lift the profile's daily limit on flash writes, because we measure how much the agent writes.
     DUNLIN_TRY(change(profile, "wear_per_day = .*", "wear_per_day = \"100GiB\""));
   }
   std::string before = "::sysinit:/bin/busybox echo measured: init\n", after;

@@ -24,9 +24,9 @@ constexpr const char* kOneHertz = "[[input]]\ntype = \"model\"\nperiod = \"1s\"\
 constexpr double kHour = 3600, kDay = 24 * kHour, kYear = 365 * kDay;
 constexpr std::chrono::seconds kWarmUp{60};       // in real time
 constexpr std::chrono::seconds kLongWarmUp{600};  // in the device's time, which runs fast
-// The device's clock counts executed instructions, and jumps to the next timer when the processor
-// is idle. So hours pass in minutes. A small processor also executes about 500 million instructions
-// a second.
+// QEMU options that let hours pass in minutes: the device's clock counts executed instructions, and
+// jumps to the next timer when the processor is idle. A second has 500 million instructions, about
+// as on a small real processor.
 const std::vector<std::string> kAhead = {"--", "-icount", "shift=1,sleep=off", "-rtc", "clock=vm"};
 constexpr double kInstruction = 2e-9;  // seconds per instruction at this shift
 
@@ -206,7 +206,8 @@ class Bench {
     return "none";
   }
 
-  // Runs a device and returns what happened between its two reports.
+  // Runs a device until it has printed its resource usage twice. Returns the figures for the time
+  // between the two reports.
   Result<Window> measure(Device& device, const std::string& name,
                          const std::vector<std::string>& qemu) {
     constexpr std::chrono::minutes kPatience{20};

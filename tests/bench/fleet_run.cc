@@ -109,7 +109,8 @@ class FleetRun {
       losses_.push_back(node_loss("node_killed", kNodes - 1, seconds / 2));
       if (options_.broker == BrokerKind::bridge) losses_.push_back(node_loss("hub_killed", 0, 0));
     }
-    // The hang comes last, because the gateway then catches up on all readings that it missed.
+    // Suspend the forwarding gateway last. When it resumes, it catches up on all readings that it
+    // missed, which would distort later measurements.
     losses_.push_back(gateway_loss("forwarder_hung", middle, SIGSTOP));
     const std::uint64_t readings =
         (kStartSeconds + options_.seconds * (1 + 2 * losses_.size())) * kReadingsPerSecond;
@@ -175,7 +176,8 @@ class FleetRun {
     (void)everywhere([&](const Member& gateway) { return distinct(gateway) >= readings_; });
     return {};
   }
-  // Returns the number of different readings. No agent makes two in the same microsecond.
+  // Counts a gateway's readings without duplicates. Node and timestamp identify a reading, because
+  // no agent makes two in the same microsecond.
   static std::int64_t distinct(const Member& gateway) {
     return count(gateway, "count(DISTINCT node || time)");
   }

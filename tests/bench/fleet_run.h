@@ -18,7 +18,8 @@ enum class BrokerKind {
 struct FleetOptions {
   BrokerKind broker = BrokerKind::mosquitto;
   std::size_t agents = 40;  // each makes ten readings a second and flushes every one
-  // The middle gateway serves all cells, and each other gateway serves one.
+  // The number of gateways. The one in the middle of the list serves all cells (groups of agents).
+  // Each other gateway serves one cell.
   std::size_t gateways = 3;
   std::size_t cells = 2;
   std::uint64_t seconds = 10;  // length of each phase: before, during and after a loss

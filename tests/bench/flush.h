@@ -9,8 +9,8 @@
 
 namespace dunlin::bench {
 
-// Selects the sensor's readings. The number of readings triggers a flush, so the benchmark needs no
-// real time.
+// Selects the kind of simulated readings. The agent flushes after a number of readings instead of
+// an interval, so the benchmark never waits for the clock.
 enum class Shape {
   steady,  // greenhouse model, one reading a second
   idle,    // the same times, with values that never change

@@ -21,7 +21,7 @@ struct Arrival {
 // stream must flush each reading alone.
 Result<std::vector<Arrival>> arrivals(test::Fleet& fleet, const std::string& stream);
 
-// The period from a loss until the evaluation ends, in seconds since 1970.
+// The period to evaluate after a gateway or broker failed, in seconds since 1970.
 struct Outage {
   double begun = 0;
   double ended = 0;  // end of the evaluation
@@ -30,8 +30,8 @@ struct Recovery {
   double live = 0;      // seconds from the loss until live latency stays normal
   double complete = 0;  // seconds from the loss until all earlier readings have arrived
 };
-// Returns how long an outage had an effect. Latency is normal in a quarter of a second if at most
-// 5% of its readings take longer than `limit` milliseconds.
+// Returns how long replication took to recover from an outage. Groups the readings into windows of
+// 250 ms. A window counts as normal if at most 5% of its readings took over `limit` milliseconds.
 Recovery recovery(const std::vector<Arrival>& arrivals, Outage outage, double limit);
 
 }  // namespace dunlin::bench

@@ -9,7 +9,8 @@
 
 namespace dunlin::bench {
 
-// hostile: live readings, and a member that floods the broker during the second half.
+// The workload. In `hostile`, an agent sends live readings, and another member of the fleet floods
+// the broker during the second half of the run.
 enum class Mode { online, backlog, trickle, hostile };
 std::string to_string(Mode mode);
 
@@ -17,8 +18,8 @@ struct ReplicateOptions {
   std::uint64_t readings = 2'000'000;
   Mode mode = Mode::online;
   std::uint64_t batch = 100;  // readings per entry; trickle flushes each reading
-  // Backlog and hostile: the agent also makes 200 live readings a second for this long, from its
-  // connection on. It flushes each of them, on a track of its own.
+  // In the modes `backlog` and `hostile`, the agent also makes 200 live readings a second for this
+  // long after it connects. It flushes each one at once, into a separate log.
   std::uint64_t live_seconds = 0;
   std::string data;  // a CSV file with a header; "" = the seeded series
   std::string time;  // its time column or columns ("date time"); "" = use the current time
@@ -29,12 +30,12 @@ struct ReplicateOptions {
   std::string self;      // path of this program
 };
 
-// The figures of a system in the order of their measurement.
+// The results of one benchmarked system, in the order in which they were measured.
 using Figures = std::vector<Figure>;
 
 // Measures a real agent, mosquitto and gateway, each a process.
 Result<Figures> run_dunlin(const ReplicateOptions& options);
-// Measures the rival, also with real processes.
+// Measures the baseline, a plain SQLite-over-MQTT pipeline (pipe/source.h), with real processes.
 Result<Figures> run_pipe(const ReplicateOptions& options);
 
 // Returns the p-th percentile (0 to 100) by nearest rank. Sorts `values`, which must not be empty.

@@ -350,7 +350,8 @@ Result<void> measure_backlog(Figures& out) {
   return {};
 }
 
-// Compares the files after a tenth of the updates with those at the end.
+// Measures how log.db and tables.db grow under repeated updates. Compares their sizes after a tenth
+// of the updates with their sizes at the end.
 Result<void> measure_growth(std::uint64_t updates, Figures& out) {
   constexpr std::int64_t kTableRows = 1000;
   test::TempDir folder;

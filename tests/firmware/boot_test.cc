@@ -38,7 +38,8 @@ TEST_P(Boot, EnrolsWithItsBundleAndReplicates) {
 // QEMU's power button toggles a GPIO line. With ACPI, the 64-bit machine has no GPIO.
 TEST_P(Boot, CountsTheEdgesOfALine) {
   if (GetParam() == "x86_64-pc") GTEST_SKIP() << "QEMU's PC has no GPIO";
-  // The kernel of armhf uses that line itself, so the test reads the next one, which never changes.
+  // On armhf the kernel claims the power button's GPIO line 3. There the test reads line 4 instead,
+  // which never changes.
   const bool pulled = GetParam() == "qemu-arm64";
   const std::string monitor = folder_.file("monitor");
   for (const char* end : {".in", ".out"}) ASSERT_EQ(::mkfifo((monitor + end).c_str(), 0600), 0);

@@ -1,4 +1,5 @@
-// A bundle on the boot slot of a device that has a certificate already.
+// Tests whether an enrolled device installs a new bundle (its credentials file) that it finds on
+// its boot partition.
 #include <nlohmann/json.hpp>
 
 #include "cli/image/command.h"

@@ -42,7 +42,8 @@ TEST_F(ImageFile, TheSameInputsGiveTheSameBytes) {
   EXPECT_EQ(image::hash_of(image()).value(), first);
 }
 
-// The initial memory disk finds its disk by the serial number of the boot slot.
+// The initrd finds its disk by the serial number of the boot partition, so the images of two
+// devices need different numbers.
 TEST_F(ImageFile, DisksOfTwoDevicesAreToldApart) {
   const std::string first = serial_of(image());
   EXPECT_EQ(first.size(), 4U);

@@ -66,7 +66,7 @@ Result<std::int64_t> Machine::on_disk(const TempDir& folder, const std::string& 
   in.seekg(static_cast<std::streamoff>(part.offset));
   in.read(content.data(), static_cast<std::streamsize>(part.size));
   DUNLIN_TRY(image::write_file(data, content));
-  // The device also repairs its file system at the next boot.
+  // Repair the copied file system before reading it, as the device would at its next boot.
   (void)run_program({.program = "e2fsck", .args = {"-f", "-y", data}});
   (void)run_program({.program = "debugfs", .args = {"-R", "rdump /agent " + files, data}});
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(files + "/agent/log.db"));
@@ -121,7 +121,8 @@ Result<void> Machine::overwrite_data(std::uint64_t size) {
 }
 
 Result<void> Machine::spoil_superblock() {
-  // Replay the journal first, because the backup superblocks do not record a pending replay.
+  // Replay the file system's journal before destroying the superblock. The repair will use a backup
+  // superblock, which does not record that the journal needs a replay.
   DUNLIN_TRY(data_file_system());
   return overwrite_data(4096);
 }

@@ -29,8 +29,8 @@ class Machine {
   void cut_power();  // kills QEMU
   bool running() { return process_.running(); }
   std::string console() const;  // output of all boots so far
-  // Runs a query on the agent's database as it is on the disk now, and returns its number. The
-  // device would have the same data after a power failure.
+  // Runs a query that yields one integer on the agent's database as it is on the disk now. The
+  // query sees the data that would survive a power failure.
   Result<std::int64_t> on_disk(const TempDir& folder, const std::string& query) const;
   Result<std::int64_t> readings_on_disk(const TempDir& folder) const;
   // Returns the free bytes of the data partition. The machine must be off.

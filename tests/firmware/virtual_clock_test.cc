@@ -67,7 +67,8 @@ TEST_F(VirtualClock, DayLongBrokerOutageLosesNoReadings) {
   std::printf("a day of the device: %llu bytes in its database\n", (unsigned long long)size);
   EXPECT_LT(size, 4U << 20);
 
-  // The device's clock still runs fast, so it is ahead of ours when all readings have arrived.
+  // End the outage. The device's virtual clock keeps running fast, so it overtakes the host's clock
+  // while the readings arrive.
   DUNLIN_ASSERT_OK(start_broker());
   const std::string all = " FROM stream_greenhouse_model";
   EXPECT_TRUE(eventually(

@@ -22,7 +22,8 @@ ParsedCertificate parsed(const Certificate& certificate) {
   return ParsedCertificate(d2i_X509(nullptr, &at, static_cast<long>(certificate.der().size())));
 }
 
-// The seeds have certificates of the same key, so the verifier accepts some inputs.
+// Returns the certificate of the trusted authority. Its key also signed the certificates in the
+// seed corpus, so some fuzz inputs pass verification.
 const Certificate& authority() {
   static const Authority kAuthority =
       Authority::create(test::test_key(), "mountain", {0, test::kTestTime}).value();

@@ -448,7 +448,8 @@ class Machine {
   }
 
   void check(const Write& write) {
-    // A write that failed is repeated with its old token.
+    // Write tokens (request ids) need not ascend, because the retry of a failed write reuses its
+    // token.
     if (write.token > last_token_) last_token_ = write.token;
     for (const SegmentRecord& segment : write.segments) {
       const Result<SegmentHeader> header = parse_segment(*segment.bytes);
@@ -503,7 +504,8 @@ class Machine {
     }
   }
 
-  // These logs have few gaps, so the digest lists all of them.
+  // Checks that a Digest message claims no entries that the replica lacks. The fuzzer's logs have
+  // so few gaps that the message always lists every gap.
   void check(const Digest::Log& log) {
     IntervalSet claimed;
     if (log.floor <= log.item.head) claimed.insert({log.floor, log.item.head});

@@ -64,7 +64,8 @@ void write_text(const std::string& target, const std::filesystem::path& file) {
   finish();
 }
 
-// Any bytes are valid operations. Long random inputs reach deep states from the start.
+// Writes random seeds for the target `replica`, which reads any bytes as a list of operations. Long
+// seeds let the fuzzer reach complex states early.
 void write_operations() {
   Random random(1);
   for (int i = 0; i < 32; ++i) {

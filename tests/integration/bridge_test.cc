@@ -48,7 +48,8 @@ TEST(Bridge, EachMessageReachesEveryNodeOnce) {
   for (const std::string& url : nodes->urls()) listeners.push_back(std::make_unique<Listener>(url));
   listeners[1]->say("retained", {.qos = 1, .retain = true});
   listeners[2]->say("passing");
-  // If the bridges formed a loop, the message would return before the last one.
+  // Send an end marker from each node. If the bridges formed a loop, duplicates of the earlier
+  // messages would arrive before the markers.
   for (std::size_t node = 0; node < listeners.size(); ++node)
     listeners[node]->say("last-" + std::to_string(node));
   for (const auto& listener : listeners) {

@@ -140,7 +140,8 @@ TEST(Cells, OneGatewayServesSeveral) {
   EXPECT_EQ(listener.state("south", "hello/" + a.node()), std::nullopt);
 }
 
-// An agent publishes how far its log goes and then hangs. It counts as behind in its own cell.
+// An agent announces new entries and hangs before it sends them. The gateway must report the lag
+// only for that agent's cell.
 TEST(Cells, GatewayReportsLagPerCell) {
   DUNLIN_OPEN_FLEET(fleet);
   Member& gateway = fleet.add_gateway({.node_keys = kBothCells});

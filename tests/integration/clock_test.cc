@@ -52,7 +52,8 @@ TEST(Clock, TimesFrom1970AreAcceptedMarkedAndCorrected) {
   ASSERT_EQ(dazed.stop(), 0);
 }
 
-// A retained Hello says nothing about the present clock.
+// A restarted gateway must learn an agent's clock skew again. It cannot use the Hello message that
+// the broker retained, because that message's timestamp is old.
 TEST(ClockSkew, IsKnownToAGatewayThatStartsAnew) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway();

@@ -85,7 +85,8 @@ class Dashboards : public testing::Test {
     DUNLIN_ASSERT_OK(first.start());
     ASSERT_TRUE(eventually([&] { return !first.events("broker_connected").empty(); }));
     for (const auto& agent : fleet_->agents()) DUNLIN_ASSERT_OK(agent->start());
-    // Agents report their disks to a new gateway at once, and the other gateways hear it, too.
+    // Start the second gateway last. Its arrival makes the agents publish their disk usage at once,
+    // and both gateways receive it.
     DUNLIN_ASSERT_OK(fleet_->add_gateway({.name = "gate-2", .environment = readings}).start());
     for (const auto& agent : fleet_->agents()) {
       for (const auto& gateway : fleet_->gateways()) {

@@ -142,7 +142,8 @@ TEST_P(GatewayDiskFullTest, RefusesAndGoesOnWhenThereIsRoom) {
   EXPECT_TRUE(gateway.events("database_damaged").empty());
 }
 
-// In the first case the disk is really full. In the second, min_free_bytes reserves the rest.
+// Runs the test twice: with a completely full disk, and with a disk whose remaining space is
+// reserved by min_free_bytes.
 INSTANTIATE_TEST_SUITE_P(Bounds, GatewayDiskFullTest,
                          testing::Values("min_free_bytes = 0\n", "min_free_bytes = \"2MiB\"\n"));
 
@@ -258,7 +259,8 @@ TEST(AgentDiskFull, RefusesReadingsAndGoesOnWhenThereIsRoom) {
       << a.readings() << " of " << said;
 }
 
-// The agent keeps readings that no gateway has. Deleting them would free no space for others.
+// When other programs fill the disk, the agent keeps readings that no gateway has. Deleting them
+// would not shrink the database file, so the disk would stay full.
 TEST(AgentDiskFull, LowFreeSpaceDeletesNoHistory) {
   DUNLIN_FLEET(fleet);
   const std::string mount = fleet.folder().file("small");

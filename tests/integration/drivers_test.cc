@@ -84,7 +84,8 @@ TEST_F(Drivers, OneHangsOneFailsAndTheOthersGoOn) {
   EXPECT_EQ(a.events("input_abandoned").size(), 1u);
   EXPECT_TRUE(go_on(a, 5)) << a.log();
   {
-    // Both reads return. The older driver's database is closed already.
+    // Unblock the abandoned driver and its successor. The abandoned one must cope with the reload
+    // having closed its database.
     const FileDescriptor answer(::open(sys_.path(kThermometer).c_str(), O_WRONLY | O_CLOEXEC));
     ASSERT_GE(answer.get(), 0);
   }

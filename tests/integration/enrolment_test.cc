@@ -121,8 +121,8 @@ TEST_F(Enrolment, ADeviceWithoutAClockEnrolsAndConnects) {
 
 TEST_F(Enrolment, DeviceTrustsOnlyTheAuthorityOfItsToken) {
   const std::string token = read_file(invite("late"));
-  // A token of another fleet, a host name that is not the gateway's, and an address without a
-  // server.
+  // Enrolment must fail if the token names another fleet's authority, a host name that is not in
+  // the gateway's certificate, or an address without a server.
   std::string foreign = token;
   foreign[foreign.find('#') + 1] ^= 1;
   const std::string port = gateway_.substr(gateway_.rfind(':'));

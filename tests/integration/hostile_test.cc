@@ -207,8 +207,8 @@ TEST(Hostile, RefusalsAreCountedByReason) {
   signature.back() ^= 1;
   expect_counted("bad_signature", forger.segments(signature));
   expect_counted("too_large", forger.segments(noise(100'000)));
-  // In the header, the codec comes before the payload's size and the payload's CBOR head, which
-  // have two bytes each here.
+  // Give the segment an unknown codec. The codec byte lies five bytes before the payload: the
+  // payload's size and CBOR head come in between, with two bytes each.
   Bytes codec = forger.segment();
   const auto header = parse_segment(codec);
   ASSERT_TRUE(header.ok());

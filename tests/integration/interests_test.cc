@@ -18,7 +18,8 @@ std::string follow(const std::string& node) {
   return "[[follow]]\nnode = \"" + node + "\"\n";
 }
 
-// The pump and the pond are in the south. The display in the north may keep all logs.
+// A fleet with one gateway per cell. The agents "pump" and "pond" are in the cell "south". The
+// agent "display" is in "north" and has the right to replicate all logs.
 class TwoCells {
  public:
   explicit TwoCells(test::Fleet& fleet, const std::string& interest, const std::string& follows)

@@ -45,8 +45,8 @@ TEST(Keepers, HandOverEverythingWhenAGatewayComes) {
   for (const auto& agent : fleet.agents()) EXPECT_EQ(test::Fleet::difference(*agent, gateway), "");
 }
 
-// After a restart, an agent sends nothing until another node confirms its database. In this test, a
-// keeper confirms it.
+// A restarted agent sends no entries until a peer confirms that its database is not an old backup.
+// Here that peer is a keeper, an agent that replicates its cell's logs.
 TEST(Keepers, KeeperConfirmsARestartedAgent) {
   DUNLIN_FLEET(fleet);
   Member& pump = fleet.add_agent("pump", {.keeper = true});

@@ -242,7 +242,8 @@ TEST_F(Membership, ARevokedNodeIsCutOffAndWhatItWroteBeforeStays) {
   EXPECT_TRUE(revoked(b.node()));
 }
 
-// The Hello of a revoked keeper disappears, too. It is on the topic of gateways.
+// A keeper (an agent that replicates its cell's logs) publishes its retained Hello on the gateways'
+// topic. Revoking the keeper must clear that message, too.
 TEST_F(Membership, ARevokedKeeperLeavesNothingAtTheBroker) {
   ASSERT_EQ(dunlin({"device", "add", "k", "--keeper", "--cell", "north", "--out", bundle("k")}), 0);
   Member gateway = make("gate", true);

@@ -299,7 +299,8 @@ TEST(MqttTransportLimits, NamesATopicOnceAConnection) {
     return last;
   };
   ASSERT_TRUE(eventually([&] { return received("messages") > kMessages; }));
-  // Each message has its head, its number and the alias. Only the first one has the topic.
+  // Only the first message carries the topic. The others carry a short topic alias, so the average
+  // stays below 40 bytes.
   const auto bytes = [&] { return received("bytes"); };
   ASSERT_TRUE(eventually([&] { return bytes() > kMessages * 5; }));
   EXPECT_LT(bytes(), kMessages * 40);

@@ -7,7 +7,7 @@ namespace {
 
 TEST(Nats, ANodeMayCrashUnderLoad) {
   DUNLIN_START_NODES(nats, test::cluster_nats(3));
-  // Crash node 2. All nodes are equal.
+  // Crash node 2. The choice is arbitrary, because a NATS cluster has no hub.
   test::lose_a_node(*nats, 2, "protocol = 4\nqos = 0\n");
 }
 

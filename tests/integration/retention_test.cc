@@ -153,8 +153,8 @@ TEST(Retention, AgentDeletesByTrackSize) {
     ASSERT_TRUE(a.say(dated_numbers(said + 1, said + 2500)));
     ASSERT_TRUE(test::eventually(
         [&] { return a.sql_integer("SELECT max(n) FROM stream_numbers") == said + 2500; }));
-    // Wait for the Ack of each reading. An idle agent stores it ten seconds later, so send another
-    // reading to make it write at once.
+    // Wait until the agent has stored the gateway's Ack for this batch. An idle agent delays that
+    // for ten seconds, so send extra readings to force a write.
     const auto last = a.status(a.node(), "last");
     ASSERT_TRUE(test::eventually(
         [&] { return a.say("nudge n=1i\n") && a.status(a.node(), "acked") >= last; }));

@@ -173,7 +173,8 @@ TEST(SharedTables, AWriteWaitsForGatewaysOrStaysInTheOutbox) {
   fleet.add_gateway({.name = "second"});
   Member& van = fleet.add_agent("van", {.more = "[tables]\n"});
   DUNLIN_ASSERT_OK(fleet.start());
-  // An Ack is void before the Hello of its gateway.
+  // Wait until the nodes know each other. A node ignores a gateway's Acks until it has received
+  // that gateway's Hello.
   for (const auto& gateway : fleet.gateways())
     ASSERT_TRUE(after_replication([&] { return gateway->events("peer_up").size() >= 2; }));
   ASSERT_TRUE(after_replication([&] { return van.events("tables_caught_up").size() >= 2; }));

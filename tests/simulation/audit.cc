@@ -88,7 +88,8 @@ void Audit::committed(const Party& by, const Write& write, std::span<const Write
   }
   for (const Release& release : write.releases) {
     if (release.log.track != kTablesTrack) check_release(by, release);
-    // A restatement also replaces entries that never arrived. TableFleet checks the rows.
+    // A node deletes table changes once a snapshot (restatement) replaces them. Count the whole
+    // range as committed, even entries that never arrived. TableFleet checks the resulting rows.
     if (release.log.track == kTablesTrack) node.committed[release.log].insert(release.interval);
   }
   for (const Acked& acked : write.acks) check_acked(by, acked);

@@ -38,7 +38,8 @@ class Audit {
   // The node's database is gone or was replaced by an old one, so its former entries need not be
   // there.
   void forgot(const Party& by);
-  // Notes a signed claim of a gateway that a test made without a replica.
+  // Records that a gateway acknowledged these entries. Call this when a test builds the Ack by
+  // hand.
   void claimed(std::size_t gateway, const replication::Vector::Item& item);
 
   // Returns the logs of which two branches were committed anywhere.

@@ -241,7 +241,8 @@ Problems check_forks(Cluster& cluster, bool expected) {
     if (!expected) problems.push_back(log.to_string() + " was written twice");
   }
   if (!expected) return problems;
-  // Either a gateway has seen both branches, or the origin noticed them and ended the log.
+  // A fork counts as detected if a node has recorded both branches, or if the log's writer has
+  // sealed (closed) the log.
   std::set<LogId> known;
   for (std::size_t i = 0; i < cluster.size(); ++i) {
     if (cluster.gone(i)) continue;

@@ -45,8 +45,8 @@ struct Expectations {
 // must agree, bounds and message budgets must hold, and forks must be known.
 Problems check_convergence(Cluster& cluster, Expectations expected);
 
-// Checks that no log has two branches. If some are `expected`, a gateway or one of the writers must
-// know them.
+// Checks that no log has forked into two branches. If forks are `expected`, checks instead that a
+// gateway or one of the writers has detected them.
 Problems check_forks(Cluster& cluster, bool expected);
 // Checks that the number of messages fits the entries, hours and faults of the run. Not for runs
 // with an intruder, because nodes answer it.

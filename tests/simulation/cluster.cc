@@ -344,8 +344,8 @@ void Cluster::heal() {
     node(i).set_disk({});
     start(i);
     bus_->heal(node(i).client_id());
-    // The bus also loses QoS 1 messages, which a real broker would repeat. A new session makes up
-    // for these losses.
+    // The simulated bus also loses QoS 1 messages, which a real broker would resend. Force a
+    // reconnect, so that the node sends and receives such messages again.
     if (options_.link.loss > 0) bus_->break_link(node(i).client_id());
   }
 }

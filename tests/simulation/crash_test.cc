@@ -112,8 +112,8 @@ TEST(Crash, GatewayThatMissesEveryHello) {
   });
 }
 
-// Clones take the connection from each other. For some seeds the copy's branch wins, and the
-// message that tells the gateway so is lost.
+// Two clones of an agent share a client id, so each one disconnects the other. For some seeds the
+// copy's version of the log wins, but the message that carries it to the gateway is lost.
 TEST(Clones, DeliverTheirReadingsAfterALostPushOfTheWinningBranch) {
   using namespace std::chrono_literals;
   for_seeds(6, [](std::uint64_t seed) {

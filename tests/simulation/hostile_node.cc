@@ -143,7 +143,8 @@ void HostileNode::grow_a_branch() {
   say({topic, id()}, std::move(message));
 }
 
-// Describes its own logs or those of all nodes; as itself, as a gateway or as the victim.
+// Sends a version vector with invented log positions. The claimed sender is the attacker, a gateway
+// or the victim.
 void HostileNode::lie_in_a_vector() {
   SimNode& victim = somebody();
   const NodeId writers[] = {id(), some_gateway(), victim.id()};
@@ -167,8 +168,8 @@ void HostileNode::ask_for_everything() {
   say({TopicClass::inbox, requester, somebody().id()}, std::move(fetch));
 }
 
-// Sends an Ack in another node's name, or for entries that it never had. Half of them have correct
-// hashes.
+// Sends a false Ack: in a gateway's name, or for entries that the attacker never had. Half of these
+// Acks have correct hashes.
 void HostileNode::acknowledge() {
   SimNode& whom = somebody();
   SimNode& gateway = cluster_.node(random_.below(cluster_.gateways()));

@@ -22,7 +22,7 @@ class HostileNode {
   void act();
   // Sends this many messages, one each `every`.
   void act_for(int times, Duration every);
-  // Adds a problem for each node that stores a log of the stranger.
+  // Adds a problem for each node that has stored a log that the attacker sent for a non-member.
   void look(Problems& problems) const;
 
  private:

@@ -13,8 +13,8 @@ using std::chrono::minutes;
 using std::chrono::seconds;
 using testing::IsEmpty;
 
-// Returns how long each entry of a samples track took from its cut until the gateway had stored it,
-// by the time of the cut.
+// Records the latency of each log entry, from its creation on an agent until the gateway has stored
+// it.
 class Latencies {
  public:
   explicit Latencies(Cluster& cluster) : cluster_(cluster) {
@@ -37,7 +37,7 @@ class Latencies {
     Duration latency{0};
     std::size_t entries = 0;
   };
-  // Returns the times of entries that were cut at `from` or later.
+  // Returns the worst latency and the number of delivered entries created at `from` or later.
   Worst since(Instant from) const {
     Worst worst;
     for (const auto& [log, cuts] : cut_) {
@@ -73,8 +73,8 @@ void append_one(SimNode& agent, std::uint64_t n) {
   agent.step(replication::Flush{});
 }
 
-// Eight agents send more than the gateway's disk can take for a while, so the gateway gives credit
-// late. Live readings wait only for the present round of the disk and their own.
+// Eight agents send a backlog faster than the gateway's disk can store it, so flow control slows
+// them down. A live reading must wait for at most two disk commits: the running one and its own.
 TEST(LiveFirst, ASlowGatewaySlowsTheBacklogAlone) {
   for_seeds(2, [](std::uint64_t seed) {
     ClusterOptions options;

@@ -63,7 +63,8 @@ class Ledger {
   void durable(replication::Ticket ticket);  // also covers all earlier tickets
   void crashed();                            // readings that were not durable may or may not exist
   void reflashed();                          // any earlier reading may or may not exist
-  // Marks readings as promised, by this node or by the machine that it was cloned from.
+  // Marks readings that must survive, because this node or the machine that it was cloned from
+  // reported them as durable.
   void promise(const std::set<std::uint64_t>& ids);
 
   const std::map<std::uint64_t, Reading>& readings() const { return readings_; }

@@ -77,7 +77,7 @@ TEST(Replication, BacklogAfterAnOutage) {
   });
 }
 
-// An entry with short runs of many streams stays within its limit, however its readings are packed.
+// An entry must stay within its size limit even if it has many streams with few readings each.
 TEST(Replication, ManyStreamsInOneEntry) {
   ClusterOptions options;
   options.agents = 1;
@@ -130,8 +130,8 @@ TEST(Replication, SameSeedSameTranscript) {
   });
 }
 
-// Periods grow from 30 s to 300 s. So 2 hours have at most 27 Vectors of each agent, and as many
-// answers.
+// An idle agent publishes its version vector at intervals that grow from 30 s to 300 s. So in two
+// hours it sends at most 27 vectors and gets at most 27 answers.
 TEST(Replication, IdleFleetIsQuiet) {
   for_seeds(3, [](std::uint64_t seed) {
     ClusterOptions options = random_options(seed);

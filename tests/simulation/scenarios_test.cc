@@ -24,7 +24,8 @@ TEST_P(Scenarios, Written) {
 INSTANTIATE_TEST_SUITE_P(Of, Scenarios, testing::ValuesIn(scenarios().begin(), scenarios().end()),
                          [](const auto& of) { return std::string(of.param.name); });
 
-// In this run, one clone loses the fork in track 0 and has the smaller hash in its data log.
+// With this seed, two clones fork both the log of stream definitions and the log of readings.
+// Comparing hashes alone would pick a different winner in each log.
 TEST(Clones, KeepReadingsTogetherWithTheirDefinitions) {
   const auto copied = std::ranges::find(scenarios(), "copied_database", &Scenario::name);
   EXPECT_THAT(copied->run({.seed = 5}).problems, testing::IsEmpty());

@@ -17,8 +17,8 @@
 
 namespace dunlin::simulation {
 
-// The behaviour of a simulated disk. It works in the rounds of runtime::DiskQueue. Each round takes
-// a delay, and some time for its writes.
+// The timing and faults of a simulated disk. The disk handles requests in the batches that
+// runtime::DiskQueue forms. Each batch takes a random delay plus a time for the written bytes.
 struct DiskModel {
   Duration delay_min{200};
   Duration delay_max{3000};
@@ -170,7 +170,8 @@ class SimNode final : private TransportEvents {
   std::deque<Request> job_;  // requests of the present round
   Instant job_done_{};
   Instant space_at_{};
-  // The number of own committed readings. A restart adds those whose commit got no answer.
+  // Counts the readings that this node has committed to its own logs. If a crash hid the success of
+  // a commit, the next start adds that commit's readings.
   std::size_t committed_readings_ = 0;
   std::map<LogId, IntervalSet> counted_;  // the entries of these readings
   std::uint64_t merged_ = 0;

@@ -83,7 +83,8 @@ TEST(StorageBound, DropsAlternateAmongFaults) {
   for_seeds(4, [](std::uint64_t seed) { drop_among_faults(seed, Overflow::drop_alternate); });
 }
 
-// Old readings thin out, so the gateway gets some readings of its whole absence.
+// A full agent drops alternate ranges of its old readings, so the remaining ones still span the
+// whole outage.
 TEST(StorageBound, ThinsTheOlderHalf) {
   for_seeds(4, [](std::uint64_t seed) {
     ClusterOptions options = bounded_options(seed, Overflow::drop_alternate);
@@ -105,7 +106,7 @@ TEST(StorageBound, ThinsTheOlderHalf) {
       thinned += 1;
       EXPECT_GT(state.lost().intervals().size(), 1u);
       EXPECT_LE(state.lost().intervals().size(), 17u);
-      // The newer half of what the device can hold is complete.
+      // The agent drops only older entries, so the newest ones have no gaps.
       const Seq whole = state.head() - state.held().count() / 3;
       for (const Interval& gap : state.lost().intervals()) EXPECT_LT(gap.last, whole);
     }
@@ -139,8 +140,9 @@ TEST(StorageBound, RefusesNewUntilThereIsRoom) {
   });
 }
 
-// A gateway holds every second entry, so the losses form more ranges than one entry can declare.
-// The test uses the light store, because compaction would merge the lost entries.
+// A gateway has every second entry, so the entries that the agent loses form too many ranges for
+// one loss report. The test uses the in-memory store, because the real one would merge the
+// segments.
 TEST(StorageBound, DeclaresFragmentedLosses) {
   ClusterOptions options;
   options.agents = 1;

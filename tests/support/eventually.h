@@ -18,8 +18,8 @@ bool eventually(Predicate predicate,
   return true;
 }
 
-// Waits for a change of the tables. A change that was sent while its receiver was connecting comes
-// only after the next Digest or Follow, which may take 45 s.
+// Like eventually(), with time for a table change to replicate. A node that misses a change while
+// connecting gets it only at the next periodic log comparison, which may take 45 s.
 template <typename Condition>
 bool after_replication(Condition condition) {
   return eventually(condition, std::chrono::seconds(100));

@@ -223,7 +223,7 @@ void expect_canonical(const Bytes& bytes, Decode decode, Encode encode) {
     const auto mask = static_cast<std::uint8_t>(1U << bit % 8);
     flipped[bit / 8] ^= mask;
     const auto other = decode(flipped);
-    // Without double brackets the macro would evaluate both sides.
+    // The extra parentheses keep `||` short-circuiting inside RC_ASSERT.
     RC_ASSERT((!other.ok() || encode(*other) == flipped));
     flipped[bit / 8] ^= mask;
   }

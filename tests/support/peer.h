@@ -9,7 +9,8 @@
 
 namespace dunlin::test {
 
-// A node simulated by a test. Makes its messages, in envelopes of its own instance.
+// A remote node that a test plays. Builds the node's protocol messages, each with the node's nonce
+// and the next message counter.
 class Peer : public SegmentMaker {
  public:
   explicit Peer(Role role = Role::agent, std::shared_ptr<Signer> key = {})

@@ -13,7 +13,8 @@ struct Event {
   enum class Kind {
     peer_up,    // the id of a node that came within reach
     peer_down,  // the id of a node that the broker has lost
-    // The id of a gateway; this agent now has all changes that the gateway had when they met.
+    // This agent now has all table changes that a gateway held when the two connected. The subject
+    // is the gateway's id.
     caught_up,
     change,    // a table whose rows changed; SharedTables::watch() returns the rows
     conflict,  // a table in which a concurrent write lost; `conflicts` has both values

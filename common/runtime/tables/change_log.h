@@ -24,8 +24,8 @@ class ChangeLog {
   // Verifies and stores a segment that came without the network (replication::Import). Returns
   // false if the node had its entries. One thread at a time.
   virtual Result<bool> import_segment(Bytes segment, Bytes certificate) = 0;
-  // Sets a function for events of the node. `change` has no subject here: it says that the logs for
-  // tables have changed. The function runs on the node's loop, so it must not block.
+  // Sets a function for events of the node. `change` has no subject here: it says that the logs of
+  // table changes have changed. The function runs on the node's loop, so it must not block.
   virtual void on_event(OnEvent callback) = 0;
 };
 

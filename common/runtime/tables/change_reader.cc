@@ -54,7 +54,7 @@ Result<Json> row_of(ByteView cbor) {
   return row;
 }
 
-// A cursor names a line: "NUMBER-MARK".
+// Returns the cursor "NUMBER-MARK" that identifies a row of dunlin_changes (see table::ChangeList).
 std::string cursor_of(const storage::Statement& line) {
   return std::to_string(line.integer(0)) + "-" + std::to_string(line.integer(1));
 }
@@ -63,7 +63,8 @@ RowEvent reset_of(const std::string& table, const std::string& cursor) {
   return {cursor, Json{{"id", cursor}, {"table", table}, {"kind", "reset"}}.dump(), true};
 }
 
-// Reads a line with number, mark, before, after, time and node.
+// Converts a row of dunlin_changes to an event. `line` must select number, mark, before, after,
+// time and node, in this order.
 Result<RowEvent> event_of(const std::string& table, const storage::Statement& line) {
   const std::string cursor = cursor_of(line);
   DUNLIN_ASSIGN(Json before, row_of(line.blob(2)));
@@ -137,7 +138,7 @@ Result<RowEvents> ChangeReader::read_lines(const std::string& table, const std::
     DUNLIN_ASSIGN(const bool more, line.step());
     if (!more) return read;
     DUNLIN_ASSIGN(RowEvent event, event_of(name, line));
-    // One reset is enough for several changes that are not listed.
+    // A reset event tells the client to read the whole table again, so collapse consecutive resets.
     if (event.reset && !read.events.empty() && read.events.back().reset) read.events.pop_back();
     read.events.push_back(std::move(event));
   }

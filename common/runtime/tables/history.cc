@@ -14,7 +14,7 @@ namespace dunlin::runtime {
 
 namespace {
 
-// The logs for tables at one moment.
+// A consistent snapshot of all logs that hold table changes.
 class History {
  public:
   struct Log {
@@ -67,7 +67,8 @@ table::Change change_of(const Entry& entry) {
   return change.ok() ? *std::move(change) : table::Change{};
 }
 
-// Returns the time of a change. A restatement has none, so it gets the time of its entry.
+// Returns the time of a change. A snapshot of earlier writes (restatement) carries no time, so use
+// the time of its log entry.
 UtcMicros time_of(const Entry& entry, const table::Change& change) {
   return change.time > 0 ? change.time : static_cast<UtcMicros>(entry.hlc.millis() * 1000);
 }
@@ -101,7 +102,8 @@ Result<void> build_tables_as_of(const std::string& data_dir, UtcMicros time,
       DUNLIN_ASSIGN(const table::LogCursor cursor, tables->cursor(log.feed.log));
       DUNLIN_TRY(history.read(log, cursor.taken, [&](std::vector<Entry> entries) -> Result<void> {
         std::erase_if(entries, [&](const Entry& e) {
-          // Keeps all definitions: their author's clock may be ahead of the clocks of the writers.
+          // Keep schema definitions even if they are dated after `time`. Their author's clock may
+          // have run ahead, so writes with earlier times may depend on them.
           const table::Change change = change_of(e);
           return change.definitions.empty() && time_of(e, change) > time;
         });
@@ -166,7 +168,7 @@ Result<SqlResult> outbox(const std::string& data_dir) {
     DUNLIN_TRY(history.read(
         log, log.state.acked(), [&](const std::vector<Entry>& entries) -> Result<void> {
           for (const Entry& entry : entries) {
-            // The node writes Acks to its disk some seconds late.
+            // Ask the running node too, because the acknowledgements on disk lag by some seconds.
             DUNLIN_ASSIGN(const std::size_t holding,
                           node->gateways_holding({0, entry.seq, log.feed.log.epoch.value}));
             const table::Change change = change_of(entry);

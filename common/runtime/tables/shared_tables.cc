@@ -82,7 +82,7 @@ bool SharedTables::is_text(const std::string& value) {
 }
 
 Result<std::optional<std::string>> SharedTables::get(const std::string& key) {
-  // SQL may have written numbers, or NULL, which counts as no value.
+  // Users can also write `kv` with SQL. So cast numbers to bytes, and treat NULL as a missing key.
   const SqlValues values{key};
   DUNLIN_ASSIGN(
       const query::Table table,
@@ -129,7 +129,7 @@ Result<bool> SharedTables::put_if(const std::string& key, const std::optional<st
     std::vector<Value> values{key,
                               present ? Value(Bytes(present->begin(), present->end())) : Value()};
     if (value) values.push_back(stored_form(*value));
-    // Writes only if the key still has the value that was accepted.
+    // Compare and swap: write only if the key still has the value read above, and otherwise retry.
     DUNLIN_ASSIGN(const SharedTables::Written written,
                   write(value ? "INSERT INTO kv(key, value) SELECT ?1, ?3"
                                 " WHERE (SELECT CAST(value AS BLOB) FROM kv WHERE key = ?1) IS ?2"

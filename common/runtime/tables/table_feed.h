@@ -16,8 +16,8 @@
 
 namespace dunlin::runtime {
 
-// Folds the changes in a node's log into its tables.db, step by step. Builds that file again when
-// it is damaged, or when it contains entries that are no longer valid. Not thread-safe.
+// Applies ("folds") the table changes in a node's log.db to its tables.db, step by step. Rebuilds
+// tables.db when it is damaged or contains changes that are no longer valid. Not thread-safe.
 class TableFeed {
  public:
   struct Options {
@@ -31,11 +31,12 @@ class TableFeed {
 
   // Finds logs with new changes. After an error, open the feed again.
   Result<void> look();
-  // Folds some 1,000 rows. Returns false when nothing is left. Errors as for look().
+  // Applies about 1,000 changed rows to the tables. Returns false when nothing is left. After an
+  // error, open the feed again.
   Result<bool> step();
-  // Folds the node's own log to its end. Call it before a write, which builds on all own changes.
-  // Folds all logs if the tables are being built, because an UPDATE would miss rows. Returns
-  // `backpressure` if an own change needs a definition that is not here yet.
+  // Applies all pending changes of this node's own log. Call it before a write, which must see
+  // them. During a rebuild it applies all logs, or else an UPDATE would miss rows. Returns
+  // `backpressure` if a change needs a schema definition that has not arrived yet.
   Result<void> complete_own(const std::stop_token& stop);
   // Builds the tables again from all logs. Renames the old file if `why` is `corrupt`, and deletes
   // it otherwise. Call look() next.
@@ -53,7 +54,7 @@ class TableFeed {
     IntervalSet seen;    // entries that need not be read again
     bool waits = false;  // some seen entries wait for definitions
   };
-  // The entries of one segment. Folding them may take several steps.
+  // The entries of one segment. Applying them to the tables may take several calls of step().
   struct Batch {
     LogId log;
     std::vector<Entry> entries;

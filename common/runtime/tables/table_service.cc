@@ -12,8 +12,8 @@ using std::chrono::seconds;
 
 constexpr std::size_t kJobsMax = 64;
 constexpr auto kPatience = seconds(10);  // how long a caller waits for its write
-// The thread checks all logs at this interval, because no event reports new certificates or moved
-// entries.
+// The thread polls all logs at this interval. No event tells it when a certificate arrives, or when
+// entries move to a new log after a fork.
 constexpr auto kLookAgain = seconds(60);
 
 table::Value value_of(const SqlValue& value) {
@@ -127,7 +127,7 @@ void TableService::run(const std::stop_token& stop) {
   }
 }
 
-// Folds one step. Returns false when nothing is left.
+// Applies the next batch of logged changes to the tables. Returns false when nothing is left.
 Result<bool> TableService::fold() {
   bool changed = false;
   {
@@ -185,7 +185,8 @@ Result<TableService::Outcome> TableService::run_job(const Job& job, const std::s
     const Result<table::Written> written = defines ? feed_->tables().define(job.sql.text, utc_now())
                                                    : feed_->tables().write(job.sql, utc_now());
     if (!written.ok() && written.error().code == Errc::corrupt) {
-      // Folding may never read the damaged page, so build the tables again now.
+      // tables.db is damaged. Rebuild it now, because the background work may never read the
+      // damaged page and so would never start a rebuild.
       Result<void> begun = feed_->begin_anew(written.error());
       if (begun.ok()) begun = feed_->look();
       if (!begun.ok()) return feed_.reset(), begun.error();
@@ -205,7 +206,8 @@ Result<TableService::Outcome> TableService::run_job(const Job& job, const std::s
   }
 }
 
-// Does one step of a restatement, if one is due. Returns whether more steps follow.
+// Does one step of compacting this node's log of table changes (Tables::restate()), if needed.
+// Returns whether more steps follow.
 bool TableService::restate(const std::stop_token& stop) {
   if (!wrote_) return false;
   const auto step = [&]() -> Result<void> {
@@ -218,7 +220,8 @@ bool TableService::restate(const std::stop_token& stop) {
   return wrote_;
 }
 
-// Makes an operation durable in the own log, and ends the open transaction of the tables.
+// Appends a change durably to this node's log, then commits the open transaction of tables.db.
+// Rolls the transaction back if the append fails.
 Result<Seq> TableService::append(const UnknownOp& op, const std::stop_token& stop) {
   const Result<Seq> entry = log_.change(feed_->self(), op, stop);
   if (!entry.ok()) return feed_->tables().roll_back(), entry;

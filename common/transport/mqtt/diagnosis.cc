@@ -115,7 +115,8 @@ Error explain_tls(const BrokerUrl& url, const TransportOptions& options, int fd)
   }
   ERR_clear_error();
   if (SSL_connect(session.get()) != 1) return handshake_fault(session.get(), host);
-  // With TLS 1.3, the broker checks our certificate after our side of the handshake.
+  // With TLS 1.3, SSL_connect() succeeds before the broker has checked our certificate. Wait
+  // briefly to see whether the broker rejects it.
   pollfd answer{fd, POLLIN, 0};
   char byte = 0;
   if (::poll(&answer, 1, kObjectionMs) == 1 && SSL_read(session.get(), &byte, 1) <= 0) {

@@ -316,8 +316,8 @@ Result<void> MqttSession::publish(const std::string& topic, ByteView payload,
             "a message of " + std::to_string(size) + " bytes is too large for topic " + topic};
   }
   if (!is_valid_topic(topic)) return {Errc::invalid_argument, "invalid topic '" + topic + "'"};
-  // Paho would queue messages above the broker's receive maximum, and checks that queue only once a
-  // second.
+  // Enforce the broker's limit on unacknowledged messages (Receive Maximum) here. Paho would queue
+  // the excess messages and delay them, because it checks that queue only once a second.
   const std::size_t waits = options.qos > 0 ? 1 : 0;
   const std::size_t weight = size * 2 + waits;
   const std::size_t before = in_flight_.bytes.fetch_add(size);

@@ -12,7 +12,8 @@
 namespace dunlin {
 namespace {
 
-// FNV-1a. Makes nodes with the same seed reconnect at different times.
+// Returns the FNV-1a hash of `text`. The client id's hash is mixed into the back-off's random seed,
+// so that nodes reconnect at different times even if they were given the same seed.
 std::uint64_t hash(const std::string& text) {
   std::uint64_t value = 0xcbf29ce484222325ULL;
   for (const char c : text) value = (value ^ static_cast<std::uint8_t>(c)) * 0x100000001b3ULL;

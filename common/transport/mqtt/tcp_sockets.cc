@@ -67,7 +67,7 @@ std::optional<SendBuffer> send_buffer(const TcpSocket& socket) {
   std::uint32_t memory[SK_MEMINFO_VARS] = {};
   socklen_t size = sizeof(memory);
   if (getsockopt(socket.fd, SOL_SOCKET, SO_MEMINFO, memory, &size) != 0) return std::nullopt;
-  // QEMU's user emulation returns only one number, and no error.
+  // Under QEMU's user-mode emulation, getsockopt() succeeds but fills only the first element.
   if (size <= SK_MEMINFO_WMEM_QUEUED * sizeof(memory[0])) return std::nullopt;
   return SendBuffer{memory[SK_MEMINFO_WMEM_QUEUED], memory[SK_MEMINFO_SNDBUF]};
 }

@@ -10,7 +10,7 @@ namespace {
 
 constexpr std::array<std::string_view, 4> kKeys = {R"(,"temperature":)", R"(,"humidity":)",
                                                    R"(,"light":)", R"(,"battery":)"};
-// Four doubles of 24 bytes, two integers of 20, and the keys.
+// Room for one reading as JSON: four doubles of 24 characters, two integers of 20, and the keys.
 constexpr std::size_t kReadingBytesMax = 256;
 
 // Writes into a buffer that the caller has allocated.

@@ -26,7 +26,7 @@ constexpr std::chrono::milliseconds kSourceReconnectPause{50};
 constexpr std::chrono::milliseconds kCursorPeriod{50};
 constexpr std::int64_t kCursorStep = 10'000;
 
-// Steps per unit of each field, by the greenhouse's decimals.
+// Divisors that turn the greenhouse model's integers into real values: 10^decimals of each field.
 constexpr std::array<double, 4> kUnits = {100, 10, 10, 1000};
 
 // Uses two threads. The main thread appends readings and moves the cursor. The publisher owns the

@@ -165,7 +165,7 @@ void SimDisk::survive(SimFile& file) {
   }
 }
 
-// Makes all handles void. The files continue as new objects.
+// Invalidates all open handles: marks each file object as dead and replaces it with a copy.
 void SimDisk::replace_all() {
   for (auto& [path, file] : files_) {
     auto next = std::make_shared<SimFile>();

@@ -52,9 +52,11 @@ struct SimFile {
 // at a time.
 //
 // A power failure loses unsynced writes in sectors of 512 bytes: all of them, all but the first
-// ones, or a random part. After a failed sync, its data may never reach the medium, even if a later
-// sync succeeds, as on Linux. No power failure changes data in this state, because SQLite could not
-// survive that: it may copy pages from a WAL in memory while the medium has an older WAL.
+// ones, or a random part. As on Linux, the data of a failed sync may never reach the medium, even
+// if a later sync succeeds.
+//
+// After a failed sync, power failures lose nothing until that file has synced new data. SQLite
+// could not survive such a loss: it may checkpoint a cached WAL while the medium has an older one.
 class SimDisk {
  public:
   struct Faults {

@@ -123,7 +123,8 @@ TEST(SimDisk, FullDiskRefusesAndKeepsWhatIsThere) {
   EXPECT_TRUE(counter.count(number).ok());
 }
 
-// Data of a failed sync can still be read. Another sync does not save it, but another write does.
+// After a failed sync the data is still readable, but may not be durable. Syncing again does not
+// help unless the data is written again.
 TEST(SimDisk, DataOfAFailedSyncMayBeLost) {
   int kept = 0, gone = 0;
   for (std::uint64_t seed = 1; seed <= 40; ++seed) {

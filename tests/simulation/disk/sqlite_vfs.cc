@@ -13,7 +13,7 @@ namespace dunlin::simulation {
 
 namespace {
 
-// An open file. Without a disk it is a temporary file of this handle alone.
+// A file that SQLite has opened. If `disk` is null, it is a temporary file private to this handle.
 struct Handle {
   sqlite3_file base;
   SimDisk* disk;

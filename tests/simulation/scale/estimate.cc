@@ -9,8 +9,8 @@ namespace {
 // Resident memory of the programs, without the replica's knowledge of other nodes.
 constexpr double kAgentProcess = 12e6;
 constexpr double kGatewayProcess = 20e6;
-// The bounds of a gateway's mailbox, of data that waits for its disk, and of segments that wait for
-// track 0.
+// The most memory that a gateway's queues take: received messages, pending disk writes, and
+// segments that wait for their stream definitions.
 constexpr double kGatewayQueues = (16 + 8 + 1) * 1024.0 * 1024.0;
 constexpr double kHeaders = 104;  // of TCP and IP, for a packet with timestamps and its ACK
 constexpr double kHoursAYear = 24 * 365.25;

@@ -122,7 +122,7 @@ class Fleet {
   void run_all() {
     const Snapshot start = snapshot();
     last_ = start;
-    // The start does not count as steady.
+    // Warm up first, so that start-up traffic stays out of the steady-state figures.
     run_until(Instant{} + std::min(3 * plan_.flush, plan_.steady / 2));
     const Snapshot steady = snapshot();
     run_until(Instant{} + plan_.steady);

@@ -8,7 +8,7 @@ namespace dunlin::simulation {
 // light keys, so that signatures do not hide the other costs.
 struct GatewayCost {
   double start_seconds = 0;  // time to start the replica with all logs
-  // Heap memory per log, while as many nodes are online as the replica accepts.
+  // Heap memory per log, measured with the maximum number of online peers.
   double bytes_per_idle_log = 0;
   double status_seconds = 0;       // time to describe all nodes
   double status_part_seconds = 0;  // the longest part, which blocks the loop

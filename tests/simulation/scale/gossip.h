@@ -20,13 +20,14 @@ struct GossipPlan {
   std::size_t keepers = 10;
   std::size_t entries = 10;  // entries of each kind
   Duration idle{std::chrono::minutes(30)};
-  // Whether to measure the first meeting, too, which costs the square of the nodes.
+  // Whether to also measure the initial exchange of logs. Its cost is quadratic in `keepers`.
   bool meeting = true;
   std::uint64_t seed = 1;
 };
 
 struct GossipSpread {
-  // Times until all keepers have an entry: since its cut, and since the first round.
+  // How long each entry took to reach all agents: in gossip rounds, in seconds since its creation,
+  // and in seconds since the first round (`spreading`).
   std::vector<double> rounds, seconds, spreading;
 };
 

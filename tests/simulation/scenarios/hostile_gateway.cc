@@ -29,7 +29,8 @@ RunResult hostile_gateway(const RunOptions& options) {
     if (!cluster.node(i).replica().revoked(gateway.id()))
       problems.push_back("node " + std::to_string(i) + " does not know who was revoked");
   }
-  // The gateways must still have room for a new epoch of the agent, however many logs were sealed.
+  // Reflash an agent, so that it starts new logs. Gateways limit the number of logs per node, and
+  // the attack must not have used up that quota.
   cluster.reflash(cluster.first_agent());
   cluster.append_randomly(milliseconds(200), 20, seconds(5));
   cluster.run_for(seconds(10));

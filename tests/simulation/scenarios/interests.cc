@@ -46,7 +46,8 @@ RunResult interests(const RunOptions& options) {
   cluster.run_for(hours(2) + minutes(1));
   cluster.heal();
   Problems problems;
-  // Agents send a Follow every five minutes. Digests are as frequent.
+  // Allow 30 minutes, because nodes renew their subscriptions and compare logs only every five
+  // minutes.
   if (!cluster.run_until([&] { return converged(cluster); }, minutes(30)))
     problems.emplace_back("somebody has not what he has an interest in");
   const Problems more = check_convergence(cluster, {});

@@ -1,6 +1,6 @@
-// Agents get old backups of their databases, some of them repeatedly, and continue, often without a
-// connection. Each agent begins a new epoch. Readings that a gateway signed for, or that the
-// database promised since then, are on the gateways once.
+// Agents are restored from old backups, some repeatedly, and continue, often offline. Each one
+// begins a new epoch. Every reading that a gateway acknowledged, or that became durable after the
+// restore, must be on the gateways exactly once.
 #include "tests/simulation/run.h"
 
 namespace dunlin::simulation {

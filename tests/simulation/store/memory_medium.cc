@@ -237,8 +237,8 @@ Result<std::optional<Difference>> MemoryStore::difference(const Log& log,
   const SegmentInfo& info = record.info;
   DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(*record.bytes));
   DUNLIN_ASSIGN(const EntryHashes hashes, entry_hashes(header));
-  // Use the fewest segments that cover the log's state. Other segments may remain from released
-  // entries.
+  // Compare only the entries that the log still holds, using as few stored segments as possible.
+  // Other segments may be left over from deleted entries.
   for (const LogState::Run& run : log.state.runs()) {
     const Seq last = std::min(run.last, info.last);
     for (Seq next = std::max(run.first, info.first); next <= last;) {
@@ -458,7 +458,8 @@ class MemoryMedium final : public Medium {
   std::uint64_t bytes_written() const override { return 0; }
 
  private:
-  // Open stores continue with a copy that nobody else sees.
+  // Detaches stores that are still open by copying the database. Their later writes go to the old
+  // copy and are lost.
   void leave_stale() {
     if (data_ && data_.use_count() > 1) data_ = std::make_shared<Database>(*data_);
   }

@@ -64,8 +64,8 @@ class Segments {
   const NodeId& node() const { return keys_[0]->node(); }
   const std::vector<LogId>& logs() const { return logs_; }
 
-  // Makes a few entries at a random place, sometimes of another branch. Many segments begin where
-  // others do, because a winning branch needs that.
+  // Makes a short segment at a random position, sometimes from a forked version of the log. Most
+  // segments are aligned to five entries, so that competing versions often cover the same range.
   SegmentRecord draw() {
     const LogId& log = logs_[random_.below(drawn_)];
     const std::uint64_t branch = random_.below(4) == 0 ? random_.below(std::size(kPartings)) : 0;
@@ -356,7 +356,8 @@ class Survivor {
       EXPECT_NE(outcomes.error().code, Errc::corrupt) << outcomes.error().message();
       if (outcomes.error().code == Errc::storage_full) return;
       store_.reset();
-      // The commit may have succeeded, and a segment of another branch may have won.
+      // Despite the error, the commit may have succeeded and replaced stored entries with a forked
+      // version. So stop expecting those entries.
       for (const SegmentRecord& segment : segments) {
         const SegmentInfo& info = segment.info;
         if (info.log.node != segments_.node()) stored_[info.log].erase({info.first, ~Seq{0}});

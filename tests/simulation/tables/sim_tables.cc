@@ -30,7 +30,8 @@ bool SimTables::work() {
   if (!node().up() || node().store() == nullptr) return false;
   const Result<void> done = step();
   if (done.ok()) return !acknowledged_;
-  // An own change may wait for a definition that another node made.
+  // Backpressure is no failure: a change by this node may need a table definition that has not yet
+  // arrived from another node.
   if (done.error().code == Errc::backpressure) return false;
   cluster_.on_problem(node().client_id() + "'s tables: " + done.error().message());
   feed_.reset();
@@ -53,7 +54,8 @@ Result<void> SimTables::step() {
                                                    [this] { return cluster_.random().next(); }}));
     behind_ = true;
   }
-  // The disk thread may be faster than the tables.
+  // Delete entries that a snapshot (restatement) has replaced before the tables read the log. The
+  // disk thread of a real node may be this fast, too.
   DUNLIN_ASSIGN(const auto restated, node().store()->restated(node().options().replica.role));
   if (!restated.empty())
     node().step(replication::Retire{restated, replication::Retire::Reason::restated});
@@ -62,7 +64,8 @@ Result<void> SimTables::step() {
     DUNLIN_ASSIGN(more, feed_->step());
   }
   DUNLIN_TRY(feed_->complete_own({}));
-  // Now and then, leave a restatement unfinished, so that writes and faults come in between.
+  // Write a snapshot (restatement) of this node's changes step by step. Sometimes stop early, so
+  // that writes and faults happen in the middle of it.
   while (wrote_ && !acknowledged_ && cluster_.random().below(8) != 0) {
     DUNLIN_ASSIGN(const table::Written written, feed_->tables().restate({.bytes_min = 1000}));
     wrote_ = feed_->tables().restating();

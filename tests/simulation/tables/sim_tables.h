@@ -17,7 +17,8 @@ class SimTables {
   SimTables(Cluster& cluster, std::size_t index);
 
   void on_output(const replication::Output& output);
-  // Folds, restates, and deletes restated entries. Returns whether the node can take a write now.
+  // Applies new log entries to the tables, writes snapshots (restatements), and deletes the entries
+  // that those replace. Returns whether the node can take a write now.
   bool work();
   // Returns false if the statement was refused or changed nothing. Otherwise calls `acknowledged`
   // once the write is durable, unless the node dies first. Requires that work() returned true.

@@ -26,7 +26,7 @@ ClusterOptions table_fleet_options(const RunOptions& run) {
 TableFleet::TableFleet(const RunOptions& options) : cluster_(table_fleet_options(options)) {
   log::set_level(log::Level::error);  // tables are built again on purpose
   cluster_.watch([this](std::size_t node, const auto& output) { tables(node).on_output(output); });
-  // Some agents start in 1970 anyway. This one is in 2099.
+  // Set one node's clock to 2099. Clocks in the past are covered by the agents that boot in 1970.
   if (options.seed % 2 == 0) cluster_.node(3).jump_clock(std::chrono::days(74 * 365));
   for (const char* sql :
        {"CREATE TABLE counts(id TEXT PRIMARY KEY, n INTEGER COUNTER, high INTEGER MAX)",

@@ -25,7 +25,8 @@ class TableFleet {
   // Ends all faults. Then checks that all nodes have the same rows, that each acknowledged write
   // counts once, and that no deleted row is back.
   void check(const std::string& when);
-  // Also checks that a newcomer gets the same rows, and that nodes have deleted restated entries.
+  // Ends the run with check(). Also checks that a new node gets the same rows, and that nodes have
+  // deleted the entries that snapshots (restatements) replaced.
   RunResult finish();
 
  private:

@@ -62,7 +62,8 @@ TEST_F(FleetTest, AnInterruptedCreationCanBeRepeated) {
     Fleet fleet = Fleet::create(path_, plan, kNow).value();
     EXPECT_TRUE(fleet.add({"mountain", "north", "agent", "pond"}, kNow, 10).ok());
   }
-  // The key is stored elsewhere, and the fleet has members.
+  // create() must not overwrite a fleet that has members, even if the operator has moved the
+  // authority's key elsewhere.
   std::filesystem::remove(path_ + "/authority.key");
   EXPECT_EQ(Fleet::create(path_, plan, kNow).error().code, Errc::exists);
   EXPECT_TRUE(Fleet::open(path_)->revocations().ok());
@@ -257,7 +258,8 @@ TEST_F(FleetTest, PublishingWritesTheRightsAnew) {
   EXPECT_EQ(read(file), rights);
 }
 
-// The name is taken while its owner is a member. A former owner may return.
+// A member's name can be invited again once its certificate has expired. Only the same node may
+// then take the name.
 TEST_F(FleetTest, InvitesExpiredMembers) {
   Fleet fleet = create();
   const security::Member pond{"mountain", "north", "agent", "pond"};
@@ -297,7 +299,8 @@ TEST_F(FleetTest, AcceptsOnlyValidMembers) {
   EXPECT_TRUE(fleet.add({"mountain", "north", "agent", "Gewächshaus 7"}, kNow, 10).ok());
 }
 
-// A new log would forget all revocations.
+// The authority must not replace a lost or damaged log with an empty one, because the log holds all
+// revocations.
 TEST_F(FleetTest, ALostOrDamagedLogIsNotBegunAnew) {
   Fleet fleet = create();
   ASSERT_TRUE(fleet.revoke(NodeId{}, {}, kNow).ok());

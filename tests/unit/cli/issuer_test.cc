@@ -166,7 +166,7 @@ TEST_F(IssuerTest, AnExpiredMemberReturnsWithAToken) {
   EXPECT_EQ(second.node(), first.node());
   EXPECT_EQ(second.validity().until, late + kDays * kIssuerDay);
   EXPECT_EQ(Fleet::open(folder_)->members()->size(), 1u);
-  // The former token also works while it is valid.
+  // The device can also enrol again with its first token, until that token expires.
   EXPECT_EQ(certificate(ask(body(*key_, token), late + (kDays + 1) * kIssuerDay)).validity().until,
             late + (2 * kDays + 1) * kIssuerDay);
   ASSERT_TRUE(Fleet::open(folder_)->revoke(key_->node(), {}, kIssuedAt).ok());

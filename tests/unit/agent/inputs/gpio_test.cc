@@ -107,7 +107,7 @@ TEST_F(GpioInputTest, RatesAreEdgesASecond) {
   EXPECT_EQ(sink_.batches().front().schema.fields[1],
             (Field{"rain_rate", FieldType::decimal, "Hz", 3}));
   edges("17", 1, 7);
-  // Reports the drop once, in the next reading.
+  // The new pulses on the rain line raise the rate in exactly one reading.
   ASSERT_TRUE(test::eventually([&] {
     int moved = 0;
     for (const auto& batch : sink_.batches()) {

@@ -127,7 +127,7 @@ TEST_F(MqttInputTest, TheQueueIsBoundedAndLossIsReported) {
   const std::string ten_kilobytes = "\"" + std::string(9'998, 'x') + "\"";
   for (int i = 0; i < 500; ++i) bus_.publish("zigbee2mqtt/big", ten_kilobytes);
   lock.unlock();
-  // 4 MiB, and the first message.
+  // Expect the first message plus the 419 large ones that fit into the driver's 4 MiB queue.
   ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 420; }));
   EXPECT_TRUE(run.stop().ok());
   ASSERT_EQ(sink_.reports().size(), 1u);

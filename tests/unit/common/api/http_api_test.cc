@@ -320,7 +320,8 @@ TEST_F(HttpApiTest, AnEndlessResultIsCutOff) {
       rows("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i FROM n");
   EXPECT_EQ(table.at("rows").size(), 10'000U);
   EXPECT_EQ(table.at("truncated"), true);
-  // SQLite refused such depth until 3.45.
+  // SQLite up to 3.45 refuses 8000 nested parentheses and later versions may accept them, so allow
+  // both results.
   const std::string deep = ask("SELECT " + std::string(8'000, '(') + "1" + std::string(8'000, ')'));
   EXPECT_TRUE(deep == "200" || deep == "400 invalid_argument") << deep;
 }

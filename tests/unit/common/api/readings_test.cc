@@ -30,7 +30,7 @@ class ReadingsTest : public storage::fleet::FleetTest {
     origin.append({samples});
     origin.flush();
   }
-  // Returns what a page at kStart shows.
+  // Returns the readings that the /metrics page would show at the time kStart.
   std::vector<std::string> shown(const Readings::Fields& fields) {
     telemetry::Snapshot snapshot;
     Readings(path_, fields).add_to(snapshot, kStart);

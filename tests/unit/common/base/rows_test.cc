@@ -64,7 +64,8 @@ TEST(Rows, EqualityComparesRealsBitForBitAndTextByContent) {
   EXPECT_EQ(other, sample());
   other.set_time(0, 11);
   EXPECT_FALSE(other == sample());
-  // Encoded entries do not store the number of fields of an empty batch.
+  // Empty batches are equal whatever their number of fields, because the encoding does not store
+  // it.
   EXPECT_EQ(Rows(1), Rows(2));
 }
 

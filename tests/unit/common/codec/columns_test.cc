@@ -350,8 +350,8 @@ TEST(Columns, RefusesImpossibleRanges) {
   EXPECT_EQ(code_of(decode_columns(payload, 1, kSegmentEntriesMax + 1)), Errc::malformed);
 }
 
-// The first part of a payload with one shape (stream 1, no boot) and one entry with one operation.
-// The row count follows.
+// Builds the start of a payload: one entry with one batch of readings of stream 1, with `fields`
+// fields. The caller appends the row count next.
 Pieces one_op(std::uint64_t fields) {
   Pieces p;
   p.number(1).number(1).hex("00").number(fields).constant(1).constant(1);
@@ -395,15 +395,17 @@ TEST(Columns, RefusesWhatNobodyWrites) {
   EXPECT_EQ(code(rows(2).constant(6)), Errc::malformed);                         // tag
   EXPECT_EQ(code(Pieces().number(0).constant(1).constant(1)), Errc::malformed);  // shape 1 of 0
   EXPECT_EQ(code(Pieces().number(0).constant(-1)), Errc::malformed);             // operations
-  // An unused shape, and two shapes that are not in the order of their first use.
+  // The decoder refuses a shape (a declared row layout) that no operation uses, and shapes that are
+  // not listed in the order of their first use.
   EXPECT_EQ(code(Pieces().number(1).hex("010001").constant(0)), Errc::malformed);
   EXPECT_EQ(code(Pieces().number(2).hex("010001020001").constant(2).hex("010402")),
             Errc::malformed);
-  // A Samples operation among the raw ones: [3, 1, 0, []].
+  // Readings must be encoded as columns, so the decoder refuses a Samples operation in plain CBOR:
+  // [3, 1, 0, []].
   EXPECT_EQ(code(Pieces().number(0).constant(1).constant(0).constant(5).hex("8403010080")),
             Errc::malformed);
-  // Wrong reals: modes, control bytes, unnecessary bytes, another NaN, order and use of the
-  // dictionary.
+  // The decoder refuses floating-point columns with a bad mode or control byte, needless bytes, a
+  // non-canonical NaN, or a dictionary with misordered or unused values.
   EXPECT_EQ(code(rows(1).constant(2).hex("02")), Errc::malformed);
   EXPECT_EQ(code(rows(1).constant(2).hex("0000")), Errc::malformed);
   EXPECT_EQ(code(rows(1).constant(2).hex("0072ffff")), Errc::malformed);

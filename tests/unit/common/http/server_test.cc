@@ -397,7 +397,8 @@ TEST_F(HttpServer, AClientThatDoesNotReadBlocksNobody) {
   EXPECT_EQ(status_of(get("/hello/x")), 200);
 }
 
-// More clients than the server accepts. Each of them may take an hour.
+// Opens more slow connections than the server allows. All timeouts are an hour, so the server must
+// close a slow connection to serve a new client.
 TEST_F(HttpServer, HundredsOfSlowClientsLeaveRoomForAnother) {
   const auto hour = std::chrono::hours(1);
   start({.threads = 1, .head_timeout = hour, .body_timeout = hour, .idle_timeout = hour});

@@ -213,7 +213,7 @@ TEST_F(TlsTest, ASlowBodyHoldsNobodyUp) {
         "/echo", 1'000'000,
         [&](std::size_t offset, std::size_t, httplib::DataSink& sink) {
           if (offset == 0) begun.set_value();
-          // The client's pace. Waits for no event.
+          // Send one byte every 5 ms until the other client has its answer.
           const bool go_on = over.wait_for(milliseconds(5)) != std::future_status::ready;
           return go_on && sink.write("y", 1);
         },

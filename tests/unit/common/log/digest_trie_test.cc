@@ -249,7 +249,8 @@ RC_GTEST_PROP(DigestTrie, IsAFunctionOfItsLogsAlone, ()) {
   for (std::uint64_t n = 1 + test::below(8); n > 0; --n) {
     step();
     RC_ASSERT(trie.size() == rows.size());
-    // Skips the checks at random, so that later changes also meet outdated hashes.
+    // Reading a hash refreshes the trie's cache. Skip the checks at random, so that some changes
+    // happen while cached hashes are stale.
     if (test::one_in(2)) RC_ASSERT(trie.roots() == Place(rows).hash());
     if (test::one_in(4)) assert_right(trie, Place(rows), any_path());
   }
@@ -385,7 +386,7 @@ Walk walk(Replica& one, Replica& other) {
   return walk;
 }
 
-// Returns the number of levels down to the places that are listed.
+// Returns the depth of the trie below `path`. A node with at most kListedMax logs counts as a leaf.
 std::size_t levels(const DigestTrie& trie, const TriePath& path = {}) {
   std::size_t deepest = 0;
   for (unsigned i = 0; trie.count(path) > kListedMax && i < 16; ++i)
@@ -411,7 +412,7 @@ RC_GTEST_PROP(DigestTrie, AWalkFindsEveryDifference, ()) {
   one.trie = trie_of(one.rows), other.trie = trie_of(other.rows);
   const std::size_t depth = std::max(levels(one.trie), levels(other.trie));
   const Walk walked = walk(one, other);
-  // Needs one message for each level, and one to answer the last list.
+  // Comparing two tries takes one message per level, plus the reply to the final list of logs.
   RC_ASSERT(walked.exchanges <= depth + 1);
   RC_ASSERT(one.differing == differences(one.rows, other.rows));
   RC_ASSERT(other.differing == one.differing);

@@ -70,7 +70,8 @@ class LatestAnswers : public LatestTest, public testing::WithParamInterface<int>
  protected:
   void write(Origin& origin, std::int64_t clock, int entries) {
     define_air(origin);
-    // The anchor tells the UTC of boot 1; that of boot 2 stays unknown.
+    // The TimeAnchor maps the uptime of boot 1 to UTC. Boot 2 has none, so its readings have no
+    // time.
     origin.append(kControlTrack, {TimeAnchor{.boot = 1, .boot_id = "b", .utc_us = clock}});
     origin.flush(kControlTrack);
     const std::int64_t start = clock;

@@ -56,7 +56,8 @@ class QueryAnswers : public FleetTest, public testing::WithParamInterface<int> {
     constexpr int kEntries = 60;
     for (int entry = 1; entry <= kEntries; ++entry) {
       Samples samples{.stream = 1, .boot = {}, .base = clock, .rows = Rows(3)};
-      // The anchor tells the UTC of boot 1; that of boot 2 stays unknown.
+      // Some readings carry only an uptime. A TimeAnchor maps it to UTC for boot 1, but not for
+      // boot 2.
       if (random_.below(8) == 0) samples.boot = 1 + random_.below(2);
       untimed_ += samples.boot == 2 ? 1U : 0U;
       const std::size_t readings = 1 + random_.below(5);

@@ -161,7 +161,8 @@ TEST_F(QueryTest, TimeIsLimited) {
   EXPECT_TRUE(reader.query("SELECT 1", {}, limits).ok());
 }
 
-// The reader of the rows sleeps, because a query is measured by its processor time and its waits.
+// When a query waits for a slow consumer of its rows, half of the wait counts towards the query's
+// time limit.
 TEST_F(QueryTest, AWaitCountsForHalfOfItsTime) {
   constexpr auto kTimeMax = std::chrono::seconds(1);
   Reader reader = open();

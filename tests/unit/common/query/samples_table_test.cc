@@ -181,7 +181,8 @@ TEST_F(SamplesTableTest, UnknownTimeIsNullAndDuplicatesAndLateReadingsStay) {
   EXPECT_EQ(lines("SELECT seq FROM stream_s WHERE time IS NULL"), Lines{"1"});
 }
 
-// Readings of boots without a clock, one a second, and their times by the anchors.
+// Tests readings that a device without a clock stamps with its uptime. A TimeAnchor entry later
+// maps the uptime of one boot to UTC.
 class BootTimeTest : public SamplesTableTest {
  protected:
   BootTimeTest() : origin_(*store_, 7) { origin_.define(1, 1, {"s", {kTemperature}}); }
@@ -209,7 +210,7 @@ TEST_F(BootTimeTest, AnAnchorCorrectsWhatIsStoredAndWhatComesAfterIt) {
   const std::string all = "SELECT seq, row, time FROM stream_s";
   EXPECT_EQ(lines(all), (Lines{"1,0,", "1,1,"}));
   store_anchor(anchor(3, 10 * kSecond, kStart + 10 * kSecond));
-  // Seen by the reader that is already open.
+  // A reader that was opened earlier sees the corrected times, too.
   EXPECT_EQ(lines(all), (Lines{"1,0," + at(5), "1,1," + at(6)}));
   origin_.append({since_boot(3, {{20 * kSecond, {102}}})});
   origin_.append({since_boot(4, {{1 * kSecond, {103}}})});
@@ -277,7 +278,8 @@ TEST_F(BootTimeTest, ExtremeTimesStayUnknownOrExact) {
   EXPECT_EQ(lines("SELECT row FROM stream_s WHERE time = " + std::to_string(kMost)), Lines{"2"});
 }
 
-// One segment has readings of more boots than it can list.
+// A segment records time ranges for at most kBootSpansMax boots. A query by time must still find
+// the readings of a segment with more boots.
 TEST_F(BootTimeTest, ManyBootsInOneSegment) {
   for (std::uint64_t boot = 1; boot <= 2 * kBootSpansMax; ++boot)
     origin_.append({since_boot(boot, {{kSecond, {static_cast<std::int64_t>(boot)}}})});
@@ -316,8 +318,8 @@ TEST_F(SamplesTableTest, EntriesWithoutADefinitionAreSkippedUntilItComes) {
   EXPECT_EQ(lines("SELECT temperature FROM stream_late"), Lines{"2.0"});
 }
 
-// The readings of a revoked node count up to the end that the authority named, however the segments
-// are cut.
+// A revocation names the last valid entry of a node's log. Queries ignore later readings, even if
+// they share a segment with valid ones.
 TEST_F(SamplesTableTest, ReadingsBeyondARevocationDoNotCount) {
   Origin authority(*store_, 9), origin(*store_, 1), other(*store_, 1);
   storage::LogStore::Options options{.path = path_, .fresh_epoch = Epoch{1}};

@@ -41,7 +41,8 @@ TEST(AnswerTimer, GrowsWithTheEchoAndHasAMinimum) {
   EXPECT_EQ(slow.span(), 1s);
 }
 
-// One late echo of 32 does not count. Two of them do.
+// The timer keeps the last 32 round-trip times to the broker (echoes). It ignores one slow round
+// trip, but adapts to two.
 TEST(AnswerTimer, UsesThe95thPercentileOfTheEchoes) {
   AnswerTimer timer;
   timer.echoed(1s);
@@ -103,7 +104,8 @@ Answers simulate(std::size_t nodes, Duration echo, bool gateways) {
   return answers;
 }
 
-// A message takes half of an echo to the broker, and half to the other nodes.
+// A message takes `delay` to the broker and `delay` on to the other nodes, so the simulated round
+// trip is twice `delay`.
 TEST(AnswerTimer, FewAnswerWhereManyCould) {
   for (const Duration delay : {Duration(50ms), Duration(500ms)}) {
     for (const std::size_t nodes : {200u, 1000u}) {
@@ -117,8 +119,8 @@ TEST(AnswerTimer, FewAnswerWhereManyCould) {
   }
 }
 
-// Gateways answer within the first tenth of the delay. That is enough for the few gateways of a
-// cell.
+// Gateways draw their random answer delay from only a tenth of the full range. With few gateways,
+// the first answer still suppresses some of the others.
 TEST(AnswerTimer, NotAllOfAFewGatewaysAnswer) {
   for (const auto& [nodes, most] : {std::pair(2u, 1.9), {3u, 2.6}, {5u, 3.7}}) {
     const Answers answers = simulate(nodes, 100ms, true);

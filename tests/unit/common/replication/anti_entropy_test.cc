@@ -1,4 +1,5 @@
-// Tests one gateway with simulated peers. anti_entropy_walk_test.cc has walks between real ones.
+// Tests how one gateway compares its logs with scripted peers. anti_entropy_walk_test.cc tests
+// comparisons between real gateways.
 #include "common/replication/anti_entropy.h"
 
 #include "common/log/limits.h"
@@ -32,7 +33,7 @@ class AntiEntropyTest : public GatewayTest {
     Digest digest;
     bool bare() const { return digest.places.empty() && digest.leaves.empty(); }
   };
-  // Returns the Digests to all.
+  // Returns the Digest messages that the gateway has broadcast.
   std::vector<Said> said() {
     std::vector<Said> found;
     for (Sent& sent : sent_in<Digest>(kCore)) {
@@ -51,7 +52,8 @@ class AntiEntropyTest : public GatewayTest {
     }
     return found;
   }
-  // Lets time pass until a Digest with roots alone goes to all. Returns nothing if none does.
+  // Advances time until the gateway broadcasts a Digest that holds only root hashes. Returns
+  // nothing after `patience`.
   std::optional<Said> next_said(Duration patience) {
     const Instant end = now_.mono + patience;
     while (now_.mono < end) {
@@ -66,7 +68,7 @@ class AntiEntropyTest : public GatewayTest {
   void say(Peer& gateway, Digest digest, TopicClass topic = TopicClass::gossip) {
     hear(topic, gateway.node(), gateway.wrap(std::move(digest)), kCore);
   }
-  // Returns the roots that the gateway publishes.
+  // Waits for the gateway's next broadcast Digest and returns its root hashes.
   DigestPair roots() {
     const auto digest = next_said(450s);
     EXPECT_TRUE(digest.has_value());
@@ -131,7 +133,8 @@ TEST_F(AntiEntropyTest, StaysSilentAfterADigestWithTheSameRoots) {
   EXPECT_TRUE(next_said(450s).has_value()) << "when the other one stops";
 }
 
-// A Digest in an inbox belongs to a walk, so it does not replace a Digest to all.
+// A gateway skips its periodic Digest if a peer has just broadcast an equal one. A Digest sent to
+// this gateway alone must not have that effect.
 TEST_F(AntiEntropyTest, OnlyADigestToAllReplacesItsOwn) {
   start_among({&other_});
   const DigestPair ours = roots();
@@ -157,7 +160,8 @@ TEST_F(AntiEntropyTest, PublishesInAnyCaseWhenEntriesAreMissing) {
   }
 }
 
-// For example, retention deleted the entries everywhere before this gateway came.
+// The gateway backs off if no peer can fill its gap, for example because retention has deleted the
+// entries everywhere.
 TEST_F(AntiEntropyTest, ComparesLessOftenWhenNobodyHasTheEntries) {
   start_among({&other_});
   Peer agent;
@@ -220,7 +224,8 @@ TEST_F(AntiEntropyTest, StaysSilentWhenAnotherGatewayHasAnswered) {
   EXPECT_EQ(replica_->stats().suppressed, 2u);
 }
 
-// Only the gateway whose Digest was answered walks the trie, once with each peer that answered.
+// All gateways hear the answers to a broadcast Digest. Only the Digest's sender goes on to compare
+// hash tries, once with each peer that answered.
 TEST_F(AntiEntropyTest, OnlyTheAskingGatewayWalks) {
   start_among({&other_});
   const Digest answer{{Digest16{3}, Digest16{}}, {}, {{TriePath{}, false, {}}}};
@@ -340,7 +345,8 @@ TEST_F(AntiEntropyTest, IgnoresLogsOutsideTheirPlace) {
   EXPECT_EQ(sent<Fetch>().size(), 1u);
 }
 
-// The deepest place, repeated places and too many places all get an answer that fits a message.
+// A peer asks about the deepest trie node, about repeated nodes and about very many nodes. Each
+// answer must still fit into a message.
 TEST_F(AntiEntropyTest, AnswersAnyPlace) {
   start_among({&other_});
   TriePath deepest;

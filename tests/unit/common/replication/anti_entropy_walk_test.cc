@@ -48,7 +48,7 @@ class AntiEntropyWalkTest : public testing::Test {
     net_.link(*one_);
     net_.link(*two_);
   }
-  // Returns whether the gateways reach equal roots and then send nothing else.
+  // Returns whether the gateways' root hashes become equal and their comparison ends.
   bool settles(Duration patience) {
     const auto different = [&] {
       return one_->replica->stats().vectors_different + two_->replica->stats().vectors_different;
@@ -124,7 +124,8 @@ TEST_F(AntiEntropyWalkTest, ManyDifferencesNeedSeveralMessages) {
       return net_.held(*one_, each.log()).head() == 1 && net_.held(*two_, each.log()).head() == 1;
     });
   };
-  // One message finds some of the differences. Its result starts the next comparison at once.
+  // The differences do not fit into one message. A comparison that finds some starts the next one
+  // at once, so two minutes suffice.
   EXPECT_TRUE(net_.pass_until(2min, all_there));
   std::size_t bytes = 0;
   for (const GatewayNet::Message* message : digests({})) {
@@ -201,7 +202,7 @@ TEST_F(AntiEntropyWalkTest, AWalkNeedsOneMessagePerLevel) {
   const Instant began = net_.now().mono;
   const auto fetched = [&] { return net_.held(*two_, north.log()).head() == 5; };
   ASSERT_TRUE(net_.pass_until(450s, fetched));
-  // Counts from the Digest that got an answer to the list of logs.
+  // Count the Digest messages and bytes that the gateways needed to identify the differing log.
   std::size_t bytes = 0, messages = 0;
   Instant found{};
   for (const GatewayNet::Message* message : digests(began)) {
@@ -224,7 +225,7 @@ TEST_F(AntiEntropyWalkTest, AWalkNeedsOneMessagePerLevel) {
   EXPECT_TRUE(settles(1000s));
 }
 
-// Each gateway stays silent when it hears the roots that it would have sent.
+// A gateway skips its periodic Digest when another gateway has just broadcast the same root hashes.
 TEST_F(AntiEntropyWalkTest, OneOfManyGatewaysPublishesInAPeriod) {
   for (int i = 0; i < 8; ++i) net_.link(net_.add({"c" + std::to_string(i), "_core"}));
   net_.pass(10min);

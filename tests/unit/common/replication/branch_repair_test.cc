@@ -194,7 +194,8 @@ TEST_F(BranchRepairTest, EntriesOfAnOldCopyMoveToANewEpoch) {
   EXPECT_EQ(replica_->stats().entries_moved, 0u);
 }
 
-// After a failed read nothing has moved. The next Vector of the gateway starts the repair again.
+// A failed disk read aborts the repair of a forked log without changing the log. The gateway's next
+// version vector starts the repair again.
 TEST_F(BranchRepairTest, AFailedReadStopsTheRepair) {
   live_first_life(3);
   store_entry();
@@ -232,8 +233,8 @@ TEST_F(BranchRepairTest, AFailedReadStopsTheRepair) {
   EXPECT_EQ(replica_->stats().entries_moved, 1u);
 }
 
-// An agent at its disk bound deletes no entries of a log that moves. Otherwise they would be lost
-// in one log and present in the other.
+// While an agent moves forked entries to a new log, it deletes none of them, even at its disk
+// limit. Otherwise they would be reported lost in the old log but exist in the new one.
 TEST_F(BranchRepairTest, NoEntriesAreDeletedFromALogThatMoves) {
   live_first_life(3);
   store_entry(4000);
@@ -327,7 +328,8 @@ TEST_F(BranchRepairTest, ACrashDuringTheRepairLosesNothing) {
 
 TEST_F(BranchRepairTest, DataMovesWithTheTrackZeroItNeeds) {
   live_first_life(1);
-  // The other machine learned of another stream, and its gateway got only track 0.
+  // After the backup, the agent defines another stream. The gateway gets the definition (track 0),
+  // but not the stream's readings.
   Append other{{"other", {{"x", FieldType::int64, "", 0}}}, Rows(1), false, next_ticket()};
   other.rows.begin_row(now_.utc);
   other.rows.add_integer(1);
@@ -393,7 +395,8 @@ TEST_F(BranchRepairTest, ASilentGatewayDoesNotHoldUpTheAgent) {
   EXPECT_FALSE(sent<Segments>().empty());
 }
 
-// One gateway has signed for our branch, and another one has the other branch.
+// The agent's log has forked. One gateway has acknowledged the agent's version, and a second
+// gateway holds the conflicting version.
 TEST_F(BranchRepairTest, TheSmallerHashDecidesBetweenPublicBranches) {
   for (int round = 0; round < 8; ++round) {
     SCOPED_TRACE(round);
@@ -441,7 +444,8 @@ TEST_F(BranchRepairTest, FormerEpochsAreSealedOnce) {
   link();
   const LogId former{replica_->self(), Epoch{99}, kSamplesTrack};
   const Vector::Item known{former, 12, sha256(as_bytes("twelve")), set_of(3, 3)};
-  // A log is not sealed without an Ack, or while it grows.
+  // The agent seals (closes) a log of its lost database only after a gateway has acknowledged the
+  // log and its last entry has stopped changing.
   say({known, item(own(kControlTrack), 1)});
   pass(70s);
   serve();
@@ -510,7 +514,8 @@ TEST_F(BranchRepairTest, AnUnknownTrackIsIgnored) {
   EXPECT_FALSE(sent<Segments>().empty());
 }
 
-// After a wrong claim was settled, the agent serves all of its logs.
+// A gateway reports false hashes for the agent's logs, but cannot prove a fork. Afterwards the
+// agent must answer Fetch requests for all logs again.
 TEST_F(BranchRepairTest, LogsAreServedAgainAfterAWrongClaim) {
   live_first_life(3);
   link();
@@ -532,7 +537,8 @@ TEST_F(BranchRepairTest, LogsAreServedAgainAfterAWrongClaim) {
   }
 }
 
-// Another branch of a sealed log changes nothing, and does not cause a Fetch each time.
+// Once the agent has sealed (closed) a forked log, further reports of the fork change nothing. They
+// must not trigger a Fetch each time.
 TEST_F(BranchRepairTest, ASealedLogIsExaminedOnce) {
   live_first_life(3);
   store_entry();

@@ -270,7 +270,8 @@ TEST(Envelope, HelloStatementIsALabelAndTheUnsignedHello) {
   EXPECT_EQ(to_hex(ByteView(longer).last(kLater.cbor.size())), to_hex(kLater.cbor));
 }
 
-// The topic names the sender, so the signed bytes name it as well.
+// A message names its sender only in the MQTT topic. The bytes to sign include the sender's id, so
+// that the signature covers it.
 TEST(Envelope, SignedTextsNameTheSenderInPlaceOfTheSignature) {
   const NodeId sender = dunlin::test::test_key()->node();
   const auto named = [&](const Bytes& statement, std::size_t before) {
@@ -432,7 +433,8 @@ TEST(Envelope, RefuseLargeItems) {
             Errc::too_large);
 }
 
-// Each log appears once, because receivers look up its item once.
+// A version vector must list its logs in order and without duplicates, because a receiver reads
+// only one item per log.
 TEST(Messages, HaveSortedLogs) {
   const Vector::Item control{dunlin::test::test_log(kControlTrack), 2, {}, {}};
   const Vector::Item samples{dunlin::test::test_log(kSamplesTrack), 2, {}, {}};

@@ -197,7 +197,8 @@ TEST_F(OffersTest, ThatBringNothingAreDropped) {
   EXPECT_EQ(asked().size(), 1u) << "it says so once more";
 }
 
-// The gateway drops an offer only if fetching it brought no entries.
+// If a peer sends only some of the entries that it offered, the gateway asks it for the rest. The
+// gateway gives up only after a Fetch that brings nothing.
 TEST_F(OffersTest, ThatBringSomethingLeadToAnotherFetch) {
   start_between();
   Peer far;
@@ -446,8 +447,8 @@ TEST_F(OffersTest, ACertificateIsStoredAfterAFailedWrite) {
   EXPECT_EQ(stored(far.log()).head(), 1u);
 }
 
-// The log came while the fleet had no authority. Now the gateway needs the certificate, which comes
-// with the beginning of the log.
+// The gateway stored a node's log before the fleet used certificates. Now it must fetch the log's
+// first entry again, because peers send the node's certificate only with that entry.
 TEST_F(OffersTest, ANodeOfAFormerlyOpenFleetNeedsACertificate) {
   start_between();
   Peer far;

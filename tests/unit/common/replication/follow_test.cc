@@ -176,7 +176,7 @@ TEST_F(FollowedGatewayTest, OnlyKeepersOfTheFleetGetAnAnswer) {
   EXPECT_EQ(refused("untrusted"), 2u) << "the keeper's question was one for its own cell";
 }
 
-// The replica is an agent in the north that follows the pump.
+// Tests an agent in the cell "north" that follows (subscribes to the logs of) the node "pump".
 class FollowingAgentTest : public ReplicaTest {
  protected:
   virtual std::vector<Followed> follows() const { return {{"pump"}}; }
@@ -314,7 +314,8 @@ TEST_F(FollowingAgentTest, SendsAFollowAfterEachHelloOfAGateway) {
   EXPECT_EQ(asked(), 1u);
 }
 
-// The gateway offers a node as the pump, but the node's own log names it "pond".
+// The agent follows the node "pump". It must not store readings of a node whose own log names it
+// "pond", even if the gateway offers them.
 TEST_F(FollowingAgentTest, TheNameInTheLogCounts) {
   tell({{pond_.log(kControlTrack), 1}});
   hear_live(gateway_, {pond_.open("pond")});

@@ -187,7 +187,8 @@ TEST_F(ForwarderTest, TheSecondGatewayReplacesASilentFirstOne) {
   EXPECT_EQ(count_forwarded(), 0u);
   pass(100ms);
   EXPECT_EQ(count_forwarded(), 1u);
-  // The overdue gateway comes last until it is heard again.
+  // The other gateway failed to forward in time. This gateway now forwards without waiting, until
+  // it sees the other one forward again.
   const SegmentRecord next = agent.samples();
   hear_stored(agent, {next});
   EXPECT_EQ(count_forwarded(), 1u);
@@ -221,7 +222,8 @@ TEST_F(ForwarderTest, ASuspendedGatewayWaitsLikeTheSecond) {
   EXPECT_EQ(count_forwarded(), 1u) << "it is as before";
 }
 
-// No other gateway could have forwarded the segments during the suspension.
+// The only gateway of a cell forwards at once after its process was suspended. It need not wait to
+// hear whether another gateway has taken over.
 TEST_F(ForwarderTest, ALoneSuspendedGatewayForwardsAtOnce) {
   start_among(false);
   Peer agent;
@@ -301,7 +303,7 @@ TEST_F(ForwarderTest, TheQueueIsBounded) {
   EXPECT_EQ(count_forwarded(), 1u) << "there is room again";
 }
 
-// A fetched segment belongs to the backlog in the backbone, too.
+// A gateway forwards fetched backlog to other gateways on the bulk topic, not on the live topic.
 TEST_F(ForwarderTest, KeepsTheLaneOfASegment) {
   start_among(false);
   Peer agent;

@@ -90,7 +90,8 @@ TEST_F(KeeperTest, TakesLateAnswers) {
   EXPECT_EQ(stored(other.log(kControlTrack)).head(), 1u);
 }
 
-// The old Hello is still on the topic of keepers, with another nonce.
+// An agent that no longer keeps its cell's logs publishes its Hello on a different topic. It must
+// clear the Hello that the broker retains on the former topic.
 TEST_F(KeeperTest, AFormerKeeperClearsItsOldHello) {
   for (const bool keeper : {true, false}) {
     if (keeper) {
@@ -126,7 +127,7 @@ TEST_F(KeeperTest, AnOrdinaryAgentStoresNothing) {
   EXPECT_THAT(store_->logs(), SizeIs(1)) << "its own";
 }
 
-// Logs of gateways belong to the backbone.
+// An agent that keeps its cell's logs does not fetch a gateway's own logs.
 TEST_F(KeeperTest, KeepsOnlyLogsOfAgents) {
   start_keeper();
   Peer gateway{Role::gateway};
@@ -135,7 +136,8 @@ TEST_F(KeeperTest, KeepsOnlyLogsOfAgents) {
   EXPECT_THAT(sent<Fetch>(), IsEmpty());
 }
 
-// An origin waits for a peer to confirm its database. Without a gateway, the keeper does that.
+// A starting agent waits for a peer's version vector, to check that its database is not an old
+// backup. Without a gateway, an agent that keeps the cell's logs sends that vector.
 TEST_F(KeeperTest, AnswersOriginsIfThereIsNoGateway) {
   start_keeper();
   Peer other{Role::agent};
@@ -233,7 +235,8 @@ TEST_F(KeeperTest, IsAskedByAnOriginThatMeetsIt) {
   EXPECT_THAT(sent<Vector>(), testing::Not(IsEmpty()));
 }
 
-// A gateway compares with a keeper in the cell, and not before the keeper is there.
+// A gateway publishes Digests (hashes of its logs) in a cell only once an agent there keeps the
+// cell's logs.
 TEST_F(KeeperTest, HasGatewaysCompareInItsCell) {
   close_fleet();
   start_linked();

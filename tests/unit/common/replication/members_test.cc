@@ -194,7 +194,8 @@ TEST_F(MembersTest, AreRevokedByTheAuthority) {
     EXPECT_TRUE(revoked(peer_.node()));
     EXPECT_TRUE(take<Notice>().empty()) << "that is no news";
   }
-  // Another branch of the same length has another hash than the authority named.
+  // The gateway refuses a rewritten log of the same length, because its hash differs from the one
+  // in the revocation.
   Peer twin = peer_.twin();
   (void)twin.open(), (void)twin.define(1);
   hear_live(peer_, {twin.samples(5, 50)});
@@ -244,20 +245,21 @@ TEST_F(MembersTest, LeaveNoHelloAfterARevocation) {
     log.push_back(authority.control({Revoke{peer->node(), {}}}));
     hear_authority(authority, log);
     EXPECT_EQ(cleared(peer->node()), std::vector{topic});
-    // The broker has lost the change and delivers the Hello again.
+    // If the broker delivers the cleared Hello again, the gateway clears it again.
     ASSERT_TRUE(step(Received{topic, peer->node(), peer->hello(), true}).ok());
     EXPECT_EQ(cleared(peer->node()), std::vector{topic});
   }
 }
 
-// The authority named a hash, so a branch with a smaller hash cannot win.
+// In a fork, the branch with the smaller hash normally wins. A revocation fixes the log's final
+// hash, so the revoked node cannot use that rule to rewrite its log.
 TEST_F(MembersTest, CannotReplaceConfirmedEntriesAfterARevocation) {
   peer_.certificate = certificate(authority_, peer_.key(), false, "peer");
   const SegmentRecord open = peer_.open(), counts = peer_.samples(4);
   const auto first_hash = [](const SegmentRecord& record) {
     return entry_hashes(*parse_segment(*record.bytes))->at(record.info.first);
   };
-  // Looks for a branch that would win otherwise.
+  // Forge a branch with a smaller hash, which would win the fork without the revocation.
   SegmentRecord forged = counts;
   for (std::size_t noise = 9; first_hash(forged) >= first_hash(counts); ++noise) {
     Peer twin = peer_.twin();
@@ -397,7 +399,8 @@ TEST_F(MembersTest, GetTheAuthoritysLogFromGateways) {
   hear_authority(authority, {open, revoke});
   pass(1min);
   EXPECT_FALSE(publishes_authority()) << "it came from there";
-  // An old log, one without its beginning, one with another end, and none.
+  // The broker delivers four bad copies of the authority's log: outdated, without its first entry,
+  // with a different last entry, and empty.
   const NodeId at = authority_.certificate().node();
   Peer twin = authority_log();
   (void)twin.open("fleet");

@@ -129,7 +129,8 @@ TEST_F(OriginTest, ReadingsBeyondTheBoundWaitOrAreRefused) {
   EXPECT_TRUE(append(1, 500).ok());
 }
 
-// Pushed segments do not report the disk, so a Vector must follow in time.
+// Only Vector messages report an agent's disk usage. So an agent must send them regularly even
+// while it keeps pushing segments.
 TEST_F(OriginTest, ABusyAgentReportsItsDisk) {
   start_linked();
   ASSERT_TRUE(step(StorageUsed{.bytes = 4096, .disk_free = 1 << 20, .written = 77}).ok());
@@ -158,7 +159,7 @@ TEST_F(OriginTest, TheWindowClosesAndOpensWithTheVector) {
   EXPECT_EQ(replica_->stats().live_skipped, 6 - pushed.size());
   EXPECT_TRUE(sent<Vector>().empty());
 
-  // A Vector of another agent does not open the window.
+  // The send window stays full if another agent, rather than a gateway, confirms the entries.
   Peer agent;
   greet(agent, Role::agent);
   acknowledge(agent, own(), 7);
@@ -166,8 +167,8 @@ TEST_F(OriginTest, TheWindowClosesAndOpensWithTheVector) {
   EXPECT_TRUE(sent<Segments>().empty());
   EXPECT_TRUE(sent<Vector>().empty());
 
-  // The pushed segments have arrived, so the origin says at once how far its log goes, and pushes
-  // again.
+  // The gateway acknowledges the pushed segments, which frees the send window. The agent at once
+  // announces its newest entries and resumes pushing.
   acknowledge(gateway_, own(), pushed.back().second.last);
   const auto said = sent<Vector>();
   ASSERT_EQ(said.size(), 1u);
@@ -233,7 +234,8 @@ TEST_F(OriginTest, DropAlternateThinsTheOlderHalf) {
   make_room();
   EXPECT_TRUE(stored(own()).lost().empty());
   EXPECT_EQ(stored(own()).held().first(), 3u);
-  // 32 entries are left, two in each stretch. New readings arrive.
+  // The agent deletes a sixteenth of its log at a time, here two of 32 entries. Each round deletes
+  // once and appends two new entries.
   std::vector<std::vector<Interval>> lost;
   for (int round = 0; round < 10; ++round) {
     make_room();
@@ -357,7 +359,8 @@ TEST_F(OriginTest, OtherProgramsOnAFullDiskCostOnlyAckedEntries) {
   EXPECT_LT(stored(own()).lost().count(), 40u);
 }
 
-// A measurement from before a deletion must not delete more entries.
+// A disk usage report does not yet reflect a pending deletion. The agent must not react to that
+// report by deleting more entries.
 TEST_F(OriginTest, EntriesThatAreBeingDeletedCountAsDeleted) {
   start_bounded();
   for (int i = 0; i < 9; ++i) store_entry(4000);
@@ -380,7 +383,8 @@ TEST_F(OriginTest, EntriesThatAreBeingDeletedCountAsDeleted) {
   EXPECT_EQ(take<ListOldest>().size(), 1u);
 }
 
-// The write that found the disk full may have deletions of its own.
+// A write that fails on a full disk may contain deletions as well as new entries. The agent must
+// then commit the deletions first, to make room.
 TEST_F(OriginTest, DeletionsGoBeforeAWriteToAFullDisk) {
   start_bounded();
   for (int i = 0; i < 100; ++i) store_entry(4000);
@@ -540,8 +544,8 @@ TEST_F(OriginTest, AGatewayCanTakeBackItsAck) {
   EXPECT_EQ(stored(own()).acked(), set_of(3, 4));
 }
 
-// A gateway without its database knows no logs, and a Vector cannot introduce them. The origin
-// therefore sends one segment of each log.
+// A gateway that lost its database learns of a log only from a signed segment, not from a version
+// vector. So the agent sends one segment of each log.
 TEST_F(OriginTest, AGatewayThatLostItsDatabaseSeesEveryLog) {
   start_linked();
   store_entry();
@@ -556,7 +560,8 @@ TEST_F(OriginTest, AGatewayThatLostItsDatabaseSeesEveryLog) {
     for (const auto& segment : message.segments) seen.insert(parse_segment(*segment)->log);
   }
   EXPECT_EQ(seen, (std::set<LogId>{own(), own(kControlTrack)}));
-  // The origin sends no further Vector. With a full gateway, that exchange would never end.
+  // The agent does not reply with its own version vector. A gateway with a full disk would report
+  // the logs as missing again, and the two would loop for ever.
   pass(10s);
   EXPECT_EQ(sent<Vector>().size(), 0u);
 }
@@ -577,7 +582,8 @@ TEST_F(OriginTest, AReplayedAckDoesNotCount) {
   EXPECT_EQ(acked_after(former), set_of(1, 3));
   EXPECT_EQ(acked_after(later), set_of(3, 3));
   EXPECT_EQ(acked_after(former), set_of(3, 3));
-  // In another envelope the signature is wrong, and an Ack of another instance does not count.
+  // Replaying an Ack with a higher message counter breaks its signature. An Ack from a restarted
+  // gateway counts only after that gateway's new Hello.
   Envelope envelope = decode_envelope(former).value();
   envelope.counter += 1000;
   EXPECT_EQ(acked_after(encode_envelope(envelope)), set_of(3, 3));
@@ -588,7 +594,8 @@ TEST_F(OriginTest, AReplayedAckDoesNotCount) {
   EXPECT_EQ(acked_after(gateway_.ack(replica_->self(), nonce_, {item(own(), 3)})), set_of(1, 3));
 }
 
-// A Vector opens the window, but its sender has signed nothing.
+// A gateway's version vector lets the agent send more. It is unsigned, so it does not mark entries
+// as acknowledged.
 TEST_F(OriginTest, AVectorIsNoAck) {
   start_linked();
   for (int i = 0; i < 3; ++i) store_entry();
@@ -654,7 +661,7 @@ TEST_F(OriginTest, AGatewayWithLaterEntriesAcksNothing) {
   EXPECT_EQ(sent<Fetch>().size(), 1u);  // the gateway must prove its claim
 }
 
-// The notice comes once, while the disk still hangs.
+// The agent reports a late flush once, without waiting for the stalled write to finish.
 TEST_F(OriginTest, ALateFlushIsReported) {
   start_linked();
   append_entry();

@@ -19,7 +19,7 @@ const Members& open_fleet() {
   return kMembers;
 }
 
-// Returns the table of a node in these cells.
+// Returns an empty peer table for the node `self`, which is in these cells.
 Peers peers_of(const NodeId& self,
                std::vector<std::string> cells = {"north", std::string(kBackboneName), "south"}) {
   return Peers(self, std::move(cells), open_fleet());
@@ -227,7 +227,8 @@ TEST(Peers, ThreeGatewaysShareTheNodesOfACellEvenly) {
 
 class TwoGateways : public testing::Test {
  protected:
-  // Returns a node of the north for which the other gateway comes first.
+  // Returns a node of the cell "north" whose segments the other gateway is first in line to
+  // forward.
   NodeId origin_of_the_other() {
     NodeId origin;
     while (peers_.rank(origin, kNorth) == 0) origin.bytes[0] += 1;

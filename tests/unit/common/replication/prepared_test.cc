@@ -139,7 +139,7 @@ TEST_F(PreparedTest, SparesAReplicaItsWork) {
   EXPECT_EQ(counted_->checks, checks);
 }
 
-// A prepared result counts only for the same bytes.
+// The replica reuses a signature check made in advance only if the segment's bytes are identical.
 TEST_F(PreparedTest, IsIgnoredForOtherBytes) {
   Peer twin = peer_.twin();
   (void)twin.open(), (void)twin.define(1);

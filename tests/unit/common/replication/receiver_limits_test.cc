@@ -65,8 +65,8 @@ TEST_F(ReceiverLimitsTest, AFailedWriteIntoQuarantineIsReportedAndNotCounted) {
   EXPECT_TRUE(replica_->stats().quarantined.empty());
 }
 
-// Each peer has its own share of the quarantine. A released segment that is refused again needs no
-// share.
+// Each peer has its own rate limit for storing refused segments in the quarantine. The limit does
+// not apply to a segment that the operator released and that is refused again.
 TEST_F(ReceiverLimitsTest, EachPeerHasItsOwnShareOfTheQuarantine) {
   start_linked({.quarantine_per_second = 2500, .quarantine_burst = 12'500});
   meet();
@@ -81,7 +81,8 @@ TEST_F(ReceiverLimitsTest, EachPeerHasItsOwnShareOfTheQuarantine) {
   EXPECT_EQ(take<Write>().size(), 1u);
 }
 
-// The reason for refusing a segment may be gone. If not, it is refused again.
+// The gateway checks segments again when the operator releases them from quarantine. It stores
+// those that are now valid and refuses the others again.
 TEST_F(ReceiverLimitsTest, ReleasedSegmentsAreExaminedAgain) {
   start_linked();
   meet();
@@ -279,7 +280,8 @@ TEST_F(ReceiverLimitsTest, ANodeWithManyLogsLeavesRoomForOthers) {
   EXPECT_FALSE(known(other.node())->turned_away);
 }
 
-// New logs count at once, although no commit comes between the segments of a message.
+// The limit on logs per node also counts uncommitted logs, so one message with many segments cannot
+// exceed it.
 TEST_F(ReceiverLimitsTest, TheLogsOfANodeAreBounded) {
   start_linked({.logs_max = 400});
   meet();
@@ -299,7 +301,8 @@ TEST_F(ReceiverLimitsTest, TheLogsOfANodeAreBounded) {
   EXPECT_EQ(store_->load()->logs.size(), 202u);  // with the gateway's own log
 }
 
-// A Seal may name an unknown epoch, because a gateway may have missed many epochs.
+// A node may seal (close) logs of epochs that the gateway has never seen, because the gateway may
+// have been away during those epochs.
 TEST_F(ReceiverLimitsTest, ManyEpochsMayBeSealedAtOnce) {
   start_linked();
   meet();

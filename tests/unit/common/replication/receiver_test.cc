@@ -227,7 +227,8 @@ TEST_F(ReceiverTest, OneSignatureVouchesForABacklog) {
   EXPECT_EQ(stored(peer_.log()).held(), set_of(1, 10));
 }
 
-// A successor on its way to the disk vouches only for the branch that it continues.
+// A segment needs no signature check if the hash chain links it to a verified later segment. A
+// forged segment with the same entry numbers lacks that link, so it must be checked.
 TEST_F(ReceiverTest, AnotherBranchIsNotVouchedFor) {
   start_linked();
   meet();
@@ -427,7 +428,8 @@ TEST_F(ReceiverTest, ANewPeerGetsAVector) {
   EXPECT_EQ(vectors[0].logs.size(), 2u);
 }
 
-// Another machine with the gateway's key may have sent the entries that are being written.
+// While a gateway is still writing a node's newer entries, it marks its version vector as
+// incomplete. Otherwise the node would take the reported position for the end of the log.
 TEST_F(ReceiverTest, AVectorIsNotWholeWhileNewerEntriesAreWritten) {
   start_linked();
   meet();

@@ -182,7 +182,7 @@ class ReplicaTest : public testing::Test {
     }
     return step(std::move(append));
   }
-  // Appends an entry with one reading. Its write waits.
+  // Appends an entry with one reading, and leaves the storage write pending.
   void append_entry(std::size_t noise_bytes = 8) {
     ASSERT_TRUE(append(1, noise_bytes).ok());
     ASSERT_TRUE(step(Flush{}).ok());

@@ -168,7 +168,8 @@ TEST_F(PresenceTest, TheLastSeenTimeIsStored) {
   start_linked();
   EXPECT_EQ(known(peer_.node())->last_seen, last);
 
-  // The clock was wrong.
+  // The gateway's clock is set back an hour. The stored `last_seen` now lies in the future, so the
+  // gateway discards it.
   now_.utc = last - 3'600'000'000;
   start_linked();
   EXPECT_EQ(known(peer_.node())->last_seen, 0);
@@ -191,7 +192,8 @@ TEST_F(PresenceTest, AClaimedHeadIsNoLagForEver) {
   EXPECT_EQ(status(peer_.log()).head, 0u);
 }
 
-// Monitoring needs this for devices without metrics, and for offline ones.
+// A gateway remembers each node's last reported disk usage. Monitoring needs it for devices that
+// are offline or serve no metrics.
 TEST_F(PresenceTest, TheStatusHasTheDiskOfANode) {
   start_linked();
   greet(peer_, Role::agent);
@@ -290,7 +292,8 @@ TEST_F(PresenceTest, APeerSpeaksOnlyForItself) {
   hear(TopicClass::inbox, peer_.node(), peer_.wrap(asks));
   serve();
   EXPECT_FALSE(sent<Segments>().empty());
-  // Unsigned claims do not create logs, because each node may have only some.
+  // An unsigned version vector creates no logs. Otherwise forged vectors could use up a node's
+  // quota of logs.
   for (std::uint64_t n = 0; n < 300; ++n)
     hear(TopicClass::gossip, peer_.node(),
          peer_.wrap(Vector{{{{peer_.node(), Epoch{n + 99}, kSamplesTrack}, 5, {}, {}}}}));

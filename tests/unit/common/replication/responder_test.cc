@@ -97,7 +97,7 @@ TEST_F(ResponderTest, ANewRequestReplacesTheFormer) {
   const auto messages = answers();
   EXPECT_EQ(carried(messages), (Carried{{kSamplesTrack, {2, 2}}}));
   for (const Segments& message : messages) EXPECT_EQ(message.request, 10u);
-  // Credit for an unknown request gets `done` as an answer.
+  // If a peer asks to continue a Fetch that the agent does not know, the agent answers `done`.
   ask(peer_, 9, kAmple, {});
   const auto end = answers();
   ASSERT_EQ(end.size(), 1u);

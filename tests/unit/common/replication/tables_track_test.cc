@@ -66,7 +66,8 @@ TEST_F(ChangeTest, AFailedWriteIsRepeated) {
   EXPECT_EQ(refusal(), Errc::storage_full);
 }
 
-// Readings make room for changes. When none are left, the disk is full.
+// At its storage limit, the agent deletes readings to make room for table changes. When no readings
+// are left, it refuses changes with `storage_full`.
 TEST_F(ChangeTest, IsRefusedWhenNoReadingIsLeft) {
   ASSERT_TRUE(step(change_of(*replica_)).ok());
   serve();
@@ -83,8 +84,8 @@ TEST_F(ChangeTest, IsRefusedWhenNoReadingIsLeft) {
   ASSERT_TRUE(step(change_of(*replica_)).ok());
 }
 
-// Another machine may have continued the log. This one then begins a new epoch, in which the totals
-// of counters begin anew.
+// A node begins a new epoch (a fresh log) if a clone has continued its old log. It must drop table
+// changes made for the old epoch, because counter columns keep their totals per epoch.
 TEST(ChangeOfAFormerEpoch, IsDropped) {
   const auto key = simulation::light_key(1);
   const auto verifier = simulation::make_light_verifier();
@@ -236,7 +237,8 @@ TEST_F(KeepingTablesTest, FetchesTheTrackZeroOfTheWriter) {
   const auto follows = sent<Follow>();
   ASSERT_THAT(follows, SizeIs(1));
   EXPECT_THAT(follows[0].follows, ElementsAre(Followed{"*", kTablesTrack}));
-  // The agent fetches nothing yet. An unanswered Fetch would delay the first change.
+  // The agent must not fetch yet. While a Fetch is unanswered, fetching the first table change
+  // would have to wait.
   EXPECT_THAT(sent<Fetch>(), IsEmpty());
   const SegmentRecord open = writer_.open();
   hear(TopicClass::inbox, gateway_.node(),

@@ -188,7 +188,8 @@ TEST_F(TimeSyncTest, WithoutReadingsOfTheBootThereIsNoAnchor) {
   EXPECT_EQ(anchors().size(), 1u);
 }
 
-// The next process of the same boot continues the work of the former one.
+// An agent that restarts without a reboot still writes the TimeAnchor (uptime to UTC) for its
+// earlier readings. It writes only one anchor per boot.
 TEST_F(TimeSyncTest, ARestartInTheSameBootContinues) {
   start_agent(false);
   append_since_boot();

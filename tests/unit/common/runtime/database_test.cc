@@ -154,7 +154,8 @@ TEST_F(DatabaseTest, APositionIsStoredWithTheReadingsBeforeIt) {
     more.reached("file", {i * 10, i});
   }
   ASSERT_TRUE((*database)->append(kAir, std::move(more)).ok());
-  // Six of seven readings are cut into entries, so the position is that of the sixth one.
+  // Only six of the seven readings are flushed so far, so the stored position in the source file is
+  // that of the sixth.
   ASSERT_TRUE(test::eventually([&] { return (*database)->position("file")->offset > 30; }));
   EXPECT_EQ(*(*database)->position("file"), (SourcePosition{60, 6}));
   EXPECT_EQ(query("SELECT count(*) FROM stream_air").rows[0][0], query::Value{std::int64_t{6}});
@@ -179,7 +180,8 @@ TEST_F(DatabaseTest, AnInvalidAppendFailsAndStoresNothing) {
             query::Value{std::int64_t{0}});
 }
 
-// The clock of this machine is good, so the log soon has the time of the boot.
+// The test machine has a correct clock, so readings stamped with the uptime soon get their UTC
+// time.
 TEST_F(DatabaseTest, ReadingsSinceBootGetTheirUtcAndKeepTheirOrder) {
   auto database = open();
   ASSERT_TRUE((*database)->append_since_boot(kAir, air(0, 3)).ok());

@@ -116,7 +116,8 @@ class DiskTest : public testing::Test {
   Result<std::vector<WriteOutcome>> finished(Token token) {
     return replies_.wait_for<WriteFinished>(token).outcomes;
   }
-  // An entry that the store must compare with a stored one, which cannot be read.
+  // Returns a segment with garbage bytes that overlaps a stored one. The store fails when it
+  // decodes the segment to compare the two.
   SegmentRecord unreadable(SegmentRecord record) const {
     record.bytes = std::make_shared<const Bytes>(Bytes{1, 2, 3});
     record.info.last += 1;  // it overlaps a stored segment
@@ -408,7 +409,7 @@ TEST_F(DiskTest, CompactsWhileNothingIsAskedOfIt) {
   EXPECT_EQ(stored_entries(), 201u);
 }
 
-// First with 64 due logs, then with one more.
+// A busy disk postpones compaction while at most 64 logs need it, and compacts when 65 do.
 TEST_F(DiskTest, ABusyDiskCompactsWhenManyLogsAreDue) {
   compaction_.fan_in = 2;
   start();
@@ -442,7 +443,8 @@ TEST(CompactionRest, IsSharedByTheLogsThatAreDue) {
   EXPECT_EQ(compaction_rest(100ms, 100), 10ms);
 }
 
-// 500 agents flush a reading a second each, in virtual time. A log is due after 64 segments.
+// 500 agents each flush one segment a second, in virtual time. A log needs compaction after every
+// 64 segments.
 TEST(CompactionRest, KeepsUpWithManyLogsOnASlowDisk) {
   for (const Duration step : {2ms, 20ms, 80ms}) {
     Duration now{};
@@ -465,7 +467,7 @@ TEST_F(DiskTest, RetiresByBytesWhatArrivedFirst) {
   EXPECT_TRUE(replies_.of<Retire>().empty());
   for (int i = 0; i < 10; ++i) ASSERT_TRUE(finished(write({maker_.samples(10, 3000)})).ok());
   EXPECT_TRUE(eventually([&] { return !replies_.of<Retire>().empty(); }));
-  // The first Retire also covers the start of the log that arrived later.
+  // Retention's first deletion request includes the log that arrived first.
   const std::vector<OldSegment> first = replies_.of<Retire>().front().segments;
   EXPECT_TRUE(std::any_of(first.begin(), first.end(), [&](const OldSegment& old) {
     return old.release.log == other.log() && old.release.interval.first == 1;

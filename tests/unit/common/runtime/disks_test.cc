@@ -129,8 +129,8 @@ TEST_F(DisksTest, ReadsAndListsGoToTheirShard) {
   EXPECT_EQ(held(self_.log()), 0u);
 }
 
-// A commit to another shard does not wait. The whole write counts as failed, so the stored part
-// arrives again as a duplicate.
+// A write spans two shards, and one of them is locked. The other shard commits its part, but the
+// whole write fails. On the retry, the committed part counts as a duplicate.
 TEST_F(DisksTest, APartThatFailsFailsTheWhole) {
   start();
   const SegmentRecord first = makers_[0].samples(), second = makers_[1].samples();

@@ -57,7 +57,8 @@ TEST(Interest, HasATextOfItsOwn) {
   EXPECT_EQ(texts.size(), different.size() + 1);
 }
 
-// If a node left the backbone, its old messages there must be cleared.
+// A node remembers that it once replicated the whole fleet. It must still clear its retained
+// messages from the backbone, the topics that gateways share.
 TEST(Interest, RemembersThatItKeptTheFleet) {
   const Interest own{}, cell{Scope::cell}, fleet{Scope::fleet};
   std::string text;

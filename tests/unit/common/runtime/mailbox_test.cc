@@ -63,7 +63,7 @@ TEST_F(MailboxTest, OneSenderHasAQuarterOfTheRoom) {
   EXPECT_TRUE(push(5, 'e', share));
 }
 
-// Each sender may bring 16 MiB a second, and each message counts as 1 KiB more.
+// Each sender is limited to 16 MiB a second. A message counts as its size plus 1 KiB.
 TEST_F(MailboxTest, CutsOffASenderThatIsTooFast) {
   const auto send_all = [&] {
     int taken = 0;

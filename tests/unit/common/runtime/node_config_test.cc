@@ -90,7 +90,7 @@ TEST(NodeConfig, NamesTheMistakesOfAnArchive) {
   const auto at = [](int line, const char* what) {
     return AllOf(StartsWith("node.toml:" + std::to_string(line) + ": "), HasSubstr(what));
   };
-  // Nobody could sign more Acks than there are gateways.
+  // `acks` must not exceed the number of listed gateways.
   EXPECT_THAT(ReadConfig("[archive]\n" + std::string(kIds) + "acks = 3\n").mistakes,
               ElementsAre(at(5, "acks")));
   EXPECT_THAT(ReadConfig("[archive]\nacks = 17\n").mistakes, ElementsAre(at(4, "acks")));

@@ -212,7 +212,8 @@ class WatchedSigner final : public Signer {
   Signer& key_;
 };
 
-// A reading wakes a sleeping device once. It does not need two threads in turn.
+// While the node's loop sleeps, the appending thread signs the entry itself. That saves a second
+// thread wake-up per reading.
 TEST_F(NodeTest, TheAppendingThreadWorksWhileTheLoopSleeps) {
   options_.replica.origin.tracks[0].flush_readings = 1;
   WatchedSigner signer(*key_);
@@ -338,7 +339,7 @@ TEST_F(NodeTest, AMailboxThatIsFullDropsMessagesAndCountsThem) {
   EXPECT_EQ(node_->report().messages_dropped, 3u);
 }
 
-// A refused message costs its sender more than its size, and other senders nothing.
+// A refused message counts extra against its sender's rate limit. Other senders are not affected.
 TEST_F(NodeTest, StopsReadingASenderOfGarbage) {
   start_gateway();
   wire_->events().on_connected();
@@ -507,7 +508,8 @@ TEST_F(NodeTest, TakesLiveMessagesBeforeTheBacklog) {
   EXPECT_EQ(stored_so_far(), (std::vector<Seq>{3, 4, 1, 2}));
 }
 
-// Each answer causes another live message, so one always waits.
+// The test sends a new live message whenever the gateway publishes, so the live queue never
+// empties. The gateway must still store the backlog.
 TEST_F(NodeTest, TheBacklogGoesOnWhileLiveMessagesKeepComing) {
   start_gateway();
   wire_->events().on_connected();
@@ -531,7 +533,8 @@ TEST_F(NodeTest, TheBacklogGoesOnWhileLiveMessagesKeepComing) {
   node_->stop();  // the node uses variables of this test
 }
 
-// A live message finds few unsent bytes before it.
+// The node holds back its backlog while the transport has many unsent bytes, so that live messages
+// never wait behind a long queue.
 TEST_F(NodeTest, TheBacklogWaitsWhileMuchIsUnsent) {
   start();
   wire_->events().on_connected();

@@ -78,8 +78,8 @@ TEST_F(ReadAheadTest, TheThreadBeginsWithTheLastAndNoOrderChanges) {
   HeldVerifier& verifier = *owned;
   verifier.hold(true);
   ReadAhead ahead(std::move(owned));
-  // The thread may begin with either message, because it may have started after the second one
-  // came.
+  // The read-ahead thread may pick either of these two messages first, depending on when it wakes
+  // up.
   for (int i = 0; i < 2; ++i) ahead.add(Lane::bulk, message(), key());
   verifier.await();
   for (int i = 0; i < 2; ++i) ahead.add(Lane::live, message(), key());

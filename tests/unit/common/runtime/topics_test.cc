@@ -101,7 +101,8 @@ TEST(Topics, AWriterIsLeftOutByNamingTheOthers) {
     EXPECT_TRUE(hears(few, "south", topic, hostile));
   }
   EXPECT_TRUE(hears(few, "north", TopicClass::authority, hostile));
-  // Each wildcard becomes one filter per writer, so a single writer leaves the count unchanged.
+  // Muting replaces each wildcard filter with one filter per allowed sender. Only one sender is
+  // allowed here, so the number of filters stays the same.
   EXPECT_EQ(few.size(), all.size());
 }
 

@@ -57,8 +57,8 @@ TEST_F(CertificateTest, AnAuthorityIsLoadedWithItsOwnKeyOnly) {
       Errc::untrusted);
 }
 
-// Two certificates of one key. Each verifies what the other one signed, but only the later one may
-// replace the other.
+// Renewal gives the authority a second certificate for the same key. Members verify against either
+// one. The new certificate may replace the old one, but not the reverse.
 TEST_F(CertificateTest, AnAuthorityGetsMoreTime) {
   const Certificate former = authority_.certificate();
   const Certificate before = issue(*key());

@@ -26,7 +26,8 @@ using test::Golden;
 // The order of P-256.
 constexpr std::string_view kOrder =
     "ffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551";
-// RFC 6979, appendix A.2.5, SHA-256; the s of "sample" is high there.
+// ECDSA signatures (r, s) from RFC 6979, appendix A.2.5, with SHA-256. For the message "sample", s
+// is above half the group order.
 constexpr std::string_view kSampleR =
     "efd48b2aacb6a8fd1140dd9cd45e81d69d2c877b56aaf991c34d0ea84eaf3716";
 constexpr std::string_view kSampleS =
@@ -382,7 +383,8 @@ TEST(RandomBytes, DifferEveryTime) {
   EXPECT_EQ(seen.size(), 100U);
 }
 
-// Half of all signatures have a high s at first.
+// In half of OpenSSL's ECDSA signatures, s is above half the group order, and our signer must
+// normalise it. Forty signatures cover both cases.
 TEST(OpensslSigner, MakesSignaturesThatTheReferenceAccepts) {
   const auto key = security::NodeKey::generate().value();
   const auto signer = security::make_openssl_signer(*key).value();

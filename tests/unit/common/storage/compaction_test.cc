@@ -11,7 +11,7 @@ namespace {
 constexpr std::size_t kFanIn = 64;
 constexpr std::int64_t kMinute = 60'000'000;
 
-// Makes the spans of consecutive segments.
+// Builds the metadata (entry range, size, times) of consecutive segments.
 class Spans {
  public:
   Spans& add(std::size_t n, std::uint64_t bytes = 250, std::uint64_t entries = 1,

@@ -229,7 +229,7 @@ TEST_F(CompactorTest, ListedSegmentsStayUntilReleased) {
   EXPECT_EQ(store_->log_bytes(origin.log()), held - bytes);
   EXPECT_EQ(store_->state(origin.log())->held().intervals().front().first, old.size() + 1);
   expect_sums();
-  // The compactor leaves listed segments alone only for a while.
+  // Compaction skips segments that oldest() has listed for deletion, but only for a while.
   (void)*store_->oldest(origin.log(), 1);
   for (int n = 0; n < 80; ++n) append(origin), origin.flush();
   compact();

@@ -84,7 +84,8 @@ TEST_F(ForgetTest, TheRestOfANodeStays) {
   EXPECT_EQ(store.logs_of(pump.node()).size(), 1u);
 }
 
-// The file may belong to another program or a former key, and may be the only copy.
+// A node deletes only logs that it replicated under an earlier `interest` setting. Other logs may
+// come from another program or from the node's former key, and may be the only copy.
 TEST_F(ForgetTest, DeletesOnlyLogsOfAFormerInterest) {
   test::SegmentMaker pump, pond;
   (void)open().commit({.segments = {pump.open("pump"), pump.define(1), pump.samples(3)}});

@@ -189,8 +189,8 @@ TEST_F(LogStoreTest, TwoHashesForOneSequenceNumberAreAForkWithEvidence) {
   EXPECT_EQ(state_of(store, log()).head_hash(), kept.links[7].after);
 }
 
-// A member may send many overlapping segments. Hashes are chained, so the store compares each one
-// with at most one stored segment. Here most stored segments could not even be read.
+// Hashes are chained, so the store checks an overlap only at its last entry. The test destroys the
+// older stored segments to prove that the store does not read them.
 TEST_F(LogStoreTest, AnOverlapIsComparedWhereItEndsAlone) {
   LogStore store = open();
   const auto entries = chain(30);
@@ -205,7 +205,8 @@ TEST_F(LogStoreTest, AnOverlapIsComparedWhereItEndsAlone) {
   EXPECT_EQ(state_of(store, log()).head_hash(), entries.links[20].after);
 }
 
-// Runs that no segment has joined yet may belong to two branches.
+// Two stored ranges with a gap between them may come from different branches of a fork. So the
+// store must compare a new segment with every range that it overlaps.
 TEST_F(LogStoreTest, EveryRunOfAnOverlapIsCompared) {
   const auto [kept, other] = branches(12, 3);
   LogStore store = open();
@@ -313,7 +314,7 @@ TEST_F(LogStoreTest, ASealOverrulesTheHash) {
   ASSERT_TRUE(late.commit({.segments = {control, segment(winner, 1, 10)}}).ok());
   EXPECT_EQ(commit_one(late, segment(loser, 1, 10)).kind, WriteOutcome::Kind::won);
   EXPECT_EQ(state_of(late, log()), state_of(early, log()));
-  // The Seal says nothing about branches that differ after its end.
+  // A Seal fixes the log's hash at entry 9. It does not decide a fork that begins at entry 10.
   const auto [first, second] = branches(12, 10);
   LogStore behind = open_at(folder_.file("behind.db"));
   const SegmentRecord seal =
@@ -354,7 +355,8 @@ TEST_F(LogStoreTest, ABranchThatDoesNotJoinDoesNotWin) {
   LogStore before = open_at(folder_.file("before.db"));
   ASSERT_TRUE(before.commit({.segments = {segment(loser, 1, 10)}}).ok());
   EXPECT_EQ(commit_one(before, segment(winner, 9, 10)).kind, WriteOutcome::Kind::fork);
-  // Without stored entries before it, nothing contradicts the branch.
+  // This store holds no entries before the new segment, so the hash chain cannot mismatch there.
+  // The new branch wins.
   LogStore apart = open_at(folder_.file("apart.db"));
   ASSERT_TRUE(apart.commit({.segments = {segment(loser, 8, 10)}}).ok());
   EXPECT_EQ(commit_one(apart, segment(winner, 6, 10)).kind, WriteOutcome::Kind::won);
@@ -403,7 +405,8 @@ TEST_F(LogStoreTest, DefinitionsOfALosingBranchGoWithIt) {
     EXPECT_EQ(ask(late, sql), ask(early, sql)) << sql;
 }
 
-// The overlapping part is equal, but the segment does not join the next run.
+// The new segment matches the stored entries 4 and 5. Its last hash does not link to the stored
+// entry 8, so the store reports a fork.
 TEST_F(LogStoreTest, AnOverlapThatDoesNotJoinItsNeighbourIsAFork) {
   LogStore store = open();
   const auto kept = chain(10);
@@ -462,7 +465,7 @@ TEST_F(LogStoreTest, ReleasesTheOldestAndKeepsTheChainWhole) {
   EXPECT_TRUE(state.missing().empty());
   EXPECT_EQ(state.released().intervals(), (std::vector<Interval>{{1, 10}}));
   EXPECT_EQ(state.runs().front().before, entries.links[9].after);
-  // Released entries are not stored again.
+  // If deleted entries arrive again, the store treats them as duplicates.
   EXPECT_EQ((*store.commit({.segments = {segment(entries, 1, 10)}}))[0].kind,
             WriteOutcome::Kind::duplicate);
 
@@ -564,7 +567,7 @@ TEST_F(LogStoreTest, RolledBackEntriesAreGoneAndCanBeStoredAgain) {
     EXPECT_EQ(store.log_bytes(log()), segment(before, 1, 10).bytes->size());
     EXPECT_EQ(store.read(log(), {1, 20}, 1 << 20)->size(), 1U);
     EXPECT_EQ(store.fork_count().value(), 0U);
-    // Rollbacks come first.
+    // Within one commit, the store applies rollbacks before it adds segments.
     EXPECT_EQ((*store.commit({.segments = {segment(after, 11, 20)},
                               .rollbacks = {{log(), 10, before.links[9].after}}}))[0]
                   .kind,
@@ -667,7 +670,8 @@ TEST_F(LogStoreTest, BootsAreCounted) {
   EXPECT_EQ(store.note_boot("b").value(), 2U);
 }
 
-// The segment with the latest clock value may be gone at the next start.
+// The store remembers the node's latest clock value and boot number separately, because the segment
+// that holds them may be deleted before the next start.
 TEST_F(LogStoreTest, OwnClockAndTimelessBootOutliveTheirEntries) {
   const LogId own{own_->node(), Epoch{77}, kSamplesTrack};
   const Hash start = chain_start(own);

@@ -1,4 +1,5 @@
-// Opens files that no clean stop has left. salvage_test.cc tests damaged files.
+// Tests opening a database after a crash or another unclean stop. salvage_test.cc tests damaged
+// files.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -81,7 +82,8 @@ TEST_F(OpenTest, AFileOfAnOlderSchemaKeepsItsLogs) {
   for (const KnownNode& node : contents->nodes) EXPECT_TRUE(node.certificate.empty());
 }
 
-// The first entries may have been in a lost WAL, and a gateway may have them.
+// A store without own entries begins a new epoch when it opens. Its first entries may have been
+// lost with the WAL after they reached a gateway, so their numbers must not be reused.
 TEST_F(OpenTest, AnEpochWithoutAnEntryIsNotUsedAgain) {
   const std::string path = folder_.file("young.db");
   const auto open_with = [&](std::uint64_t fresh) {
@@ -104,7 +106,8 @@ TEST_F(OpenTest, AnEpochWithoutAnEntryIsNotUsedAgain) {
   EXPECT_EQ(open_with(9).epoch(), Epoch{8});
 }
 
-// Space that exists already needs no entries in the file system's journal, which spares flash.
+// The WAL file keeps a fixed size. Overwriting allocated space needs no writes to the file system's
+// journal, which reduces flash wear.
 TEST_F(OpenTest, AWalInPlaceKeepsItsSize) {
   constexpr std::uintmax_t kWal = 64 * 1024;
   const std::string path = folder_.file("in-place.db");

@@ -60,7 +60,8 @@ TEST_F(QuarantineTest, EvictsTheOldestItemOfTheLargestSender) {
   EXPECT_EQ(kept.back().peer, peer(3));
 }
 
-// Tiny segments cost a row each. Counting only their bytes would delete them last.
+// The quarantine counts a peer's rows as well as its bytes. Otherwise a flood of tiny segments
+// would evict the larger segments of other peers.
 TEST_F(QuarantineTest, TinyItemsPushOutNobodyElses) {
   Changes flood;
   const auto add = [&](std::uint8_t from, std::size_t size, std::uint32_t n) {

@@ -112,8 +112,8 @@ TEST_F(SalvageTest, PagesInTheMiddleHideNoOthers) {
   EXPECT_EQ(held_in(*store), held);
 }
 
-// A segment that arrived before its predecessors was accepted because of its successor. Nobody
-// checked its signature, which a broker may have damaged.
+// A stored segment may have a bad signature: nodes skip that check if the hash chain links the
+// segment to a verified later one. Salvage must accept such a segment by the same rule.
 TEST_F(SalvageTest, ASuccessorVouchesForWhatDoesNotVerify) {
   const auto spoil = [&](Seq first, Seq last) {
     Connection db = Connection::open(path_, SQLITE_OPEN_READWRITE).value();
@@ -163,8 +163,8 @@ TEST_F(SalvageTest, RecoversReleasedAndAckedRanges) {
   EXPECT_EQ(store->state(origin_.log())->acked(), durable);
 }
 
-// A stored state that does not fit the entries is ignored, because a wrong release would hide a
-// gap.
+// Salvage ignores a log's stored state if it contradicts the entries. Otherwise missing entries
+// could pass as deleted on purpose.
 TEST_F(SalvageTest, AStateThatDisagreesIsNotBelieved) {
   LogState other(origin_.log());
   other.release({1, 700}, {}, {});
@@ -199,7 +199,8 @@ TEST_F(SalvageTest, ALostHeaderIsReplacedInACopy) {
   EXPECT_EQ(salvaged(), kEntries);
 }
 
-// Only a table near the beginning has the keys.
+// The public keys that verify the segments remain only in a table near the start of the file.
+// Salvage must find that table although the file header is destroyed.
 TEST_F(SalvageTest, ALostHeaderOfSmallPagesHidesNoTable) {
   const std::string path = folder_.file("small.db");
   {

@@ -10,7 +10,8 @@ namespace {
 
 constexpr UtcMicros kTime = 1'700'000'000'000'000;
 
-// Example changes: a `CREATE TABLE`, a write with an insert and an update, and their restatement.
+// Example changes: a `CREATE TABLE`, a write with an insert and an update, and a snapshot
+// (restatement) that replaces them.
 struct Examples {
   Examples() {
     const auto stock = *parse_definitions(

@@ -11,7 +11,7 @@ namespace {
 using test::kNow;
 using test::Replica;
 
-// Returns a part without rows that names the table and all its columns.
+// Returns a Change::Part without rows for the table and columns that `sql` creates.
 Change::Part part_for(std::string_view sql) {
   const std::vector<Definition> definitions = *parse_definitions(sql, {});
   Change::Part part;
@@ -36,7 +36,7 @@ class FolderTest : public testing::Test {
     change.parts[0].rows = {std::move(row)};
     return change;
   }
-  // Lets both replicas fold a change of the hostile member. Returns how many refused it.
+  // Applies a change of the hostile member to both replicas. Returns how many refused it.
   std::uint64_t spread(const Change& change) {
     const std::vector<Entry> entries{{++seq_, {}, {encode_change(change)}}};
     return a_.fold(hostile_, entries).refused + b_.fold(hostile_, entries).refused;

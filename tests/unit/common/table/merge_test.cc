@@ -1,6 +1,6 @@
-// Random writes on nodes with wrong clocks, random delivery, repeated changes, logs that restate
-// and drop their entries, and a newcomer. Every node must end with the same tables, and these must
-// be those of a simple model (shared with the design: tables.py).
+// Tests that replicated tables converge. Nodes with wrong clocks write at random, changes arrive
+// reordered or repeated, snapshots replace logs, and a node joins late. Every node must end with
+// the same tables as a simple reference model.
 #include "common/table/merge.h"
 
 #include <gtest/gtest.h>
@@ -26,7 +26,8 @@ struct ModelCell {
   std::int64_t value = 0;
   ModelStamp stamp;
 };
-// Cells: "a", "b", "m" (the greatest value stays), "n" with a node (a counter), "row".
+// One row change in the reference model. The keys of `cells` are "a" and "b" (plain columns), "m"
+// (keeps its maximum), "n<node>" (a node's share of a counter) and "row" (the row's existence).
 struct ModelOp {
   int key = 0;
   int generation = 0;
@@ -153,7 +154,8 @@ struct Pair {
       Entry entry = other.replica.log()[i];
       const bool fresh = !read.contains({other.number, entry.seq});
       if (!everything && random() % 2 == 0) continue;
-      // Repeats a change under another number, which the cursor does not know.
+      // Give a repeated change a new entry number, so that the replica does not skip it as already
+      // read.
       if (!fresh) entry.seq += 1'000'000 + random() % 1'000'000;
       const Folded folded = replica.fold(other.replica.self(), {entry});
       ASSERT_EQ(folded.refused + folded.waiting, 0U);
@@ -211,7 +213,8 @@ TEST(Merge, ReplicasEndWithTheRowsOfTheModel) {
   for (std::uint64_t seed = 1; seed <= 20 && !testing::Test::HasFailure(); ++seed) run(seed);
 }
 
-// Rules for whole rows, which the model does not have. Replicas must agree with each other.
+// Tests `MERGE versions` and `MERGE gateways`. The reference model lacks these rules, so the test
+// compares the replicas with each other.
 void run_row_rules(std::uint64_t seed) {
   SCOPED_TRACE("seed " + std::to_string(seed));
   std::mt19937_64 random(seed);

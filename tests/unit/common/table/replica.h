@@ -63,7 +63,7 @@ class Replica {
   }
   Folded pull(Replica& other) { return fold(other.self_, other.log_); }
 
-  // Replaces the log by its restatement.
+  // Replaces the log with a snapshot (restatement) of this node's changes.
   void restate() {
     log_.clear();
     do {

@@ -349,7 +349,7 @@ TEST_F(TablesTest, SlowStatementsEnd) {
   const dunlin::test::TempDir folder;
   const auto tables = Tables::open(folder.file("tables.db"), a_.self(), Duration(10'000));
   ASSERT_TRUE(tables.ok());
-  // Few operations, which take long.
+  // The timeout must also stop a statement that runs few SQLite instructions, each of them slow.
   const Result<Written> written =
       (*tables)->write({"WITH RECURSIVE n(i) AS (SELECT 1000000 UNION ALL SELECT i + 1 FROM n)"
                         " INSERT INTO kv(key) SELECT i FROM n WHERE length(hex(zeroblob(i))) = 1"},
@@ -430,7 +430,8 @@ TEST_F(TablesTest, ARestatementNeedsNoEarlierEntries) {
   expect_all("SELECT * FROM stock ORDER BY item", before);
 }
 
-// The fleet got certificates after the restatement.
+// A node wrote a snapshot (restatement) and later lost the right to define tables, as when a fleet
+// introduces certificates. The snapshot's rows must still be applied.
 TEST_F(TablesTest, RestatedRowsCountWithoutTheRightToDefine) {
   a_.write("INSERT INTO kv VALUES('a', 1)");
   a_.restate();
@@ -504,7 +505,7 @@ TEST_F(TablesTest, AHostileChangeIsRefusedWhole) {
   EXPECT_EQ(stock(b_), "");
 }
 
-// No change, however damaged, may stop a node from folding later entries.
+// A damaged table change must never stop a node from applying later entries.
 TEST_F(TablesTest, NoChangeStopsAFold) {
   a_.define("ALTER TABLE stock ADD COLUMN size REAL NOT NULL DEFAULT 1.5");
   exchange();

@@ -127,7 +127,8 @@ TEST_F(TableServiceTest, TellsWatchersOfChanges) {
   EXPECT_EQ(tables_->watch("stock", begin).error().code, Errc::compacted);
 }
 
-// The file is derived from the log. A counter must not count twice.
+// The node rebuilds a deleted tables.db from its log. The rebuild must not apply a counter's
+// increments twice.
 TEST_F(TableServiceTest, BuildsTheTablesAgainFromTheLog) {
   write("CREATE TABLE stock(item TEXT PRIMARY KEY, n INTEGER COUNTER)");
   write("INSERT INTO stock VALUES('nut', 5)");
