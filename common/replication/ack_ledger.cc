@@ -15,61 +15,61 @@ IntervalSet AckLedger::heard(const LogId& log, const NodeId& gateway, IntervalSe
   std::erase(known_, gateway);
   known_.push_back(gateway);
   if (policy_.gateways.empty() && known_.size() > kGatewaysMax) retire(known_.front());
-  Words& words = words_[log];
-  words.former.erase(durable.complement({1, kSeqMax}));
-  words.by_gateway[gateway] = std::move(durable);
-  return acked(words);
+  Reports& reports = reports_[log];
+  reports.former.erase(durable.complement({1, kSeqMax}));
+  reports.by_gateway[gateway] = std::move(durable);
+  return acked(reports);
 }
 
 // Forgets a gateway to bound the ledger's memory. Entries that counted as acked stay acked, until a
 // later Ack of any gateway lacks them.
 void AckLedger::retire(NodeId gateway) {
   std::erase(known_, gateway);
-  for (auto& [log, words] : words_) {
-    IntervalSet alone = acked(words);
-    words.by_gateway.erase(gateway);
-    alone.erase(acked(words));
-    words.former.insert(alone);
+  for (auto& [log, reports] : reports_) {
+    IntervalSet alone = acked(reports);
+    reports.by_gateway.erase(gateway);
+    alone.erase(acked(reports));
+    reports.former.insert(alone);
   }
 }
 
-IntervalSet AckLedger::acked(const Words& words) const {
+IntervalSet AckLedger::acked(const Reports& reports) const {
   std::vector<const IntervalSet*> sets;
-  for (const auto& [node, set] : words.by_gateway) sets.push_back(&set);
+  for (const auto& [node, set] : reports.by_gateway) sets.push_back(&set);
   IntervalSet acked = in_at_least(policy_.acks, sets);
-  acked.insert(words.former);
+  acked.insert(reports.former);
   return acked;
 }
 
 bool AckLedger::rolled_back(const LogId& log, Seq seq) const {
-  const auto words = words_.find(log);
-  return words != words_.end() && words->second.rolled_back.contains(seq);
+  const auto reports = reports_.find(log);
+  return reports != reports_.end() && reports->second.rolled_back.contains(seq);
 }
 
 std::size_t AckLedger::holders(const LogId& log, Interval entries) const {
-  const auto words = words_.find(log);
-  if (words == words_.end()) return 0;
+  const auto reports = reports_.find(log);
+  if (reports == reports_.end()) return 0;
   std::size_t count = 0;
-  for (const auto& each : words->second.by_gateway)
+  for (const auto& each : reports->second.by_gateway)
     count += each.second.contains(entries) ? 1U : 0U;
-  return count == 0 && words->second.former.contains(entries) ? 1 : count;
+  return count == 0 && reports->second.former.contains(entries) ? 1 : count;
 }
 
 std::map<LogId, IntervalSet> AckLedger::forget(const NodeId& gateway) {
   std::erase(known_, gateway);
   std::map<LogId, IntervalSet> left;
-  for (auto& [log, words] : words_) {
-    if (words.by_gateway.erase(gateway) > 0) left[log] = acked(words);
+  for (auto& [log, reports] : reports_) {
+    if (reports.by_gateway.erase(gateway) > 0) left[log] = acked(reports);
   }
   return left;
 }
 
 void AckLedger::roll_back(const LogId& log, Seq last) {
   const Interval gone{last + 1, kSeqMax};
-  Words& words = words_[log];
-  words.former.erase(gone);
-  words.rolled_back.insert(gone);
-  for (auto& [gateway, durable] : words.by_gateway) durable.erase(gone);
+  Reports& reports = reports_[log];
+  reports.former.erase(gone);
+  reports.rolled_back.insert(gone);
+  for (auto& [gateway, durable] : reports.by_gateway) durable.erase(gone);
 }
 
 IntervalSet in_at_least(std::size_t count, const std::vector<const IntervalSet*>& sets) {

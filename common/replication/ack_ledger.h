@@ -27,7 +27,7 @@ class AckLedger {
   bool counts(const NodeId& gateway) const;
   // Sets the entries that were acked before this start. They stay acked until a gateway reports
   // something else.
-  void start(const LogId& log, IntervalSet acked) { words_[log].former = std::move(acked); }
+  void start(const LogId& log, IntervalSet acked) { reports_[log].former = std::move(acked); }
   // Forgets all Acks for entries beyond `last`.
   void roll_back(const LogId& log, Seq last);
   // Notes which entries a gateway signed as durable. Returns the entries that enough gateways hold.
@@ -45,17 +45,17 @@ class AckLedger {
   // Number of gateways to remember if the policy names none. Beyond it, the gateway that was silent
   // longest is forgotten.
   static constexpr std::size_t kGatewaysMax = 16;
-  struct Words {
+  struct Reports {
     std::map<NodeId, IntervalSet> by_gateway;
     IntervalSet former;
     IntervalSet rolled_back;
   };
-  IntervalSet acked(const Words& words) const;
+  IntervalSet acked(const Reports& reports) const;
   void retire(NodeId gateway);
 
   ArchivePolicy policy_;
   std::vector<NodeId> known_;  // gateways that sent an Ack, the latest one last
-  std::map<LogId, Words> words_;
+  std::map<LogId, Reports> reports_;
 };
 
 // Returns the sequence numbers that at least `count` of the sets contain.

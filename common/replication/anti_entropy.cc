@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "common/base/check.h"
-
 namespace dunlin::replication {
 
 namespace {
@@ -72,37 +70,24 @@ void AntiEntropy::refresh() {
 // ---- replicas ----
 
 void AntiEntropy::on_replica_up(const Moment& now, const NodeId& node, CellIndex cell) {
-  DUNLIN_CHECK(c_.peers.find(node)->up);
   const auto scope = scopes_.find(cell);
-  if (scope == scopes_.end() || !scope->second.replicas.insert(node).second) return;
+  if (scope == scopes_.end() || !c_.peers.add_replica(node, cell)) return;
+  std::unique_ptr<DigestState>& state = c_.peers.find(node)->digests;
+  if (!state) state = std::make_unique<DigestState>(DigestState{{kBytesPerSecond, kBurst}});
   // Send a Digest soon, because the peer or this node may have missed entries while they were
   // apart. The random delay keeps all nodes from sending their Digests at the same moment.
   const Instant soon = now.mono + Duration(c_.random.below(kGreetingSpread));
-  if (scope->second.replicas.size() == 1) scope->second.due = soon;
+  if (c_.peers.replicas(cell).size() == 1) scope->second.due = soon;
   scope->second.due = std::min(scope->second.due, soon);
   scope->second.period = kDigestPeriod;
 }
 
-void AntiEntropy::on_replica_down(const NodeId& node) {
-  for (auto& [cell, scope] : scopes_)
-    scope.replicas.erase(node), scope.walked.erase(node), scope.differing.erase(node);
-  budgets_.erase(node);
-}
-
 void AntiEntropy::on_link_down() {
   for (auto& [cell, scope] : scopes_) {
-    scope.replicas.clear();
-    scope.walked.clear();
-    scope.differing.clear();
     scope.answer_at.reset();
     scope.asked_at.reset();
   }
-  budgets_.clear();
   echo_.reset();
-}
-
-TokenBucket& AntiEntropy::budget(const NodeId& peer) {
-  return budgets_.try_emplace(peer, kBytesPerSecond, kBurst).first->second;
 }
 
 // ---- sending ----
@@ -131,7 +116,7 @@ void AntiEntropy::say(const Moment& now, CellIndex cell, Scope& scope) {
 void AntiEntropy::send(const Moment& now, CellIndex cell, const NodeId* to, Digest digest) {
   if (!c_.link_up) return;
   if (to != nullptr) {
-    if (budget(*to).take(now.mono, static_cast<std::int64_t>(size_of(digest))))
+    if (state_of(*to).budget.take(now.mono, static_cast<std::int64_t>(size_of(digest))))
       c_.send_in(cell, TopicClass::inbox, *to, Lane::live,
                  {c_.nonce, ++c_.last_counter, std::move(digest)});
     return;
@@ -191,7 +176,8 @@ Result<void> AntiEntropy::on_digest(const Moment& now, const Received& received,
   const auto found = scopes_.find(received.cell);
   if (found == scopes_.end()) return {};
   Scope& scope = found->second;
-  if (!scope.replicas.contains(peer)) return {};
+  const std::set<NodeId>& replicas = c_.peers.replicas(received.cell);
+  if (!replicas.contains(peer)) return {};
   refresh();
   const DigestPair roots = scope.trie.roots();
   const bool bare = digest.places.empty() && digest.leaves.empty();
@@ -211,7 +197,7 @@ Result<void> AntiEntropy::on_digest(const Moment& now, const Received& received,
   c_.stats.vectors_different += 1;
   // Entries that no reachable node has stay missing. If the two nodes still differ after several
   // comparisons, we stop comparing so often.
-  Scope::Difference& difference = scope.differing[peer];
+  DigestState::Difference& difference = state_of(peer).differences[received.cell];
   if (difference.ours != roots || difference.theirs != digest.roots)
     difference = {roots, digest.roots};
   if (bare && to_all) difference.looks += 1;
@@ -223,14 +209,14 @@ Result<void> AntiEntropy::on_digest(const Moment& now, const Received& received,
   if (bare && to_all) {
     if (!scope.answer_at)
       scope.answer_at =
-          now.mono + timer_.draw(c_.random, scope.replicas.size() + 1, role_ == Role::gateway);
+          now.mono + timer_.draw(c_.random, replicas.size() + 1, role_ == Role::gateway);
     return {};
   }
   // All replicas hear a broadcast answer to a Digest. Continue the comparison only if this node
   // recently asked for one.
   if (to_all && (!scope.asked_at || *scope.asked_at + kAsked < now.mono)) return {};
   settle(received.cell, digest);
-  if (!bare) scope.walked.insert(peer);
+  if (!bare) state_of(peer).walked.insert(received.cell);
   Digest reply{roots, {}, {}};
   if (bare) {
     show(scope, {}, reply);
@@ -305,8 +291,10 @@ void AntiEntropy::compare(const Moment& now, const Scope& scope, const NodeId& p
 void AntiEntropy::look(const Moment& now) {
   for (const NodeId& peer : fetcher_.take_fetched()) {
     for (auto& [cell, scope] : scopes_) {
-      if (scope.walked.erase(peer) == 0 || !scope.replicas.contains(peer)) continue;
-      budgets_.erase(peer);  // the walk found new entries, so it may go on
+      if (!c_.peers.replicas(cell).contains(peer) || state_of(peer).walked.erase(cell) == 0)
+        continue;
+      // The comparison found new entries, so it gets a full budget to go on.
+      state_of(peer).budget = {kBytesPerSecond, kBurst};
       refresh();
       send(now, cell, &peer, {scope.trie.roots(), {}, {}});
     }
@@ -315,7 +303,7 @@ void AntiEntropy::look(const Moment& now) {
 
 void AntiEntropy::on_deadline(const Moment& now) {
   for (auto& [cell, scope] : scopes_) {
-    if (scope.replicas.empty()) continue;
+    if (c_.peers.replicas(cell).empty()) continue;
     const bool due = scope.due <= now.mono;
     const bool answers = scope.answer_at && *scope.answer_at <= now.mono;
     if (!due && !answers) continue;
@@ -332,7 +320,7 @@ void AntiEntropy::on_deadline(const Moment& now) {
 std::optional<Instant> AntiEntropy::next_deadline() const {
   std::optional<Instant> next;
   for (const auto& [cell, scope] : scopes_) {
-    if (scope.replicas.empty()) continue;
+    if (c_.peers.replicas(cell).empty()) continue;
     next = std::min(next.value_or(scope.due), scope.due);
     if (scope.answer_at) next = std::min(*next, *scope.answer_at);
   }

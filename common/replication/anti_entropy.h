@@ -2,10 +2,8 @@
 
 #include <map>
 #include <optional>
-#include <set>
 #include <vector>
 
-#include "common/base/token_bucket.h"
 #include "common/replication/answer_timer.h"
 #include "common/replication/fetcher.h"
 
@@ -28,11 +26,8 @@ class AntiEntropy {
   // Makes this node a replica of the cell, or of the backbone.
   void keep(CellIndex cell);
   bool keeps(CellIndex cell) const { return scopes_.contains(cell); }
-  // Returns the number of other replicas that are up. Requires keeps(cell).
-  std::size_t replicas(CellIndex cell) const { return scopes_.at(cell).replicas.size(); }
 
   void on_replica_up(const Moment& now, const NodeId& node, CellIndex cell);
-  void on_replica_down(const NodeId& node);
   void on_link_down();
   Result<void> on_digest(const Moment& now, const Received& received, const Digest& digest,
                          std::uint64_t counter);
@@ -46,17 +41,10 @@ class AntiEntropy {
  private:
   struct Scope {
     DigestTrie trie;
-    std::set<NodeId> replicas;  // other nodes that are up
-    std::set<NodeId> walked;    // peers to compare with again when they have brought entries
-    Instant due{};              // time of this node's next Digest
+    Instant due{};  // time of this node's next Digest
     Duration period{};
     DigestPair said;  // the last Digest, of this node or of another one with the same roots
-    struct Difference {
-      DigestPair ours, theirs;
-      int looks = 0;  // Digests since `ours` or `theirs` last changed
-    };
-    std::map<NodeId, Difference> differing;  // the last difference from each replica
-    std::optional<Instant> asked_at;         // when we last published our roots or heard equal ones
+    std::optional<Instant> asked_at;  // when we last published our roots or heard equal ones
     std::optional<Instant> answer_at;
   };
   struct Echo {
@@ -86,14 +74,13 @@ class AntiEntropy {
   // Describes a log without the entries that a revocation made invalid. The head is 0 if none is
   // valid.
   Vector::Item counted(const LogId& log) const;
-  TokenBucket& budget(const NodeId& peer);
+  DigestState& state_of(const NodeId& replica) { return *c_.peers.find(replica)->digests; }
 
   Context& c_;
   Fetcher& fetcher_;
   const Role role_;
   const bool only_cell_;
   std::map<CellIndex, Scope> scopes_;
-  std::map<NodeId, TokenBucket> budgets_;  // bytes that each replica may still get
   AnswerTimer timer_;
   std::optional<Echo> echo_;  // of the last Digest to all
 };

@@ -27,29 +27,35 @@ IntervalSet newest(const IntervalSet& set, std::size_t max) {
   return out;
 }
 
+// Returns the position of a log among the logs of its node.
+std::pair<Epoch, Track> place_of(const LogId& log) {
+  return {log.epoch, log.track};
+}
+
 }  // namespace
 
+FetchState* Fetcher::state_of(const NodeId& peer) {
+  const PeerRecord* const record = c_.peers.find(peer);
+  return record == nullptr ? nullptr : record->fetch.get();
+}
+
 void Fetcher::on_peer_up(const Moment& now, const NodeId& peer) {
-  Source& source = sources_[peer];
-  fetch_at(peer, source, std::nullopt);
-  source = {};
-  fetch_at(peer, source, now.mono);
+  PeerRecord* const record = c_.peers.find(peer);
+  DUNLIN_CHECK(record != nullptr && record->up);
+  if (record->fetch) fetch_at(peer, *record->fetch, std::nullopt);
+  record->fetch = std::make_unique<FetchState>();
+  fetch_at(peer, *record->fetch, now.mono);
 }
 
 void Fetcher::on_peer_down(const NodeId& peer) {
-  const auto source = sources_.find(peer);
-  if (source != sources_.end()) {
-    fetch_at(peer, source->second, std::nullopt);
-    sources_.erase(source);
-  }
+  if (FetchState* const source = state_of(peer)) fetch_at(peer, *source, std::nullopt);
   sessions_.erase(peer);
 }
 
 void Fetcher::schedule(const Moment& now, const NodeId& peer, Duration delay, bool news) {
-  const auto it = sources_.find(peer);
   // If a Fetch from this peer is in progress, schedule() is called again when that Fetch ends.
-  if (it == sources_.end() || sessions_.contains(peer)) return;
-  Source& source = it->second;
+  if (state_of(peer) == nullptr || sessions_.contains(peer)) return;
+  FetchState& source = *state_of(peer);
   if (news) source.backoff = Duration{};
   // Several agents may lack the same entries. A random delay keeps them from all asking at once.
   if (!options_.archives) delay += Duration(c_.random.below(kGreetingSpread));
@@ -57,7 +63,7 @@ void Fetcher::schedule(const Moment& now, const NodeId& peer, Duration delay, bo
   fetch_at(peer, source, std::min(source.fetch_at.value_or(at), at));
 }
 
-void Fetcher::fetch_at(const NodeId& peer, Source& source, std::optional<Instant> at) {
+void Fetcher::fetch_at(const NodeId& peer, FetchState& source, std::optional<Instant> at) {
   if (source.fetch_at) fetches_.erase({*source.fetch_at, peer});
   if (at) fetches_.emplace(*at, peer);
   source.fetch_at = at;
@@ -67,9 +73,8 @@ void Fetcher::fetch_at(const NodeId& peer, Source& source, std::optional<Instant
 
 void Fetcher::on_offer(const Moment& now, const NodeId& peer, const Digest::Log& offered) {
   const Vector::Item& item = offered.item;
-  const auto source = sources_.find(peer);
-  if (source == sources_.end() || !c_.receives(item.log) || c_.members.is_authority(item.log.node))
-    return;
+  FetchState* const source = state_of(peer);
+  if (source == nullptr || !c_.receives(item.log) || c_.members.is_authority(item.log.node)) return;
   if (offered.floor > 1 && c_.peers.gateways().contains(peer) && c_.table.find(item.log) != nullptr)
     c_.table.log(item.log).say_let_go(offered.floor);
   IntervalSet held;
@@ -77,7 +82,7 @@ void Fetcher::on_offer(const Moment& now, const NodeId& peer, const Digest::Log&
   held.erase(item.missing);
   Offer offer{std::move(held), item.head, item.hash};
   offer.held = newest(wanted_of_offer(item.log, offer), kOfferIntervalsMax);
-  std::map<LogId, Offer>& offers = source->second.offers;
+  std::map<LogId, Offer>& offers = source->offers;
   if (offer.held.empty()) return void(offers.erase(item.log));
   if (!offers.contains(item.log) && offers.size() == kOffersMax) return;
   offers[item.log] = std::move(offer);
@@ -124,7 +129,7 @@ IntervalSet Fetcher::not_asked_of_others(const Moment& now, const LogId& log,
 // Adds missing entries of the peer's own logs to the Fetch. Starts after the last log of the
 // previous Fetch, so that every log gets its turn. Returns false if another peer was already asked
 // for some of the entries.
-bool Fetcher::add_wants(const Moment& now, const NodeId& peer, Source& source, Fetch& fetch) {
+bool Fetcher::add_wants(const Moment& now, const NodeId& peer, FetchState& source, Fetch& fetch) {
   bool all = true;
   const auto [begin, end] = c_.table.of(peer);
   auto it = std::find_if(begin, end,
@@ -146,7 +151,7 @@ bool Fetcher::add_wants(const Moment& now, const NodeId& peer, Source& source, F
 
 // Adds to the Fetch the entries that the peer has offered from other nodes' logs. Forgets offers
 // whose entries this node no longer needs.
-void Fetcher::add_offers(const Moment& now, Source& source, Fetch& fetch) {
+void Fetcher::add_offers(const Moment& now, FetchState& source, Fetch& fetch) {
   std::erase_if(source.offers, [&](const auto& offer) {
     return wanted_of_offer(offer.first, offer.second).empty();
   });
@@ -182,7 +187,7 @@ void Fetcher::add_controls(const Moment& now, const NodeId& peer, Fetch& fetch) 
 
 // ---- sessions ----
 
-void Fetcher::open_session(const Moment& now, const NodeId& peer, Source& source) {
+void Fetcher::open_session(const Moment& now, const NodeId& peer, FetchState& source) {
   fetch_at(peer, source, std::nullopt);
   Fetch fetch{.request = 0, .credit = 2 * options_.chunk_bytes, .wants = {}};
   add_controls(now, peer, fetch);
@@ -242,9 +247,8 @@ void Fetcher::advance_session(const Moment& now, const NodeId& peer, Session& se
 void Fetcher::close_session(const Moment& now, const NodeId& peer, bool failed) {
   const Session session = std::move(sessions_.at(peer));
   sessions_.erase(peer);
-  const auto known = sources_.find(peer);
-  if (known == sources_.end()) return;
-  Source& source = known->second;
+  DUNLIN_CHECK(state_of(peer) != nullptr);  // a session ends when its peer goes down
+  FetchState& source = *state_of(peer);
   if (session.progressed) {
     source.backoff = failed ? kBackoffFirst : Duration{};
     fetched_.insert(peer);
@@ -266,7 +270,7 @@ void Fetcher::on_deadline(const Moment& now) {
   while (!fetches_.empty() && fetches_.begin()->first <= now.mono &&
          sessions_.size() < options_.sessions_max) {
     const NodeId peer = fetches_.begin()->second;
-    open_session(now, peer, sources_.at(peer));
+    open_session(now, peer, *state_of(peer));
   }
 }
 

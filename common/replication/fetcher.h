@@ -91,36 +91,23 @@ class Fetcher {
     Instant news_at;  // when the session began or last brought new entries
     std::map<LogId, IntervalSet> asked = {};
   };
-  // What a peer has of a log and this node lacks.
-  struct Offer {
-    IntervalSet held;
-    Seq head = 0;
-    Hash hash{};  // of entry `head`
-  };
-  using Place = std::pair<Epoch, Track>;  // of a log among the logs of its node
-  static Place place_of(const LogId& log) { return {log.epoch, log.track}; }
-  struct Source {  // a peer that is up
-    std::optional<Instant> fetch_at = {};
-    Duration backoff{};
-    Place asked_last = {};  // the last log in the last Fetch
-    std::map<LogId, Offer> offers = {};
-  };
+  using Offer = FetchState::Offer;
 
+  FetchState* state_of(const NodeId& peer);  // null unless the peer is up
   IntervalSet wanted_of_offer(const LogId& log, const Offer& offer) const;
   IntervalSet not_asked_of_others(const Moment& now, const LogId& log, IntervalSet wanted) const;
-  bool add_wants(const Moment& now, const NodeId& peer, Source& source, Fetch& fetch);
-  void add_offers(const Moment& now, Source& source, Fetch& fetch);
+  bool add_wants(const Moment& now, const NodeId& peer, FetchState& source, Fetch& fetch);
+  void add_offers(const Moment& now, FetchState& source, Fetch& fetch);
   void add_controls(const Moment& now, const NodeId& peer, Fetch& fetch) const;
-  void fetch_at(const NodeId& peer, Source& source, std::optional<Instant> at);
-  void open_session(const Moment& now, const NodeId& peer, Source& source);
+  void fetch_at(const NodeId& peer, FetchState& source, std::optional<Instant> at);
+  void open_session(const Moment& now, const NodeId& peer, FetchState& source);
   void advance_session(const Moment& now, const NodeId& peer, Session& session);
   void close_session(const Moment& now, const NodeId& peer, bool failed);
 
   Context& c_;
   const ReceiverOptions options_;
   const std::function<bool(const LogId&)> wants_;
-  std::map<NodeId, Source> sources_;
-  std::set<std::pair<Instant, NodeId>> fetches_;  // `fetch_at` of all sources, earliest first
+  std::set<std::pair<Instant, NodeId>> fetches_;  // `fetch_at` of all peers, earliest first
   std::map<NodeId, Session> sessions_;            // at most options_.sessions_max
   std::set<NodeId> fetched_;
   std::deque<Waiting> waiting_;

@@ -29,7 +29,7 @@ bool says_keeper(const std::vector<std::string>& capabilities) {
 }
 
 Peers::Peers(const NodeId& self, std::vector<std::string> cells, const Members& members)
-    : self_(self), names_(std::move(cells)), members_(members) {
+    : self_(self), names_(std::move(cells)), members_(members), replicas_(names_.size()) {
   const auto backbone = std::ranges::find(names_, kBackboneName);
   if (backbone != names_.end()) backbone_ = static_cast<CellIndex>(backbone - names_.begin());
 }
@@ -96,6 +96,10 @@ bool Peers::set_down(const NodeId& node) {
   PeerRecord* const peer = find(node);
   if (peer == nullptr) return false;
   peer->up = peer->overdue = false;
+  DUNLIN_CHECK(!peer->fetch || !peer->fetch->fetch_at);  // Fetcher::on_peer_down() comes first
+  peer->fetch.reset();
+  peer->digests.reset();
+  for (std::set<NodeId>& replicas : replicas_) replicas.erase(node);
   backbone_agents_.erase(node);
   unsubscribe(node, *peer);
   return gateways_.erase(node) > 0;
@@ -118,6 +122,11 @@ bool Peers::is_replica(const NodeId& node, CellIndex cell) const {
   if (peer->role == Role::gateway) return true;
   if (cell == backbone_) return peer->keeps_fleet && members_.may_keep_fleet(node);
   return peer->keeps_cell && members_.may_keep_cell(node);
+}
+
+bool Peers::add_replica(const NodeId& node, CellIndex cell) {
+  DUNLIN_CHECK(peers_.at(node).up);
+  return replicas_[cell].insert(node).second;
 }
 
 // ---- cells ----

@@ -9,63 +9,13 @@
 #include <utility>
 #include <vector>
 
-#include "common/base/token_bucket.h"
-#include "common/replication/clone_detector.h"
-#include "common/replication/interest.h"
-#include "common/replication/io.h"
 #include "common/replication/members.h"
-#include "common/replication/status.h"
+#include "common/replication/peer_record.h"
 
 namespace dunlin::replication {
 
 // Returns whether these capabilities of a Hello name an agent that keeps logs of other nodes.
 bool says_keeper(const std::vector<std::string>& capabilities);
-
-// What this node learned about another node since its own start.
-struct PeerRecord {
-  // From the peer's last Hello.
-  std::shared_ptr<const NodeStatus::Protocol> speaks = {};  // null: no Hello came yet
-  Role role = Role::agent;
-  std::string name = {};
-  Nonce nonce{};
-  std::uint64_t counter = 0;
-  Bytes public_key = {};  // of a gateway, to verify its Acks and the time that it tells
-  // `keeper` normally comes from the peer's Hello. A Digest from an agent sets it too, because only
-  // agents that replicate their cell send Digests.
-  bool keeper = false;  // an agent that keeps logs of other nodes
-  bool keeps_cell = false, keeps_fleet = false;
-
-  bool up = false;
-  Instant last_heard{};
-  UtcMicros last_heard_utc = 0;
-  std::vector<CellIndex> cells = {};  // in which it was heard, ascending; never empty
-  bool overdue = false;               // a gateway that did not forward in time; it now comes last
-
-  struct Time {
-    bool synchronised = false;
-    Duration ahead{};  // its UTC minus our monotonic clock
-  };
-  std::optional<Time> time = {};
-  CloneDetector clones = {};
-  std::uint64_t last_ack = 0;  // counter of its latest Ack; starts again with each instance
-
-  // The peer's last report about its disk and its inputs.
-  struct Report {
-    Vector::Storage storage;
-    Vector::Inputs inputs;
-    Instant at;
-  };
-  std::optional<Report> report = {};
-
-  // The nodes of other cells that this agent follows, and the cell in which it hears them.
-  struct Subscription {
-    static constexpr std::int64_t kAnswerSeconds = 5;  // per answer to a Follow, after four
-    CellIndex cell = 0;
-    std::vector<Followed> follows = {};
-    TokenBucket answers{1, 4 * kAnswerSeconds};
-  };
-  std::optional<Subscription> subscription = {};
-};
 
 // The table of all nodes that this node has heard from: whether they are up, their cells and their
 // subscriptions. Certificates are in Members instead, because this table may forget a peer.
@@ -95,6 +45,10 @@ class Peers {
   bool keeps_others(const NodeId& node) const;
   // Returns whether the peer keeps all logs of a cell (or of the backbone) and is allowed to.
   bool is_replica(const NodeId& node, CellIndex cell) const;
+  // Returns the peers that are up and compare the logs of this cell with this node.
+  const std::set<NodeId>& replicas(CellIndex cell) const { return replicas_[cell]; }
+  // Adds a peer that is up to replicas(). Returns false if the peer is listed already.
+  bool add_replica(const NodeId& node, CellIndex cell);
 
   // ---- cells ----
 
@@ -156,6 +110,7 @@ class Peers {
   // Indexes of the peers that are up.
   std::set<NodeId> gateways_;
   std::set<NodeId> backbone_agents_;
+  std::vector<std::set<NodeId>> replicas_;             // by cell
   std::map<std::string, std::set<NodeId>> followers_;  // by the name of the followed node
   // The protocol version and capabilities from the latest Hello. Peers that announce the same
   // values share this object to save memory.

@@ -125,7 +125,7 @@ Result<void> Replica::on_vector(const Moment& now, const Received& received, con
 void Replica::answer_origin(const NodeId& node) {
   if (options_.role == Role::gateway) return receiver_.tell(node);
   if (!options_.interest.keeps_cell() || !context_.peers.gateways().empty()) return;
-  if (context_.random.below(1 + anti_entropy_.replicas(0)) < 2) receiver_.tell(node);
+  if (context_.random.below(1 + context_.peers.replicas(0).size()) < 2) receiver_.tell(node);
 }
 
 Result<void> Replica::on_digest(const Moment& now, const Received& received, const Digest& digest,

@@ -246,7 +246,6 @@ void Replica::on_peer_up(const Moment& now, const NodeId& node, CellIndex cell) 
 
 void Replica::on_peer_down(const Moment& now, const NodeId& node) {
   fetcher_.on_peer_down(node);
-  anti_entropy_.on_replica_down(node);
   if (context_.peers.set_down(node)) forwarder_.on_gateway_down(now);
 }
 
