@@ -6,9 +6,9 @@ namespace dunlin::agent {
 // the system. Call it before starting threads that allocate.
 void keep_heap_small();
 
-// Unmaps code and constants that were needed so far. The kernel maps a page again when the program
-// needs it. Code for startup only, such as the parsers of configuration and command line, stays out
-// of memory. Any thread may call it at any time.
+// Unmaps the resident pages of code and constants. The kernel maps a page again when the program
+// needs it. Startup-only code, such as the parsers of configuration and command line, stays out of
+// memory. Any thread may call it at any time.
 void drop_startup_pages();
 
 }  // namespace dunlin::agent

@@ -167,7 +167,7 @@ class Counter final : public InputSink {
   std::vector<std::string> order_;
 };
 
-// Returns whether the user wants to store the readings.
+// Asks the user to confirm the import.
 Result<bool> agrees() {
   if (::isatty(STDIN_FILENO) == 0)
     return Error{Errc::invalid_argument,

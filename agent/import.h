@@ -13,7 +13,7 @@ inline constexpr const char* kImportHelp =
     "--time-format, --timezone, --delimiter, --decimal, --header, --skip-rows. Asks before it "
     "stores anything, unless --yes is given, and stores no reading twice";
 
-// Runs the command `import` and returns the exit code. The agent must not run meanwhile.
+// Runs the command `import` and returns the exit code. The agent must be stopped first.
 int import_file(const runtime::NodeConfig& config, const std::vector<std::string>& arguments);
 
 }  // namespace dunlin::agent

@@ -68,7 +68,7 @@ std::size_t count_fitting(const std::string& format, const std::vector<std::stri
                     [&](const std::string& time) { return reader.parse(time).ok(); }));
 }
 
-// Returns the format that fits most of `times`. The import reports lines in other formats.
+// Returns the time format that parses most of `times`.
 Result<std::string> format_of(const std::vector<std::string>& times) {
   std::vector<std::string> best;
   std::size_t most = times.size() / 2;

@@ -6,8 +6,8 @@
 
 namespace dunlin::agent {
 
-// The keys `time` and `time_format` of a csv input, guessed from the file's column names and the
-// times in its first rows.
+// The settings `time` and `time_format` of a csv input, guessed from the file's column names and
+// the times in its first rows.
 struct TimeColumn {
   std::string time, format;
 };

@@ -8,7 +8,7 @@ namespace dunlin::agent {
 
 namespace {
 
-// Returns a function of a module, which stays loaded until the process ends.
+// Loads a shared library and looks up a function in it. The library is never unloaded.
 Result<void*> load(const std::string& module, const char* name) {
   std::error_code error;
   const auto program = std::filesystem::read_symlink("/proc/self/exe", error);

@@ -123,7 +123,7 @@ Result<void> Sampler::Runner::store(const StreamSchema& schema, std::size_t read
     storing_ = true;
   }
   const Result<void> result = append(stop_.get_token());
-  // Flush the first reading at once, so that the installer of a device sees that it works. Do not
+  // Flush the first reading at once, so that whoever installs the device sees that it works. Do not
   // wait for the disk, or else the sensor's next readings could be lost.
   if (result.ok() && std::exchange(first_, false))
     (void)database_.flush(std::chrono::milliseconds(0));

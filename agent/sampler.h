@@ -14,7 +14,7 @@ namespace dunlin::agent {
 // Runs each input on its own thread and stores its readings in the database. Logs a failed input
 // and restarts it after 1 s, with a delay that doubles up to 5 minutes. Also logs an input that
 // waits too long for its sensor. Other inputs are not affected. Flushes the first reading of each
-// input at once; later ones follow the flush limits of their track.
+// input at once; later ones are flushed as configured.
 class Sampler {
  public:
   explicit Sampler(Database& database);

@@ -13,7 +13,8 @@ using nlohmann::json;
 using security::Certificate;
 using security::Membership;
 
-// Returns the bytes that the authority signs. The label keeps them apart from its other signatures.
+// Returns the bytes that the authority signs. A fixed label prevents reuse of the signature for
+// another kind of message.
 Bytes statement(std::string_view text) {
   constexpr std::string_view kLabel = "dunlin/1 answer";
   Bytes bytes(kLabel.begin(), kLabel.end());

@@ -168,7 +168,7 @@ Result<storage::Connection> open_export(const std::string& path) {
   return db;
 }
 
-// Passes segments of a file to the gateway, and counts its answers.
+// Uploads segments from an exported file to the gateway, and tallies the results.
 struct SegmentImport {
   const std::string& data_dir;
   std::size_t stored = 0, known = 0;

@@ -15,8 +15,8 @@ namespace dunlin::cli {
 Result<void> publish(TransportOptions how, const std::string& fleet, const NodeId& authority,
                      const std::set<std::string>& cells, const Bytes& message);
 
-// Makes a mosquitto on this machine reload its access rights, if the process in `pid_file` runs.
-// Returns `io` when the signal fails.
+// Makes a mosquitto on this machine reload its ACL, if the process in `pid_file` runs. Returns `io`
+// when the signal fails.
 Result<void> reload_broker(const std::string& pid_file);
 
 }  // namespace dunlin::cli

@@ -106,8 +106,9 @@ Result<int> add(const DeviceOptions& asked) {
   return kOk;
 }
 
-// Returns the member's latest certificate, or issues a new one if less than a third of its time is
-// left. An expired certificate can be renewed, too, unless another node has taken the name.
+// Returns the member's latest certificate, or issues a new one if less than a third of its validity
+// period remains. An expired certificate can be renewed, too, unless another node has taken the
+// name.
 Result<security::Certificate> lasting(const DeviceOptions& asked,
                                       const security::Certificate& shown) {
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(asked.folder, passphrase_from(asked.passphrase_file)));

@@ -124,7 +124,7 @@ Result<Membership> renew(const std::string& data_dir, const std::string& gateway
   DUNLIN_ASSIGN(const std::string pem, security::read_private_file(security::key_file(data_dir)));
   DUNLIN_ASSIGN(const std::unique_ptr<NodeKey> key, NodeKey::from_pem(pem));
   DUNLIN_ASSIGN(const std::string request, make_request(*key, key->node().to_string()));
-  // Do not show an expired certificate: TLS would refuse the connection without a reason.
+  // Do not present an expired certificate: TLS would refuse the connection without a useful error.
   const bool shows = there->certificate.validity().until >= now;
   return ask({asked, data_dir, shows}, there->authority, *key, {{"request", request}});
 }

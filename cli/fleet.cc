@@ -263,7 +263,7 @@ Result<void> Fleet::check_inviting(const Member& member, UtcMicros now) {
 Result<Certificate> Fleet::issue(ByteView public_key, const Member& member, UtcMicros now, int days,
                                  const std::vector<std::string>& hosts) {
   DUNLIN_TRY(unlock());
-  // Start a day earlier, because the broker's clock may be behind ours.
+  // Backdate the certificate by a day, because the broker's clock may be behind ours.
   const UtcMicros from = member.role == "gateway" ? 0 : now - kUtcDay;
   DUNLIN_ASSIGN(Certificate certificate,
                 unlocked_->issue(public_key, member, {from, now + days * kUtcDay}, hosts));

@@ -28,7 +28,7 @@ namespace dunlin::cli {
 // processes wait for it.
 class Fleet {
  public:
-  // Called once, when the key is needed and has a passphrase.
+  // Supplies the passphrase. Called once, when an encrypted authority key is first needed.
   using Passphrase = std::function<Result<std::string>()>;
   static constexpr int kYears = 20;  // validity of the authority's certificate
 
@@ -56,7 +56,7 @@ class Fleet {
   // Checks that a token can be made for this member, whose node id is not known yet. A name becomes
   // free when the certificate of its owner has expired.
   Result<void> check_inviting(const security::Member& member, UtcMicros now);
-  // Issues a certificate for the holder of a key, who must have proved to own it. The broker
+  // Issues a certificate for the holder of a key, who must have proved possession of it. The broker
   // accepts the member after its next reload. A gateway's certificate is valid from 1970, so that
   // devices without a clock can enrol.
   Result<security::Certificate> admit(ByteView public_key, const security::Member& member,
@@ -65,8 +65,8 @@ class Fleet {
   // Makes a key and a certificate for a new member; returns them as the bundle for the device.
   Result<security::Bundle> add(const security::Member& member, UtcMicros now, int days,
                                const std::vector<std::string>& hosts = {});
-  // Issues a member's certificate again with a new validity. Returns `not_found`, `revoked`, or
-  // `expired` when the former one has expired; the device then needs a token.
+  // Reissues a member's certificate with a new validity period. Returns `not_found`, `revoked`, or
+  // `expired` when the previous certificate has expired; the device then needs a token.
   Result<security::Certificate> renew(const NodeId& node, UtcMicros now, int days);
   // Returns a member's certificate; `not_found` when the node never had one.
   Result<security::Certificate> member(const NodeId& node) const;
@@ -75,13 +75,13 @@ class Fleet {
   // Returns all issued certificates by cell and name, including revoked ones.
   Result<std::vector<security::Certificate>> members() const;
   // Replaces the keys of operator and broker and revokes the operator's old key. Also extends the
-  // authority's certificate by kYears with the same key. Members still trust the new one, and get
-  // it with their next renewal. After a crash, call it again.
+  // authority's certificate by kYears with the same key. Members still trust the new certificate,
+  // and get it with their next renewal. After a crash, call it again.
   Result<void> rotate(UtcMicros now);
   // Reads the authority's key now, to find a wrong passphrase early.
   Result<void> unlock();
-  // Ends a node's membership; `ends` says which entries of its logs still count. Removes it from
-  // the broker's files.
+  // Revokes a node and removes it from the broker's files. `ends` gives the last valid entry of
+  // each of its logs.
   Result<void> revoke(const NodeId& node, std::vector<Revoke::End> ends, UtcMicros now);
   Result<std::map<NodeId, Revoke>> revocations();
   // Writes the broker's files and publishes the authority's log in every cell that has a member;

@@ -13,7 +13,7 @@ namespace dunlin::cli {
 
 namespace {
 
-// Uses powers of ten, like the labels of disks.
+// Formats a size in decimal units, as disk vendors do.
 std::string gigabytes(std::uint64_t bytes) {
   char text[32];
   std::snprintf(text, sizeof text, "%.1f GB", static_cast<double>(bytes) / 1e9);

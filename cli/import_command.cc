@@ -17,8 +17,8 @@ namespace {
 constexpr std::size_t kImportValuesMax = 2000;  // values in one INSERT
 constexpr std::size_t kRecordBytesMax = 128 * 1024;
 
-// Returns the value of a field without quotes. A field becomes a number only if a TEXT column would
-// turn that number into the same text again, so 007 stays text.
+// Converts an unquoted CSV field to an SQL value. It becomes a number only if the conversion
+// round-trips exactly, so 007 stays text.
 SqlValue bare_value(const std::string& text) {
   if (text.empty()) return {};
   const std::int64_t integer = std::strtoll(text.c_str(), nullptr, 10);

@@ -13,7 +13,7 @@ namespace dunlin::cli {
 // the authority's key from the fleet's folder. `body` is the device's request; do not trust whoever
 // forwarded it.
 //
-// A token makes one key a member, once. The same key may ask again, because answers can get lost. A
+// Each token enrols exactly one key. That key's holder may retry, because responses can get lost. A
 // former member with an expired certificate can return with a new token. Without a token, a
 // member's certificate is renewed when less than a third of `days` is left. The device's key signs
 // the request, so an impostor only gets a public certificate. Logs refusals once a minute for each

@@ -26,7 +26,7 @@ Result<int> delete_key(const NodeArguments& asked) {
   return kOk;
 }
 
-// Prints the exact value for programs, or a line for people.
+// Prints a key's value. Text output is byte-exact unless it goes to a terminal.
 Result<int> print_value(const NodeArguments& asked) {
   DUNLIN_ASSIGN(const auto value, SharedTables::connect(asked.data_dir)->get(asked.key));
   if (!value) return kFailure;

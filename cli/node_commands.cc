@@ -26,7 +26,7 @@ Result<std::string> find_data_dir(std::string named) {
   return {Errc::io, "you may not open " + named + "; use the user of the program, or root"};
 }
 
-// Returns N of "gateways=N", or 0 for another text.
+// Parses "gateways=N" and returns N, or 0 if the text has another form.
 std::size_t gateways_in(std::string_view wait) {
   constexpr std::string_view kWord = "gateways=";
   if (!wait.starts_with(kWord)) return 0;

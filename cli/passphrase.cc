@@ -18,7 +18,7 @@ Result<std::string> line_of(const std::string& file) {
   return text;
 }
 
-// The terminal of this process. Hides typed text while the object exists.
+// The terminal of this process. Disables echo while the object exists.
 class Terminal {
  public:
   Terminal() : fd_(::open("/dev/tty", O_RDWR | O_CLOEXEC | O_NOCTTY)) {

@@ -80,8 +80,8 @@ Result<int> watch_table(const NodeArguments& asked) {
   for (bool begun = false;; begun = true) {
     Result<RowEvents> read = tables->watch(asked.table, cursor);
     if (!read.ok() && read.error().code == Errc::compacted) read = tables->watch(asked.table, "");
-    // Only the first read may fail the command. Later reads fail while the node rebuilds its
-    // tables.
+    // Only an error in the first read is fatal. Later reads can fail temporarily while the node
+    // rebuilds its tables.
     if (!read.ok() && !begun) return read.error();
     const bool news = read.ok() && !read->events.empty();
     if (read.ok()) cursor = read->cursor;

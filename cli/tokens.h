@@ -10,7 +10,7 @@
 namespace dunlin::cli {
 
 // What the operator's folder stores about a token, in `tokens/ID.json` (0600). Used tokens are
-// kept, because a device that lost the answer asks again.
+// kept, because a device retries its enrolment if the response is lost.
 struct Invitation {
   Bytes secret;
   security::Member member;

@@ -1,4 +1,4 @@
-// An inventory that several vans share. Each one adds and takes items, also offline.
+// An inventory shared by several vans. Each van can add and remove items, even while offline.
 #include "examples/example.h"
 
 int main(int argc, char** argv) {

@@ -1,4 +1,5 @@
-// Notes that two people edit offline. If both change one line, the note shows the text that lost.
+// Notes that two people edit offline. If both change the same line, the note also shows the version
+// that lost the conflict.
 #include "examples/example.h"
 
 dunlin::Result<void> show(dunlin::SharedTables& tables, const std::string& title) {

@@ -1,5 +1,6 @@
-// A sensor program that embeds Dunlin and needs no agent. It stores each number of its standard
-// input as a reading, corrected by the key calibration/probe, which any node may set.
+// A sensor program that embeds Dunlin and needs no agent. It stores each number from standard input
+// as a reading, after adding the offset under the shared key calibration/probe, which any node may
+// set.
 #include <chrono>
 #include <cmath>
 

@@ -9,7 +9,7 @@ namespace {
 
 using namespace dunlin;
 
-// Keeps all logs of its cells and serves HTTP requests about them.
+// Runs the gateway: replicates the agents' logs and serves HTTP queries until stopped.
 int run(const runtime::NodeConfig& config, std::stop_token stop) {
   Result<std::unique_ptr<Database>> database = Database::open(config.database);
   if (!database.ok()) return runtime::fail_to_start(database.error());

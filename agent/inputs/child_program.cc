@@ -50,7 +50,7 @@ std::vector<char*> environment() {
   return out;
 }
 
-// Settings for posix_spawn. Their functions fail only when memory is full.
+// Settings for posix_spawn. The calls that build them fail only when out of memory.
 struct Spawning {
   posix_spawn_file_actions_t files{};
   posix_spawnattr_t attributes{};

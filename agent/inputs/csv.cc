@@ -197,9 +197,9 @@ class Replay {
     return {};
   }
 
-  // Asks the log how far this file was read before. A hash of the lines up to the first reading
-  // identifies the file, even after a rename. A file with an unknown hash may be a rewritten copy,
-  // so the log may already have some of its readings.
+  // Looks up this file's saved read position in the log. A hash of the lines up to the first
+  // reading identifies the file, even after a rename. A file with an unknown hash may be a
+  // rewritten copy, so the log may already have some of its readings.
   Result<void> identify() {
     identified_ = true;
     const std::string source = options_.stream + " " + std::to_string(check_);

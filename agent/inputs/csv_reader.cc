@@ -106,7 +106,7 @@ Result<bool> CsvReader::begin(std::string_view line) {
   return false;
 }
 
-// Returns whether a row between the header and the first reading describes the columns.
+// Returns whether the current row is an extra header row, such as one that lists units.
 bool CsvReader::is_units_row() {
   if (time_cells_.empty() || std::any_of(time_cells_.begin(), time_cells_.end(),
                                          [&](auto at) { return has_digit(cell(at)); })) {
@@ -173,7 +173,7 @@ Result<bool> CsvReader::read(std::string_view line, Reading& out) {
   if (format_.header && (more || cells.size() < width_)) {
     Error wrong{Errc::malformed, "the row has " + std::to_string(cells.size()) +
                                      " cells instead of " + std::to_string(width_)};
-    // A short row keeps the values that it has.
+    // Accept a row with too few cells if it has at least one value.
     const bool valued = std::any_of(columns_.begin(), columns_.end(), [&](const Column& column) {
       return !cell(column.cell).empty();
     });

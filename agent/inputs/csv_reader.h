@@ -27,8 +27,8 @@ class CsvReader {
   // Call it at the end of the input. Returns `config` when the input had no header, `truncated`
   // when it had no row.
   Result<void> finish() const;
-  // Returns whether `line`, the first line of the next file, is a reading with the same columns and
-  // no header.
+  // Given the first line of the next file, returns whether that file continues with the same
+  // columns instead of starting with a header.
   bool goes_on(std::string_view line);
   // Returns whether the columns are known, so that read() accepts rows from any place in the file.
   bool ready() const { return width_ > 0; }

@@ -61,7 +61,7 @@ class ExecInput final : public Input {
  private:
   const std::string& place() const { return options_.command.front(); }
 
-  // Runs the program from its start to its end.
+  // Runs the program once, until it exits.
   Result<void> run_once(InputSink& sink, const std::stop_token& stop) {
     // The previous process may still be stuck in the kernel. End that process first, so that two
     // never run at once.

@@ -115,7 +115,7 @@ std::optional<std::int64_t> mantissa_of(std::string_view text, const Field& fiel
     const auto mantissa = to_mantissa(*number, field.decimals, &rounded);
     return rounded && field.type == FieldType::int64 ? std::nullopt : mantissa;
   }
-  // The number has more digits than an int64 holds, as printed doubles do.
+  // Fall back to floating point: a printed double may have too many digits for an int64.
   const auto real = field.type == FieldType::decimal ? parse_real(text) : std::nullopt;
   return real ? to_mantissa(*real, field.decimals) : std::nullopt;
 }

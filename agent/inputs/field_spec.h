@@ -35,7 +35,7 @@ Result<void> read_value(std::string_view text, NamedValue& value);
 // cell.decimals = 1. Words such as "NA" become a missing value.
 void guess_value(std::string_view text, NamedValue& value);
 
-// Accepts t, T, true, True, TRUE, 1 and their opposites.
+// Parses a boolean: t, T, true, True, TRUE, 1, or the same spellings of false.
 Result<bool> parse_boolean(std::string_view text);
 
 }  // namespace dunlin::agent

@@ -24,7 +24,7 @@ std::vector<std::string> words_of(const std::string& line) {
   return out;
 }
 
-// Returns the lines of a file as words; none if it cannot be read.
+// Reads a file and splits each line into words. Returns no lines if the file is unreadable.
 std::vector<std::vector<std::string>> lines_of(const std::string& path) {
   std::vector<std::vector<std::string>> out;
   const Result<std::string> text = read_small_file(path);
@@ -115,7 +115,8 @@ bool is_partition_of(std::string_view name, std::string_view disk) {
   return all_digits(rest);
 }
 
-// Returns whether a device is stacked or virtual. Its bytes would be counted twice.
+// Returns whether a block device is virtual, such as loop or RAID. Including such devices would
+// count the same I/O twice.
 bool is_virtual(std::string_view name) {
   constexpr std::string_view kPrefixes[] = {"loop", "ram", "zram", "dm-", "md"};
   return std::any_of(std::begin(kPrefixes), std::end(kPrefixes),
@@ -192,7 +193,7 @@ class HostInput final : public Input {
       const CpuTicks spent{now->user - last_cpu_->user, now->system - last_cpu_->system,
                            now->idle - last_cpu_->idle};
       const std::int64_t total = spent.user + spent.system + spent.idle;
-      // Idle counters may run backwards a little; skip such a reading.
+      // The kernel's idle counter can decrease slightly. Omit the CPU usage in that case.
       if (total > 0 && spent.user >= 0 && spent.system >= 0 && spent.idle >= 0) {
         user = spent.user * 10000 / total;
         system = spent.system * 10000 / total;

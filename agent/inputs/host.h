@@ -6,7 +6,7 @@
 
 namespace dunlin::agent {
 
-// type = "host": measures the machine itself. A value that the machine does not have is missing.
+// type = "host": measures the machine itself. Unavailable metrics are stored as missing values.
 // docs/inputs.md describes the keys.
 Result<std::unique_ptr<Input>> make_host_input(config::Table& table);
 

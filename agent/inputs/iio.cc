@@ -88,7 +88,7 @@ std::optional<std::int64_t> product_of(const IioValue& value, int& decimals) {
   return out;
 }
 
-// A device with the files in its folder.
+// An IIO device, read through its sysfs folder.
 class Device {
  public:
   Device(std::string folder, Sensors& sensors)

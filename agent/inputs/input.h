@@ -30,8 +30,8 @@ class InputSink {
 
   // Appends readings to the log. Each row has one cell per schema field. An unknown stream name
   // defines a new stream; new fields and values of other types make a new version of it. Blocks
-  // while the log has no room. Returns `storage_full`, without taking any reading, when the disk
-  // bound refuses new readings; `closed` when the agent stops.
+  // while the log has no room. Returns `storage_full`, storing nothing, when the disk limit is
+  // reached; `closed` when the agent stops.
   virtual Result<void> append(const StreamSchema& schema, Rows rows, bool since_boot) = 0;
 
   // Like append(), but skips readings whose time and values are in the log already. Each row must
@@ -48,9 +48,9 @@ class InputSink {
   // position of the error, such as "data.csv:17".
   virtual void report(const std::string& where, const Error& error, std::uint64_t times = 1) = 0;
 
-  // Reports that the driver starts to wait for a sensor. Call it without a value when the wait is
-  // over. A driver that waits longer than `patience` is reported as hanging. Time in append() does
-  // not count. See SensorWait.
+  // Reports that the driver starts to wait for a sensor. Pass nullopt when the wait is over. A
+  // driver that waits longer than `patience` is reported as hanging. Time in append() does not
+  // count. See SensorWait.
   virtual void waiting(std::optional<std::chrono::microseconds> patience) = 0;
 };
 
@@ -65,8 +65,8 @@ class Input {
   virtual Result<void> run(InputSink& sink, std::stop_token stop) = 0;
 };
 
-// Makes the driver that `type` in an [[input]] names. The driver reads its keys from the table, and
-// the caller reports unread keys as unknown.
+// Creates the driver selected by the `type` key of an [[input]]. The driver reads its keys from the
+// table, and the caller reports unread keys as unknown.
 Result<std::unique_ptr<Input>> make_input(config::Table& table);
 std::vector<std::string> input_types();
 

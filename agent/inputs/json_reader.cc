@@ -15,7 +15,7 @@ namespace {
 using Json = nlohmann::ordered_json;  // keeps fields in their original order
 constexpr int kDepthMax = 16;
 
-// Splits "/a~1b/c" or "a.b" into its steps.
+// Splits a JSON path, "/a~1b/c" or "a.b", into its components.
 std::vector<std::string> split_path(std::string_view key) {
   const bool pointer = key.starts_with('/');
   const char separator = pointer ? '/' : '.';
@@ -47,7 +47,8 @@ const Json* step(const Json& json, const std::string& key) {
   return nullptr;
 }
 
-// Replaces NaN and infinity, which JSON does not have, and missing values by null. Ignores strings.
+// Repairs invalid JSON by replacing NaN, infinity and missing values with null. Leaves quoted
+// strings unchanged.
 std::string with_nulls(std::string_view json) {
   const auto is_word = [](char c) {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '-' || c == '+';

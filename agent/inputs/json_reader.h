@@ -13,19 +13,19 @@
 
 namespace dunlin::agent {
 
-// Extracts readings from JSON documents. Missing values are null, NaN and Infinity; many devices
-// send the last two, although JSON does not have them. Immutable and thread-safe. docs/inputs.md
-// describes the keys.
+// Extracts readings from JSON documents. Treats null, NaN and Infinity as missing values; many
+// devices send the last two, although JSON does not allow them. Immutable and thread-safe.
+// docs/inputs.md describes the keys.
 class JsonReader {
  public:
   // Reads the JSON settings from a TOML table. Reports invalid ones through table.mistake().
   static JsonReader from(config::Table& table, const std::string& time_default);
 
   // Appends the readings of one document to `out`. They belong to `stream` unless the document
-  // names another one. A plain value, or text that is no JSON ("ON", "online", "2024.2.1"), becomes
-  // the field "value". With `wrapped`, a document {"stream":..,"time":..,"fields":{..}} names its
-  // own stream. Returns `malformed` for anything else and appends nothing. Sets Reading::complaint
-  // if a value does not fit its type.
+  // names another one. A plain value, or text that is not JSON ("ON", "online", "2024.2.1"),
+  // becomes the field "value". With `wrapped`, a document {"stream":..,"time":..,"fields":{..}}
+  // names its own stream. Returns `malformed` for anything else and appends nothing. Sets
+  // Reading::complaint if a value does not fit its type.
   Result<void> read(std::string_view json, const std::string& stream, bool wrapped,
                     std::vector<Reading>& out) const;
 

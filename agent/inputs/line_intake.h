@@ -17,7 +17,7 @@ namespace dunlin::agent {
 
 inline constexpr std::size_t kLineBytesMax = 64 * 1024;
 
-// The formats of lines.
+// The formats that line-based inputs can parse.
 struct LineProtocolFormat {
   TimeUnit precision = TimeUnit::by_size;
 };
@@ -39,8 +39,8 @@ struct NumberLinesFormat {
 using LineFormat = std::variant<LineProtocolFormat, JsonLinesFormat, SenmlFormat, CsvLinesFormat,
                                 NumberLinesFormat>;
 
-// Reads the format of an [[input]] with lines, and the keys of that format. Records mistakes in
-// the table. docs/inputs.md describes the keys.
+// Reads the format settings of a line-based [[input]]. Reports invalid ones through
+// table.mistake(). docs/inputs.md describes the keys.
 LineFormat line_format(config::Table& table, const std::string& stream_default);
 
 // Reads the `precision` key of line protocol.
@@ -51,7 +51,7 @@ class LineIntake {
  public:
   LineIntake(LineFormat format, InputSink& sink);
 
-  // Takes one line. Reports a malformed line as "place:number"; the only error it returns is
+  // Parses one line. Reports a malformed line as "place:number"; the only error it returns is
   // `closed`.
   Result<void> take(const std::string& place, std::uint64_t number, Result<std::string_view> line);
   Result<void> flush() { return streams_.flush(sink_); }

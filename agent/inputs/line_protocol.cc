@@ -46,7 +46,7 @@ class Parser {
     return {Errc::malformed, "column " + std::to_string(at_ + 1) + ": " + std::string(what)};
   }
 
-  // Reads a name up to an unescaped byte of `stops`.
+  // Parses a name up to the first unescaped delimiter listed in `stops`.
   Result<void> name(std::string_view stops, std::string_view what, std::string& out) {
     out.clear();
     while (!done() && stops.find(line_[at_]) == std::string_view::npos) {
@@ -116,7 +116,7 @@ class Parser {
     out_.complain(fail("the field " + excerpt(key_) + ": " + why));
   }
 
-  // Reads a text after its opening quote.
+  // Parses a quoted string, starting after the opening quote.
   Result<void> text() {
     buffer_.clear();
     for (;;) {

@@ -8,7 +8,7 @@
 
 namespace dunlin::agent {
 
-// Parses one line of InfluxDB line protocol, without its end:
+// Parses one line of InfluxDB line protocol, without its newline:
 //
 //   measurement[,tag=value...] field=value[,field=value...] [timestamp]
 //

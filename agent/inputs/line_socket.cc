@@ -34,7 +34,7 @@ FileDescriptor new_socket() {
   return FileDescriptor(socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
 }
 
-// Removes the socket of a dead process; refuses to remove anything else.
+// Removes a stale socket file. Fails if `path` is not a socket or is still in use.
 Result<void> clear_path(const std::string& path) {
   struct stat status {};
   if (lstat(path.c_str(), &status) != 0) return {};

@@ -16,11 +16,11 @@ enum class ReadState { some, nothing, end };
 Result<ReadState> read_lines(int fd, const std::string& place, LineSplitter& lines,
                              const LineSplitter::OnLine& on_line);
 
-// Reads lines from a descriptor and turns them into readings. Lines may have 64 KiB; the rest of a
-// longer one is discarded and reported. For one thread.
+// Reads lines from a descriptor and turns them into readings. Lines are limited to 64 KiB; the rest
+// of a longer one is discarded and reported. For one thread.
 class LineStream {
  public:
-  // `place` names the descriptor in reports.
+  // `place` identifies the input in error messages.
   LineStream(LineFormat format, std::string place, InputSink& sink)
       : intake_(std::move(format), sink), place_(std::move(place)) {}
 

@@ -139,7 +139,7 @@ class LineUdpInput final : public Input {
     return true;
   }
 
-  // Reports dropped datagrams. The kernel adds their number, modulo 2^32, to the next datagram.
+  // Reports dropped datagrams. The kernel attaches its 32-bit drop counter to the next datagram.
   void report_drops(msghdr& message, InputSink& sink) {
     for (cmsghdr* header = CMSG_FIRSTHDR(&message); header != nullptr;
          header = CMSG_NXTHDR(&message, header)) {

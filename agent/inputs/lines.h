@@ -19,7 +19,7 @@ class LineSplitter {
   // it receives the error `too_large`, and the line is discarded.
   using OnLine = std::function<void(std::uint64_t number, Result<std::string_view> line)>;
   void feed(std::string_view bytes, const OnLine& on_line);
-  // Call it at the end of the input. Passes on a last line without a line feed.
+  // Call it at the end of the input. Emits the last line if it was unterminated.
   void finish(const OnLine& on_line);
   // Returns the position in the input after the latest line that `on_line` received.
   std::uint64_t offset() const { return offset_; }

@@ -86,7 +86,7 @@ class ModbusInput final : public Input {
   }
 
  private:
-  // Tracks the pause in requests to a slave that does not answer.
+  // Back-off state for a Modbus slave that stops responding.
   struct Slave {
     Clock::time_point ask_at;
     std::chrono::microseconds pause{0};  // 0 = the slave answers
@@ -166,7 +166,7 @@ class ModbusInput final : public Input {
     return true;
   }
 
-  // Repeats a refused request for each register alone. A slave refuses a whole request for one
+  // Retries a refused request one register at a time. A slave refuses a whole request for one
   // unknown register, or because the request is too long. From then on, refused registers get
   // requests of their own and the others stay together. If no register is refused by itself, all
   // get their own request.

@@ -16,7 +16,7 @@ namespace {
 
 using Type = ModbusRegister::Type;
 
-// Largest requests (Modbus application protocol 1.1b3, 6.1 and 6.3).
+// Maximum number of values in one read request (Modbus application protocol 1.1b3, 6.1 and 6.3).
 constexpr int kBitsMax = 2000;
 constexpr int kRegistersMax = 125;
 

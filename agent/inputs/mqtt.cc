@@ -30,7 +30,7 @@ struct Message {
   Stamp stamp;
 };
 
-// Passes messages from the transport's thread to the driver's. Bounded; drops the newest.
+// Passes messages from the transport's thread to the driver's. Drops new messages when full.
 class Mailbox final : public TransportEvents {
  public:
   Mailbox(InputSink& sink, bool retained) : sink_(sink), retained_(retained) {}
@@ -59,7 +59,7 @@ class Mailbox final : public TransportEvents {
     std::uint64_t lost = 0;
     std::optional<Error> problem;
   };
-  // Waits for messages, losses, a problem or `stop`.
+  // Blocks until a message is queued or dropped, an error occurs, or `stop` is requested.
   Content take(const std::stop_token& stop) {
     std::unique_lock lock(mutex_);
     filled_.wait(lock, stop, [&] { return !messages_.empty() || lost_ > 0 || problem_; });

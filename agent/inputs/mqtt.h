@@ -17,7 +17,7 @@ Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table);
 // Derives the name of a stream from the topic of a message.
 class StreamTemplate {
  public:
-  // Returns `invalid_argument` for a brace that is neither {topic} nor {n}.
+  // Returns `invalid_argument` for a placeholder other than {topic} or {n}.
   static Result<StreamTemplate> from(std::string_view text);
   // Returns `malformed` when the topic has too few levels.
   Result<std::string> name(std::string_view topic) const;

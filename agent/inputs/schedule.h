@@ -18,8 +18,8 @@ namespace dunlin::agent {
 Result<void> run_every(std::chrono::microseconds interval, const std::stop_token& stop,
                        const std::function<Result<void>()>& tick);
 
-// Marks the time in which a driver reads its sensors. The driver counts as hanging after three
-// intervals, but not before five seconds.
+// Scope guard that a driver holds while it reads its sensors. The driver counts as hanging after
+// three sampling intervals, but not before five seconds.
 class SensorWait {
  public:
   SensorWait(InputSink& sink, std::chrono::microseconds interval) : sink_(sink) {

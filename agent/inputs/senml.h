@@ -18,8 +18,8 @@ namespace dunlin::agent {
 // neither goes to `stream`. Sums become fields that end in "_sum". Times below 2^28 are relative to
 // `now_us`.
 //
-// Appends to `out`. Returns `malformed` when `json` is no pack, `unsupported` for a later version
-// or a record with an unknown mandatory field; it then appends nothing.
+// Appends to `out`. Returns `malformed` when `json` is not a SenML pack, `unsupported` for a later
+// version or a record with an unknown mandatory field; it then appends nothing.
 Result<void> read_senml(std::string_view json, const std::string& stream, std::int64_t now_us,
                         std::vector<Reading>& out);
 

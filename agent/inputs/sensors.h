@@ -25,7 +25,7 @@ struct Quantity {
 // Maps permanent device ids to names. Comes from the table `names` of an [[input]].
 using SensorNames = std::map<std::string, std::string>;
 
-// Builds one reading from sensors that have names.
+// Collects the values of several sensors into one reading, with one field for each sensor.
 class Sensors {
  public:
   Sensors(InputSink& sink, std::stop_token stop, const SensorNames& names)
@@ -34,9 +34,9 @@ class Sensors {
   // Returns the name that the user configured for the device `id`. Without one, derives a unique
   // name from `wanted`; see name().
   std::string device_name(const std::string& id, std::string_view wanted);
-  // Returns a unique field name for a device that calls itself `wanted`. Bytes that a stream's name
-  // cannot have become '_', and the second device of a name gets "_2". Call it for every device,
-  // also if its sensor fails, or else the next device would get its name.
+  // Derives a unique field name from the device name `wanted`. Invalid bytes become '_', and a
+  // duplicate gets a suffix such as "_2". Call it even for devices whose sensor fails, so that the
+  // suffixes stay stable.
   std::string name(std::string_view wanted);
 
   void add(const std::string& name, std::int64_t mantissa, const Quantity& quantity);
@@ -69,8 +69,8 @@ struct SensorOptions {
 // Reads the table `names` of an [[input]].
 SensorNames names_key(config::Table& table);
 
-// Makes an input that looks for sensors every interval. If the machine has none, reports that once
-// and then looks every minute.
+// Creates an input that scans for sensors at every sampling interval. If it finds none, it logs
+// that once and rescans every minute.
 std::unique_ptr<Input> make_sensor_input(SensorOptions options, std::function<void(Sensors&)> look);
 
 }  // namespace dunlin::agent

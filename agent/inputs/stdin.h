@@ -11,7 +11,8 @@ namespace dunlin::agent {
 // may have this type. docs/inputs.md describes the keys.
 Result<std::unique_ptr<Input>> make_stdin_input(config::Table& table);
 
-// Reads lines from any descriptor. The caller keeps ownership of `fd`; `place` names it in reports.
+// Reads lines from any descriptor. The caller keeps ownership of `fd`; `place` identifies it in
+// error messages.
 std::unique_ptr<Input> make_lines_input(LineFormat format, int fd, std::string place);
 
 }  // namespace dunlin::agent

@@ -11,7 +11,7 @@
 namespace dunlin::agent {
 
 // Builds streams from readings without a configured schema. Each stream keeps its fields in the
-// order of their appearance. A reading without a known field gets a missing value; a new field is
+// order of their appearance. A field that a reading omits gets a missing value; a new field is
 // appended. Values may change their type, because the log widens types. Collects readings in one
 // batch per stream, in order of arrival, until flush(). For one thread.
 //
@@ -28,7 +28,7 @@ class SelfDefiningStreams {
   // caller can read the source again.
   void set_source(std::string name) { source_ = std::move(name); }
 
-  // Says whether the log may already have the next readings; see InputSink::append_new().
+  // Sets whether subsequent readings may duplicate stored ones; see InputSink::append_new().
   void set_repeated(bool repeated) { repeated_ = repeated; }
 
   static constexpr std::size_t kStreamsMax = 4096;
@@ -41,8 +41,8 @@ class SelfDefiningStreams {
   // value is left or the stream is refused. Passes full batches to the sink; see flush().
   Result<void> add(Reading& reading, const Stamp& stamp, InputSink& sink);
 
-  // Passes all batches to the sink. Reports refused batches, with the stream's name as their place,
-  // and drops them. The only error it returns is `closed`.
+  // Passes all batches to the sink. Logs and drops any batch that the sink refuses. The only error
+  // it returns is `closed`.
   Result<void> flush(InputSink& sink);
 
  private:

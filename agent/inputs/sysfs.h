@@ -13,10 +13,11 @@ namespace dunlin::agent {
 // driver takes.
 
 // Returns the text of an attribute without trailing blanks. Returns nothing when the file does not
-// exist, or when its sensor has no value because it is off or has not measured yet. Else `io`.
+// exist, or when its sensor has no value because it is off or has not measured yet. Returns `io`
+// for other failures.
 Result<std::optional<std::string>> read_attribute(const std::string& path);
 
-// Returns a descriptive attribute; "" if it cannot be read.
+// Reads a text attribute such as a name or label. Returns "" if it is unreadable.
 std::string read_label(const std::string& path);
 
 // Returns the kernel's name for the device at a path or behind a link: "1-0048" for a chip on I2C;

@@ -23,7 +23,7 @@ bool is_digit(char c) {
   return c >= '0' && c <= '9';
 }
 
-// The parts of a time that is being read.
+// The date and time components parsed so far.
 struct Parts {
   std::int64_t year = 1970, month = 1, day = 1, day_of_year = 0;
   std::int64_t hour = 0, minute = 0, second = 0, micros = 0;
@@ -58,7 +58,7 @@ std::optional<std::int64_t> to_micros(const Parts& t, const TimeZone& zone,
   return seconds * kMicrosPerSecond + t.micros;
 }
 
-// Reads a text from left to right.
+// A cursor over the timestamp being parsed.
 class Scanner {
  public:
   explicit Scanner(std::string_view text) : text_(text) {}

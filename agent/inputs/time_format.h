@@ -12,12 +12,12 @@
 
 namespace dunlin::agent {
 
-// The unit of a number that is a time, as a power of ten of microseconds. With `by_size` the size
-// tells the unit: seconds below 10^11, milliseconds below 10^14, microseconds below 10^17, else
-// nanoseconds.
+// The unit of a numeric timestamp, as a power of ten of microseconds. With `by_size` the magnitude
+// determines the unit: seconds below 10^11, milliseconds below 10^14, microseconds below 10^17,
+// else nanoseconds.
 enum class TimeUnit : int { nanos = -3, micros = 0, millis = 3, seconds = 6, by_size = 100 };
 
-// Converts a count since 1970 to microseconds, rounded down. Returns `malformed` beyond the year
+// Converts a Unix timestamp to microseconds, rounded down. Returns `malformed` beyond the year
 // 9999.
 Result<std::int64_t> micros_from(DecimalNumber count, TimeUnit unit);
 

@@ -26,8 +26,8 @@ bool is_thermometer(std::string_view id) {
                      [&](std::string_view family) { return id.starts_with(family); });
 }
 
-// Reads the older file w1_slave, which shows whether the sensor was reset. A reset sensor reports
-// 85 degrees. Without the file we cannot trust that value and return nullopt.
+// Reads a temperature. Prefers the legacy file w1_slave, which distinguishes a real 85 degrees from
+// the sensor's power-on value of 85. Without that file, 85 degrees is rejected.
 Result<std::optional<std::int64_t>> read_sensor(const std::string& folder) {
   DUNLIN_ASSIGN(const std::optional<std::string> raw, read_attribute(folder + "/w1_slave"));
   if (raw) {

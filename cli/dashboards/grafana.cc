@@ -16,7 +16,7 @@ constexpr std::uint64_t kColumns = 24;
 
 const ordered_json kSource = {{"type", "prometheus"}, {"uid", "${datasource}"}};
 
-// Returns the legend: Grafana writes "{label}" as "{{label}}".
+// Converts a series name to Grafana's legend syntax: "{label}" becomes "{{label}}".
 std::string legend(const Series& series) {
   std::string out;
   for (const char c : series.name) out += c == '{' ? "{{" : c == '}' ? "}}" : std::string(1, c);

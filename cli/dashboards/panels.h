@@ -85,7 +85,7 @@ struct Dashboard {
 
 // Parses dashboards. Returns `config` with all mistakes and their lines.
 Result<std::vector<Dashboard>> read_dashboards(std::string_view toml);
-// Returns the dashboards of panels.toml, which is part of the program.
+// Returns the dashboards of panels.toml, which is compiled into the program.
 const std::vector<Dashboard>& dashboards();
 
 // Returns the display name of a series with these labels.

@@ -79,7 +79,7 @@ std::string promql(const Series& series, const Asking& asking) {
   for (const Step& step : series.combine) query = combined(step, query);
   if (series.form == Form::quantile)
     query = "histogram_quantile(" + number(series.quantile) + ", " + query + ")";
-  // Gateways may have different names for a node, so take one of them.
+  // Gateways may report different names for the same node; topk(1) picks one.
   if (series.named)
     query +=
         " * on (node) group_left (name) topk by (node) (1, max by (node, name) (dunlin_node_info))";

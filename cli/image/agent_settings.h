@@ -9,7 +9,7 @@
 namespace dunlin::image {
 
 // Returns the agent's configuration in an image: the profile's limits, and those of its sensors
-// that need no settings. Files in conf.d on the boot slot can add more.
+// that need no settings. Files in conf.d on the boot partition can add more.
 std::string agent_settings(const Profile& profile);
 
 // Checks files for conf.d. Returns `invalid_argument` for a name other than NAME.toml, which the

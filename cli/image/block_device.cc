@@ -53,8 +53,8 @@ std::string number_behind(const std::string& path) {
   return text_of({major(status.st_rdev), minor(status.st_rdev)});
 }
 
-// Adds mounts. Lines of proc_pid_mountinfo(5) are: ID, parent, major:minor, root, mount point,
-// options, optional fields, "-", type, source, options.
+// Appends the disk's mount points to `uses`. Lines of proc_pid_mountinfo(5) are: ID, parent,
+// major:minor, root, mount point, options, optional fields, "-", type, source, options.
 void add_mounts(const std::string& proc, const Names& names, std::vector<std::string>& uses) {
   std::ifstream mounts(proc + "/self/mountinfo");
   for (std::string line; std::getline(mounts, line);) {

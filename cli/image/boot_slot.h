@@ -8,9 +8,9 @@
 
 namespace dunlin::image {
 
-// The first partition, which the machine's firmware reads. Its folders a/ and b/ hold the kernel,
-// initial RAM disk and kernel arguments of each root slot. The files outside select the slot, and
-// can try the other one for one boot.
+// The boot partition, which the machine's firmware reads. Its folders a/ and b/ hold the kernel,
+// initrd and kernel arguments for the two root partitions (A/B slots). Its other files select the
+// active slot, and allow a single trial boot of the other.
 struct BootSlot {
   const Profile& profile;
   const Recipe& recipe;

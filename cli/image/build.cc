@@ -144,8 +144,8 @@ class Build {
     return copy_file(base("initrd/init"), initrd_.path("init"), 0755);
   }
 
-  // Gives all files of the image the time of the newest Debian file, so that the time only changes
-  // with the packages. A device treats an earlier clock as wrong.
+  // Stages the boot files. Timestamps default to that of the newest Debian file, so that builds are
+  // reproducible. A device distrusts its clock if it shows an earlier time.
   Result<void> stage_boot() {
     const char* given = std::getenv("SOURCE_DATE_EPOCH");
     manifest_.time = given == nullptr ? root_.newest() : std::atoll(given);
@@ -168,7 +168,7 @@ class Build {
     }
     return {};
   }
-  // Returns the serial of the boot slot's file system.
+  // Returns the volume serial number of the boot partition.
   std::string serial() const {
     std::string text = uuid_of(seed_ + " boot").substr(0, 8);
     for (char& each : text) each = static_cast<char>(std::toupper(each));
@@ -258,7 +258,7 @@ class Build {
     return boot_.set_times(manifest_.time);
   }
 
-  // Checks that a second kernel fits, because an update adds its own beside the current one.
+  // Checks that a second kernel fits, because an update installs one beside the current kernel.
   Result<void> check_room_for_b() const {
     std::uint64_t taken = 0;
     for (const auto& each : fs::recursive_directory_iterator(boot_.folder())) {

@@ -8,7 +8,7 @@
 
 namespace dunlin::image {
 
-// Names of files on the boot slot.
+// Names of files on the boot partition.
 inline constexpr const char* kBundleFile = "device.bundle";
 inline constexpr const char* kTokenFile = "token";
 
@@ -28,8 +28,8 @@ struct BuiltImage {
   std::uint64_t size = 0;  // bytes of the image file
 };
 
-// Builds a disk image; equal inputs give equal bytes. Anybody with the card can later change the
-// bundle, token and settings on its boot slot.
+// Builds a reproducible disk image. Anybody with the SD card can later change the bundle, token and
+// settings on its boot partition.
 //
 // Errors: `invalid_argument` for a bundle together with a token, and for settings files with names
 // that the agent ignores; `config` for mistakes in profile, recipe or settings; `not_found` for

@@ -15,7 +15,8 @@ struct Command {
 };
 
 // Runs a program and returns its standard output. Returns `not_found` when it is not installed, if
-// possible with the Debian package to install; `io` with the end of its messages when it fails.
+// possible with the Debian package to install; `io` with the tail of its error output when it
+// fails.
 Result<std::string> run(const Command& command);
 
 // Replaces this process by the program. Returns only on failure.

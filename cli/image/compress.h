@@ -11,7 +11,7 @@ namespace dunlin::image {
 // files get mode 0600, because an image may contain a device's key.
 Result<void> check_name(const std::string& path);
 Result<void> compress(const std::string& disk, const std::string& out);
-// Writes a new file, with holes in place of zeros.
+// Decompresses an image into a new sparse file.
 Result<void> decompress(const std::string& image, const std::string& disk);
 
 }  // namespace dunlin::image

@@ -21,7 +21,7 @@ std::uint64_t aligned(std::uint64_t size) {
   return (size + Layout::kAlign - 1) / Layout::kAlign * Layout::kAlign;
 }
 
-// Returns the input of sfdisk.
+// Returns the sfdisk script that creates the partition table.
 std::string script(const Layout& layout, const PartitionTable& table) {
   const std::string id = uuid_of(table.seed + " disk");
   std::string text = table.mbr ? "label: dos\nlabel-id: 0x" + id.substr(0, 8) + "\n"

@@ -9,8 +9,8 @@
 
 namespace dunlin::image {
 
-// The four partitions of every disk: boot, root-a, root-b, data. They start at 1 MiB and take whole
-// MiB. Their positions do not depend on the kind of partition table.
+// The four partitions of every disk: boot, root-a, root-b, data. They start at 1 MiB and their
+// sizes are multiples of 1 MiB. Their positions do not depend on the kind of partition table.
 struct Layout {
   static constexpr std::uint64_t kAlign = 1 << 20;
   static constexpr int kCount = 4;
@@ -25,16 +25,16 @@ struct Sizes {
 };
 Layout layout_of(const Sizes& sizes);
 
-// Makes a disk with a partition table. Derives unique ids from `seed`, so that equal seeds give
-// equal bytes.
+// Makes a disk with a partition table. Derives unique ids from `seed`, so that the result is
+// reproducible.
 struct PartitionTable {
   bool mbr = false;
   std::string seed;
 };
 Result<void> make_disk(const std::string& file, const Layout& layout, const PartitionTable& table);
 
-// Reads the layout from a disk's partition table. Returns `malformed` when the disk is not one of
-// ours.
+// Reads the layout from a disk's partition table. Returns `malformed` when the disk was not made
+// from a Dunlin image.
 Result<Layout> read_layout(const std::string& file);
 
 // Derives a UUID, version 4, from a seed.

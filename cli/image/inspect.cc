@@ -13,7 +13,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// Copies the content of the boot slot into a folder.
+// Copies the content of the boot partition into a folder.
 Result<void> unpack_boot(const std::string& disk, const Layout& layout, const std::string& folder) {
   const std::string at = disk + "@@" + std::to_string(layout.partitions[Layout::boot].offset);
   DUNLIN_TRY(make_folder(folder));

@@ -28,7 +28,7 @@ struct Inspected {
   std::vector<std::string> settings;  // file names in conf.d
 };
 
-// Returns `malformed` when the image is not one of ours. The result never contains secrets.
+// Returns `malformed` when the file is not a Dunlin image. The result never contains secrets.
 Result<Inspected> inspect(const std::string& image);
 
 // Returns the name of the profile for which a disk was made.

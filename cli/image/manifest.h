@@ -8,7 +8,7 @@
 
 namespace dunlin::image {
 
-// Describes an image: manifest.json in the folder of its slot.
+// Metadata of an image, stored as manifest.json beside its kernel on the boot partition.
 struct Manifest {
   static constexpr const char* kFile = "manifest.json";
 

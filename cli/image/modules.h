@@ -13,7 +13,7 @@ namespace dunlin::image {
 // The modules of one kernel, as described by depmod.
 class Modules {
  public:
-  // Takes the texts of modules.dep, modules.softdep and modules.builtin.
+  // Parses the contents of modules.dep, modules.softdep and modules.builtin.
   Modules(std::string_view dependencies, std::string_view soft, std::string_view builtin);
 
   // Returns the files of the named modules and their dependencies, relative to the kernel's folder.

@@ -14,7 +14,7 @@ struct Package {
 };
 
 // Debian packages of one architecture with their dependencies, unpacked into one folder. The folder
-// is kept for the next image. Runs no code of the packages and needs no root.
+// is cached for later builds. Runs no code of the packages and needs no root.
 class Packages {
  public:
   struct Wanted {

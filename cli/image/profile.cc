@@ -15,7 +15,7 @@ using config::Table;
 namespace fs = std::filesystem;
 
 constexpr std::uint64_t kMiB = 1 << 20;
-// Memory for the agent, a Debian kernel and its modules.
+// Minimum RAM for the agent, a Debian kernel and its modules.
 constexpr std::uint64_t kRamMin = 64 * kMiB;
 // Room for partition tables at both ends of the flash.
 constexpr std::uint64_t kTables = 2 * kMiB;

@@ -20,7 +20,7 @@ constexpr std::uintmax_t kFlashSize = 64 << 20;
 // Debian's U-Boot is built with an environment of this size.
 constexpr const char* kEnvironmentSize = "0x40000";
 
-// Writes the machine's second flash, in which U-Boot keeps its variables.
+// Creates the image of the VM's second flash chip, which stores U-Boot's environment.
 Result<void> write_flash(const std::string& file, const std::vector<std::string>& variables) {
   std::string text;
   for (const std::string& each : variables) text += each + "\n";

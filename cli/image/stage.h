@@ -36,7 +36,7 @@ class Stage {
   Result<void> add_applets(const std::vector<std::string>& names);
   // Adds everything below a folder of the host and keeps executable files executable.
   Result<void> add_tree(const std::string& host_folder);
-  // Sets the time of all files.
+  // Sets the modification time of all files.
   Result<void> set_times(std::int64_t time) const;
 
   // Returns the packages from which files were taken, with their versions.

@@ -12,8 +12,8 @@ namespace dunlin::image {
 // Writes an image to a disk.
 class Writing {
  public:
-  // Checks image and device and changes nothing. Errors: `invalid_argument` when the device is no
-  // disk, is read-only or is in use by this machine; `too_large` when the image exceeds it;
+  // Checks image and device and changes nothing. Errors: `invalid_argument` when the device is not
+  // a disk, is read-only or is in use by this machine; `too_large` when the image exceeds it;
   // `malformed` when the file is not one of our images.
   static Result<Writing> prepare(const std::string& image, const std::string& device);
 

@@ -21,8 +21,8 @@ Identity operator_of(const std::string& folder);
 // Sends requests to one server over HTTP or HTTPS.
 class Fetcher {
  public:
-  // get() appends its path to `url`. Without an identity, trusts the system's authorities and shows
-  // no certificate.
+  // get() appends its path to `url`. Without an identity, trusts the system's authorities and
+  // presents no client certificate.
   static Result<Fetcher> make(const std::string& url, const std::optional<Identity>& identity);
   // Returns the body. Returns `io` or `untrusted` unless the status is 200.
   Result<std::string> get(const std::string& path);

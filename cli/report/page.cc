@@ -75,7 +75,7 @@ Result<std::vector<Subject>> subjects_of(const Choice& choice, Source& source) {
   return out;
 }
 
-// Returns the node that is furthest behind; among equals the one that has been silent for longest.
+// Returns the node that is furthest behind. Ties go to the node that has been silent for longest.
 Result<std::string> furthest_behind(Source& source) {
   std::map<std::string, std::pair<double, double>> nodes;
   const Step by_node{Step::Op::max, {"node"}};

@@ -7,11 +7,11 @@
 
 namespace dunlin::cli {
 
-// Computes series from fetched /metrics pages as Prometheus would. Rates use windows of four pages.
-// Adds the labels job and instance and the metric `up`, as Prometheus does.
+// Computes series from fetched /metrics pages as Prometheus would. Rates use windows of four
+// scrapes. Adds the labels job and instance and the metric `up`, as Prometheus does.
 class Scrapes final : public Source {
  public:
-  // Starts a new point in time. Then add one page, or add_down(), for each instance.
+  // Starts a round of scrapes at time `at`. Then call add() or add_down() for each instance.
   void begin(double at);
   void add(const std::string& instance, const std::vector<Sample>& samples);
   void add_down(const std::string& instance);

@@ -9,9 +9,9 @@
 
 namespace dunlin::api {
 
-// Limits how often clients may ask for certificates. Strangers count by address, members by the
-// certificate that they show. Both groups have separate limits, so strangers cannot hold up
-// members. Thread-safe.
+// Rate-limits certificate requests: anonymous clients by IP address, fleet members by client
+// certificate. The two groups have separate limits, so anonymous clients cannot starve members.
+// Thread-safe.
 class EnrolmentLimit {
  public:
   bool take(const http::Request& request, Instant now);  // false: refuse the request for now
@@ -32,10 +32,10 @@ class EnrolmentLimit {
 };
 
 // Lets devices with a token request their first certificate, and members renew theirs. The gateway
-// shows the authority's certificate (GET /v1/authority). It forwards all other requests (POST
+// serves the authority's certificate (GET /v1/authority). It forwards all other requests (POST
 // /v1/enrol) to the program that has the authority's key (`dunlin fleet serve`). Anybody may ask,
-// so the gateway forwards 1 request a second for each address and 4 in all, with bodies of up to 16
-// KiB. Members that show their certificate have a separate budget of the same size.
+// so the gateway forwards 1 request a second for each address and 4 in total, with bodies of up to
+// 16 KiB. Members that present their certificate have a separate budget of the same size.
 void add_enrolment(http::Server& server, const std::string& issuer_url,
                    const std::string& authority_file);
 

@@ -38,7 +38,7 @@ std::optional<http::Response> Guard::wrong_host(const http::Request& request) {
 }
 
 std::optional<http::Response> Guard::write_refusal(const http::Request& request) {
-  // Any web page can make a browser send a write. The Origin header tells which page did.
+  // Prevent cross-site request forgery: the Origin header identifies the page behind a request.
   const std::string page = request.header("origin");
   const std::string host = "://" + request.header("host");
   if (!page.empty() && page != "http" + host && page != "https" + host)

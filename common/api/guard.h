@@ -23,9 +23,9 @@ class Guard {
   Guard(runtime::NodeView& node, std::vector<std::string> cells, std::vector<std::string> hosts)
       : node_(node), cells_(std::move(cells)), hosts_(std::move(hosts)) {}
 
-  // Returns the answer to a refused request, 401 or 403; nothing if the request is allowed.
+  // Returns a 401 or 403 response if the request is refused, or nullopt if it is allowed.
   std::optional<http::Response> refusal(const http::Request& request);
-  // For plain HTTP: returns the answer 421 if the request names another host; else nothing. See
+  // For plain HTTP: returns a 421 response if the Host header is not ours, else nullopt. See
   // http::is_own_host().
   std::optional<http::Response> wrong_host(const http::Request& request);
   // Returns a 403 response if the request may not write: it comes from another site's web page,

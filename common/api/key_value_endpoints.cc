@@ -17,7 +17,8 @@ std::string tag_of(const std::string& value) {
   return '"' + to_hex(ByteView(sha256({bytes, value.size()})).first(16)) + '"';
 }
 
-// Returns whether If-Match or If-None-Match names the present value. `*` names any value.
+// Returns whether an If-Match or If-None-Match header matches the current value's ETag. `*` matches
+// any value.
 bool names(const std::string& header, const std::optional<std::string>& present) {
   return present && (header == "*" || header.find(tag_of(*present)) != std::string::npos);
 }

@@ -89,7 +89,7 @@ Result<std::string> bucket_for(const std::string& points, const query::Reader::S
   return std::to_string((micros + unit - 1) / unit * (unit / 1000)) + "ms";
 }
 
-// Returns the columns of a bucket that a request asks for.
+// Returns the aggregates (count, mean, ...) that the request selects for each time bucket.
 Result<std::string> values_of(const http::Request& request) {
   static const std::set<std::string, std::less<>> kKnown = {"count", "mean",  "min", "max",
                                                             "sum",   "first", "last"};
@@ -103,7 +103,7 @@ Result<std::string> values_of(const http::Request& request) {
   return wanted;
 }
 
-// Answers a statement that writes. `body` may have the keys dry_run and wait_gateways.
+// Executes an SQL write. `body` may have the keys dry_run and wait_gateways.
 http::Response change_tables(SharedTables& tables, const json& body, const std::string& sql,
                              const SqlValues& parameters) {
   const auto dry = body.find("dry_run"), wait = body.find("wait_gateways");

@@ -14,7 +14,7 @@
 namespace dunlin::api {
 
 // Answers queries about readings and tables, one at a time (common/doc/http.md, "SQL" and
-// "Series"), and passes on statements that write. Opens the database at the first query.
+// "Series"), and forwards SQL writes to the shared tables. Opens the database at the first query.
 // Thread-safe.
 class Queries {
  public:
@@ -26,7 +26,7 @@ class Queries {
   // Runs a handler that writes to the tables, or answers `backpressure` if two are running already.
   // Writes can block on a full disk, and without this limit they could occupy all server threads.
   http::Response write(const std::function<http::Response()>& handler);
-  // Returns the error response of a node that keeps no tables.
+  // Returns the error response for a node on which shared tables are disabled.
   static http::Response no_tables();
 
  private:

@@ -86,7 +86,7 @@ Result<void> Readings::ask(const std::string& stream, const std::string& fields,
       arguments);
 }
 
-// Asks for all fields at once. If some are unknown, asks for each field alone.
+// Queries all fields at once. If a field is unknown, retries them one at a time.
 void Readings::add_stream(const std::string& stream, const std::vector<std::string>& fields,
                           Collection& out) {
   std::string all;

@@ -16,7 +16,7 @@ std::string_view name_of(replication::PeerState state);
 // and revoked nodes.
 bool is_awaited(const replication::NodeStatus& node, const runtime::NodeReport& report);
 
-// The entries that are known to exist but are missing here.
+// The log entries that are known to exist but have not reached this node.
 struct Lag {
   std::uint64_t entries = 0;
   Duration age{};  // age of the oldest missing entry; 0 = none

@@ -4,8 +4,7 @@
 
 namespace dunlin {
 
-// Writes a number for hashed and signed texts: 8 bytes, most significant first. `out` needs room
-// for them.
+// Writes a number to `out` as 8 big-endian bytes, the encoding used in hashed and signed data.
 inline void put_be64(std::uint8_t* out, std::uint64_t value) {
   for (int i = 7; i >= 0; --i, value >>= 8) out[i] = static_cast<std::uint8_t>(value);
 }

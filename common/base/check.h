@@ -2,8 +2,8 @@
 
 #include "dunlin/result.h"
 
-// Checks for bugs of our own, also in release builds: aborts with a message, and the service
-// manager restarts the program. Never use it for foreign input, which must return an Error.
+// An assertion that stays enabled in release builds: prints a message and aborts. Never use it to
+// validate external input; return an Error instead.
 #define DUNLIN_CHECK(condition)                                                     \
   do {                                                                              \
     if (!(condition)) ::dunlin::detail::fail_check(__FILE__, __LINE__, #condition); \

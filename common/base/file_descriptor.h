@@ -2,7 +2,7 @@
 
 namespace dunlin {
 
-// Owns a file descriptor; -1 is none.
+// Owns a file descriptor; -1 means no descriptor.
 class FileDescriptor {
  public:
   explicit FileDescriptor(int fd = -1) : fd_(fd) {}

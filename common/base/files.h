@@ -6,10 +6,10 @@
 
 namespace dunlin {
 
-// Reads a small file of /proc or /sys, or a secret; at most 1 MiB. Returns `io` or `not_found`.
+// Reads a file of at most 1 MiB, such as a /proc entry or a password. Errors: `io`, `not_found`.
 Result<std::string> read_small_file(const std::string& path);
 
-// Returns errno as a sentence.
+// Returns the error message for the current errno.
 std::string last_os_error();
 
 }  // namespace dunlin

@@ -28,7 +28,7 @@ std::optional<HostPort> HostPort::parse(std::string_view text) {
 
 bool HostPort::is_loopback() const {
   if (host == "localhost" || host == "::1") return true;
-  // Only an address counts, not a name such as 127.example.org.
+  // Accept only numeric addresses, not host names such as 127.example.org.
   return host.starts_with("127.") && host.find_first_not_of("0123456789.") == std::string::npos;
 }
 

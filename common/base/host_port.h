@@ -16,7 +16,7 @@ struct HostPort {
   // Parses HOST or HOST:PORT. Returns nullopt for any other text.
   static std::optional<HostPort> parse(std::string_view text);
 
-  // Whether `host` names only this machine: localhost, 127.0.0.0/8 or ::1.
+  // Returns whether `host` is a loopback host: localhost, 127.0.0.0/8 or ::1.
   bool is_loopback() const;
   // Returns `host` for use in HOST:PORT: an IPv6 address gets brackets.
   std::string bracketed() const;

@@ -36,8 +36,8 @@ inline constexpr Track kControlTrack{0};
 inline constexpr Track kSamplesTrack{1};
 inline constexpr Track kTablesTrack{2};
 
-// Returns whether a track is exempt from retention and overflow policies. A new node needs all
-// entries of such a track.
+// Returns whether a track (one of a node's parallel logs) is exempt from retention and overflow
+// policies. A node that joins later needs all entries of such a track.
 constexpr bool is_kept_whole(Track track) {
   return track == kControlTrack || track == kTablesTrack;
 }

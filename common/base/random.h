@@ -4,8 +4,8 @@
 
 namespace dunlin {
 
-// SplitMix64 (Steele, Lea, Flood 2014). One seed gives the same numbers on every platform. For
-// decisions and tests only; security/ has random numbers for secrets.
+// The SplitMix64 generator (Steele, Lea, Flood 2014). A seed yields the same sequence on every
+// platform. Not cryptographically secure; use the generator in security/ for secrets.
 class Random {
  public:
   explicit Random(std::uint64_t seed) : state_(seed) {}

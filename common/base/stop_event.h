@@ -7,7 +7,7 @@
 
 namespace dunlin {
 
-// Waits on file descriptors and on a stop request at once.
+// Exposes a std::stop_token as a file descriptor, so that a stop request can interrupt poll(2).
 class StopEvent {
  public:
   explicit StopEvent(const std::stop_token& stop);

@@ -7,8 +7,8 @@ namespace dunlin {
 
 using Duration = std::chrono::microseconds;
 
-// A clock without now(), so that code which reads the time inside the core does not compile. Only
-// the runtime and the simulation make Instants.
+// The clock type of the deterministic replication core. It has no now(), so the core cannot read
+// the time itself. The runtime or the simulator passes the time in.
 struct CoreClock {
   using duration = Duration;
   using rep = duration::rep;
@@ -22,14 +22,15 @@ using Instant = CoreClock::time_point;
 using UtcMicros = std::int64_t;
 inline constexpr UtcMicros kUtcDay = 86'400'000'000;
 
-// The time that a driver passes to the core with every call.
+// The current time, which the runtime or the simulator passes to every call of the replication
+// core.
 struct Moment {
   Instant mono;              // never jumps
   UtcMicros utc = 0;         // may jump
   bool synchronised = true;  // false: do not trust `utc` (no clock battery, no NTP yet)
 };
 
-// The first release of this project. A clock that shows an earlier time was never set.
+// November 2023. A clock that shows an earlier time is assumed to be unset.
 inline constexpr UtcMicros kEarliestPlausibleUtc = 1'700'000'000'000'000;
 // The latest time that fits into a hybrid logical clock: the year 10889.
 inline constexpr UtcMicros kLatestUtc = ((UtcMicros{1} << 48) - 1) * 1000;

@@ -32,7 +32,7 @@ bool is_letter(char c) {
 
 }  // namespace
 
-// Reads "CET-1CEST,M3.5.0,M10.5.0/3", the form of the variable TZ. Its offsets count west of
+// Parses a POSIX TZ string such as "CET-1CEST,M3.5.0,M10.5.0/3". Its offsets are positive west of
 // Greenwich.
 class TimeZone::RuleParser {
  public:
@@ -81,7 +81,7 @@ class TimeZone::RuleParser {
     text_.remove_prefix(digits);
     return digits > 0 && out >= low && out <= high;
   }
-  // Reads [+-]h[:mm[:ss]] and returns seconds.
+  // Parses [+-]h[:mm[:ss]] and returns seconds.
   bool hours(std::int64_t& out) {
     const bool minus = take('-');
     if (!minus) take('+');
@@ -153,7 +153,7 @@ std::int64_t TimeZone::offset_at(std::int64_t utc) const {
 }
 
 std::int64_t TimeZone::to_utc(std::int64_t local, std::optional<std::int64_t> previous) const {
-  // Clocks change by a few hours at most, and not twice within two days.
+  // Assumes that a zone's UTC offset changes at most once in two days, by a few hours at most.
   const std::int64_t before = offset_at(local - kDay), after = offset_at(local + kDay);
   const std::int64_t first = local - before, second = local - after;
   const bool first_fits = offset_at(first) == before, second_fits = offset_at(second) == after;
@@ -228,7 +228,7 @@ Result<TimeZone> TimeZone::from(std::string_view name) {
   if (offset.empty() && !name.empty()) return zone;
   const bool rule = name.find(',') != std::string_view::npos;
   if (rule || offset.starts_with('+') || offset.starts_with('-')) {
-    // POSIX counts offsets west of Greenwich, but people count them east.
+    // Users write offsets as positive east of Greenwich; POSIX uses the opposite sign.
     std::string text = rule ? std::string(name) : "UTC" + std::string(offset);
     if (!rule) text[3] = offset.front() == '+' ? '-' : '+';
     if (!rule && text.size() == 8 && text.find(':') == std::string::npos) text.insert(6, 1, ':');

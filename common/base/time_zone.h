@@ -11,15 +11,15 @@
 
 namespace dunlin {
 
-// The offset of a place's clocks from UTC over time. Immutable and thread-safe.
+// A time zone: maps each point in time to a UTC offset. Immutable and thread-safe.
 class TimeZone {
  public:
   TimeZone() = default;  // UTC
 
   // Accepts a name of the system's tz database ("Europe/Berlin"), "local" for this machine's zone,
   // a fixed offset ("+01:00", "UTC-5", "UTC"; positive is east of Greenwich), or a POSIX rule
-  // ("CET-1CEST,M3.5.0,M10.5.0/3"). Returns `not_found` when the system does not know the name,
-  // else `invalid_argument`.
+  // ("CET-1CEST,M3.5.0,M10.5.0/3"). Returns `not_found` for an unknown zone name and
+  // `invalid_argument` for other bad input.
   static Result<TimeZone> from(std::string_view name);
   // Parses a file of the tz database (RFC 8536, version 2 or later). Returns `malformed` for other
   // data.
@@ -33,7 +33,7 @@ class TimeZone {
   std::int64_t offset_at(std::int64_t utc) const;
 
  private:
-  // The yearly begin or end of daylight saving.
+  // The rule for when daylight saving time starts or ends each year.
   struct Change {
     enum class Kind : std::uint8_t { month_week_day, day_of_year, day_without_leap } kind;
     int month = 0, week = 0, day = 0;

@@ -7,18 +7,18 @@
 
 namespace dunlin {
 
-// A token bucket for rate limits. `per_second` tokens flow in, the bucket holds at most `burst`,
-// and it starts full. Both must be below 2^32.
+// A token bucket for rate limiting. Starts full, holds at most `burst` tokens and refills at the
+// rate `per_second`. Both parameters must be below 2^32.
 class TokenBucket {
  public:
   TokenBucket(std::int64_t per_second, std::int64_t burst)
       : per_second_(per_second), burst_(burst), left_(burst * kScale) {}
 
-  // Takes `cost` tokens; returns false if there are too few. A cost above `burst` needs a full
-  // bucket and leaves a debt.
+  // Consumes `cost` tokens; returns false if there are too few. A cost above `burst` requires a
+  // full bucket and makes the balance negative.
   bool take(Instant now, std::int64_t cost = 1) {
     if (now > last_) {
-      // After an hour every bucket is full.
+      // Cap the elapsed time to avoid overflow. An hour is enough to refill any of our buckets.
       const Duration passed = std::min<Duration>(now - last_, std::chrono::hours(1));
       left_ = std::min(burst_ * kScale, left_ + per_second_ * passed.count());
       last_ = now;
@@ -28,7 +28,7 @@ class TokenBucket {
     return true;
   }
 
-  // Takes tokens even if there are too few. The debt is at most a full bucket.
+  // Consumes tokens even if there are too few. The balance never drops below -burst.
   void charge(std::int64_t cost) { left_ = std::max(left_ - cost * kScale, -burst_ * kScale); }
 
  private:

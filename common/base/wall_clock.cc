@@ -1,5 +1,5 @@
-// On 32-bit processors of Debian 12, std::chrono::system_clock and gmtime end in 2038. This file
-// uses a 64-bit time_t internally. No interface exposes that type, so the ABI stays the same.
+// On 32-bit Debian 12, std::chrono::system_clock and gmtime overflow in 2038. This file uses a
+// 64-bit time_t internally. No interface exposes that type, so the ABI stays the same.
 #define _FILE_OFFSET_BITS 64  // _TIME_BITS requires it
 #define _TIME_BITS 64
 #include "common/base/wall_clock.h"

@@ -6,11 +6,11 @@
 
 namespace dunlin {
 
-// Returns the system's time; works beyond 2038 on every processor. For drivers and command lines
-// only, never for the core.
+// Returns the system time; works beyond 2038 on 32-bit processors, too. The replication core must
+// not call this function, because it has to stay deterministic.
 UtcMicros utc_now();
 
-// Returns the monotonic time, for Moment::mono. The core must not call this function.
+// Returns the monotonic time, for Moment::mono. The replication core must not call this function.
 Instant steady_now();
 
 // Formats a time as "2026-11-22T09:30:00.250Z".

@@ -92,8 +92,8 @@ void see_string(void* context, CborReader::Type type, const std::uint8_t* data, 
   seen.size = size;
 }
 
-// Unset callbacks stay libcbor's empty ones, which makes the reader refuse the item as an unknown
-// type: maps, tags, half and single floats, undefined, and indefinite lengths.
+// Sets callbacks for the supported CBOR types only. The reader therefore rejects maps, tags, half
+// and single floats, undefined, and indefinite lengths.
 cbor_callbacks make_callbacks() {
   using Type = CborReader::Type;
   cbor_callbacks c = cbor_empty_callbacks;
@@ -276,7 +276,7 @@ Result<void> CborReader::null() {
 }
 
 Result<double> CborReader::real() {
-  // libcbor keeps the bits of a double, so other forms of NaN are visible here.
+  // libcbor preserves the bits of a double, so we can detect non-canonical NaNs.
   DUNLIN_ASSIGN(const Item item, next(Type::real, name_of(Type::real)));
   if (is_nan(item.value) && item.value != kCanonicalNan) {
     return error(Errc::malformed, "NaN in another form than 7ff8000000000000");

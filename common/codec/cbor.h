@@ -11,7 +11,7 @@ namespace dunlin {
 
 // The only NaN that our formats write.
 constexpr std::uint64_t kCanonicalNan = 0x7ff8000000000000ULL;
-// Tells whether these are the bits of a NaN.
+// Returns whether an IEEE 754 bit pattern is a NaN.
 constexpr bool is_nan(std::uint64_t bits) {
   return (bits & 0x7fffffffffffffffULL) > 0x7ff0000000000000ULL;
 }
@@ -43,8 +43,8 @@ class CborWriter {
 std::size_t cbor_size(std::int64_t value);
 
 // Strict pull parser. Returns `malformed` for anything that a CborWriter would not write, and
-// `truncated` when the input ends inside an item. Views point into the input. Errors name the
-// offset.
+// `truncated` when the input ends inside an item. Views point into the input. Errors include the
+// byte offset.
 class CborReader {
  public:
   enum class Type { uint, negative, bytes, text, array, boolean, null, real, end };
@@ -67,7 +67,7 @@ class CborReader {
   Result<double> real();
   // Skips one item of any kind and returns its bytes. Allows `depth` levels of nested arrays.
   Result<ByteView> skip(int depth = 8);
-  // Returns `malformed` if input is left.
+  // Returns `malformed` if unread input remains.
   Result<void> finish() const;
 
   Error error(Errc code, std::string_view what) const;

@@ -12,9 +12,9 @@ namespace dunlin {
 
 namespace {
 
-// The fewest bytes that each item takes in canonical CBOR. Constant columns take no payload bytes,
-// so the reader charges every entry, operation, row and cell to a budget before creating it. That
-// bounds its memory.
+// Minimum sizes in canonical CBOR. A tiny payload can expand to a huge number of entries,
+// operations, rows and cells. To bound memory, the reader deducts each item's minimum size from a
+// budget before allocating the item.
 constexpr std::uint64_t kEntryMin = 4;    // [seq, hlc, []]
 constexpr std::uint64_t kSamplesMin = 5;  // [3, stream, base, []]
 constexpr std::uint64_t kRowMin = 2;      // [offset]
@@ -116,7 +116,7 @@ Result<void> ColumnReader::samples(std::size_t shape, SamplesColumns& out, bool 
   return read_ints(in_, out.bases);
 }
 
-// Returns how many cells have a value of each kind.
+// Returns the number of integer, real and text cells.
 Result<ColumnReader::Kinds> ColumnReader::read_tags(std::size_t rows, CellColumn& out) {
   constexpr auto kTags = static_cast<std::uint64_t>(CellTag::text) + 1;
   out.only.reset();

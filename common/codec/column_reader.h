@@ -10,7 +10,7 @@
 
 namespace dunlin {
 
-// The kind of a cell in its column. `no` and `yes` are the two bools, which need no value.
+// The type tag of a cell. Booleans are encoded entirely in the tag, as `no` or `yes`.
 enum class CellTag : std::uint8_t { missing = 0, integer = 1, real = 2, no = 3, yes = 4, text = 5 };
 
 enum class HlcMode : std::uint8_t { absolute = 0, relative = 1 };
@@ -40,14 +40,13 @@ struct CellColumn {
   CellTag tag(std::size_t row) const { return only ? *only : tags[row]; }
 };
 
-// Reads the payload of a segment part by part, in the order in which wire_format.md, "Columns",
-// lists them: operations(), then for each shape samples() and its fields, then clocks(). Strict:
-// returns `malformed` for what a writer never writes, `truncated` for an early end, and `too_large`
-// when the entries exceed kSegmentDecodedBytesMax. No input can make it use more memory than the
-// limits allow.
+// Parses a segment's payload sequentially (wire_format.md, "Columns"). Call operations() first,
+// then samples() and field() for each ColumnShape, and finally clocks(). Memory use is bounded for
+// any input. Errors: `malformed` for an invalid encoding, `truncated` if the input ends early,
+// `too_large` if the entries exceed kSegmentDecodedBytesMax.
 class ColumnReader {
  public:
-  // An operation in the order of the log.
+  // One operation of a log entry. operations() returns them in log order.
   struct Operation {
     std::size_t entry = 0;  // counted from the first entry of the segment
     std::size_t shape = 0;  // index into shapes(); kRaw for other operations than Samples
@@ -72,9 +71,9 @@ class ColumnReader {
 
   // Leaves out.times empty if `with_times` is false.
   Result<void> samples(std::size_t shape, SamplesColumns& out, bool with_times = true);
-  // Reads the next field of a shape with `rows` readings.
+  // Decodes the next field's column, which has `rows` cells.
   Result<void> field(std::size_t rows, CellColumn& out);
-  // Moves past the next field without a check of its values.
+  // Skips the next field's column without validating its values.
   Result<void> skip_field(std::size_t rows);
 
   struct Clocks {

@@ -22,10 +22,10 @@ namespace dunlin {
 namespace {
 
 constexpr std::uint64_t kHlcMillisMax = (1ULL << 48) - 1;
-// Smaller columns share a zstd block, because each block takes some 25 bytes for itself.
+// Columns below this size share a zstd block, because each block has about 25 bytes of overhead.
 constexpr std::size_t kBlockBytesMin = 1024;
 
-// Returns how many bytes Huffman codes need for `bytes`, without the table of codes.
+// Returns the size of `bytes` after Huffman coding, excluding the code table.
 std::size_t huffman_size(ByteView bytes) {
   std::array<std::uint32_t, 256> counts{};
   for (const std::uint8_t byte : bytes) ++counts[byte];
@@ -63,8 +63,8 @@ std::int64_t base_anchor(const Samples& op) {
   return op.rows.empty() ? 0 : op.rows.time(0);
 }
 
-// Distinct values in order of appearance, and for each value its index among them. Leaves
-// `distinct` empty when more than half of the values differ.
+// Dictionary encoding of a column of doubles: the distinct values in order of appearance, and one
+// index per cell. `distinct` stays empty if more than half of the values are distinct.
 struct RealIndex {
   std::vector<std::int64_t> distinct;
   std::vector<std::int64_t> indices;
@@ -138,8 +138,9 @@ class Encoder {
 
   void write_ints(const IntColumn& values) { write_ints(values, plan_ints(values)); }
 
-  // Writes an integer column as planned. A large column uses varints instead of packed bits if
-  // varints are smaller after Huffman coding. Packed bits win when most numbers are equal.
+  // Writes an integer column in the mode that plan_ints() chose. A large column switches from
+  // packed bits to varints if those are smaller after Huffman coding. Packed bits win when most
+  // numbers are equal.
   void write_ints(const IntColumn& values, IntPlan plan) {
     const std::size_t start = out_.size();
     std::size_t begin = append_ints(values, plan, out_);
@@ -329,7 +330,7 @@ class Encoder {
   std::map<ColumnShape, std::size_t> shape_index_;
   std::vector<Group> groups_;
   std::size_t last_group_ = 0;
-  // Buffers for one value column at a time.
+  // Scratch buffers, reused for each column of values.
   IntColumn tags_, integers_, reals_;
   std::vector<std::string_view> texts_;
 };
@@ -440,7 +441,7 @@ class Decoder {
   ColumnReader in_;
   std::vector<Entry> entries_;
   std::vector<std::vector<Samples*>> samples_;  // of each shape
-  // Buffers for one shape, and for one field at a time.
+  // Scratch buffers, reused for each ColumnShape and field.
   ColumnReader::SamplesColumns common_;
   CellColumn cells_;
 };

@@ -24,8 +24,8 @@ struct EncodedColumns {
 EncodedColumns encode_columns(std::span<const Entry> entries);
 
 // Decodes a payload strictly. Errors: `malformed` for trailing bytes, counts beyond the format
-// limits and dangling references; `truncated` for an early end; `too_large` when the entries exceed
-// kSegmentDecodedBytesMax. No input can make it use more memory than the limits allow.
+// limits and dangling references; `truncated` if the input ends early; `too_large` when the entries
+// exceed kSegmentDecodedBytesMax. Memory use is bounded for any input.
 Result<std::vector<Entry>> decode_columns(ByteView payload, Seq first, Seq last);
 
 }  // namespace dunlin

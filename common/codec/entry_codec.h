@@ -9,12 +9,12 @@ namespace dunlin {
 // common/doc/wire_format.md.
 
 void encode_op(CborWriter& writer, const Op& op);
-// Decodes strictly. An unknown code, or a known one with more fields than defined here, becomes an
-// UnknownOp.
+// Decodes an operation strictly. Returns an UnknownOp if the operation code is unknown or the
+// operation has more fields than this version defines.
 Result<Op> decode_op(ByteView cbor);
 
 Bytes encode_entry(const Entry& entry);
-// Returns `too_large` above kEntryBytesMax.
+// Returns `too_large` if the encoded entry exceeds kEntryBytesMax.
 Result<Entry> decode_entry(ByteView cbor);
 
 // Returns SHA-256(canonical(entry)). Leaves the canonical bytes in `scratch`, whose memory is

@@ -18,8 +18,8 @@ using Values = std::span<const std::int64_t>;
 // Packed columns have a bit width for each block of this many values, so that an outlier affects
 // only its block.
 constexpr std::size_t kBlock = 32;
-// Columns with wider values use varints. Up to this width, a value and its bit offset fit into
-// eight bytes.
+// The maximum bits per value in a packed column; wider values use varints. The limit ensures that a
+// value fits into one 8-byte word at any bit offset.
 constexpr unsigned kWidthMax = 56;
 constexpr std::uint64_t kScaleMax = 1ULL << 63;
 
@@ -30,9 +30,9 @@ std::size_t packed_bytes(std::size_t count, unsigned width) {
   return (count * width + 7) / 8;
 }
 
-// Divides many multiples of one divisor quickly (Granlund and Montgomery 1994, section 9). With
-// divisor = odd * 2^shift, a division is a shift and a multiplication by the inverse of `odd`
-// modulo 2^64. For other numbers the quotient is too large, which shows that they are no multiples.
+// Fast exact division by a fixed divisor (Granlund and Montgomery 1994, section 9). With divisor =
+// odd * 2^shift, it shifts and then multiplies by the inverse of `odd` modulo 2^64. A non-multiple
+// yields an impossibly large quotient, which divides() detects.
 class ExactDivisor {
  public:
   explicit ExactDivisor(std::uint64_t divisor)
@@ -42,7 +42,7 @@ class ExactDivisor {
     for (int i = 0; i < 5; ++i) inverse_ *= 2 - odd * inverse_;
   }
   bool divides(std::uint64_t value) const { return std::rotr(value * inverse_, shift_) <= limit_; }
-  // Returns the quotient; exact only for multiples.
+  // Returns the quotient. The argument must be a multiple of the divisor.
   std::int64_t quotient(std::int64_t multiple) const {
     return to_signed(to_unsigned(multiple >> shift_) * inverse_);
   }
@@ -53,7 +53,8 @@ class ExactDivisor {
   std::uint64_t limit_;
 };
 
-// Returns the greatest common divisor of all steps. The values must not all be equal.
+// Returns the greatest common divisor of the deltas between adjacent values. The values must not
+// all be equal.
 std::uint64_t common_scale(Values values) {
   std::uint64_t scale = 0;
   ExactDivisor divisor(1);
@@ -130,7 +131,7 @@ std::uint8_t* put_varints(std::uint8_t* to, const Residual& residual, std::size_
   return to;
 }
 
-// Writes eight bytes at a time, and so up to eight bytes beyond the returned end.
+// Writes whole 8-byte words, so the buffer needs eight spare bytes after the returned pointer.
 template <typename Residual>
 std::uint8_t* put_packed(std::uint8_t* to, const Residual& residual, std::size_t count) {
   std::array<std::uint64_t, kBlock> block;

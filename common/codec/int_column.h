@@ -8,11 +8,10 @@
 
 namespace dunlin {
 
-// Encodes a column of 64-bit integers. The reader must know the number of values. Sensor data
-// mostly has small steps of a coarse unit, so the writer divides the steps by their greatest common
-// divisor and then uses the smallest mode (the lowest among equals). An empty column has no bytes.
-// Differences wrap modulo 2^64, so every input can be encoded. common/doc/wire_format.md, "Integer
-// columns", describes the bytes.
+// The encodings for a column of 64-bit integers (common/doc/wire_format.md, "Integer columns"). A
+// step is the difference between adjacent values, modulo 2^64. The writer divides all steps by
+// their greatest common divisor and picks the mode with the shortest output; ties go to the lowest
+// mode number. The number of values is not stored, and an empty column has no bytes.
 enum class IntMode : std::uint8_t {
   constant = 0,       // one value
   plain = 1,          // varints
@@ -34,18 +33,19 @@ struct IntPlan {
 
 // Finds the smallest encoding and its exact size without writing it. O(values).
 IntPlan plan_ints(std::span<const std::int64_t> values);
-// Appends the encoded column to `out`. Returns the offset of its varints or packed bits, which
-// follow the scale and the first values.
+// Appends the encoded column to `out`. Returns the offset at which the column's header ends and its
+// varints or packed bits begin.
 std::size_t append_ints(std::span<const std::int64_t> values, const IntPlan& plan, Bytes& out);
 inline void append_ints(std::span<const std::int64_t> values, Bytes& out) {
   append_ints(values, plan_ints(values), out);
 }
 
-// Fills `out` from a column. Accepts every mode, even if another one is smaller.
+// Decodes a column into `out`. Does not require that the writer chose the most compact mode.
 Result<void> read_ints(PayloadReader& in, std::span<std::int64_t> out);
-// Reads a column in which all values are equal, and returns the value. Otherwise reads nothing.
+// If the next column has the mode `constant`, consumes it and returns its value. Otherwise consumes
+// no input and returns nullopt.
 Result<std::optional<std::int64_t>> read_constant(PayloadReader& in);
-// Moves past a column of `count` values without a check of them.
+// Skips a column of `count` values without validating them.
 Result<void> skip_ints(PayloadReader& in, std::size_t count);
 
 }  // namespace dunlin

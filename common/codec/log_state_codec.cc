@@ -24,7 +24,7 @@ Result<IntervalSet> decode_intervals(CborReader& reader) {
     DUNLIN_ASSIGN(const std::uint64_t length, reader.uint());
     const Seq first = previous + gap;
     const Seq last = first + length;
-    // Refuse intervals that touch, because a writer always merges them.
+    // Reject adjacent intervals, because the encoder always merges them.
     if (gap < (i == 0 ? 1U : 2U) || gap > kSeqMax || length > kSeqMax || last > kSeqMax) {
       return reader.error(Errc::malformed, "intervals out of order");
     }

@@ -5,8 +5,8 @@
 
 namespace dunlin {
 
-// Encodes a row of the version vector for storage (common/doc/log_format.md). The log id is not
-// included; it has its own columns.
+// Serialises a LogState for storage (common/doc/log_format.md). Omits the log id, which is stored
+// in separate SQL columns.
 Bytes encode_log_state(const LogState& state);
 Result<LogState> decode_log_state(const LogId& log, ByteView bytes);
 

@@ -21,7 +21,7 @@ namespace dunlin {
 namespace {
 
 constexpr std::uint64_t kSegmentItems = 12;
-// zstd cannot compress smaller payloads.
+// Payloads below this size are too small for zstd to shrink.
 constexpr std::size_t kCompressBytesMin = 160;
 constexpr int kCompressLevel = 1;
 // The zstd level for columns of numbers. At this level zstd finds only long repeats. Short repeats

@@ -11,11 +11,11 @@ namespace dunlin {
 //            signature]; see common/doc/wire_format.md, "Segments".
 inline constexpr std::uint64_t kSegmentFormat = 1;
 
-// Canonical bytes that writers put into one segment. Normal sensor data then encodes to some 20 KB.
-// That spreads the cost of the signature and still fits into a device's memory.
+// The target size of a segment's entries, measured in canonical CBOR. Typical sensor data then
+// compresses to about 20 KB: enough to amortise the signature, yet small enough for a device.
 inline constexpr std::size_t kSegmentTargetBytes = 128 * 1024;
 
-// The position of an entry in the hash chain.
+// An entry's chain hash and encoded size.
 struct ChainLink {
   Hash after{};                     // hash(seq)
   std::size_t canonical_bytes = 0;  // size of the entry's canonical encoding
@@ -33,7 +33,8 @@ struct Chain {
   std::vector<Entry> entries;
   std::vector<ChainLink> links;
 
-  // Appends `entry`; `before` is the hash before it. Returns `too_large` above kEntryBytesMax.
+  // Appends `entry`; `before` is the previous entry's chain hash. Returns `too_large` if the entry
+  // exceeds kEntryBytesMax.
   Result<ChainLink> add(Entry entry, const Hash& before);
   bool empty() const { return entries.empty(); }
   void clear() { entries.clear(), links.clear(); }
@@ -50,7 +51,7 @@ Result<std::vector<SegmentRecord>> build_segments(const LogId& log, const Hash& 
 Result<SegmentRecord> build_signed_segment(const LogId& log, const Hash& before, Seq needs,
                                            ChainView chain, const Signature& signature);
 
-// Reads the header and bounds of an encoded segment; `header.payload` points into `bytes`.
+// Parses the header of an encoded segment; `header.payload` points into `bytes`.
 Result<SegmentHeader> parse_segment(ByteView bytes);
 
 // Returns the payload, decompressed if necessary: the columns of the entries.
@@ -60,8 +61,8 @@ Result<Bytes> payload_of(const SegmentHeader& header);
 // verified before they were stored.
 Result<std::vector<Entry>> decode_entries(const SegmentHeader& header);
 
-// A segment with decoded and hashed entries. Not verified: `info.after` follows from the content
-// and the claimed `before`. Only a signature, or a verified successor, proves it.
+// A decoded but unverified segment. Its final hash, `info.after`, is computed from untrusted input.
+// Check that hash against the signature, or against the next segment if that one is verified.
 struct DecodedSegment {
   SegmentInfo info;
   std::vector<Entry> entries;
@@ -70,7 +71,8 @@ struct DecodedSegment {
 };
 Result<DecodedSegment> decode_segment(const SegmentHeader& header);
 
-// The hashes hash(first - 1) ... hash(last) of a segment, to compare branches entry by entry.
+// The chain hashes hash(first - 1) ... hash(last) of a segment. Used to find the entry at which two
+// versions of a log diverge.
 struct EntryHashes {
   Seq before = 0;  // first - 1
   std::vector<Hash> hashes;

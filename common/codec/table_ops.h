@@ -7,15 +7,15 @@
 
 namespace dunlin {
 
-// The operations of the tables track, as far as nodes without tables must understand them
-// (common/doc/tables.md, "The operations"). common/table/change.h decodes the changes themselves.
+// Codes of the log operations for shared tables (common/doc/tables.md, "The operations"). This file
+// parses only their outer structure; common/table/change.h decodes the contents.
 
 inline constexpr std::uint64_t kChangeCode = 4, kRestatedCode = 5, kMovedCode = 6;
 
-// Returns the operation that ends a restatement: a run of entries, starting at `first`, that
-// replaces all earlier entries of the log.
+// Builds the end marker of a restatement: a snapshot of table changes that supersedes all earlier
+// entries of its log. The snapshot starts at entry `first`.
 UnknownOp restated_op(Seq first);
-// Returns the entries of the restatement that this entry ends; nothing for other entries.
+// If `entry` ends a snapshot (see restated_op), returns the snapshot's range of entries.
 std::optional<Interval> restatement_of(const Entry& entry);
 
 // Wraps a table change together with its original epoch `from`. The repair of a diverged log uses
@@ -26,7 +26,7 @@ struct ChangeBytes {
   ByteView cbor;  // points into the operation; empty if a wrapper is malformed
   std::optional<Epoch> moved_from = {};
 };
-// Returns the change in an operation; nothing for operations of other kinds.
+// Extracts the encoded table change from `op`; returns nullopt if `op` is not a table change.
 std::optional<ChangeBytes> change_in(const Op& op);
 
 }  // namespace dunlin

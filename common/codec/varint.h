@@ -24,7 +24,7 @@ constexpr std::size_t varint_size(std::uint64_t value) {
   return (static_cast<std::size_t>(std::bit_width(value | 1)) * 9 + 64) / 64;
 }
 
-// Writes varint_size(value) bytes and returns the end. The buffer must have room.
+// Writes varint_size(value) bytes and returns a pointer past them. The buffer must have room.
 inline std::uint8_t* put_varint(std::uint8_t* to, std::uint64_t value) {
   while (value >= 0x80) {
     *to++ = static_cast<std::uint8_t>(value | 0x80);
@@ -49,8 +49,8 @@ inline void store_le64(std::uint8_t* to, std::uint64_t value) {
   for (unsigned i = 0; i < 8; ++i) to[i] = static_cast<std::uint8_t>(value >> (8 * i));
 }
 
-// Reads a payload from front to back. Returns `truncated` at an early end and `malformed` for bytes
-// that a writer never writes. Errors name the offset.
+// Reads a payload sequentially. Returns `truncated` if the input ends early and `malformed` for an
+// invalid encoding. Errors include the byte offset.
 class PayloadReader {
  public:
   explicit PayloadReader(ByteView input) : input_(input) {}
@@ -84,7 +84,7 @@ class PayloadReader {
     return error(Errc::malformed, "varint beyond 64 bits");
   }
 
-  // Returns the unread bytes, for loops over many values. Call skip() for those that were read.
+  // Returns the unread bytes for bulk decoding. Afterwards, call skip() with the number consumed.
   ByteView rest() const { return input_.subspan(offset_); }
   void skip(std::size_t size) { offset_ += size; }
 

@@ -27,7 +27,7 @@ std::vector<std::string> path_of(std::string_view name) {
   }
 }
 
-// Returns a member, or an element if the tree is an array of tables and `key` a number. Creates
+// Returns the child of `tree` for `key`, which is a numeric index if `tree` is an array. Creates
 // missing tables.
 Tree* step(Tree& tree, const std::string& key, const std::string& variable) {
   if (tree.kind == Tree::Kind::array) {

@@ -26,8 +26,8 @@ using Environment = std::vector<std::pair<std::string, std::string>>;
 // thread at a time.
 class Table {
  public:
-  // These functions return the value, or `fallback` if the key is absent or wrong. They record a
-  // wrong value as a mistake.
+  // These functions return the value, or `fallback` if the key is absent or invalid. They record an
+  // invalid value as a configuration mistake.
   std::string text(std::string_view key, std::string fallback = "");
   std::string required_text(std::string_view key);  // absent or empty is a mistake
   std::int64_t integer(std::string_view key, std::int64_t fallback, std::int64_t min,
@@ -46,8 +46,7 @@ class Table {
 
   Table table(std::string_view key);                // empty when absent
   std::vector<Table> tables(std::string_view key);  // [[key]]
-  // Returns all keys of a free-form table, such as a column mapping, in file order with their
-  // texts.
+  // Returns the key-value pairs of a free-form table, such as a column mapping, in file order.
   std::vector<std::pair<std::string, std::string>> text_pairs();
 
   // Records a mistake about a key of this table; `what` describes it.
@@ -65,7 +64,7 @@ class Table {
   // Returns the member named `key`, or null, and marks the key as known.
   Tree* ask(std::string_view key) const;
   void wrong(std::string_view key, std::string_view wanted, const Tree& found);
-  // Returns a table below this one. `member` is null if it is absent.
+  // Returns a nested table. `member` is null if it is absent.
   Table open(std::string_view key, Tree* member, bool in_array) const;
 
   std::shared_ptr<State> state_;

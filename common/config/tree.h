@@ -47,7 +47,7 @@ struct State {
   std::vector<std::string> mistakes;
 };
 
-// Parses TOML. Messages call the file `name`. Returns `config` for a syntax error:
+// Parses TOML. `name` is the file name for error messages. Returns `config` for a syntax error:
 // "file:line:column: what".
 Result<Tree> parse_toml(std::string_view toml, const std::string& name);
 

@@ -23,11 +23,11 @@ class Connection {
   // (also if not valid yet) for the client's certificate, `malformed` when the client does not
   // speak TLS.
   Result<bool> shake_hands(TlsContext& context);
-  // Returns the client's certificate as DER; empty if it showed none, or without TLS.
+  // Returns the client's certificate as DER; empty if it presented none, or without TLS.
   Bytes client_certificate() const;
 
-  // Appends up to 16 KiB to `to` and returns their number; 0 means no data yet. Returns `closed` at
-  // the end of the input.
+  // Appends up to 16 KiB to `to` and returns the byte count; 0 means no data yet. Returns `closed`
+  // at the end of the input.
   Result<std::size_t> read(std::string& to);
   // Returns the number of bytes written; 0 means try again later. Returns `closed` when the client
   // is gone.

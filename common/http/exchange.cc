@@ -12,7 +12,7 @@ using std::chrono::milliseconds;
 constexpr std::size_t kStrangersBodyBytesMax = 16 << 10;
 constexpr milliseconds kStrangersPatience{2'000};
 // Closing a socket with unread input resets the connection, and the reset may overtake the answer.
-// So we first end our output and read the remaining input.
+// So we first shut down the write side and drain the remaining input.
 constexpr milliseconds kFarewell{500};
 
 std::string format(const Response& response, bool with_body, bool last) {

@@ -41,7 +41,7 @@ class Exchange {
   Clock::time_point deadline() const { return deadline_; }
   Clock::time_point since() const { return since_; }  // start of the current phase
   const std::string& address() const { return address_; }
-  // Returns the bytes of the current request and its answer.
+  // Returns the number of bytes buffered for the current request and response.
   std::size_t held() const;
 
  private:

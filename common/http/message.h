@@ -43,12 +43,12 @@ struct Response {
   std::function<std::optional<std::string>(bool idle)> more{};
 };
 
-// Makes an RFC 9457 problem: {"type":"about:blank","title","status","code","detail"}. `code` is a
-// stable snake_case name for programs; `detail` is for people and may have any bytes.
+// Creates an RFC 9457 error response: {"type":"about:blank","title","status","code","detail"}.
+// `code` is a stable snake_case name for programs; `detail` is for people and may have any bytes.
 Response problem(int status, std::string_view code, std::string_view title,
                  std::string_view detail);
 
-// Converts an Error into a problem: 400 for mistakes of the caller, 404, 409, 413, 503 or 507 where
+// Converts an Error into an HTTP response: 400 for client errors, 404, 409, 413, 503 or 507 where
 // they fit, else 500.
 Response problem(const Error& error);
 

@@ -8,9 +8,9 @@
 
 namespace dunlin::http {
 
-// Reads one HTTP/1.1 request (RFC 9112) from a client's bytes as they arrive. Refuses forms by
-// which one request could hide inside another: two lengths, a length beside chunks, folded lines.
-// For one thread.
+// Reads one HTTP/1.1 request (RFC 9112) from a client's bytes as they arrive. To prevent request
+// smuggling, rejects a repeated Content-Length, Content-Length with chunked encoding, and folded
+// headers. For one thread.
 class RequestReader {
  public:
   static constexpr std::size_t kHeadBytesMax = 16 << 10;
@@ -59,7 +59,7 @@ class RequestReader {
   bool awaits_continue_ = false;
 };
 
-// Makes a problem whose code follows from the status: 404 is `not_found`.
+// Creates an error response whose `code` is derived from the status: 404 gives `not_found`.
 Response plain_problem(int status, std::string_view detail);
 
 }  // namespace dunlin::http

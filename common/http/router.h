@@ -16,8 +16,8 @@ class Router {
   // A path that ends with "/*" stands for all paths below it that have no route of their own.
   void add(const std::string& method, const std::string& path, Handler handler);
 
-  // Runs the handler and returns its response. Returns problems: 404 or 405 (with Allow) if there
-  // is no handler, 500 if the handler throws. Logs the exception and does not send its text.
+  // Runs the handler and returns its response. Responds with 404 or 405 (with Allow) if there is no
+  // handler, 500 if the handler throws. Logs the exception and does not send its text.
   Response dispatch(const Request& request) const;
 
  private:

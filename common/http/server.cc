@@ -35,7 +35,7 @@ constexpr std::size_t kClientsMax = 128;
 constexpr std::size_t kHeldBytesMax = 16 << 20;
 constexpr std::chrono::seconds kPauseOfAccepting{1};  // after accept() fails
 
-// Blocks SIGPIPE. OpenSSL writes to sockets whose client is gone, which would end the process.
+// Blocks SIGPIPE, which would kill the process when OpenSSL writes to a disconnected client.
 void block_sigpipe() {
   sigset_t broken_pipe;
   sigemptyset(&broken_pipe);
@@ -45,7 +45,7 @@ void block_sigpipe() {
 
 }  // namespace
 
-// One thread waits for all clients and moves their bytes; `threads` others run handlers.
+// One thread polls all sockets and does their I/O. A thread pool runs the handlers.
 struct Server::Impl {
   struct Client {
     Client(FileDescriptor fd, std::string address, const ServerOptions& options)

@@ -32,9 +32,9 @@ struct ServerOptions {
   std::function<void(const Error&)> on_no_handshake = {};
 };
 
-// A small HTTP/1.1 server for metrics, status and JSON. One thread moves the bytes of all clients;
-// a request gets a handler thread only when it is complete, so slow clients hold no thread.
-// Addresses take turns. Each phase of a connection has a deadline.
+// A small HTTP/1.1 server for metrics, status and JSON. One thread does all socket I/O; a request
+// gets a handler thread only when it is complete, so slow clients hold no thread. Handler threads
+// are shared fairly among client addresses. Each phase of a connection has a deadline.
 //
 // Accepts 128 connections. Beyond that, the address with the most connections loses its oldest one.
 // Over TLS, a client without a certificate may send 16 KiB and has 2 s each for handshake, head and

@@ -26,16 +26,15 @@ struct TlsFree {
 };
 using TlsSession = std::unique_ptr<SSL, TlsFree>;
 
-// TLS 1.2 or newer with OpenSSL, which Paho links anyway. A client may show a certificate of the
-// authority. A client without one is accepted but anonymous; a client with another one is refused.
-// Thread-safe.
+// TLS 1.2 or newer with OpenSSL, which the MQTT library links anyway. A client may present a
+// certificate issued by the fleet's authority. A client without one is accepted but anonymous; a
+// client with a certificate from another issuer is refused. Thread-safe.
 class TlsContext {
  public:
   // Returns `io` when a file cannot be read, `untrusted` when key and certificate do not match.
   static Result<std::unique_ptr<TlsContext>> load(TlsFiles files);
   // Returns the server side of a connected socket, before the handshake; null if out of memory.
-  // Checks the files at most once a second and loads changed ones. Keeps the old ones as long as
-  // the new files do not match.
+  // Reloads changed PEM files at most once a second, but only if the new key and certificate match.
   TlsSession session(int fd);
 
  private:
@@ -52,7 +51,7 @@ class TlsContext {
   std::chrono::steady_clock::time_point looked_{};
 };
 
-// Returns the client's certificate as DER; empty if it showed none.
+// Returns the client's certificate as DER; empty if it presented none.
 Bytes client_certificate(const SSL& session);
 
 }  // namespace dunlin::http

@@ -11,8 +11,8 @@
 
 namespace dunlin::http {
 
-// Requests that wait for a thread. Fair among addresses: the address served least is next.
-// Thread-safe.
+// A fair queue of requests waiting for a handler thread: the least-served client address goes
+// first. Thread-safe.
 class Waiting {
  public:
   struct Job {

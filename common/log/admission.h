@@ -9,32 +9,31 @@
 
 namespace dunlin {
 
-// The cell in which gateways meet. Agents and readers with a certificate for it may keep or read
-// the logs of all cells.
+// The name of the backbone: the cell (group of nodes) that connects the gateways. A certificate for
+// this cell grants access to the logs of all cells.
 inline constexpr std::string_view kBackboneName = "_core";
 
-// What the fleet's authority says about a node, according to its certificate.
+// A node's identity and permissions, from the certificate that the fleet's authority issued.
 struct Admitted {
   NodeId node;
   bool gateway = false;
   std::string name;
   bool keeper = false;  // an agent that may keep all logs of its cell
   bool fleet = false;   // a keeper that may also keep the logs of all other cells
-  UtcMicros until = 0;  // expiry; of several certificates the one that lasts longest counts
+  UtcMicros until = 0;  // expiry; among several certificates, the latest expiry wins
   bool operator==(const Admitted&) const = default;
 };
 
-// Lets the core evaluate certificates without knowing their format. Call an object from one thread
-// at a time.
+// Validates certificates and hides their format from the replication code. Not thread-safe.
 class Admission {
  public:
   virtual ~Admission() = default;
   virtual const NodeId& authority() const = 0;
-  // Checks a certificate's signature, which is the expensive part. Returns `untrusted` if the
-  // authority did not sign it, `malformed` if it is no certificate. Ignores its validity period: an
-  // expired certificate stops a node from connecting, but the node's entries stay valid.
+  // Verifies a certificate's signature (slow). Returns `untrusted` if the authority did not sign
+  // it, `malformed` if it cannot be parsed. Ignores its validity period: an expired certificate
+  // stops a node from connecting, but the node's entries stay valid.
   virtual Result<Admitted> examine(ByteView certificate) = 0;
-  // Returns whether an examined certificate includes the cell.
+  // Returns whether a certificate grants access to `cell`. Verify it with examine() first.
   virtual bool is_for(ByteView certificate, std::string_view cell) const = 0;
 };
 

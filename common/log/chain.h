@@ -8,7 +8,8 @@ namespace dunlin {
 // The hash chain of a log (protocol, "Entries, hashes, segments"):
 //   hash(0) = SHA-256("dunlin/1 log" || log)      log as log_id_bytes()
 //   hash(n) = SHA-256(hash(n-1) || SHA-256(canonical(entry n)))
-// The two levels let us prove a fork, or erase an entry's body, without the bodies before it.
+// Entries are hashed separately, so the chain can be checked from their digests alone. That allows
+// proving a fork, or erasing an entry's contents, without the contents of earlier entries.
 Hash chain_start(const LogId& log);
 Hash chain_next(const Hash& previous, const Hash& entry_digest);
 

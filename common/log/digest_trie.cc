@@ -24,7 +24,7 @@ Digest16 hash_row(std::string_view label, ByteView row) {
   return start_of<16>(sha256({as_bytes(label), row}));
 }
 
-// Hashes the digests of all parts; `digest_at(part)` returns the digest of one.
+// Combines several digests into one; `digest_at(part)` returns the digest of each part.
 template <typename Parts, typename DigestAt>
 DigestPair hash_parts(std::string_view label, const Parts& parts, DigestAt digest_at) {
   Bytes heads, missing;
@@ -122,7 +122,7 @@ bool DigestTrie::take(Node& node, unsigned depth, const Item& item) {
   return true;
 }
 
-// Gives children to a leaf that has too many logs.
+// Splits an overfull leaf into 16 children.
 void DigestTrie::split(Node& node, unsigned depth) {
   std::vector<Node> children(16);
   for (const Item& item : std::get<Items>(node.below)) {
@@ -214,7 +214,8 @@ std::optional<DigestTrie::ChildHashes> DigestTrie::children(const TriePath& path
   ChildHashes hashes;
   for (unsigned i = 0; i < 16; ++i) {
     const auto* leaf = std::get_if<Items>(&node.below);
-    // A leaf has no children, so hash each child path as a leaf with the logs under that path.
+    // A leaf has no child nodes. Group its logs by child path and hash each group as if it were a
+    // leaf.
     const DigestPair digest = leaf != nullptr ? hash_of(under(*leaf, path.child(i)))
                                               : hash_of(std::get<std::vector<Node>>(node.below)[i]);
     hashes[i] = child_hash(digest);

@@ -28,28 +28,25 @@ struct DigestPair {
 //   head    = SHA-256("dunlin/1 digest head" || log || head || hash(head))
 //   missing = all zero when nothing is missing, or else
 //             SHA-256("dunlin/1 digest missing" || log || intervals || first || last || ...)
-// Both are cut to 16 bytes. `log` is log_id_bytes(); numbers are 8 bytes, big endian; `intervals`
-// is the number of intervals that follow. Entries below a retention floor are not included, because
-// replicas keep different pasts.
+// Both are truncated to 16 bytes. `log` is log_id_bytes(); numbers are 8 bytes, big endian;
+// `intervals` is the number of intervals that follow. Gaps older than the retention limit are
+// excluded, because replicas retain different amounts of history.
 DigestPair log_digest(const LogId& log, Seq head, const Hash& head_hash,
                       const IntervalSet& missing);
 
-// The digest of a set of logs (wire_format.md, "Digest"). Two peers use it to find the logs in
-// which they differ, without listing all of them. It is a 16-ary trie by trie_key(). The hashes
-// depend only on the logs and their digests, not on the order in which they were added:
+// A Merkle trie over a set of logs, keyed by trie_key() (wire_format.md, "Digest"). Two peers
+// compare their tries to find the logs that differ, without listing all logs. The hashes do not
+// depend on insertion order:
 //
-//   a place with at most 16 logs is a leaf, any other has 16 children, down to kDepthMax;
+//   a subtree with at most 16 logs is a leaf; any other has 16 children, down to kDepthMax;
 //   leaf  = SHA-256("dunlin/1 digest leaf"  || its logs' digests by ascending (key, log id))
 //   inner = SHA-256("dunlin/1 digest inner" || its 16 children's hashes in order)
 //
-// Each hash is cut to 16 bytes. One hash covers the `head` halves and one the `missing` halves. A
-// hash over nothing, or over zeros only, is 16 zero bytes. An empty place has such hashes, and so
-// has the missing half of a place that lacks nothing.
+// Each trie node has two such hashes, truncated to 16 bytes: one over the `head` digests and one
+// over the `missing` digests. Empty or all-zero input hashes to 16 zero bytes.
 //
-// Hashes are computed on demand and cached until something below them changes: after k changes,
-// roots() computes k leaves and the nodes above them. Const functions do so, too, so only one
-// thread may use an object, even for reading. At 100,000 logs it takes some 130 bytes for each
-// (performance.md).
+// Hashes are computed lazily and cached, so even const functions are not thread-safe. At 100,000
+// logs, the trie uses about 130 bytes per log (performance.md).
 class DigestTrie {
  public:
   // The short hash of a child: the first 8 bytes of SHA-256("dunlin/1 digest child" || head ||
@@ -57,7 +54,7 @@ class DigestTrie {
   using ChildHash = std::array<std::uint8_t, 8>;
   using ChildHashes = std::array<ChildHash, 16>;
 
-  // Adds a log or replaces its digest. Setting an equal digest costs no hash.
+  // Adds a log or replaces its digest. An unchanged digest leaves the cached hashes valid.
   void set(const LogId& log, const DigestPair& digest);
   // Removes a log; ignores an unknown one.
   void erase(const LogId& log);
@@ -75,8 +72,8 @@ class DigestTrie {
   std::size_t count(const TriePath& path) const;
   // Returns the logs under a path, by ascending (key, log id). O(depth + result).
   std::vector<LogId> logs(const TriePath& path) const;
-  // Returns the hashes of a path's children; nothing at kDepthMax, where it has none. Computes 16
-  // hashes, and up to 32 more if a leaf stands at the path or above it.
+  // Returns the hashes of a path's 16 children, or nullopt at kDepthMax. Computes 16 hashes, and up
+  // to 32 more if the path ends at or below a leaf.
   std::optional<ChildHashes> children(const TriePath& path) const;
   // Returns the children of a path, ascending, whose hashes differ from those of a peer. Includes
   // children for which only one side has logs. Costs as much as children().
@@ -108,7 +105,7 @@ class DigestTrie {
   static const DigestPair& hash_of(const Node& node);
   static DigestPair hash_of(const Items& leaf);
   static ChildHash child_hash(const DigestPair& digest);
-  // Returns the node at a path, or the leaf above it.
+  // Follows `path` from the root and returns the node reached, stopping early at a leaf.
   const Node& nearest(const TriePath& path) const;
   // Returns those logs of `leaf` whose keys begin with `path`.
   static Items under(const Items& leaf, const TriePath& path);

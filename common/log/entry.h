@@ -24,16 +24,16 @@ struct Hlc {
 
 // ---- Operations. Each has a number, its code on the wire, which never changes. ----
 
-// The first entry of track 0. It makes the log self-certifying, because the NodeId is a hash of the
-// key.
+// The first entry of a node's control log (track 0); publishes the node's public key. Anyone can
+// verify the key, because the NodeId is its hash.
 struct Open {
   static constexpr std::uint64_t kCode = 0;
   Bytes public_key;  // SubjectPublicKeyInfo, DER
-  std::string name;  // for people
+  std::string name;  // display name
   bool operator==(const Open&) const = default;
 };
 
-// Ends another log of the same node for good.
+// Permanently closes another log of the same node at entry `last`.
 struct Seal {
   static constexpr std::uint64_t kCode = 1;
   Epoch epoch;
@@ -53,7 +53,8 @@ struct Define {
   bool operator==(const Define&) const = default;
 };
 
-// Readings of one stream. Rows have absolute times here; on the wire they are offsets from `base`.
+// Readings of one stream. In memory, rows have absolute times; on the wire they are offsets from
+// `base`.
 struct Samples {
   static constexpr std::uint64_t kCode = 3;
   std::uint64_t stream = 0;  // Define::id
@@ -64,8 +65,8 @@ struct Samples {
   bool operator==(const Samples&) const = default;
 };
 
-// Entries that an origin dropped before enough gateways had them, in a log of this epoch or a
-// former one. Cumulative: each declaration for a log repeats the earlier ones.
+// A range of entries that their author dropped before enough gateways had stored them. Each Lost
+// operation lists all such ranges of one log, including those reported earlier.
 struct LostRange {
   Seq first = 0;
   Seq last = 0;
@@ -82,7 +83,7 @@ struct Lost {
   bool operator==(const Lost&) const = default;
 };
 
-// Ties a boot's monotonic clock to UTC.
+// Maps the monotonic clock of one boot to UTC, so that times since boot can be converted.
 struct TimeAnchor {
   static constexpr std::uint64_t kCode = 8;
   std::uint64_t boot = 0;         // number of the boot, as counted by this database
@@ -131,7 +132,7 @@ struct Entry {
   bool operator==(const Entry&) const = default;
 };
 
-// Returns the readings in all Samples of the entry.
+// Returns the number of readings in all Samples of the entry.
 std::uint64_t count_readings(const Entry& entry);
 std::uint64_t count_unknown(const Entry& entry);
 

@@ -15,9 +15,9 @@ struct Interval {
   auto operator<=>(const Interval&) const = default;
 };
 
-// A set of sequence numbers as sorted, disjoint, non-adjacent closed intervals. For n intervals, an
-// operation costs O(log n) to find and O(n) to shift; with another set of m intervals it costs O(n
-// + m). A healthy log has one interval.
+// A set of sequence numbers as sorted, disjoint, non-adjacent closed intervals. With n intervals,
+// lookups cost O(log n) and updates O(n). Combining two sets takes linear time. A log without gaps
+// needs one interval.
 class IntervalSet {
  public:
   IntervalSet() = default;
@@ -36,7 +36,7 @@ class IntervalSet {
 
   // Returns the numbers of `within` that are not in this set.
   IntervalSet complement(Interval within) const;
-  // Returns the smallest number from `from` on that is not in the set.
+  // Returns the smallest number >= `from` that is not in the set.
   Seq first_absent(Seq from) const;
   // Returns the largest n such that [1..n] is in the set; 0 if 1 is not in it.
   Seq prefix() const;

@@ -5,7 +5,7 @@
 
 namespace dunlin {
 
-// Limits of the format, the same on every node. Larger foreign input is refused.
+// Limits of the data format, the same on every node. Input that exceeds them is rejected.
 inline constexpr std::size_t kEntryBytesMax = 48 * 1024;  // canonical CBOR of one entry
 inline constexpr std::size_t kEntryOpsBytesMax =
     kEntryBytesMax - 1024;                                  // for an entry's operations
@@ -14,8 +14,8 @@ inline constexpr std::size_t kSegmentDecodedBytesMax =
     1024 * 1024;  // canonical bytes of its entries
 inline constexpr std::size_t kSegmentEntriesMax = 4096;
 inline constexpr std::size_t kMessageBytesMax = 128 * 1024;  // an envelope on the wire
-// The log of a fleet's authority must always fit into one message. The log's limit is lower than
-// the message's, because other nodes may store the same entries in more segments.
+// The log of the fleet's certificate authority must fit into one message. The log's limit leaves
+// headroom, because other nodes may split the same entries into more segments.
 inline constexpr std::size_t kAuthorityMessageBytesMax = 120 * 1024;
 inline constexpr std::size_t kAuthorityLogBytesMax = kAuthorityMessageBytesMax - 8 * 1024;
 // SQL stores sequence numbers as signed integers.

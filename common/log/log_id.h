@@ -8,7 +8,8 @@
 
 namespace dunlin {
 
-// Identifies a log by node, epoch and track. Its sequence numbers start at 1 and are never reused.
+// Identifies a log. The epoch distinguishes successive databases of a node; the track selects one
+// of its parallel logs. Sequence numbers in a log start at 1 and are never reused.
 struct LogId {
   NodeId node;
   Epoch epoch;

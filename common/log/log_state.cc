@@ -7,7 +7,7 @@
 namespace dunlin {
 
 namespace {
-// Returns the first run that ends at `seq` or later.
+// Returns the first range of stored entries that ends at `seq` or later.
 template <typename Runs>
 auto ending_at_or_after(Runs& runs, Seq seq) {
   return std::lower_bound(runs.begin(), runs.end(), seq,

@@ -8,14 +8,14 @@
 
 namespace dunlin {
 
-// What a node holds of one log: a row of its version vector.
+// Tracks which entries of one log this node stores and which it lacks.
 //
-//   runs      held entries, with the chain hashes at both ends of each run
-//   lost      declared lost by the origin (a node may hold a copy all the same)
+//   runs      contiguous ranges of held entries, with the chain hashes at both ends
+//   lost      reported as lost by the log's author (another node may still have a copy)
 //   released  once held, then deleted by retention
-//   acked     for an own log: what gateways hold durably
+//   acked     acknowledged by gateways (only for logs that this node writes)
 //   head      the highest sequence number that a signed segment proves
-//   sealed    where the log's node ended it, by the Seal with the greatest `last`
+//   sealed    the final entry, if the author has closed the log
 //   missing() = [1..head] minus held, lost and released
 //
 // Invariants: runs are sorted, disjoint and not adjacent; head >= every run's last.
@@ -35,12 +35,12 @@ class LogState {
     bool operator==(const Sealed&) const = default;
   };
 
-  // How a segment fits to the entries that are held.
+  // How an incoming segment relates to the stored entries.
   enum class Fit {
-    fresh,     // holds only new entries, and its ends join their neighbours
+    fresh,     // all entries are new, and the hashes match the adjacent stored entries
     covered,   // every entry is held or released already; compare the hashes
     overlaps,  // some entries are held; compare their hashes before storing it
-    fork,      // an end does not join its neighbour: one number has two hashes
+    fork,      // a hash at either end conflicts with the adjacent stored entry
   };
 
   LogState() = default;
@@ -62,8 +62,8 @@ class LogState {
   // Returns the largest n such that none of [1..n] is missing.
   Seq complete() const;
 
-  // Returns the number of separate ranges of stored entries and of entries that retention deleted.
-  // The size of this object, in memory and on disk, grows with that number.
+  // Measures fragmentation: the number of contiguous ranges of stored or deleted entries. The size
+  // of this object, in memory and on disk, grows with that number.
   std::size_t pieces() const;
   // Returns whether `interval` touches one of the ranges that pieces() counts.
   bool joins(Interval interval) const;
@@ -76,9 +76,9 @@ class LogState {
   // else null. The hash is already verified, so a segment that ends with it needs no signature
   // check.
   const Hash* hash_before(Seq first) const;
-  // Returns the newest run that ends before `seq`; null if there is none.
+  // Returns the last range of stored entries that ends before `seq`; null if there is none.
   const Run* last_run_before(Seq seq) const;
-  // Returns hash(last) if a held run ends at `last`; else null.
+  // Returns hash(last) if a range of stored entries ends at `last`; else null.
   const Hash* hash_after(Seq last) const;
 
   // Adds the entries of a segment. fit() must have returned `fresh` or `overlaps`. After
@@ -87,18 +87,18 @@ class LogState {
   // Records that retention deleted the entries of an interval. `before` is hash(first - 1), `after`
   // is hash(last).
   void release(Interval interval, const Hash& before, const Hash& after);
-  // Replaces the set of entries that gateways hold, by their latest reports.
+  // Replaces the set of entries that gateways have acknowledged.
   void acknowledge(IntervalSet durable) { acked_ = std::move(durable); }
-  // Applies the origin's cumulative declarations, in any order and also twice.
+  // Records the ranges that the log's author reported as lost. Idempotent and order-independent.
   void declare_lost(const std::vector<LostRange>& ranges);
   // Forgets all entries after `last`, whose chain hash is `hash`. Does not change sealed().
   // lost_readings() may be too high afterwards, unless no lost entry remains. In a log of table
   // changes, entries that retention deleted count as missing again.
   void roll_back(Seq last, const Hash& hash);
-  // Applies a Seal. Seals may arrive in any order; the one with the greater `last` counts.
+  // Marks the log as closed at entry `last`. If called repeatedly, the greatest `last` wins.
   void seal(Seq last, const Hash& hash);
 
-  // For storage and for tests.
+  // The raw fields of a LogState, for deserialisation and tests.
   struct Parts {
     std::vector<Run> runs;
     IntervalSet lost;

@@ -28,15 +28,16 @@ struct SegmentHeader {
   Signature signature{};           // of head_statement(log, last, hash(last))
 };
 
-// The time span of a boot's readings without UTC, in microseconds since the boot.
+// The time range of readings taken during one boot while UTC was unknown, in microseconds since
+// that boot.
 struct BootSpan {
   std::uint64_t boot = 0;
   std::int64_t low = 0;
   std::int64_t high = 0;
   bool operator==(const BootSpan&) const = default;
 };
-// A segment with readings from more boots than this lists no boots; its time range then covers all
-// times.
+// The maximum number of BootSpans per segment. A segment that would need more records none and gets
+// an unbounded time range instead.
 inline constexpr std::size_t kBootSpansMax = 64;
 
 // Describes a segment that was verified, or written by us, so that storage and replication need not

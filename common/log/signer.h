@@ -7,11 +7,10 @@
 
 namespace dunlin {
 
-// ECDSA P-256 over SHA-256, raw r || s (32 bytes each, big endian), low s.
+// An ECDSA P-256 signature over SHA-256: r || s, 32 big-endian bytes each, in low-s form.
 using Signature = std::array<std::uint8_t, 64>;
 
-// Interfaces for signing and verifying, because the core knows no cryptography library. Call an
-// object from one thread at a time.
+// Signer and Verifier hide the cryptography library from the replication code. Not thread-safe.
 class Signer {
  public:
   virtual ~Signer() = default;
@@ -23,8 +22,7 @@ class Signer {
 class Verifier {
  public:
   virtual ~Verifier() = default;
-  // Returns `bad_signature` if the key did not make the signature, `malformed` if the key is
-  // invalid.
+  // Returns `bad_signature` if verification fails, `malformed` if the key is invalid.
   virtual Result<void> verify(ByteView public_key, ByteView message,
                               const Signature& signature) = 0;
 };

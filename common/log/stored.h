@@ -13,9 +13,9 @@
 
 namespace dunlin {
 
-// Data that the replica and its storage exchange, besides SegmentRecord.
+// Types passed between the replication code and the storage layer.
 
-// What storage keeps about a node besides its logs.
+// Stored metadata about a node.
 struct KnownNode {
   NodeId node;
   Bytes public_key;
@@ -38,21 +38,21 @@ struct Release {
   Hash after{};   // hash(last)
 };
 
-// The entries of an own log that gateways hold.
+// The entries that gateways have acknowledged in one of this node's logs.
 struct Acked {
   LogId log;
   IntervalSet acked;
 };
 
-// Removes the entries of an own log beyond `last`. Needed when their numbers were used twice, or
-// when the entries will be fetched again. No stored segment may span `last`.
+// Truncates one of this node's logs after entry `last`, which must be a segment boundary. Used when
+// sequence numbers were assigned twice, or when the entries will be fetched again.
 struct Rollback {
   LogId log;
   Seq last = 0;
   Hash hash{};  // hash(last); chain_start(log) for 0
 };
 
-// A refused segment, kept for a person to look at.
+// A rejected segment, stored for an operator to inspect.
 struct Quarantined {
   NodeId peer;  // the peer that sent it, or the claimed owner of the log
   Errc reason = Errc::malformed;
@@ -68,8 +68,8 @@ struct ReadSource {
   SourcePosition position;
 };
 
-// All changes of one commit. They apply in this order: the epoch, rollbacks, releases, segments,
-// acks, members, revocations, refused segments, sightings.
+// All changes of one storage transaction. They are applied in this order: `epoch`, `rollbacks`,
+// `releases`, `segments`, `acks`, `members`, `revocations`, `refused`, `sightings`.
 struct Changes {
   std::vector<SegmentRecord> segments = {};
   std::vector<Release> releases = {};
@@ -104,7 +104,8 @@ struct Changes {
 // The result of handing a segment to storage.
 struct WriteOutcome {
   // `won` means that the log had forked and this segment's branch replaced the stored one. The log
-  // now ends with this segment, and the replaced entries from `fork_seq` on are in quarantine.
+  // now ends with this segment, and the replaced entries from `fork_seq` on move to the table
+  // `forks`.
   enum class Kind { stored, duplicate, fork, won } kind = Kind::stored;
   Seq fork_seq = 0;    // the first sequence number with two hashes
   bool known = false;  // this fork is recorded already, or too many of its log are

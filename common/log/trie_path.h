@@ -14,8 +14,8 @@ namespace dunlin {
 using TrieKey = std::uint64_t;
 TrieKey trie_key(const LogId& log);
 
-// A place in the trie: the first nibbles of the keys of all logs under it. The root is the empty
-// path. Every path is valid, whether or not a trie has a node or log there.
+// A position in a DigestTrie, given as a key prefix of 0 to 16 nibbles. The root is the empty path.
+// Every path is valid, whether or not a trie has a node or log there.
 //
 // Paths are ordered depth first: a path, then all paths under it, then its next sibling.
 class TriePath {
@@ -42,9 +42,9 @@ class TriePath {
     DUNLIN_CHECK(depth_ < kDepthMax && nibble < 16);
     return TriePath(depth_ + 1, bits_ | std::uint64_t{nibble} << unused(depth_ + 1));
   }
-  // Returns whether a log with this key stands at or under the path.
+  // Returns whether this path is a prefix of `key`.
   bool holds(TrieKey key) const { return depth_ == 0 || (key ^ bits_) >> unused(depth_) == 0; }
-  // Returns the nibble of a key that follows a path of this depth. Requires depth < kDepthMax.
+  // Returns the nibble of `key` at index `depth`; 0 is the highest. Requires depth < kDepthMax.
   static unsigned step(TrieKey key, unsigned depth) {
     return static_cast<unsigned>(key >> unused(depth + 1)) & 15U;
   }

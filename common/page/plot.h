@@ -24,7 +24,7 @@ struct Frame {
   double width = 560;  // in pixels; texts keep their size if the page shows the plot this wide
 };
 
-// A chart with lines. The page's style has eight colours; further lines use them again.
+// A chart with lines. The page's style has eight colours; they repeat if there are more lines.
 struct Plot {
   struct Line {
     std::string name;
@@ -45,7 +45,7 @@ struct Plot {
 };
 std::string draw(const Plot& plot);
 
-// A chart that shows how often each size occurred. Cells with higher counts are darker.
+// A histogram over time. Cells with higher counts are darker.
 struct HeatMap {
   Frame frame;
   std::vector<double> at = {};

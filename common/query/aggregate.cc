@@ -129,7 +129,7 @@ void Totals::add(const Totals& other) {
 
 namespace {
 
-// A NaN is NULL in SQL.
+// Returns whether a cell is non-NULL in SQL. SQLite treats NaN as NULL.
 bool has_value(const FieldColumn& column, std::size_t row) {
   const CellTag tag = column.tag(row);
   return tag != CellTag::missing && !(tag == CellTag::real && std::isnan(column.real(row)));

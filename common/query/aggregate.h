@@ -8,7 +8,7 @@
 
 namespace dunlin::query {
 
-// Sums numbers. Keeps the sum of integers and decimals exact as long as 64 bits hold it.
+// Accumulates a sum. Integers and fixed-point decimals are summed exactly until 64 bits overflow.
 class Sum {
  public:
   void add(std::int64_t mantissa, std::uint8_t decimals);
@@ -48,13 +48,13 @@ struct Aggregate : Totals {
   UtcMicros first_time = 0, last_time = 0;
   Value first = {}, last = {};
 
-  // Adds the values in [begin, end) of a column. `part` tells their times.
+  // Adds the values in [begin, end) of a column. `part` supplies their timestamps.
   void add(const FieldColumn& column, const Field& declared, const SegmentRows::Part& part,
            std::size_t begin, std::size_t end);
   using Totals::add;
 };
 
-// Returns a cell as SQL shows it.
+// Converts a stored cell to its SQL value.
 Value value_of(const FieldColumn& column, std::size_t row, const Field& declared);
 
 }  // namespace dunlin::query

@@ -22,7 +22,8 @@ std::string folded(std::string_view name) {
   return out;
 }
 
-// Returns `wanted`, or `wanted_2`, `wanted_3`... if SQL would confuse it with a name in `taken`.
+// Returns the first of `wanted`, `wanted_2`, ... that is not in `taken` (ignoring case), and adds
+// it.
 std::string unique_name(std::string wanted, std::set<std::string>& taken) {
   std::replace(wanted.begin(), wanted.end(), '\0', '_');
   if (wanted.empty()) wanted = "_";
@@ -189,7 +190,7 @@ class Catalog::Builder {
         stream.columns.push_back({unique_name(field.name, names.taken), sql_type(field.type)});
       }
       Column& column = stream.columns[found->second];
-      // NUMERIC compares numbers of different types, and texts that look like numbers, as numbers.
+      // If declarations disagree on the type, use NUMERIC affinity so that numbers still compare.
       if (column.type != sql_type(field.type)) column.type = "NUMERIC";
       if (shape.field_of_column.size() <= found->second) {
         shape.field_of_column.resize(found->second + 1, -1);

@@ -13,8 +13,8 @@
 
 namespace dunlin::query {
 
-// The streams and data logs of a database, as SQL shows them. Immutable once loaded. Keep the
-// object alive and in place while any query uses it, because queries point into it.
+// The metadata that queries need: a database's streams, their SQL columns, and the logs that hold
+// readings. Immutable once loaded. Queries hold pointers into it, so it must outlive them.
 class Catalog {
  public:
   struct Column {
@@ -22,7 +22,7 @@ class Catalog {
     std::string type;  // SQL type; NUMERIC when versions or nodes disagree
   };
 
-  // All streams of one name, from all nodes: the table `stream_<name>`.
+  // Describes the table `stream_<name>`, which combines the streams of that name from all nodes.
   struct Stream {
     std::string name;
     std::string table;
@@ -31,12 +31,12 @@ class Catalog {
     std::vector<Column> columns;
   };
 
-  // The fields of one version of a stream. Nodes that declare the same fields share it.
+  // One version of a stream's schema. Nodes that declare identical fields share one Shape.
   struct Shape {
     const Stream* stream = nullptr;
     std::vector<Field> fields;
-    // Field index for each of Stream::columns. The index is -1 or absent if this version lacks the
-    // field.
+    // Maps an index in Stream::columns to an index in `fields`, or to -1 if this version lacks the
+    // field. May be shorter than Stream::columns.
     std::vector<int> field_of_column;
 
     int field_at(std::size_t column) const {
@@ -44,8 +44,8 @@ class Catalog {
     }
   };
   using Definitions = std::map<std::uint64_t, const Shape*>;  // by Define::id
-  // The UTC in microseconds at which a boot began, by boot number. Uses the boot's first
-  // TimeAnchor.
+  // Maps a device's boot number to the UTC time of that boot, in microseconds. Derived from the
+  // first clock reference (TimeAnchor) logged for the boot.
   using Boots = std::map<std::uint64_t, UtcMicros>;
 
   struct Log {
@@ -59,7 +59,8 @@ class Catalog {
     Seq last = kSeqMax;  // later entries do not count, because the node was revoked
   };
 
-  // A stream table has at most this many field columns; `samples` shows further fields.
+  // Maximum field columns in a `stream_<name>` table. Any others appear only in the table
+  // `samples`.
   static constexpr std::size_t kColumnsMax = 1000;
 
   // Builds the catalog from the tables `streams`, `anchors` and `logs` and the view `nodes`.
@@ -68,9 +69,9 @@ class Catalog {
   Catalog(const Catalog&) = delete;
   Catalog& operator=(const Catalog&) = delete;
 
-  // Returns the streams by name, in byte order.
+  // Returns the streams, keyed by name.
   const std::map<std::string, Stream>& streams() const { return streams_; }
-  // Returns the data logs whose epoch defines a stream, by (node, epoch, track).
+  // Returns the data logs for which stream definitions are known, sorted by (node, epoch, track).
   const std::vector<Log>& logs() const { return logs_; }
   // Returns the stream of a table `stream_<name>`; null if there is none.
   const Stream* stream_of_table(std::string_view table) const;

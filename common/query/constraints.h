@@ -8,17 +8,17 @@
 
 namespace dunlin::query {
 
-// How our virtual tables use the conditions of a statement to skip data. SQLite checks every
-// condition again, so a table may ignore any that does not help.
+// Helpers for pushing WHERE constraints down into our virtual tables. SQLite rechecks every
+// constraint, so a table may safely ignore any of them.
 
 // Encodes the comparisons =, >=, <=, > and < as '=', ']', '[', '>' and '<'. Returns 0 for other
 // operators.
 char operator_of(unsigned char op);
 
-// Narrows the range of an integer column by `column op value`. Returns false if nothing can match.
+// Narrows [low, high] by the constraint `column op value`. Returns false if no row can match.
 bool narrow(std::int64_t& low, std::int64_t& high, char op, sqlite3_value* value);
 
-// Notes the text that a column must equal. Returns false if nothing can match.
+// Records the text constraint `column = value` in `wanted`. Returns false if no row can match.
 bool equal_text(std::optional<std::string>& wanted, sqlite3_value* value);
 
 }  // namespace dunlin::query

@@ -12,7 +12,7 @@ namespace dunlin::query {
 
 namespace {
 
-// Returns the shortest digits that read back as the same number and still look like a REAL.
+// Formats a double with the fewest digits that round-trip. Whole numbers get a trailing ".0".
 std::string real_text(double value) {
   char buffer[32];
   const auto end = std::to_chars(buffer, buffer + sizeof buffer, value).ptr;
@@ -33,7 +33,8 @@ bool is_control(unsigned char c) {
   return c < 0x20 || c == 0x7f;
 }
 
-// Counts code points. The result is wrong only for wide and combining characters.
+// Approximates the display width by counting code points. Inexact for wide and combining
+// characters.
 std::size_t width(const std::string& text) {
   return static_cast<std::size_t>(std::count_if(text.begin(), text.end(), [](char c) {
     return (static_cast<unsigned char>(c) & 0xc0) != 0x80;
@@ -80,8 +81,8 @@ std::string dump(const Json& json) {
   return json.dump(-1, ' ', false, Json::error_handler_t::replace);
 }
 
-// A column such as max(time) or uptime may hold any number, so its value must also be a likely
-// time.
+// Guesses whether to display an integer as a timestamp. If the column name merely contains "time",
+// as in max(time) or uptime, the value must fall between the years 2000 and 2100.
 bool is_time(const std::string& column, const Value& value) {
   constexpr std::int64_t kYear2000 = 946'684'800'000'000, kYear2100 = 4'102'444'800'000'000;
   const auto* const number = std::get_if<std::int64_t>(&value);

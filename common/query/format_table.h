@@ -6,12 +6,12 @@
 
 namespace dunlin::query {
 
-// Escapes control characters, so that no stored text can steer a terminal. A newline becomes \n.
+// Escapes control characters to prevent terminal escape injection. A newline becomes \n.
 std::string printable(const std::string& text);
 
-// Formats a result for people: aligned columns with a header, numbers to the right, NULL blank, and
-// microseconds in a column like `time` or `max(time)` as "2026-11-22T09:30:00.250Z". Cells are
-// printable(). A last line reports omitted rows.
+// Formats a result as an aligned text table with a header. Numbers are right-aligned, NULL is
+// blank, and control characters are escaped. Columns such as `time` or `max(time)` appear as
+// "2026-11-22T09:30:00.250Z". A footer indicates if the result was truncated.
 std::string format_text(const Table& table);
 
 // Formats CSV (RFC 4180) with a header line. NULL is an empty field, an empty text is "". Blobs are
@@ -22,8 +22,8 @@ std::string format_csv(const Table& table);
 // null, blobs are hex text, and bytes that are not UTF-8 become U+FFFD.
 std::string format_json(const Table& table);
 
-// Formats a result that arrives in parts. All parts and end() together equal the output of
-// format_csv() or format_json().
+// Formats a result incrementally. Concatenating the output of each part() and of end() gives the
+// same text as format_csv() or format_json().
 class PartFormatter {
  public:
   explicit PartFormatter(bool json) : json_(json) {}

@@ -6,13 +6,12 @@
 
 namespace dunlin::query {
 
-// Returns one row for each log: node, name, epoch, track, first and last entry, missing, lost and
-// acked entries, readings, bytes, and the UTC of the oldest and newest reading (ISO 8601). Opens
-// the file read-only. Errors as for Reader::open; `corrupt` when a version vector cannot be
-// decoded.
+// Opens a database read-only and returns one row of statistics per log: its identity, entry range,
+// missing, lost and acknowledged entries, size and time span. Returns the errors of Reader::open(),
+// or `corrupt` if a log's stored state cannot be decoded.
 Result<Table> inspect(const std::string& path);
 
-// Returns the fields of each stream's latest version on any node: stream, field, type and unit.
+// Lists the fields that nodes currently declare, in the columns stream, field, type and unit.
 // Errors as for inspect().
 Result<Table> inspect_streams(const std::string& path);
 

@@ -37,8 +37,8 @@ struct LatestLine {
   Value value;
 };
 
-// Finds the newest values by walking all readings from the newest on. Leaves out a device as soon
-// as its values are known, so only the newest segments are decoded.
+// Implements latest() by scanning readings from newest to oldest. Drops each device from the scan
+// once all its values are found, so only the newest segments are decoded.
 class Latest {
  public:
   Latest(SamplesContext& context, LatestQuery query)
@@ -77,7 +77,7 @@ class Latest {
     std::vector<Identity> at_time;
   };
 
-  // Lists the logs of each device, and counts the wanted fields that the device declares.
+  // Groups the logs by device, and counts how many of the requested fields each device declares.
   void list_devices() {
     std::map<std::string_view, std::vector<bool>> has;
     for (const Catalog::Log& log : context_.catalog->logs()) {
@@ -102,7 +102,7 @@ class Latest {
     for (const Catalog::Log* log : device.logs) scan_.leave_out(*log);
   }
 
-  // Returns whether an overlapping segment gave the same reading before.
+  // Returns whether this reading was already seen, which can happen when segments overlap.
   static bool is_repeated(Device& device, const ReadingPlace& place, UtcMicros time) {
     if (std::exchange(device.time, time) != time) device.at_time.clear();
     const SegmentRows::Part& part = *place.part;

@@ -10,15 +10,15 @@ namespace dunlin::query {
 //
 //   SELECT name, field, value FROM latest('air', 'temperature, humidity')
 //
-// `fields` names fields, separated by commas; '*' means all, as does a call without it. A line is
-// one field of one device. Lines come by the device's name and id, then in the order of the fields.
+// `fields` is a comma-separated list; the default '*' selects all fields. The result has one row
+// per device and field, sorted by device name, device id and field position.
 //
-// A device may send its fields in separate readings. So the value of a field is the newest one
-// among the device's newest kLatestReadings readings of the stream. A field without a value there
-// has no line. The order is that of the readings' times; readings without a known UTC do not count.
+// A device may report its fields in separate readings, so the function searches each device's
+// kLatestReadings most recent readings of the stream. Fields with no value in those readings are
+// omitted. Readings without a UTC timestamp are ignored.
 inline constexpr std::size_t kLatestReadings = 100;
 
-// Registers `latest`.
+// Registers the SQL function latest().
 Result<void> register_latest(SamplesContext& context);
 
 }  // namespace dunlin::query

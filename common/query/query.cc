@@ -28,8 +28,8 @@ namespace {
 // one row needs.
 constexpr int kValueBytesMax = 256 * 1024;  // any text or blob in a query
 constexpr std::size_t kStatementBytesMax = 16 * 1024;
-// Memory limit for all of SQLite in this process; SQLite has no limit per connection. A store needs
-// a few MiB. Only this limit stops a short WITH statement that expands to terabytes before it runs.
+// Process-wide heap limit for SQLite, which has no per-connection limit. Normal use needs a few
+// MiB, but a short WITH statement can expand to terabytes while it is being compiled.
 constexpr std::int64_t kMemoryMax = 256 * 1024 * 1024;
 constexpr int kWaitShare = 2;          // see QueryLimits::time_max
 constexpr int kOpsBetweenChecks = 50;  // SQLite operations; some microseconds
@@ -48,10 +48,9 @@ bool contains(std::span<const char* const> names, const char* name) {
          });
 }
 
-// SQLite's authorizer callback: lets a user's statement only read. `trusted` points to a bool that
-// turns the checks off for our own statements. Keep it false until the user's statement ends,
-// because a running statement may prepare others. We use a flag because replacing the callback
-// would invalidate our prepared statements.
+// SQLite authorizer that makes user statements read-only. `trusted` points to a bool that disables
+// the checks for internal statements; swapping the authorizer instead would invalidate prepared
+// statements. The bool must stay false while a user statement runs, since it may prepare others.
 int authorize(void* trusted, int action, const char* first, const char* second, const char*,
               const char*) {
   constexpr const char* kDescribing[] = {"table_info", "table_xinfo", "table_list",   "index_list",
@@ -83,7 +82,7 @@ int authorize(void* trusted, int action, const char* first, const char* second, 
   }
 }
 
-// Returns an SQLite error. Blames the statement unless the file or the system failed.
+// Returns the last SQLite error, mapping failures caused by the user's SQL to `invalid_argument`.
 Error statement_error(sqlite3* db) {
   Error error = storage::sqlite_error(db, "SQL");
   const int code = sqlite3_errcode(db);
@@ -217,7 +216,7 @@ struct Reader::Impl {
                       const QueryLimits& limits, const TakeRows& take);
 };
 
-// Checks the elapsed time first, because reading the processor time takes a system call.
+// Returns whether the query has timed out. Tests wall time first, since CPU time needs a syscall.
 bool Reader::Impl::expired() {
   const auto passed = Clock::now() - began;
   timed_out = passed >= time_max &&
@@ -252,7 +251,7 @@ Result<void> Reader::Impl::configure() {
                            " (SELECT count(*) FROM anchors), " +
                            redefined));
   DUNLIN_ASSIGN(select_names, db.prepare("SELECT node || name FROM nodes ORDER BY node"));
-  // Sorts spill to a temporary file beyond this size; SQLite allocates it only for them.
+  // cache_size also sets how much memory a sort may use before it spills to a temporary file.
   return db.execute("PRAGMA cache_size = -8000; PRAGMA query_only = ON");
 }
 
@@ -312,7 +311,7 @@ Result<void> Reader::Impl::reload_catalog() {
     counts = now;
     return {};
   };
-  // Stream tables are in the temp schema, the only one that we write to here.
+  // Lift query_only to recreate the stream tables. This writes only to the temp schema.
   const auto tables_before = tables;
   DUNLIN_TRY(db.execute("PRAGMA query_only = OFF"));
   Result<void> done = reload();
@@ -349,7 +348,7 @@ Result<void> Reader::Impl::update_tables() {
   return {};
 }
 
-// Begins a transaction that sees the database state from which the catalog was loaded.
+// Begins a read transaction, reloading the catalog until it matches the transaction's snapshot.
 Result<void> Reader::Impl::begin_current() {
   constexpr int kAttempts = 8;  // while nodes join, streams may appear faster than we load them
   for (int attempt = 0; attempt < kAttempts; ++attempt) {
@@ -368,7 +367,8 @@ void Reader::Impl::end() {
   if (!sqlite3_get_autocommit(db.raw())) (void)db.execute("ROLLBACK");
 }
 
-// Shows or hides the node's `name` in the tables of readings, starting with the next transaction.
+// Shows or hides the `name` column of `samples` and the stream tables, from the next transaction
+// on.
 Result<void> Reader::Impl::show_names(bool shown) {
   context.names = shown;
   data_versions.clear();
@@ -462,7 +462,7 @@ Result<Table> Reader::Impl::query(const std::string& sql, std::span<const Value>
   Result<Table> table = run(sql, parameters, limits, take);
   trusted = true;
   end();
-  // A join of readings with `nodes` has two equal columns `name`, so hide one.
+  // Joining readings with `nodes` makes `name` ambiguous. Retry with the readings' column hidden.
   const bool twice = !table.ok() && table.error().context == "ambiguous column name: name";
   if (!twice || !context.names) return table;
   DUNLIN_TRY(show_names(false));

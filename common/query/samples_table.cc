@@ -15,7 +15,7 @@ namespace {
 // Column numbers of the table `samples`. A `stream_<name>` table lacks kStream and starts at kNode.
 enum Key : int { kStream, kNode, kName, kEpoch, kSeq, kRow, kTime, kField, kValue };
 
-// Returns the declarations of the columns before the fields of a stream's table.
+// Returns the SQL declarations of the fixed columns that start every stream table.
 std::string common_columns(bool names) {
   return std::string("node TEXT, ") + (names ? "name TEXT, " : "") +
          "epoch TEXT, seq INTEGER, \"row\" INTEGER, time INTEGER";
@@ -102,13 +102,13 @@ int disconnect(sqlite3_vtab* vtab) {
   return SQLITE_OK;
 }
 
-// ---- Planning. The text of a plan is a bit mask of the used columns, then two characters for each
-// constraint: column and operator. The number of a plan is its LineOrder. ----
+// ---- Planning. SQLite's idxStr holds a bit mask of the used columns, then two characters per
+// constraint: column and operator. idxNum holds the LineOrder. ----
 
 enum LineOrder : int { kByLog, kNewestFirst, kOldestFirst };
 
-// Estimates the fraction of readings that pass a constraint. Returns 0 if the constraint skips no
-// data.
+// Estimates the fraction of readings that satisfy a constraint. Returns 0 if the scan cannot use
+// the constraint.
 double share_left(int key, char op) {
   switch (key) {
     case kStream:
@@ -188,7 +188,7 @@ std::vector<bool> columns_of(const ReadingsTable& table, std::uint64_t used) {
   return wanted;
 }
 
-// Returns nothing if no result row can match.
+// Builds a scan filter from the query plan's constraints. Returns nothing if no row can match.
 std::optional<ScanFilter> filter_of(const ReadingsTable& table, const char* plan,
                                     sqlite3_value** values) {
   ScanFilter filter;
@@ -244,7 +244,7 @@ int close_cursor(sqlite3_vtab_cursor* base) {
   return SQLITE_OK;
 }
 
-// Returns whether the time of the reading may match.
+// Returns whether the current reading satisfies the query's time range, if there is one.
 bool in_range(const ReadingsCursor& cursor) {
   if (!cursor.timed) return true;
   const std::optional<UtcMicros> time = cursor.reading.part->time(cursor.reading.at);
@@ -458,7 +458,7 @@ int fail_table(sqlite3_vtab* table, SamplesContext& context, const Error& error)
 }
 
 Result<void> register_samples(SamplesContext& context) {
-  // A module without xCreate is a table with the module's name and cannot create others.
+  // With a null xCreate, SQLite exposes the module itself as a table ("eponymous-only").
   static const sqlite3_module samples = module_of(nullptr, connect_samples);
   static const sqlite3_module streams = module_of(create_stream, connect_stream);
   sqlite3* db = context.db->raw();

@@ -10,21 +10,20 @@ namespace dunlin::query {
 
 // Readings as SQL tables, decoded from stored segments during the query:
 //
-//   samples(stream, node, name, epoch, seq, row, time, field, value)   a line per reading and field
-//   temp."stream_<name>"(node, name, epoch, seq, row, time, <fields>)  a line per reading
+//   samples(stream, node, name, epoch, seq, row, time, field, value)   a row per reading and field
+//   temp."stream_<name>"(node, name, epoch, seq, row, time, <fields>)  a row per reading
 //
-// node is 32 hex digits, name the node's current name, epoch 16 hex digits. row counts the readings
-// of the stream in the entry, from 0. time is UTC in microseconds. Readings with a time since boot
-// get their UTC from the boot's first TimeAnchor; without one time is NULL, and epoch, seq, row
-// give the order. Decimals are REAL, bool is 0 or 1, missing values are NULL.
+// `node` (32 hex digits) and `name` identify the device. `epoch` (16 hex digits) and `seq` locate
+// the log entry, and `row` numbers the stream's readings in it from 0. `time` is UTC microseconds.
+// It is NULL if the device recorded only its uptime and the time of that boot is still unknown.
+// Decimals are REAL, booleans are 0 or 1, and missing values are NULL.
 //
-// Conditions on stream, node, name, epoch, seq and time (equality), and on seq and time (ranges),
-// skip whole segments. Lines come by node, epoch, track, seq, row; use ORDER BY for any other
-// order.
+// The scan skips whole segments using equality constraints on stream, node, name, epoch, seq and
+// time, and range constraints on seq and time. The default order is node, epoch, track, seq, row.
 
 class SummaryReader;
 
-// State that the tables of one connection share with its owner. Must outlive the connection.
+// State shared by a Reader and its virtual tables. Must outlive the SQLite connection.
 struct SamplesContext {
   storage::Connection* db = nullptr;
   const Catalog* catalog = nullptr;       // replaced only between statements
@@ -36,14 +35,14 @@ struct SamplesContext {
   std::function<bool()> expired;  // whether the statement has used up its time
 };
 
-// Notes why a virtual table failed, and returns the code for SQLite.
+// Records a virtual table's error and returns the result code to pass to SQLite.
 int fail_table(sqlite3_vtab* table, SamplesContext& context, const Error& error);
 
-// Registers `samples` and the module of the stream tables.
+// Registers the virtual table modules for `samples` and `stream_<name>`.
 Result<void> register_samples(SamplesContext& context);
 
-// Returns the columns of a stream's table as a CREATE TABLE statement. When it changes, the table
-// must be created again. `names`: see SamplesContext.
+// Returns the CREATE TABLE statement that declares a stream's columns, including `name` if `names`
+// is true. If this text changes, the virtual table must be recreated.
 std::string stream_declaration(const Catalog::Stream& stream, bool names);
 std::string create_stream_table(const Catalog::Stream& stream);
 std::string drop_stream_table(std::string_view table);

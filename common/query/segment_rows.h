@@ -23,8 +23,8 @@ inline constexpr std::array<double, 19> kPowersOfTen = {1e0,  1e1,  1e2,  1e3,  
                                                         1e14, 1e15, 1e16, 1e17, 1e18};
 double long_decimal_value(std::int64_t mantissa, std::uint8_t decimals);
 
-// Returns mantissa / 10^decimals, rounded once. Below 2^53 both numbers are exact doubles; larger
-// mantissas are converted through their digits.
+// Returns mantissa / 10^decimals, correctly rounded. Mantissas of 2^53 or more may not be exact as
+// doubles, so they are converted via a decimal string.
 inline double decimal_value(std::int64_t mantissa, std::uint8_t decimals) {
   constexpr std::int64_t kExact = std::int64_t{1} << 53;
   if (decimals >= kPowersOfTen.size()) return 0;
@@ -57,8 +57,8 @@ class FieldColumn {
   std::vector<std::uint32_t> places_;
 };
 
-// The readings of a stored segment, column by column. Decodes only the fields that a query needs.
-// Not movable after decode(), because its parts refer to its columns.
+// Decodes the readings of a stored segment into columns, skipping fields that the query does not
+// need. Do not move it after decode(), because it holds pointers to its own members.
 class SegmentRows {
  public:
   // The readings of one version of a stream.
@@ -67,7 +67,7 @@ class SegmentRows {
     IntColumn times;  // UTC in microseconds, or since a boot; empty if nobody wants them
     std::vector<FieldColumn> fields;
   };
-  // The readings [begin, end) of `columns` that one Samples operation holds.
+  // A batch of readings appended together (one Samples operation): rows [begin, end) of `columns`.
   struct Part {
     const Columns* columns = nullptr;
     std::size_t begin = 0, end = 0;
@@ -84,8 +84,8 @@ class SegmentRows {
     }
   };
 
-  // Decodes the stored segment [first, last] of `log`, which must outlive this object, as must its
-  // catalog. Returns `corrupt` when the segment cannot be decoded.
+  // Decodes the segment that holds entries [first, last] of `log`, or returns `corrupt`. `log` and
+  // its Catalog must outlive this object.
   Result<void> decode(ByteView body, const Catalog::Log& log, Seq first, Seq last,
                       const WantedFields& wanted);
   const std::vector<Part>& parts() const { return parts_; }  // in the order of the log
@@ -101,7 +101,7 @@ class SegmentRows {
   std::vector<Part> parts_;
 };
 
-// Decodes the segment with this id. `select_body` selects the body of a segment by its id.
+// Loads and decodes segment `id`. `select_body` is a prepared query for a segment's body by id.
 Result<void> read_segment(storage::Statement& select_body, std::int64_t id, const Catalog::Log& log,
                           Seq first, Seq last, const WantedFields& wanted, SegmentRows& out);
 

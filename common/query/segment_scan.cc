@@ -33,7 +33,7 @@ void SegmentScan::start(const Catalog& catalog, ScanFilter filter) {
   if (here_ != nullptr) here_->segments.reset();
   here_ = nullptr;
   catalog_ = &catalog;
-  // Decode again, because other fields are wanted.
+  // Invalidate the cached segment if the new scan needs different fields.
   if (filter.wanted != filter_.wanted) segment_id_ = -1;
   filter_ = std::move(filter);
   next_log_ = 0;
@@ -47,8 +47,8 @@ Result<SegmentScan::Statements*> SegmentScan::statements_of(std::size_t shard) {
   if (!fresh) return &both;
   const std::string schema = storage::schema_of(shard) + ".";
   // Selects a log's segments by sequence number and time. Segments have a maximum length, so the
-  // search can put a lower bound on `first`. Readings taken without a UTC clock match through
-  // `anchored_spans`, which converts their time since boot to UTC.
+  // search can put a lower bound on `first`. For readings stamped only with the device's uptime,
+  // `anchored_spans` supplies the UTC range.
   DUNLIN_ASSIGN(both.segments,
                 db_->prepare("SELECT id, first, last, streams FROM " + schema +
                              "segments s"
@@ -158,7 +158,7 @@ Result<bool> SegmentScan::next_segment() {
   }
 }
 
-// Decodes a segment, unless it is the current one. A join asks for the same segment many times.
+// Decodes a segment unless it is already cached. Joins request the same segment repeatedly.
 Result<void> SegmentScan::load(std::int64_t segment, Seq first, Seq last) {
   if (segment == segment_id_) return {};
   segment_id_ = -1;

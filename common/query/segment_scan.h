@@ -11,8 +11,8 @@
 
 namespace dunlin::query {
 
-// Conditions by which a scan skips data. The scan may still return readings that do not match; the
-// reader checks each one again.
+// Constraints that let a scan skip data. Filtering is approximate, so the caller must recheck each
+// returned reading.
 struct ScanFilter {
   static constexpr std::int64_t kLowest = std::numeric_limits<std::int64_t>::min();
   static constexpr std::int64_t kHighest = std::numeric_limits<std::int64_t>::max();
@@ -30,13 +30,13 @@ struct ScanFilter {
   const std::map<std::int64_t, const IntervalSet*>* taken = nullptr;  // entries to skip, by logs.id
 };
 
-// The ids of a stream's versions in a log, ascending.
+// The ids that a log assigned to the schema versions of one stream, in ascending order.
 using StreamIds = std::vector<std::uint64_t>;
 StreamIds ids_of(const Catalog::Log& log, const std::string& stream);
-// Returns whether the column `streams` of a segment names one of these ids.
+// Returns whether a segment's encoded list of stream ids, `streams`, contains any of `ids`.
 Result<bool> has_stream(ByteView streams, const StreamIds& ids, const LogId& log);
 
-// A reading in a stored segment, as the tables of samples_table.h show it.
+// The location of one reading within a decoded segment.
 struct ReadingPlace {
   const Catalog::Log* log = nullptr;
   std::int64_t segment = -1;  // segments.id
@@ -44,18 +44,17 @@ struct ReadingPlace {
   std::size_t at = 0;  // index into part->columns
 };
 
-// Walks the readings of stored segments, log by log in the order of sequence numbers. Skips
-// segments that cannot match by their index columns, without reading their bodies.
+// Iterates over stored readings, one log at a time, in sequence number order. Uses segment metadata
+// to skip non-matching segments without loading them.
 //
-// Stored segments of a log may overlap. The scan reads them in the order of their first entry and
-// takes each entry from the first segment that has it. A filter does not change that choice,
-// because skipped segments hold no match.
+// Segments of a log may overlap. An entry that occurs in several is returned only once, from the
+// segment that starts earliest, regardless of the filter.
 class SegmentScan {
  public:
   // `decoded` counts decoded segments. Both arguments must outlive the scan.
   SegmentScan(storage::Connection& db, std::uint64_t& decoded) : db_(&db), decoded_(&decoded) {}
 
-  // Starts from the beginning. `catalog` must outlive the walk.
+  // Starts or restarts the scan. `catalog` must outlive it.
   void start(const Catalog& catalog, ScanFilter filter);
   // Moves to the next batch of readings (a SegmentRows::Part) that may match the filter. Returns
   // false at the end. Returns `corrupt`, which ends the scan, when a segment cannot be decoded.
@@ -65,9 +64,8 @@ class SegmentScan {
   const Catalog::Log& log() const { return *log_; }
   const SegmentRows::Part& part() const { return rows_.parts()[next_part_ - 1]; }
   std::int64_t segment_id() const { return segment_id_; }
-  // Consumes the batches of readings that directly follow part() in the same decoded columns, so
-  // that the caller can process them as one range. Returns the end index of that range. The caller
-  // does not learn the sequence numbers of these batches.
+  // Advances past all batches that are contiguous with part() in the decoded columns, and returns
+  // the end index of the combined range. For callers that do not need sequence numbers.
   std::size_t take_adjacent();
 
  private:

@@ -12,7 +12,7 @@ namespace dunlin::query {
 
 namespace {
 
-// Returns a - b, or the nearest number that fits.
+// Returns a - b, clamped to the int64 range.
 std::int64_t saturating_sub(std::int64_t a, std::int64_t b) {
   std::int64_t out = 0;
   if (!__builtin_sub_overflow(a, b, &out)) return out;
@@ -129,7 +129,7 @@ class Series {
     return {};
   }
 
-  // Returns the name by which a log's node declares a column; null if it does not.
+  // Returns the field name that this log declares for an SQL column, or null if it has none.
   const std::string* field_name(const Catalog::Log& log, std::size_t column) const {
     for (const auto& [id, shape] : *log.definitions) {
       const int field = shape->stream == stream_ ? shape->field_at(column) : -1;
@@ -207,7 +207,7 @@ class Series {
     return filled(std::move(out));
   }
 
-  // Adds result rows for the buckets without a value, separately for each node and field.
+  // Fills gaps by adding rows for empty time buckets, separately for each node and field.
   Result<std::vector<SeriesLine>> filled(std::vector<SeriesLine> lines) const {
     std::map<std::pair<std::string_view, std::string_view>, const SeriesLine*> former;
     std::vector<SeriesLine> added;

@@ -10,7 +10,7 @@
 
 namespace dunlin::query {
 
-// A call of the function series(), as series_table.h describes it.
+// The arguments and WHERE constraints of one call of the SQL function series() (series_table.h).
 struct SeriesQuery {
   enum class Fill { none, null, previous };
 
@@ -20,7 +20,7 @@ struct SeriesQuery {
   Fill fill = Fill::none;
   bool ends = true;  // wants the first and the last value of a bucket, which summaries do not have
   std::optional<std::string> node, name;
-  // The range of readings. With a bucket length it consists of whole buckets.
+  // The time range to aggregate. Aligned to bucket boundaries unless `bucket` is 0.
   std::int64_t time_min = ScanFilter::kLowest, time_max = ScanFilter::kHighest;
 
   std::int64_t start_of(UtcMicros time) const;  // returns the start of the time's bucket
@@ -33,9 +33,9 @@ struct SeriesLine {
   Aggregate values;
 };
 
-// Computes the result rows of a call, by time, node and field. Uses the summaries of whole hours,
-// and reads only segments that are not in them yet. Errors: `invalid_argument` for unknown names
-// and too many result rows, `timeout`, `corrupt`.
+// Computes the result of series(), sorted by time, node and field. Uses precomputed hourly
+// summaries where possible, and raw readings otherwise. Errors: `timeout`, `corrupt`, and
+// `invalid_argument` for an unknown stream or field, or too many result rows.
 Result<std::vector<SeriesLine>> series_lines(SamplesContext& context, const SeriesQuery& query);
 
 }  // namespace dunlin::query

@@ -52,7 +52,7 @@ Result<void> read_argument(int column, const std::string& text, SeriesQuery& que
   return {};
 }
 
-// Reads the arguments and conditions. Returns nothing if no result row can match.
+// Parses the arguments and WHERE constraints of series(). Returns nothing if no row can match.
 Result<std::optional<SeriesQuery>> query_of(const char* plan, sqlite3_value** values) {
   SeriesQuery query;
   bool possible = true;
@@ -141,7 +141,7 @@ Result<std::int64_t> bucket_length(std::string_view text) {
   constexpr std::pair<std::string_view, std::int64_t> kUnits[] = {
       {"ms", 1'000},        {"s", 1'000'000},      {"m", 60'000'000},
       {"h", 3'600'000'000}, {"d", 86'400'000'000}, {"w", 604'800'000'000}};
-  // Keeps sums of times from overflowing.
+  // Limit the length, so that adding it to a timestamp does not overflow.
   constexpr std::int64_t kLengthMax = std::int64_t{1} << 61;
   std::int64_t number = 0, length = 0;
   const auto [unit, error] = std::from_chars(text.data(), text.data() + text.size(), number);

@@ -4,30 +4,30 @@
 
 namespace dunlin::query {
 
-// Summaries of a stream by time, as a table-valued function:
+// A table-valued function that aggregates a stream into time buckets:
 //
 //   series(stream, fields, bucket [, fill]) ->
 //       (time, node, name, field, count, mean, min, max, sum, first, last)
 //
 //   SELECT time, name, mean FROM series('air', 'temperature', '1h') WHERE time > now() - days(7)
 //
-// `fields` names fields, separated by commas; '*' means all. A bucket is a length such as '15m',
-// '1h' or '1d' (ms, s, m, h, d, w), counted from 1970 UTC; '' puts all readings into one bucket.
-// `time` is the start of the bucket in UTC microseconds, and conditions on it choose buckets. For
-// one bucket of all readings, `time` is that of the first reading, and conditions choose readings.
+// `fields` is a comma-separated list, or '*' for all. `bucket` is a duration such as '15m' (units:
+// ms, s, m, h, d, w); buckets are aligned to the Unix epoch. `time` is the start of the bucket in
+// UTC microseconds, so constraints on it select whole buckets. If `bucket` is '', there is a single
+// bucket: `time` is that of its first reading, and constraints select individual readings.
 //
-// `count` counts values that are not missing. mean, min, max and sum are about numbers and
-// booleans; decimals are summed exactly. `first` and `last` are values by time, of any type.
-// Readings without a known UTC do not count. `fill` adds a line for each bucket without a value
-// between two with one: 'null' leaves it empty, 'previous' repeats the last value.
+// `count` counts non-NULL values. mean, min, max and sum cover numbers and booleans; decimals are
+// summed exactly. `first` and `last` are the earliest and latest value, of any type. Readings
+// without a UTC timestamp are ignored. `fill` adds rows for gaps between non-empty buckets: 'null'
+// leaves them empty, and 'previous' repeats the last value.
 //
-// Lines come by time, then by node and field. A result has at most kSeriesLinesMax lines.
+// Rows are sorted by time, node and field. A result has at most kSeriesLinesMax rows.
 inline constexpr std::size_t kSeriesLinesMax = 1'000'000;
 
-// Returns the microseconds of a length such as "15m".
+// Parses a duration such as "15m" into microseconds.
 Result<std::int64_t> bucket_length(std::string_view text);
 
-// Registers `series`.
+// Registers the SQL function series().
 Result<void> register_series(SamplesContext& context);
 
 }  // namespace dunlin::query

@@ -19,9 +19,9 @@ struct Statement {
 };
 Statement statement_of(std::string_view sql);
 
-// Rewrites `SELECT min(time), max(time) FROM stream_x WHERE ...` so that it reads only the oldest
-// and the newest reading. SQLite does that only for max(time) alone, because a time may be NULL.
-// Returns nothing for statements of other shapes. `sql` must be a valid statement.
+// Rewrites `SELECT min(time), max(time) FROM stream_x WHERE ...` to read only the oldest and newest
+// reading. SQLite itself optimises only a lone max(time). Returns nothing if `sql`, which must be
+// valid, does not match this pattern.
 std::optional<std::string> from_both_ends(std::string_view sql);
 
 }  // namespace dunlin::query

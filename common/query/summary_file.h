@@ -6,17 +6,17 @@
 
 namespace dunlin::query {
 
-// Summaries of the readings lie in a database of their own, `summaries.db` beside the log: the
-// minimum, maximum, sum and number of values for each log, field and hour. They make queries over
-// long ranges fast, and outlive the readings. common/doc/log_format.md, "Summaries", describes the
-// tables. A part of the readings may not be in them yet; the table `logs` says which entries are.
+// The file summaries.db, next to log.db, stores the minimum, maximum, sum and count for each log,
+// field and hour. These summaries speed up long-range queries and remain after the readings are
+// deleted. They may lag behind the logs; the table `logs` records which entries they cover. See
+// common/doc/log_format.md, "Summaries".
 inline constexpr int kSummaryVersion = 1;
 
-// Returns the path of the summaries of a log database.
+// Returns the path of the summaries.db that belongs to a log database.
 std::string summary_file(const std::string& database);
 
-// Creates the tables in a new file. Errors: `unsupported` for a file of another version, `corrupt`
-// for a damaged one or another program's.
+// Creates the tables if the file is new. Returns `unsupported` for another format version, or
+// `corrupt` if the file is damaged or is not a summary database.
 Result<void> prepare_summaries(storage::Connection& db);
 
 }  // namespace dunlin::query

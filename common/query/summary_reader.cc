@@ -65,7 +65,7 @@ Result<const SummaryReader::Log*> SummaryReader::find(
 }
 
 Result<std::optional<SummaryReader::Days>> SummaryReader::days_of(const std::string& stream) {
-  // The primary key answers each minimum and maximum at once.
+  // The subqueries let SQLite find each min() and max() with one primary key lookup.
   DUNLIN_ASSIGN(
       storage::Statement select,
       db_.prepare("SELECT min((SELECT min(day) FROM days WHERE log = l.id AND field = f.id)),"

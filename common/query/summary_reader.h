@@ -15,12 +15,11 @@ namespace dunlin::query {
 // Reads the summaries of a log database (summary_file.h). Not thread-safe.
 class SummaryReader {
  public:
-  // Returns nothing if there are no summaries that this program can read. Queries then take all
-  // readings.
+  // Opens summaries.db. Returns nothing if it is missing or unreadable; queries then fall back to
+  // the raw readings.
   static std::optional<SummaryReader> open(const std::string& database);
 
-  // Begins to read the latest state of the summaries. The other functions see this state until
-  // end().
+  // Begins a read transaction. The other functions see a consistent snapshot until end().
   Result<void> start();
   void end();
   // Returns the UTC, in microseconds, at which the summaries begin. Older readings are not
@@ -50,8 +49,8 @@ class SummaryReader {
     UtcMicros first = 0, last = 0;  // whole hours
   };
   using TakeHour = std::function<Result<void>(UtcMicros hour, const Totals& totals)>;
-  // Passes the hours of a field that have values, in the order of time. Returns `corrupt` when a
-  // summary cannot be decoded.
+  // Calls `take` with a field's totals for each non-empty hour in `range`, oldest first. Returns
+  // `corrupt` if a summary cannot be decoded.
   Result<void> read(const Log& log, const SummaryField& field, Range range, const TakeHour& take);
 
  private:

@@ -19,8 +19,8 @@ constexpr std::int64_t kNoDay = std::numeric_limits<std::int64_t>::min();
 Result<storage::Connection> open_summaries(const std::string& path) {
   DUNLIN_ASSIGN(storage::Connection db,
                 storage::Connection::open(path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE));
-  // A crash may undo the last transactions. It also undoes their cursor updates, so the writer
-  // summarises those entries again.
+  // Commits need not be durable. If a crash loses a transaction, it also loses the record that its
+  // log entries were summarised, so they are summarised again.
   DUNLIN_TRY(db.query_text("PRAGMA journal_mode = WAL"));
   DUNLIN_TRY(
       db.execute("PRAGMA synchronous = NORMAL; PRAGMA cache_size = -1000;"
@@ -81,8 +81,8 @@ Result<void> SummaryWriter::update(const std::stop_token& stop) {
   return updated;
 }
 
-// Opens the log database if necessary. The Feed reports only new segments, so restart it when
-// streams, time anchors, revocations or rollbacks have changed.
+// Opens the log database if necessary. Feed reports only new segments, so it is restarted after
+// metadata changes that may affect older ones (see definitions()).
 Result<void> SummaryWriter::open_log() {
   if (!files_) {
     DUNLIN_ASSIGN(storage::LogFiles files, storage::open_log_files(database_));
@@ -94,7 +94,8 @@ Result<void> SummaryWriter::open_log() {
   return {};
 }
 
-// Returns a text that changes with streams, anchors, revocations and rollbacks.
+// Returns a fingerprint of the metadata that summaries depend on: stream definitions, boot times
+// (anchors), certificate revocations and log rollbacks.
 Result<std::string> SummaryWriter::definitions() {
   DUNLIN_ASSIGN(
       const std::string counts,
@@ -186,8 +187,8 @@ Result<void> SummaryWriter::write_cursor(const LogId& log, const Cursor& cursor)
   return upsert_log_.bind(5, storage::stored(cursor.feed.rollbacks)).run();
 }
 
-// Forgets the entries beyond `last`. Clears every day with a reading from those entries; the writer
-// then rebuilds these days from the stored readings.
+// Removes the log entries after `last` from the summaries by deleting every day that they
+// contributed to. The writer then rebuilds those days from the remaining readings.
 Result<void> SummaryWriter::roll_back(Cursor& cursor, Seq last) {
   cursor.feed.taken.erase({last + 1, kSeqMax});
   cursor.before = cursor.feed.taken;
@@ -201,8 +202,8 @@ Result<void> SummaryWriter::roll_back(Cursor& cursor, Seq last) {
   }
 }
 
-// Adds the fresh entries of a segment, and returns those that it added. Leaves out entries whose
-// readings have no UTC yet, and segments whose streams are not all known yet or that are damaged.
+// Summarises a segment's new entries and returns their sequence numbers. Skips entries without a
+// UTC time. Skips the whole segment if it is corrupt or a stream definition is missing.
 Result<IntervalSet> SummaryWriter::add_segment(const storage::FeedSegment& segment,
                                                const Catalog::Log& log, const Cursor& cursor) {
   const Result<void> decoded =
@@ -221,7 +222,7 @@ Result<IntervalSet> SummaryWriter::add_segment(const storage::FeedSegment& segme
   return added;
 }
 
-// Adds the readings of a part, hour by hour.
+// Adds a batch of readings to the hourly totals.
 Result<void> SummaryWriter::add_part(const SegmentRows::Part& part, const Cursor& cursor) {
   const SegmentRows::Columns& columns = *part.columns;
   const Catalog::Shape& shape = *columns.shape;
@@ -249,7 +250,7 @@ Result<void> SummaryWriter::add_part(const SegmentRows::Part& part, const Cursor
       addition.hours[hour].add(totals);
       addition.last = std::max(addition.last, part.seq);
     }
-    // Limit the memory, because each imported reading may fall on a different day.
+    // Flush to bound memory use: in imported data, every reading may fall on a different day.
     if (days_.size() >= kDaysInMemoryMax) DUNLIN_TRY(write_days(cursor));
   }
   return {};

@@ -17,21 +17,20 @@ namespace dunlin::query {
 // thread-safe; one writer for each database.
 class SummaryWriter {
  public:
-  // Creates the file when it is absent. Renames a damaged file and begins anew: the summaries of
-  // readings that still exist come back.
+  // Opens or creates summaries.db. A corrupt file is renamed and replaced with an empty one, which
+  // update() refills from the readings that are still stored.
   static Result<SummaryWriter> open(const std::string& database);
-  // Returns the new path of the damaged file that open() renamed; "" if it was sound.
+  // Returns the path to which open() moved a corrupt file, or "" if there was none.
   const std::string& damaged_file() const { return damaged_file_; }
 
   // Adds all readings that were stored since the last call. Ends early after a stop request.
   // After an error, open the summaries again.
   Result<void> update(const std::stop_token& stop);
-  // Deletes the oldest days while the summaries take more than 5 % of the log's bytes, and more
-  // than `bytes_min`.
+  // Deletes the oldest days if the summaries exceed both `bytes_min` and 5 % of the log database.
   Result<void> trim(std::int64_t bytes_min = 16 * 1024 * 1024);
 
  private:
-  // One day of a field.
+  // Identifies the summary of one field for one day.
   struct Day {
     std::int64_t field = 0, day = 0;
     auto operator<=>(const Day&) const = default;
@@ -43,12 +42,13 @@ class SummaryWriter {
   struct Cursor {
     std::int64_t id = 0;
     storage::FeedCursor feed;
-    // Used after a log was rolled back. `before` holds the surviving entries that were summarised
-    // already. The writer adds them again only to the days in `redone`, which it had to clear.
+    // State for rebuilding after a log rollback. `redone` lists the days that were cleared.
+    // `before` lists the valid entries that were already summarised; they are re-added only to
+    // those days.
     IntervalSet before = {};
     std::set<Day> redone = {};
   };
-  // Entries of a log that cannot be summarised until another stream or the time of a boot is known.
+  // Log entries that cannot be summarised until their stream definition or boot time arrives.
   struct Waiting {
     std::size_t known = 0;  // number of streams and boots that were known at the last attempt
     IntervalSet entries = {};
@@ -78,7 +78,7 @@ class SummaryWriter {
   std::string database_;
   std::string damaged_file_;
   bool damaged_ = false;  // the summaries do not read back
-  // On the heap, because the feed keeps a reference to the files when the writer moves.
+  // Heap-allocated so that the reference in `feed_` survives a move of this object.
   std::unique_ptr<storage::LogFiles> files_;
   std::optional<storage::Feed> feed_;
   std::string definitions_;  // result of definitions() at the last pass

@@ -9,9 +9,10 @@
 
 namespace dunlin::query {
 
-// Table-valued functions that compute all their lines at the call. `Function` provides:
+// FunctionTable<Function> implements an SQLite table-valued function that computes its whole result
+// up front. `Function` must provide:
 //
-//   using Line = ...;                     one line of the result
+//   using Line = ...;                     one row of the result
 //   static constexpr const char* kName;   in SQL
 //   static constexpr const char* kDeclaration;  CREATE TABLE; the arguments are hidden columns
 //   static constexpr CallShape kShape;
@@ -19,10 +20,10 @@ namespace dunlin::query {
 //                                          sqlite3_value**);
 //   static void show(const Line&, int column, const ShowValue& out);
 //
-// `used` has a bit for each column that the statement reads. A plan has two characters for each
-// value: 'A' + column, and an operator of constraints.h.
+// `used` is a bit mask of the columns that the statement reads. `plan` describes each sqlite3_value
+// with two characters: 'A' + its column index, and its operator code (constraints.h).
 
-// Which columns of a function are arguments, and which conditions it uses.
+// Describes a table-valued function's argument columns and the columns that it can filter on.
 struct CallShape {
   const char* usage;  // shown when an argument is missing
   int first_argument;
@@ -44,7 +45,7 @@ struct ShowValue {
 
 std::string text_of(sqlite3_value* value);
 
-// Splits field names at commas. Returns nothing for '*', which means all fields.
+// Splits a comma-separated field list. Returns an empty vector for '*', which means all fields.
 std::vector<std::string> field_names(const std::string& text);
 
 // Fields of a stream, by their index in Catalog::Stream::columns.

@@ -22,7 +22,7 @@ void refuse(sqlite3_context* out, const std::string& why) {
   sqlite3_result_error(out, why.c_str(), static_cast<int>(why.size()));
 }
 
-// Returns the time zone of a call. The zone is the last argument if the call has `count` arguments.
+// Parses an SQL function's optional last argument, a time zone. Returns UTC if `given` < `count`.
 Result<TimeZone> zone_of(int count, int given, sqlite3_value** values) {
   return given == count ? TimeZone::from(argument(values[count - 1])) : TimeZone();
 }
@@ -59,7 +59,7 @@ void time_text_function(sqlite3_context* out, int given, sqlite3_value** values)
   sqlite3_result_text(out, text.data(), static_cast<int>(text.size()), SQLITE_TRANSIENT);
 }
 
-// Reads "2026-11-22[(T| )10:30[:00[.250]]][Z|+01:00]".
+// Parses a timestamp of the form "2026-11-22[(T| )10:30[:00[.250]]][Z|+01:00]".
 std::optional<UtcMicros> time_in(const std::string& text, const TimeZone& zone) {
   int year = 0, month = 0, day = 0, hour = 0, minute = 0, used = 0;
   double second = 0;

@@ -4,16 +4,15 @@
 
 namespace dunlin::query {
 
-// Registers SQL functions for times, which are UTC in microseconds everywhere:
+// Registers SQL time functions. Timestamps (UTC) and durations are in microseconds:
 //
-//   now()                         the present time
-//   minutes(n) hours(n) days(n)   a length
+//   now()                         the current time
+//   minutes(n) hours(n) days(n)   a duration
 //   time_text(time [, zone])      "2026-11-22T10:30:00.250+01:00"
-//   time_of(text [, zone])        the time that such a text names; parts after the day may be left
-//   out
+//   time_of(text [, zone])        parses that format; only the date is required
 //
-// `zone` is UTC by default, or as TimeZone::from() takes it, such as 'Europe/Berlin'. A text with
-// an offset needs no zone. NULL gives NULL, and a text that is no time an error.
+// `zone` is a name such as 'Europe/Berlin' (see TimeZone::from()) and defaults to UTC. It is not
+// needed if the text has a UTC offset. NULL input yields NULL; unparsable text is an error.
 Result<void> register_time_functions(storage::Connection& db);
 
 }  // namespace dunlin::query

@@ -65,8 +65,8 @@ Result<void> TimeScan::add_sources(std::size_t shard, bool anchored) {
     DUNLIN_ASSIGN(source.segments, db_->prepare(sql));
     source.segments.bind(1, filter_.time_min).bind(2, filter_.time_max);
   }
-  // Never narrow the second query with list_logs(). SQLite sorts that query's whole result before
-  // the first row, so the work is already done by then.
+  // Disable the list_logs() optimisation for the time-since-boot query. SQLite computes and sorts
+  // its whole result up front, so replacing the query midway would save nothing.
   sources_.back().patience = ScanFilter::kHighest;
   if (!anchored) sources_.pop_back();  // without anchors, reading boot_spans is useless
   Shard& both = shards_[shard];
@@ -79,9 +79,9 @@ Result<void> TimeScan::add_sources(std::size_t shard, bool anchored) {
   return {};
 }
 
-// Replaces the source's query over all segments by a query over the wanted logs only. Does so only
-// if these logs have no more segments than the old query has already skipped. The new query may
-// repeat segments; seen_ filters those out.
+// Optimises a scan that keeps skipping segments of irrelevant logs, by switching to a query on the
+// requested logs only. Switches only if those logs have no more segments than were skipped so far.
+// The new query may repeat segments; seen_ filters those out.
 Result<void> TimeScan::list_logs(Source& source) {
   constexpr std::size_t kLogsMax = 10'000;  // bounds the statement
   const std::string schema = storage::schema_of(source.shard) + ".";
@@ -110,7 +110,7 @@ Result<void> TimeScan::list_logs(Source& source) {
   return {};
 }
 
-// Moves to the next segment of a wanted log and stream.
+// Advances `source` to the next segment whose log and stream match the filter.
 Result<void> TimeScan::step(Source& source) {
   while (true) {
     DUNLIN_ASSIGN(source.more, source.segments.step());
@@ -190,9 +190,9 @@ void TimeScan::list_readings(Opened& opened, Seq take_from) const {
       out.push_back({key_of(*time), static_cast<std::uint32_t>(i), static_cast<std::uint32_t>(at)});
     }
   }
-  // Of two readings with the same time, the later one in the log is the newer.
+  // Break timestamp ties by log order: the reading appended later is treated as newer.
   if (order_ == Order::oldest_first) std::ranges::reverse(out);
-  // Devices write in the order of time, so the readings mostly are sorted.
+  // Devices usually append in time order, so the sort can often be skipped.
   if (!std::ranges::is_sorted(out, {}, &Reading::key))
     std::ranges::stable_sort(out, {}, &Reading::key);
 }

@@ -10,11 +10,11 @@
 
 namespace dunlin::query {
 
-// Walks readings by time, starting with the newest or the oldest. Decodes a segment only when it
-// may have the next reading. Readings without a known UTC sort as the oldest, like NULL in SQL.
+// Iterates over readings in ascending or descending time order, decoding segments lazily. Readings
+// without a UTC timestamp sort as the oldest, like NULL in SQL.
 //
-// Segments that overlap in time are in memory together, typically one for each log. A caller that
-// takes only n readings causes at most n segments to be held.
+// Segments that overlap in time are held in memory together, typically one per log. Fetching n
+// readings holds at most n segments.
 class TimeScan {
  public:
   enum class Order { newest_first, oldest_first };
@@ -23,19 +23,19 @@ class TimeScan {
   TimeScan(storage::Connection& db, std::uint64_t& decoded)
       : db_(&db), decoded_(&decoded), untimed_(db, decoded) {}
 
-  // Starts from the beginning. `catalog` must outlive the walk. With `repeats`, readings in two
-  // overlapping segments come twice. That saves an index search for each decoded segment.
+  // Starts or restarts the scan. `catalog` must outlive it. If `repeats` is true, readings in
+  // overlapping segments are not deduplicated, which saves one index lookup per segment.
   Result<void> start(const Catalog& catalog, ScanFilter filter, Order order, bool repeats = false);
   // Moves to the next reading; returns false at the end. Returns `corrupt`, which ends the scan,
   // when a segment cannot be decoded.
   Result<bool> next();
-  // Skips all further readings of a log that have a known UTC. Invalidates place().
+  // Skips the log's remaining readings, except those without a UTC timestamp. Invalidates place().
   void leave_out(const Catalog::Log& log) { logs_.erase(log.id); }
   // Call this only after next() returned true. Valid until the next call of next().
   const ReadingPlace& place() const { return place_; }
 
  private:
-  // A log that may hold readings which match, with the ids of the wanted stream.
+  // A log that passes the filter, and the ids that it uses for the requested stream.
   struct WantedLog {
     const Catalog::Log* log;
     StreamIds ids;
@@ -54,8 +54,8 @@ class TimeScan {
   struct Shard {
     storage::Statement body, earlier;
   };
-  // The reading with the greatest key comes next. The key is the time, negated if the oldest come
-  // first.
+  // A reading's position in its segment and its sort key. The greatest key is returned first, so
+  // the key is the timestamp, negated for Order::oldest_first.
   struct Reading {
     std::int64_t key;
     std::uint32_t part;

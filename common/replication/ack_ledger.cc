@@ -21,8 +21,8 @@ IntervalSet AckLedger::heard(const LogId& log, const NodeId& gateway, IntervalSe
   return acked(reports);
 }
 
-// Forgets a gateway to bound the ledger's memory. Entries that counted as acked stay acked, until a
-// later Ack of any gateway lacks them.
+// Evicts a gateway to bound the ledger's memory. Entries that were acked only thanks to this
+// gateway stay acked until another Ack for their log omits them.
 void AckLedger::retire(NodeId gateway) {
   std::erase(known_, gateway);
   for (auto& [log, reports] : reports_) {

@@ -16,34 +16,36 @@ struct ArchivePolicy {
   std::size_t acks = 1;          // from different gateways
 };
 
-// Tracks which entries of this node's own logs the gateways have acknowledged. Each Ack replaces
-// the same gateway's previous Ack, because the gateway may have lost its database in between. An
-// entry is acked once enough gateways report it; the ledger does not wait for the others.
+// Tracks which entries of this node's logs the gateways have acknowledged. An entry is "acked" once
+// a quorum of gateways (ArchivePolicy) has done so.
+//
+// For each log that it lists, an Ack replaces the same gateway's previous Ack, because the gateway
+// may have lost entries in between. Logs that it omits are unaffected.
 class AckLedger {
  public:
   explicit AckLedger(ArchivePolicy policy) : policy_(std::move(policy)) {}
 
-  // Returns whether Acks of this gateway count.
+  // Returns whether the ArchivePolicy accepts Acks from this gateway.
   bool counts(const NodeId& gateway) const;
-  // Sets the entries that were acked before this start. They stay acked until a gateway reports
-  // something else.
+  // Restores the entries that were acked before this node restarted. Each stays acked until an Ack
+  // for `log` omits it.
   void start(const LogId& log, IntervalSet acked) { reports_[log].former = std::move(acked); }
   // Forgets all Acks for entries beyond `last`.
   void roll_back(const LogId& log, Seq last);
-  // Notes which entries a gateway signed as durable. Returns the entries that enough gateways hold.
-  // O(intervals log intervals).
+  // Records a gateway's Ack for one log, and returns all acked entries of that log. Takes O(n log
+  // n) for n intervals.
   IntervalSet heard(const LogId& log, const NodeId& gateway, IntervalSet durable);
   // Returns how many gateways have acknowledged all of `entries`. Returns 1 if the only Acks date
   // from before this node's restart, because their senders are no longer known.
   std::size_t holders(const LogId& log, Interval entries) const;
-  // Returns whether roll_back() has removed an entry with this number since the start.
+  // Returns whether roll_back() has ever truncated `log` to before `seq`.
   bool rolled_back(const LogId& log, Seq seq) const;
-  // Removes the Acks of a gateway. Returns what enough of the other gateways hold, by log.
+  // Discards a gateway's Acks. Returns the entries that remain acked in each affected log.
   std::map<LogId, IntervalSet> forget(const NodeId& gateway);
 
  private:
-  // Number of gateways to remember if the policy names none. Beyond it, the gateway that was silent
-  // longest is forgotten.
+  // Maximum number of gateways to track if the policy lists none. The gateway whose last Ack is
+  // oldest is evicted first.
   static constexpr std::size_t kGatewaysMax = 16;
   struct Reports {
     std::map<NodeId, IntervalSet> by_gateway;

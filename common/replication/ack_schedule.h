@@ -20,8 +20,8 @@ class AckSchedule {
 
   explicit AckSchedule(Timers& timers) : timers_(timers) {}
 
-  // Schedules an Ack for an origin. `bytes` is the size of its entries that have just become
-  // durable; 0 if the origin asks for an Ack.
+  // Schedules an Ack to the node `origin`. `bytes` is the size of its newly committed segments, or
+  // 0 if the node merely requested an Ack.
   void durable(const NodeId& origin, std::size_t bytes, Instant now);
   std::vector<NodeId> take_due(Instant now);
 

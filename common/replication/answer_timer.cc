@@ -12,7 +12,8 @@ constexpr int kEchoes = 20;
 constexpr std::uint64_t kOne = 1 << 16;
 }  // namespace
 
-// Squares the mantissa, which is in [1, 2). If the square is 2 or more, the next binary place is 1.
+// Computes the fractional bits one by one, by repeatedly squaring the mantissa (in [1, 2)). A
+// square of 2 or more yields a 1 bit and is halved.
 std::uint64_t log2_fixed(std::uint64_t x) {
   const auto whole = static_cast<unsigned>(std::bit_width(x)) - 1;
   std::uint64_t mantissa = whole >= 31 ? x >> (whole - 31) : x << (31 - whole);  // 31 places

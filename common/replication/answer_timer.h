@@ -16,9 +16,9 @@ namespace dunlin::replication {
 // first tenth of c and agents after it. So agents answer only where no gateway is.
 class AnswerTimer {
  public:
-  // Notes that a message of this node came back after this time.
+  // Records how long the broker took to echo one of this node's messages.
   void echoed(Duration after);
-  // Returns a delay. `nodes` is N and includes this node.
+  // Returns a random delay. `nodes` is the number of nodes that could answer, including this one.
   Duration draw(Random& random, std::size_t nodes, bool gateway) const;
   Duration span() const;  // c of the formula
 
@@ -27,7 +27,8 @@ class AnswerTimer {
   std::size_t heard_ = 0;
 };
 
-// Returns log2(x), rounded down. Both numbers have 16 binary places; `x` is at least 1.
+// Returns log2(x), rounded down, for x >= 1. Argument and result are fixed-point numbers with 16
+// fractional bits.
 std::uint64_t log2_fixed(std::uint64_t x);
 
 }  // namespace dunlin::replication

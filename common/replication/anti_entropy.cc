@@ -11,7 +11,7 @@ using std::chrono::seconds;
 constexpr Duration kDigestPeriod = seconds(30);  // doubles while nothing changes
 constexpr Duration kDigestPeriodMax = seconds(300);
 constexpr Duration kAsked = seconds(10);  // how long this node continues walks after its Digest
-// Size limits for comparing tries with a peer: per message and per peer.
+// Limits on Digest traffic: the size of a message, and the byte rate to each peer.
 constexpr std::size_t kMessageBytes = 16 * 1024;
 constexpr std::int64_t kBytesPerSecond = 16 * 1024 / 30;
 constexpr std::int64_t kBurst = 64 * 1024;
@@ -45,8 +45,8 @@ void AntiEntropy::keep(CellIndex cell) {
   for (const auto& [id, log] : c_.table.logs) c_.table.touched.insert(id);
 }
 
-// Returns whether a log belongs to the scope of this cell. A cell has the logs of its agents. The
-// backbone has the logs of gateways as well.
+// Returns whether the Digests of `cell` cover this log. An ordinary cell covers the logs of its
+// agents; the backbone covers those of all agents and gateways.
 bool AntiEntropy::belongs(CellIndex cell, const LogId& log) const {
   if (c_.members.is_authority(log.node)) return false;  // AuthorityRelay handles it
   if (cell == c_.peers.backbone() || only_cell_) return true;
@@ -92,7 +92,7 @@ void AntiEntropy::on_link_down() {
 
 // ---- sending ----
 
-// Sets the time of the next Digest: after one period, and up to half of one more.
+// Schedules the next Digest at a random time between 1 and 1.5 periods from now.
 void AntiEntropy::rest(const Moment& now, Scope& scope, bool same) {
   scope.period = same && scope.period > Duration{} ? std::min(scope.period * 2, kDigestPeriodMax)
                                                    : kDigestPeriod;
@@ -126,8 +126,8 @@ void AntiEntropy::send(const Moment& now, CellIndex cell, const NodeId* to, Dige
   echo_ = {c_.last_counter, now.mono};
 }
 
-// Ignores entries beyond the end of a revoked node's log. Gateways may have stored more of it
-// before they heard of the revocation.
+// Omits entries that a revocation has invalidated. Gateways may have stored some of them before
+// they received the revocation.
 Vector::Item AntiEntropy::counted(const LogId& log) const {
   const LogRecord* record = c_.table.find(log);
   if (record == nullptr) return {log, 0, {}, {}};
@@ -195,8 +195,8 @@ Result<void> AntiEntropy::on_digest(const Moment& now, const Received& received,
     return {};
   }
   c_.stats.vectors_different += 1;
-  // Entries that no reachable node has stay missing. If the two nodes still differ after several
-  // comparisons, we stop comparing so often.
+  // Two replicas may differ for ever over entries that no reachable node has. So use the short
+  // Digest period only until kLooksMax comparisons have made no progress.
   DigestState::Difference& difference = state_of(peer).differences[received.cell];
   if (difference.ours != roots || difference.theirs != digest.roots)
     difference = {roots, digest.roots};
@@ -212,8 +212,8 @@ Result<void> AntiEntropy::on_digest(const Moment& now, const Received& received,
           now.mono + timer_.draw(c_.random, replicas.size() + 1, role_ == Role::gateway);
     return {};
   }
-  // All replicas hear a broadcast answer to a Digest. Continue the comparison only if this node
-  // recently asked for one.
+  // Every replica receives a broadcast reply. Follow it up only if our root hashes were broadcast
+  // recently, by us or by an identical replica.
   if (to_all && (!scope.asked_at || *scope.asked_at + kAsked < now.mono)) return {};
   settle(received.cell, digest);
   if (!bare) state_of(peer).walked.insert(received.cell);
@@ -259,7 +259,8 @@ void AntiEntropy::settle(CellIndex cell, const Digest& theirs) {
   refresh();
 }
 
-// Passes the peer's logs on to the Fetcher, and answers with the logs of which this node has more.
+// Offers the logs that the peer listed to the Fetcher. Adds to the reply `out` the logs in which we
+// may have entries that the peer lacks.
 void AntiEntropy::compare(const Moment& now, const Scope& scope, const NodeId& peer,
                           const Digest::Leaf& leaf, Digest& out) {
   std::map<LogId, const Digest::Log*> theirs;
@@ -293,7 +294,7 @@ void AntiEntropy::look(const Moment& now) {
     for (auto& [cell, scope] : scopes_) {
       if (!c_.peers.replicas(cell).contains(peer) || state_of(peer).walked.erase(cell) == 0)
         continue;
-      // The comparison found new entries, so it gets a full budget to go on.
+      // The last comparison yielded new entries, so reset the rate limit and compare again.
       state_of(peer).budget = {kBytesPerSecond, kBurst};
       refresh();
       send(now, cell, &peer, {scope.trie.roots(), {}, {}});

@@ -9,21 +9,20 @@
 
 namespace dunlin::replication {
 
-// Keeps replicas of the same logs in sync. The cost does not grow with the size of the logs.
+// Keeps replicas of the same logs in sync, at a cost independent of the logs' length.
 //
-// A scope is a cell with the logs of its agents, or the backbone with all logs. A replica of a
-// scope is a node that keeps all of these logs. In each period one replica publishes a Digest, and
-// replicas that have the same roots stay silent. A replica with other roots answers after a random
-// delay (AnswerTimer). The two then walk down the trie, one level with each message, until they
-// know which logs differ. The Fetcher fetches the missing entries. "Digests" in replication.md has
-// the rules.
+// A replica stores all logs of a scope: one cell (a group of agents) or the whole fleet. It
+// summarises them in a hash trie. Periodically, one replica broadcasts its root hashes in a Digest
+// message, and a replica with different hashes replies after a random delay. The two descend the
+// trie, one level per message, to find the logs that differ. The Fetcher then requests the missing
+// entries. See "Digests" in replication.md.
 class AntiEntropy {
  public:
   // Set `only_cell` for an agent that replicates only the logs of its own cell. Every stored log
   // then counts as part of that cell.
   AntiEntropy(Context& context, Fetcher& fetcher, Role role, bool only_cell);
 
-  // Makes this node a replica of the cell, or of the backbone.
+  // Starts comparing the logs of `cell` with peers. For the backbone, these are all logs.
   void keep(CellIndex cell);
   bool keeps(CellIndex cell) const { return scopes_.contains(cell); }
 

@@ -91,7 +91,7 @@ bool AuthorityRelay::on_read_finished(const ReadFinished& finished) {
     read_.push_back(std::make_shared<const Bytes>(it->bytes));
   std::size_t bytes = 0;
   for (const auto& segment : read_) bytes += segment->size();
-  // Storage returns the newest segments, as many as fit the message.
+  // Storage returns segments newest first up to a size limit, so check that it reached entry 1.
   const bool whole = !segments.empty() && segments.back().interval.first == 1;
   if (whole && bytes <= kAuthorityMessageBytesMax) {
     if (!reads_.empty()) return true;

@@ -151,8 +151,8 @@ void BranchRepair::compare(const Moment& now) {
     if (meet()) break;
   }
   if (job_->gap && !job_->first && may_close(now)) {
-    // Postpone the repair and keep holding the log back. The gateway's next Vector restarts the
-    // repair.
+    // Postpone the repair; the log stays blocked from sending. The gateway's next Vector restarts
+    // the repair.
     job_.reset();
     control_.reset();
     return origin_.end_move();
@@ -160,9 +160,9 @@ void BranchRepair::compare(const Moment& now) {
   found(now, job_->at, job_->at == 0 ? chain_start(job_->said.log) : job_->own.at(job_->at));
 }
 
-// Returns whether to postpone the repair when the branches diverge within entries that the gateway
-// lacks. The machine with the other branch gets kGapPatience to deliver these entries. Some may
-// equal ours, and moving ours to a new log would then store them twice.
+// Returns whether to postpone the repair because the fork lies in a gap of the gateway's copy. The
+// machine that wrote the other branch gets kGapPatience to fill the gap. Entries in the gap may be
+// common to both branches, and moving those to a new log would duplicate them.
 bool BranchRepair::may_close(const Moment& now) {
   if (gaps_.size() >= kIgnoredMax) gaps_.clear();
   Instant& met = gaps_.try_emplace(job_->said.log, now.mono).first->second;
@@ -296,7 +296,7 @@ void BranchRepair::ignore(Instant until) {
   ignored_[{job_->gateway, job_->said.log}] = until;
 }
 
-// Ends the repair without a result. Gateways will report the log again.
+// Aborts the repair. It restarts when a gateway next reports the diverged log.
 void BranchRepair::drop() {
   origin_.end_move();
   job_.reset();

@@ -10,19 +10,19 @@
 
 namespace dunlin::replication {
 
-// Repairs an own log of which a gateway has another branch. This happens when somebody restored a
-// backup or copied the database, and both machines went on writing. "Repair of a diverged log" in
-// replication.md has all steps. In short:
+// Repairs a log of this node that has diverged from a gateway's copy, because the database was
+// restored from a backup or cloned. In short ("Repair of a diverged log" in replication.md):
 //
-// - The gateway must prove its branch with segments that our key signed.
-// - We look for the last shared entry, from the newest backwards.
-// - Entries that only we have move into the present epoch, one segment in each commit.
-// - We seal the old log as the gateway has it.
+// - The gateway must prove its branch with segments signed by our key.
+// - We search backwards for the last entry common to both branches.
+// - We move our later entries to a log of the current epoch, one segment per commit.
+// - We write a Seal, which ends the old log at the gateway's last entry.
 //
-// Each entry is in exactly one log, whenever the device crashes.
+// Even after a crash, each entry is in exactly one log.
 //
-// If other nodes may have our branch as well, the branch with the smaller hash at the first
-// difference stays everywhere. If that is ours, we push that entry again.
+// If our branch wins, nothing moves and we push its first differing entry again. An existing Seal
+// past the fork decides the winner. Without one, ours wins only if other nodes may already have it
+// and its first differing entry has the smaller hash.
 class BranchRepair {
  public:
   BranchRepair(Context& context, Origin& origin, Uplink& uplink)
@@ -33,7 +33,7 @@ class BranchRepair {
   void on_segments(const Moment& now, const Segments& segments);  // answers to a Fetch
   // Handles the result of a storage read. Returns false if this object did not request the read.
   bool on_read_finished(const Moment& now, const ReadFinished& finished);
-  // Continues after a write has become durable.
+  // Moves the next segment once the previous move is durable. Call it after each step.
   void look(const Moment& now);
   void on_link_down();
   void on_deadline(const Moment& now);

@@ -7,17 +7,16 @@
 
 namespace dunlin::replication {
 
-// The time as a node knows it: UTC and the hybrid logical clock.
+// Provides a node's estimate of UTC, and the hybrid logical clock (HLC) that timestamps entries.
 //
-// A node is synchronised while its own clock is (Moment::synchronised), or once a gateway has told
-// it the time. Stamps of peers advance the logical clock to at most kAheadMax beyond UTC, so that
-// one wrong clock does not spoil the fleet. Without UTC they do not advance it. The logical clock
-// never goes back.
+// UTC is known if the system clock is set (Moment::synchronised) or a gateway has supplied the
+// time. The HLC never goes back. Peers' timestamps advance it only while UTC is known, and to at
+// most UTC + kAheadMax, so that one wrong clock cannot affect the whole fleet.
 class Clock {
  public:
   static constexpr Duration kAheadMax = std::chrono::seconds(60);
 
-  // Makes all later stamps greater than `last`.
+  // Ensures that all future timestamps are greater than `last`.
   void start(Hlc last) { hlc_ = std::max(hlc_, last); }
 
   // Returns the best known UTC, or nothing if the node is not synchronised.
@@ -28,11 +27,11 @@ class Clock {
   // not synchronised.
   void learn(Instant mono, UtcMicros utc, Duration uncertainty);
 
-  // Returns the stamp for a new entry, which is greater than all stamps before.
+  // Returns a strictly increasing timestamp for a new entry.
   Hlc next(const Moment& now);
-  // Returns the greatest stamp that this node gave or heard.
+  // Returns the logical clock's current value without advancing it.
   Hlc last() const { return hlc_; }
-  // Takes a peer's stamp into account.
+  // Advances the logical clock to a peer's timestamp, capped at UTC + kAheadMax.
   void heard(const Moment& now, Hlc stamp);
 
  private:

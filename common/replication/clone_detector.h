@@ -14,7 +14,7 @@ namespace dunlin::replication {
 // A single reappearance may just be a delayed message.
 class CloneDetector {
  public:
-  // Notes a Hello with its counter. Returns true if it shows that the node is a clone.
+  // Records a Hello's nonce and counter. Returns true if this Hello reveals a clone.
   bool heard(Nonce nonce, std::uint64_t counter);
   bool cloned() const { return turns_ >= kTurns; }
 

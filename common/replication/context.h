@@ -18,7 +18,7 @@ namespace dunlin::replication {
 
 inline constexpr std::uint64_t kGreetingSpread = 2'000'000;  // us; longest delay to greet a peer
 
-// The state that the parts of a replica share. The Replica owns it.
+// State shared by the components of a Replica, which owns it.
 struct Context {
   Signer& signer;
   Verifier& verifier;
@@ -55,8 +55,8 @@ struct Context {
   void send(TopicClass topic, const NodeId& target, Lane lane, Message message) {
     send(topic, target, lane, Envelope{nonce, ++last_counter, std::move(message)});
   }
-  // Sends a message. An inbox message goes to the cell of its reader; any other message goes to all
-  // cells of this node.
+  // Queues a message for sending: an inbox message in the recipient's cell, any other message in
+  // this node's first cell.
   void send(TopicClass topic, const NodeId& target, Lane lane, const Envelope& envelope) {
     send_in(topic == TopicClass::inbox ? peers.inbox_cell(target) : 0, topic, target, lane,
             envelope);

@@ -37,7 +37,7 @@ Result<TriePath> read_path(CborReader& r) {
   return *path;
 }
 
-// Returns the number of items of a list, or `too_large`.
+// Reads a CBOR array header and returns its length, or `too_large` if that exceeds `max`.
 Result<std::uint64_t> read_list(CborReader& r, std::size_t max) {
   DUNLIN_ASSIGN(const std::uint64_t items, r.array());
   if (items > max)

@@ -10,7 +10,7 @@ namespace dunlin::replication {
 using Message = std::variant<Hello, Digest, Vector, Fetch, Segments, Ack, TimeQuery, TimeReply,
                              Follow, UnknownMessage>;
 
-// The last items of a message, which a newer minor version has added. They stay encoded.
+// Trailing message fields from a newer minor protocol version, preserved as raw CBOR.
 struct LaterFields {
   std::uint64_t items = 0;
   Bytes cbor;  // canonical
@@ -31,8 +31,8 @@ struct Envelope {
   LaterFields later = {};  // of `message`, unless its type is unknown
 };
 
-// Returns the signed bytes of an Ack. They include the envelope's counter, so that nobody can
-// replay a former Ack.
+// Returns the bytes that an Ack's signature covers. They include the envelope's counter to prevent
+// replay.
 Bytes ack_statement(const NodeId& sender, const Ack& ack, const Envelope& envelope);
 
 Bytes encode_envelope(const Envelope& envelope);

@@ -27,7 +27,7 @@ IntervalSet newest(const IntervalSet& set, std::size_t max) {
   return out;
 }
 
-// Returns the position of a log among the logs of its node.
+// Returns the sort key that orders the logs of one node.
 std::pair<Epoch, Track> place_of(const LogId& log) {
   return {log.epoch, log.track};
 }
@@ -194,8 +194,8 @@ void Fetcher::open_session(const Moment& now, const NodeId& peer, FetchState& so
   const bool all = add_wants(now, peer, source, fetch);
   add_offers(now, source, fetch);
   if (fetch.wants.empty()) {
-    // Other peers were asked for the missing entries. Look again later, because they may not have
-    // them.
+    // If the missing entries are being fetched from other peers, check again later in case those
+    // peers fail to deliver.
     if (!all || !source.offers.empty()) fetch_at(peer, source, now.mono + kBackoffFirst);
     return;
   }
@@ -254,7 +254,7 @@ void Fetcher::close_session(const Moment& now, const NodeId& peer, bool failed) 
     fetched_.insert(peer);
   } else {
     source.backoff = std::min(kFetchBackoffMax, std::max(kBackoffFirst, source.backoff * 2));
-    // The peer does not have these entries.
+    // The peer delivered nothing new, so discard its offers for the requested logs.
     for (const auto& [log, wanted] : session.asked) source.offers.erase(log);
   }
   fetch_at(peer, source, now.mono + source.backoff);

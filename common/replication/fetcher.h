@@ -26,15 +26,15 @@ struct ReceiverOptions {
   std::int64_t quarantine_burst = 1024 * 1024;
 };
 
-// Fetches missing entries of other nodes' logs: from the origin itself, or from a peer that offers
-// them. Each peer has one session at a time. A session gives credit for more bytes as segments
-// become durable. After a session that brought nothing, the next one starts later and later.
+// Fetches missing entries of other nodes' logs, from their author or from a peer that offers them.
+// At most one request (a session) runs per peer. For flow control, the peer is granted more bytes
+// as its segments are committed. Sessions that yield nothing cause exponential back-off.
 class Fetcher {
  public:
   static constexpr Duration kGapGrace = std::chrono::milliseconds(50);  // reordering ends by then
   static constexpr Duration kBackoffFirst = std::chrono::seconds(1);
 
-  // `wants` returns whether this node keeps a log.
+  // `wants` returns whether this node replicates a given log.
   Fetcher(Context& context, const ReceiverOptions& options, std::function<bool(const LogId&)> wants)
       : c_(context), options_(options), wants_(std::move(wants)) {}
 
@@ -43,19 +43,19 @@ class Fetcher {
   // Schedules a Fetch from a peer after `delay`, or after the back-off if that is longer. `news`
   // resets the back-off.
   void schedule(const Moment& now, const NodeId& peer, Duration delay, bool news);
-  // Notes what a peer has of a log of another node, and fetches it if it is missing here.
+  // Records which entries of a log the peer offers, and schedules a Fetch for those that we lack.
   void on_offer(const Moment& now, const NodeId& peer, const Digest::Log& offered);
-  // Returns the peers whose sessions ended with new entries since the last call.
+  // Returns the peers that have completed a Fetch with new entries since the last call.
   std::set<NodeId> take_fetched() { return std::exchange(fetched_, {}); }
 
   // ---- the answers ----
 
-  // Returns whether these segments answer the present session with the peer.
+  // Returns whether `answer` belongs to the running Fetch from `peer`; if so, resets its timeout.
   bool on_answer(const Moment& now, const NodeId& peer, const Segments& answer);
   // Call it after processing a peer's answer to a Fetch. `useless` is the number of received bytes
   // that will not be stored; the peer may send that many bytes more.
   void on_taken(const Moment& now, const NodeId& peer, std::uint64_t useless, bool writes);
-  // Call it when the write of an answer has finished; with 0 bytes if it failed.
+  // Call it when storage has finished writing fetched segments. `bytes` is 0 if the write failed.
   void on_written(const Moment& now, const NodeId& peer, std::uint64_t request, std::uint64_t bytes,
                   bool progressed);
 

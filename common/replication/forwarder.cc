@@ -61,7 +61,7 @@ void Forwarder::written(const std::vector<SegmentRecord>& segments) {
   forward(changes);
 }
 
-// Sends table changes to the agents that keep tables and for which this gateway ranks first. An
+// Sends table changes to the subscribed agents for which this gateway is responsible (rank 0). An
 // agent fetches any change that it misses.
 void Forwarder::send_to_table_keepers(const std::vector<SegmentRecord>& segments, Lane lane) {
   const auto is_change = [](const SegmentRecord& s) { return s.info.log.track == kTablesTrack; };
@@ -156,7 +156,8 @@ void Forwarder::on_link_down() {
   c_.timers[Timer::forward].reset();
 }
 
-// Takes over the share of a lost gateway: forwards at once whatever that gateway may have missed.
+// Recomputes our rank for each queued segment after a gateway went down, and forwards those for
+// which we now rank first.
 void Forwarder::on_gateway_down(const Moment& now) {
   for (auto& [key, item] : waiting_) {
     const auto rank = static_cast<Duration::rep>(c_.peers.rank(item.origin, item.served));

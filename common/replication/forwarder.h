@@ -22,13 +22,14 @@ class Forwarder {
  public:
   explicit Forwarder(Context& context) : c_(context) {}
 
-  // Forwards the durable segments of one message that came in `cell`, or queues them.
+  // Forwards newly committed segments that arrived in `cell`. Queues those for which another
+  // gateway ranks first.
   void stored(const Moment& now, const std::vector<SegmentRecord>& segments, CellIndex cell,
               Lane lane);
-  // Sends changes of the tables that this gateway has made to the other gateways.
+  // Sends this gateway's own table changes to the other gateways and to subscribed agents.
   void written(const std::vector<SegmentRecord>& segments);
-  // Notes that another gateway has forwarded these segments in `cell`. Removes a segment from
-  // `segments` if our queue has the same bytes, because this gateway has stored it already.
+  // Cancels our queued forwarding of segments that another gateway has forwarded in `cell`. Also
+  // removes the cancelled ones from `segments`, because we have already stored them.
   void heard(const NodeId& gateway, CellIndex cell, Segments& segments);
   void on_gateway_down(const Moment& now);
   void on_link_down();
@@ -44,7 +45,7 @@ class Forwarder {
   static constexpr Duration kLook = std::chrono::seconds(1);        // period of look_at_time()
   static constexpr Duration kLookWhile = std::chrono::seconds(30);  // after a segment
 
-  // Target cell, and the log, first and last entry of a segment.
+  // Identifies a queued segment: target cell, log, first and last sequence number.
   using Key = std::tuple<CellIndex, LogId, Seq, Seq>;
   struct Waiting {
     Instant until;  // then this gateway forwards it

@@ -27,13 +27,13 @@ inline bool is_for_tables(const Followed& each) {
   return each.node == kEveryNode && each.track == kTablesTrack;
 }
 
-// Returns whether one of `follows` includes this track of a node of that name.
+// Returns whether any of `follows` matches the given node name and track.
 inline bool covers(const std::vector<Followed>& follows, std::string_view node, Track track) {
   return std::ranges::any_of(
       follows, [&](const Followed& each) { return each.node == node && each.covers(track); });
 }
 
-// The logs of other nodes that an agent keeps. Gateways keep all logs.
+// Selects which logs of other nodes an agent replicates. Gateways always replicate all logs.
 struct Interest {
   using Scope = InterestScope;
   Scope scope = Scope::own;
@@ -44,7 +44,7 @@ struct Interest {
   // Replicating only the shared tables does not count.
   bool any() const { return scope != Scope::own || !follows.empty(); }
   bool keeps_cell() const { return scope != Scope::own; }
-  // Returns whether the agent may keep logs of nodes in other cells.
+  // Returns whether the selection can include nodes outside the agent's cell.
   bool beyond_cell() const { return scope == Scope::fleet || !follows.empty(); }
 };
 

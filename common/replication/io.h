@@ -19,7 +19,8 @@ namespace dunlin::replication {
 using Token = std::uint64_t;   // identifies a write or a read until it has finished
 using Ticket = std::uint64_t;  // identifies an append; each one is greater than the last
 
-// A cell in which this node takes part: an index into ReplicaOptions::cells.
+// Identifies a cell (a group of nodes that share MQTT topics) by its index in
+// ReplicaOptions::cells.
 using CellIndex = std::uint32_t;
 inline constexpr CellIndex kEveryCell = 0xffffffff;
 
@@ -36,7 +37,7 @@ inline bool is_retained(TopicClass topic) {
 
 // ---- inputs ----
 
-// Readings of this device. Durable(ticket) follows when they are on the disk.
+// Appends readings to this node's log. The replica outputs Durable once they are committed.
 struct Append {
   StreamSchema schema;
   Rows rows;
@@ -86,13 +87,15 @@ struct StorageUsed {
     return spare + (disk_free > left ? disk_free - left : 0);
   }
 };
-// Segments that retention wants to delete. Own entries are only deleted if they are acked.
+// Asks the replica to delete segments for retention; its own readings must be acked first. Track 0
+// and table logs are exempt from age and size limits. The reason `restated` applies to table
+// changes that a later snapshot in the same log has superseded.
 struct Retire {
   enum class Reason { age, bytes, disk, restated };
   std::vector<OldSegment> segments;
   Reason reason = Reason::age;
 };
-// Refused segments that a person released from quarantine.
+// Asks the replica to retry refused segments that an operator has released from quarantine.
 struct Reconsider {
   std::vector<Quarantined> refused;
 };
@@ -119,7 +122,7 @@ struct Write : Changes {
   Token token = 0;
   Lane lane = Lane::live;
 };
-// Asks for whole stored segments with entries of the interval, newest first.
+// Asks storage for the segments that overlap `interval`, newest first.
 struct Read {
   Token token = 0;
   LogId log;
@@ -141,7 +144,8 @@ struct Send {
   std::string_view message;  // name for the metrics
   CellIndex cell = kEveryCell;
 };
-// Reports that all appends up to this ticket are on the disk.
+// Reports that every append up to this ticket is either on disk or was refused by step(). An append
+// that got `backpressure` does not advance the ticket, because the caller retries it.
 struct Durable {
   Ticket ticket = 0;
 };
@@ -150,9 +154,10 @@ struct Changed {
   LogId log;
   Seq seq = 0;  // 0: a new epoch began before the write, so the change was dropped
 };
-// Reports that logs for tables have gained or lost entries, other than by a Change of this node.
+// Reports that the shared tables need updating, because replication or a rollback changed their
+// logs.
 struct TablesBehind {};
-// Reports that entries of another node became durable here.
+// Reports that this node has committed entries of another node's log.
 struct Replicated {
   LogId log;
   Hlc hlc;  // of the newest one

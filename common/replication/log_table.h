@@ -12,9 +12,8 @@
 
 namespace dunlin::replication {
 
-// Remembers when this node first heard of the entries of a log, to report its lag. It keeps at most
-// kMarks times. Beyond that, it merges two and keeps the older time, so the reported lag may be too
-// long.
+// Records when this node first learned that each entry of a log exists, to compute replication lag.
+// Once kMarks timestamps are stored, newer entries share the last one, which overstates their lag.
 class HeadTimes {
  public:
   void learned(Seq head, Instant now);
@@ -32,7 +31,7 @@ class HeadTimes {
   std::vector<Mark> marks_;  // ascending in both fields
 };
 
-// How long this node believes a peer's report of a log's newest entry without receiving that entry.
+// How long a peer's claim about a log's newest entry stays valid if that entry does not arrive.
 inline constexpr Duration kClaimLifetime = std::chrono::minutes(15);
 
 // The state of one log in a replica.
@@ -46,7 +45,7 @@ class LogRecord {
   Seq known_head(Instant claimed_since) const {
     return pending_ && pending_->claimed_at >= claimed_since ? known_head() : state.head();
   }
-  // Returns the entries on their way to storage.
+  // Returns the entries that are being written to storage.
   const IntervalSet& writing() const;
   // Returns the entries to fetch: all known entries except those that are stored, being written,
   // declared lost or deleted by retention.
@@ -59,7 +58,7 @@ class LogRecord {
   // Returns when this node first heard of a missing entry.
   std::optional<Instant> heard_of(Seq seq) const;
 
-  // Notes that a peer says the log reaches `head`. Replaces the former claim.
+  // Records a peer's claim that the log's newest entry is `head`, replacing any previous claim.
   void claim(Seq head, Instant now);
   void forget_claim(Instant before);  // if it was made before that time
   void begin_write(Interval entries, Instant now);
@@ -107,7 +106,7 @@ struct LogTable {
   // node with many logs may add more only while the table is at most half full. Otherwise a device
   // that loses its database at every start would fill the table with new logs.
   Result<void> check_room(Instant now, const std::set<LogId>& named, std::size_t logs_max);
-  // Returns the half-open range of a node's logs.
+  // Returns the iterator range of a node's logs in `logs`.
   std::pair<std::map<LogId, LogRecord>::iterator, std::map<LogId, LogRecord>::iterator> of(
       const NodeId& node);
 };

@@ -29,8 +29,8 @@ Result<bool> Members::admit(const Hello& hello) {
   if (says->node != hello.node || says->gateway != (hello.role == Role::gateway) ||
       says->name != hello.name)
     return refusal(Errc::untrusted, hello.node, " has another name or role in its certificate");
-  // A node may alternate between two certificates. Keep the known one if the new one expires
-  // earlier or says the same.
+  // A node may alternate between two certificates. Ignore the received one if it expires before the
+  // stored one or certifies the same attributes.
   if (!same && check(hello.node).ok()) {
     const Admitted& counts = *shown_.at(hello.node).says;
     if (says->until < counts.until || *says == counts) return false;

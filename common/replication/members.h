@@ -13,47 +13,48 @@
 
 namespace dunlin::replication {
 
-// Knows who belongs to the fleet: each node that has shown a certificate of the fleet's authority
-// and was not revoked. In a fleet without an authority, everybody belongs to it.
+// Tracks fleet membership. A member has presented a certificate from the fleet's certificate
+// authority and is not revoked. In an open fleet (one without an authority), every node is a
+// member.
 class Members {
  public:
   explicit Members(std::shared_ptr<Admission> admission) : admission_(std::move(admission)) {}
 
-  // Returns null in an open fleet.
+  // Returns the id of the certificate authority, or null if the fleet has none.
   const NodeId* authority() const { return admission_ ? &admission_->authority() : nullptr; }
 
   bool is_authority(const NodeId& node) const {
     return admission_ != nullptr && node == admission_->authority();
   }
 
-  // Adds a certificate from storage. It is examined when it is first needed.
+  // Adds a certificate loaded from storage. It is verified on first use.
   void start(const NodeId& node, Bytes certificate);
-  // Checks the certificate of a Hello whose signature is valid. Returns `revoked`, or `untrusted`
-  // if the certificate says something else than the Hello. Returns true if the certificate is newer
-  // than the known one and should be stored.
+  // Verifies the certificate in a Hello whose signature the caller has checked. Returns true if the
+  // certificate is new and should be stored. Fails with `revoked`, or with `untrusted` if the
+  // certificate is missing or does not match the Hello.
   Result<bool> admit(const Hello& hello);
   // Verifies a third node's certificate that a peer has passed on, which costs a signature check.
   // Returns the id of the certified node if that node was unknown before.
   Result<std::optional<NodeId>> introduce(const Bytes& certificate);
-  // Return whether an agent may have the logs of other nodes in its cell, or in the fleet.
+  // These return whether an agent is authorised to replicate its cell, or the whole fleet.
   bool may_keep_cell(const NodeId& node) const;
   bool may_keep_fleet(const NodeId& node) const;
-  // Returns whether the node may be in that cell.
+  // Returns whether the node's certificate allows it to join `cell`.
   bool may_be_in(const NodeId& node, std::string_view cell) const;
-  // Returns the name in the node's certificate, or null if there is none that was examined.
+  // Returns the name in the node's certificate, or null without a verified certificate.
   const std::string* name_of(const NodeId& node) const;
-  // Returns when the node's certificate expires, or 0 if there is none that was examined.
+  // Returns when the node's certificate expires, or 0 without a verified certificate.
   UtcMicros certified_until(const NodeId& node) const;
-  // Returns the certificate that introduces the node to others, or null.
+  // Returns the node's certificate, or null if it is unknown, invalid or revoked.
   const Bytes* certificate_of(const NodeId& node);
-  // Applies a Revoke of the authority's log. The latest one of a node counts.
+  // Applies a revocation from the authority's log. If a node has several, the latest wins.
   void revoke(Hlc at, const Revoke& revoke);
   // Returns the nodes that were revoked since the last call.
   std::vector<NodeId> take_revoked() { return std::exchange(news_, {}); }
   bool revoked(const NodeId& node) const { return revoked_.contains(node); }
 
-  // Checks whether this node accepts messages of `node`. Returns `untrusted` without a certificate,
-  // or `revoked`.
+  // Checks that `node` is a member. Fails with `revoked`, or with `untrusted` if it has no valid
+  // certificate.
   Result<void> check(const NodeId& node);
   // Returns whether the node has ever proved that it belongs to the fleet.
   bool knows(const NodeId& node) const {

@@ -17,9 +17,8 @@
 
 namespace dunlin::replication {
 
-// The messages of protocol 1 as plain values. common/doc/wire_format.md describes them, and
-// envelope.h encodes them. kCode is a message's number on the wire. Except for Hello, a message
-// does not name its sender, because the topic does.
+// The messages of protocol 1 (common/doc/wire_format.md), which envelope.h encodes. kCode is a
+// message's number on the wire. The MQTT topic identifies the sender.
 
 inline constexpr std::uint64_t kProtocolVersion = 1;  // major version; other ones are refused
 inline constexpr std::uint64_t kProtocolMinor = 1;    // for information only
@@ -37,14 +36,14 @@ inline constexpr std::size_t kSegmentCertificatesMax = 64;
 inline constexpr std::size_t kFollowsMax = 16;
 inline constexpr std::size_t kInputStreamsMax = 32;
 
-// Capabilities in a Hello of agents that keep the logs of their cell, of the fleet, or of some
-// nodes.
+// Capabilities with which an agent's Hello announces what it replicates: its cell, the whole fleet,
+// or selected nodes.
 inline constexpr std::string_view kKeepsCell = "keeps_cell";
 inline constexpr std::string_view kKeepsFleet = "keeps_fleet";
 inline constexpr std::string_view kFollows = "follows";
 
-// Says who a node is and how far its own logs go. The broker retains it. The MQTT will is the same
-// message with state down.
+// Announces a node's identity and the newest sequence number of each of its logs. The broker
+// retains it. The node's MQTT last will is a Hello with state `down`.
 struct Hello {
   static constexpr std::uint64_t kCode = 1;
   struct Head {
@@ -82,21 +81,21 @@ struct Vector {
     IntervalSet missing;
     bool operator==(const Item&) const = default;
   };
-  // The state of an origin's disk, for monitoring.
+  // The sender's disk usage, for monitoring.
   struct Storage {
     std::uint64_t log_bytes = 0;  // size of the database
     std::uint64_t free_bytes = 0;
     std::uint64_t written_bytes = 0;  // by the program since its start
     bool operator==(const Storage&) const = default;
   };
-  // The state of an origin's readings. Since minor version 1.
+  // The health of the sender's sensor inputs. Added in protocol 1.1.
   struct Inputs {
     std::uint64_t refused = 0;                    // readings that the log refused since the start
     std::map<std::string, std::uint64_t> silent;  // seconds since the last reading, by stream
     bool operator==(const Inputs&) const = default;
   };
   std::vector<Item> logs;
-  bool whole = true;  // names all logs of the origin that the sender has
+  bool whole = true;  // lists all stored logs of the origin, except old epochs that do not fit
   std::optional<Storage> storage = {};
   std::optional<Inputs> inputs = {};
   bool operator==(const Vector&) const = default;
@@ -153,12 +152,13 @@ struct Segments {
   std::uint64_t request = 0;
   bool done = false;
   std::vector<std::shared_ptr<const Bytes>> segments;
-  // Certificates of the segments' nodes, for receivers that do not know them.
+  // Certificates of the nodes that wrote the segments, in case the receiver lacks them.
   std::vector<Bytes> certificates = {};
 };
 
-// A gateway's signed statement that it has stored entries durably, so the origin may delete them.
-// An Ack that arrives after the origin has restarted is ignored.
+// A gateway's signed statement that it has committed entries, so their author (`origin`) may delete
+// them. It also covers entries that the gateway's retention has since deleted. The origin ignores
+// Acks issued for a run before its last restart.
 struct Ack {
   static constexpr std::uint64_t kCode = 6;
   NodeId origin;

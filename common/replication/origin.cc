@@ -14,19 +14,19 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-// Upper bounds for the canonical size of an entry, which grows while rows arrive.
+// Used to estimate an upper bound of an entry's uncompressed size while rows are added.
 constexpr std::size_t kSamplesOverhead = 32;  // per stream in an entry, without its rows
 
 // The minimum time between writes, so that under load many entries share a signature and a commit.
 // A write starts earlier when kWriteBytes of entries are waiting.
 constexpr Duration kWriteSpacing = milliseconds(2);
 constexpr std::size_t kWriteBytes = 64 * 1024;
-// A write that is later than flush_interval by more than this is reported.
+// A write that overruns flush_interval by this much triggers a `flush_late` notice.
 constexpr Duration kLate = seconds(1);
 constexpr Duration kRetryFirst = seconds(1);
 constexpr Duration kRetryMax = seconds(30);
-// Sealing a log that only gateways still store adds it to this node's own logs. The node seals no
-// more such logs once it has this many own logs.
+// Once this node tracks this many logs of its own, it stops sealing old logs that only gateways
+// store, because each such Seal adds another log to track.
 constexpr std::ptrdiff_t kLogsNamedMax = 192;
 
 }  // namespace
@@ -298,9 +298,9 @@ void Origin::start_write(const Moment& now) {
   emit(*write_);
 }
 
-// Commits deletions to make room after a write failed on a full disk. The deletions may add a Lost
-// entry to track 0, so this commit takes over the failed write's earlier track-0 segments.
-// Rollbacks stay in the failed write, which holds the new copies of the entries that they remove.
+// After a write failed on a full disk, commits the pending deletions separately to free space. This
+// commit includes the failed write's track-0 segments, because a new Lost entry must follow them.
+// It excludes rollbacks, which must be atomic with the moved entries in the failed write.
 void Origin::start_relief() {
   const auto is_control = [&](const SegmentRecord& s) { return s.info.log == control_.log; };
   OwnWrite relief;

@@ -25,10 +25,16 @@ class Origin {
  public:
   Origin(Context& context, Uplink& uplink, OriginOptions options);
 
-  // Continues the logs that storage has. In a new epoch, the first entry is an Open.
+  // Resumes this node's logs from their stored state. A new epoch starts with an Open entry, which
+  // holds the node's key and name.
   Result<void> start(const Moment& now, const std::vector<Define>& streams,
                      const std::vector<Lost>& lost, BootTime boot);
 
+  // Buffers readings for the next entry. On error, none of them is stored:
+  // - `backpressure`: the buffer is full or old readings are being deleted; retry later.
+  // - `storage_full`: a disk limit is reached and the track can delete nothing, or the buffer is
+  //   full after a failed write.
+  // - `invalid_argument`, `too_large`: the schema or a row is invalid or exceeds a size limit.
   Result<void> append(const Moment& now, const Append& append);
   void flush(const Moment& now);
   // Appends a table change as an entry and starts writing it. The replica outputs Changed when the
@@ -42,7 +48,7 @@ class Origin {
   void on_storage_used(StorageUsed used);
   void on_retire(const Moment& now, const std::vector<OldSegment>& segments);
 
-  // Notes that the set of acked entries changed, which may allow more deletions.
+  // Call it when the set of acked entries changes. Schedules writing that set to disk.
   void on_acks_changed(const Moment& now);
 
   // Starts a new epoch with the next write. Unwritten entries move into the new epoch's logs.
@@ -54,14 +60,14 @@ class Origin {
   // Appends the segment's entries beyond `last` to the present epoch and removes them from their
   // log. An error changes nothing.
   Result<void> move(const Moment& now, const StoredSegment& segment, Seq last);
-  // Cuts a log back to `last`, when this node has already deleted the entries after it.
+  // Truncates a log after entry `last` without moving any entries to the current epoch.
   void roll_back(const Moment& now, const LogId& log, Seq last, const Hash& hash);
   void end_move() { moving_log_.reset(); }
-  // Writes Seals that end logs of former epochs at the heads that gateways reported.
+  // Writes a Seal (an end marker) for each of these logs of earlier epochs, at the given head.
   void end_logs(const Moment& now, const std::vector<Vector::Item>& logs);
 
-  // Writes the TimeAnchor of this boot once it is needed and the time is known. Call it after each
-  // step.
+  // If readings of this boot lack UTC and UTC is now known, writes a TimeAnchor, which maps time
+  // since boot to UTC. Call it after each step.
   void look_at_clock(const Moment& now);
   void on_deadline(const Moment& now);
   std::optional<Instant> next_deadline() const;
@@ -85,8 +91,8 @@ class Origin {
     bool refusing = false;           // at a bound, and no entry may go
     std::uint64_t thinned = 0;       // stretches that drop_alternate has kept in this round
   };
-  // A write under way. There is one at a time, so a failed write leaves no gap before a later one.
-  // Entries that are cut meanwhile form the next write.
+  // A storage write in progress. Only one runs at a time, so a failure cannot leave a gap in a log.
+  // Entries created meanwhile go into the next write.
   struct OwnWrite {
     Token token = 0;
     std::vector<SegmentRecord> segments;

@@ -12,7 +12,8 @@
 
 namespace dunlin::replication {
 
-// How readings of a track become entries, and what happens when there are too many.
+// Configures a track (one of a node's parallel logs): when buffered readings are flushed, its size
+// limit, and what happens at that limit.
 struct TrackPolicy {
   std::string name = "samples";
   Track track = kSamplesTrack;

@@ -1,4 +1,4 @@
-// Origin: deletes entries when the database reaches a bound of the disk.
+// The part of Origin that deletes entries to stay within the disk limits.
 #include <algorithm>
 #include <utility>
 
@@ -70,7 +70,8 @@ std::uint64_t Origin::held_by(const OwnTrack& track) const {
 void Origin::look_after_room() {
   const std::uint64_t needed = excess();
   std::vector<const OwnTrack*> crowded;
-  // The largest track that may delete entries; it makes room for all tracks.
+  // The track that loses entries when the database as a whole is too large: the largest one,
+  // preferring tracks that still accept readings.
   OwnTrack* giver = nullptr;
   std::uint64_t most = 0;
   for (OwnTrack& track : tracks_) {
@@ -84,8 +85,8 @@ void Origin::look_after_room() {
                         (giver->refusing == track.refusing && held >= most);
     if (better) most = held, giver = &track;
   }
-  // Below min_free_bytes, delete only acked entries. Other entries may go only when the database
-  // exceeds its bound or the disk is down to its last reserve.
+  // With less than min_free_bytes free, delete only acked entries. Delete unacked ones only if the
+  // database exceeds its size limit or less than a quarter of min_free_bytes is free.
   if (needed > 0) {
     const auto gives = [&](OwnTrack& track) {  // whether the track has acked entries to delete
       make_room(track, needed, Listing::Kind::acked);
@@ -106,7 +107,7 @@ void Origin::look_after_room() {
   }
 }
 
-// Returns the oldest acked entry that is here and not being deleted.
+// Returns the oldest acked entry that is still stored and not queued for deletion.
 std::optional<Seq> Origin::first_acked(const LogId& log) {
   const LogState& state = c_.table.log(log).state;
   IntervalSet found = state.held();
@@ -117,8 +118,8 @@ std::optional<Seq> Origin::first_acked(const LogId& log) {
   return found.first();
 }
 
-// Asks storage which segments could go: acked ones first, and former epochs before the present one.
-// on_oldest_listed() deletes them.
+// Asks storage for the oldest segments of one of the track's logs; on_oldest_listed() deletes them.
+// Prefers a log with acked entries, then a log of an earlier epoch.
 void Origin::make_room(OwnTrack& track, std::uint64_t bytes, Listing::Kind kind) {
   if (track.trimming) return;
   std::optional<Listing> best;
@@ -153,7 +154,8 @@ void Origin::list(OwnTrack& track, const Listing& listing, Seq from) {
   c_.outputs.push_back(ListOldest{token, listing.log, listing.bytes, from});
 }
 
-// A track that is not configured any more has the bounds of the first one.
+// Returns the track whose limits apply to `log`: the first track if the log's own is no longer
+// configured.
 const Origin::OwnTrack& Origin::owner_of(const LogId& log) const {
   const auto own = std::find_if(tracks_.begin(), tracks_.end(), [&](const OwnTrack& track) {
     return track.policy.track == log.track;
@@ -221,8 +223,7 @@ bool Origin::on_oldest_listed(const Moment& now, const OldestListed& listed) {
     c_.notice(Notice::Kind::storage_failed, c_.self(), listed.segments.error().message());
     return true;
   }
-  // There may be enough room by now. Delete entries that no gateway has only if it is still
-  // necessary.
+  // Space may have been freed since the request, so check again before deleting unacked entries.
   const bool needed = excess() > 0 || excess_of(track) > 0;
   const bool may_lose =
       needed && (kind == Listing::Kind::stretch ||

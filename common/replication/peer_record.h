@@ -15,7 +15,7 @@
 
 namespace dunlin::replication {
 
-// Says which entries this node can fetch from a peer, and when the Fetcher will ask for them.
+// The Fetcher's state for one peer: the entries on offer, and when to request them.
 struct FetchState {
   // The entries of a log that the peer has and this node lacks.
   struct Offer {
@@ -29,7 +29,7 @@ struct FetchState {
   std::map<LogId, Offer> offers = {};
 };
 
-// Says how far AntiEntropy has compared this node's logs with those of a peer.
+// AntiEntropy's state for one peer: a rate limit and the progress of log comparisons.
 struct DigestState {
   struct Difference {
     DigestPair ours, theirs;
@@ -40,7 +40,7 @@ struct DigestState {
   std::set<CellIndex> walked = {};  // cells to compare again when the peer has sent new entries
 };
 
-// What this node learned about another node since its own start.
+// In-memory state about another node. It does not survive a restart.
 struct PeerRecord {
   // From the peer's last Hello.
   std::shared_ptr<const NodeStatus::Protocol> speaks = {};  // null: no Hello came yet
@@ -76,7 +76,7 @@ struct PeerRecord {
   };
   std::optional<Report> report = {};
 
-  // The nodes of other cells that this agent follows, and the cell in which it hears them.
+  // The logs to which the peer has subscribed, and the cell into which to forward them.
   struct Subscription {
     static constexpr std::int64_t kAnswerSeconds = 5;  // per answer to a Follow, after four
     CellIndex cell = 0;
@@ -85,7 +85,7 @@ struct PeerRecord {
   };
   std::optional<Subscription> subscription = {};
 
-  // These exist only while the peer is up, and only on nodes that store logs of other nodes.
+  // Used only on nodes that replicate other nodes' logs. Peers::set_down() resets both.
   std::unique_ptr<FetchState> fetch = {};
   std::unique_ptr<DigestState> digests = {};  // null unless the peer is in Peers::replicas()
 };

@@ -14,7 +14,8 @@
 
 namespace dunlin::replication {
 
-// Returns whether these capabilities of a Hello name an agent that keeps logs of other nodes.
+// Returns whether a Hello's capabilities announce a keeper: an agent that replicates other nodes'
+// logs.
 bool says_keeper(const std::vector<std::string>& capabilities);
 
 // The table of all nodes that this node has heard from: whether they are up, their cells and their
@@ -30,22 +31,23 @@ class Peers {
     return const_cast<PeerRecord*>(std::as_const(*this).find(node));
   }
   const std::map<NodeId, PeerRecord>& all() const { return peers_; }
-  // Returns the peer's record and creates it if necessary. A full table forgets the peer that was
-  // away longest. Returns `too_large` if all peers are up.
+  // Returns the peer's record, creating it if necessary. A full table evicts the offline peer that
+  // has been silent longest, or returns `too_large` if all peers are up.
   Result<PeerRecord*> add(const NodeId& node, CellIndex cell);
   void erase(const NodeId& node);
   // Copies a Hello into the peer's record. Does not change whether the peer is up.
   void update(PeerRecord& peer, const Hello& hello);
   void set_up(const NodeId& node);  // a peer of the table
-  // Marks a peer as down and ends its subscription. Returns true if it was a gateway and was up.
+  // Marks a peer as down, ends its subscription and drops its FetchState and DigestState. Call
+  // Fetcher::on_peer_down() first. Returns true if the peer was an online gateway.
   bool set_down(const NodeId& node);
 
   bool is_gateway(const NodeId& node) const;  // up or not
-  // Returns whether the peer keeps logs of other nodes and is allowed to.
+  // Returns whether the peer is a gateway, or an authorised agent that replicates others' logs.
   bool keeps_others(const NodeId& node) const;
-  // Returns whether the peer keeps all logs of a cell (or of the backbone) and is allowed to.
+  // Returns whether the peer is an authorised replica of all logs in `cell`.
   bool is_replica(const NodeId& node, CellIndex cell) const;
-  // Returns the peers that are up and compare the logs of this cell with this node.
+  // Returns the online peers with which this node compares the logs of `cell`.
   const std::set<NodeId>& replicas(CellIndex cell) const { return replicas_[cell]; }
   // Adds a peer that is up to replicas(). Returns false if the peer is listed already.
   bool add_replica(const NodeId& node, CellIndex cell);
@@ -57,7 +59,7 @@ class Peers {
   const std::optional<CellIndex>& backbone() const { return backbone_; }
 
   void heard_in(const NodeId& node, CellIndex cell);  // a peer of the table
-  // Notes the cell of a node that is known only through a keeper of that cell.
+  // Records the cell of a node that we know only from another peer's Digest.
   void place(const NodeId& node, CellIndex cell);
   bool in_cell(const NodeId& node, CellIndex cell) const;
   std::vector<NodeId> nodes_in(CellIndex cell) const;
@@ -79,18 +81,19 @@ class Peers {
   // Returns the gateway that ranks first for `origin`, or null if this gateway does.
   const NodeId* first(const NodeId& origin, CellIndex cell) const;
   bool any_serves(CellIndex cell) const;  // another gateway that is not overdue
-  // Returns whether the backbone has nodes that do not hear this cell.
+  // Returns whether any peer on the backbone needs the segments of `cell` forwarded to it.
   bool any_beyond(CellIndex cell) const;
-  // Notes that an agent which is up hears the backbone, because it keeps the logs of the fleet.
+  // Records that an online agent subscribes to the backbone to replicate the whole fleet.
   void hears_backbone(const NodeId& agent) { backbone_agents_.insert(agent); }
 
   // ---- subscriptions ----
 
-  // Replaces what an agent follows. Returns false if it asks too often to be answered.
+  // Replaces an agent's subscription. Returns false if the agent has exceeded its rate limit and
+  // should get no reply.
   bool subscribe(Instant now, const NodeId& agent, CellIndex cell, std::vector<Followed> follows);
-  // Returns the cells in which an agent follows this track of the nodes of that name.
+  // Returns the cells that contain a subscriber to the given node name and track.
   std::set<CellIndex> subscribed_cells(const std::string& name, Track track) const;
-  // Returns the agents that are up and keep the tables.
+  // Returns the online agents that subscribe to the shared tables.
   std::set<NodeId> table_keepers() const;
   bool any_subscription() const { return !followers_.empty(); }
 

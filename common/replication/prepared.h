@@ -8,18 +8,17 @@
 
 namespace dunlin::replication {
 
-// The replica decodes no more of a message than this many canonical bytes. Well compressed data
-// would otherwise keep a thread busy for seconds.
+// Limit on the uncompressed bytes decoded from one message. Highly compressed data could otherwise
+// occupy a thread for seconds.
 inline constexpr std::size_t kDecodedMax = 2 * 1024 * 1024;
 
-// Returns the cost of decoding in canonical bytes. For a segment that does not decode, this is the
-// largest possible cost.
+// Returns a segment's uncompressed size as a measure of decoding work, or the maximum size if
+// decoding failed.
 std::size_t decoding_cost(const Result<DecodedSegment>& decoded);
 
-// The costly work on a Segments message, done ahead, perhaps on another core. It decodes and hashes
-// the segments. It also checks the signatures of pushed segments with their sender's key. The
-// result depends only on the message and that key. The replica decides whether to take the
-// segments.
+// Precomputes the expensive work on a Segments message, so that it can run on another thread:
+// decoding, hashing, and verifying the signatures of pushed segments. The result depends only on
+// the message and the sender's key. The replica still decides whether to accept each segment.
 class Prepared {
  public:
   struct Segment {

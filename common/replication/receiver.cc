@@ -23,7 +23,7 @@ std::size_t memory_of(const DecodedSegment& segment, std::size_t bytes) {
   return sum + entries;
 }
 
-// Returns the log of a segment and, for a control track, the other logs that its entries name.
+// Returns `log` and all logs to which Lost or Seal operations in `entries` refer.
 std::set<LogId> named_by(const LogId& log, const std::vector<Entry>& entries) {
   std::set<LogId> named{log};
   if (log.track != kControlTrack) return named;
@@ -116,7 +116,7 @@ Result<void> Receiver::take(const Moment& now, const std::shared_ptr<const Bytes
   const bool own = id.node == c_.self();
   if (!own && brings_others && !c_.members.knows(id.node)) return wait();
   if (!own) DUNLIN_TRY(c_.members.check(id, header.last));
-  // The segment needs the node's key and some entries of its track 0.
+  // Defer the segment until we have its author's key and the track-0 entries that it depends on.
   const LogRecord* const control = c_.table.find(id.control());
   const bool brings_key = header.first == 1 && id == id.control();
   const Seq understood = control == nullptr ? 0 : control->state.complete();
@@ -194,7 +194,7 @@ void Receiver::accept(const Moment& now, DecodedSegment decoded, const std::set<
   batch.bytes += bytes->size();
   batch.memory += memory_of(decoded, bytes->size());
   c_.stats.unknown.operations += decoded.unknown_operations;
-  // A revocation counts at once, even if its write fails.
+  // Apply revocations immediately, so that they take effect even if the write fails.
   for (const Entry& entry : decoded.entries) {
     for (const Op& op : entry.ops) {
       if (const auto* revoke = std::get_if<Revoke>(&op);
@@ -216,7 +216,8 @@ bool Receiver::has_key(const NodeId& node) const {
   return known != c_.table.nodes.end() && !known->second.public_key.empty();
 }
 
-// Returns the origin's key. The Open at the beginning of a track 0 carries it.
+// Returns the public key of the segment's author. The first segment of a track 0 contains the key
+// itself, in its Open entry.
 Result<const Bytes*> Receiver::key_of(const SegmentHeader& header,
                                       const DecodedSegment& decoded) const {
   const bool starts = header.log.track == kControlTrack && header.first == 1;
@@ -230,8 +231,8 @@ Result<const Bytes*> Receiver::key_of(const SegmentHeader& header,
   return &open->public_key;
 }
 
-// Examines the certificates of a message only if it has segments of an unknown node, because each
-// one costs a signature check.
+// Verifies the certificates attached to a message. This is expensive, so it is skipped unless the
+// message has a segment from an unknown node.
 void Receiver::introduce(const Moment& now, const NodeId& peer, const Segments& segments) {
   if (segments.certificates.empty()) return;
   const bool strangers = std::ranges::any_of(segments.segments, [&](const auto& bytes) {
@@ -256,8 +257,8 @@ void Receiver::keep(KnownNode member) {
   write(std::move(batch));
 }
 
-// Retries the segments of a node that waited for its track 0. Decodes a limited amount; the next
-// commit calls this function again for the rest.
+// Retries the buffered segments that were waiting for track 0 of `origin`. The work per call is
+// limited; the remaining segments are retried after the next commit.
 void Receiver::retry_waiting(const Moment& now, const NodeId& origin) {
   std::size_t decoded = 0;
   for (Fetcher::Waiting& item : fetcher_.take_waiting()) {
@@ -368,7 +369,7 @@ bool Receiver::on_write_finished(const Moment& now, const WriteFinished& finishe
   return true;
 }
 
-// Returns the segments that are new here.
+// Applies a successful write to the in-memory state. Returns the newly stored segments.
 std::vector<SegmentRecord> Receiver::on_stored(const Moment& now, const Batch& batch,
                                                const std::vector<WriteOutcome>& outcomes) {
   DUNLIN_CHECK(outcomes.size() == batch.segments.size());
@@ -378,7 +379,8 @@ std::vector<SegmentRecord> Receiver::on_stored(const Moment& now, const Batch& b
     const WriteOutcome& outcome = outcomes[i];
     const bool won = outcome.kind == WriteOutcome::Kind::won;
     const bool duplicate = outcome.kind == WriteOutcome::Kind::duplicate;
-    // A former commit stored the segment, although it was reported as failed.
+    // Storage has the segment but our state does not: an earlier commit succeeded despite reporting
+    // an error.
     const bool unheard = duplicate && c_.table.log(segment.info.log).state.fit(segment.info) !=
                                           LogState::Fit::covered;
     if (won || outcome.kind == WriteOutcome::Kind::fork) on_branch(segment.info, outcome);
@@ -395,7 +397,7 @@ std::vector<SegmentRecord> Receiver::on_stored(const Moment& now, const Batch& b
   return news;
 }
 
-// Acknowledges nothing, so the origin keeps the entries, and this node fetches them again.
+// Handles a failed write. No Ack is sent, so the origin retains the entries and we refetch them.
 void Receiver::on_failed(const Moment& now, const Batch& batch, const Error& error) {
   c_.notice(Notice::Kind::storage_failed, c_.self(), error.message());
   for (const SegmentRecord& segment : batch.segments)
@@ -419,7 +421,7 @@ void Receiver::on_branch(const SegmentInfo& info, const WriteOutcome& outcome) {
       info.log.to_string() + " has two different entries " + std::to_string(outcome.fork_seq));
 }
 
-// Updates the table with a stored segment and with what its control entries say.
+// Records a committed segment in the LogTable, and applies its Open, Seal and Lost operations.
 void Receiver::admit(const Moment& now, const SegmentRecord& segment) {
   const SegmentInfo& info = segment.info;
   c_.clock.heard(now, info.hlc_last);
@@ -515,8 +517,8 @@ void Receiver::on_retire(Retire retire) {
   write(std::move(batch));
 }
 
-// Storage may name a segment several times until it is deleted. So count only entries that this
-// node still holds.
+// Records segments that retention has deleted. A segment may be reported more than once, so its
+// readings are counted only the first time.
 void Receiver::retired(const Retire& retire) {
   std::uint64_t readings = 0;
   for (const auto& [release, held, bytes] : retire.segments) {

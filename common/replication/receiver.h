@@ -13,8 +13,8 @@
 
 namespace dunlin::replication {
 
-// Takes in segments of other nodes' logs: verifies them, has them stored, and tells the origin and
-// the Forwarder after the commit. Refused segments go into quarantine.
+// Verifies and stores segments of other nodes' logs. After the commit, it notifies the node that
+// wrote them (their origin) and the Forwarder. Refused segments are quarantined for inspection.
 class Receiver {
  public:
   Receiver(Context& context, Fetcher& fetcher, Forwarder& forwarder, ReceiverOptions options)
@@ -24,23 +24,23 @@ class Receiver {
         forwarder_(forwarder),
         ack_schedule_(context.timers) {}
 
-  // Takes the segments of a message that `peer` sent in `cell`.
+  // Verifies and stores the segments that `peer` sent in `cell`.
   void on_segments(const Moment& now, const NodeId& peer, CellIndex cell, const Segments& segments,
                    const Prepared& prepared = {});
-  // Notes that the log's own node says it reaches `head`, and fetches what is missing. Returns
-  // `too_large` if there is no room for the log.
+  // Handles a node's claim that its log extends to `head`, and fetches any missing entries. Returns
+  // `too_large` if the LogTable has no room for the log.
   Result<void> on_claim(const Moment& now, const LogId& log, Seq head);
   // Stores the certificate of a node.
   void keep(KnownNode member);
   void on_retire(Retire retire);
-  // Examines segments again that a person released from quarantine.
+  // Retries segments that an operator has released from quarantine.
   void reconsider(const Moment& now, const std::vector<Quarantined>& refused);
   // Verifies and stores a segment from a file, like one from a peer.
   void on_import(const Moment& now, const Import& brought);
   // Handles the result of a storage write. Returns false if this object did not request the write.
   bool on_write_finished(const Moment& now, const WriteFinished& finished);
 
-  // Sends an origin a Vector of its logs here: of all, or only of the `changed` ones.
+  // Sends `origin` a Vector that describes our copies of its logs, limited to `changed` if given.
   void tell(const NodeId& origin, const std::set<LogId>* changed = nullptr);
   // Schedules an Ack for an origin. `more_bytes` is the size of its newly durable segments.
   void sign_soon(const Moment& now, const NodeId& origin, std::size_t more_bytes = 0);

@@ -141,8 +141,8 @@ void Replica::after_step(const Moment& now) {
   for (const Vector::Item& item : news.ended) seal_schedule_.heard(now, item);
   origin_.end_logs(now, seal_schedule_.take_due(now));
 
-  // The next four calls are independent of each other. Any news that they leave in the Uplink is
-  // handled by the next after_step().
+  // The next four calls are independent of each other. Any Uplink::News that they produce is
+  // handled after the next step.
   branch_repair_.look(now);
   anti_entropy_.look(now);
   subscriber_.look(now);
@@ -176,7 +176,8 @@ void Replica::on_deadline(const Moment& now) {
   if (due(Timer::last_seen)) write_last_seen(now);
 }
 
-// Sets the timers whose deadlines are computed from a part's state. The parts set all other timers.
+// Updates the timers that are derived from component state. Components set the other timers
+// directly.
 void Replica::set_timers() {
   Timers& timers = context_.timers;
   timers[Timer::own_log] = origin_.next_deadline();
@@ -199,8 +200,8 @@ void Replica::on_retire(const Moment& now, const Retire& retire) {
   if (!foreign.segments.empty()) receiver_.on_retire(std::move(foreign));
 }
 
-// Stores when peers were last heard, for the status after a restart. Only gateways do. A failed
-// write needs no retry, because the next one is due soon.
+// Persists each peer's last-seen time, so that a gateway can report it after a restart. The write
+// is periodic, so a failure is not retried.
 void Replica::write_last_seen(const Moment& now) {
   context_.timers[Timer::last_seen] = now.mono + kLastSeenPeriod;
   if (last_seen_token_) return;

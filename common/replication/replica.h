@@ -19,8 +19,8 @@ namespace dunlin::replication {
 
 struct ReplicaOptions {
   Role role = Role::agent;
-  // The cells that this node joins. An agent belongs to the first one; a gateway serves all. The
-  // list may include the backbone (kBackboneName), where gateways and keepers of the fleet meet.
+  // The cells (groups of nodes that share MQTT topics) to join. An agent belongs to the first; a
+  // gateway serves all. May include the backbone (kBackboneName), the cell that links gateways.
   std::vector<std::string> cells{"default"};
   Interest interest = {};  // of an agent
   OriginOptions origin;
@@ -31,7 +31,7 @@ struct ReplicaOptions {
   std::uint64_t seed = 1;
 };
 
-// What storage held when the replica was created.
+// The persistent state from which a replica starts.
 struct ReplicaStart {
   Epoch epoch;
   std::vector<LogState> logs;
@@ -62,8 +62,8 @@ class Replica {
   // Call it once, before the first step().
   Result<void> start(const Moment& now, ReplicaStart start);
 
-  // Returns an error to whoever caused the input, such as the caller of an append. The replica
-  // keeps working. A refused Append changes nothing.
+  // Processes one input. An error concerns only that input, and the replica remains usable. A
+  // refused Append stores nothing.
   Result<void> step(const Moment& now, Input input);
   std::optional<Output> poll();
   std::optional<Instant> next_deadline() const { return context_.timers.next(); }
@@ -72,22 +72,23 @@ class Replica {
   Bytes will() const { return will_; }
 
   const Stats& stats() const { return context_.stats; }
-  // Counts readings of this device that an input could not read.
+  // Adds readings that a sensor input rejected to this node's count of refused readings.
   void count_refused(std::uint64_t readings) { context_.inputs.refused(readings); }
   const NodeId& self() const { return context_.self(); }
   Epoch epoch() const { return context_.epoch; }
   bool revoked(const NodeId& node) const { return context_.members.revoked(node); }
-  // Returns the number of gateways that are known to store an own entry. A gateway counts itself.
+  // Returns how many gateways are known to store an entry that this node wrote. A gateway includes
+  // itself.
   std::size_t gateways_holding(const LogId& log, Seq seq) const;
   // Returns the public key of a peer that is up, else null.
   const Bytes* key_of(const NodeId& node) const;
-  // Returns the nodes that were heard in a cell of this node.
+  // Returns the nodes known to be in `cell`.
   std::vector<NodeId> met_in(CellIndex cell) const { return context_.peers.nodes_in(cell); }
-  // Returns the kind of topic that has this node's Hello.
+  // Returns the class of topic on which this node publishes its Hello.
   TopicClass presence() const {
     return presence_topic(options_.role == Role::gateway || options_.interest.any());
   }
-  // Returns whether this node has readings of nodes from other cells than its own.
+  // Returns whether this node stores readings of nodes outside its cells.
   bool keeps_other_cells() const;
   // Returns up to `max` nodes in the order of their ids, beginning after the node `after`.
   std::vector<NodeStatus> status(const Moment& now, const NodeId* after = nullptr,
@@ -121,7 +122,7 @@ class Replica {
   void meet(const Moment& now, const NodeId& node, CellIndex cell);
   void expel(const Moment& now, const NodeId& node);
 
-  // replica_messages.cc: all other messages, and access to logs
+  // replica_messages.cc: messages other than Hello, and access control for logs
   Result<void> on_received(const Moment& now, const Received& received);
   Result<void> dispatch(const Moment& now, const Received& received, const Envelope& envelope);
   Result<void> on_vector(const Moment& now, const Received& received, const Vector& vector,

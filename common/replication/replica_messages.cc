@@ -1,4 +1,4 @@
-// Replica: messages from peers, and access to logs.
+// The part of Replica that handles peers' messages and controls access to logs.
 #include <algorithm>
 
 #include "common/replication/replica.h"
@@ -54,7 +54,7 @@ Result<void> Replica::on_received(const Moment& now, const Received& received) {
     result = dispatch(now, received, *envelope);
     if (result.ok()) context_.stats.unknown.fields += envelope->later.items;
   }
-  // A peer's mistake is counted and logged. It is no error of our caller.
+  // Count and log an invalid message, but do not fail step(): the fault is the peer's.
   if (!result.ok()) context_.refuse(received.topic_node, result.error());
   return {};
 }
@@ -106,8 +106,7 @@ Result<void> Replica::on_vector(const Moment& now, const Received& received, con
   if (peers.is_gateway(sender) || stands_in)
     return uplink_.on_vector(now, sender, vector), Result<void>{};
   if (!keeps_others()) return {};
-  // An origin that says how far its logs go wants to know what we have. A Vector to our inbox also
-  // asks for an Ack.
+  // Reply to an agent's Vector with ours. A Vector sent to our inbox also requests an Ack.
   answer_origin(sender);
   if (options_.role == Role::gateway && received.topic == TopicClass::inbox)
     receiver_.sign_soon(now, sender);
@@ -120,8 +119,8 @@ Result<void> Replica::on_vector(const Moment& now, const Received& received, con
   return {};
 }
 
-// Tells an origin what this node has of its logs. Gateways always answer. Without gateways, each of
-// N keepers answers with the chance 2/N, so that two answer on average.
+// Reports to `node` which of its entries we store. A gateway always does. While no gateway is up,
+// each of the N agents that replicate the cell does so with probability 2/N.
 void Replica::answer_origin(const NodeId& node) {
   if (options_.role == Role::gateway) return receiver_.tell(node);
   if (!options_.interest.keeps_cell() || !context_.peers.gateways().empty()) return;
@@ -162,7 +161,8 @@ Result<void> Replica::on_digest(const Moment& now, const Received& received, con
 
 Result<void> Replica::on_ack(const Moment& now, const NodeId& sender, const Ack& ack,
                              const Envelope& envelope) {
-  // Ignore an Ack that was meant for this node before its restart. The peer made no mistake.
+  // Silently ignore Acks addressed to another node or to our previous run, and Acks from gateways
+  // outside the ArchivePolicy.
   if (ack.origin != self() || ack.nonce != context_.nonce || !uplink_.ledger().counts(sender))
     return {};
   if (!context_.peers.is_gateway(sender))
@@ -208,7 +208,7 @@ Result<void> Replica::on_segments(const Moment& now, const Received& received,
   if (options_.role == Role::gateway && received.topic != TopicClass::inbox &&
       context_.peers.is_gateway(received.topic_node)) {
     forwarder_.heard(received.topic_node, received.cell, fresh);
-    // Outside the backbone, a gateway forwards segments only for agents that follow their node.
+    // Segments forwarded outside the backbone are meant for subscribed agents, not for gateways.
     if (received.cell != context_.peers.backbone()) return {};
   }
   if (options_.role == Role::agent) {
@@ -239,7 +239,7 @@ Result<void> Replica::on_follow(const Moment& now, const Received& received, con
   return {};
 }
 
-// Answers a Follow with the logs of those nodes that are here and that the agent may have.
+// Answers a Follow by listing the stored logs that match it and that the agent may read.
 void Replica::send_followed(const NodeId& agent, CellIndex cell,
                             const std::vector<Followed>& follows) {
   Digest::Leaf leaf{{}, true, {}};
@@ -277,7 +277,7 @@ void Replica::offer(const NodeId& gateway, const std::vector<LogId>& logs) {
 
 // ---- access to logs ----
 
-// Returns whether this node keeps the log.
+// Returns whether this node is configured to replicate the log.
 bool Replica::wants(const LogId& log) const {
   const Interest& interest = options_.interest;
   if (options_.role == Role::gateway || interest.scope == Interest::Scope::fleet) return true;
@@ -299,13 +299,13 @@ bool Replica::takes(const Received& received, const LogId& log) const {
   return received.topic == TopicClass::inbox && context_.peers.keeps_others(received.topic_node);
 }
 
-// Returns whether a node may fetch a log here. Gateways may have all logs, origins their own ones.
-// Keepers may have the logs of their cell, or of the fleet if their certificate says so.
+// Returns whether `requester` may fetch `log` from this node. Gateways may fetch any log, and every
+// node its own. Replicating agents may fetch their cell's logs, or all if their certificate allows.
 bool Replica::may_have(const NodeId& requester, const LogId& log) const {
   const Peers& peers = context_.peers;
   if (log.node == self() && !uplink_.may_serve(log)) return false;
   if (peers.is_gateway(requester) || log.node == requester) return true;
-  // Every member may have the tables, and the track 0 of the nodes that changed them.
+  // Every member may fetch table changes, and their author's track 0 to verify them.
   const LogRecord* const tables = context_.table.find({log.node, log.epoch, kTablesTrack});
   if (options_.role == Role::gateway && is_kept_whole(log.track) && tables != nullptr &&
       tables->state.head() > 0)

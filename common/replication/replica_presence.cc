@@ -1,4 +1,4 @@
-// Replica: this node's Hello, and the presence of peers.
+// The part of Replica that publishes this node's Hello and tracks which peers are online.
 #include <algorithm>
 
 #include "common/replication/replica.h"
@@ -16,7 +16,7 @@ std::vector<std::string> Replica::capabilities() const {
   return capabilities;
 }
 
-// Returns the encoded message, because the same bytes may serve as the MQTT will.
+// Builds, signs and encodes a Hello. With state `down`, it serves as the MQTT last will.
 Result<Bytes> Replica::make_hello(const Moment& now, NodeState state) {
   Hello hello;
   hello.node = self();
@@ -30,7 +30,7 @@ Result<Bytes> Replica::make_hello(const Moment& now, NodeState state) {
   hello.counter = ++context_.last_counter;
   hello.hlc = context_.clock.last();
   const std::optional<UtcMicros> utc = context_.clock.utc(now);
-  // The broker sends a will much later, so a will has no time.
+  // Omit the time from an MQTT last will; it would be stale when the broker publishes it.
   if (utc && state == NodeState::up) hello.utc = std::clamp<UtcMicros>(*utc, 0, kLatestUtc);
   hello.certificate = options_.certificate;
   DUNLIN_ASSIGN(hello.signature, context_.signer.sign(hello_statement(hello)));
@@ -64,7 +64,7 @@ void Replica::on_link_up(const Moment& now) {
   if (!context_.peers.gateways().empty()) uplink_.push_newest(now);
 }
 
-// Considers all peers down. Their retained Hellos return with the connection.
+// Marks all peers as down. After a reconnect, the broker redelivers their retained Hellos.
 void Replica::on_link_down() {
   context_.link_up = false;
   forwarder_.on_link_down();
@@ -94,7 +94,7 @@ Result<void> Replica::on_hello(const Moment& now, const Received& received, cons
   DUNLIN_TRY(
       context_.verifier.verify(hello.public_key, hello_statement(hello, later), hello.signature));
   if (hello.node == self()) {
-    // Our own will arrived late. Without a new Hello, all others would consider us down.
+    // The broker published our last will after we reconnected. Announce that we are still up.
     if (hello.nonce == context_.nonce && hello.state == NodeState::down && context_.link_up)
       publish_hello(now);
     // Our own Hello on the wrong topic is left over from an earlier configuration. Remove it.
@@ -139,7 +139,8 @@ void Replica::on_will(const Moment& now, const Hello& will, PeerRecord& peer) {
   on_peer_down(now, will.node);
 }
 
-// Returns whether the peer was down, is another instance, or had sent no Hello yet.
+// Applies a Hello to the peer's record. Returns true if the peer was down, has restarted, or had
+// sent no Hello before.
 bool Replica::update_peer(const Moment& now, const Received& received, const Hello& hello,
                           PeerRecord& peer, bool same_instance) {
   Peers& peers = context_.peers;
@@ -163,7 +164,7 @@ bool Replica::update_peer(const Moment& now, const Received& received, const Hel
   return fresh;
 }
 
-// Tells the other parts of the replica about a peer's Hello and the heads that it names.
+// Notifies the replica's components of a peer's Hello and the log heads that it announces.
 Result<void> Replica::greet(const Moment& now, const Received& received, const Hello& hello,
                             bool fresh) {
   const bool gateway = hello.role == Role::gateway;
@@ -209,8 +210,7 @@ const Bytes* Replica::key_of(const NodeId& node) const {
   return peer != nullptr && peer->up && has_key ? &known->second.public_key : nullptr;
 }
 
-// Notes that a message came from a peer. So the peer is up, even if the broker has published its
-// will.
+// Marks a message's sender as up, even if the broker has published its MQTT last will.
 void Replica::heard(const Moment& now, const Received& received, Nonce instance) {
   const NodeId& node = received.topic_node;
   if (node == self()) return;  // a broker without access rights lets others write in our name
@@ -249,15 +249,16 @@ void Replica::on_peer_down(const Moment& now, const NodeId& node) {
   if (context_.peers.set_down(node)) forwarder_.on_gateway_down(now);
 }
 
-// Notes another cell of a peer that keeps logs of others, and compares logs with it there.
+// Records that a peer is in `cell`. If the peer replicates that cell, starts comparing logs with
+// it.
 void Replica::meet(const Moment& now, const NodeId& node, CellIndex cell) {
   Peers& peers = context_.peers;
   peers.heard_in(node, cell);
   if (!peers.is_replica(node, cell)) return;
   const bool gateway = peers.is_gateway(node);
   if (!gateway && cell == peers.backbone()) peers.hears_backbone(node);
-  // Gateways compare with each other in the backbone. A gateway compares within a cell only when an
-  // agent keeps that cell.
+  // Gateways normally compare logs only on the backbone. They start doing so in a cell once an
+  // agent replicates that cell.
   if (options_.role == Role::gateway && !gateway && !anti_entropy_.keeps(cell)) {
     anti_entropy_.keep(cell);
     for (const auto& [other, its] : peers.all()) {

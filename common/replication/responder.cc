@@ -128,7 +128,7 @@ void Responder::answer(const NodeId& requester, Request& request,
     }
     message.segments.push_back(std::make_shared<const Bytes>(segment.bytes));
   }
-  // A requester that does not know the node needs its certificate with the beginning of track 0.
+  // Attach the author's certificate to the start of its track 0, in case the requester lacks it.
   const Bytes* certificate = c_.members.certificate_of(request.log.node);
   const bool others = request.log.node != c_.self() && request.log.node != requester;
   if (certificate != nullptr && others && request.log.track == kControlTrack && lowest == 1)

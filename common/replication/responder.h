@@ -7,9 +7,9 @@
 
 namespace dunlin::replication {
 
-// Answers Fetches from storage, with whole segments, newest first. Each requester has one request;
-// a new one replaces it. Control tracks come first, because the others need them. If an own log
-// will soon delete its oldest entries, they make up a quarter of the bytes that are sent.
+// Answers Fetch requests with stored segments, newest first. A peer's new request replaces its
+// previous one. Track 0 is sent first, because the other tracks depend on it. If this node is about
+// to drop its oldest entries for lack of space, they get a quarter of the bytes sent.
 class Responder {
  public:
   explicit Responder(Context& context) : c_(context) {}

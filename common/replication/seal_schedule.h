@@ -15,7 +15,7 @@ namespace dunlin::replication {
 // cloned machines that keep sealing each other's logs.
 class SealSchedule {
  public:
-  // Notes the head that a gateway reports for an own log of a former epoch.
+  // Schedules a Seal at the head that a gateway reports for one of our logs of an earlier epoch.
   void heard(const Moment& now, const Vector::Item& item);
   // Cancels the planned Seal of a log, because a gateway has another branch of it.
   void forget(const LogId& log);

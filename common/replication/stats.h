@@ -51,13 +51,13 @@ struct Stats {
 // Counts the readings that the log refused, and remembers the last reading of each stream.
 class InputStats {
  public:
-  // Notes a reading of a stream. Also call it at the start for each known stream, so that a stream
-  // without readings counts as silent.
+  // Records the time of a stream's latest reading. Also call it at startup for each known stream,
+  // so that streams that never deliver are reported as silent.
   void took(const std::string& stream, Instant now) { last_[stream] = now; }
   void refused(std::uint64_t readings) { refused_ += readings; }
 
-  // Returns the state for a Vector. If a message has no room for all streams, it names those that
-  // were silent longest.
+  // Returns these statistics for a Vector message. If not all streams fit, includes those that have
+  // been silent longest.
   Vector::Inputs at(Instant now) const;
 
  private:

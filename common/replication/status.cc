@@ -6,7 +6,7 @@ namespace dunlin::replication {
 
 namespace {
 
-// A running node sends a message every five minutes at least.
+// A running node sends a message at least every five minutes.
 constexpr Duration kStaleAfter = std::chrono::minutes(11);
 constexpr std::uint64_t kLast = std::numeric_limits<std::uint64_t>::max();
 

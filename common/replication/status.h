@@ -12,7 +12,7 @@
 
 namespace dunlin::replication {
 
-// The state of a replica for people (Replica::status).
+// Replication status for display and monitoring, as returned by Replica::status().
 
 struct LogStatus {
   LogId log;
@@ -26,7 +26,7 @@ struct LogStatus {
   // Entries that a gateway's retention has deleted. They do not count as missing, but this node
   // still fetches them from a peer that has them.
   std::uint64_t released_entries = 0;
-  // For an own log: entries that gateways have, and held entries that they do not have.
+  // Only for this node's logs: the number of acked entries, and of stored entries not yet acked.
   std::uint64_t acked_entries = 0;
   std::uint64_t unacked_entries = 0;
   std::uint64_t lost_entries = 0;  // declared lost, and not here

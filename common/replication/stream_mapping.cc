@@ -29,7 +29,7 @@ std::size_t cell_bytes(const Cell& cell) {
   return 1;
 }
 
-// Largest size of a number after scaling, as integer or as text.
+// Maximum encoded size of a number rescaled to its field's decimals, as an integer or as text.
 constexpr std::size_t kScaledBytesMax = 24;
 
 // Orders types for widening a field. Text ranks lowest, because a field of any type may hold text.
@@ -54,7 +54,8 @@ void widen(Field& field, FieldType type, int decimals) {
   if (decimals > field.decimals) field.decimals = static_cast<std::uint8_t>(decimals);
 }
 
-// Widens `field` so that it holds `cell`, which comes from a field with this number of decimals.
+// Widens the type of `field` to represent `cell`. `decimals` is the scale of the cell's source
+// field.
 void widen(Field& field, const Cell& cell, int decimals) {
   switch (cell.kind) {
     case Cell::Kind::missing:
@@ -80,8 +81,8 @@ std::string decimal_text(std::int64_t mantissa, int decimals) {
   return digits;
 }
 
-// Adds mantissa * 10^shift. Adds text with the original number of `decimals` if the result does not
-// fit an int64.
+// Appends mantissa * 10^shift to `out`. If that overflows an int64, appends mantissa / 10^decimals
+// as text instead.
 void add_scaled(Rows& out, std::int64_t mantissa, int shift, int decimals) {
   std::int64_t scaled = mantissa;
   bool fits = true;

@@ -7,8 +7,8 @@
 
 namespace dunlin::replication {
 
-// Maps the readings of an incoming schema to the latest version of their stream. Fields match by
-// name. New fields are appended, and types grow until they hold every value exactly.
+// Maps incoming readings to the latest schema version of their stream. Fields match by name. New
+// fields are appended, and types are widened to represent every value exactly.
 struct StreamMapping {
   StreamSchema incoming;
   Define latest;
@@ -27,7 +27,8 @@ Result<StreamMapping> map_stream(const StreamSchema& incoming, const Rows& rows,
 // mapping's incoming schema.
 bool holds(const StreamMapping& mapping, const Rows& rows);
 
-// Returns an upper bound of each row's canonical size. Returns `invalid_argument` or `too_large`.
+// Returns an upper bound of each row's uncompressed size. Fails with `invalid_argument` or
+// `too_large`.
 Result<std::vector<std::size_t>> row_sizes(const StreamMapping& mapping, const Rows& rows);
 
 // Adds one row to the samples of its stream. row_sizes() must have accepted it.

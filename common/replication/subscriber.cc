@@ -58,7 +58,7 @@ void Subscriber::await(const NodeId& gateway, const Digest::Leaf& leaf) {
   }
 }
 
-// Removes entries that have arrived, and returns whether none is left.
+// Removes received entries from `awaited`, and returns whether it is now empty.
 bool Subscriber::has_all(std::map<LogId, IntervalSet>& awaited) const {
   for (; !awaited.empty(); awaited.erase(awaited.begin())) {
     auto& [id, entries] = *awaited.begin();

@@ -12,10 +12,9 @@ namespace dunlin::replication {
 // tables recognises the end of the answer by a message with fewer logs.
 inline constexpr std::size_t kFollowAnswerLogs = 128;
 
-// Subscribes an agent to nodes that it follows by name. It sends a Follow to all gateways, and
-// again at growing intervals. Gateways answer with the logs that they have, which the agent then
-// fetches. They also forward new segments of these nodes into the agent's cell, and new changes of
-// the tables into the inbox of an agent that keeps tables.
+// Subscribes an agent to other nodes' logs by node name. It sends a Follow message to all gateways
+// and repeats it at growing intervals. Gateways reply with a list of matching logs, which the agent
+// fetches. They then forward new segments to the agent's cell, and table changes to its inbox.
 class Subscriber {
  public:
   Subscriber(Context& context, Fetcher& fetcher, const Interest& interest)
@@ -24,15 +23,16 @@ class Subscriber {
   // Returns whether the agent follows this log. If the node's name is unknown, decides by node id
   // and track.
   bool follows(const LogId& log) const;
-  // Notes the name of a node in this cell.
+  // Remembers the node's id if the agent subscribes to `name`.
   void met(const NodeId& node, std::string_view name);
   // Sends a Follow soon, because a gateway is new or may have lost the subscription.
   void on_gateway_up(const Moment& now, const NodeId& gateway);
   void on_link_down();
-  // Returns logs with changes of tables that this agent has and the gateway lacks, with their
-  // tracks 0. The gateway may have lost its database.
+  // Handles a gateway's reply to our Follow. Returns the logs to offer back: table logs with
+  // entries that the gateway lacks (it may have lost its database), and the track 0 of each.
   std::vector<LogId> on_answer(const Moment& now, const NodeId& gateway, const Digest& answer);
-  // Call it after each step.
+  // Renews the subscription if needed, and reports `caught_up` once all offered table changes have
+  // arrived. Call it after each step.
   void look(const Moment& now);
   void on_deadline(const Moment& now);
 

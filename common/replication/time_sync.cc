@@ -27,7 +27,7 @@ void TimeSync::on_gateway_up(const Moment& now, bool newcomer) {
 
 // ---- questions and answers ----
 
-// Asks one gateway after the other.
+// Sends a TimeQuery to the next gateway in round-robin order.
 void TimeSync::ask(const Moment& now) {
   const std::set<NodeId>& gateways = c_.peers.gateways();
   auto next = asked_ ? gateways.upper_bound(asked_->gateway) : gateways.begin();
@@ -52,7 +52,7 @@ Result<void> TimeSync::on_query(const Moment& now, const NodeId& asker, const Ti
 
 Result<void> TimeSync::on_reply(const Moment& now, const NodeId& gateway, const TimeReply& reply,
                                 const LaterFields& later, ByteView key) {
-  // The bus may repeat or delay an answer, so an unexpected one is no mistake.
+  // Silently ignore an unexpected reply, because the broker may duplicate or delay messages.
   if (!asked_ || reply.asker != c_.self() || gateway != asked_->gateway ||
       reply.request != asked_->request || now.mono > asked_->at + kExchangeMax)
     return {};

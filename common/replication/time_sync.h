@@ -7,11 +7,10 @@
 
 namespace dunlin::replication {
 
-// Asks gateways for the time while this node does not know it, and answers such questions. Also
-// decides when to publish Hello again because the clock has changed.
+// Queries gateways for the time while this node's clock is unsynchronised, and answers such
+// queries. Also decides when a clock change requires a new Hello.
 //
-// An answer is signed and names the question. Its uncertainty is half of the duration of the
-// exchange.
+// A reply is signed and carries the query's id. Its uncertainty is half the round-trip time.
 class TimeSync {
  public:
   explicit TimeSync(Context& context) : c_(context) {}
@@ -26,8 +25,8 @@ class TimeSync {
   Result<void> on_reply(const Moment& now, const NodeId& gateway, const TimeReply& reply,
                         const LaterFields& later, ByteView key);
 
-  // Asks for the time if that is due. Returns whether to publish Hello with the present clock. Call
-  // it after each step.
+  // Sends a TimeQuery if one is due. Returns whether the caller should publish a new Hello to
+  // announce this node's time. Call it after each step.
   bool look(const Moment& now);
   // Notes that a Hello was published.
   void announced(const Moment& now);

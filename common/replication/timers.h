@@ -36,7 +36,7 @@ class Timers {
   std::optional<Instant>& operator[](Timer timer) {
     return deadlines_[static_cast<std::size_t>(timer)];
   }
-  // Sets the timer unless it fires earlier anyway.
+  // Sets the timer to `at`, unless it is already set to an earlier time.
   void pull_forward(Timer timer, Instant at) {
     std::optional<Instant>& deadline = (*this)[timer];
     deadline = std::min(deadline.value_or(at), at);

@@ -49,7 +49,7 @@ void Uplink::start(const Moment& now) {
   opened_ = confirmed_;
 }
 
-// After a reconnect, a gateway must confirm again that its copy of our logs matches ours.
+// After a reconnect, our logs must be checked against a peer's copy again before we send them.
 void Uplink::on_link_up() {
   doubtful_.clear();
   doubtful_acks_.clear();
@@ -204,9 +204,9 @@ void Uplink::on_vector(const Moment& now, const NodeId& gateway, const Vector& v
   if (vector.whole) show_missing(vector);
 }
 
-// Pushes the newest segment of each log that a gateway has lost with its database. Only a signed
-// segment, not a Vector, makes the gateway learn the log again. Sends no Vector, because a gateway
-// that refuses the log would answer it and cause an endless exchange.
+// Pushes the newest segment of each log that was delivered earlier but is absent from a gateway's
+// Vector, so that a gateway that lost its database rediscovers the log. Sending our Vector instead
+// would not work: gateways ignore unknown logs in it, and their reply would trigger this again.
 void Uplink::show_missing(const Vector& vector) {
   const auto [begin, end] = c_.table.of(c_.self());
   for (auto it = begin; it != end; ++it) {
@@ -264,8 +264,8 @@ void Uplink::forget(const NodeId& gateway) {
   }
 }
 
-// Returns the gateway's state of each own data log of an epoch. Its head is 0 if the gateway has
-// nothing.
+// Returns the item in a gateway's `vector` for each of our data logs in `epoch`. A log that the
+// gateway lacks gets head 0.
 std::vector<Vector::Item> Uplink::data_of(Epoch epoch, const Vector& vector) {
   std::vector<Vector::Item> items;
   const auto [begin, end] = c_.table.of(c_.self());
@@ -314,7 +314,7 @@ bool Uplink::arrived_beyond(const LogId& log, Seq last) const {
 }
 
 void Uplink::on_arrived(const Moment& now, const Vector::Item& item) {
-  // Only the last Vector counts, because a gateway that lost its database takes back former ones.
+  // Replace the previous report instead of merging, because the gateway may have lost entries.
   IntervalSet arrived = held_there(item, c_.table.log(item.log).state);
   if (arrived == arrived_[item.log]) return;
   std::erase_if(pushed_, [&](const Pushed& p) {
@@ -344,7 +344,7 @@ bool Uplink::behind() const {
   });
 }
 
-// Asks gateways for Acks that did not arrive. A Vector to a gateway's inbox is such a request.
+// Requests outstanding Acks by sending our Vector to the gateways' inboxes.
 void Uplink::ask_for_acks() {
   if (!c_.link_up || !options_.pushes || !confirmed_) return;
   const bool all = std::all_of(arrived_.begin(), arrived_.end(), [&](const auto& item) {
@@ -365,7 +365,7 @@ void Uplink::ask_for_acks() {
 
 std::vector<Hello::Head> Uplink::own_heads() const {
   std::vector<Hello::Head> heads;
-  // While no gateway has confirmed the logs since the start, this node must not announce them.
+  // After startup, announce no logs until they are confirmed: the database may be a stale copy.
   if (!confirmed_ && !opened_) return heads;
   const auto [begin, end] = c_.table.of(c_.self());
   for (const bool present : {true, false}) {  // the present epoch first, because room is limited
@@ -380,7 +380,7 @@ std::vector<Hello::Head> Uplink::own_heads() const {
 
 void Uplink::publish_vector(const Moment& now) {
   skipped_ = false;
-  // An empty Vector asks the gateways what they have.
+  // Until our logs are confirmed this Vector lists none, and only requests the gateways' Vectors.
   if (c_.link_up && options_.pushes) {
     Vector vector = own_vector();
     vector.storage = c_.storage;

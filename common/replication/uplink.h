@@ -17,18 +17,19 @@ struct UplinkOptions {
   ArchivePolicy archive;
 };
 
-// Sends this node's own logs to the gateways, and tracks which entries arrived and which were
-// acked. It pushes each durable segment once, if the send window has room. The gateways fetch the
-// others.
+// Sends this node's logs to the gateways, and tracks which entries arrived and which were acked.
+// Each durable segment is pushed once if the send window has room; gateways fetch skipped ones.
 //
-// A database with entries may be an old copy, or another machine may have continued a copy of it.
-// So nothing is sent before a gateway has confirmed the present epoch in this connection.
+// The database may be a restored backup or a clone. So after a restart or reconnect, no entries are
+// sent until the logs are "confirmed" by a matching Vector from a gateway or, if none is up, from
+// an agent that replicates them. Starting a new epoch also confirms them, as does abandoning a
+// repair because the gateway cannot prove its branch.
 class Uplink {
  public:
   Uplink(Context& context, UplinkOptions options);
 
   void start(const Moment& now);
-  // Call it before publishing the Hello.
+  // Handles a new broker connection. Call it before publishing the Hello.
   void on_link_up();
 
   void push(const Moment& now, const std::vector<SegmentRecord>& segments);
@@ -39,21 +40,22 @@ class Uplink {
   // Handles the result of a storage read. Returns false if this object did not request the read.
   bool on_read_finished(const Moment& now, const ReadFinished& finished);
 
-  // Notes what arrived at a gateway, which opens the send window.
+  // Checks a gateway's Vector for diverged logs, and removes delivered segments from the send
+  // window.
   void on_vector(const Moment& now, const NodeId& gateway, const Vector& vector);
-  // Notes what a gateway signed as durable. The signature was checked.
+  // Records a gateway's Ack. The caller must have verified its signature.
   void on_ack(const Moment& now, const NodeId& gateway, const Ack& ack);
-  // Ignores all Vectors and Acks of a revoked gateway since this start.
+  // Discards a revoked gateway's pending Vectors, and its Acks received since startup.
   void forget(const NodeId& gateway);
 
-  // An own log whose branch differs from that of a gateway.
+  // A log of this node that has diverged from a gateway's copy.
   struct Stray {
     NodeId gateway;
     Vector::Item item;               // the gateway's state of the log
     std::vector<Vector::Item> data;  // for a track 0: the gateway's state of its data logs
   };
   struct News {
-    bool confirmed = false;  // a gateway has just confirmed the own logs
+    bool confirmed = false;  // this node's logs have just been confirmed
     bool acks = false;       // the set of acked entries changed
     std::vector<Stray> strays;
     // This node's logs of former epochs that a gateway has acknowledged and that still need a Seal.
@@ -66,20 +68,20 @@ class Uplink {
   // Lets this node send its logs, and pushes the newest segments. Call it once the logs of the
   // present epoch are taken to match the gateways' copies.
   void confirm(const Moment& now);
-  // Withdraws the confirmation, so that no own log is sent until confirm().
+  // Stops sending this node's logs until the next confirm().
   void doubt() { confirmed_ = false; }
-  // Returns whether this node may send an own log now. A diverged log is held back until its
-  // repair.
+  // Returns whether this node may send one of its logs now. A diverged log is held back until it is
+  // repaired.
   bool may_serve(const LogId& log) const { return confirmed_ && !held_back_.contains(log); }
   // Stops holding back a diverged log, because its repair has ended or was skipped.
   void settle(const LogId& log) { held_back_.erase(log); }
   void settle_all() { held_back_.clear(); }
-  // Asks all gateways what they have of the own logs.
+  // Asks all gateways which of this node's entries they store.
   void inquire();
-  // Notes a segment that was handed to storage.
+  // Caches the last hash of a segment submitted to storage, for comparison with gateways' copies.
   void written(const SegmentInfo& segment) { branch_check_.written(segment); }
   void rolled_back(const LogId& log, Seq last);
-  // Returns whether another node may have entries of an own log beyond `last`.
+  // Returns whether another node may have received entries of our `log` after `last`.
   bool public_beyond(const LogId& log, Seq last) const {
     return opened_ || arrived_beyond(log, last);
   }
@@ -128,7 +130,7 @@ class Uplink {
   BranchCheck branch_check_;
   bool confirmed_ = true;
   bool linked_ = false;  // there was a connection since this start
-  bool opened_ = false;  // a gateway has confirmed the own logs since this start
+  bool opened_ = false;  // our logs were new at startup, or a peer's Vector has matched them since
   News news_;
   std::set<LogId> winning_;  // see show_winner()
   std::set<LogId> held_back_;

@@ -7,14 +7,14 @@
 
 namespace dunlin::runtime {
 
-// Warns when an agent has a broker but no gateway acknowledges its readings. The gateway may be in
-// another cell, or the broker may drop the agent's messages. Logs a warning after 5 minutes, then
-// at intervals that double up to a day. For one thread.
+// Warns when an agent is connected to a broker but no gateway acknowledges its readings, for
+// example because the broker drops its messages. Logs a warning after 5 minutes, then at intervals
+// that double up to a day. Not thread-safe.
 class AckWatch {
  public:
-  // Call it about once a minute.
+  // Checks `report` for overdue acknowledgements. Call it about once a minute.
   void look(const NodeReport& report);
-  // Returns the current warning, or "" while gateways acknowledge.
+  // Returns the current warning, or "" if no acknowledgement is overdue.
   const std::string& warning() const { return warning_; }
 
  private:

@@ -5,10 +5,9 @@
 
 namespace dunlin::runtime {
 
-// Reads the broker login of [broker] or of an input of type mqtt: username, password_file (first
-// line), ca_file, cert_file with key_file, and protocol. Absent keys leave `options` unchanged.
-// Records a missing or unsuitable file as a mistake of the table. Also finds files that systemd
-// passes to the program (security/private_file.h).
+// Parses the connection settings of a [broker] section or an MQTT input: username, password_file,
+// ca_file, cert_file, key_file and protocol. Absent keys leave `options` unchanged. Reports missing
+// or unusable files as errors in `table`. Supports systemd credentials (security/private_file.h).
 void read_broker_access(config::Table& table, TransportOptions& options);
 
 }  // namespace dunlin::runtime

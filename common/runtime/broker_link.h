@@ -14,12 +14,12 @@ namespace dunlin::runtime {
 struct BrokerState {
   bool connected = false;
   std::string reason = {};  // why the link is down; "" until the first attempt has ended
-  // Lost connections and failed attempts since the start, by the name of the error.
+  // Number of disconnects and failed connection attempts since startup, keyed by error name.
   std::map<std::string, std::uint64_t> failures = {};
 };
 
-// Keeps the state of the broker connection and logs why it is down: at the first failure, after a
-// minute, then at intervals that double up to an hour. Logs a new reason within a minute.
+// Tracks the state of the broker connection. During an outage, logs the cause immediately, after a
+// minute, then at intervals that double up to an hour. A changed cause is logged within a minute.
 // Thread-safe.
 class BrokerLink {
  public:

@@ -31,20 +31,20 @@ namespace {
 
 using replication::TrackPolicy;
 
-// The WAL adds to the size of the database, so the bound covers both.
+// Maximum size of SQLite's write-ahead log (WAL), which counts towards the storage limit.
 constexpr std::uint64_t kWalBytesMax = 4 * 1024 * 1024;
-// Small pages spare an agent's flash: even the smallest commit writes about three pages.
+// Small pages reduce flash wear on agents: even the smallest commit writes about three pages.
 constexpr std::uint64_t kAgentPageBytes = 1024;
 constexpr std::uint64_t kAgentWalBytesMax = 256 * 1024;
 constexpr std::uint64_t kWalShare = 8;
-// Bytes that may be written between two checks of the space.
+// Bytes that may be written between two checks of disk usage.
 constexpr std::uint64_t kUnseenBytes = 512 * 1024;
 // A merged segment spans at most age_max / kAgeShare. Retention deletes whole segments, so a
 // reading may outlive age_max by that long.
 constexpr int kAgeShare = 8;
 
-// Warns about entries of a former key. A device that lost its key is a new node. Entries of the old
-// node stay readable here, but no node sends them any more.
+// Warns about undelivered entries that this device wrote with a previous key. A new key means a new
+// node id, so those entries remain readable locally but are no longer replicated.
 void report_former_keys(const storage::LogStore::Contents& contents, const NodeId& self,
                         bool keeps_others) {
   std::map<NodeId, std::uint64_t> waiting;
@@ -98,8 +98,8 @@ Result<void> make_data_dir(const std::string& path) {
   return {};
 }
 
-// Locks the folder: two writers with one key would fork their log. The kernel releases the lock
-// when the process ends, however it does.
+// Locks the data directory, so that two processes cannot append conflicting entries to one log. The
+// kernel releases the lock when the process exits or crashes.
 Result<FileDescriptor> lock(const std::string& path) {
   FileDescriptor file(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
   if (file.get() >= 0 && ::flock(file.get(), LOCK_EX | LOCK_NB) == 0) return file;
@@ -126,9 +126,8 @@ replication::Interest interest_of(const DatabaseOptions& options) {
   return out;
 }
 
-// Deletes logs that the agent no longer wants, except for the authority's log, which every node
-// has. Errors do not stop the start: the next start tries again, and LogStore::open reports a
-// damaged file.
+// Deletes logs that the agent is no longer configured to replicate. Never deletes the log of the
+// fleet's certificate authority. Errors are not fatal: the deletion is retried at the next startup.
 bool forget_unwanted(const std::string& path, const replication::ReplicaOptions& replica,
                      const std::string& interest, const NodeId& self,
                      const std::optional<NodeId>& authority,
@@ -195,7 +194,7 @@ Result<runtime::NodeOptions> node_options(const DatabaseOptions& options) {
   return node;
 }
 
-// Says how much disk the node may use, and for how long it keeps readings.
+// Derives the size limits and retention periods in `file` and `node` from `options`.
 void bound_storage(const DatabaseOptions& options, storage::LogStore::Options& file,
                    runtime::NodeOptions& node) {
   const bool gateway = options.role == Role::gateway;
@@ -229,7 +228,7 @@ void bound_storage(const DatabaseOptions& options, storage::LogStore::Options& f
   if (node.replica.interest.any()) node.disk.retain_bytes = bound / 2;
 }
 
-// Reads the certificates in the data folder, if the node is a member of a fleet with an authority.
+// Loads the certificates from the data directory, if the node's fleet uses certificates.
 Result<void> join_fleet(const std::string& data_dir, const NodeId& self,
                         storage::LogStore::Options& file, runtime::NodeOptions& node) {
   DUNLIN_ASSIGN(const std::optional<security::Membership> membership,
@@ -243,8 +242,8 @@ Result<void> join_fleet(const std::string& data_dir, const NodeId& self,
   return {};
 }
 
-// Deletes logs of other nodes that the agent no longer wants. Returns the interest to note in the
-// database, or "" when the deletion failed and has to be tried again at the next start.
+// Deletes logs outside the agent's interest (the set of nodes that it replicates). Returns the
+// serialised interest for the caller to persist, or "" if the next startup must retry the deletion.
 std::string apply_interest(const DatabaseOptions& options, const NodeId& self,
                            const storage::LogStore::Options& file, runtime::NodeOptions& node) {
   const Result<std::string> former = storage::noted_interest(file.path);
@@ -256,7 +255,7 @@ std::string apply_interest(const DatabaseOptions& options, const NodeId& self,
   return done ? interest : "";
 }
 
-// Makes the connection to the broker; null without one.
+// Creates the MQTT transport. Returns null if no broker is configured.
 Result<std::unique_ptr<Transport>> connect(const DatabaseOptions& options, const NodeId& self,
                                            bool& exposed) {
   if (options.broker_url.empty()) return std::unique_ptr<Transport>();
@@ -299,7 +298,7 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   auto impl = std::make_unique<Impl>();
   DUNLIN_ASSIGN(impl->lock, lock(options.data_dir + "/lock"));
   DUNLIN_ASSIGN(auto key, security::NodeKey::load_or_create(security::key_file(options.data_dir)));
-  // libcrypto is faster, but needs too much memory for agents without tables.
+  // OpenSSL is faster; agents without shared tables use Mbed TLS instead to save memory.
   if (gateway || options.tables) {
     DUNLIN_ASSIGN(impl->key, security::make_openssl_signer(*key));
     impl->verifier = security::make_openssl_verifier();

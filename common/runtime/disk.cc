@@ -32,8 +32,8 @@ constexpr std::uint64_t kRoomLeast = 64 * 1024;       // with less room the disk
 constexpr std::uint64_t kRoomWanted =
     4 * 1024 * 1024;                     // room for new segments until old ones are deleted
 constexpr std::uint64_t kRoomShare = 8;  // a small database wants only 1/8 of its size as room
-// A full disk never deletes segments younger than this, and refuses new segments instead. Agents
-// keep the refused segments and send them again once the disk has room.
+// Segments younger than this are never deleted to free a full disk. The node rejects new segments
+// instead, and agents resend them later.
 constexpr Duration kYoung = std::chrono::hours(1);
 constexpr auto kArrivalSpacing = std::chrono::hours(1);
 constexpr int kAgeParts = 16;
@@ -44,10 +44,10 @@ constexpr int kRestsOfSlowStep = 4;      // a slow step shows that others need t
 constexpr std::size_t kLogsDueMax = 64;  // with more due logs, compact even while busy
 constexpr auto kCompactAgain = std::chrono::seconds(60);  // after a failed step
 
-// scrub() reads at least one segment each time.
+// Bytes that each background integrity check (scrub) verifies. It covers at least one segment.
 constexpr std::uint64_t kScrubBytes = 16 * 1024;
 
-// Uses an open folder, because the path may have been moved or locked since.
+// Returns the free disk space. Uses a descriptor, which survives renames and permission changes.
 Result<std::uint64_t> free_bytes(const FileDescriptor& folder) {
   struct statvfs info {};
   if (::fstatvfs(folder.get(), &info) == 0) return std::uint64_t{info.f_bavail} * info.f_frsize;
@@ -60,7 +60,7 @@ FileDescriptor folder_of(const std::string& path) {
       ::open(folder.empty() ? "." : folder.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
 }
 
-// Returns the inode at this path: 0 when there is no file, nothing when we may not look.
+// Returns the inode of `path`, 0 if the file does not exist, or nothing on other stat() errors.
 std::optional<ino_t> file_at(const std::string& path) {
   struct stat info {};
   if (::stat(path.c_str(), &info) == 0) return info.st_ino;
@@ -72,13 +72,14 @@ std::uint64_t bytes_of(const Held& held, Track track) {
   return found == held.tracks.end() ? 0 : found->second;
 }
 
-// Returns how many bytes to delete now. Rounds a small excess up to a fixed share of the bound, so
-// that deletions are rare.
+// Returns how many bytes to delete if `bytes` exceeds the limit `bound`, else 0. Deleting at least
+// bound / kRetireShare at a time keeps deletions infrequent.
 std::uint64_t excess_of(std::uint64_t bytes, std::uint64_t bound) {
   return bytes > bound ? std::max(bytes - bound, bound / kRetireShare) : 0;
 }
 
-// Returns this shard's part of the excess, in proportion to what it holds.
+// The database must shrink by `excess` bytes. Returns how many of them one of its files (a shard)
+// must delete, in proportion to its size: excess * here / all.
 std::uint64_t share_of(std::uint64_t excess, std::uint64_t here, std::uint64_t all) {
   return here == all
              ? excess
@@ -86,7 +87,7 @@ std::uint64_t share_of(std::uint64_t excess, std::uint64_t here, std::uint64_t a
                                           static_cast<double>(all));
 }
 
-// Returns the kernel's count of bytes that this process caused to be written.
+// Returns the total bytes that this process has written to storage, according to /proc/self/io.
 std::uint64_t bytes_written() {
   std::ifstream file("/proc/self/io");
   std::string key;
@@ -171,8 +172,8 @@ void Disk::run() {
     look_after_space(false);
     if (idle || (store_ && store_->compactions_due() > kLogsDueMax)) compact();
   }
-  // Moves the WAL into the file, so that a copy of the file alone is complete. If a reader prevents
-  // that, the next start does it.
+  // Checkpoint the WAL, so that the database file can be copied on its own. If a reader blocks the
+  // checkpoint, it happens at the next startup.
   if (store_) {
     (void)store_->pass(std::chrono::duration_cast<Duration>(steady_clock::now() - looked_at_), {});
     (void)store_->checkpoint(kStopCheckpoint);
@@ -226,7 +227,8 @@ Result<std::vector<WriteOutcome>> Disk::commit(const std::vector<Write>& batch) 
   return outcomes;
 }
 
-// Counts the room that the WAL may still take as used, because a deletion needs some of it, too.
+// Measures disk usage. The reported free space excludes a reserve for WAL growth, because even
+// deletions must write to the WAL.
 Result<replication::StorageUsed> Disk::measure() {
   replication::StorageUsed used;
   DUNLIN_ASSIGN(used.bytes, store_->used_bytes());
@@ -240,8 +242,8 @@ Result<replication::StorageUsed> Disk::measure() {
   return used;
 }
 
-// Stops the program when its database file was deleted or replaced. Writes to a file without a name
-// are lost when the program ends, so we must not report them as durable.
+// Aborts if the database file was deleted or replaced. Writes to an unlinked file are lost on exit,
+// so we must not report them as durable.
 void Disk::check_place() const {
   const std::optional<ino_t> now = file_at(file_.path);
   if (!now || !inode_ || *now == *inode_) return;
@@ -252,7 +254,7 @@ void Disk::check_place() const {
   detail::fail_check(__FILE__, __LINE__, "the database was moved or replaced while running");
 }
 
-// Returns the precision with which the store has to remember when segments arrived.
+// Returns the resolution at which segment arrival times are recorded for age-based retention.
 Duration Disk::arrival_spacing() const {
   Duration spacing = kArrivalSpacing;
   for (const auto& [track, age] : options_.retain_age) spacing = std::min(spacing, age / kAgeParts);
@@ -270,15 +272,15 @@ void Disk::write(std::vector<Write> batch) {
   const bool all_store = static_cast<std::size_t>(storing) == batch.size();
   if (!outcomes.ok() && batch.size() > 1 &&
       (outcomes.error().code != Errc::storage_full || !all_store)) {
-    // One write may have caused the error, so try each alone. On a full disk, writes that only
-    // delete must succeed.
+    // Retry the writes individually, so that one failure does not fail the whole batch. In
+    // particular, deletions must still succeed on a full disk.
     for (Write& item : batch) write({std::move(item)});
     return;
   }
   if (!outcomes.ok() || storing > 0) {
     const std::lock_guard lock(mutex_);
     state_.writable = outcomes.ok();
-    // A write that failed for lack of room may succeed as soon as there is room.
+    // A full disk is a transient failure: the periodic space check sets `writable` again.
     last_write_ok_ = outcomes.ok() || outcomes.error().code == Errc::storage_full;
   }
   std::size_t next = 0;
@@ -291,15 +293,14 @@ void Disk::write(std::vector<Write> batch) {
     next += item.segments.size();
     const auto end = outcomes->begin() + static_cast<std::ptrdiff_t>(next);
     reply_(replication::WriteFinished{item.token, std::vector<WriteOutcome>(begin, end)});
-    // A snapshot of table writes (restatement) makes older entries obsolete. Count it as
-    // `look_bytes`, so that the next retention check runs at once and deletes them.
+    // A snapshot of table writes (restatement) makes older entries obsolete. Adding `look_bytes`
+    // triggers an immediate retention check, which deletes them.
     for (const SegmentRecord& segment : item.segments)
       written_since_look_ += segment.info.restatement ? options_.look_bytes : segment.bytes->size();
   }
 }
 
-// After a failed fsync the state of the page cache is unknown. Closes the handle and reads the file
-// again.
+// Closes and reopens the database, because cached pages cannot be trusted after a failed fsync.
 void Disk::reopen_after(const Error& error) {
   store_.reset();
   check_place();  // or else we would create an empty file in its place
@@ -314,7 +315,7 @@ void Disk::reopen_after(const Error& error) {
     detail::fail_check(__FILE__, __LINE__, "the database is damaged; restart");
   }
   if (!store.ok()) {
-    // Every write tries to reopen the file, so limit the log lines.
+    // Rate-limit this message, because every write tries to reopen the file.
     if (const auto repeated = warnings_.pass("reopen", steady_now())) {
       log::error("database_reopen_failed", {{"after", error.message()},
                                             {"error", store.error().message()},
@@ -351,8 +352,8 @@ void Disk::compact() {
     reopen_after(merged.error());
 }
 
-// Applies retention: asks the replica to delete expired segments, or the earliest arrivals if a
-// size limit is exceeded. Expired segments go first, because that may already free enough room.
+// Applies retention: asks the replica to delete expired segments. If none have expired and a size
+// limit is exceeded, selects the segments that arrived first instead.
 void Disk::retire(const Held& here, const Held& all, std::uint64_t room) {
   std::vector<OldSegment> due;
   const auto add = [&](Result<std::vector<OldSegment>> found) {
@@ -388,7 +389,7 @@ void Disk::retire(const Held& here, const Held& all, std::uint64_t room) {
   ask(Retire::Reason::disk);
 }
 
-// Passes segments that an operator released from quarantine to the replica for another check.
+// Resubmits rejected segments for validation after an operator has released them from quarantine.
 // Retries after kReconsiderAgain if the outcome has not been stored by then.
 void Disk::reconsider() {
   const auto now = steady_clock::now();
@@ -411,7 +412,7 @@ void Disk::look_after_space(bool force) {
   if (!store_) return;
   check_place();
   if (const Result<void> sound = store_->scrub(kScrubBytes); !sound.ok()) {
-    // Limit the warnings, because every scrub finds the same damage again.
+    // Rate-limit this message, because each integrity check finds the same corruption again.
     if (const auto repeated = warnings_.pass("scrub", steady_now())) {
       log::error(
           "segment_damaged",
@@ -433,7 +434,7 @@ void Disk::look_after_space(bool force) {
   {
     const std::lock_guard lock(mutex_);
     if (refused.ok()) state_.quarantined = *refused;
-    // The node may not write for a long time, so report a full disk before the next write fails.
+    // Report a full disk now rather than at the next write, which may be a long time away.
     state_.writable = last_write_ok_ && used.ok() &&
                       (options_.free_min == 0 || used->room(options_.free_min) >= kRoomLeast);
     if (used.ok()) {

@@ -20,7 +20,7 @@
 
 namespace dunlin::runtime {
 
-// The bytes that one shard, or all shards, of a database hold.
+// Disk usage of one database file (shard), or of all shards combined.
 struct Held {
   std::uint64_t bytes = 0;                     // of the whole database
   std::map<Track, std::uint64_t> tracks = {};  // of stored segments, by track
@@ -29,26 +29,26 @@ struct Held {
 struct DiskOptions {
   NodeId node;
   Role role = Role::agent;
-  // For gateways: bytes to leave free on the file system. The database stops growing there.
+  // For gateways: the database stops growing when the free disk space falls to this many bytes.
   std::uint64_t free_min = 0;
-  // true: a full disk deletes the segments that arrived first. false: it refuses new ones.
+  // When the disk is full: if true, delete the earliest segments; if false, reject new ones.
   bool retires_for_room = false;
-  // Bounds on all shards together. Each shard deletes its share of the excess.
+  // Retention limits. Sizes apply to all database files combined; each shrinks proportionally.
   std::uint64_t retain_bytes = 0;                     // of the database; 0 = unbounded
   std::map<Track, std::uint64_t> retain_track_bytes;  // of stored segments; absent = unbounded
   std::map<Track, Duration> retain_age;               // by track; absent = keep for ever
   std::uint64_t look_bytes = 512 * 1024;  // bytes written between two checks of the space
 };
 
-// The thread that may block on fsync, so that no other thread has to. It owns a store. DiskQueue
-// orders the requests, and consecutive writes share a commit. While idle, or when more than 64 logs
-// are due, the thread compacts the store step by step. A request waits for one step at most: some
-// milliseconds and a commit.
+// Runs the I/O of one LogStore on a dedicated thread, so that no other thread blocks on fsync.
+// DiskQueue orders the requests, and consecutive writes share a commit. The thread also compacts
+// the store incrementally, when idle or when more than 64 logs need it. Compaction delays a request
+// by at most one step: a few milliseconds plus a commit.
 class Disk {
  public:
-  // Disk calls both functions on its own thread.
+  // The Reply and Together callbacks run on the disk thread.
   using Reply = std::function<void(replication::Input)>;
-  // Takes the bytes of this shard and returns the total of all shards.
+  // Receives the disk usage of this database file and returns the total for all files.
   using Together = std::function<Held(const Held&)>;
 
   Disk(DiskOptions options, storage::LogStore store, Verifier& verifier, Reply reply,

@@ -12,8 +12,8 @@ namespace dunlin::runtime {
 // next_round() returns all live requests in order, plus 256 KiB of bulk writes and one bulk read.
 // So a live request waits for at most one short round, and bulk work always makes progress.
 //
-// Bulk writes share the round's last commit. Writes that span several shards count as live. A Write
-// that must not share a commit gets its own round. The class uses no threads and no clock.
+// Bulk writes join the last commit of a round. Writes that span several database files are treated
+// as live. A Write that requires a separate commit gets a round to itself.
 class DiskQueue {
  public:
   using Request = std::variant<replication::Write, replication::Read, replication::ListOldest>;

@@ -44,7 +44,7 @@ void Disks::write(Write write) {
   SplitWrite split(std::move(write), placement_, disks_.size());
   std::map<std::size_t, Write> parts = split.take_parts();
   if (parts.size() > 1) {
-    // Give all split writes the same priority, so that every shard commits them in the same order.
+    // Give all multi-shard writes one priority, so that every shard commits them in the same order.
     for (auto& [shard, part] : parts) part.lane = replication::Lane::live;
     const std::lock_guard lock(mutex_);
     splits_.emplace(token, std::move(split));
@@ -71,7 +71,7 @@ void Disks::on_reply(std::size_t shard, Input input) {
   }
 }
 
-// Passes on the answers of a shard, up to the first unfinished Write that spans several shards.
+// Delivers a shard's queued replies in order, stopping at the first incomplete multi-shard Write.
 void Disks::give_answers(std::size_t shard) {
   std::deque<Answer>& answers = answers_[shard];
   for (; !answers.empty(); answers.pop_front()) {

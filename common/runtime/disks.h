@@ -12,10 +12,10 @@
 
 namespace dunlin::runtime {
 
-// The disk threads of a database, one for each of its files. Commits, reads and compaction of
-// different nodes' logs therefore run in parallel. A request goes to the shard that stores its log.
-// A Write that spans several shards is answered when all of them have finished. Each shard holds
-// back its later answers until then, so it always answers in the order of its commits.
+// Runs one disk thread per database file (shard), so that the files are accessed in parallel.
+// Routes each request to the shard that stores its log. A Write that spans several shards completes
+// when all of them have finished. Their later replies are queued until then, to preserve commit
+// order.
 class Disks {
  public:
   // `reply` runs on the disk threads.

@@ -7,17 +7,16 @@
 
 namespace dunlin::runtime {
 
-// Answers `healthcheck`, which runs in its own process, through the socket `health.sock` in the
-// data directory. Any process that may write to the directory can ask. The socket needs no HTTP and
-// no thread, and writes nothing to disk.
+// Serves the `healthcheck` command over the Unix socket `health.sock` in the data directory. Any
+// process with write access to that directory can connect. Starts no thread.
 class HealthSocket {
  public:
-  // Replaces the socket of a killed program. Returns `io` if the file system has no sockets.
+  // Starts listening, replacing any stale socket. Returns `io` if the socket cannot be created.
   static Result<HealthSocket> listen(const std::string& data_dir);
 
   int fd() const { return socket_.fd(); }  // readable when a process asks
-  // Answers one process. Waits for the node's loop, because a node is only alive if its loop runs.
-  // `warning` describes a problem while the broker is connected.
+  // Serves one client. Waits for the node's event loop, so that a hung node fails the check.
+  // `warning` is included in the reply if the broker is connected.
   void answer(NodeView& node, const std::string& warning) const;
 
  private:
@@ -33,8 +32,8 @@ struct Health {
   std::uint64_t readings_refused = 0;  // since the program started
 };
 
-// Asks the program that runs with this data directory. Returns `closed` when no program listens,
-// `timeout` when it does not answer within 5 s.
+// Queries the health of the node that uses `data_dir`. Returns `closed` if it is not running, or
+// `timeout` if it does not reply within 5 s.
 Result<Health> ask_health(const std::string& data_dir);
 
 }  // namespace dunlin::runtime

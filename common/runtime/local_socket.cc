@@ -20,7 +20,7 @@ FileDescriptor open_folder(const std::string& data_dir) {
   return FileDescriptor(::open(data_dir.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
 }
 
-// Socket addresses are shorter than paths, so the address uses the folder's descriptor.
+// Addresses the socket through /proc/self/fd, because its full path may not fit in sun_path.
 sockaddr_un address_in(const FileDescriptor& folder, const std::string& name) {
   sockaddr_un address{};
   address.sun_family = AF_UNIX;

@@ -7,22 +7,22 @@
 
 namespace dunlin::runtime {
 
-// A Unix socket in a data directory, where a running program answers other processes of this
-// machine. Any process that may write to the directory can ask. Each message arrives as a whole.
+// A Unix socket in the data directory, on which a running node serves local clients. Any process
+// with write access to the directory can connect. Message boundaries are preserved.
 class LocalSocket {
  public:
-  // Replaces the socket of a killed program. Returns `io` if the file system has no sockets.
+  // Starts listening, replacing any stale socket. Returns `io` if the socket cannot be created.
   static Result<LocalSocket> listen(const std::string& data_dir, const std::string& name);
-  // Connects to a running program, with 5 s for each message in both directions. Returns `closed`
-  // when no program listens, `timeout` when too many others wait.
+  // Connects to a running node, and sets send and receive timeouts of 5 s. Returns `closed` if
+  // nothing is listening, or `timeout` if the listen backlog is full.
   static Result<FileDescriptor> connect(const std::string& data_dir, const std::string& name);
-  // Says why a call on such a connection failed, from errno.
+  // Converts errno to an Error after a failed call on a client socket.
   static Error no_answer(const std::string& data_dir);
   LocalSocket(LocalSocket&&) = default;
   ~LocalSocket();  // removes the socket
 
   int fd() const { return listener_.get(); }  // readable when a process asks
-  // Returns the connection of a process, which does not block; -1 if the process has left.
+  // Accepts a client and returns a non-blocking socket, or -1 if the client has disconnected.
   FileDescriptor accept() const;
 
  private:

@@ -19,8 +19,8 @@ Mailbox::Mailbox(std::size_t bytes_max) : bytes_max_(bytes_max) {}
 
 Mailbox::Sender::Sender() : rate(kBytesPerSecond, kBurst) {}
 
-// Returns the sender's queue. Forgets silent senders when all places are taken: after ten seconds
-// their rate limit has recovered anyway.
+// Finds or creates the sender's queue. If the map is full, evicts senders that have been idle for
+// ten seconds; their rate limiters have refilled by then, so no state is lost.
 Mailbox::Sender& Mailbox::sender_of(const NodeId& node, Instant now) {
   const auto known = senders_.find(node);
   if (known != senders_.end()) return known->second;

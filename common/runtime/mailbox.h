@@ -9,11 +9,11 @@
 
 namespace dunlin::runtime {
 
-// Messages that wait for the loop, bounded by bytes and fair among senders. The topic of a message
-// names its sender; a broker with access rights enforces that. Senders take turns. One sender may
-// fill a quarter of the mailbox and bring 16 MiB a second; each message counts 1 KiB more than its
-// size. Beyond 1024 senders, the remaining ones share one turn and may fill the whole mailbox. Not
-// thread-safe.
+// A bounded queue of incoming messages for the node's event loop. Serves senders, identified by
+// MQTT topic, round-robin. Not thread-safe.
+//
+// Each sender is limited to a quarter of the capacity and to 16 MiB/s, counting 1 KiB of overhead
+// per message. Senders beyond the first 1024 share one queue, which may use the whole capacity.
 class Mailbox {
  public:
   using Task = std::function<void(const Moment&)>;
@@ -22,14 +22,14 @@ class Mailbox {
 
   using Make = std::function<Task()>;
 
-  // Adds the task that `task` makes. Returns false, without calling `task`, when the mailbox is
-  // full or the sender exceeds its share.
+  // Calls the factory `task` and queues its result. Returns false without calling it if the mailbox
+  // is full or the sender exceeds its quota.
   bool push(const NodeId& sender, std::size_t bytes, Instant now, const Make& task);
-  // Charges `bytes` more to the sender's rate, for a message that was expensive to handle.
+  // Charges extra bytes against the sender's rate limit, for a message that was costly to process.
   void charge(const NodeId& sender, std::size_t bytes);
   // Returns the oldest message of the sender whose turn it is. Requires a non-empty mailbox.
   Task take();
-  // Moves one message of each waiting sender to `out`, in turn.
+  // Moves the oldest queued message of each sender to `out`.
   void take_round(std::deque<Task>& out);
   bool empty() const { return turns_.empty(); }
   std::size_t bytes() const { return bytes_; }
@@ -57,9 +57,9 @@ class Mailbox {
   std::deque<Sender*> turns_;  // senders with waiting messages
 };
 
-// Returns the extra bytes to charge a sender for a message of size `bytes`. Refused parts cost
-// extra, and so does content whose canonical size, `decoded`, exceeds `bytes`. The charge limits
-// one sender to half of the loop's time.
+// Returns the rate-limit penalty, in bytes, for a message that was rejected or that expanded from
+// `bytes` to `decoded` when decoded. The penalty prevents one sender from consuming more than half
+// of the event loop's time.
 std::size_t cost_besides(std::size_t bytes, std::uint64_t decoded, bool refused);
 
 }  // namespace dunlin::runtime

@@ -6,7 +6,7 @@ namespace dunlin::runtime {
 
 namespace {
 
-// A writer is muted above 4096 refused messages or 64 MiB a second.
+// A sender is muted when the mailbox drops more than 4096 of its messages, or 64 MiB, per second.
 constexpr Duration kCounted = std::chrono::milliseconds(125);
 constexpr std::size_t kRefusedMax = 8 << 20;
 constexpr std::size_t kMessageAtLeast = 16 << 10;

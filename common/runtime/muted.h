@@ -10,9 +10,9 @@
 
 namespace dunlin::runtime {
 
-// Senders that flood and are ignored for a while. The node unsubscribes from them, because their
-// messages would delay all others on the shared connection even if we dropped them on arrival.
-// Honest nodes are rarely muted, because they limit their unconfirmed data. Not thread-safe.
+// Tracks senders that are temporarily muted for flooding. The node unsubscribes from them, because
+// even discarded messages would congest the broker connection. Well-behaved nodes use flow control
+// and are rarely muted. Not thread-safe.
 class Muted {
  public:
   explicit Muted(Duration time) : time_(time) {}
@@ -23,8 +23,7 @@ class Muted {
     auto operator<=>(const Writer&) const = default;
   };
 
-  // Counts a message that found no room in the mailbox. Returns true when the writer exceeded the
-  // limit and is muted now.
+  // Records a message that the mailbox dropped. Returns true if its sender is muted as a result.
   bool refused(const Writer& writer, std::size_t bytes, Instant now);
   // Unmutes all senders and returns true once the mute has expired. All mutes end together so that
   // the wildcard subscriptions return; without them the node cannot discover new peers.
@@ -36,7 +35,7 @@ class Muted {
   const Duration time_;
   std::set<Writer> writers_;
   Instant until_{};  // end of the mute, for all writers
-  // Refused bytes of each writer in the current eighth of a second.
+  // Dropped bytes per sender in the current 125 ms window.
   std::map<Writer, std::size_t> refused_;
   Instant counted_since_{};
 };

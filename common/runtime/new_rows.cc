@@ -14,8 +14,7 @@ namespace {
 
 constexpr std::chrono::minutes kExportTimeout(10);
 
-// Field values of one reading as text. Equal numbers have equal texts: 21, 21.0, and 2100 with two
-// decimals.
+// The fields of one reading as normalised text, so that 21, 21.0 and fixed-point 21.00 are equal.
 using Values = std::map<std::string, std::string>;
 // Counts the readings that have the same time and values.
 using Readings = std::map<std::pair<std::int64_t, Values>, int>;

@@ -8,9 +8,9 @@
 
 namespace dunlin::runtime {
 
-// Returns the `rows` that `node` has not stored yet in the database at `path`. A row is known when
-// a stored reading has the same time and values; two equal rows need two stored readings. Errors:
-// io, corrupt, timeout, `closed` after a stop request.
+// Filters out the `rows` that `node` has already stored in the database at `path`, comparing time
+// and values. Each stored reading matches at most one row. Errors: `io`, `corrupt`, `timeout`, and
+// `closed` after a stop request.
 Result<Rows> new_rows(const std::string& path, const NodeId& node, const StreamSchema& schema,
                       const Rows& rows, const std::stop_token& stop);
 

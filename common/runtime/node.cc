@@ -26,7 +26,7 @@ constexpr Duration kLiveComes = std::chrono::milliseconds(200);
 // How many backlog (bulk) messages the loop passes to ReadAhead at once when no new readings
 // arrive.
 constexpr std::size_t kBulkAhead = 4;
-// The loop reads messages for this long before it looks at the disk's answers again.
+// The event loop processes messages for this long before it checks for completed disk requests.
 constexpr Duration kReadingTime = std::chrono::milliseconds(2);
 
 std::string_view notice_name(Notice::Kind kind) {
@@ -159,7 +159,7 @@ void Node::post(Task task) {
 Result<void> Node::append(StreamSchema schema, Rows rows, bool since_boot, std::stop_token stop) {
   auto result = std::make_shared<std::promise<Result<void>>>();
   std::future<Result<void>> done = result->get_future();
-  // Each caller hands over one batch and waits here, so the mailbox holds at most one per caller.
+  // Callers block until their batch is accepted, so at most one batch per thread is queued.
   auto append = std::make_shared<Append>(Append{std::move(schema), std::move(rows), since_boot, 0});
   const Task take = [this, append, result](const Moment& now) {
     parked_.push_back({std::move(*append), result});
@@ -284,7 +284,7 @@ void Node::on_event(OnEvent callback) {
 }
 
 void Node::on_replicated(OnReplicated callback) {
-  // Waits until the former callback has returned; it never runs again.
+  // Block until the swap is done, so that the previous callback cannot run after we return.
   (void)ask([&](const Moment&) { return on_replicated_ = std::move(callback), true; });
 }
 
@@ -301,7 +301,7 @@ void Node::tell_of_connection() {
   if (on_connection_) on_connection_();
 }
 
-// After the loop has ended, every node counts as revoked.
+// Fails closed: returns true once the event loop has stopped.
 bool Node::revoked(const NodeId& who) {
   return ask([&](const Moment&) { return replica_.revoked(who); }).value_or(true);
 }
@@ -310,7 +310,7 @@ bool Node::keeps_other_cells() {
   return ask([&](const Moment&) { return replica_.keeps_other_cells(); }).value_or(true);
 }
 
-// Returns a report with the next kReportNodes nodes.
+// Returns one page of the status report: up to kReportNodes nodes, starting after `after`.
 NodeReport Node::report_after(const Moment& now, const NodeId* after) {
   NodeReport part{.now = now,
                   .self = replica_.self(),
@@ -328,7 +328,7 @@ NodeReport Node::report_after(const Moment& now, const NodeId* after) {
   return part;
 }
 
-// Asks for a part of the nodes at a time, so that the loop can do other work in between.
+// Builds the report page by page, so that a large fleet does not stall the event loop.
 NodeReport Node::report() {
   std::vector<replication::NodeStatus> nodes;
   for (;;) {
@@ -400,9 +400,9 @@ void Node::on_message(std::string_view topic, ByteView payload, bool retained) {
   wake_.notify_one();
 }
 
-// Queues a message in ReadAhead, whose thread decodes and verifies it early if given the key.
-// Passes no key for unknown senders, topics without segments, and messages forwarded between
-// gateways, because the replica may discard those without verifying them.
+// Queues a message in ReadAhead. Passing the sender's key enables background decoding and
+// verification. The key is omitted where that work might be wasted: for topics without segments,
+// and for messages forwarded between gateways.
 void Node::read_ahead(Lane lane, Received message) {
   const bool pushed = message.topic == TopicClass::live || message.topic == TopicClass::bulk;
   const bool handed_on = pushed && options_.replica.cells[message.cell] == kBackboneName;
@@ -413,7 +413,7 @@ void Node::read_ahead(Lane lane, Received message) {
 
 void Node::read_message(const Moment& now, Received message) {
   const NodeId sender = message.topic_node;
-  // Charge only live messages for decoding. Answers to Fetch are large, but we asked for them.
+  // Decoding counts against the rate limit only for live messages, not for backlog we requested.
   const bool live = message.topic == TopicClass::live;
   const std::size_t bytes = message.payload.size();
   const std::uint64_t prepared = message.prepared.cost();
@@ -430,7 +430,7 @@ void Node::read_message(const Moment& now, Received message) {
 
 // ---- the loop ----
 
-// Returns when the loop has to wake although no task or message arrives.
+// Returns the event loop's next timer deadline.
 Instant Node::next_wake(Instant current) const {
   Instant at = current + kIdleWait;
   if (const auto deadline = replica_.next_deadline()) at = std::min(at, *deadline);
@@ -443,7 +443,7 @@ bool Node::work_waits() const {
   return stopping_ || !tasks_.empty() || !mailbox_.empty();
 }
 
-// Blocks until work waits or is due.
+// Blocks until work is queued or a timer expires.
 void Node::wait_for_work(std::unique_lock<std::mutex>& lock) {
   while (!work_waits()) {
     const bool bulk = !bulk_.empty() || ahead_.size(Lane::bulk) > 0;
@@ -532,7 +532,7 @@ void Node::step(const Moment& now, Input input) {
   if (frees) retry_parked(now);
 }
 
-// Retries waiting appends in their order. An append without room waits for the next step.
+// Retries blocked appends in order, stopping at the first that still hits backpressure.
 void Node::retry_parked(const Moment& now) {
   while (!parked_.empty()) {
     const Result<void> result = replica_.step(now, parked_.front().append);
@@ -612,9 +612,9 @@ void Node::send(const Send& send) {
   }
 }
 
-// Clears the retained MQTT presence message that this agent left on the gateways' shared topics
-// (the backbone). Runs at every connection: the broker may publish an old last will there at any
-// time, and the agent, no longer subscribed, would not notice.
+// Clears this agent's stale retained presence message from the topics that gateways share (the
+// backbone). Runs on every connect, because the broker may have published an old MQTT last will
+// there, and the agent no longer subscribes to those topics.
 void Node::leave_backbone() {
   if (!options_.left_backbone) return;
   const std::string topic =
@@ -635,8 +635,8 @@ void Node::mute(const Muted::Writer& writer, const std::string& topic) {
   listens_anew_ = true;
 }
 
-// Subscribes to the topics of all peers. An MQTT wildcard cannot exclude a muted peer, so in that
-// peer's cell the node subscribes to each other known peer separately.
+// Subscribes to the topics of all peers except those muted for flooding. MQTT wildcards cannot
+// exclude a peer, so wildcards that match a muted peer are replaced with per-peer subscriptions.
 void Node::listen() {
   if (transport_ == nullptr) return;
   std::set<Muted::Writer> muted;
@@ -653,13 +653,13 @@ void Node::listen() {
     std::erase_if(writers, [&](const NodeId& node) { return muted.contains({cell, node}); });
     all = narrowed(std::move(all), options_.fleet, cells[cell], writers);
   }
-  // Keep the wildcards if there are too many filters: a broker that refuses them would cut us off.
+  // Fall back to wildcards if there are too many topic filters, since the broker might reject them.
   listens_narrowly_ = !muted.empty() && all.size() <= kNamedFiltersMax;
   if (!listens_narrowly_) all = all_subscriptions();
   transport_->listen(std::move(all));
 }
 
-// Logs a notice once per peer and minute, so that a hostile peer cannot fill the log.
+// Logs each kind of notice at most once a minute per peer, so that a peer cannot flood the output.
 void Node::tell(const Moment& now, const Notice& notice) {
   const std::optional<Event> event = event_for(notice);
   if (event && on_event_) on_event_(*event);

@@ -29,34 +29,35 @@ struct NodeOptions {
   bool left_backbone = false;   // clear our old retained presence in the backbone
   replication::ReplicaOptions replica;
   DiskOptions disk;
-  // Bytes of messages that may wait (see Mailbox). Answers to Fetch may take half as much again.
+  // Capacity of the incoming message queue. Requested backlog has a second queue of half this size.
   std::size_t mailbox_bytes_max = 16 * 1024 * 1024;
   Duration muted_for =
       std::chrono::minutes(1);  // how long a flooding sender is ignored (see Muted)
 };
 
-// Drives one replica with a real clock, a store and a transport. Its threads are the loop, one disk
-// thread for each database file, an optional one that reads ahead, and the transport's own. The
-// loop owns the replica and lends it to appending threads. Threads share only the mailbox, in which
-// bulk messages come last. Any thread may call the public functions.
+// Connects a Replica, the replication state machine, to the real clock, storage and network. All
+// public functions are thread-safe.
+//
+// An event loop thread runs the replica; while it is idle, a caller of append() may do so instead.
+// Disk, transport and read-ahead threads pass their results to the event loop through queues.
 class Node final : public NodeView, public ChangeLog, private TransportEvents {
  public:
-  // The keys must outlive the node. `transport` may be null for a node that only keeps its own log.
-  // If the verifier `ahead` is given, a separate thread decodes and verifies waiting messages. This
-  // helps a gateway with a spare core.
+  // `signer` and `verifier` must outlive the node. `transport` may be null for a standalone node.
+  // If `ahead` is given, a separate thread uses it to decode and verify queued messages. This helps
+  // a gateway with a spare core.
   static Result<std::unique_ptr<Node>> start(NodeOptions options, storage::Shards shards,
                                              std::unique_ptr<Transport> transport, Signer& signer,
                                              Verifier& verifier,
                                              std::unique_ptr<Verifier> ahead = {});
   ~Node() override;
 
-  // Appends readings to the log. Returns once they are accepted in memory, which blocks while the
-  // disk is behind; flush() makes them durable. Errors as for replication::Append; `closed` when
-  // the node has stopped.
+  // Appends readings to the log. Returns once they are buffered in memory; flush() makes them
+  // durable. Blocks if the disk cannot keep up. Returns the errors of replication::Append, or
+  // `closed` if the node has stopped.
   Result<void> append(StreamSchema schema, Rows rows, bool since_boot, std::stop_token stop = {});
-  // Counts readings that an input could not read; the node's status shows the number. Never blocks.
+  // Adds to the count of invalid input readings shown in the node's status. Never blocks.
   void count_refused(std::uint64_t readings);
-  // Returns when everything appended before is on the disk.
+  // Blocks until all previously appended readings are durable.
   Result<void> flush(std::chrono::milliseconds timeout);
 
   LogId tables_log() override;
@@ -74,8 +75,8 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   BrokerState broker() const override { return link_.state(); }
   DiskState disk_state() const override { return disks_->state(); }
   void on_replicated(OnReplicated callback) override;
-  // Sets a function that runs after each connection to the broker, at once if connected already,
-  // and repeatedly during a handshake. It may run on any thread, but never twice at a time.
+  // Sets a callback that runs after each connect to the broker, and repeatedly during handshakes.
+  // Runs it immediately if already connected. Calls may come from any thread, but never overlap.
   void on_connection(std::function<void()> callback);
 
   // Flushes, disconnects from the broker and stops. Idempotent.
@@ -128,8 +129,8 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   std::unique_ptr<Disks> disks_;
 
   std::mutex stop_mutex_;
-  // The thread that holds this mutex may do the loop's work. An appending thread takes it while the
-  // loop is idle, which saves two thread switches. Lock it before mutex_.
+  // Held by whichever thread is running the replica. While the event loop is idle, append() locks
+  // it and runs the replica directly, which saves two context switches. Lock it before mutex_.
   std::mutex turn_;
   std::mutex mutex_;
   std::condition_variable wake_;
@@ -152,7 +153,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   BrokerLink link_;
   std::atomic<std::uint64_t> messages_dropped_{0};
 
-  // For the loop only.
+  // The following members belong to the event loop.
   std::deque<Parked> parked_;  // appends that wait for room, in order
   bool flush_wanted_ = false;
   std::shared_ptr<std::promise<Result<Seq>>> change_;   // the change that is not durable yet
@@ -160,9 +161,9 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   OnEvent on_event_;
   ReadAhead ahead_;    // messages taken out of the mailbox
   Instant bulk_at_{};  // the bulk lane rests until then
-  // Reads for the bulk lane, started one at a time and only while few bytes wait for the broker, so
-  // that live messages are not delayed. The node may drop the oldest read; its peer then asks
-  // again.
+  // Queued disk reads for backlog that peers requested. To avoid delaying live messages, they run
+  // one at a time and only while the send queue is short. On overflow the oldest read is dropped,
+  // and the peer retries.
   std::deque<replication::Read> bulk_reads_;
   std::optional<replication::Token> bulk_reading_;  // the read in progress
   std::uint64_t refused_ = 0;                       // refused messages and segments

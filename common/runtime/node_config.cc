@@ -28,8 +28,8 @@ std::string host_name() {
   return name;
 }
 
-// Reads the fleet membership of this machine from its data directory, or else from the bundle to
-// install. Of two certificates of one node, the one that is valid for longer counts.
+// Loads this node's certificates from the data directory or from the configured bundle file. If
+// both contain a node certificate, uses the one that expires later.
 std::optional<security::Membership> read_membership(config::Table& node, Role role,
                                                     NodeConfig& out) {
   const std::string bundle_file = security::find_private_file(node.text("bundle"));
@@ -46,7 +46,7 @@ std::optional<security::Membership> read_membership(config::Table& node, Role ro
   if (there.ok()) membership = *std::move(there);
   const bool installed = membership.has_value();
   const Result<std::string> text = security::read_private_file(bundle_file);
-  // After the installation the bundle file may be deleted.
+  // A missing bundle file is not an error once its certificates are installed.
   if (!bundle_file.empty() && (text.ok() || !installed)) {
     if (!text.ok()) return wrong("bundle", text.error().context);
     Result<security::Bundle> bundle = security::read_bundle(*text);
@@ -151,7 +151,7 @@ void read_node(config::Table& root, Role role, NodeConfig& out) {
 void read_broker(config::Table broker, NodeConfig& out) {
   DatabaseOptions& options = out.database;
   std::vector<std::string> urls = broker.text_or_texts("url");
-  // The bundle names the broker, if there is one.
+  // Default to the broker URL from the certificate bundle, or else to localhost.
   if (urls.empty())
     urls = {options.broker_url.empty() ? "mqtt://127.0.0.1:1883" : options.broker_url};
   options.broker_url = urls.front();
@@ -184,7 +184,7 @@ void read_archive(config::Table archive, DatabaseOptions& options) {
       static_cast<std::size_t>(archive.integer("acks", 1, 1, static_cast<std::int64_t>(most)));
 }
 
-// Reads names such as "air.temperature". The first dot ends the name of the stream.
+// Parses STREAM.FIELD names such as "air.temperature", splitting at the first dot.
 void read_readings(config::Table& http, NodeConfig& out) {
   constexpr std::size_t kReadingsMax = 32;
   const std::vector<std::string> names = http.texts("readings");

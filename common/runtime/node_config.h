@@ -25,14 +25,14 @@ struct NodeConfig {
   std::vector<std::string> http_hosts;  // names of this machine that HTTP requests may use
   std::string https_listen;             // "" = no HTTPS; needs a certificate
   std::string issuer;                   // http://HOST:PORT that serves /v1/enrol; "" = none
-  // Fields by stream whose newest values /metrics shows.
+  // Maps stream names to the fields whose latest values are exported at /metrics.
   std::map<std::string, std::vector<std::string>> http_readings;
   log::Level log_level = log::Level::info;
   log::Format log_format = log::Format::logfmt;
 };
 
-// Reads [node] [broker] [storage] [http] [https] [enrol] [log] [[stream]] [[track]]. Records
-// mistakes in the document; use the result only when there are none.
+// Parses [node] [broker] [storage] [http] [https] [enrol] [log] [[stream]] [[track]]. Records
+// errors in the config::Document of `root`; the result is valid only if there are none.
 NodeConfig read_node_config(config::Table& root, Role role);
 
 }  // namespace dunlin::runtime

@@ -21,11 +21,11 @@ struct DiskState {
   std::uint64_t waiting_bytes = 0;    // segment bytes in waiting requests
 };
 
-// The loop describes at most this many nodes at a time (performance.md).
+// Maximum number of nodes that one event loop task adds to a NodeReport (performance.md).
 inline constexpr std::size_t kReportNodes = 1024;
 
-// A snapshot of a node. With many nodes, the loop fills `nodes` in several steps; all other fields
-// are from the last step.
+// A status report of a running node. In a large fleet it is not atomic: `nodes` is collected in
+// pages, and the other fields are sampled with the last page.
 struct NodeReport {
   Moment now;
   NodeId self;
@@ -41,22 +41,22 @@ struct NodeReport {
   DiskState disk;
 };
 
-// Lets other components look at a running node. Thread-safe.
+// Interface for querying the status of a running node. Thread-safe.
 class NodeView {
  public:
   virtual ~NodeView() = default;
   virtual NodeReport
   report() = 0;  // waits for the node's loop, several times if there are many nodes
-  // Returns whether the fleet's authority revoked this node or reader. Waits for the node's loop.
+  // Returns whether the certificate of this node or client is revoked. Blocks on the event loop.
   virtual bool revoked(const NodeId& who) = 0;
-  // Returns whether the node keeps logs from cells that it does not serve. Waits for the node's
-  // loop.
+  // Returns whether the node also replicates logs from outside the cells (groups of nodes) that it
+  // serves. Blocks on the event loop.
   virtual bool keeps_other_cells() = 0;
   virtual BrokerState broker() const = 0;
   virtual DiskState disk_state() const = 0;
 
-  // Sets a callback for entries of other nodes that became durable here. `latency` counts from the
-  // append at the origin. Runs on the loop thread.
+  // Sets a callback that runs when entries from other nodes become durable on this node. `latency`
+  // is the time since their author appended them. Runs on the event loop thread.
   using OnReplicated = std::function<void(const replication::Replicated&, Duration latency)>;
   virtual void on_replicated(OnReplicated callback) = 0;
 };

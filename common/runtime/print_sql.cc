@@ -16,12 +16,12 @@ namespace dunlin::runtime {
 namespace {
 
 constexpr auto kQueryMax = std::chrono::minutes(1);
-// While a query runs, the writing program cannot reuse its WAL, which therefore grows.
+// Limits for exports. A running query blocks checkpoints, so the database's WAL keeps growing.
 constexpr auto kExportMax = std::chrono::minutes(10);
 constexpr std::uint64_t kExportWalBytesMax = 8 * 1024 * 1024;  // twice its usual size
 
-// Writes to standard output. Gives up at `deadline`, or when a slow reader makes the WAL grow too
-// much.
+// Writes to stdout. Fails at `deadline`, or if a slow consumer holds the query open for so long
+// that the database's WAL grows too large.
 Result<void> print(std::string_view text, std::chrono::steady_clock::time_point deadline,
                    const std::string& database) {
   while (!text.empty()) {

@@ -5,7 +5,7 @@
 
 namespace dunlin::runtime {
 
-// These functions print to standard output, for commands. `format` is text, csv or json.
+// Output helpers for the command-line tools. They print to stdout; `format` is text, csv or json.
 
 // Prints a result, or returns its error.
 Result<void> print_result(const Result<SqlResult>& result, const std::string& format);

@@ -36,7 +36,7 @@ constexpr int kOk = 0;
 constexpr int kFailure = 1;
 constexpr int kUsage = 2;
 
-// A configuration without mistakes, and the function that runs the program with it.
+// A validated configuration, and the function that runs the program with it.
 struct Loaded {
   NodeConfig config;
   Program::Run run;
@@ -70,8 +70,8 @@ std::optional<Loaded> load(const Program& program, const std::string& path) {
   return loaded;
 }
 
-// Reads only data_dir. The other sections may be invalid here, because a shell lacks the files and
-// variables of the service.
+// Reads data_dir without validating the rest of the configuration, which may refer to files and
+// environment variables that only the service can access.
 std::optional<std::string> data_dir_of(const std::string& path) {
   Result<config::Document> document = config::Document::load({path, config::process_environment()});
   const std::string data_dir = document.ok() ? document->root().table("node").text("data_dir") : "";
@@ -83,7 +83,7 @@ std::optional<std::string> data_dir_of(const std::string& path) {
   return std::nullopt;
 }
 
-// One thread receives all signals and does nothing else, so no signal handler runs anywhere.
+// Blocks the signals that we handle. A dedicated thread waits for them, so no handlers are needed.
 sigset_t block_signals() {
   sigset_t set;
   sigemptyset(&set);
@@ -98,8 +98,8 @@ sigset_t block_signals() {
   return set;
 }
 
-// Runs the program with one configuration, until a signal or until the program ends. After SIGHUP,
-// `next` has the new configuration. A configuration with mistakes changes nothing.
+// Runs the program until it finishes or a signal stops it. On SIGHUP, returns with the reloaded
+// configuration in `next`; if that configuration is invalid, keeps running instead.
 int run_once(const Program& program, const std::string& path, const Loaded& loaded,
              const sigset_t& signals, std::optional<Loaded>& next) {
   const NodeConfig& config = loaded.config;
@@ -125,7 +125,7 @@ int run_once(const Program& program, const std::string& path, const Loaded& load
     stop.request_stop();
   });
   const int code = loaded.run(config, stop.get_token());
-  // Wakes the waiting thread when the program ended by itself.
+  // If no signal stopped the program, the signal thread is still waiting. Wake it.
   if (!stop.stop_requested()) pthread_kill(waiter.native_handle(), SIGTERM);
   waiter.join();
   return code;
@@ -150,7 +150,7 @@ int fail(const Error& error) {
   return kFailure;
 }
 
-// Describes the health of a running program, except for its store.
+// Formats the number of rejected readings and the state of the broker connection.
 std::string describe(const Health& health) {
   const std::string refused = health.readings_refused > 0
                                   ? std::to_string(health.readings_refused) + " readings refused, "
@@ -168,7 +168,7 @@ int healthcheck(const std::string& data_dir) {
   return health->store_writable ? kOk : kFailure;
 }
 
-// Reads the database, or lets the running program change its tables.
+// Runs a query directly on the database file, or sends a write to the running node.
 Result<void> run_sql(const std::string& data_dir, const std::string& sql,
                      const std::string& format) {
   if (query::statement_of(sql).kind == query::Statement::Kind::reads)

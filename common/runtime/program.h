@@ -15,16 +15,16 @@ namespace dunlin::runtime {
 // sql and version. Exit codes: 0 ok, 1 failure, 2 wrong usage or
 // configuration.
 struct Program {
-  // Runs as `NAME --config FILE ARGUMENTS...`; returns the exit code.
+  // An extra subcommand, invoked as `NAME --config FILE ARGUMENTS...`. `run` returns the exit code.
   struct Command {
     std::string name, help;
     std::function<int(const NodeConfig& config, const std::vector<std::string>& arguments)> run;
   };
   std::string name;
   Role role = Role::agent;
-  // configure() reads the program's own sections and returns the function that runs the program.
-  // That function is called only if the configuration has no mistakes. It returns the exit code
-  // after `stop` is requested (SIGINT, SIGTERM).
+  // configure() parses the program-specific configuration sections and returns the main function.
+  // That function is called only if the configuration is valid. It must return an exit code once
+  // `stop` is requested (SIGINT, SIGTERM).
   using Run = std::function<int(const NodeConfig& config, std::stop_token stop)>;
   std::function<Run(config::Table& root)> configure;
   std::vector<Command> commands = {};
@@ -34,11 +34,11 @@ struct Program {
 // `not_found` when the stream has no such field.
 Result<std::string> describe_field(const std::string& data_dir, const std::string& stream,
                                    const std::string& field);
-// Returns a table for people: all streams with the fields and types of their latest version.
+// Returns a text table of all streams, with the fields and types of each stream's latest schema.
 Result<std::string> describe_streams(const std::string& data_dir);
 
-// Blocks until a stop request. Meanwhile, as long as the node's loop answers, resets the service
-// manager's watchdog, answers `healthcheck` (see HealthSocket), and calls `beat`, if given, at
+// Blocks until a stop request. Meanwhile, as long as the node's event loop is responsive, resets
+// the systemd watchdog and serves `healthcheck` (see HealthSocket). Also calls `beat`, if given, at
 // least every ten seconds.
 void wait_until(const std::stop_token& stop, const std::string& data_dir, NodeView& node,
                 const std::function<void()>& beat = {});
@@ -46,7 +46,7 @@ void wait_until(const std::stop_token& stop, const std::string& data_dir, NodeVi
 // Logs why the program cannot start and returns its exit code.
 int fail_to_start(const Error& error);
 
-// Logs that the program is running and tells the service manager. Port 0 = none.
+// Logs that the program is ready and notifies systemd. Pass port 0 for a disabled listener.
 void announce(Database& database, const NodeConfig& config, int http_port, int https_port = 0);
 
 int run_program(const Program& program, int argc, char** argv);

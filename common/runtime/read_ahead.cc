@@ -28,7 +28,7 @@ void ReadAhead::add(Lane lane, Received message, const Bytes* key) {
   if (verifier_ != nullptr && key != nullptr) job.key = *key, job.state = State::waiting;
   const std::lock_guard lock(mutex_);
   jobs.push_back(std::move(job));
-  // The loop takes a lone message itself; waking the thread would cost more than it saves.
+  // Do not wake the worker for a single message; it is cheaper for the event loop to decode it.
   if (jobs.size() > 1 && jobs.back().state == State::waiting) work_.notify_one();
 }
 
@@ -62,7 +62,7 @@ void ReadAhead::run() {
     if (stopping_) return;
     job->state = State::at_work;
     lock.unlock();
-    // The reference stays valid, because the loop removes a job only when it is done.
+    // `job` stays valid without the lock, because take() never removes a job that is in progress.
     Received& message = job->message;
     message.prepared =
         Prepared(message.payload, message.topic_node, std::move(job->key), *verifier_);

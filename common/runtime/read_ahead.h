@@ -10,21 +10,21 @@
 
 namespace dunlin::runtime {
 
-// Messages between the mailbox and the loop. While the loop handles one message, a thread decodes
-// and verifies waiting ones (replication/prepared.h), starting with the last. Loop and thread meet
-// in the middle, so both cores work on incoming messages. The order of messages never changes.
+// A FIFO queue that decodes and verifies incoming messages in advance (replication/prepared.h). A
+// worker thread starts at the back while the event loop consumes from the front, so two cores share
+// the work.
 class ReadAhead {
  public:
-  // Only the thread uses `verifier`. Null: no thread, and messages pass unprepared.
+  // Only the worker uses `verifier`. If it is null, no worker starts and this is a plain queue.
   explicit ReadAhead(std::unique_ptr<Verifier> verifier);
   ~ReadAhead();
 
   bool has_thread() const { return verifier_ != nullptr; }
-  // Call the functions below from one thread, the loop. `key` is the sender's public key, to verify
-  // the message with; null: do not prepare this message.
+  // Call the functions below only from the event loop thread. `key` is the sender's public key. If
+  // it is null, the worker skips this message.
   void add(replication::Lane lane, replication::Received message, const Bytes* key);
   std::size_t size(replication::Lane lane) const { return jobs_[index(lane)].size(); }
-  // Removes and returns the next message of a non-empty lane. Waits if the thread is preparing it.
+  // Pops the next message of `lane`, which must not be empty. Blocks while the worker decodes it.
   replication::Received take(replication::Lane lane);
 
  private:

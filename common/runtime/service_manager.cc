@@ -45,7 +45,7 @@ std::optional<Duration> ServiceManager::watchdog_interval() {
 }
 
 Result<void> ServiceManager::reloading() const {
-  // systemd compares this with CLOCK_MONOTONIC.
+  // systemd requires a CLOCK_MONOTONIC timestamp with a reload notification.
   return notify("RELOADING=1\nMONOTONIC_USEC=" +
                 std::to_string(steady_now().time_since_epoch().count()));
 }
@@ -67,7 +67,7 @@ Result<void> ServiceManager::notify(std::string_view state) const {
   const int fd = ::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
   if (fd < 0) return {Errc::io, "socket: " + std::string(std::strerror(errno))};
   const auto length = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + address_.size());
-  // Never block: a service manager that does not read must not stop the program.
+  // Send without blocking, so that an unresponsive service manager cannot hang the program.
   const ssize_t sent = ::sendto(fd, state.data(), state.size(), MSG_NOSIGNAL | MSG_DONTWAIT,
                                 reinterpret_cast<const sockaddr*>(&to), length);
   const int error = errno;

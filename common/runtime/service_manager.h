@@ -24,9 +24,9 @@ class ServiceManager {
   static constexpr Duration kStepMax = std::chrono::minutes(1);
 
   Result<void> ready() const { return notify("READY=1"); }
-  // Says that the program reloads its configuration. Call ready() afterwards, also after a failure.
+  // Reports that a configuration reload has begun. Call ready() afterwards, even if it fails.
   Result<void> reloading() const;
-  // Says that a long start or reload makes progress, and asks for another kStepMax.
+  // Extends the timeout of a slow startup or reload to kStepMax from now.
   Result<void> progress() const;
   Result<void> stopping() const { return notify("STOPPING=1"); }
   Result<void> watchdog() const { return notify("WATCHDOG=1"); }

@@ -9,14 +9,14 @@
 
 namespace dunlin::runtime {
 
-// Splits a Write among the files of a database and joins their answers. Every shard stores the
-// authority's revocations, because each decides which branch of a log wins. The first shard stores
-// the authority's log and refused segments. A plain value.
+// Splits a Write into one part per database file (shard) and combines the results. Does no I/O.
+// Certificate revocations are copied to every shard, because each needs them to resolve forked
+// logs. Rejected segments and the certificate authority's log go to shard 0.
 class SplitWrite {
  public:
   SplitWrite(replication::Write write, const storage::Placement& placement, std::size_t shards);
 
-  // Returns the parts by shard, at least one. Call it once.
+  // Moves out the parts, keyed by shard index. The result is never empty. Call it only once.
   std::map<std::size_t, replication::Write> take_parts() { return std::move(parts_); }
 
   // Records the result of one part.

@@ -13,7 +13,7 @@ namespace dunlin::runtime {
 
 namespace {
 
-// The pause is long, because each pass rewrites the current day of every field.
+// Interval between passes. It is long because each pass rewrites today's summary of every field.
 constexpr auto kPause = std::chrono::minutes(15);
 constexpr int kPassesPerReport = 4;
 

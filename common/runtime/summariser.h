@@ -5,9 +5,9 @@
 
 namespace dunlin::runtime {
 
-// Keeps the summaries of a gateway's readings up to date (common/query/summary_file.h), in a
-// thread of low priority. Queries are right at any time, because they read what is not summarised
-// yet. So a failure only makes them slower; it is logged every hour.
+// Updates the precomputed aggregates of a gateway's readings (common/query/summary_file.h) on a
+// low-priority thread. Queries fall back to raw readings where summaries are missing, so a failure
+// only slows them down. Failures are logged hourly.
 class Summariser {
  public:
   explicit Summariser(std::string database);

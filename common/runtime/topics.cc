@@ -88,7 +88,7 @@ std::vector<Transport::Subscription> subscriptions(std::string_view fleet,
   for (const std::string& cell : cells) {
     const std::string root = root_of(fleet, cell);
     const std::string own = self.to_string();
-    // Subscribe to the inbox first, to receive the answers to our Hello.
+    // Subscribe to our inbox topic first, so that no reply to our Hello message is missed.
     out.push_back({root + "inbox/" + own + "/+", 0});
     out.push_back({root + kAnyAuthority, 1});
     if (role == Role::gateway || keeps_others) {

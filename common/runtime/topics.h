@@ -10,12 +10,13 @@
 
 namespace dunlin::runtime {
 
-// Topics are dunlin/v1/<fleet>/<cell>/<class>/<node>, where <node> is the writer. Two classes
-// differ: .../inbox/<reader>/<writer>, and .../authority/<node>, where <node> is the owner of the
-// log. Brokers can therefore restrict every node to its own topics.
+// Builds the MQTT topic dunlin/v1/<fleet>/<cell>/<class>/<node>. A cell is a group of nodes. <node>
+// is the publisher, so broker ACLs can restrict each node to its own topics. Exceptions:
+// - .../inbox/<reader>/<node> also contains the recipient.
+// - In .../authority/<node>, <node> is the log's owner rather than the publisher.
 std::string topic_name(std::string_view fleet, std::string_view cell, replication::TopicClass topic,
                        const NodeId& node, const NodeId& reader = {});
-// Returns the topics on which `self` publishes a message: in one of its cells or in all.
+// Returns the topics on which `self` publishes `send`: one for each cell that it is addressed to.
 std::vector<std::string> topic_names(std::string_view fleet, const std::vector<std::string>& cells,
                                      const replication::Send& send, const NodeId& self);
 // Returns the topic for the MQTT last will. A connection has only one will, so a gateway with
@@ -29,24 +30,24 @@ struct ParsedTopic {
   NodeId node;
   NodeId reader = {};  // for an inbox only
 };
-// Returns nothing when the topic is not one of this fleet's.
+// Inverse of topic_name(). Returns nothing if the topic is malformed or belongs to another fleet.
 std::optional<ParsedTopic> parse_topic(std::string_view fleet, std::string_view topic);
 
-// Returns the subscriptions of a node in its cells. `keeps_others`: an agent that keeps logs of
-// others.
+// Returns the MQTT subscriptions that a node needs. Set `keeps_others` for an agent that replicates
+// other nodes' logs.
 std::vector<Transport::Subscription> subscriptions(std::string_view fleet,
                                                    const std::vector<std::string>& cells, Role role,
                                                    const NodeId& self, bool keeps_others = false);
 
-// Replaces wildcard subscriptions in `cell` by one for each of `writers`. The authority's log stays
-// subscribed from all nodes, because any node may forward it.
+// Replaces each wildcard subscription in `cell` with one subscription per node in `writers`. Leaves
+// the wildcard for the certificate authority's log, because any node may forward that log.
 std::vector<Transport::Subscription> narrowed(std::vector<Transport::Subscription> subscriptions,
                                               std::string_view fleet, std::string_view cell,
                                               const std::vector<NodeId>& writers);
 
 // Fleet and cell names are topic levels: 1 to 64 characters of [A-Za-z0-9_.-].
 bool is_topic_level(std::string_view name);
-// Names that begin with '_' are reserved for the fleet.
+// Returns whether users may give a cell this name. Names that begin with '_' are reserved.
 bool is_cell_name(std::string_view name);
 
 }  // namespace dunlin::runtime

@@ -7,8 +7,8 @@
 
 namespace dunlin::security {
 
-// The addresses of a fleet. They are written as text lines before a PEM block: `broker: URL` and
-// `gateway: URL`.
+// The URLs of a fleet's broker and gateway. They are written as text lines before a PEM block:
+// `broker: URL` and `gateway: URL`.
 struct Addresses {
   std::string broker;   // mqtts://HOST[:PORT]; "" = see the configuration
   std::string gateway;  // https://HOST[:PORT] that renews certificates; "" = none
@@ -19,15 +19,16 @@ Addresses read_addresses(std::string_view text);
 
 // Everything that makes a machine a member of a fleet. The data directory holds it as `node.key`
 // (0600), `node.crt` and `fleet.crt`, which has the addresses and the authority's certificate. The
-// bundle carries it in one file: addresses and three PEM blocks, member, authority, key.
+// bundle carries it in one file: addresses followed by the member's certificate, the authority's
+// certificate and the key, in PEM form.
 struct Membership {
   Certificate certificate;
   Certificate authority;
   Addresses addresses;
 };
 
-// The wireless network of a device without a cable. A bundle has its name and key, in hex, as the
-// lines `wifi-network:` and `wifi-key:`, for the program that sets up the device's network.
+// A device's Wi-Fi credentials. A bundle stores the network's name and key, in hex, as the lines
+// `wifi-network:` and `wifi-key:`, for the program that sets up the device's network.
 struct Wifi {
   std::string network;  // 1 to 32 bytes
   std::string key;      // 32 bytes, derived from the passphrase (WPA2-PSK); a secret

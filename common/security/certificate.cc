@@ -91,7 +91,7 @@ std::string escaped(std::string_view text) {
   return out;
 }
 
-// Returns the original of an escaped text; nothing if the escapes are invalid.
+// Unescapes a string. Returns nullopt for an invalid escape sequence.
 std::optional<std::string> unescaped(std::string_view text) {
   std::string out;
   for (std::size_t i = 0; i < text.size(); ++i) {
@@ -240,7 +240,7 @@ struct Signing {
   Validity validity;
 };
 
-// Signs a certificate. `extend` adds the extensions of its kind.
+// Signs a certificate. `extend` adds the X.509 extensions for this type of certificate.
 template <typename Extend>
 Result<Certificate> sign(const Signing& what, Extend extend) {
   KeyContext issuer, subject;

@@ -74,15 +74,15 @@ Result<void> verify(const Certificate& certificate, const Certificate& authority
 // authority's certificate, including its validity.
 bool is_signed_by_itself(const Certificate& certificate);
 
-// Returns whether `newer` may replace `former`: the same authority signed it with the same key, and
-// it is valid for longer.
+// Returns whether `newer` is a renewal of the authority certificate `former`: it has the same name
+// and key, is signed by that key, and expires later.
 bool succeeds(const Certificate& newer, const Certificate& former);
 
 // Returns the interface by which the replica checks certificates of agents and gateways. It ignores
 // validity periods.
 std::unique_ptr<Admission> make_admission(Certificate authority);
 
-// The key that makes a fleet: it signs the certificates of the members.
+// The fleet's certificate authority, which signs the members' certificates.
 class Authority {
  public:
   // Creates a self-signed certificate with CN = the fleet's name.
@@ -98,8 +98,9 @@ class Authority {
   // Replaces the certificate by one with the same key and name and a new validity; see succeeds().
   Result<void> renew(Validity validity);
 
-  // Issues a certificate for the holder of `public_key`, who must have proved to own it. `hosts`
-  // are names or addresses under which the holder serves TLS. Sets the member's fleet to this one.
+  // Issues a certificate for the holder of `public_key`, who must have proved possession of the
+  // private key. `hosts` are names or addresses under which the holder serves TLS. The certificate
+  // always names this authority's fleet.
   Result<Certificate> issue(ByteView public_key, const Member& member, Validity validity,
                             const std::vector<std::string>& hosts = {});
 

@@ -83,8 +83,8 @@ struct NodeKey::Impl {
   ~Impl() { mbedtls_pk_free(&pk); }
   Impl(const Impl&) = delete;
   Impl& operator=(const Impl&) = delete;
-  // Reads the secret number from the DER form (RFC 5915): a SEQUENCE that begins with version 1 and
-  // the 32 bytes.
+  // Extracts the private scalar from the DER form (RFC 5915): a SEQUENCE that begins with version 1
+  // and the 32 bytes.
   Result<void> read_secret() {
     constexpr std::array<unsigned char, 7> kPrefix{0x30, 0x77, 0x02, 0x01, 0x01, 0x04, 0x20};
     std::array<unsigned char, 256> der{};

@@ -42,8 +42,8 @@ class NodeKey final : public Signer {
 std::unique_ptr<Verifier> make_mbedtls_verifier();
 // Returns a verifier that uses libcrypto and is about 15 times faster.
 std::unique_ptr<Verifier> make_openssl_verifier();
-// Signs with a copy of the key in libcrypto, which is faster. Signatures are random and low-s. For
-// one thread at a time.
+// Returns a faster signer that uses libcrypto and a copy of the key. Signatures are randomised and
+// low-s. For one thread at a time.
 Result<std::unique_ptr<Signer>> make_openssl_signer(const NodeKey& key);
 
 }  // namespace dunlin::security

@@ -53,8 +53,8 @@ class OpensslVerifier final : public Verifier {
   }
 
  private:
-  // Parsing a key costs as much as a check, and a gateway checks segments of the same nodes
-  // repeatedly.
+  // Cache parsed keys: parsing costs as much as verifying a signature, and a gateway sees the same
+  // keys repeatedly.
   static constexpr std::size_t kCachedKeys = 256;
   struct Cached {
     Bytes der;

@@ -9,13 +9,13 @@ namespace dunlin::security {
 
 // Reads and writes files with secrets, of at most 16 KiB.
 
-// Finds a file that belongs to another user. A systemd unit passes the files of a folder to this
-// process with `LoadCredential=dunlin:FOLDER`. Returns the path of the passed file. Returns `path`
-// itself when it is readable, or when systemd passed no file of that name.
+// Returns `path` if it is readable. Otherwise returns the path of the copy that systemd provides
+// through `LoadCredential=dunlin:FOLDER`, or `path` if there is no such copy. This lets a service
+// read secrets owned by another user.
 std::string find_private_file(const std::string& path);
 
-// Returns `not_found` when the file does not exist, `io` also when others than its owner may read
-// it.
+// Returns `not_found` if the file does not exist, and `io` if reading fails or the file is readable
+// by anyone but its owner.
 Result<std::string> read_private_file(const std::string& path);
 // Writes a file with mode 0600: flushes it to the disk, then renames it into place.
 Result<void> write_private_file(const std::string& path, std::string_view text);

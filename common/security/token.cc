@@ -16,7 +16,7 @@ namespace {
 
 constexpr std::size_t kIdBytes = 8, kSecretBytes = 16;
 
-// Takes `size` bytes in hex digits from the text, up to the next dot or the end.
+// Consumes the next dot-separated part of `text` and decodes it from hex into `size` bytes.
 Result<Bytes> take(std::string_view& text, std::size_t size) {
   const std::size_t end = std::min(text.find('.'), text.size());
   const Result<Bytes> bytes = from_hex(text.substr(0, end));

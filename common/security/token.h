@@ -8,7 +8,7 @@
 
 namespace dunlin::security {
 
-// Lets one device become a member, once. People pass it on as one line of text,
+// A single-use token with which a device joins the fleet. It is written as one line of text,
 // `https://HOST[:PORT]#AUTHORITY.ID.SECRET`, with the three parts in hex: 16, 8 and 16 bytes.
 struct Token {
   std::string gateway;  // https://HOST[:PORT] to ask for a certificate
@@ -21,8 +21,8 @@ struct Token {
 Token make_token(std::string gateway, const NodeId& authority);
 std::string write_token(const Token& token);
 Result<Token> read_token(std::string_view text);
-// Returns whether a text is the scheme, such as "https://", and HOST[:PORT] in printable ASCII,
-// with nothing after it.
+// Returns whether `text` is exactly `scheme` (such as "https://") followed by HOST[:PORT] in
+// printable ASCII.
 bool is_url(std::string_view text, std::string_view scheme);
 bool is_gateway_url(std::string_view text);  // https://HOST[:PORT]
 

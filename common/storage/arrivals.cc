@@ -19,8 +19,8 @@ Result<Arrivals> Arrivals::load(Connection& db) {
   Arrivals arrivals;
   DUNLIN_ASSIGN(const std::string text, read_meta(db, kKey));
   std::istringstream words(text);
-  // Ignore the first invalid mark and all later ones. That is safe: segments then look younger than
-  // they are, so retention deletes them later, never earlier.
+  // Stop parsing at the first invalid (running time, segment id) pair. That is safe: segments then
+  // look younger than they are, so retention deletes them later, never earlier.
   for (Mark mark; words >> mark.running_us >> mark.newest;) {
     if (mark.running_us < arrivals.running_us_ || mark.newest < arrivals.newest()) break;
     arrivals.running_us_ = mark.running_us;
@@ -45,8 +45,8 @@ Result<void> Arrivals::pass(Connection& db, Duration running, std::int64_t newes
   return write_meta(db, kKey, text);
 }
 
-// Keeps the list of marks short. Removes a mark if the resulting gap in time is at most
-// 1/kPrecision of the gap's age.
+// Thins out old marks (arrival-time samples). Removes a mark if the time between its two neighbours
+// is at most 1/kPrecision of the newer neighbour's age.
 void Arrivals::thin_out() {
   for (std::size_t i = marks_.size() - 1; i-- > 1;) {
     const std::int64_t gap = marks_[i + 1].running_us - marks_[i - 1].running_us;

@@ -8,12 +8,12 @@
 
 namespace dunlin::storage {
 
-// Tells how long stored segments have been in this database. Counts the running time of the program
-// and never reads the wall clock, so a wrong clock cannot make a segment look old.
+// Tracks how long segments have been stored. Ages are measured in accumulated program running time,
+// so a wrong wall clock cannot make a segment look old.
 //
 // Segment ids grow in the order of arrival. A mark records the newest id at some running time; all
 // segments up to that id are at least that old. The marks are stored in `meta` under the key
-// `arrivals`. Old marks are thinned out, so an age is exact to an eighth.
+// `arrivals`. Old marks are thinned out, so an age is accurate to within 12.5%.
 class Arrivals {
  public:
   static Result<Arrivals> load(Connection& db);
@@ -21,9 +21,9 @@ class Arrivals {
   // Adds `running` to the running time and records `newest`, the newest segment id. Writes the
   // marks to the database when `spacing` has passed since the last write.
   Result<void> pass(Connection& db, Duration running, std::int64_t newest, Duration spacing);
-  // Returns the newest id that has been here for at least `age`, or -1 if there is none.
+  // Returns the id of the newest segment that has been stored for at least `age`, or -1 if none.
   std::int64_t held_for(Duration age) const;
-  // Returns the greatest id of any mark. New segments need greater ids.
+  // Returns the highest segment id recorded. New segments must get higher ids.
   std::int64_t newest() const { return marks_.empty() ? 0 : marks_.back().newest; }
 
  private:

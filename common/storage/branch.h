@@ -6,7 +6,8 @@
 
 namespace dunlin::storage {
 
-// Compares two branches of a log: entries with the same sequence number but different hashes.
+// Compares the branches of a forked log. A log has forked if two different entries have the same
+// sequence number.
 
 // The first entry in which the branches differ.
 struct Difference {

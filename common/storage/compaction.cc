@@ -23,12 +23,13 @@ std::uint64_t body_bytes(const StoredSpan& span) {
   return span.bytes - std::min(span.bytes, kFixedBytes);
 }
 
-// Returns a measure of a segment's size that merging does not change, unlike its encoded bytes.
+// Measures a segment's size in readings plus entries. Unlike bytes, this total is unchanged by
+// merging.
 std::uint64_t weight(const StoredSpan& span) {
   return span.readings + span.entries();
 }
 
-// Segments [begin, end) of one run that may be merged, into one segment or several.
+// A range [begin, end) of consecutive segments that are candidates for merging.
 struct Group {
   std::size_t begin;
   std::size_t end;

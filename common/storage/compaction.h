@@ -19,19 +19,18 @@ namespace dunlin::storage {
 // changes. Merging early rewrites the same bytes often, and merging late fills the disk with
 // signatures.
 //
-// So we let `fan_in` small segments gather at the end of a log and then merge backwards. The merge
-// includes an older segment only if that is no heavier than all newer ones together, so sizes grow
-// as in a binary counter. Each reading is rewritten at most log2(4096 / fan_in) + 1 times, and at
-// most a dozen medium segments follow the large ones of a log. Runs that cannot grow, because a gap
-// or a large segment follows, merge at an eighth of `fan_in`.
+// Merging starts once `fan_in` small segments have accumulated at the end of a log. An older
+// segment is included only if it is no larger than all newer ones together, so sizes roughly
+// double. Each reading is thus rewritten at most log2(4096 / fan_in) + 1 times. Before a gap or a
+// large segment, no more segments accumulate, so the threshold there is fan_in / 8.
 struct CompactionPolicy {
   std::size_t fan_in = 64;
-  // Longest time that the readings of one segment may span, because retention by age deletes whole
-  // segments. Absent = no bound.
+  // The maximum time span of a merged segment, per track; unlimited for unlisted tracks. Needed
+  // because age-based retention can only delete whole segments.
   std::map<Track, Duration> span_max = {};
 };
 
-// A stored segment, as described by its index columns.
+// The metadata of a stored segment, without its contents.
 struct StoredSpan {
   std::int64_t id = 0;  // grows in the order of arrival
   Seq first = 0;
@@ -41,21 +40,21 @@ struct StoredSpan {
   UtcMicros time_min = 0;
   UtcMicros time_max = -1;
   // Set only for this node's own logs. `acked`: gateways acknowledged the whole segment.
-  // `on_its_way`: they acknowledged only a part of it, or later entries. Compaction skips the
-  // latter: a partly acknowledged segment can be deleted neither as delivered nor as lost.
+  // `on_its_way`: they acknowledged only a part of it, or later entries. Compaction skips
+  // `on_its_way` segments, because retention must classify a whole segment as delivered or lost.
   bool acked = false;
   bool on_its_way = false;
 
   std::uint64_t entries() const { return last - first + 1; }
-  // Returns whether the segment is far below every limit.
+  // Returns whether the segment is small enough to be worth merging.
   bool small() const;
 };
 
-// The next action for some segments of a log.
+// Which segments to merge next, and where to resume scanning afterwards.
 struct MergeChoice {
   std::size_t begin = 0;  // merge [begin, end); equal = merge nothing
   std::size_t end = 0;
-  Seq resume = 0;  // sequence number at which the next look starts
+  Seq resume = 0;  // sequence number at which the next scan starts
 };
 
 // Chooses what to merge among consecutive segments of a log. `spans` are ordered by (first, last),
@@ -63,8 +62,8 @@ struct MergeChoice {
 MergeChoice choose_merge(std::span<const StoredSpan> spans, bool tail, std::size_t fan_in,
                          std::optional<Duration> span_max);
 
-// Returns the indices of segments that another segment contains; `spans` as above. They appear when
-// a peer merged its segments and sends more entries than we lacked.
+// Returns the indices of redundant segments, whose entries all lie within another segment. This
+// happens when a peer sends a merged segment. `spans` must be ordered by (first, last).
 std::vector<std::size_t> contained(std::span<const StoredSpan> spans);
 
 // Remembers which logs may have segments to merge, and from which sequence number on.
@@ -90,7 +89,7 @@ class CompactionQueue {
  private:
   struct Mark {
     Seq from = 1;
-    std::size_t fresh = 0;  // small segments since the last look
+    std::size_t fresh = 0;  // small segments stored since the last scan
   };
   std::size_t fan_in_;
   std::map<LogId, Mark> marks_;  // of logs with new segments, or due ones

@@ -13,8 +13,8 @@
 namespace dunlin::storage {
 
 // Finds small segments in a LogStore's database and builds the large segment that replaces them.
-// Only reads; the store writes the result. One step looks at 512 segments at most, and decodes
-// little more than fits into one segment.
+// Only reads; the store writes the result. One step scans at most 512 segments and decodes about
+// one full segment's worth of data.
 class Compactor {
  public:
   explicit Compactor(CompactionPolicy policy)
@@ -26,19 +26,19 @@ class Compactor {
     queue_.add(log, segments, bytes);
   }
   void committed(const Changes& changes, std::span<const WriteOutcome> outcomes);
-  // Notes that the store offered the segments up to `last` for deletion. The request to delete them
-  // (Release) names their boundaries, so the compactor does not merge them for 64 commits. If the
-  // request comes too late, the merged segment stays until the store offers it again.
+  // Excludes the segments up to `last` from merging for 64 commits, because retention may be about
+  // to delete them. Merging would invalidate the segment boundaries in the deletion request, and
+  // the data would stay until retention selects it again.
   void listed(const LogId& log, Seq last) {
     Listed& known = listed_[log];
     const Seq before = commits_ < known.until_commit ? known.last : 0;  // of an earlier listing
     known = {std::max(last, before), commits_ + kListedCommits};
   }
 
-  // Returns a log to look at; null if there is none.
+  // Returns the next log that is due for compaction, or null.
   const LogId* due() const { return queue_.next(); }
   std::size_t logs_due() const { return queue_.due(); }
-  // Skips a due log and leaves its segments as they are.
+  // Removes a log from the compaction queue without merging anything.
   void pass(const LogId& log) { queue_.looked(log, queue_.from(log), true); }
 
   struct Replacement {

@@ -18,16 +18,16 @@ struct Salvage {
   std::uint64_t refused = 0;  // segments that no longer verify
 };
 
-// The stored state from which the replica starts.
+// The persistent state that a node loads at start-up.
 struct Contents {
   Epoch epoch;  // the current epoch of this database
   std::vector<LogState> logs;
   std::vector<KnownNode> nodes;
-  std::vector<Define> own_streams;  // of this epoch
-  std::vector<Lost> own_lost;       // losses that this node declared, also in former epochs
-  Hlc own_hlc;                      // the latest in this epoch
+  std::vector<Define> own_streams;           // of this epoch
+  std::vector<Lost> own_lost;                // losses that this node declared, in any epoch
+  Hlc own_hlc;                               // the latest in this epoch
   std::vector<TimeAnchor> own_anchors = {};  // of this epoch
-  // The latest boot with stored own readings that lack UTC; 0 = none.
+  // The number of the latest boot in which this node stored readings without UTC times; 0 = none.
   std::uint64_t own_timeless_boot = 0;
   std::vector<LogId> forked = {};  // logs of which we saw a second branch
   std::vector<std::pair<Hlc, Revoke>> revocations = {};

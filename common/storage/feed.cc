@@ -11,7 +11,7 @@ namespace dunlin::storage {
 
 namespace {
 
-// `meta` has two numbers under the key of a log: Rollbacks::times and Rollbacks::kept.
+// Returns the key in the table `meta` that stores a log's Rollbacks::times and Rollbacks::kept.
 std::string rollbacks_key(std::int64_t log) {
   return "rollbacks " + std::to_string(log);
 }
@@ -102,7 +102,7 @@ Result<std::optional<FeedSegment>> Feed::next(const FeedLog& log, const Interval
                            " ORDER BY first, last LIMIT 1"));
   }
   for (Seq seq = taken.first_absent(1);;) {
-    // The format limits the length of a segment, which bounds where the search starts.
+    // A segment that contains `seq` starts at most kSegmentEntriesMax entries earlier.
     select.bind(1, log.id).bind(2, stored(seq > kSegmentEntriesMax ? seq - kSegmentEntriesMax : 0));
     DUNLIN_ASSIGN(const bool found, select.bind(3, stored(seq)).step());
     if (!found) return {std::nullopt};

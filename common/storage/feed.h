@@ -12,17 +12,17 @@
 
 namespace dunlin::storage {
 
-// What a consumer has taken of a log. The consumer stores its cursors together with the data that
-// it derives, in the same transaction. A cursor stays valid after compaction, retention and
-// restarts.
+// Records which entries of a log a consumer of a Feed has processed. The consumer stores its
+// cursors together with the data that it derives, in the same transaction. A cursor stays valid
+// after compaction, retention and restarts.
 struct FeedCursor {
   IntervalSet taken;
-  std::uint64_t rollbacks = 0;  // of the log when the entries were taken
+  std::uint64_t rollbacks = 0;  // the log's rollback count when the entries were processed
 };
 
-// Delivers what a database stores, to parts that derive other data from it, such as summaries.
-// Entries arrive out of order, and compaction merges segments. So a consumer remembers the entries
-// that it took, and the feed finds stored segments with others.
+// A change feed of stored log entries, for consumers that derive data such as summaries. Entries
+// arrive out of order, so a single offset cannot track progress. Each consumer records the set of
+// entries it has processed, and the feed returns segments that contain unprocessed ones.
 //
 //   DUNLIN_ASSIGN(const std::vector<FeedLog> logs, feed.changed());
 //   for (const FeedLog& log : logs) {
@@ -36,10 +36,11 @@ struct FeedCursor {
 //     }
 //   }
 //
-// A revocation also ends a log earlier than before; Catalog::Log::last says where.
+// Revoking a node can also truncate its logs; Catalog::Log::last is the last valid entry.
 
-// Counts how often another branch replaced entries of a log. If `times` differs from the cursor's
-// count, entries after `kept` may have been deleted or replaced since the consumer took them.
+// Counts how often a log was rolled back, for example after a fork. If `times` differs from the
+// cursor's count, entries after `kept` may have been deleted or replaced since the consumer
+// processed them.
 struct Rollbacks {
   std::uint64_t times = 0;
   Seq kept = kSeqMax;  // entries up to this number were never replaced
@@ -51,16 +52,16 @@ struct FeedLog {
   Rollbacks rollbacks = {};
 };
 
-// A stored segment with entries that the consumer has not taken.
+// A stored segment with entries that the consumer has not processed yet.
 struct FeedSegment {
   Interval interval;
-  IntervalSet fresh;           // the entries to take
+  IntervalSet fresh;           // the unprocessed entries
   std::uint64_t readings = 0;  // of the whole segment
-  // UTC of these readings, in microseconds; time_max < time_min if none has a known UTC.
+  // The UTC range of the segment's readings; time_max < time_min if none has a UTC time.
   UtcMicros time_min = 0, time_max = -1;
   ByteView body;  // valid until the next call of next()
 
-  // Decodes the fresh entries. Returns `corrupt` when the segment cannot be decoded.
+  // Decodes the unprocessed entries. Returns `corrupt` when the segment cannot be decoded.
   Result<std::vector<Entry>> entries() const;
 };
 
@@ -69,8 +70,8 @@ class Feed {
  public:
   explicit Feed(LogFiles& files) : files_(&files) {}
 
-  // Returns the logs with new segments since the last call; the first call returns all logs. A
-  // consumer that did not finish with these logs begins again with a new Feed.
+  // Returns the logs with new segments since the last call; the first call returns all logs. Each
+  // change is reported once, so a consumer that aborts its processing must create a new Feed.
   Result<std::vector<FeedLog>> changed();
   // Returns the stored segment with the lowest entry that is not in `taken`; nothing if there is
   // none.
@@ -86,10 +87,10 @@ class Feed {
 // Returns the rollbacks by logs.id, for logs that had any.
 Result<std::map<std::int64_t, Rollbacks>> read_rollbacks(Connection& db,
                                                          const std::vector<std::string>& schemas);
-// Returns a text that changes with each rollback and each revocation. Feed::changed() does not name
-// a log that only lost entries, so a consumer begins again with a new Feed after such a change.
+// Returns an opaque token that changes with each rollback or revocation. When it changes, consumers
+// must create a new Feed, because Feed::changed() does not report removed entries.
 Result<std::string> read_branches(LogFiles& files);
-// Notes a rollback that kept the entries up to `last`.
+// Records that a log was truncated after entry `last`.
 Result<void> note_rollback(Connection& db, std::int64_t log, Seq last);
 
 }  // namespace dunlin::storage

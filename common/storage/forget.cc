@@ -15,8 +15,8 @@ constexpr const char* kLogs =
     "SELECT l.id, l.node, l.epoch, l.track, n.public_key, n.name, n.certificate"
     " FROM logs l LEFT JOIN nodes n ON n.node = l.node";
 
-// Deletes a log. The database deletes the boot spans together with the segments. After a node's
-// last log, the other statements delete all that is stored about the node.
+// Statements that delete one log; its rows in `boot_spans` are deleted automatically.
+// kDeletionsOfNodes then removes the metadata of nodes that have no logs left.
 constexpr const char* kDeletions[] = {
     "DELETE FROM segments WHERE log = ?1",
     "DELETE FROM forks WHERE log = ?1",

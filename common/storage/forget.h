@@ -12,9 +12,9 @@ namespace dunlin::storage {
 // An agent's "interest" setting says which other nodes' logs it replicates. These functions delete
 // the logs that it no longer wants after the setting changes. The table `meta` records the last
 // setting (`interest`) and the nodes whose logs must never be deleted this way (`own_nodes`), such
-// as this device under a former key.
+// as this device under a previous key.
 
-// Returns the recorded interest; "" if none was recorded or the file does not exist.
+// Returns the stored `interest` setting; "" if there is none or the file does not exist.
 Result<std::string> noted_interest(const std::string& path);
 
 // Records which logs this node replicates (its interest); the database may be open. The first call
@@ -22,12 +22,11 @@ Result<std::string> noted_interest(const std::string& path);
 Result<void> note_interest(const std::string& path, const NodeId& self,
                            const std::string& interest);
 
-// Deletes the `unwanted` logs of other nodes if the recorded interest differs from `interest`. The
-// database must not be open. The replica can fetch deleted logs again later. `unwanted` gets what
-// is known of the log's node, or just its id.
-// Returns the number of deleted logs; 0 if the file does not exist. Each log is a transaction, so
-// the next call continues after an error. Returns an error when LogStore::open has to repair the
-// file first. Calls `on_progress` repeatedly, also within a log.
+// If the `interest` setting has changed, deletes other nodes' logs that match the predicate
+// `unwanted`. Its node argument may have only the id set. The database must be closed.
+// Returns the number of deleted logs (0 if there is no file), or an error if LogStore::open must
+// repair the file first. Uses one transaction per log, so a retry resumes after an error. Calls
+// `on_progress` regularly.
 Result<std::size_t> forget_logs(
     const std::string& path, const NodeId& self, const std::string& interest,
     const std::function<bool(const LogId&, const KnownNode&)>& unwanted,

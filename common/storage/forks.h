@@ -6,9 +6,9 @@
 
 namespace dunlin::storage {
 
-// Keeps losing branches of logs as evidence, in the table `forks`. Keeps at most 64 MiB for each
-// node, but always one segment of each log, so that the fork stays known. Borrows the connection
-// and writes within its transaction.
+// Stores the discarded branches of forked logs as evidence, in the table `forks`. The quota is 64
+// MiB per node, but one segment per log is always stored, so that every forked log is on record.
+// Uses the caller's connection and transaction.
 class Forks {
  public:
   struct Branch {
@@ -19,7 +19,7 @@ class Forks {
 
   explicit Forks(Connection& db) : db_(db) {}
 
-  // Returns how many bytes may be added for a node. Reads all its segments in `forks`.
+  // Returns a node's remaining quota in bytes. Scans all of that node's rows in `forks`.
   Result<std::int64_t> room(const NodeId& node);
   // Stores a branch and subtracts its size from `room`. Returns false if the branch is stored
   // already or `room` is used up.

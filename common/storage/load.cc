@@ -1,4 +1,4 @@
-// Loads the stored state from which the replica starts.
+// Loads a node's persistent state at start-up.
 #include <algorithm>
 
 #include "common/codec/log_state_codec.h"
@@ -114,7 +114,7 @@ Result<void> LogStore::load_own_control(const LogRow& row, Contents& contents) {
           contents.own_anchors.push_back(*anchor);
         const auto* lost = std::get_if<Lost>(&op);
         if (lost == nullptr) continue;
-        // Each declaration of loss includes the earlier ones, so keep the largest.
+        // A log's Lost operations are cumulative, so keep the one that covers the most entries.
         auto& known = contents.own_lost;
         const auto same = std::find_if(known.begin(), known.end(), [&](const Lost& other) {
           return other.epoch == lost->epoch && other.track == lost->track;

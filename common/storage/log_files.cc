@@ -22,8 +22,8 @@ std::string uri_of(const std::string& path, bool immutable) {
   return uri + (immutable ? "?immutable=1" : "");
 }
 
-// Calls `open` with the name of a database file, and again as immutable if the file can only be
-// read that way.
+// Calls `open` with the file's SQLite URI. If that fails on a read-only file system, retries with
+// `immutable=1`.
 template <typename Open>
 auto open_readable(const std::string& path, Open open) -> decltype(open(path)) {
   if (!database_exists(path)) return Error{Errc::not_found, "there is no " + path};
@@ -50,8 +50,8 @@ Result<Connection> open_connection(const std::string& path) {
   });
 }
 
-// Attaches all shards and joins their tables by temporary views. SQL finds such a view before the
-// table of the same name in the first shard.
+// Attaches all shards (database files) and creates a temporary UNION view for each table. Each view
+// shadows the first shard's table of the same name.
 Result<void> attach_shards(LogFiles& files, const std::string& path) {
   for (const std::size_t shard : further_shards(path)) {
     const std::string schema = schema_of(shard);
@@ -59,8 +59,8 @@ Result<void> attach_shards(LogFiles& files, const std::string& path) {
     DUNLIN_TRY(check_schema(files.db, shard_file(path, shard), schema));
     files.schemas.push_back(schema);
   }
-  // This view shows node ids as text, like the tables of readings, so that they can be joined.
-  // Several shards may know a node.
+  // The view `nodes` shows ids as hex text, to allow joins with the tables of readings. GROUP BY
+  // deduplicates nodes that appear in several shards.
   std::string nodes;
   for (const std::string& schema : files.schemas)
     nodes += (nodes.empty() ? "" : " UNION ALL") + (" SELECT * FROM " + schema) + ".nodes";

@@ -7,7 +7,7 @@
 
 namespace dunlin::storage {
 
-// A read-only connection to all files of a database, which shows their tables as one.
+// A read-only connection that presents all shard files as a single database.
 struct LogFiles {
   Connection db;
   std::vector<std::string> schemas{"main"};  // of each file: `main`, `shard1` and so on

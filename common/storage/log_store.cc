@@ -37,8 +37,8 @@ Seq earliest_with(Seq seq) {
   return seq > kSegmentEntriesMax ? seq - kSegmentEntriesMax : 1;
 }
 
-// Returns the first difference between stored and incoming entries within `shared`. `farthest`
-// selects the segment that contains an entry and ends last.
+// Returns the first difference between stored and incoming entries within `shared`. The query
+// `farthest` finds the segment that contains a given entry and extends farthest past it.
 Result<std::optional<Difference>> first_parting(Statement& farthest, std::int64_t row,
                                                 Interval shared, const EntryHashes& coming) {
   for (Seq next = shared.first; next <= shared.last;) {
@@ -97,7 +97,7 @@ Result<void> LogStore::prepare() {
   DUNLIN_TRY(
       prepare_into(insert_boot_span_,
                    "INSERT INTO boot_spans(segment, boot, low, high) VALUES(?1, ?2, ?3, ?4)"));
-  // The format limits the length of a segment, so an overlapping one cannot begin long before.
+  // Segments have a maximum length, so these queries need to scan only a bounded range of `first`.
   DUNLIN_TRY(prepare_into(select_earliest_,
                           "SELECT body FROM segments WHERE log = ?1 AND first BETWEEN ?2 AND ?3"
                           " AND last >= ?3 ORDER BY first LIMIT 1"));
@@ -206,9 +206,8 @@ Result<std::vector<WriteOutcome>> LogStore::write(const Changes& changes,
   return outcomes;
 }
 
-// Makes the file system allocate new database pages before the commit. The WAL can then always be
-// moved into the database, even when another program fills the disk, and the log can delete and
-// write within its own file.
+// Preallocates disk space for new database pages before the commit. Checkpoints then succeed even
+// if another program fills the disk, so the store can still delete entries and reuse their pages.
 Result<void> LogStore::allocate() {
   DUNLIN_ASSIGN(std::int64_t bytes, db_.query_integer("PRAGMA page_count"));
   DUNLIN_ASSIGN(const std::int64_t page_size, db_.query_integer("PRAGMA page_size"));
@@ -237,8 +236,8 @@ Result<void> LogStore::insert_boot_spans(std::int64_t segment, const SegmentInfo
   return {};
 }
 
-// Remembers two facts about a segment that this node wrote: its logical clock value, and the last
-// boot with readings that lack UTC. The node still needs both after the segment is deleted.
+// Records the logical clock value of a segment that this node wrote, and the latest boot in which
+// it has readings without UTC times. The node still needs both after the segment is deleted.
 Result<void> LogStore::note_own(const SegmentInfo& info) {
   own_hlc_ = std::max(own_hlc_, info.hlc_last);
   if (info.boots.empty()) return {};
@@ -304,7 +303,7 @@ Result<void> LogStore::insert(LogRow& row, const SegmentRecord& segment) {
 }
 
 // Finds the first difference between a segment and the stored entries. Hashes are chained, so one
-// comparison clears a gapless range: if its last entry matches, all earlier ones match, too.
+// comparison verifies a contiguous range: if its last entry matches, all earlier ones match, too.
 Result<std::optional<Difference>> LogStore::difference(const LogRow& row,
                                                        const SegmentRecord& segment) {
   const SegmentInfo& info = segment.info;
@@ -367,7 +366,7 @@ Result<std::optional<SegmentRecord>> LogStore::winner(const LogRow& row,
   if (left != nullptr && *left != info.before) return won;
   DUNLIN_ASSIGN(const bool wins_here, wins(row, segment, parting));
   if (!wins_here) return won;
-  // Join with the earliest stored segment that holds the winner's first entry.
+  // If a stored segment contains the winning segment's first entry, splice the two together.
   select_earliest_.bind(1, row.id).bind(2, stored(earliest_with(info.first)));
   DUNLIN_ASSIGN(const bool around, select_earliest_.bind(3, stored(info.first)).step());
   if (!around) return std::optional(segment);
@@ -384,8 +383,8 @@ Result<std::optional<Hash>> LogStore::hash_at(const LogRow& row, Seq seq) {
 }
 
 // Moves the losing branch of a fork from the log to the table `forks`. Saves as many segments as
-// the quota allows, because their author may have deleted them after an acknowledgement. Does not
-// save segments that end before the fork, because the winner has the same entries.
+// the quota allows, because they may be the only copies. Skips segments that end before the fork,
+// because the winner has the same entries.
 Result<void> LogStore::set_aside(LogRow& row, Seq from, const SegmentInfo& winner, Seq parting) {
   DUNLIN_ASSIGN(Statement select, db_.prepare("SELECT first, last, body FROM segments"
                                               " WHERE log = ?1 AND first >= ?2 AND last >= ?3"));
@@ -444,7 +443,8 @@ Result<void> LogStore::keep_revocation(Hlc hlc, const Op& op) {
   return note_redefined();
 }
 
-// Stores Define and TimeAnchor, which queries need to read the data tracks.
+// Stores a stream schema (Define) or a boot-to-UTC mapping (TimeAnchor). Queries need both to
+// interpret readings.
 Result<void> LogStore::apply_definition(const LogId& log, Seq seq, const Op& op) {
   if (const auto* define = std::get_if<Define>(&op)) {
     Bytes definition;
@@ -465,7 +465,7 @@ Result<void> LogStore::apply_definition(const LogId& log, Seq seq, const Op& op)
   return insert_anchor_.run();
 }
 
-// Tells open readers to load the definitions again.
+// Increments a counter in `meta` that makes open readers reload their cached schemas.
 Result<void> LogStore::note_redefined() {
   DUNLIN_ASSIGN(const std::uint64_t times, read_meta_number(db_, "redefined"));
   return write_meta(db_, "redefined", std::to_string(times + 1));
@@ -509,7 +509,7 @@ Result<void> LogStore::roll_back(const Rollback& rollback, std::map<LogId, LogRo
   return {};
 }
 
-// Deletes all segments beyond `last`; none may span it.
+// Deletes all segments after entry `last`, which must be a segment boundary.
 Result<void> LogStore::cut(LogRow& row, Seq last, const Hash& hash) {
   DUNLIN_TRY(delete_range(row, {last + 1, kSeqMax}));
   DUNLIN_TRY(roll_back_restatement(db_, row.state, row.id, last));
@@ -677,8 +677,8 @@ Result<std::vector<OldSegment>> LogStore::collect_oldest(const LogRow& row, cons
 
 Result<std::vector<OldSegment>> LogStore::first_arrived(std::uint64_t bytes_min,
                                                         std::optional<Track> track, Duration age) {
-  // First count each log's bytes among the segments that arrived first. Then take that many bytes
-  // from the front of each log, because a log can only lose its oldest entries.
+  // Sum up the earliest-arrived segments' bytes per log. Then select that many bytes from the start
+  // of each log, because retention must delete a log's oldest entries first.
   std::map<std::int64_t, std::uint64_t> shares;
   select_first_arrived_.bind(1, track ? stored(track->value) : -1);
   std::uint64_t total = 0;

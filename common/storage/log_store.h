@@ -32,59 +32,57 @@ class LogStore {
     bool wal_in_place = false;  // keeps the WAL at full size, so commits change less metadata
     bool time_index = false;    // finds the newest readings of many devices quickly
     CompactionPolicy compaction = {};
-    std::optional<NodeId> authority = {};  // the node whose Revokes count
+    std::optional<NodeId> authority = {};  // the only node that may revoke others
   };
 
   using Salvage = storage::Salvage;
   using Contents = storage::Contents;
 
-  // Opens or creates the file, migrates its schema and checks it. Renames a damaged file to
-  // "<path>.damaged-<UTC>", with its -wal and -shm, and never overwrites it. Copies the segments
-  // that still verify into a fresh file under their old epochs, and reports their number in
-  // `salvage`. After a crash the next start continues. If `salvage` is null, leaves a damaged file
-  // as it is and returns `corrupt`. Returns `unsupported` when a newer version wrote the file.
+  // Opens or creates the file, migrates its schema and checks its integrity. Returns `unsupported`
+  // if a newer version wrote it. A damaged file is renamed to "<path>.damaged-<UTC>"; its intact
+  // segments are copied to a new file and counted in `salvage`. This recovery is crash-safe. If
+  // `salvage` is null, leaves a damaged file untouched and returns `corrupt`.
   static Result<LogStore> open(const Options& options, const NodeId& node, Verifier& verifier,
                                std::optional<Salvage>* salvage);
   // Makes the next open() check the whole file, whatever its size, by creating "<path>.suspect".
   static void suspect(const std::string& path);
-  // Checks the next segments for silent disk errors: up to `bytes_max` bytes, but at least one.
-  // Starts over after the last segment. Returns `corrupt` when a segment has changed.
+  // Checks the next segments for silent disk errors: up to `bytes_max` bytes, but at least one
+  // segment. Starts over after the last segment. Returns `corrupt` when a segment has changed.
   Result<void> scrub(std::uint64_t bytes_max);
 
   // Moves committed pages from the WAL into the database file and empties the WAL. Returns
   // `backpressure` when a reader blocks that for longer than `patience`.
   Result<void> checkpoint(std::chrono::milliseconds patience);
   // Reserves disk space for the next WAL in the file "<path>.room", so that the next start works on
-  // a full disk. Call it after closing a store with `wal_in_place`, which deletes the WAL.
+  // a full disk. Call it after closing the store, which deletes the WAL. Applies only with
+  // `wal_in_place`.
   static void hold_room(const Options& options);
   static void free_room(const std::string& path);  // call it before opening the file
 
   Result<Contents> load();
 
-  // Applies all changes in one transaction: begins the new epoch, rolls back, deletes released
-  // segments, stores segments with the version vector, applies operations of track 0, records acks.
-  // Returns one outcome for each segment: `duplicate` if its entries are stored already, `fork` for
-  // a second branch, which is kept as evidence, or `won` if that branch replaces the stored one. An
-  // error changes nothing; `invalid_argument` when a stored segment spans the end of a rollback.
+  // Applies all changes atomically, in the order documented at Changes. Returns one outcome per
+  // segment: `stored`, `duplicate`, `fork` (it conflicts with stored entries and is saved only as
+  // evidence) or `won` (it replaces the conflicting entries). Returns `invalid_argument` if a
+  // rollback would split a stored segment.
   //
-  // "Forks" in common/doc/replication.md says which of two branches wins.
-  // Rolling back a control log deletes its definitions and anchors. What the log said about other
-  // logs and its node stays in effect.
+  // "Forks" in common/doc/replication.md explains which side of a conflict wins. Rolling back a
+  // control log (track 0) undoes only its Define and TimeAnchor operations.
   Result<std::vector<WriteOutcome>> commit(const Changes& changes);
 
   // Returns stored segments that hold entries of `wanted`, newest first, up to `bytes_max` bytes
-  // but at least one. O(log n + answer).
+  // but at least one segment. O(log n + result size).
   Result<std::vector<StoredSegment>> read(const LogId& log, Interval wanted,
                                           std::uint64_t bytes_max);
 
-  // Returns the oldest stored segments of a log with entries from `from` on, until they add up to
+  // Returns the oldest stored segments of a log, starting at entry `from`, until they add up to
   // `bytes_min` bytes; at least one, at most 4096.
   Result<std::vector<OldSegment>> oldest(const LogId& log, std::uint64_t bytes_min, Seq from = 1);
-  // Returns segments that have been stored for at least `age`; of own logs only acknowledged ones.
-  // Counts only the running time that pass() has added.
+  // Returns segments that have been stored for at least `age`, as measured by pass(). For this
+  // node's logs, returns only acknowledged segments.
   Result<std::vector<OldSegment>> held_for(const LogId& log, Duration age);
-  // Adds the running time since the last call. The store records arrival times in steps of
-  // `spacing`.
+  // Advances the clock that measures segment ages by `running`. `spacing` is the resolution at
+  // which arrival times are recorded.
   Result<void> pass(Duration running, Duration spacing);
 
   // Returns the segments that arrived first, of `track` or of all data tracks, until they add up to
@@ -100,9 +98,9 @@ class LogStore {
   // keeps its own entries until they are acknowledged.
   Result<std::vector<OldSegment>> restated(Role role);
 
-  // Merges some small segments of one log in a transaction of its own, which takes a few
-  // milliseconds and a commit. Returns by how many segments the log shrank. Hashes, states and
-  // query results stay the same. An error changes nothing. See Compactor for the rules.
+  // Merges some small segments of one log in a separate, short transaction. Returns the reduction
+  // in the number of segments. Hashes, states and query results stay the same. An error changes
+  // nothing. See Compactor for the rules.
   Result<std::uint64_t> compact_step();
   std::size_t compactions_due() const { return compactor_.logs_due(); }  // number of logs
   Epoch epoch() const { return epoch_; }
@@ -112,8 +110,7 @@ class LogStore {
   std::vector<LogId> logs() const;
   std::vector<LogId> logs_of(const NodeId& node) const;
 
-  // Returns the number of this boot: the database counts the boots that it has seen. The same id
-  // returns the same number.
+  // Maps the kernel's boot id to a sequential boot number. Idempotent within one boot.
   Result<std::uint64_t> note_boot(std::string_view boot_id);
 
   // Returns the used bytes of the database.

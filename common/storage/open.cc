@@ -21,8 +21,8 @@ namespace dunlin::storage {
 
 namespace {
 
-// Above this size a check of the whole file would delay the start too much. Every start reads the
-// version vectors and the newest segments anyway.
+// Files above this size skip the full integrity check, which would delay start-up too much. Log
+// states and the newest segments are still read at every start.
 constexpr std::int64_t kFullCheckBytesMax = 256 * 1024 * 1024;
 constexpr int kChecksMax = 3;
 constexpr const char* kSuspect = ".suspect";
@@ -46,7 +46,7 @@ Result<void> configure(Connection& db, const LogStore::Options& options) {
       db.execute("PRAGMA locking_mode = NORMAL; PRAGMA auto_vacuum = NONE;"
                  // Overwriting deleted entries with zeros would need room on a full disk.
                  "PRAGMA secure_delete = OFF; PRAGMA mmap_size = 0"));
-  // Has no effect on an existing file.
+  // Setting the page size has no effect on an existing file.
   const std::string of_new_file = "PRAGMA page_size = " + std::to_string(options.page_bytes);
   DUNLIN_TRY(db.execute(of_new_file.c_str()));
   DUNLIN_ASSIGN(const std::string mode, db.query_text("PRAGMA journal_mode = WAL"));
@@ -66,7 +66,7 @@ Result<void> configure(Connection& db, const LogStore::Options& options) {
   return db.execute(settings.c_str());
 }
 
-// Upgrades the schema, or returns why we must not open this file.
+// Upgrades the schema. Returns an error if the file is incompatible.
 Result<void> migrate(Connection& db, const std::string& path) {
   DUNLIN_ASSIGN(const std::int64_t version, db.query_integer("PRAGMA user_version"));
   DUNLIN_ASSIGN(const std::int64_t application, db.query_integer("PRAGMA application_id"));
@@ -109,8 +109,8 @@ void write_ahead(const std::string& path, std::uint64_t bytes, bool in_part = fa
   ::fdatasync(file.get());
 }
 
-// Checks the database. A temporary read error also looks like damage, so only a repeated result
-// counts.
+// Checks the database's integrity. Retries before reporting corruption, because a transient read
+// error looks the same.
 Result<void> check(Connection& db, bool whole) {
   DUNLIN_ASSIGN(const std::int64_t pages, db.query_integer("PRAGMA page_count"));
   DUNLIN_ASSIGN(const std::int64_t page_size, db.query_integer("PRAGMA page_size"));
@@ -144,8 +144,8 @@ void remove_database(const std::string& path) {
   for (const char* suffix : {"", "-wal", "-shm"}) std::filesystem::remove(path + suffix, ignored);
 }
 
-// Replaces the damaged file by "<path>.salvaged", which is complete. Moves that file last, so the
-// next start can continue after a crash.
+// Replaces the damaged file with its recovered copy, "<path>.salvaged". Renames the copy last, so
+// that the next start can finish the swap after a crash.
 Result<std::string> swap_in_salvaged(const std::string& path) {
   DUNLIN_ASSIGN(const std::string target, set_aside(path));
   DUNLIN_TRY(sync_folder(path));
@@ -156,9 +156,9 @@ Result<std::string> swap_in_salvaged(const std::string& path) {
 
 }  // namespace
 
-// Continues the stored epoch if this node has entries in it, and otherwise starts a new one. An
-// epoch may only look empty because its WAL was lost. Continuing it would then reuse sequence
-// numbers that a gateway already holds.
+// Resumes the stored epoch (generation of this node's logs) if it has entries; otherwise starts a
+// new one. An epoch may look empty merely because the WAL was lost. Resuming it would then reuse
+// sequence numbers that a gateway already holds.
 Result<void> LogStore::take_epoch(Epoch fresh_epoch) {
   DUNLIN_ASSIGN(Statement select, db_.prepare("SELECT value FROM meta WHERE key = 'epoch'"));
   DUNLIN_ASSIGN(const bool known, select.step());
@@ -171,9 +171,9 @@ Result<void> LogStore::take_epoch(Epoch fresh_epoch) {
   return used ? Result<void>{} : begin_epoch(fresh_epoch);
 }
 
-// After a failed fsync, the WAL may read back data that is not on the disk; a power failure would
-// then lose all later commits, too. So we never continue an old WAL, but move it into the database,
-// whose pages are written and synced again. A full disk does not prevent the start.
+// Runs at every start, because appending to an old WAL is unsafe. After a failed fsync, parts of it
+// may exist only in the page cache, and a power failure would lose all later commits, too. A
+// checkpoint rewrites and syncs those pages. A full disk is ignored, so that the node still starts.
 Result<void> LogStore::checkpoint(std::chrono::milliseconds patience) {
   sqlite3_busy_timeout(db_.raw(), static_cast<int>(patience.count()));
   const Result<std::int64_t> busy = db_.query_integer("PRAGMA wal_checkpoint(TRUNCATE)");
@@ -196,7 +196,7 @@ void LogStore::free_room(const std::string& path) {
 Result<LogStore> LogStore::open_file(const Options& options, const NodeId& node) {
   DUNLIN_ASSIGN(Connection db,
                 Connection::open(options.path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE));
-  // Closing a damaged file must not change it by moving its WAL into it.
+  // Disable the checkpoint on close, which would modify a file that may be damaged.
   sqlite3_db_config(db.raw(), SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, nullptr);
   DUNLIN_TRY(configure(db, options));
   DUNLIN_TRY(migrate(db, options.path));
@@ -204,7 +204,8 @@ Result<LogStore> LogStore::open_file(const Options& options, const NodeId& node)
   const bool suspected = std::filesystem::exists(options.path + kSuspect, ignored);
   DUNLIN_TRY(check(db, suspected));
   LogStore store(std::move(db), options);
-  // Without room for the index, queries are slower, and the next start tries again.
+  // Ignore errors such as a full disk: the index only speeds up queries, and the next start
+  // retries.
   if (options.time_index)
     (void)store.db_.execute("CREATE INDEX IF NOT EXISTS segments_by_time ON segments(time_max)");
   DUNLIN_TRY(store.prepare());

@@ -9,10 +9,10 @@
 
 namespace dunlin::storage {
 
-// Says which database file (shard) stores the logs of a node. All logs of a node share one shard,
-// because an entry of its control log may update its other logs in the same transaction. The first
-// shard has the logs of this node and of the fleet's authority. Other known nodes stay where they
-// are. A new node's shard is computed from its id.
+// Determines which database file (shard) stores the logs of a node. All logs of a node share one
+// shard, because an entry of its control log may update its other logs in the same transaction. The
+// first shard has the logs of this node and of the fleet's authority. A node never moves to another
+// shard. A new node's shard is computed from its id.
 class Placement {
  public:
   struct Options {
@@ -34,7 +34,7 @@ class Placement {
   std::size_t by_id(const NodeId& node) const;
 
   Options options_;
-  std::vector<Found> elsewhere_;  // nodes outside the shard that their id names; ascending
+  std::vector<Found> elsewhere_;  // nodes whose shard differs from by_id(); sorted
 };
 
 }  // namespace dunlin::storage

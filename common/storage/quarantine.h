@@ -8,12 +8,12 @@
 
 namespace dunlin::storage {
 
-// Refused segments, kept in the table `quarantine` for a person to look at: at most 1000 segments
-// and 16 MiB. Beyond that, the peer with the most bytes loses its oldest segment. So no peer can
-// push out the evidence against others. Each item counts 2 KiB more than its size.
+// Stores rejected segments in the table `quarantine` for an operator to inspect. The limits are
+// 1000 segments and 16 MiB, including 2 KiB of overhead each. When full, evicts the oldest segment
+// of the peer that uses the most space, so one peer cannot displace the evidence against others.
 //
-// Borrows the connection and writes within its transaction. Another process may list, release and
-// discard items while the program runs.
+// Uses the caller's connection and transaction. Another process may list, release and discard items
+// while the program runs.
 class Quarantine {
  public:
   struct Item {
@@ -32,8 +32,8 @@ class Quarantine {
   Result<void> keep(const Quarantined& refused);
   Result<std::vector<Item>> list();  // by id; branches last
   Result<std::uint64_t> count();     // without branches
-  // Makes the program look at a segment again; if refused again, it returns here. Returns false for
-  // an unknown id.
+  // Marks a segment for revalidation; if that fails, it is quarantined again. Returns false for an
+  // unknown id.
   Result<bool> release(std::int64_t id);
   Result<bool> discard(std::int64_t id);
   // Returns the segments that an operator marked for another try with release(). Each stays in the

@@ -1,4 +1,4 @@
-// Compiles a pattern into a program, and runs all paths through it side by side (Thompson, 1968).
+// Compiles a regular expression into an NFA and simulates it without backtracking (Thompson, 1968).
 #include "common/storage/regexp.h"
 
 #include <algorithm>
@@ -35,7 +35,8 @@ void add_steps(Steps& to, const Steps& more) {
   to.insert(to.end(), more.begin(), more.end());
 }
 
-// Removes the first character. Returns its bytes as one number, which sorts like its code point.
+// Consumes the first UTF-8 character of `text`. Returns its bytes as one number, which sorts like
+// its code point.
 char32_t take_character(std::string_view& text) {
   char32_t c = 0;
   std::size_t size = 0;
@@ -214,7 +215,7 @@ void sql_regexp(sqlite3_context* context, int, sqlite3_value** arguments) {
   } else {
     sqlite3_result_int(context, matches(*steps, texts[1]));
   }
-  // SQLite keeps the program for the next rows, or deletes it at once.
+  // Cache the compiled pattern for later rows. Do this last, because SQLite may free it at once.
   if (fresh) sqlite3_set_auxdata(context, 0, steps, [](void* p) { delete static_cast<Steps*>(p); });
 }
 

@@ -17,7 +17,7 @@ std::string restatement_key(const LogId& log) {
   return "restated " + log.node.to_string() + " " + std::to_string(log.epoch.value);
 }
 
-// Reads "FIRST LAST". An empty text gives two zeros.
+// Parses "FIRST LAST". An empty string yields two zeros.
 Interval parse_restatement(const std::string& text) {
   char* end = nullptr;
   const Seq first = std::strtoull(text.c_str(), &end, 10);

@@ -9,11 +9,11 @@ namespace dunlin::storage {
 // The table `meta` records each log's newest restatement until those entries are deleted.
 // LogStore::restated() finds them.
 
-// If `segment` completes a restatement, records that one as the log's newest, unless a later one is
-// recorded already.
+// If `segment` completes a snapshot of table changes, records it as the log's newest snapshot,
+// unless a later one is already recorded.
 Result<void> note_restatement(Connection& db, const SegmentInfo& segment);
-// Finds the newest restatement in the stored segments again, after a log was rolled back to `kept`.
-// `before` is the state before the rollback, and `row` the id in `logs`.
+// Rescans a log for its newest snapshot of table changes after a rollback to entry `kept`. `before`
+// is the state before the rollback, and `row` the id in `logs`.
 Result<void> roll_back_restatement(Connection& db, const LogState& before, std::int64_t row,
                                    Seq kept);
 

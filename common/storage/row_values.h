@@ -6,7 +6,7 @@
 
 namespace dunlin::storage {
 
-// Converts values between the core's types and SQL columns.
+// Converts values between Dunlin's C++ types and SQL columns.
 
 // SQL has signed integers only, so unsigned numbers are stored with the same bits.
 inline std::int64_t stored(std::uint64_t value) {
@@ -18,7 +18,7 @@ inline std::uint64_t loaded(std::int64_t value) {
 // Reads node, epoch and track from three consecutive columns.
 Result<LogId> read_log_id(const Statement& statement, int column);
 
-// Stored data that does not read back as written is damaged, whatever error the codec returned.
+// Reports any failure to decode stored data as `corrupt`, regardless of the decoder's error code.
 Error as_corrupt(const Error& error);
 Result<std::vector<Entry>> entries_of(ByteView body);
 Result<Revoke> revocation_of(ByteView operation);

@@ -34,7 +34,8 @@ Result<std::string> fresh_first_page(const std::string& path, std::size_t page_b
   for (const char* step : schema_steps()) DUNLIN_TRY(db.execute(step));
   std::string page(page_bytes, '\0');
   std::ifstream(path, std::ios::binary).read(page.data(), static_cast<std::streamsize>(page_bytes));
-  // The size in the header only counts if these two fields agree (SQLite file format, 1.3.7).
+  // Make the header's two change counters differ, so that SQLite ignores the database size stored
+  // in the header (SQLite file format, 1.3.7).
   page.replace(24, 4, std::string("\0\0\0\1", 4));
   page.replace(92, 4, std::string("\0\0\0\0", 4));
   return page;
@@ -47,8 +48,8 @@ void remove_file(const std::string& path) {
 }
 
 // Opens a copy of the damaged file, made at `path`, with a fresh first page. That page tells SQLite
-// where all tables start, and is the same in every file of one schema version and page size. We
-// have to guess the page size: agents have small pages, or those of an older version.
+// where all tables start, and is the same in every file of one schema version and page size. The
+// original page size is unknown, so this tries each size in kPageSizes.
 Result<Connection> open_copy(const std::string& damaged, const std::string& path) {
   Error last{Errc::corrupt, "cannot find the page size of " + damaged};
   for (const std::size_t page_bytes : kPageSizes) {
@@ -80,8 +81,8 @@ class Salvager {
     const auto [first, last] = find_ids(db);
     Result<Statement> select = db.prepare("SELECT body FROM segments WHERE id = ?1");
     if (!select.ok()) return {};
-    // Read track 0 first, because its keys verify the other tracks. Read each row by itself,
-    // because an unreadable row must not hide its neighbours.
+    // Read the control logs (track 0) first: they hold the public keys that verify the other logs.
+    // Query each row separately, so that one unreadable row does not abort the scan.
     for (const bool control : {true, false}) {
       for (std::int64_t id = first; id <= last; ++id) {
         select->bind(1, id);
@@ -111,7 +112,8 @@ class Salvager {
     std::int64_t last = 0;
   };
 
-  // Finds the lowest and highest id that the table or its index shows before the damage.
+  // Finds the lowest and highest readable segment id. Scans the table and its index from both ends,
+  // each time until the first error.
   static Range find_ids(Connection& db) {
     Range range;
     for (const char* walk :
@@ -128,8 +130,8 @@ class Salvager {
     return range;
   }
 
-  // Learns the keys of all nodes, in case their own logs are unreadable. A key proves itself,
-  // because the node id is its hash.
+  // Loads the stored public keys of all nodes, in case the copies in their logs are unreadable.
+  // Each key can be verified against the node id, which is its hash.
   void learn_keys(Connection& db) {
     Result<Statement> keys = db.prepare("SELECT public_key FROM nodes");
     if (!keys.ok()) return;
@@ -167,7 +169,7 @@ class Salvager {
 
   // Recovers segments whose signature does not verify, if the hash chain links them to a verified
   // successor. Replication accepts such segments, too. Works from newest to oldest, so that each
-  // recovered segment can prove its predecessor.
+  // recovered segment can authenticate its predecessor.
   Result<void> take_vouched(Statement& select) {
     std::sort(doubtful_.begin(), doubtful_.end(), [](const Doubtful& a, const Doubtful& b) {
       return a.log != b.log ? a.log < b.log : a.last > b.last;

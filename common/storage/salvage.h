@@ -6,10 +6,10 @@
 
 namespace dunlin::storage {
 
-// Copies every segment that still verifies from the damaged database at `path` into `fresh`, under
-// its old epoch, with released ranges and acks. Reports the numbers in `report`. Only reads the
-// damaged file and its -wal. Finding nothing is not an error, but failing to write `fresh`, or a
-// needed copy, is one. When the disk fills up, keeps what fits and says so in `report.reason`.
+// Copies all segments that still verify from the damaged database at `path` into `fresh`, and
+// counts them in `report`. Preserves epochs, acknowledgements and the record of deleted ranges.
+// Never modifies the damaged file. Finding nothing is not an error, but a failed write is. If the
+// disk fills up, returns a partial result and explains it in `report.reason`.
 Result<void> salvage(const std::string& path, LogStore& fresh, Verifier& verifier,
                      LogStore::Salvage& report);
 

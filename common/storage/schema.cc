@@ -4,9 +4,9 @@ namespace dunlin::storage {
 
 namespace {
 
-// epoch: the 64 bits of the number as a signed integer. state: encode_log_state(). streams: the
-// Define ids in the segment, as CBOR [* uint]. definition: the canonical Define operation. Times
-// are UTC in microseconds; time_max < time_min if no reading of the segment has a UTC.
+// Column formats: `epoch` is bit-cast to a signed integer. `state` comes from encode_log_state().
+// `streams` is a CBOR array of the segment's stream ids. `definition` is an encoded Define. Times
+// are UTC in microseconds; time_max < time_min if no reading of the segment has a UTC time.
 constexpr const char* kSteps[] = {
     R"sql(
 CREATE TABLE meta(key TEXT PRIMARY KEY, value NOT NULL) WITHOUT ROWID;
@@ -30,8 +30,8 @@ CREATE TABLE forks(
   log INTEGER NOT NULL REFERENCES logs(id), seq INTEGER NOT NULL, hash BLOB NOT NULL,
   body BLOB NOT NULL, PRIMARY KEY(log, seq, hash)) WITHOUT ROWID;
 )sql",
-    // For readings without UTC: the time spans since boot, by segment, and the anchors that tie a
-    // boot to UTC. The anchor with the lowest seq counts.
+    // Tables for readings timestamped relative to boot: each segment's time ranges, and anchors
+    // that map a boot's clock to UTC. If a boot has several anchors, the lowest `seq` wins.
     R"sql(
 CREATE TABLE boot_spans(
   segment INTEGER NOT NULL REFERENCES segments(id), boot INTEGER NOT NULL,
@@ -48,8 +48,8 @@ CREATE VIEW anchored_spans(segment, time_min, time_max) AS
   FROM boot_spans b JOIN segments s ON s.id = b.segment JOIN logs l ON l.id = s.log
   JOIN anchors a ON a.node = l.node AND a.epoch = l.epoch AND a.boot = b.boot;
 )sql",
-    // For fleets with an authority: the certificate that admitted a node and the latest Revoke of a
-    // node. Also refused segments, by the SHA-256 of their bytes.
+    // Stores each node's certificate and latest revocation, for fleets that use certificates. Also
+    // stores rejected segments, keyed by their SHA-256.
     R"sql(
 ALTER TABLE nodes ADD COLUMN certificate BLOB;
 CREATE TABLE revocations(
@@ -60,8 +60,8 @@ CREATE TABLE quarantine(
   hash BLOB NOT NULL UNIQUE, body BLOB NOT NULL);
 CREATE INDEX quarantine_released ON quarantine(id) WHERE released = 1;
 )sql",
-    // When nodes were last heard of, so that a gateway still knows after a restart. Separate from
-    // `nodes`, whose rows are long, because these rows are written every few minutes.
+    // Persists each node's last-seen time across restarts. These times change every few minutes, so
+    // they are stored apart from the large rows of `nodes`.
     R"sql(
 CREATE TABLE sightings(node BLOB PRIMARY KEY, at INTEGER NOT NULL) WITHOUT ROWID;
 )sql",

@@ -13,8 +13,8 @@ inline constexpr int kApplicationId = 0x444e4c4e;  // "DNLN"
 // change. To change the schema, add a step.
 std::span<const char* const> schema_steps();
 
-// Checks that a database is ours and has this schema version, for readers of a file that another
-// program may be writing. Errors: `not_found` for an empty file, `invalid_argument` for another
+// Checks that a file is a Dunlin database with the current schema version. Safe while another
+// process writes the file. Errors: `not_found` for an empty file, `invalid_argument` for another
 // program's, `unsupported` for another version.
 Result<void> check_schema(Connection& db, const std::string& path,
                           const std::string& attached_as = "main");

@@ -8,7 +8,8 @@ Result<void> LogStore::scrub(std::uint64_t bytes_max) {
                                               " WHERE id > ?1 ORDER BY id"));
   DUNLIN_ASSIGN(Statement select_next,
                 db_.prepare("SELECT body FROM segments WHERE log = ?1 AND first = ?2"));
-  // Returns hash(last) according to the log's state or the next segment; nothing if neither has it.
+  // Returns the expected chain hash of entry `last`, from the log's state or the next segment's
+  // header; nullopt if neither has it.
   const auto hash_after = [&](const LogState& state, std::int64_t row,
                               Seq last) -> Result<std::optional<Hash>> {
     if (const Hash* head = state.hash_after(last)) return std::optional(*head);

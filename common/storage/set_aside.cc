@@ -11,7 +11,7 @@ namespace dunlin::storage {
 
 namespace {
 
-// Returns the UTC as "20261122T093000Z".
+// Returns the current UTC time in the form "20261122T093000Z".
 std::string utc_stamp() {
   std::string text = utc_text(utc_now());
   text.erase(text.find('.'), 4);

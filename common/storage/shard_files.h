@@ -15,12 +15,11 @@ inline constexpr std::size_t kShardsMax = 8;  // SQLite attaches ten files to on
 
 // Returns the path of a shard. `database` is the path of the first one.
 std::string shard_file(const std::string& database, std::size_t shard);
-// Returns the numbers of existing further shards, ascending. Includes a shard of which only the
-// salvaged copy exists (LogStore::open).
+// Returns the numbers of all existing shards except shard 0, ascending. Includes a shard whose
+// recovery was interrupted, so that only its ".salvaged" file exists (see LogStore::open).
 std::vector<std::size_t> further_shards(const std::string& database);
 
-// Returns the SQL schema name of a shard that is attached to the first: `main`, `shard1`,
-// `shard2`...
+// Returns a shard's SQL schema name: `main` for shard 0, then `shard1`, `shard2` and so on.
 std::string schema_of(std::size_t shard);
 
 // Returns a number below all row ids of a shard.

@@ -19,7 +19,7 @@ void note(const Contents& contents, std::size_t shard, std::vector<Placement::Fo
   }
 }
 
-// The newest Revoke of each node.
+// The newest revocation of each node.
 using Revocations = std::map<NodeId, std::pair<Hlc, Revoke>>;
 
 void merge(Revocations& all, const LogStore::Contents& contents) {
@@ -29,7 +29,8 @@ void merge(Revocations& all, const LogStore::Contents& contents) {
   }
 }
 
-// Makes every shard know all revocations. A crash may have come between the commits of the shards.
+// Copies each revocation to the shards that lack it. Shards commit separately, so a crash can leave
+// them inconsistent.
 Result<void> tell_all(std::vector<LogStore>& stores, std::vector<Contents>& contents) {
   Revocations all;
   for (const Contents& each : contents) merge(all, each);
@@ -44,7 +45,7 @@ Result<void> tell_all(std::vector<LogStore>& stores, std::vector<Contents>& cont
   return {};
 }
 
-// Joins the logs, nodes and forks of all shards. All other fields come from the first shard.
+// Merges the logs, nodes and forks of all shards. All other fields come from the first shard.
 Contents join(std::vector<Contents> contents) {
   Contents all = std::move(contents.front());
   const auto append = [](auto& to, auto& from) {

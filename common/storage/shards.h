@@ -14,9 +14,9 @@ struct Shards {
   Placement placement;
   LogStore::Contents contents;  // of all shards
 
-  // Opens or creates `spread` files, and opens any other existing shards. `options` are those of
-  // the first. All shards share the cache size, but each WAL may grow to its own bound. Errors as
-  // for LogStore::open and Placement::make.
+  // Opens or creates `spread` files, and opens any other existing shards. `options` describes shard
+  // 0. The cache size is divided among the shards; the WAL limit applies to each. Errors as for
+  // LogStore::open and Placement::make.
   static Result<Shards> open(const LogStore::Options& options, const NodeId& node,
                              std::size_t spread, Verifier& verifier,
                              std::vector<LogStore::Salvage>& salvages);

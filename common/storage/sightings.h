@@ -7,7 +7,7 @@
 
 namespace dunlin::storage {
 
-// Records when nodes were last heard of and replaces older times. Call it within a transaction.
+// Updates the last-seen times of nodes. Call it within a transaction.
 Result<void> keep_sightings(Connection& db, const std::vector<Sighting>& sightings);
 
 }  // namespace dunlin::storage

@@ -13,7 +13,7 @@ constexpr const char* kPrefix = "source ";
 
 }  // namespace
 
-// Each value begins with a growing number, so that the oldest records can be found.
+// Prefixes each stored position with a counter, so that the least recently updated can be evicted.
 Result<void> keep_sources(Connection& db, const std::vector<ReadSource>& sources) {
   if (sources.empty()) return {};
   DUNLIN_ASSIGN(std::uint64_t notes, read_meta_number(db, "source_notes"));

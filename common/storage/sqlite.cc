@@ -169,7 +169,7 @@ Result<Transaction> Transaction::begin(Connection& connection) {
 }
 
 Transaction::~Transaction() {
-  // A failed statement may have rolled back already; a second ROLLBACK would fail harmlessly.
+  // Skip the ROLLBACK if SQLite has already rolled back after a failed statement.
   if (connection_ != nullptr && !sqlite3_get_autocommit(connection_->raw())) {
     (void)connection_->execute("ROLLBACK");
   }

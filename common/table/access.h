@@ -6,8 +6,8 @@ namespace dunlin::table {
 
 enum class Role : std::uint8_t { agent, gateway, fleet_operator };
 
-// The log that a change comes from, and the rights of its node. The caller takes the rights from
-// the node's certificate. Every node must use the same rights for a given entry.
+// Identifies the log that contains a change, and the permissions of the node that wrote it. These
+// come from the node's certificate. All nodes must assume the same permissions for a given entry.
 struct Author {
   LogId log;
   Role role = Role::agent;
@@ -15,14 +15,13 @@ struct Author {
 };
 
 // Returns `untrusted` if the author may not write this row. `node` made the original write. It
-// differs from the author only if the author repeats another node's writes in a Restatement.
+// differs from the author only if the author's snapshot (Restatement) repeats another node's write.
 Result<void> may_write(const TableDefinition& table, const Author& author, const NodeId& node,
                        const std::vector<Value>& key);
 
-// Returns the stamp, the timestamp that decides conflicts, for a row written at `time`. It exceeds
-// every stamp that the author had seen in the row, unless it reaches the maximum. With
-// RowRule::versions it is a version number. With RowRule::gateways, a gateway's stamp exceeds every
-// agent's.
+// Returns the conflict-resolution timestamp ("stamp") for a row written at `time`. It is later than
+// every stamp that the author saw in the row, but saturates at a maximum. With RowRule::versions it
+// is a version number. With RowRule::gateways, a gateway's stamp exceeds every agent's.
 UtcMicros stamp_of(const TableDefinition& table, Role role, UtcMicros time, const Change::Row& row);
 
 }  // namespace dunlin::table

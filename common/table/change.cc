@@ -10,7 +10,7 @@ namespace {
 
 constexpr std::uint64_t kItems = 5;  // of a change
 
-// How many items a cell has in the array of its row.
+// Returns the number of CBOR array items that encode one cell.
 std::uint64_t items_of_cell(const std::optional<LogId>& restates) {
   return restates ? 3 : 2;
 }
@@ -29,7 +29,7 @@ void encode_row(CborWriter& w, const Change& change, const Change::Row& row) {
   }
 }
 
-// Reads a time between 0 and the latest possible stamp.
+// Decodes a timestamp and checks that it is in [0, end).
 Result<UtcMicros> decode_stamp(CborReader& r, UtcMicros end = 2 * kGatewayStamps) {
   DUNLIN_ASSIGN(const std::int64_t time, r.integer());
   if (time < 0 || time >= end) return r.error(Errc::malformed, "a time out of range");

@@ -9,7 +9,7 @@
 
 namespace dunlin::table {
 
-// The changes of one transaction. They travel in the log as one operation with the code 4
+// The table changes of one transaction. The log stores them as one operation with opcode 4
 // (common/doc/tables.md).
 struct Change {
   struct Cell {
@@ -23,10 +23,10 @@ struct Change {
     std::uint64_t generation = 1;  // odd: the row exists; even: it was deleted
     std::vector<Value> key;
     // The newest timestamp that the author saw in the row before this change (RowState::latest()).
-    // Merging uses it to detect concurrent writes. 0 in a Restatement.
+    // Merging uses it to detect concurrent writes. 0 in a snapshot (Restatement).
     UtcMicros seen = 0;
-    // Used only in a Restatement: the timestamp of the row as a whole, as opposed to its cells. 0
-    // if the write that set this timestamp came from another log.
+    // Used only in a snapshot (Restatement): the row-level timestamp, which is separate from the
+    // timestamps of the cells. 0 if a write from another log set it.
     UtcMicros time = 0;
     std::vector<Cell> cells;  // none after a delete
     bool operator==(const Row&) const = default;
@@ -57,7 +57,7 @@ inline constexpr UtcMicros kGatewayStamps = UtcMicros{1} << 60;
 inline constexpr std::size_t kChangeRowsMax = 1000;
 
 UnknownOp encode_change(const Change& change);
-// Decodes strictly. Returns `unsupported` for changes of a later version.
+// Decodes and validates a change. Returns `unsupported` if it uses a newer format.
 Result<Change> decode_change(ByteView cbor);
 
 }  // namespace dunlin::table

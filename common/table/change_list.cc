@@ -11,7 +11,7 @@ constexpr std::int64_t kListBytesMax = 8 << 20;
 constexpr std::int64_t kTrimEach = 256 << 10;
 constexpr std::size_t kRowsBytesMax = 64 << 10;  // of one line
 
-// Encodes a row as [name, value, name, value, ...]. An absent row gives no bytes.
+// Encodes a row as [name, value, name, value, ...]. Leaves `out` empty if `values` is null.
 void encode_row(const Table& table, const std::vector<Value>& key, const std::vector<Value>* values,
                 Bytes& out) {
   out.clear();

@@ -4,22 +4,21 @@
 
 namespace dunlin::table {
 
-// Keeps the newest changes of rows in the table dunlin_changes of tables.db, for programs that
-// watch tables. runtime::ChangeReader reads it. Use it inside the transaction that changes the
-// rows.
+// Records recent row changes in the table dunlin_changes, so that programs can watch tables through
+// runtime::ChangeReader. Call its methods inside the transaction that changes the rows.
 class ChangeList {
  public:
   explicit ChangeList(storage::Connection& db) : db_(&db) {}
 
-  // Lists all changes from now on. `mark` is a random number that identifies this session's lines.
-  // Cursors need it because line numbers may be reused after a power failure.
+  // Starts recording. `mark` is a random session id that is stored with each record. It lets
+  // readers detect record numbers that were reused after a power failure.
   Result<void> begin(std::uint32_t mark, UtcMicros now);
-  // Returns whether a change was made after the file was created. For earlier changes, which a new
-  // node catches up on, call add_reset() instead of add().
+  // Returns whether a change made at `time` is at least as recent as the creation of tables.db. A
+  // new node also receives older changes; for those, call add_reset() instead of add().
   bool is_news(UtcMicros time) const { return time >= since_; }
 
-  // Adds the change of a row; `before` or `after` is null if there was no row. `log` is the local
-  // number of the author's log.
+  // Records a row change. `before` is null for an insert, and `after` for a delete. `log`
+  // identifies the author's log (Store::number_of()).
   Result<void> add(const Table& table, const std::vector<Value>& key,
                    const std::vector<Value>* before, const std::vector<Value>* after,
                    std::uint32_t log, UtcMicros time);

@@ -158,7 +158,7 @@ struct Encoder {
 template <typename Enum>
 Result<void> read_enum(CborReader& r, Enum& out, Enum last) {
   DUNLIN_ASSIGN(const std::uint64_t value, r.uint());
-  // An unknown value may come from a later version, so it does not count as malformed.
+  // Report an unknown enum value as unsupported, since a newer Dunlin may have written it.
   if (value > static_cast<std::uint64_t>(last)) return r.error(Errc::unsupported, "a later rule");
   out = static_cast<Enum>(value);
   return {};

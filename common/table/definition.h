@@ -14,17 +14,19 @@ namespace dunlin::table {
 // nothing removes them, so a schema only grows (common/doc/tables.md).
 
 enum class Type : std::uint8_t { any, integer, real, text, blob };
-// How a column merges: the latest write wins, writes add up, or the extreme stays.
+// How concurrent writes to a column merge: last write wins, sum, maximum or minimum.
 enum class Rule : std::uint8_t { latest, counter, max, min };
-// How the rows of a table merge: column by column, as a whole by version, or column by column where
-// a gateway's write beats any agent's.
+// How concurrent writes to a row merge.
+// - `columns`: each column merges separately.
+// - `versions`: the row with the higher version number wins as a whole.
+// - `gateways`: like `columns`, but a gateway's write beats any agent's.
 enum class RowRule : std::uint8_t { columns, versions, gateways };
 enum class Writers : std::uint8_t { everybody, gateways, fleet_operator, owner };
 
 // The first 8 bytes of SHA-256 over the canonical CBOR of a definition.
 using DefinitionId = std::uint64_t;
 
-// A table with its key. Its other columns are definitions of their own.
+// Defines a table and its primary key. Each non-key column has a separate ColumnDefinition.
 struct TableDefinition {
   struct Key {
     std::string name;
@@ -78,13 +80,13 @@ struct KnownTable {
   std::vector<std::string> columns;  // including the key columns
 };
 
-// Returns the statements of a text, without semicolons and without comments around them.
+// Splits SQL into statements, and strips the semicolons and surrounding comments.
 std::vector<std::string_view> split_statements(std::string_view sql);
 
-// Parses CREATE TABLE, CREATE INDEX or ALTER TABLE ... ADD COLUMN. The words COUNTER, MAX and MIN
-// in a column's type choose its rule. A table's closing parenthesis may be followed by `WRITERS
-// gateways|operator|owner` and `MERGE versions|gateways`. Returns `invalid_argument` with the
-// reason for SQL that cannot merge.
+// Parses CREATE TABLE, CREATE INDEX or ALTER TABLE ... ADD COLUMN. Returns `invalid_argument` for
+// SQL features that replicated tables do not support. Accepts two extensions:
+// - COUNTER, MAX or MIN in a column's type selects its merge rule.
+// - `WRITERS gateways|operator|owner` and `MERGE versions|gateways` may follow the column list.
 Result<std::vector<Definition>> parse_definitions(std::string_view sql,
                                                   std::span<const KnownTable> known);
 

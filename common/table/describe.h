@@ -11,8 +11,8 @@ struct RowText {
   std::string change;  // such as "amount += 2, place = van", or "deleted"
 };
 
-// Describes each definition and row of a change for people. Cuts long values. Leaves out tables
-// that the schema lacks, and marks rows that the author may not write.
+// Formats each schema definition and row of a change as readable text. Truncates long values, skips
+// unknown tables, and flags rows that the author may not write.
 std::vector<RowText> describe(const Change& change, const Author& author, Schema& schema);
 
 }  // namespace dunlin::table

@@ -6,7 +6,7 @@ namespace dunlin::table {
 
 namespace {
 
-// Returns when a row got its value in a UNIQUE index: the latest stamp of the indexed columns.
+// Returns the timestamp of the row's latest write to any column of a UNIQUE index.
 Stamp claim_of(const Table& table, const IndexDefinition& unique, RowState& state,
                const MergeRules& rules) {
   Stamp claim;
@@ -187,8 +187,8 @@ Result<void> Folder::list_losses(const Table& table, const std::vector<Value>& k
   return {};
 }
 
-// Lists conflicts among rows with the same UNIQUE value. On every node, the row that had the value
-// first wins.
+// Records a conflict for each other row with the same UNIQUE value. On every node, the row that had
+// the value first wins.
 Result<void> Folder::list_twins(Table& table, const std::vector<Value>& key, RowState& state) {
   for (std::size_t i = 0; i < table.unique.size(); ++i) {
     DUNLIN_ASSIGN(const auto twins, store_.twins(table, i, key));

@@ -34,13 +34,13 @@ class Folder {
 
   Outcome refuse(const std::string& reason);
   Result<Outcome> define(const Change& change);
-  // Finds the tables and columns, and checks the rights and types of all rows.
+  // Looks up the tables and columns that a change refers to. Checks write permissions and types.
   Result<Outcome> resolve(const Change& change, std::vector<Target>& targets);
   bool is_valid(const Change& change, const Change::Row& row, const Target& target) const;
-  // The result points into `row` and `totals_`.
+  // Converts a row to the input of merge_row(). The result points into `row` and `totals_`.
   Result<IncomingRow> incoming(const Change& change, const Change::Row& row, const Target& target);
   Result<void> fold_row(const Change& change, const Change::Row& row, const Target& target);
-  // Lists a change for programs that watch the table, if a reader of the table would see it.
+  // Records a row change for programs that watch the table, unless no visible value changed.
   Result<void> list_change(const Change& change, const Change::Row& row, const Table& table,
                            const std::vector<Value>* before, const std::vector<Value>* after);
   Result<void> list_losses(const Table& table, const std::vector<Value>& key,

@@ -4,8 +4,8 @@ namespace dunlin::table {
 
 namespace {
 
-// SQLite operations between two checks of a running statement. One operation on a long text may
-// take milliseconds.
+// Number of SQLite VM instructions between calls of the progress handler. It is low because one
+// instruction on a long string may take milliseconds.
 constexpr int kOperationsEach = 100;
 constexpr int kValueBytesMax = 32 << 20;
 constexpr int kPatternBytesMax = 100;             // LIKE may take pattern length times text length
@@ -56,7 +56,7 @@ const char* Guard::refuse(int action, std::string_view first, std::string_view s
       if (first.starts_with("sqlite_")) return kOnlyRows;  // a schema change writes here first
       return internal || first == "conflicts" ? "this table is read-only" : nullptr;
     case SQLITE_PRAGMA:
-      // The session extension reads the columns of tables while a user's statement runs.
+      // SQLite's session extension, which records changed rows, runs these PRAGMAs internally.
       if (first == "table_xinfo" || first == "table_info") return nullptr;
       return "a write has no PRAGMA";
     case SQLITE_TRANSACTION:

@@ -12,17 +12,17 @@ struct sqlite3_session;
 
 namespace dunlin::table {
 
-// Watches the statements of users: they may read, and may write rows of users' tables, but nothing
-// else. Stops statements that take too long or change too much.
+// Restricts user-supplied SQL to reading, and to modifying rows of user tables. Aborts statements
+// that run too long or change too much data.
 class Guard {
  public:
-  // `time_max` is for all statements between enter() and leave().
+  // `time_max` limits the total run time of the statements between enter() and leave().
   explicit Guard(Duration time_max) : time_max_(time_max) {}
 
-  // Watches the connection, which must not outlive the guard, and limits the size of its values.
+  // Installs the guard's hooks and size limits on `db`, which must not outlive the guard.
   void install(sqlite3* db);
 
-  // Treats all statements as a user's until leave(). `session` records their changes.
+  // Enforces the restrictions on all statements until leave(). `session` records their changes.
   void enter(sqlite3_session* session);
   void leave() { session_ = nullptr; }
   // Returns the guard's reason if the guard stopped the statement, and otherwise `error`.

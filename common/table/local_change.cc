@@ -21,7 +21,7 @@ constexpr const char* kLastStamp =
     "another node wrote this row with the last possible time; delete it, and insert it again in"
     " another write";
 
-// Lists the used columns in Part::columns, and renumbers the cells to index that list.
+// Fills Part::columns with the columns that were written, and makes each cell index into it.
 void name_columns_of(Change::Part& part, const Table& table) {
   std::vector<std::uint32_t> place(table.columns.size(), 0);
   for (const Change::Row& row : part.rows) {
@@ -41,7 +41,7 @@ void name_columns_of(Change::Part& part, const Table& table) {
 
 Result<void> LocalChange::read(ByteView changeset) {
   sqlite3_changeset_iter* made = nullptr;
-  // SQLite takes the bytes as void*, and only reads them.
+  // The const_cast is safe: SQLite only reads the buffer.
   if (sqlite3changeset_start(&made, static_cast<int>(changeset.size()),
                              const_cast<std::uint8_t*>(changeset.data())) != SQLITE_OK) {
     return {Errc::io, "cannot read the recorded changes"};
@@ -137,9 +137,9 @@ Result<void> LocalChange::check(const Row& row) const {
     return refused(Errc::invalid_argument, table, row.key, "text must be UTF-8");
   }
   if (table.definition.rule != RowRule::gateways || self_.role != Role::agent) return {};
-  // In this table a gateway's value beats an agent's, so refuse a write that would have no effect.
-  // Deletes and MAX or MIN columns are exempt from that rule. Counters keep a total for each log,
-  // so they are affected only if this node wrote the counter while it was a gateway.
+  // In this table gateways override agents, so reject an agent's write that would have no effect.
+  // Deletes and MAX or MIN columns are never overridden. A counter is overridden only if this same
+  // node wrote it earlier in the gateway role.
   for (const CellState& cell : row.state.cells) {
     if (cell.stamp.time < kGatewayStamps) continue;
     const auto loses = [&](const Write& write) {

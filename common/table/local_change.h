@@ -7,8 +7,8 @@ struct sqlite3_changeset_iter;
 
 namespace dunlin::table {
 
-// Builds the Change to replicate from the rows that a user's statements modified. Also stores the
-// timestamps that decide later conflicts on these rows.
+// Converts the rows modified by local SQL statements into a Change for replication. Also stores the
+// timestamps that resolve later conflicts on these rows.
 class LocalChange {
  public:
   LocalChange(Store& store, const Author& self, std::uint32_t log)

@@ -9,10 +9,10 @@ namespace dunlin::table {
 
 namespace {
 
-// Flags in the top bits of a track number. They mark the two synthetic log ids of MovedTotals.
+// Flags in the top bits of LogId::track that mark the synthetic log ids of MovedTotals (merge.h).
 constexpr std::uint64_t kMovedAfter = 2ULL << 62, kMovedBefore = 3ULL << 62;
 
-// Whether a cell of the new row replaces the one that the row has.
+// Returns whether an incoming cell value wins over the stored one.
 bool replaces(const MergeRules& rules, Rule rule, const Stamp& stamp, const Value& value,
               const CellState& known, const Value& present) {
   if (rule == Rule::counter) {
@@ -44,7 +44,7 @@ class RowMerge {
   }
 
  private:
-  // Lists incoming writes that lost to a concurrent delete of the row.
+  // Records a conflict for each incoming write that lost to a concurrent delete of the row.
   void list_late_cells() {
     if (in_.restated || in_.generation % 2 == 0) return;
     const CellState* row = state_.cells.empty() ? nullptr : &state_.cells.front();
@@ -109,7 +109,7 @@ class RowMerge {
     return true;
   }
 
-  // Lists the older of two values if the author of the newer one had not seen it.
+  // Records a conflict if the author of the winning value had not seen the losing one.
   void list_loss(const IncomingCell& in, const CellState& known, const Value& present, bool wins) {
     if (in_.restated || known.stamp.log == in_.log || *in.value == present) return;
     const Stamp stamp{in.time, in_.log};
@@ -179,9 +179,10 @@ bool merge_row(const MergeRules& rules, const IncomingRow& in, RowState& state,
   return RowMerge(rules, in, state, values, losses).run();
 }
 
-// Writes the generation, then the cells. A cell begins with column << 2 | has_total << 1 |
-// same_stamp. Its stamp follows unless it equals the previous cell's, and then its total unless
-// that is 0.
+// Serialises the row's generation, followed by these fields for each cell:
+// - a header: column << 2 | has_total << 1 | same_stamp
+// - the stamp, omitted if it equals the previous cell's
+// - the counter total, omitted if it is 0
 Bytes encode_row_state(const RowState& state) {
   Bytes out;
   out.reserve(24 + 2 * state.cells.size());

@@ -9,10 +9,10 @@
 
 namespace dunlin::table {
 
-// The merge rules for one row, without storage (common/doc/tables.md, "How rows merge"). Nodes that
-// merged the same changes in any order, and any number of times, have the same values.
+// Merges concurrent changes to one row, in memory (common/doc/tables.md, "How rows merge"). Merging
+// is order-independent and idempotent, so nodes that receive the same changes converge.
 
-// Who wrote a value, and when. `log` is a local number, an index into MergeRules::logs.
+// Identifies when a value was written, and in which log. `log` is an index into MergeRules::logs.
 struct Stamp {
   UtcMicros time = 0;
   std::uint32_t log = 0;
@@ -32,11 +32,11 @@ struct RowState {
   std::vector<CellState> cells;  // ordered by column, then by log
 
   bool exists() const { return generation % 2 == 1; }
-  // Returns an upper bound on the row's stamps, or 0 if it has none. This is the latest time of any
-  // cell, plus kGatewayStamps if any cell has that offset.
+  // Returns an upper bound on the timestamps of the row's cells, or 0 if it has no cells. The bound
+  // includes the priority offset kGatewayStamps if any cell's timestamp does.
   UtcMicros latest() const;
-  // Both return the cell of a column; for a counter, pass the log. If the cell is absent, find()
-  // returns null and cell() adds it.
+  // Both look up the cell of a column. A counter has one cell per log, so it also needs `log`. If
+  // the cell is absent, find() returns null and cell() adds it.
   CellState* find(std::uint32_t column, const std::uint32_t* log = nullptr);
   CellState& cell(std::uint32_t column, const std::uint32_t* log = nullptr);
   std::int64_t sum(std::uint32_t column) const;  // of all totals; wraps around
@@ -50,10 +50,12 @@ inline std::int64_t counter_difference(std::int64_t a, std::int64_t b) {
   return static_cast<std::int64_t>(static_cast<std::uint64_t>(a) - static_cast<std::uint64_t>(b));
 }
 
-// A counter is the sum of one running total for each log. After a fork, a node moves its changes
-// from the losing branch into a new log. Their totals include amounts from before the fork, which
-// must not count twice. So the counter adds the total after the last moved change and subtracts the
-// total before the first. It stores these two terms under these synthetic log ids.
+// Two synthetic log ids that prevent double counting after a log has forked into two branches.
+//
+// A counter column is the sum of one running total per log. After a fork, a node moves the changes
+// of the discarded branch to a new log, but their totals still include pre-fork increments. So the
+// counter adds only a difference: the total after the moved changes (stored under `after`) minus
+// the total before them (stored under `before`).
 struct MovedTotals {
   LogId after, before;
 };
@@ -85,7 +87,7 @@ struct IncomingRow {
   std::vector<IncomingCell> cells;
 };
 
-// A concurrent write that lost.
+// A write that was discarded in favour of a concurrent one.
 struct Loss {
   std::size_t column = 0;  // an index into MergeRules::columns
   Value lost, kept;
@@ -93,8 +95,8 @@ struct Loss {
   bool deleted = false;  // the row was deleted, so nothing was kept
 };
 
-// Merges a change into a row. `values` has one value for each column, and means nothing while the
-// row does not exist. Returns whether the state changed.
+// Merges a change into a row and returns whether `state` changed. `values` holds one value per
+// column; its contents are unspecified while the row does not exist.
 bool merge_row(const MergeRules& rules, const IncomingRow& in, RowState& state,
                std::vector<Value>& values, std::vector<Loss>& losses);
 

@@ -3,8 +3,8 @@
 #include "common/storage/sqlite.h"
 #include "common/table/definition.h"
 
-// SQLite runs the SQL in an empty in-memory database, and we read the result with PRAGMAs. A scan
-// of the words finds clauses that PRAGMAs do not show, and our own WRITERS and MERGE clauses.
+// To parse a schema statement, we run it in an empty in-memory database and inspect the result with
+// PRAGMAs. A tokeniser finds what PRAGMAs do not report, including Dunlin's WRITERS and MERGE.
 
 namespace dunlin::table {
 
@@ -39,7 +39,7 @@ bool is_word(char c) {
          static_cast<unsigned char>(c) >= 0x80;
 }
 
-// Returns the end of a comment that begins at `at`, or `at`.
+// Returns the offset just past the SQL comment at `at`, or `at` if no comment starts there.
 std::size_t skip_comment(std::string_view sql, std::size_t at) {
   const std::string_view rest = sql.substr(at);
   if (!rest.starts_with("--") && !rest.starts_with("/*")) return at;
@@ -48,7 +48,7 @@ std::size_t skip_comment(std::string_view sql, std::size_t at) {
   return end == std::string_view::npos ? sql.size() : end + close.size();
 }
 
-// Returns the end of a quoted text or name that begins at `at`. A doubled quote stands for itself.
+// Returns the offset just past the quoted string or identifier at `at`. Skips escaped quotes.
 std::size_t end_of_quote(std::string_view sql, std::size_t at) {
   const char close = sql[at] == '[' ? ']' : sql[at];
   while (true) {
@@ -123,7 +123,7 @@ Result<void> take_suffix(std::string& sql, const std::vector<Word>& words, Table
   return {};
 }
 
-// Finds clauses that PRAGMAs do not show.
+// Rejects unsupported clauses, such as CHECK, that SQLite's PRAGMAs do not report.
 Result<void> refuse_clauses(const std::vector<Word>& words) {
   constexpr std::pair<const char*, const char*> kClauses[] = {
       {"check", "CHECK is not supported: other nodes may write rows that break it"},
@@ -147,7 +147,7 @@ struct Declared {
   Rule rule = Rule::latest;
 };
 
-// Follows SQLite's rules of type affinity.
+// Parses a declared column type and its merge rule. Follows SQLite's type affinity rules.
 Result<Declared> read_type(const std::string& declared) {
   Declared out;
   std::string type;
@@ -248,7 +248,7 @@ Result<TableInfo> read_table_info(Connection& db, const std::string& table,
   return info;
 }
 
-// Adds the indexes of a table, but not that of its primary key.
+// Appends a definition to `out` for each index of the table, except the primary key.
 Result<void> read_indexes(Connection& db, const std::string& table, DefinitionId id,
                           std::vector<Definition>& out) {
   DUNLIN_ASSIGN(Statement list, db.prepare("SELECT name, \"unique\", partial FROM"
@@ -307,7 +307,7 @@ Result<std::vector<Definition>> parse_table(Connection& db, std::string sql,
   return out;
 }
 
-// Makes the named table in memory, so that SQLite can change it.
+// Recreates an existing table in the scratch database, so ALTER TABLE or CREATE INDEX can run.
 Result<const KnownTable*> make_known(Connection& db, std::span<const KnownTable> known,
                                      const std::vector<Word>& words, std::size_t at) {
   const std::string name = at < words.size() ? words[at].text : "";

@@ -8,7 +8,8 @@
 
 namespace dunlin::table {
 
-// Collects definitions and cells, and passes on an operation when it is full.
+// Packs schema definitions and cells into log operations, and queues each operation once it is
+// full.
 class Restatement::Builder {
  public:
   Builder(const LogId& log, std::deque<UnknownOp>& ready) : ready_(ready) {
@@ -24,7 +25,7 @@ class Restatement::Builder {
     change_.definitions.push_back({std::move(definition), time});
   }
 
-  // Begins a row. `time` is the timestamp of the row as a whole, or 0 if another log set it.
+  // Begins a row. `time` is the row-level timestamp, or 0 if a write from another log set it.
   void add_row(const Table& table, std::vector<Value> key, std::size_t key_size,
                std::uint64_t generation, UtcMicros time) {
     // Start a new operation for each table. Write permissions differ by table, and a receiver
@@ -153,7 +154,7 @@ Result<void> Restatement::read_rows() {
   return {};
 }
 
-// Adds the cells that one log has in the row that was read last.
+// Adds to the snapshot those cells of the current row that `log` wrote.
 Result<void> Restatement::add_row(RowState& state, std::uint32_t log) {
   Table* const table = store_.schema().find_number(table_);
   if (table == nullptr) return {Errc::corrupt, "a row without its table"};

@@ -9,16 +9,17 @@
 
 namespace dunlin::table {
 
-// Builds a restatement: changes that repeat all writes of a node's log that are still in effect.
-// These are cells with their old stamps, totals of counters, and deleted rows. Works in short
-// steps, and the tables may change between them. An outdated restated cell loses against the newer
-// write.
+// Builds a "restatement": a snapshot of a node's table writes that are still in effect, which lets
+// the node delete its older log entries. It contains cell values, counter totals and row deletions.
+//
+// The snapshot is built incrementally, and the tables may change between steps. That is safe
+// because cells retain their original timestamps, so newer writes still win.
 class Restatement {
  public:
   Restatement(Store& store, const Author& self);
   ~Restatement();
 
-  // Reads up to 2,000 rows. Returns the next operation, or nothing if none is full yet.
+  // Scans up to 2,000 rows. Returns the snapshot's next log operation, if one is complete.
   Result<std::optional<UnknownOp>> step();
   bool done() const { return read_all_ && ready_.empty(); }
 

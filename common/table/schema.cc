@@ -15,9 +15,9 @@ using storage::stored;
 
 namespace {
 
-// Limit on the columns that all nodes together add to a table; SQLite allows 2,000 with the key. At
-// this limit, nodes would keep different columns, depending on which arrived first. To stay clear
-// of it, a node stops adding columns of its own much earlier (tables.cc).
+// Maximum number of columns per table, below SQLite's limit of 2,000. Schemas could diverge at this
+// limit, because nodes receive columns in different orders. A much lower limit on adding columns
+// locally (kOwnColumnsMax in tables.cc) makes that unlikely.
 constexpr std::size_t kColumnsMax = 1900;
 
 std::string hex_id(DefinitionId id) {
@@ -30,7 +30,7 @@ std::string in_quotes(std::string_view name) {
   return '"' + std::string(name) + '"';
 }
 
-// Writes a value as SQL that gives exactly this value.
+// Formats a value as an SQL literal, without loss of precision.
 Result<std::string> literal(storage::Connection& db, const Value& value) {
   DUNLIN_ASSIGN(Statement quote, db.prepare("SELECT quote(?1)"));
   bind_value(quote.raw(), 1, value);
@@ -40,7 +40,7 @@ Result<std::string> literal(storage::Connection& db, const Value& value) {
 
 std::string create_table(const std::string& name, const TableDefinition& table) {
   std::string columns, key;
-  // An id that is generated because an INSERT omits it must be unique across nodes.
+  // If an INSERT omits an integer key, generate one that does not collide with other nodes' keys.
   const bool ids = table.key.size() == 1 && table.key[0].type == Type::integer;
   for (const TableDefinition::Key& part : table.key) {
     columns += in_quotes(part.name) + " " + std::string(to_string(part.type)) + " NOT NULL" +
@@ -260,8 +260,8 @@ struct Schema::Named {
   DefinitionId id;
   std::string* name;
 
-  // Gives every definition its name. Calls `apply(old, new)` for those that change; `old` is empty
-  // for a definition without a name.
+  // Assigns each definition its SQL name, resolving collisions. Calls `apply(definition, new_name)`
+  // for each definition that is renamed, or named for the first time.
   static Result<void> settle(
       std::vector<Named> all,
       const std::function<Result<void>(const Named&, const std::string&)>& apply) {

@@ -9,7 +9,7 @@
 
 namespace dunlin::table {
 
-// A table of tables.db. Its key columns come first in SQL, then `columns` in their order.
+// A replicated table in tables.db. In SQL, the key columns come first, followed by `columns`.
 struct Table {
   struct Column {
     std::string name;  // in SQL; see Schema
@@ -26,7 +26,7 @@ struct Table {
   std::vector<Column> sql_columns;  // one for each of `columns`
   std::vector<IndexDefinition> unique;
 
-  // Prepared when first used, and dropped when the table gets a column.
+  // Prepared on first use, and discarded when a column is added.
   storage::Statement select, replace, erase;
   std::vector<storage::Statement> twins;  // one for each of `unique`
 
@@ -37,21 +37,20 @@ struct Table {
   void forget_statements();
 };
 
-// Creates the tables that definitions describe, and keeps the definitions beside them. Two
-// definitions may want one name, because two nodes made them offline. Then every node gives the
-// name to the earlier one, and the other gets its id as a suffix: stock_1a2b3c4d5e6f7081.
+// Stores schema definitions and creates their SQLite tables, columns and indexes. Two offline nodes
+// may define the same name differently. The earlier definition then gets the name on every node,
+// and the later one has its id appended: stock_1a2b3c4d5e6f7081.
 class Schema {
  public:
   explicit Schema(storage::Connection& db) : db_(&db) {}
 
   // Reads the definitions. Call it again after a transaction that was rolled back.
   Result<void> load();
-  // Adds a definition that a log makes at `time`. Returns false if it exists; it then keeps the
-  // earlier time. Returns `not_found` when it refers to a definition that is not here yet, and
-  // `invalid_argument` when the schema or SQLite refuses it. After other errors, the transaction
-  // may be gone.
+  // Adds a definition created at `time`. For a duplicate, stores the earlier of the two times and
+  // returns false. Returns `not_found` if it depends on a definition that has not arrived yet, and
+  // `invalid_argument` if it is invalid. Other errors may roll back the caller's transaction.
   Result<bool> add(const Definition& definition, UtcMicros time);
-  // Returns the earliest time that a log gave to a definition; nothing for an unknown one.
+  // Returns the earliest known creation time of a definition, or nothing if `id` is unknown.
   Result<std::optional<UtcMicros>> time_of(DefinitionId id);
 
   Table* find(DefinitionId id);

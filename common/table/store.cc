@@ -40,7 +40,7 @@ std::string column_list(const Table& table) {
   return sql.empty() ? "1" : sql;
 }
 
-// Returns the UTC of a stamp, without the offset kGatewayStamps.
+// Converts a merge timestamp to UTC by removing the gateways' priority offset, if present.
 UtcMicros plain_time(UtcMicros time) {
   return time >= kGatewayStamps ? time - kGatewayStamps : time;
 }
@@ -62,13 +62,13 @@ Result<std::unique_ptr<Store>> Store::open(const std::string& path) {
 }
 
 Result<void> Store::create() {
-  // A crash may undo the last transactions. It also undoes their cursor updates, so those entries
-  // are folded again.
+  // Commits need not be durable. If a crash loses a transaction, it also loses the record that its
+  // log entries were applied, so they are applied again.
   DUNLIN_TRY(db_.query_text("PRAGMA journal_mode = WAL"));
   DUNLIN_TRY(
       db_.execute("PRAGMA synchronous = NORMAL; PRAGMA cache_size = -8000;"
-                  // Writes change many pages twice, a row's and its state's. A longer WAL saves
-                  // most of the work of copying them into the database.
+                  // Writes modify the same pages repeatedly. With a longer WAL, checkpoints copy
+                  // those pages into the database less often.
                   " PRAGMA wal_autocheckpoint = 2048; PRAGMA journal_size_limit = 8388608"));
   DUNLIN_ASSIGN(const std::int64_t version, db_.query_integer("PRAGMA user_version"));
   if (version > 3) return {Errc::unsupported, "tables.db is of a later version"};

@@ -11,13 +11,13 @@
 
 namespace dunlin::table {
 
-// Records which entries of a log the tables have applied.
+// Records which entries of a log have been applied to the tables.
 struct LogCursor : storage::FeedCursor {
   std::uint64_t bytes = 0;  // of the changes since the log's last restatement
 };
 
-// The file tables.db: the users' tables, and beside them the definitions, the merge state of each
-// row, the cursors of logs, and the lists of conflicts and changes. Not thread-safe.
+// Provides access to tables.db. The file holds the user tables and their metadata: schema, per-row
+// merge state, applied log positions, conflicts and recent changes. Not thread-safe.
 class Store {
  public:
   // Creates the file when it is absent. Returns `corrupt` for a damaged one.
@@ -29,23 +29,23 @@ class Store {
   const std::vector<LogId>& logs() const { return logs_; }  // by local number
   MergeRules rules(const Table& table) const { return {table.columns, logs_}; }
 
-  // Reads schema and logs again, after a transaction that was rolled back.
+  // Reloads the cached schema and log ids. Call it after a rollback.
   Result<void> reload();
 
-  // Returns the local number of a log; adds the log when it is new.
+  // Returns the index of `log` in logs(), registering the log if it is new.
   Result<std::uint32_t> number_of(const LogId& log);
   Result<LogCursor> cursor(const LogId& log);
   Result<void> set_cursor(const LogId& log, const LogCursor& cursor);
 
-  // Rows are found by the CBOR of their key.
+  // Read and write a row's merge state. `key` is the result of encode_key().
   Result<RowState> read_state(const Table& table, ByteView key);
   Result<void> write_state(const Table& table, ByteView key, const RowState& state);
-  // Reads the values of all columns but the key; those of an absent row are the defaults.
+  // Reads a row's non-key columns. Returns their default values if the row does not exist.
   Result<std::vector<Value>> read_values(Table& table, const std::vector<Value>& key);
-  // Writes the row, or deletes it if it does not exist according to its state.
+  // Writes the row, or deletes it if state.exists() is false.
   Result<void> write_values(Table& table, const std::vector<Value>& key,
                             const std::vector<Value>& values, const RowState& state);
-  // Returns the keys of other rows with the same values in the columns of a UNIQUE.
+  // Returns the keys of other rows that collide with this row in the given UNIQUE index.
   Result<std::vector<std::vector<Value>>> twins(Table& table, std::size_t unique,
                                                 const std::vector<Value>& key);
 
@@ -54,7 +54,7 @@ class Store {
     Value lost, kept;
     Stamp lost_stamp, kept_stamp;
   };
-  // Adds a line to the table `conflicts`, which keeps the newest 10,000. Cuts long values.
+  // Inserts a row into `conflicts`, which retains the newest 10,000. Truncates long values.
   Result<void> add_conflict(const Conflict& conflict);
 
   // Records an event of the open transaction. Ignores duplicates.

@@ -16,7 +16,7 @@ namespace {
 
 constexpr const char* kBuiltIn = "CREATE TABLE kv(key TEXT PRIMARY KEY, value)";
 constexpr std::uint64_t kFoldRowsMax = 1000;  // in one transaction: some 10 ms
-// This node adds no column to a table that has this many.
+// Local statements cannot grow a table beyond this many columns.
 constexpr std::size_t kOwnColumnsMax = 500;
 
 // Refuses a local definition whose name is taken. Only definitions from different nodes may share a
@@ -230,8 +230,8 @@ Result<std::optional<UnknownOp>> Tables::restate_step(const RestatePolicy& polic
     if (own.bytes < worth_at) {
       restating_ = {.measure_at = std::max(worth_at, own.bytes + own.bytes / 4)};
     } else {
-      // Start writing the snapshot. It is built from the tables, so it replaces only the log
-      // entries that they have already applied.
+      // Start writing the snapshot. It is built from the tables, so it supersedes only log entries
+      // that have already been applied.
       restating_ = {std::make_unique<Restatement>(*store_, self_), own.taken.first_absent(1)};
     }
   }

@@ -7,7 +7,7 @@ namespace dunlin::table {
 
 namespace {
 
-// Maps the bits of reals to integers with the same order.
+// Maps the bit pattern of a double to an integer that sorts in the same order as the double.
 std::int64_t order_of_real(std::int64_t bits) {
   return bits ^ ((bits >> 63) & std::numeric_limits<std::int64_t>::max());
 }

@@ -12,8 +12,8 @@
 
 namespace dunlin::table {
 
-// A value of SQLite. The order of values is the same on every node: null, integers, reals, text,
-// blobs. An integer never equals a real.
+// An SQLite value. Values sort the same way on every node: null, integers, reals, text, blobs. An
+// integer never equals a real.
 struct Value {
   enum class Kind : std::uint8_t { null, integer, real, text, blob };
 
@@ -34,25 +34,25 @@ struct Value {
   std::strong_ordering operator<=>(const Value& other) const;
 };
 
-// Returns the value as a person would read it, cut after 100 bytes.
+// Formats the value for display, truncated to 100 bytes.
 std::string to_text(const Value& value);
 
-// Returns the value with at most `bytes_max` of its text or blob. A text that was cut ends with
-// "...".
+// Truncates a text or blob value to `bytes_max` bytes. Truncated text ends with "...".
 Value shortened(Value value, std::size_t bytes_max);
 
 // Converts an integer to a real, as a REAL column does. Returns other values unchanged.
 Value as_real(const Value& value);
 
-// Read a value from SQLite and pass one to a statement. The value must outlive the statement's run.
+// Convert from and to SQLite. bind_value() does not copy, so `value` must stay valid while the
+// statement runs.
 Value read_value(sqlite3_value* value);
 void bind_value(sqlite3_stmt* statement, int index, const Value& value);
 
 void encode_value(CborWriter& writer, const Value& value);
-// Refuses reals that encode_value() never writes.
+// Decodes a value. Rejects floating-point values that encode_value() never produces.
 Result<Value> decode_value(CborReader& reader);
 
-// The CBOR of a key, without an array around it.
+// Encodes a primary key as consecutive CBOR values, with no enclosing array.
 Bytes encode_key(const std::vector<Value>& key);
 Result<std::vector<Value>> decode_key(ByteView cbor);
 

@@ -22,7 +22,7 @@ Error cannot_record(int code) {
   return {Errc::io, std::string("cannot record a write: ") + sqlite3_errstr(code)};
 }
 
-// Reports a value that SQLite refuses as a mistake in the user's statement.
+// Translates an SQLite constraint violation into `exists` or `invalid_argument`.
 Error as_mistake(sqlite3* db, const Error& error) {
   const int code = sqlite3_extended_errcode(db);
   if ((code & 0xff) != SQLITE_CONSTRAINT) return error;
@@ -46,8 +46,8 @@ Result<Written> Tables::write(std::span<const Sql> statements, UtcMicros now) {
 Result<Change> Tables::record(std::span<const Sql> statements, UtcMicros now) {
   sqlite3* db = store_->db().raw();
   sqlite3_session* made = nullptr;
-  // The session must exist before the statements are prepared. SQLite would otherwise prepare a
-  // DELETE without WHERE so that it empties the table and records nothing.
+  // Create the session, which records changed rows, before preparing any statement. Otherwise
+  // SQLite optimises a DELETE without WHERE into a truncation that the session cannot see.
   if (const int code = sqlite3session_create(db, "main", &made); code != SQLITE_OK) {
     return cannot_record(code);
   }
@@ -77,7 +77,7 @@ Result<Change> Tables::record(std::span<const Sql> statements, UtcMicros now) {
   return change.build(now);
 }
 
-// Runs the statements of a text one after the other.
+// Executes each statement of `sql` in order.
 Result<void> Tables::run(const Sql& sql) {
   std::size_t used = 0;  // a statement may need only the first values
   for (std::string_view rest = without_blanks(sql.text); !rest.empty();) {

@@ -145,7 +145,7 @@ void append_field(std::string& out, Format format, std::string_view key, const V
   std::visit(AppendValue{out, format}, value.any());
 }
 
-// Writes a text to the log. Returns false if the reader does not take all of it in time.
+// Writes a text to the log. Returns false if the write does not complete in time.
 bool write_now(std::string_view text, std::chrono::milliseconds patience) {
   while (!text.empty() && output >= 0) {
     pollfd out{output, POLLOUT, 0};

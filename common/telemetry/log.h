@@ -19,10 +19,10 @@ namespace dunlin::log {
 //
 // Name an event with a short snake_case name that people can search for, and put variable parts
 // into fields. We do not use spdlog, because it and libfmt take 0.9 MB of resident memory, a tenth
-// of an agent.
+// of the agent's total.
 //
-// Any thread may call these functions, and lines never mix. A call below the level costs one
-// relaxed load. Logging never fails: a line that cannot be written is dropped.
+// Any thread may call these functions, and lines never interleave. A call below the configured log
+// level costs one relaxed load. Logging never fails: a line that cannot be written is dropped.
 
 enum class Level : std::uint8_t { debug, info, warn, error };
 enum class Format : std::uint8_t { logfmt, json };
@@ -59,7 +59,7 @@ class Value {
   Any value_;
 };
 
-// Keys are snake_case. `time`, `level` and `event` are taken, because every line has them.
+// Keys are snake_case. `time`, `level` and `event` are reserved, because every line has them.
 struct Field {
   std::string_view key;
   Value value;

@@ -26,8 +26,8 @@ class Metrics {
   Metrics(const Metrics&) = delete;
   Metrics& operator=(const Metrics&) = delete;
 
-  // Records the time from the append at the origin until the entry is durable here. The two nodes
-  // have different clocks, so a negative latency counts as zero.
+  // Records the time from an entry's creation on another node until it is durable on this node. The
+  // two nodes have different clocks, so a negative latency counts as zero.
   void observe_replication_latency(Duration latency);
 
   // Returns the Prometheus text format 0.0.4. O(nodes log nodes).

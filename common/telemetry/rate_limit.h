@@ -16,8 +16,8 @@ namespace dunlin {
 //
 //   if (auto silent = limit.pass(peer, now)) log::warn("refused", {{"repeated", *silent}});
 //
-// Remembers at most `keys_max` keys. When all of them are in use, further keys share one entry, so
-// that foreign input cannot grow the memory or the log.
+// Remembers at most `keys_max` keys. Beyond that limit, new keys share one entry, so that untrusted
+// input cannot grow the memory or the log.
 class RateLimit {
  public:
   explicit RateLimit(Duration interval = std::chrono::minutes(1), std::size_t keys_max = 1024)

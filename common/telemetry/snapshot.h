@@ -12,7 +12,7 @@ namespace dunlin::telemetry {
 // The state of a program at one instant, as plain values. Each scrape fills in a Snapshot, and
 // `Metrics` turns it into text. Totals count from the start of the process. Every label value must
 // come from a set that the program bounds (reasons, message kinds, configured inputs), never from
-// foreign text.
+// untrusted input.
 struct Snapshot {
   struct Total {
     std::string label;

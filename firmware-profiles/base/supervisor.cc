@@ -64,7 +64,7 @@ class Watchdog {
       say("%s: %s: no watchdog will restart a hung system", device, std::strerror(errno));
     if (fd_ < 0) return;
     int timeout = int(kResetAfter.count());
-    // Hardware that does not support this timeout keeps its own.
+    // Hardware that does not support this timeout uses its default.
     (void)::ioctl(fd_, WDIOC_SETTIMEOUT, &timeout);
     if (::ioctl(fd_, WDIOC_GETTIMEOUT, &timeout) == 0 && timeout > 0)
       interval_ = seconds(timeout) / 3.0;
@@ -167,7 +167,7 @@ class Supervisor {
     if (pid_ < 0) start_at_ = now + kBackOffMax;
   }
 
-  // Kills the program and sets a deadline for trying again.
+  // Sends SIGKILL to the program, and schedules another in case it does not exit.
   void kill_it() {
     say("%s does not respond, so it is killed", command_[0]);
     ::kill(pid_, SIGKILL);

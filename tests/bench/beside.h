@@ -5,9 +5,9 @@
 
 namespace dunlin::bench {
 
-// Measures how much queries slow replication down. Ten agents replicate ten readings a second each.
-// After `seconds`, one client asks the gateway about two million older readings without a pause,
-// for as long again. Returns the latency of live readings in both periods.
+// Measures how much queries slow replication down. Ten agents each replicate ten readings a second,
+// first for `seconds` without queries, then for `seconds` while a client continuously queries two
+// million older readings on the gateway. Returns the replication latency in both periods.
 Result<Figures> run_beside_queries(std::uint64_t seconds);
 
 }  // namespace dunlin::bench

@@ -24,10 +24,11 @@ struct Usage {
   double wakeups = 0;                      // voluntary context switches of all threads
   double written = 0;                      // by the whole device, as its kernel counts it
 };
-// Returns the complete reports on a console; see tests/bench/image/measure.
+// Parses the usage reports that tests/bench/image/measure prints on the device's console. Skips
+// incomplete reports.
 std::vector<Usage> read_usages(const std::string& console);
 
-// A device in QEMU. Its image is that of a device class, changed for a measurement.
+// A device in QEMU that boots a firmware image instrumented for benchmarking.
 class Device {
  public:
   struct Options {
@@ -38,15 +39,16 @@ class Device {
     bool inputs = true;               // keep the inputs of the image
     // Reports the agent's usage after `warm_up`, and again after another `window`.
     std::chrono::seconds warm_up{0}, window{0};
-    // If set, the device only gets an address and sends a byte to this port of the host.
+    // If set, the device runs no agent. It only obtains an IP address and sends one byte to this
+    // host port, as a baseline for boot time.
     std::uint16_t bare_port = 0;
   };
   static Result<std::unique_ptr<Device>> make(const Options& options);
 
-  // Builds the unchanged image of a class into the file `out`.
+  // Builds the stock firmware image of a device class into the file `out`.
   static Result<image::BuiltImage> image_of(const std::string& profile, const std::string& out);
 
-  // Returns the folder with the programs of a class.
+  // Returns the directory of the binaries built for a device class.
   static std::string programs_of(const std::string& profile);
 
   // Fills the data partition with the files of a folder. Call this before the first start.

@@ -30,8 +30,8 @@ constexpr std::chrono::seconds kLongWarmUp{600};  // in the device's time, which
 const std::vector<std::string> kAhead = {"--", "-icount", "shift=1,sleep=off", "-rtc", "clock=vm"};
 constexpr double kInstruction = 2e-9;  // seconds per instruction at this shift
 
-// A consumer SD card: its size, the erasures that it survives, and its write amplification for
-// small writes.
+// Model of a consumer SD card: capacity, rated erase cycles, and write amplification for small
+// writes.
 constexpr double kCardBytes = 16e9, kCardErasures = 1000, kCardAmplification = 10;
 constexpr const char* kCard = "16 GB x 1000 erasures / 10 (within the card) / written bytes";
 
@@ -40,7 +40,7 @@ double median(std::vector<double> values) {
   return values[values.size() / 2];
 }
 
-// The console shows these texts on the way to the first reading.
+// Boot milestones, each with the console text that marks it.
 const std::pair<const char*, const char*> kSteps[] = {
     {"boot_to_kernel", "Starting kernel"},      {"boot_to_user_space", "measured: init"},
     {"boot_to_services", "measured: started"},  {"boot_to_address", "network: "},
@@ -129,8 +129,9 @@ class Bench {
 
   // ---- boot ----
 
-  // Starts the device. Returns the seconds until each of kSteps, and until the gateway has the
-  // first reading. For a bare device, the last step is the byte that it sends to the host.
+  // Boots the device. Returns the seconds until each milestone in kSteps, and until the first
+  // reading reaches the gateway. A device without an agent instead finishes by sending the host one
+  // byte.
   Result<std::map<std::string, double>> boot(Device& device, const std::string& name) {
     std::map<std::string, double> seen;
     const auto began = Clock::now();
@@ -190,7 +191,7 @@ class Bench {
 
   // ---- while it runs ----
 
-  // Returns how many entries with samples the gateway has of a device.
+  // Returns how many of a device's sample entries the gateway has stored.
   std::uint64_t held(const std::string& name) const {
     std::uint64_t entries = 0;
     for (const auto& node : gateway_.get_json("/v1/nodes").value("nodes", nlohmann::json())) {
@@ -273,7 +274,7 @@ class Bench {
     return {};
   }
 
-  // Measures with a clock that runs fast.
+  // Measures in accelerated virtual time.
   Result<void> ahead(const std::string& mode, const std::string& flush_interval,
                      std::optional<double> bound) {
     const bool sampling = !flush_interval.empty();

@@ -9,8 +9,8 @@ namespace dunlin::bench {
 inline const test::Mosquitto::Options kQuiet{
     .more_configuration = "log_type none\nlog_type error\nlog_type warning\n"};
 
-// Starts a broker for a benchmark, which does not log messages. With `tls`, the fleet has an
-// authority, certificates and access rights. Otherwise it is open and uses plain TCP.
+// Starts a broker with message logging turned off. With `tls`, the fleet uses certificates and
+// ACLs. Otherwise it uses plain TCP without authentication.
 inline Result<std::unique_ptr<test::Fleet>> start_fleet(bool tls) {
   if (tls) {
     DUNLIN_ASSIGN(test::Fleet::Secured secured, test::Fleet::secure());

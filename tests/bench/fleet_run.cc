@@ -222,7 +222,7 @@ class FleetRun {
     for (const Loss& loss : losses_) {
       std::vector<Arrival> others = all;
       std::erase_if(others, [&](const Arrival& each) { return each.gateway == loss.gateway; });
-      // A reading needs no forwarder to reach a gateway of its own cell.
+      // Losing the forwarding gateway affects only readings that travel between cells.
       std::vector<Arrival> concerned = others;
       if (loss.gateway) std::erase_if(concerned, [](const Arrival& each) { return !each.beyond; });
       const Recovery took = recovery(concerned, loss.outage, limit);

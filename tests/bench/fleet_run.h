@@ -27,10 +27,13 @@ struct FleetOptions {
   bool tls = false;  // a fleet with an authority; only for `mosquitto`
 };
 
-// Runs real programs on this machine under load. Kills the gateway that forwards between cells,
-// then a node of the broker if `kill_broker` is set, and at last makes the forwarder hang. Returns
-// how many readings were lost or doubled, how long live readings were late at the other gateways,
-// and the latency before and after each loss.
+// Measures failover in a local fleet under load. Injects these failures in order:
+// - kills the gateway that forwards readings between cells (groups of agents)
+// - kills one broker node, if `kill_broker` is set
+// - suspends the forwarding gateway
+//
+// Returns the number of lost or duplicated readings, the recovery times, and the latency before and
+// after each failure.
 Result<std::vector<Figure>> run_fleet(const FleetOptions& options);
 
 }  // namespace dunlin::bench

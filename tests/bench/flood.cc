@@ -32,8 +32,8 @@ class Events final : public TransportEvents {
 
 }  // namespace
 
-// Installs the bundle's key and certificate for the connection. Returns the peer that they belong
-// to.
+// Installs the key and certificate from the file `bundle` and configures `how` to use them. Returns
+// a peer with that identity.
 Result<test::Peer> enter(const std::string& bundle, const test::TempDir& folder,
                          TransportOptions& how) {
   std::ifstream file(bundle);
@@ -64,7 +64,7 @@ int flood_main(const FloodOptions& options) {
   Result<std::unique_ptr<Transport>> made = make_transport(std::move(how));
   if (!made.ok()) return std::fprintf(stderr, "%s\n", made.error().message().c_str()), 1;
   Transport& transport = **made;
-  // The flood stands for another machine, so it only gets processor time that nobody else needs.
+  // Run at lowest priority, because a real attacker would not compete for this machine's CPU.
   (void)::nice(19);
   Events events;
   if (!transport.start(events, {}, {}).ok()) return 1;

@@ -6,8 +6,9 @@
 
 namespace dunlin::bench {
 
-// A hostile member. It publishes well-formed segments with wrong signatures as fast as the broker
-// takes them. It uses its own topics and, if `gateway` is set, that gateway's inbox.
+// A hostile fleet member that publishes well-formed segments with invalid signatures as fast as the
+// broker accepts them. It publishes on its own topics and, if `gateway` is set, to that gateway's
+// inbox topic.
 struct FloodOptions {
   std::uint16_t broker_port = 0;
   std::chrono::seconds duration{10};

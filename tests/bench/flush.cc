@@ -226,8 +226,8 @@ Result<void> measure(const FlushOptions& options, std::uint64_t interval,
   return {};
 }
 
-// Adds the fixed cost of a flush: the bytes of a flush with one reading, less the bytes that each
-// further reading adds.
+// Adds a figure for the per-flush overhead: the wire bytes of a one-reading flush, minus the
+// marginal cost of a reading.
 void add_fixed_cost(std::vector<Figure>& figures) {
   std::vector<Figure> costs;
   for (const Figure& figure : figures) {

@@ -19,7 +19,7 @@ enum class Shape {
 
 struct FlushOptions {
   Shape shape = Shape::steady;
-  // Each flush has the readings of this many seconds, up to the limit of 1000 readings in an entry.
+  // Seconds of readings per flush. A flush is capped at 1000 readings, the limit for one entry.
   std::vector<std::uint64_t> intervals = {1, 2, 5, 10, 60, 300, 3600};
   std::uint64_t flushes = 1024;  // for each interval
   bool tls = false;
@@ -32,8 +32,8 @@ struct FlushOptions {
 // bytes are those that the kernel writes for it (/proc/PID/io), with compaction and checkpoints.
 Result<std::vector<Figure>> run_flush(const FlushOptions& options);
 
-// Measures the wire and disk bytes of an idle agent during `time`. Returns the total, and the bytes
-// an hour in the second half, when the first acknowledgements are over.
+// Measures the wire and disk bytes of an agent that idles for `time`. Returns the totals, and the
+// hourly rates over the second half of the run, which excludes start-up traffic.
 Result<std::vector<Figure>> run_quiet(std::chrono::seconds time, bool tls);
 
 }  // namespace dunlin::bench

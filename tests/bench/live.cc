@@ -13,7 +13,7 @@ using nlohmann::json;
 
 constexpr double kStretch = 0.25;  // seconds
 
-// When entries became durable, in seconds since 1970: by log and by the last entry of a segment.
+// Maps a log and a segment's last sequence number to the Unix time when the segment became durable.
 using Durable = std::map<std::string, std::map<std::int64_t, double>>;
 
 Durable durable_at(const test::Member& gateway) {

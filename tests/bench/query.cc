@@ -99,7 +99,7 @@ std::string hour_in_the_middle(const QueryOptions& options) {
   return "time >= " + std::to_string(from) + " AND time < " + std::to_string(from + kHourMicros);
 }
 
-// Returns the shortest bucket of whole hours that gives at most a thousand points.
+// Returns the smallest bucket width, in whole hours, that limits a chart to 1000 points.
 std::string bucket_of_chart(const QueryOptions& options) {
   return std::to_string(options.readings * kBetweenReadings / kHourMicros / 1000 + 1) + "h";
 }
@@ -116,8 +116,8 @@ std::vector<Question> questions_to(const std::string& table, const QueryOptions&
                        hour_in_the_middle(options)}};
 }
 
-// Does what a gateway does in the minutes after it stored readings: merges small segments and
-// writes summaries. Returns the bytes that the readings take then.
+// Runs a gateway's background maintenance: merges small segments and writes summaries. Returns the
+// resulting size of the readings in bytes.
 Result<std::uint64_t> finish_background_work(const std::string& path, const NodeId& node) {
   const std::unique_ptr<Verifier> verifier = security::make_mbedtls_verifier();
   storage::LogStore::Options options{.path = path, .fresh_epoch = Epoch{1}, .time_index = true};

@@ -197,7 +197,7 @@ class DunlinRun {
     return {};
   }
 
-  // Returns how many entries of the samples track the agent has on its disk.
+  // Returns how many sample entries the agent has stored.
   std::int64_t agent_entries() const {
     Result<storage::Connection> db =
         storage::Connection::open(folder_.file("agent") + "/log.db", SQLITE_OPEN_READONLY);
@@ -215,7 +215,7 @@ class DunlinRun {
     return sum.ok() ? *sum : 0;
   }
 
-  // Waits until the gateway has all entries, and returns the time of that.
+  // Waits until the gateway has stored all entries. Returns the time of completion.
   Result<double> wait_durable(Seq entries) {
     double at = 0;
     const bool done = test::eventually(

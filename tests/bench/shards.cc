@@ -54,7 +54,7 @@ class Feed final : public Transport {
   TransportEvents* events_ = nullptr;
 };
 
-// Verifies signatures on the thread that reads ahead, and records that thread's CPU time.
+// Verifies signatures on the read-ahead thread, and records that thread's CPU time.
 class AheadVerifier final : public Verifier {
  public:
   explicit AheadVerifier(std::atomic<double>& cpu) : cpu_(cpu) {}
@@ -74,7 +74,7 @@ struct Message {
   Bytes payload;
 };
 
-// Makes the segments of all origins, which take turns.
+// Builds the segments of all sending nodes, interleaved round-robin.
 std::vector<Message> messages_of(std::vector<test::Peer>& origins, std::size_t segments,
                                  WriteMode mode) {
   std::vector<Message> messages;
@@ -112,7 +112,7 @@ class Gateway {
     });
     return {};
   }
-  // Delivers each origin's Hello and stream definition, which its readings need.
+  // Delivers each sender's Hello message and stream definition, which must precede its readings.
   Result<void> meet(std::vector<test::Peer>& origins) {
     for (test::Peer& origin : origins) {
       feed_->deliver("hello", origin.node(), origin.hello());

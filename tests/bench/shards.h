@@ -14,13 +14,13 @@ struct ShardsOptions {
   std::size_t segments = 1500;  // from each origin
 };
 
-// Measures how fast a gateway stores segments when its database has several files. The node runs in
-// this process with its threads and a real disk. It gets signed segments of several origins as fast
-// as it takes them.
+// Measures the write throughput of a gateway whose database is sharded over several files. The
+// gateway runs in this process, on a real disk, and is fed signed segments from several nodes as
+// fast as it accepts them.
 //
-// There are three modes. `large` segments are as in a backlog. `small` ones come from agents that
-// flush every reading. `mixed` is `small` while a thread scans all readings by SQL. Each mode also
-// returns how busy the main loop and the disk threads were, in cores.
+// Mode `large` sends large segments, as after an outage. `small` sends one reading per segment.
+// `mixed` is `small` with a concurrent SQL scan of all readings. Each mode also reports the CPU
+// load of the main loop and the disk threads, in cores.
 Result<std::vector<Figure>> run_shards(const ShardsOptions& options);
 
 }  // namespace dunlin::bench

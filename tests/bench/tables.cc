@@ -28,7 +28,7 @@ constexpr const char* kStock =
     "CREATE TABLE stock(id INTEGER PRIMARY KEY, amount INTEGER, place TEXT)";
 constexpr std::int64_t kRows = 100;  // of a large transaction
 
-// These statements change `rows` rows from the id ?1 on.
+// Each statement below affects `rows` consecutive ids, starting at the parameter ?1.
 std::string insert_of(std::int64_t rows) {
   std::string sql = "INSERT INTO stock VALUES";
   for (std::int64_t i = 0; i < rows; ++i)
@@ -49,7 +49,7 @@ double at_rank(std::vector<double> values, double rank) {
   return values[static_cast<std::size_t>(rank * static_cast<double>(values.size() - 1))];
 }
 
-// Returns whether the first value is 1. The table may not exist yet.
+// Returns whether the query yields 1. Returns false on errors, such as a table not yet created.
 bool holds(storage::Connection& db, const std::string& question) {
   const Result<std::int64_t> answer = db.query_integer(question);
   return answer.ok() && *answer == 1;
@@ -109,7 +109,7 @@ class LocalNode {
     return {};
   }
   std::string file(const std::string& name) const { return data_dir_ + "/" + name; }
-  // Returns the bytes of a database, also of pages that are still in its WAL.
+  // Returns the size of a database in bytes, including pages that are still in its WAL.
   Result<double> size(const std::string& name) const {
     DUNLIN_ASSIGN(storage::Connection db,
                   storage::Connection::open(file(name), SQLITE_OPEN_READONLY));
@@ -162,7 +162,7 @@ Result<void> measure_writes(Figures& out) {
   return {};
 }
 
-// Reads all values, as a program does.
+// Runs a query and fetches every column of every row, as an application would.
 Result<void> read_all(storage::Connection& db, const std::string& sql) {
   DUNLIN_ASSIGN(storage::Statement statement, db.prepare(sql));
   while (true) {
@@ -232,7 +232,8 @@ class TwoAgents {
         seen_, storage::Connection::open(reader.data_dir() + "/tables.db", SQLITE_OPEN_READONLY));
     return {};
   }
-  // Returns the milliseconds from the call until `question` returns 1 at the other agent.
+  // Runs `sql` on one agent. Returns the milliseconds until the query `question` yields 1 on the
+  // other agent.
   Result<double> change(const std::string& sql, const std::string& question) {
     const auto begin = steady_clock::now();
     const auto written = SharedTables::connect(writer_->data_dir())->write(sql);

@@ -27,7 +27,7 @@ class EveryClass : public Firmware, public ::testing::WithParamInterface<std::st
   }
 
   std::string boot() const { return folder_.file("boot"); }
-  // Returns the text of a file on the boot slot, which must exist.
+  // Returns the content of a file on the boot partition. Fails the test if it is missing or empty.
   std::string text(const std::string& name) const {
     const auto text = image::read_file(boot() + "/" + name);
     EXPECT_TRUE(text.ok() && !text->empty()) << name;
@@ -36,7 +36,7 @@ class EveryClass : public Firmware, public ::testing::WithParamInterface<std::st
   bool has(const std::string& name, const std::string& what) const {
     return text(name).find(what) != std::string::npos;
   }
-  // Returns the serial number of the boot slot's FAT32, such as "1234-ABCD".
+  // Returns the FAT32 volume serial number of the boot partition, such as "1234-ABCD".
   std::string serial() const {
     std::ifstream file(image(), std::ios::binary);
     file.seekg(

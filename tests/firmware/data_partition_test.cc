@@ -15,9 +15,9 @@ constexpr const char* kNoFileSystem =
 
 class DataPartition : public ::testing::Test {
  protected:
-  // Runs the script and returns its steps and the partition that it uses. The fake e2fsck returns
-  // the codes in `checks` one after the other ("8:message" also prints a message), and mounting
-  // returns those in `mounts`.
+  // Runs the script. Returns the actions it took and the partition it chose. `checks` lists the
+  // exit codes of successive e2fsck calls ("8:message" also prints a message), and `mounts` lists
+  // those of successive mount attempts.
   std::string outcome(const std::string& checks, const std::string& mounts) {
     const std::string log = folder_.file(std::to_string(++count_) + ".log");
     const std::string script = R"(

@@ -1,4 +1,4 @@
-// Faults of devices outdoors: power failures, damaged cards, missing clocks, and a second flashing.
+// Tests faults in the field: power failures, damaged SD cards, missing clocks, and reflashing.
 #include <thread>
 
 #include "cli/image/disk.h"
@@ -134,7 +134,7 @@ TEST_F(Faults, AClockBehindTheImageIsNotBelieved) {
   EXPECT_NE(machine_->console().find("time=1970-01-02T"), std::string::npos) << explain();
 }
 
-// Readings from an outage of the broker arrive later, even if the power fails in the meantime.
+// Readings taken during a broker outage arrive afterwards, even if the power fails in between.
 TEST_F(Faults, BrokerOutageLosesNoReadings) {
   DUNLIN_ASSERT_OK(machine_->start());
   ASSERT_TRUE(goes_on(60));

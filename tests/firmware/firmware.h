@@ -6,12 +6,12 @@
 
 namespace dunlin::test {
 
-// A broker and a gateway on this machine for the devices of one class.
+// A fixture that runs a broker and a gateway on the host for emulated devices.
 class Firmware : public ::testing::Test {
  protected:
   void begin(const std::string& profile);
-  // Prepares a test without broker and gateway. If nobody has built the programs of the class,
-  // skips the test, or fails it if CI is set.
+  // Sets up a test without a broker or gateway. If the binaries for `profile` have not been built,
+  // skips the test, or fails it if $CI is set.
   void begin_alone(const std::string& profile);
   // Runs `dunlin`. Returns whether it succeeded.
   bool dunlin(std::vector<std::string> args);
@@ -22,7 +22,7 @@ class Firmware : public ::testing::Test {
   std::string image() const { return folder_.file("device.img"); }
   Result<void> start_broker();
 
-  // Returns the device as in the gateway's /v1/nodes, or null while the gateway does not know it.
+  // Returns the device's record from the gateway's /v1/nodes, or null if it is not listed yet.
   nlohmann::json device() const;
   std::int64_t readings() const { return gateway_->readings(device().value("node", "none")); }
   bool has_readings(std::int64_t count) const { return !device().is_null() && readings() >= count; }

@@ -21,7 +21,8 @@ class FullDisk : public Firmware {
         std::to_string(kBurst) + "\n";
     ASSERT_TRUE(build_image({"--bundle", bundle("device")}));
   }
-  // Returns the samples log of the device at the gateway, or {} unless there is exactly one.
+  // Returns the gateway's status of the device's sample log, or {} unless exactly one such log
+  // exists.
   nlohmann::json log() const {
     const auto all = logs();
     return all.size() == 1 ? all[0] : nlohmann::json::object();
@@ -63,7 +64,7 @@ TEST_F(FullDisk, AgentDropsAndReportsTheOldestEntries) {
   EXPECT_EQ(log()["forked"], false);
 }
 
-// Only other programs can fill the disk completely, because the agent leaves kMinFree.
+// Only other programs can fill the disk completely, because the agent leaves kMinFree bytes free.
 TEST_F(FullDisk, AgentWaitsForSpaceOnACompletelyFullDisk) {
   DUNLIN_ASSERT_OK(machine_->start());
   ASSERT_TRUE(eventually([&] { return has_readings(kBurst + 100); }, kBoot)) << explain();

@@ -1,4 +1,4 @@
-// Image files. The same inputs give the same bytes, and `inspect` shows the content.
+// Tests that image builds are reproducible and that `inspect` shows an image's content.
 #include <gmock/gmock.h>
 
 #include <fstream>
@@ -12,7 +12,7 @@
 namespace dunlin::test {
 namespace {
 
-// Returns the serial number of the boot slot's FAT32.
+// Returns the FAT32 volume serial number of the boot partition.
 std::string serial_of(const std::string& image) {
   const image::Layout layout = image::read_layout(image).value();
   std::ifstream file(image, std::ios::binary);

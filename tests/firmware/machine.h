@@ -17,7 +17,7 @@ inline constexpr std::chrono::minutes kBoot{3};
 // Returns the content of a file, or "" if it does not exist.
 std::string text_of(const std::string& path);
 
-// A device in QEMU with a disk that outlives its boots.
+// A device in QEMU whose disk persists across boots.
 class Machine {
  public:
   Machine(const TempDir& folder, std::string image)
@@ -42,7 +42,7 @@ class Machine {
   Result<void> spoil_superblock();
   Result<void> spoil_data();
   const std::string& disk() const { return disk_; }
-  // Returns the boot slot in the notation of mtools. The machine must be off.
+  // Returns the boot partition's path in mtools syntax. The machine must be off.
   std::string boot_slot() const;
   // The next start makes a new disk from the image.
   void new_disk() { std::filesystem::remove(disk_); }

@@ -1,4 +1,4 @@
-// An image has two root slots. A device can try the other slot once.
+// Tests A/B booting: an image has two root slots, and a device can trial-boot the inactive one.
 #include <nlohmann/json.hpp>
 
 #include <fstream>
@@ -56,7 +56,7 @@ class Slots : public Firmware {
     disk.seekp(static_cast<std::streamoff>(root.offset));
     disk << content;
   }
-  // Returns the slots of all kernels that started, in order.
+  // Returns the slot used by each boot so far, in order.
   std::string booted() const {
     const std::string text = machine_->console(), mark = "dunlin.slot=";
     std::string slots;

@@ -21,7 +21,7 @@ TEST(Patience, WaitsForHoursWhileTheAgentReportsProgress) {
   EXPECT_TRUE(patience.lasts(start + 30min - 1s));
   EXPECT_FALSE(patience.lasts(start + 30min));
   Patience::Time now = start;
-  // The agent salvages a log for hours and reports its progress every minute.
+  // Simulate an agent that spends hours recovering a damaged log and reports progress every minute.
   for (; now < start + 5h; now += 50s) {
     ASSERT_TRUE(patience.lasts(now)) << (now - start) / 1min;
     patience.gets_on(now + 1min);
@@ -111,7 +111,7 @@ TEST_F(Supervisor, KillsAndRestartsAHangingProgram) {
       << log();
   EXPECT_EQ(said("does not respond"), 1U) << log();
   EXPECT_NE(child(), first);
-  // The supervisor does not restart an agent that answers.
+  // The supervisor does not restart a responsive agent.
   EXPECT_NE(child(), 0);
 }
 

@@ -1,5 +1,5 @@
-// An image without a bundle enrols with the token on its boot slot and then deletes the token. It
-// keeps its identity when it loses its data partition.
+// A device without credentials enrols with the token on its boot partition, then deletes the token.
+// Its identity survives the loss of its data partition.
 #include <nlohmann/json.hpp>
 
 #include "cli/image/command.h"
@@ -42,7 +42,8 @@ TEST_F(Firmware, DeviceWithoutABundleEnrolsWithAToken) {
   EXPECT_EQ(device()["name"], "shore");
   EXPECT_EQ(machine_->console().find("PRIVATE KEY"), std::string::npos);
 
-  // Once its bundle is on the disk, the device replaces the token on its boot slot by the bundle.
+  // Once the device has stored its credentials bundle, it replaces the token on the boot partition
+  // with that bundle.
   const auto on_slot = [&](const std::string& name) {
     const std::string names =
         image::run({{"mdir", "-b", "-i", machine_->boot_slot(), "::"}}).value();

@@ -1,4 +1,5 @@
-// An image writes the wireless network of its bundle as a configuration for wpa_supplicant.
+// Tests that a device generates its wpa_supplicant configuration from the Wi-Fi settings in its
+// credentials bundle.
 #include "cli/image/command.h"
 #include "tests/firmware/firmware.h"
 

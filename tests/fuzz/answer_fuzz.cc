@@ -1,6 +1,5 @@
-// Reads enrolment answers that a gateway has altered. The device must accept only what the
-// authority has signed. Any input is read as an answer. Three bytes of input also change one byte
-// of a good answer.
+// Fuzzes enrolment responses: a device must accept only those that the fleet's authority signed.
+// Each input is parsed as a response. A three-byte input also corrupts one byte of a valid one.
 #include "cli/answer.h"
 
 #include "tests/fuzz/fuzz.h"

@@ -1,5 +1,5 @@
-// Writes every bundle that was read. Reading it again must give the same bundle. The same holds for
-// addresses.
+// Parses the input as a credential bundle and as a list of server addresses. Serialising and
+// reparsing either must give the same value.
 #include "common/security/bundle.h"
 
 #include "tests/fuzz/fuzz.h"

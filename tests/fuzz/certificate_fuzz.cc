@@ -1,5 +1,5 @@
-// Writes every certificate that was read, and reads it again. Our verifier must accept only
-// certificates that the authority has signed; libcrypto checks this, too.
+// Parses, serialises and reparses certificates. Our verifier must accept only those that the
+// fleet's authority signed; libcrypto serves as a cross-check.
 #include "common/security/certificate.h"
 
 #include <openssl/x509.h>

@@ -1,4 +1,4 @@
-// Decodes a change of tables. Encoding it again must give the same bytes.
+// Decodes the input as a change to replicated tables. Re-encoding must give the same bytes.
 #include "common/table/change.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -1,5 +1,5 @@
-// Encodes decoded columns again. Decoding them must give the same entries. The first two bytes of
-// the input are the number of entries.
+// Decodes column-encoded log entries and checks that they survive an encode/decode round trip. The
+// first two input bytes select the number of entries.
 #include "common/codec/columns.h"
 #include "tests/fuzz/fuzz.h"
 

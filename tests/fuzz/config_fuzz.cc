@@ -1,5 +1,5 @@
-// Reads any bytes as a configuration and makes its inputs. Every error must have a message, and a
-// syntax error the position.
+// Parses arbitrary bytes as a configuration file and constructs its sensor inputs. Every error must
+// have a message, and syntax errors must also have a position.
 #include "agent/inputs/input.h"
 #include "common/config/table.h"
 #include "tests/fuzz/fuzz.h"
@@ -20,7 +20,7 @@ void ask_everything(config::Table& root) {
   root.texts("cells");
   root.table("broker").text_pairs();
   for (config::Table& input : root.tables("input")) {
-    // An input of type `mqtt` may read files at once, and the fuzzer must not choose their paths.
+    // Skip `mqtt` inputs: constructing one may read files at paths that the fuzzer chose.
     if (input.text("type") != "mqtt") (void)agent::make_input(input);
   }
 }

@@ -1,5 +1,5 @@
-// Sends any request to the issuer. It must answer with a certificate or a client error. A key
-// becomes a member only with a proof that its owner has the token.
+// Sends arbitrary enrolment requests to the certificate issuer, which must return a certificate or
+// a client error. Only a device that proves it has the enrolment token may join the fleet.
 #include <filesystem>
 #include <nlohmann/json.hpp>
 

@@ -1,4 +1,5 @@
-// Encodes decoded entries again. This must give the same bytes, because the encoding is canonical.
+// Decodes the input as a log entry. The encoding is canonical, so re-encoding must give the same
+// bytes.
 #include "common/codec/entry_codec.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -1,4 +1,5 @@
-// Encodes decoded messages again. This must give the same bytes, because the encoding is canonical.
+// Decodes the input as a replication message. The encoding is canonical, so re-encoding must give
+// the same bytes.
 #include "common/replication/envelope.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -9,7 +9,7 @@
 
 namespace dunlin::fuzz {
 
-// Another node with logs of its own: two entries in track 0 and eight in the samples track.
+// A remote node with two logs: two metadata entries (track 0) and eight entries of readings.
 struct ForeignNode {
   explicit ForeignNode(std::uint64_t number) : signer(simulation::light_key(number)) {
     StreamSchema schema{"air", {{"t", FieldType::int64, "", 0}}};
@@ -28,8 +28,8 @@ struct ForeignNode {
 
   static constexpr Epoch kEpoch{7};
   std::unique_ptr<Signer> signer;
-  // Segments with one entry, with half of the entries, and with all. Both branches of the fork have
-  // the first four entries.
+  // Encoded segments that cover one entry, half a log or a whole log. The log of readings forks
+  // after entry 4, and both branches are included.
   std::vector<std::shared_ptr<const Bytes>> segments;
 
  private:

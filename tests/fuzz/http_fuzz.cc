@@ -1,5 +1,5 @@
-// Reads an HTTP request as a whole and in pieces. Both must give the same result. The first byte
-// selects the size of the pieces and the line ends: LF or CRLF.
+// Parses an HTTP request in one piece and in chunks; the results must match. The first input byte
+// selects the chunk size and the line ending (LF or CRLF).
 #include "common/http/request_reader.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -1,5 +1,5 @@
-// Parses lines of all formats except line protocol. A log must be able to store the readings. The
-// first byte selects the format.
+// Fuzzes the line-based sensor formats other than InfluxDB line protocol. Every parsed reading must
+// be storable in a log. The first input byte selects the format.
 #include "agent/inputs/line_intake.h"
 #include "agent/inputs/lines.h"
 #include "tests/fuzz/reading_sink.h"

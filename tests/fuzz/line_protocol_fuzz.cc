@@ -1,4 +1,4 @@
-// Parses line protocol. A log must be able to store the readings.
+// Fuzzes the InfluxDB line protocol parser. Every parsed reading must be storable in a log.
 #include "agent/inputs/line_intake.h"
 #include "agent/inputs/lines.h"
 #include "tests/fuzz/reading_sink.h"
@@ -10,7 +10,7 @@ void dunlin::fuzz::take(ByteView input) {
   const auto on_line = [&](std::uint64_t number, Result<std::string_view> line) {
     DUNLIN_CHECK(intake.take("fuzz", number, std::move(line)).ok());
   };
-  // Feed two parts, as a stream may deliver them.
+  // Feed the input in two chunks, as if it came from a stream.
   const std::size_t half = input.size() / 2;
   lines.feed(as_text(input.first(half)), on_line);
   lines.feed(as_text(input.subspan(half)), on_line);

@@ -1,5 +1,5 @@
-// Decodes a row of the version vector. Encoding it again must give the same bytes, and its sets
-// must be consistent.
+// Decodes the input as a LogState. Re-encoding must give the same bytes, and the sets of held and
+// missing entries must be consistent.
 #include "common/codec/log_state_codec.h"
 #include "tests/fuzz/fuzz.h"
 

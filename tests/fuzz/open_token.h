@@ -4,7 +4,7 @@
 
 namespace dunlin::fuzz {
 
-// Returns the only valid token of the fleet in the target `enrolment`. The seeds use it, too.
+// Returns the only token that the `enrolment` fuzz target accepts. Its seed corpus uses it, too.
 inline security::Token open_token() {
   return {"https://gate:7443", {}, "0123456789abcdef", Bytes(16, 7)};
 }

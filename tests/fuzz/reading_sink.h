@@ -8,8 +8,7 @@
 
 namespace dunlin::fuzz {
 
-// Checks readings as a log would: they must fit their stream, and their encoding must be
-// reversible.
+// Checks that readings match their stream's schema and survive an encode/decode round trip.
 class ReadingSink final : public agent::InputSink {
  public:
   agent::Stamp now() override { return {1'700'000'000'000'000, false}; }

@@ -1,8 +1,8 @@
-// Interprets the input as operations on a replica: appends, messages of honest and hostile peers,
-// slow or failing storage, clock jumps and restarts. The fleet may have an authority.
+// Interprets the input as operations on a replica: appends, messages from honest and hostile peers,
+// slow or failing storage, clock jumps and restarts. Some runs use certificates.
 //
-// After each operation, the target checks the replica's outputs. The replica may only claim entries
-// that are durable, its messages are not too large, and its work ends.
+// After each operation, checks that the replica advertises only durable entries, respects the
+// message size limit and does not produce output endlessly.
 #include <fuzzer/FuzzedDataProvider.h>
 
 #include <deque>
@@ -319,7 +319,7 @@ class Machine {
     receive(TopicClass::gossip, node.signer->node(), {Nonce{1}, 1, std::move(vector)});
   }
 
-  // Returns a path in the digest's trie, usually one that leads to a log.
+  // Returns a path in the hash trie over all logs, usually one that leads to an existing log.
   TriePath some_path(const ForeignNode& node) {
     TriePath path;
     const TrieKey key = trie_key(some_log(node));
@@ -416,7 +416,7 @@ class Machine {
 
   void input(Input input) {
     const bool append = std::holds_alternative<Append>(input);
-    // Faults in messages of peers are not errors of step().
+    // Only an append may fail. An invalid message from a peer must not make step() fail.
     DUNLIN_CHECK(step(std::move(input)).ok() || append);
     drain();
   }

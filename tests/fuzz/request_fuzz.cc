@@ -1,4 +1,4 @@
-// Reads certificate signing requests. libcrypto must confirm the signature of every accepted one.
+// Parses certificate signing requests. libcrypto must confirm every signature that we accept.
 #include <openssl/pem.h>
 
 #include "common/base/owned.h"
@@ -12,8 +12,8 @@ void take(ByteView input) {
   const Result<security::Request> request = security::read_request(as_text(input));
   if (!request.ok()) return;
   DUNLIN_CHECK(security::is_public_key_form(request->public_key));
-  // libcrypto is stricter about line breaks. If it reads the request, it must accept the signature,
-  // too.
+  // libcrypto rejects some line breaks that we allow, so cross-check only the requests that it
+  // parses.
   const Owned<BIO, BIO_free> text(BIO_new_mem_buf(input.data(), static_cast<int>(input.size())));
   const Owned<X509_REQ, X509_REQ_free> other(
       PEM_read_bio_X509_REQ(text.get(), nullptr, nullptr, nullptr));

@@ -1,5 +1,6 @@
-// fuzz-seeds FOLDER writes the first inputs of all targets, with a folder for each. Our own formats
-// use the golden vectors. Texts come from seeds/, separated by lines of "----".
+// `fuzz-seeds FOLDER` writes a seed corpus for each fuzz target into a subfolder. Seeds for
+// Dunlin's formats come from tests/vectors. Text seeds come from the files in seeds/, where "----"
+// lines separate them.
 #include <cstdio>
 #include <filesystem>
 #include <nlohmann/json.hpp>
@@ -31,7 +32,8 @@ void write_all(const std::string& target, std::string_view vectors) {
   for (const auto& [name, bytes] : found) write(target, name, bytes);
 }
 
-// Writes payloads of segments, each after the number of its entries.
+// Writes seeds for the `columns` target: a two-byte entry count (minus one), then a segment
+// payload.
 void write_columns() {
   for (const auto& [name, bytes] : test::read_golden("segments.txt")) {
     const Result<SegmentHeader> header = parse_segment(bytes);
@@ -80,8 +82,8 @@ void write_certificate(const std::string& name, const security::Certificate& cer
   write("certificate", name + "_pem", as_bytes(certificate.to_pem()));
 }
 
-// Writes certificates and bundles of a fleet. Its authority has the test key, and the members get
-// new keys.
+// Writes certificates and credential bundles as seeds. The certificate authority uses the fixed
+// test key; member keys are random.
 void write_fleet() {
   constexpr security::Validity kAlways{0, 4'000'000'000'000'000};
   security::Authority authority =

@@ -1,5 +1,4 @@
-// Decodes a segment in all available ways, and builds new segments from its entries. All must
-// agree.
+// Decodes a segment with every decoder, then rebuilds it from its entries. All results must agree.
 #include "common/codec/entry_codec.h"
 #include "common/codec/segment_codec.h"
 #include "tests/fuzz/fuzz.h"

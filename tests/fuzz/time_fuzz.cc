@@ -1,6 +1,5 @@
-// Parses times in any format. They must be in the years that a log supports. The first line is the
-// format, and the second one the time zone. The whole input is also read as a file of the tz
-// database.
+// Fuzzes timestamp parsing; results must lie in the range that a log supports. The first input line
+// is the format and the second is the time zone. The whole input is also parsed as a TZif file.
 #include "agent/inputs/time_format.h"
 
 #include "tests/fuzz/fuzz.h"

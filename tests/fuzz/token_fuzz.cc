@@ -1,4 +1,4 @@
-// Writes every token that was read. Reading it again must give the same token.
+// Parses the input as an enrolment token. Serialising and reparsing it must give the same token.
 #include "common/security/token.h"
 
 #include "tests/fuzz/fuzz.h"

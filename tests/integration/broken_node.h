@@ -39,7 +39,7 @@ inline void lose_a_node(BrokerNodes& nodes, std::size_t lost, const std::string&
 
 }  // namespace dunlin::test
 
-// Starts a broker of several nodes into a new variable; see DUNLIN_START_MOSQUITTO.
+// Starts a multi-node broker and declares the variable `nodes` for it; see DUNLIN_START_MOSQUITTO.
 #define DUNLIN_START_NODES(nodes, ...)                                                 \
   auto nodes##_result = (__VA_ARGS__);                                                 \
   if (!nodes##_result && nodes##_result.error().code == ::dunlin::Errc::not_found &&   \

@@ -1,4 +1,5 @@
-// The broker is away for so long that no buffer could hold the readings. The log must keep them.
+// Tests a broker outage too long for any in-memory buffer. The agent's log must retain the
+// readings.
 #include <gtest/gtest.h>
 
 #include "tests/support/eventually.h"
@@ -73,7 +74,7 @@ TEST(BrokerAway, LongerThanAnyBufferThenNewestFirst) {
   EXPECT_LT(agent.peak_rss(), kAgentBytesMax);
 }
 
-// The broker stops and starts again while readings are appended. Nobody restarts anything else.
+// The broker restarts while readings are appended. The nodes must recover without a restart.
 TEST(BrokerAway, RepeatedOutagesLoseNoReadings) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway();

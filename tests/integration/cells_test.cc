@@ -1,4 +1,5 @@
-// One gateway serves several cells. It hears, answers and reports each of them separately.
+// Tests a gateway that serves several cells (groups of agents). It handles messages and reports
+// status separately for each cell.
 #include <gtest/gtest.h>
 #include <signal.h>
 
@@ -31,7 +32,7 @@ std::string counted(std::int64_t first, std::int64_t last) {
   return lines;
 }
 
-// Keeps the last Hello of every topic of the fleet.
+// Records the latest Hello message on each of the fleet's topics.
 class HelloListener final : public TransportEvents {
  public:
   explicit HelloListener(const std::string& url) {
@@ -43,7 +44,7 @@ class HelloListener final : public TransportEvents {
   }
   ~HelloListener() override { transport_->stop(true); }
 
-  // Returns the state in the Hello on `cell`/`rest`; nothing if there is none.
+  // Returns the node state from the latest Hello on the topic `cell`/`rest`, if any.
   std::optional<NodeState> state(const std::string& cell, const std::string& rest) const {
     const std::lock_guard lock(mutex_);
     const auto hello = hellos_.find("dunlin/v1/default/" + cell + "/" + rest);
@@ -123,7 +124,7 @@ TEST(Cells, OneGatewayServesSeveral) {
   EXPECT_EQ(lag(gateway, "north"), "1/0");
   EXPECT_EQ(lag(gateway, "south"), "2/0");
 
-  // The death of a node is published in its own cell.
+  // A killed node is reported as down in its own cell.
   b.kill();
   EXPECT_TRUE(says("south", b, NodeState::down));
   EXPECT_TRUE(test::eventually([&] {
@@ -154,7 +155,7 @@ TEST(Cells, GatewayReportsLagPerCell) {
   ASSERT_EQ(gateway.stop(), 0);
   ASSERT_TRUE(b.say(counted(101, 200)));
   ASSERT_TRUE(test::eventually([&] { return b.readings() == 200; }));
-  // The nodes connect again, and their Hello says how far their logs go now.
+  // Force a reconnect, so that each agent announces its current log position in a new Hello.
   fleet.broker().stop();
   DUNLIN_ASSERT_OK(fleet.broker().restart());
   const HelloListener listener(fleet.broker().url());
@@ -176,7 +177,8 @@ TEST(Cells, GatewayReportsLagPerCell) {
   EXPECT_EQ(gateway.metric("dunlin_lag_entries_max{cell=\"south\"}"), 0);
 }
 
-// The old Hello stays retained in the cell that the agent left. The gateway must not answer there.
+// The broker still retains the agent's Hello in its previous cell. The gateway must reply in the
+// new cell.
 TEST(Cells, AnAgentMovesFromOneToAnother) {
   DUNLIN_OPEN_FLEET(fleet);
   Member& gateway = fleet.add_gateway({.node_keys = kBothCells});

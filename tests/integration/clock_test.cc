@@ -1,4 +1,4 @@
-// A device whose clock starts in 1970. The agent takes its readings and marks their time as
+// Tests a device whose clock starts in 1970. The agent accepts readings but marks their time as
 // unknown.
 #include <gtest/gtest.h>
 
@@ -15,7 +15,8 @@ namespace {
 using test::Fleet;
 using test::Member;
 
-// The readings have no time until a gateway sends it. Then they all get their correct time.
+// The readings lack timestamps until a gateway sends the current time. Then all of them are dated
+// retroactively.
 TEST(Clock, TimesFrom1970AreAcceptedMarkedAndCorrected) {
   const test::TempDir folder;
   const std::string library = test::faketime_library(folder);

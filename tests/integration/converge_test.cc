@@ -126,8 +126,7 @@ TEST_F(ConvergeTest, EveryReadingArrivesOnceAsItWas) {
       "1767225601,41.0,6.4,again\r\n1767225599,40.75,-6.3,late\r\n");
 }
 
-// Stops the whole fleet and starts it again. No reading is doubled, and readings from the meantime
-// arrive.
+// Restarts the whole fleet. Readings appended in the meantime must arrive, without duplicates.
 TEST_F(ConvergeTest, StartsAgainWhereItStopped) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway();

@@ -1,5 +1,5 @@
-// A program renames a damaged database and never overwrites it. It keeps all readable segments
-// under their old epoch.
+// Tests recovery from a damaged database. The node renames the file instead of overwriting it, and
+// salvages all readable segments under their original epoch.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -59,16 +59,16 @@ std::string damaged(std::string bytes, Damage damage) {
   std::mt19937 random(11);
   switch (damage) {
     case Damage::pages:
-      // Do not damage the first pages, which hold the schema, nor the first segment of track 0.
-      // Without its definitions nobody can read an epoch.
+      // Spare the first pages. They hold the SQLite schema and the stream definitions, without
+      // which no reading can be decoded.
       for (std::size_t page = 70'000 / page_bytes; page < bytes.size() / page_bytes; page += 40) {
         for (std::size_t i = 0; i < page_bytes; ++i)
           bytes[page * page_bytes + i] = static_cast<char>(random());
       }
       break;
     case Damage::truncated:
-      // Returns the number of pages with content (SQLite file format, 1.3.7). The file may have
-      // more.
+      // Keep half of the pages in use. Read their count from the header (SQLite file format,
+      // 1.3.7), because the file may be longer.
       bytes.resize((header(30) * std::size_t{256} + header(31)) / 2 * page_bytes);
       break;
     case Damage::header:
@@ -78,7 +78,7 @@ std::string damaged(std::string bytes, Damage damage) {
   return bytes;
 }
 
-// Returns the names of renamed databases, without -wal and -shm.
+// Returns the paths of databases that were renamed as damaged, excluding -wal and -shm files.
 std::vector<std::string> set_aside(const Member& member) {
   std::vector<std::string> found;
   for (const auto& entry : std::filesystem::directory_iterator(member.data_dir())) {
@@ -121,7 +121,7 @@ constexpr const char* kSmallEntries = "flush_interval = \"20ms\"\nflush_readings
 
 class DamageTest : public testing::TestWithParam<Damage> {
  protected:
-  // Damages the file of a stopped member and starts it. Returns the damaged bytes.
+  // Corrupts a stopped node's database and starts the node. Returns the corrupted file content.
   std::string damage_and_start(Member& member) {
     EXPECT_FALSE(std::filesystem::exists(member.database() + "-wal"));
     const std::string bytes = damaged(bytes_of(member.database()), GetParam());
@@ -179,7 +179,8 @@ TEST_P(DamageTest, AgentGoesOnInANewEpoch) {
   EXPECT_EQ(set_aside(a).size(), 1u);
 }
 
-// The gateway was away. It gets the remaining readings and shows a gap for the damaged ones.
+// The gateway was offline before the damage. It receives the salvaged readings and reports the
+// destroyed ones as a gap.
 TEST_P(DamageTest, UnrecoverableEntriesShowAsGaps) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway();

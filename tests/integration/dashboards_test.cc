@@ -134,7 +134,7 @@ TEST_F(Dashboards, EveryQueryGivesValues) {
           });
         };
         EXPECT_TRUE(eventually(has_values)) << panel["title"] << ": " << query << "\n" << answer;
-        // Every label that a legend names must exist.
+        // Every label used in a legend must exist.
         const std::string legend = target["legendFormat"];
         static const std::regex kLabel(R"(\{\{(\w+)\}\})");
         for (std::sregex_iterator at(legend.begin(), legend.end(), kLabel), end; at != end; ++at) {

@@ -1,5 +1,5 @@
-// Full disks and small bounds. A gateway acknowledges only what it has stored, agents keep their
-// readings, and dropped readings are reported.
+// Tests full disks and tight storage limits. A gateway acknowledges only what it has stored, agents
+// retain their readings, and dropped readings are reported.
 #include <gtest/gtest.h>
 #include <sys/mount.h>
 #include <unistd.h>
@@ -106,7 +106,7 @@ TEST_P(GatewayDiskFullTest, RefusesAndGoesOnWhenThereIsRoom) {
   ASSERT_TRUE(a.say(bulky_numbers(1, 1000)) && b.say(bulky_numbers(1, 1000)));
   ASSERT_TRUE(test::eventually([&] { return a.readings() == 1000 && b.readings() == 1000; }));
   ASSERT_EQ(fleet.converge(), "");
-  // An agent stores Acks with its next write.
+  // Force a write, because an agent persists received Acks only with its next write.
   ASSERT_TRUE(a.say(bulky_numbers(1, 1)) && b.say(bulky_numbers(1, 1)));
   ASSERT_TRUE(test::eventually(
       [&] { return a.status(a.node(), "acked") > 0 && b.status(b.node(), "acked") > 0; }));
@@ -122,7 +122,7 @@ TEST_P(GatewayDiskFullTest, RefusesAndGoesOnWhenThereIsRoom) {
   EXPECT_EQ(gateway.metric("dunlin_store_writable"), 0);
   EXPECT_EQ(gateway.get("/healthz").status, 200);
 
-  // From now on the gateway acknowledges nothing, so the agents' acked entries stay the same.
+  // The gateway's disk is full, so it must not acknowledge these readings.
   ASSERT_TRUE(a.say(bulky_numbers(said + 1, said + 3000)) &&
               b.say(bulky_numbers(said + 1, said + 3000)));
   said += 3000;
@@ -309,7 +309,7 @@ TEST(AgentBound, DropOldestReportsLostReadings) {
   ASSERT_FALSE(a.events("entries_lost").empty());
 
   DUNLIN_ASSERT_OK(fleet.broker().restart());
-  // The agent may already delete what the gateway has, so their readings need not be equal.
+  // Compare log positions, not readings: the agent may already have deleted acknowledged entries.
   EXPECT_TRUE(test::eventually([&] { return fleet.behind().empty(); }, std::chrono::seconds(60)))
       << fleet.behind();
   const json log = samples_log(gateway, a.node());
@@ -320,7 +320,7 @@ TEST(AgentBound, DropOldestReportsLostReadings) {
   EXPECT_EQ(log["lost_readings"].get<std::int64_t>() + gateway.readings(), 1'000'000);
   EXPECT_EQ(gateway.get_json("/v1/gaps")["gaps"].size(), 0u);
 
-  // The gateway's Acks make room, so no more readings are lost.
+  // The agent can now free space by deleting acknowledged entries, so it loses no more readings.
   ASSERT_TRUE(a.say(bulky_numbers(1, 20'000)));
   EXPECT_TRUE(test::eventually(
       [&] { return gateway.sql_integer("SELECT count(*) FROM stream_numbers") == 20'000; }));
@@ -348,12 +348,12 @@ TEST(AgentBound, RefuseNewKeepsStoredReadings) {
   EXPECT_NE(a.command({"healthcheck"}).text.find(told), std::string::npos);
 
   DUNLIN_ASSERT_OK(fleet.broker().restart());
-  // The agent may already delete what the gateway has, so their readings need not be equal.
+  // Compare log positions, not readings: the agent may already have deleted acknowledged entries.
   EXPECT_TRUE(test::eventually([&] { return fleet.behind().empty(); }, std::chrono::seconds(60)))
       << fleet.behind();
   EXPECT_EQ(gateway.readings() + refused, 1'000'000);
   EXPECT_EQ(samples_log(gateway, a.node())["lost_entries"], 0);
-  // Acked entries make room, so the agent takes readings again.
+  // The agent can now delete acknowledged entries, so it accepts readings again.
   std::int64_t said = 0;
   EXPECT_TRUE(test::eventually([&] {
     said += 1;

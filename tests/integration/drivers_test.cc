@@ -1,5 +1,5 @@
-// Sensor drivers in a running agent. One hangs in a read that the kernel does not end, and another
-// one fails repeatedly. The other drivers are not affected.
+// Tests that sensor drivers are isolated from each other. One blocks indefinitely in a read and
+// another fails repeatedly, but the other drivers keep working.
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <unistd.h>

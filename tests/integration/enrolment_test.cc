@@ -1,4 +1,4 @@
-// A device makes its own key and gets a certificate with a token, through a gateway that need not
+// A device generates a key and exchanges a token for a certificate, through a gateway that need not
 // be trusted. Later it renews the certificate. Uses real programs and a real mosquitto.
 #include <nlohmann/json.hpp>
 
@@ -106,7 +106,7 @@ TEST_F(Enrolment, ATokenIsAllThatADeviceNeeds) {
   EXPECT_EQ(issuers.find("event=security", told + 1), std::string::npos) << issuers;
 }
 
-// The device cannot check validity periods, so its certificates must be valid from 1970.
+// The device's clock shows 1970, so its certificates must be valid from 1970.
 TEST_F(Enrolment, ADeviceWithoutAClockEnrolsAndConnects) {
   const std::string library = test::faketime_library(folder_);
   if (library.empty() && !std::getenv("CI")) GTEST_SKIP() << "faketime is not installed";
@@ -148,7 +148,8 @@ TEST_F(Enrolment, FailsUntilTheIssuerIsReachable) {
   EXPECT_EQ(read_file(data("late") + "/node.key"), key);
 }
 
-// A script that makes a fleet can renew a certificate with the authority and the member's file.
+// A provisioning script can renew a certificate using only the certificate authority and the
+// device's bundle file.
 TEST_F(Enrolment, CommandRenewsABundleFile) {
   ASSERT_EQ(dunlin({"device", "add", "brief", "--cell", "north", "--days", "1", "--out",
                     bundle("brief")}),

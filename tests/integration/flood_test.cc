@@ -1,5 +1,6 @@
-// A member sends garbage as fast as it can, in a fleet with access rights. The gateway unsubscribes
-// from it for a while. It hears an honest agent all the time, and a new one within a minute.
+// A fleet member floods the broker with garbage, so the gateway temporarily unsubscribes from its
+// topics. The gateway keeps receiving from a known honest agent, and discovers a new agent within a
+// minute.
 #include <gtest/gtest.h>
 
 #include <atomic>
@@ -63,7 +64,7 @@ TEST(Flood, IsMutedAndOthersAreHeard) {
   const auto mutes = [&] { return gateway.metric("dunlin_mutes_total"); };
   ASSERT_TRUE(eventually([&] { return mutes() >= 1; })) << gateway.log();
   EXPECT_EQ(gateway.events("node_muted").front().value("node", ""), node.to_string());
-  // Messages that were on their way still arrive, and then no more come while the flood continues.
+  // Once the in-flight messages have drained, the flood no longer reaches the gateway.
   const auto dropped = [&] {
     return gateway.metric("dunlin_messages_refused_total{reason=\"mailbox_full\"}");
   };
@@ -77,8 +78,7 @@ TEST(Flood, IsMutedAndOthersAreHeard) {
   }));
   ASSERT_TRUE(honest.say(numbers(101, 200)));
   EXPECT_TRUE(eventually([&] { return gateway.readings(honest.node()) == 200; }));
-  // When the mute ends, the gateway hears nodes that it did not know before, and gets all of their
-  // readings.
+  // When the gateway resubscribes, it discovers new nodes and receives all of their readings.
   DUNLIN_ASSERT_OK(newcomer.start());
   ASSERT_TRUE(newcomer.say(numbers(1, 100)));
   ASSERT_TRUE(eventually([&] { return mutes() >= 2; }, std::chrono::minutes(2)));

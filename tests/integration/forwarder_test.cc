@@ -37,7 +37,7 @@ TEST(Forwarder, AnotherTakesOverWhenItIsKilled) {
   EXPECT_EQ(three.each_once(), "");
 }
 
-// The connection stays open, so the broker publishes no will.
+// The connection stays open, so the broker does not publish the gateway's MQTT last will.
 TEST(Forwarder, AnotherTakesOverWhenItHangs) {
   DUNLIN_FLEET(fleet);
   ThreeGateways three(fleet);

@@ -1,6 +1,6 @@
-// Gateways that serve different cells and meet in the backbone. Each one keeps the readings of all
-// cells, although gateways come, go and stay away. Uses real programs and a mosquitto with access
-// rights.
+// Tests gateways that serve different cells (groups of agents) and replicate with each other. Each
+// must store the readings of all cells, even as gateways join, leave or go offline. Uses real
+// programs and a mosquitto with ACLs.
 #include <map>
 
 #include "common/storage/sqlite.h"
@@ -80,7 +80,7 @@ TEST(Gateways, FleetContinuesWithoutALostGateway) {
   EXPECT_EQ(three.each_once(), "");
 }
 
-// A gateway hears the nodes of its own cells. It has the logs of all other nodes, too.
+// A gateway has direct contact only with nodes in its own cells, but stores the logs of all nodes.
 TEST(Gateways, NodesOfOtherCellsAreRemote) {
   DUNLIN_FLEET(fleet);
   ThreeGateways three(fleet);

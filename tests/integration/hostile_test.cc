@@ -144,7 +144,7 @@ TEST(Hostile, NonsenseOnEveryTopicDisturbsNobody) {
     SCOPED_TRACE(item.what);
     const double before = refused(gateway);
     for (const std::string& topic : topics) stranger.say(topic, item.payload);
-    // These messages belong to another reader's inbox, or have a type that does not fit the topic.
+    // Expect at least five refusals, not one per topic: the gateway does not read every topic.
     EXPECT_TRUE(test::eventually([&] { return refused(gateway) >= before + 5; }))
         << refused(gateway) - before;
     said += 10;
@@ -169,7 +169,7 @@ TEST(Hostile, NonsenseOnEveryTopicDisturbsNobody) {
   EXPECT_EQ(fleet.converge(), "");
   EXPECT_EQ(gateway.readings(), said);
   EXPECT_TRUE(gateway.process().running() && a.process().running());
-  // The log has at most one line for each of the few peers that the topics name.
+  // Refusals are logged at most once per sender, and the test uses only a few sender ids.
   EXPECT_GT(told, 0u);
   EXPECT_LE(told, 8u);
 }
@@ -217,7 +217,7 @@ TEST(Hostile, RefusalsAreCountedByReason) {
   ASSERT_LE(codec[at], 2) << "not the codec";
   codec[at] = 23;
   expect_counted("unsupported", forger.segments(codec));
-  // Additions of newer minor versions are not refused. They have their own counter.
+  // Unknown extensions from a newer minor protocol version are counted separately, not refused.
   const auto unknown = [&](const std::string& kind) {
     return gateway.metric("dunlin_unknown_total{kind=\"" + kind + "\"}");
   };
@@ -230,8 +230,8 @@ TEST(Hostile, RefusalsAreCountedByReason) {
     return gateway.log().find("protocol version 9, but this program supports 1") !=
            std::string::npos;
   })) << gateway.log();
-  // The forger is a normal node of an open fleet, so the gateway takes entries that it signs
-  // itself.
+  // Any node may join a fleet without certificates, so the gateway accepts the forger's own,
+  // correctly signed log.
   stranger.say(live, good);
   EXPECT_TRUE(test::eventually([&] {
     return gateway.sql_integer("SELECT count(*) FROM nodes WHERE name = 'forger'") == 1;

@@ -27,7 +27,7 @@ class ImageWrite : public testing::Test {
     const Layout layout = layout_of({4 * kMiB, 4 * kMiB, 8 * kMiB});
     size_ = layout.size;
     ASSERT_TRUE(make_disk(plain_, layout, {.mbr = false, .seed = "test"}).ok());
-    // Fills the image with data, so that no missing part stays unnoticed.
+    // Put random data in each block of the image, so that the test detects skipped blocks.
     Random random(7);
     std::fstream disk(plain_, std::ios::in | std::ios::out | std::ios::binary);
     for (std::uint64_t at = kMiB; at < size_ - kMiB; at += 4096) {
@@ -118,7 +118,7 @@ TEST_F(ImageWrite, LeavesUnsuitableDisksUnchanged) {
   EXPECT_NE(refused(small.path()).find("too_large"), std::string::npos) << refused(small.path());
   EXPECT_NE(refused(fixed.path()).find("read-only"), std::string::npos) << refused(fixed.path());
   EXPECT_NE(refused(plain_).find("is not a disk"), std::string::npos) << refused(plain_);
-  // The disk is free at the check and mounted before the write.
+  // The disk gets mounted after the command's in-use check, but before the write.
   const auto writing = Writing::prepare(image_, used.path());
   ASSERT_TRUE(writing.ok()) << writing.error().message();
   ASSERT_TRUE(run({{"mke2fs", "-q", "-t", "ext4", used.path()}}).ok());
@@ -133,7 +133,7 @@ TEST_F(ImageWrite, LeavesUnsuitableDisksUnchanged) {
   EXPECT_EQ(written.error().code, Errc::invalid_argument) << written.error().message();
 }
 
-// A worn-out or counterfeit card returns other data than were written.
+// A worn-out or counterfeit card reads back data that differs from what was written.
 TEST_F(ImageWrite, DetectsADiskThatLosesData) {
   const test::LoopDevice card(folder_.file("card"), 2 * size_);
   ASSERT_TRUE(card.there());

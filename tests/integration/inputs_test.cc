@@ -26,7 +26,7 @@ double errors(const Member& member, const std::string& input) {
   return member.metric("dunlin_input_errors_total{input=\"" + input + "\"}");
 }
 
-// Returns the position of an input's first mistake from its log line.
+// Returns the position of an input's first invalid reading, as reported in the agent's log output.
 std::string first_mistake(const Member& member, const std::string& input) {
   for (const json& event : member.events("input_malformed")) {
     if (event["input"] == input) return event["where"];

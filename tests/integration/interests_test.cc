@@ -1,5 +1,5 @@
-// Agents keep logs of other cells: of nodes that they follow by name, or of the whole fleet. Their
-// interest changes while they run. Uses real programs and a mosquitto with access rights.
+// Tests changing a running agent's interest, the set of logs that it replicates: those of selected
+// nodes, or of the whole fleet. Uses real programs and a mosquitto with ACLs.
 #include <gtest/gtest.h>
 #include <signal.h>
 
@@ -32,7 +32,7 @@ class TwoCells {
                                             .node_keys = "interest = \"" + interest + "\"\n",
                                             .more = follows})) {}
 
-  // Changes the interest now, or for the next start.
+  // Sets which logs the agent "display" replicates, and reloads its configuration.
   Result<void> change(const std::string& interest, const std::string& follows) {
     configure(interest, follows);
     return display.reload();
@@ -50,7 +50,7 @@ class TwoCells {
     for (int n = 1; n <= readings; ++n) lines += "numbers n=" + std::to_string(n) + "i\n";
     return agent.say(lines);
   }
-  // Waits until the display has this many readings of each node.
+  // Waits until the agent "display" has this many readings from each node.
   testing::AssertionResult displays(std::int64_t of_pump, std::int64_t of_pond) {
     const auto has = [&] {
       return display.readings(pump.node()) == of_pump && display.readings(pond.node()) == of_pond;
@@ -74,8 +74,8 @@ TEST(Interests, FollowNodesOfOtherCells) {
   ASSERT_TRUE(cells.say(cells.pump, 50));
   EXPECT_TRUE(cells.displays(100, 0));
   EXPECT_EQ(test::Fleet::difference(cells.pump, cells.display), "");
-  // Changes the interest while all nodes run. The display deletes unwanted logs, and fetches older
-  // readings of the new ones.
+  // Changes which logs the running agent "display" replicates. It deletes the logs it no longer
+  // wants and backfills the newly selected ones.
   DUNLIN_ASSERT_OK(cells.change("own", follow("pond")));
   EXPECT_TRUE(cells.displays(0, 50));
   // The display follows both nodes and gets their readings again.
@@ -95,7 +95,7 @@ TEST(Interests, KeepTheWholeFleet) {
   EXPECT_TRUE(cells.displays(50, 0));
   ASSERT_TRUE(cells.say(cells.pond, 50));
   EXPECT_TRUE(cells.displays(50, 50));
-  // The certificates say which cell a node is in.
+  // Restrict "display" to its own cell. It determines each node's cell from the node's certificate.
   DUNLIN_ASSERT_OK(cells.change("cell", ""));
   EXPECT_TRUE(cells.displays(0, 0));
   EXPECT_EQ(cells.display.readings(), 5) << "its own stay";
@@ -105,15 +105,15 @@ TEST(Interests, KeepTheWholeFleet) {
   EXPECT_TRUE(cells.displays(0, 0));
 }
 
-// The display's retained Hello must disappear from the backbone, however its interest changed.
+// When "display" stops replicating other cells, it must clear its retained Hello from the backbone
+// (the topics that connect gateways).
 TEST(Interests, LeaveNothingInTheBackbone) {
   DUNLIN_FLEET(fleet);
   TwoCells cells(fleet, "fleet", "");
   DUNLIN_ASSERT_OK(fleet.start());
   ASSERT_TRUE(cells.say(cells.pump, 50));
   EXPECT_TRUE(cells.displays(50, 0));
-  // Look for retained messages with the certificate of a gateway, which must not be connected
-  // meanwhile.
+  // Stop a gateway, so that the test can use its certificate to check for retained messages.
   EXPECT_EQ(cells.south.stop(), 0);
   const auto stands = [&] {
     const std::string files = cells.south.data_dir() + "/";
@@ -136,7 +136,7 @@ TEST(Interests, LeaveNothingInTheBackbone) {
   EXPECT_TRUE(eventually([&] { return !stands(); }));
 }
 
-// A configuration with a mistake changes nothing.
+// An invalid configuration changes nothing.
 TEST(Interests, InvalidConfigurationIsReportedAndChangesNothing) {
   DUNLIN_FLEET(fleet);
   TwoCells cells(fleet, "own", follow("pump"));

@@ -1,5 +1,5 @@
-// Agents keep the logs of their cell and exchange their readings without a gateway. Uses real
-// programs and a mosquitto with access rights.
+// Agents in one cell replicate each other's logs without a gateway. Uses real programs and a
+// mosquitto with ACLs.
 #include <gtest/gtest.h>
 
 #include "tests/support/eventually.h"
@@ -34,7 +34,7 @@ TEST(Keepers, HandOverEverythingWhenAGatewayComes) {
         << agent->log() << other.log();
   }
   EXPECT_EQ(other.readings(), 50) << "who is no keeper hears nothing of the others";
-  // One agent never returns, and it has never met a gateway.
+  // One agent goes offline permanently without ever having reached a gateway.
   Member& gone = *fleet.agents()[2];
   const auto its = gone.samples(gone.node());
   gone.kill();

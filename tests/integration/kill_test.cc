@@ -1,5 +1,5 @@
-// Kills agents, gateway and broker with SIGKILL at any moment. No acknowledged reading is lost or
-// doubled.
+// Kills agents, gateway and broker with SIGKILL at random moments. No acknowledged reading may be
+// lost or duplicated.
 #include <gtest/gtest.h>
 #include <signal.h>
 
@@ -24,8 +24,8 @@ using test::Talker;
 constexpr unsigned kSeed = 20260101;
 constexpr int kRounds = 14;
 
-// Returns the entries of the samples track that a member's database has of a node: held, or acked
-// by a gateway.
+// Returns how many of `node`'s sample entries `member` reports as stored or as acknowledged,
+// depending on `what`.
 std::int64_t entries(const Member& member, const std::string& node, const std::string& what) {
   std::int64_t sum = 0;
   const auto printed = member.command({"status", "--json"});
@@ -167,7 +167,7 @@ TEST(Kill, FlushedReadingsSurvive) {
     std::map<std::int64_t, int> held;
     for (const auto& row : table->rows) held[std::get<std::int64_t>(row[0])] += 1;
     for (const std::int64_t n : acknowledged) EXPECT_EQ(held[n], 1) << n;
-    // There may be one more reading, whose acknowledgement was lost.
+    // Each kill may leave one reading that was stored but not yet acknowledged.
     EXPECT_LE(held.size(), acknowledged.size() + static_cast<std::size_t>(round) + 1);
   }
 }

@@ -69,16 +69,15 @@ class Membership : public testing::Test {
                             .broker_url = url(),
                             .node_keys = "bundle = \"" + bundle(name) + "\"\n" + cell});
   }
-  // Returns the certificate of a member that does not run, for an attacker. Two clients with one
-  // certificate would close each other's connection.
+  // Returns a stopped member whose certificate an attacker can use. The member must stay stopped,
+  // because two clients with the same certificate would disconnect each other.
   Member stolen(const std::string& name, bool gateway = false, const std::string& of = "north") {
     Member member = make(name, gateway, of);
     EXPECT_TRUE(member.start().ok());
     EXPECT_EQ(member.stop(), 0);
     return member;
   }
-  // Returns the options with which mosquitto_pub and mosquitto_sub show the certificate of such a
-  // member.
+  // Returns the mosquitto_pub and mosquitto_sub options that authenticate as a member.
   std::vector<std::string> as(const Member& member, const std::string& client) const {
     return as(member.data_dir() + "/node", client);
   }
@@ -93,7 +92,7 @@ class Membership : public testing::Test {
                const std::string& client = "publisher") {
     publish_with(as(member, client), topic, text);
   }
-  // Returns the exit code.
+  // Runs mosquitto_pub and returns its exit code.
   int publish_with(std::vector<std::string> args, const std::string& topic,
                    const std::string& text) {
     args.insert(args.end(), {"-q", "1", "-t", topic, "-m", text});
@@ -103,7 +102,7 @@ class Membership : public testing::Test {
                               .output_file = folder_.file("publish.log")})
         .value_or(-1);
   }
-  // Opens the fleet's folder, like anybody who has access to it.
+  // Loads the certificate authority from the fleet's directory.
   security::Authority authority() const {
     auto key = security::NodeKey::from_pem(read_file(fleet_ + "/authority.key")).value();
     const std::string pem = read_file(fleet_ + "/broker/fleet.crt");
@@ -120,7 +119,7 @@ class Membership : public testing::Test {
     std::ofstream(folder_.file(name + ".key")) << key->to_pem().value();
     return folder_.file(name);
   }
-  // Returns the certificate that the broker shows to clients.
+  // Returns the broker's TLS server certificate.
   std::string shown_by_broker() const {
     const std::string file = folder_.file("shown");
     std::filesystem::remove(file);
@@ -140,7 +139,7 @@ class Membership : public testing::Test {
         .value();
   }
   std::string heard(const std::string& to) const { return folder_.file(to + ".heard"); }
-  // Returns the topics of all messages heard so far.
+  // Returns the topics of all messages received so far.
   std::vector<std::string> topics(const std::string& to) const {
     std::vector<std::string> found;
     std::istringstream lines(read_file(heard(to)));

@@ -108,7 +108,7 @@ TEST_F(Membership, BrokerEnforcesTheRightsOfEachMember) {
       {&rogue, north + "live/" + a.node()},
   };
   for (const auto& [member, topic] : forbidden) publish(*member, topic, "forbidden");
-  // A client cannot end another one's session by using its name.
+  // A client cannot disconnect another client by using its client id.
   for (const std::string& id : {a.node(), "dunlin-" + a.node().substr(0, 16)})
     publish(b, north + "gossip/" + b.node(), "x", id);
   ASSERT_TRUE(a.say("pond level=1i\n"));
@@ -118,7 +118,7 @@ TEST_F(Membership, BrokerEnforcesTheRightsOfEachMember) {
   EXPECT_TRUE(hears("gateway", "live/" + b.node() + " last"));
   publish(c, south + "live/" + c.node(), "last");
   EXPECT_TRUE(hears("far", "live/" + c.node() + " last"));
-  // Each gateway hears its cell and the other gateways, but no forbidden messages.
+  // Each gateway receives only permitted messages, from its cell and from other gateways.
   for (const auto& [who, cell] : {std::pair("gateway", north), std::pair("far", south)}) {
     EXPECT_EQ(read_file(heard(who)).find("forbidden"), std::string::npos) << read_file(heard(who));
     for (const std::string& topic : topics(who))
@@ -133,15 +133,16 @@ TEST_F(Membership, BrokerEnforcesTheRightsOfEachMember) {
            std::string::npos;
   }));
   EXPECT_EQ(read_file(heard("b")).find(" not "), std::string::npos) << read_file(heard("b"));
-  // An agent hears its inbox, its own Hello and the gateways, whatever it subscribes to.
+  // Whatever an agent subscribes to, it receives only its inbox, its own Hello and the gateways'
+  // announcements.
   for (const std::string& topic : topics("b"))
     EXPECT_TRUE(topic.starts_with(north + "inbox/" + b.node() + "/") ||
                 topic == north + "hello/" + b.node() || topic.starts_with(north + "gate/"))
         << topic;
 }
 
-// Gateways meet in a cell of their own. Agents cannot read or write there, and each gateway writes
-// only on its own topics.
+// Gateways communicate over dedicated topics, the backbone. Agents have no access to it, and each
+// gateway may publish only on its own topics.
 TEST_F(Membership, GatewaysAloneMeetInTheBackbone) {
   Member gateway = make("gate", true);
   ASSERT_TRUE(gateway.start().ok());
@@ -224,8 +225,8 @@ TEST_F(Membership, ARevokedNodeIsCutOffAndWhatItWroteBeforeStays) {
   ASSERT_TRUE(a.say("pond level=3i\n"));
   EXPECT_TRUE(test::eventually([&] { return gateway.readings(a.node()) == 3; }));
   EXPECT_EQ(read_file(heard("watch")).find("of b"), std::string::npos);
-  // A gateway that was away hears of the revocation from the broker. If the broker has lost it, a
-  // gateway publishes it again.
+  // A gateway that was offline receives the revocation from the broker. If the broker has lost that
+  // message, a gateway republishes it.
   ASSERT_EQ(gateway.stop(), 0);
   ASSERT_EQ(
       dunlin({"device", "add", "gate2", "--gateway", "--cell", "north", "--out", bundle("gate2")}),
@@ -314,7 +315,7 @@ TEST_F(Membership, KeyRotationLeavesMembersConnected) {
   DUNLIN_ASSERT_OK(a.start());
   ASSERT_TRUE(a.say("pond level=3i\n"));
   EXPECT_TRUE(test::eventually([&] { return gateway.readings(a.node()) == 3; }));
-  // The operator's former key is refused.
+  // The operator's previous key is refused.
   EXPECT_TRUE(test::eventually([&] { return gateway.events("node_revoked").size() == 1; }));
   ChildProcess listens = subscribe(watch, "watch");
   const std::string authority = root_ + "north/authority/";
@@ -368,13 +369,13 @@ TEST_F(Membership, GatewaysAnswerReadersOverHttps) {
     EXPECT_EQ(ask("southern", path), "403") << path;
     EXPECT_EQ(ask("grafana", path), "200") << path;
   }
-  // A reader is revoked like a node.
+  // A read-only HTTPS client can be revoked just like a node.
   ASSERT_EQ(dunlin({"device", "revoke", "grafana"}), 0);
   EXPECT_TRUE(test::eventually([&] { return ask("grafana", "/v1/nodes") == "403"; }));
 }
 
-// Plain text to a broker on another machine must be allowed in the configuration, and the log warns
-// of it. The kernel takes 0.0.0.0 for this machine, but our programs do not.
+// An unencrypted connection to a remote broker requires an explicit setting and logs a warning. The
+// test uses 0.0.0.0, which reaches this machine although Dunlin treats it as remote.
 TEST(ExposedBroker, IsRefusedOrWarnedOf) {
   DUNLIN_START_MOSQUITTO(broker);
   const test::TempDir folder;

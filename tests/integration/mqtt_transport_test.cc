@@ -123,8 +123,8 @@ TEST_P(MqttTransport, DeliversInOrderAndKeepsRetainedMessages) {
   EXPECT_EQ(a.reasons(), std::vector<std::string>{});
 }
 
-// Uses more topics than the broker accepts aliases for, repeatedly, and again after a new
-// connection.
+// Publishes repeatedly on more topics than the broker's topic alias limit, before and after a
+// reconnect.
 TEST_P(MqttTransport, TellsManyTopicsApart) {
   DUNLIN_START_MOSQUITTO(broker);
   Peer a;
@@ -187,7 +187,8 @@ TEST_P(MqttTransport, ReconnectsAfterTheBrokerCrashed) {
   EXPECT_TRUE(a.hears("x=2"));
 }
 
-// Uses more filters than fit into one packet. No message that two filters match may get lost.
+// Switches to more topic filters than fit into one packet. Messages that match both an old and a
+// new filter must not be lost.
 TEST_P(MqttTransport, ListensToOtherTopicsFromNowOn) {
   DUNLIN_START_MOSQUITTO(broker);
   Peer a;
@@ -306,8 +307,7 @@ TEST(MqttTransportLimits, NamesATopicOnceAConnection) {
   EXPECT_LT(bytes(), kMessages * 40);
 }
 
-// Each message needs the right for its topic, although the broker knows the topic only by its
-// alias.
+// The broker must enforce its ACL even on messages that carry only a topic alias.
 TEST_P(MqttTransport, EveryMessageNeedsTheRightToItsTopic) {
   const test::TempDir folder;
   const auto permit = [&](const std::string& topic) {
@@ -318,7 +318,7 @@ TEST_P(MqttTransport, EveryMessageNeedsTheRightToItsTopic) {
   watcher.start(options_for(*broker, "watcher", GetParam()), {{"#", 1}});
   a.start(options_for(*broker, "a", GetParam()), {});
   ASSERT_TRUE(watcher.connects() && a.connects());
-  // Returns what the watcher hears of three messages on each topic, from now on.
+  // Publishes three messages on each topic and returns those that `watcher` receives.
   const auto heard = [&](const std::string& end) {
     const std::size_t before = watcher.messages().size();
     for (const char* text : {"1", "2", "3"}) {
@@ -437,7 +437,7 @@ TEST(MqttTransportLimits, RefusedSubscriptionIsAFailedConnection) {
   a.transport().stop(true);
 }
 
-// However many codes the broker sends, the transport only uses those of its own filters.
+// The connection must fail if the SUBACK does not have exactly one return code per topic filter.
 TEST(MqttTransportLimits, MismatchedSubackFailsTheConnection) {
   for (std::vector<std::uint8_t> codes : {std::vector<std::uint8_t>(100, 0), {0, 0}, {}}) {
     if (!codes.empty()) codes.back() = 0x80;

@@ -47,7 +47,8 @@ class Lines {
   std::unique_ptr<std::FILE, int (*)(std::FILE*)> file_;
 };
 
-// Runs both ends in threads of this process, with a byte counter before the source.
+// Runs source and sink as threads of this process. The source connects through a byte-counting
+// proxy.
 class PipeTest : public testing::Test {
  protected:
   void run(std::uint16_t broker_port, PipeSourceOptions source) {

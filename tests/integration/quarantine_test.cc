@@ -1,4 +1,4 @@
-// The operator manages segments that a gateway refused, with `dunlin` beside the running gateway.
+// Tests the `dunlin` commands that manage a running gateway's quarantine of refused segments.
 #include <gtest/gtest.h>
 
 #include <filesystem>
@@ -73,7 +73,8 @@ TEST_F(QuarantineCommand, ListsReleasesAndDiscards) {
   ASSERT_EQ(dunlin(gateway, {"list"}), 0);
   EXPECT_NE(said().find("untrusted"), std::string::npos) << said();
 
-  // The gateway checks the segment again and refuses it for its real fault.
+  // On release, the gateway revalidates the segment and quarantines it again with the actual
+  // reason.
   EXPECT_EQ(dunlin(gateway, {"release", id}), 0) << said();
   EXPECT_TRUE(test::eventually([&] {
     items = list(gateway);

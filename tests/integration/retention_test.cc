@@ -23,7 +23,7 @@ std::int64_t now_us() {
       .count();
 }
 
-// Appends the readings first..last with times from `age` ago. They do not compress well.
+// Builds the readings first..last, timestamped `age` ago. They do not compress well.
 std::string dated_numbers(std::int64_t first, std::int64_t last, std::int64_t age = 0) {
   std::string lines;
   const std::int64_t time = now_us() - age;
@@ -35,7 +35,7 @@ std::string dated_numbers(std::int64_t first, std::int64_t last, std::int64_t ag
   return lines;
 }
 
-// Returns the lowest number, the highest number and how many there are.
+// Summarises a member's numbered readings as "min..max:count".
 std::string range(const Member& member) {
   const auto text = [&](const char* what) {
     return std::to_string(
@@ -47,7 +47,7 @@ bool holds(const Member& member, const std::string& expected) {
   return test::eventually([&] { return range(member) == expected; });
 }
 
-// Returns "" if the gateway misses no entries and no node counts any as lost.
+// Returns "" if the gateway lacks no entries and no node reports lost entries.
 std::string complaint(const Member& gateway, const Member& agent) {
   const json answer = gateway.get_json("/v1/nodes");
   if (!answer.is_object()) return "no answer";
@@ -67,7 +67,7 @@ std::string complaint(const Member& gateway, const Member& agent) {
   return {};
 }
 
-// Returns "" if both have the same values in all entries that both have.
+// Returns "" if the two nodes agree on every entry that both store.
 std::string difference_where_both_hold(const Member& one, const Member& other) {
   const auto numbers_of = [](const Member& member, const std::string& from) {
     return member
@@ -86,7 +86,8 @@ std::string difference_where_both_hold(const Member& one, const Member& other) {
 
 const std::string kByAge = "flush_interval = \"20ms\"\nmax_age = \"2s\"\n";
 
-// Age counts from arrival. So yesterday's readings stay for two seconds before deletion.
+// Retention measures age from arrival, so even readings dated yesterday stay for the configured two
+// seconds.
 TEST(Retention, GatewayDeletesByAge) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway({.track_keys = kByAge});
@@ -180,7 +181,7 @@ TEST(Retention, GatewayDeletesBySize) {
   }
   ASSERT_TRUE(holds(a, "1..200000:200000"));
   ASSERT_TRUE(behind()) << fleet.behind();
-  // The database shrinks to its bound less the size of the WAL.
+  // The database shrinks to its size limit minus the size of the WAL.
   EXPECT_TRUE(test::eventually([&] { return gateway.metric("dunlin_log_bytes") < 1024 * 1024; }))
       << gateway.metric("dunlin_log_bytes");
   // Retention deletes the oldest readings, even if they arrived last.

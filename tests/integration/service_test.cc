@@ -121,7 +121,7 @@ TEST(Service, ChangesTheLogLevelWithoutARestart) {
 
 TEST(Service, HealthcheckNeedsNoHttpAndNoBroker) {
   DUNLIN_FLEET(fleet);
-  // The path is longer than the address of a socket may be.
+  // The path exceeds the length limit of a Unix socket address.
   const std::string folder = fleet.folder().file(std::string(120, 'd'));
   Member& gateway = fleet.add_gateway();
   Member& a = fleet.add_agent("a", {.data_dir = folder});
@@ -265,7 +265,7 @@ TEST(Service, AnswersAtTheShellWhetherTheDaemonRunsOrNot) {
   }
 }
 
-// Two programs never share a database. The second one reports this and ends.
+// A second process that opens the same database reports the conflict and exits.
 TEST(Service, StartsOncePerDatabase) {
   DUNLIN_FLEET(fleet);
   fleet.add_gateway();

@@ -1,5 +1,5 @@
-// A gateway spreads the logs of other nodes over several files. Neither SIGKILL nor another number
-// of files loses or doubles a reading. SQL and status show one database.
+// A gateway shards the logs of other nodes over several files. No reading is lost or duplicated
+// after SIGKILL or a change of the shard count. SQL and status present a single database.
 #include <gtest/gtest.h>
 
 #include <filesystem>
@@ -25,7 +25,7 @@ std::string halved_numbers(std::int64_t first, std::int64_t last) {
   return lines;
 }
 
-// Returns the nodes in each file, without the gateway itself.
+// Returns the nodes whose logs are in this shard, excluding the gateway itself.
 std::set<std::string> nodes_in(const Member& gateway, std::size_t shard) {
   std::set<std::string> nodes;
   const std::string schema = shard == 0 ? "main" : "shard" + std::to_string(shard);

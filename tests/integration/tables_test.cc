@@ -1,5 +1,5 @@
-// Gateways and an agent share tables: they write offline, meet, and have the same rows. Uses real
-// programs and a mosquitto with access rights.
+// Gateways and an agent write to shared tables offline, reconnect, and converge on the same rows.
+// Uses real programs and a mosquitto with ACLs.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

@@ -57,7 +57,7 @@ class ThreeGateways {
     return true;
   }
 
-  // Sends a reading of each agent in a cell, in a new stream.
+  // Makes each agent in `cell` append one marker reading to the new stream `name`.
   bool mark(const std::string& name, const std::string& cell) const {
     bool said = true;
     for (const auto& agent : fleet_.agents()) {
@@ -65,7 +65,8 @@ class ThreeGateways {
     }
     return said;
   }
-  // Waits until a gateway has these readings of all agents.
+  // Waits until the gateway has all three marker readings that mark() appended to the stream
+  // `name`.
   static bool sees(const Member& gateway, const std::string& name) {
     return eventually(
         [&] { return gateway.sql_integer("SELECT count(*) FROM stream_" + name) == 3; },

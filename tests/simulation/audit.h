@@ -9,15 +9,14 @@
 
 namespace dunlin::simulation {
 
-// Watches every output and every commit of a run, and checks these promises:
-// - After each start, everything that was committed is there.
-// - A gateway only claims entries that it has committed.
-// - An origin takes entries for acked only if enough gateways signed for them.
-// - An origin deletes other entries only if it declares them lost.
-// - Messages keep their size and can be decoded.
+// Observes every message and commit of a simulation, and checks these invariants:
+// - Committed entries survive a restart.
+// - A gateway acknowledges only entries that it has committed.
+// - A node treats its entries as acknowledged only after signed Acks from enough gateways.
+// - A node deletes its unacknowledged entries only if it declares them lost.
+// - Messages stay within their size limit and can be decoded.
 //
-// Reports violations to the given function. forked() has the logs in which one sequence number got
-// two hashes.
+// Reports violations to a callback.
 class Audit {
  public:
   using Problem = std::function<void(std::string)>;
@@ -30,21 +29,23 @@ class Audit {
     NodeId id;
     bool gateway = false;
   };
-  // Returns true if a gateway claimed to hold entries.
+  // Checks an outgoing message. Returns true if a gateway claims in it to have stored entries.
   bool sent(const Party& by, const replication::Send& send);
   void committed(const Party& by, const replication::Write& write,
                  std::span<const WriteOutcome> outcomes);
   void opened(const Party& by, const SimStore::Contents& contents);
-  // The node's database is gone or was replaced by an old one, so its former entries need not be
-  // there.
+  // Stops expecting the node's committed entries, because its database was deleted or restored from
+  // a backup.
   void forgot(const Party& by);
   // Records that a gateway acknowledged these entries. Call this when a test builds the Ack by
   // hand.
   void claimed(std::size_t gateway, const replication::Vector::Item& item);
 
-  // Returns the logs of which two branches were committed anywhere.
+  // Returns the forked logs: those in which different entries were committed under the same
+  // sequence number.
   const std::set<LogId>& forked() const { return forked_; }
-  // Returns the forked logs of which a gateway had a branch. Nodes can detect these forks.
+  // Returns the forks that nodes can detect, because a gateway stored one of the conflicting
+  // versions.
   const std::set<LogId>& public_forks() const { return public_forks_; }
   std::uint64_t sent_messages(std::size_t node, const std::string& name) const;
   std::uint64_t sent_messages(std::size_t node) const;

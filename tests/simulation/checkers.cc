@@ -104,7 +104,8 @@ bool is_current(const LogId& log, const SimNode& agent, Epoch epoch) {
   return log.node == agent.id() && log.epoch == epoch;
 }
 
-// Compares an agent's own logs with those on a gateway. The gateway may have more of a sealed log.
+// Compares an agent's own logs with a gateway's copies. If a log is sealed (closed), the gateway's
+// copy may be longer.
 void compare_logs(SimNode& agent, const Holdings& here, const Holdings& there, Problems& problems) {
   for (const auto& held : here.logs) {
     const LogId& id = held.first;
@@ -205,7 +206,7 @@ bool converged(Cluster& cluster) {
 
 namespace {
 
-// Checks that every promised reading is on the gateway or declared lost.
+// Checks that every reading reported as durable is on the gateway or declared lost.
 void check_promises(SimNode& agent, const Holdings& gateway, Expectations expected,
                     Problems& problems) {
   std::uint64_t absent = 0;

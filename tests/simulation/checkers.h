@@ -30,8 +30,8 @@ Holdings read_holdings(SimNode& node, const std::map<std::uint64_t, Reading>& ap
 // Returns all readings that were appended to agents, by id.
 std::map<std::uint64_t, Reading> all_readings(Cluster& cluster);
 
-// Returns whether each node that keeps an agent's logs has its whole present epoch, except for lost
-// entries.
+// Returns whether every replica of each agent's current logs is complete, apart from entries
+// declared lost.
 bool converged(Cluster& cluster);
 
 struct Expectations {
@@ -40,16 +40,18 @@ struct Expectations {
   bool forks = false;   // one sequence number may have two entries; the nodes must notice that
   Duration settles_within = std::chrono::minutes(20);
 };
-// Checks a cluster that has converged. Each promised reading must be on every node that keeps it,
-// once and unchanged, or must be declared lost and counted. There must be no other readings. States
-// must agree, bounds and message budgets must hold, and forks must be known.
+// Checks a converged cluster:
+// - Each durable reading is on all of its replicas, once and unchanged, or is declared lost.
+// - No node has a reading that was never appended.
+// - Nodes agree on the state of each log, and have detected any forks.
+// - Size limits and message budgets were respected.
 Problems check_convergence(Cluster& cluster, Expectations expected);
 
 // Checks that no log has forked into two branches. If forks are `expected`, checks instead that a
 // gateway or one of the writers has detected them.
 Problems check_forks(Cluster& cluster, bool expected);
-// Checks that the number of messages fits the entries, hours and faults of the run. Not for runs
-// with an intruder, because nodes answer it.
+// Checks the message count against a budget based on the run's entries, duration and faults. Do not
+// use it with an attacker, whose messages provoke extra replies.
 Problems check_budgets(Cluster& cluster);
 
 }  // namespace dunlin::simulation

@@ -17,7 +17,8 @@ struct ClusterOptions {
   std::uint64_t seed = 1;
   std::size_t agents = 4;
   std::size_t gateways = 1;
-  // Agents in each of the cells "cell-1", "cell-2" ...; 0 = all are in "cell".
+  // Agents per cell. The cells are named "cell-1", "cell-2" and so on. 0 puts all agents in one
+  // cell.
   std::size_t cell_size = 0;
   std::size_t gateways_per_cell = 0;  // assigned in turn; 0 = every gateway serves every cell
   std::function<replication::Interest(std::size_t agent)> interest = {};  // of agents 0, 1 ...
@@ -38,8 +39,8 @@ struct ClusterOptions {
   std::function<void(const std::string& line)> trace = {};
 };
 
-// Agents and gateways on a bus in memory, in virtual time, all from one seed. An Audit watches the
-// run. problems() collects its findings, queues beyond their bounds and nodes that never rest.
+// Simulates agents and gateways on an in-memory broker, in virtual time, reproducibly from one
+// seed. problems() lists violated invariants (see Audit), overfull queues and nodes that busy-loop.
 class Cluster final : private SimObserver {
  public:
   explicit Cluster(ClusterOptions options);
@@ -53,15 +54,14 @@ class Cluster final : private SimObserver {
   SimNode& gateway() { return node(kGateway); }
   // Returns whether the gateway serves the cell of the agent.
   bool serves(std::size_t gateway, std::size_t agent);
-  // Returns the nodes that keep the logs of an agent, besides itself: gateways, and agents with an
-  // interest.
+  // Returns the gateways and other agents that replicate this agent's logs.
   std::vector<std::size_t> keepers_of(std::size_t agent);
   const ClusterOptions& options() const { return options_; }
   MemoryBus& bus() { return *bus_; }
   Random& random() { return random_; }
   Audit& audit() { return audit_; }
   Instant now() const { return now_; }
-  // Returns the simulated hours of all nodes, including those that were down.
+  // Returns the simulated hours summed over all nodes, including downtime.
   double node_hours() const;
 
   void at(Instant when, std::function<void()> task);
@@ -71,24 +71,25 @@ class Cluster final : private SimObserver {
   // `limit`.
   bool run_until(const std::function<bool()>& holds, Duration limit);
 
-  // If the disk fails, the node tries again every second.
+  // Starts a node. After a disk error, retries every second.
   void start(std::size_t index);
   void crash(std::size_t index, SimNode::Death death = SimNode::Death::process);
   void reflash(std::size_t index);
   void restore(std::size_t index, const std::any& backup);
   // Adds and starts an agent with the key and the database of another one, which must be down.
   std::size_t clone(std::size_t index);
-  // Kills a node for good. Nobody waits for it.
+  // Kills a node and excludes it from convergence checks.
   void abandon(std::size_t index);
   // Brings back an abandoned node.
   void bring_back(std::size_t index);
   bool gone(std::size_t index) const { return gone_.contains(index); }
   void crash_for(std::size_t index, Duration away, SimNode::Death = SimNode::Death::process);
-  // The link loses everything for a while. Then it breaks, as after a missed keep-alive.
+  // Drops all traffic on a node's link for `length`, then disconnects it, like a keep-alive
+  // timeout.
   void partition_for(std::size_t index, Duration length);
   void stop_broker_for(Duration length);
 
-  // Makes every agent append at random for `length`, about every `mean`.
+  // Makes every agent append readings for `length`, at random intervals that average `mean`.
   void append_randomly(Duration mean, std::size_t rows_max, Duration length);
   // Random crashes, power failures, partitions, broken links and broker restarts for `length` from
   // now.
@@ -108,7 +109,7 @@ class Cluster final : private SimObserver {
   void watch(Watch watch) { watch_ = std::move(watch); }
   void trace(const std::string& line);
 
-  // Returns how many messages of this name a node has sent.
+  // Returns how many messages of the type `name` a node has sent.
   std::uint64_t sent(std::size_t node, const std::string& name) const {
     return audit_.sent_messages(node, name);
   }

@@ -97,7 +97,7 @@ TEST(Crash, GatewayThatLostItsDatabase) {
             {10});
 }
 
-// Some brokers forget retained messages. Then other nodes know agents only by their traffic.
+// Some brokers lose retained messages. Nodes must then discover agents from their regular traffic.
 TEST(Crash, GatewayThatMissesEveryHello) {
   for_seeds(3, [](std::uint64_t seed) {
     Cluster cluster(random_options(seed));

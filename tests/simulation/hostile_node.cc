@@ -81,7 +81,7 @@ Hash HostileNode::some_hash() {
   return hash;
 }
 
-// Mostly uses the present epoch and existing tracks.
+// Returns a random log id for a node, usually that of an existing log.
 LogId HostileNode::some_log(SimNode& of) {
   const bool present = of.up() && random_.below(4) != 0;
   return {of.id(), present ? of.replica().epoch() : Epoch{random_.below(100)},
@@ -118,7 +118,8 @@ void HostileNode::greet() {
   say({is_gateway() ? TopicClass::gate : TopicClass::hello, id()}, std::move(hello));
 }
 
-// Starts the attacker's log again with different entries. Sometimes uses a stranger's log.
+// Forks the attacker's log by rewriting it from entry 1. Sometimes writes a non-member's log
+// instead.
 void HostileNode::grow_a_branch() {
   const bool control = random_.below(2) == 0;
   Signer& signer = random_.below(4) == 0 ? *stranger_ : *key_;

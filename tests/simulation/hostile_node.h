@@ -9,10 +9,9 @@
 
 namespace dunlin::simulation {
 
-// A member whose key an attacker has. It sends false heads, two branches of its own log, Vectors,
-// Acks and times in the name of others, requests for everything, repeated messages, logs of a
-// stranger, and garbage. Mostly it uses topics on which a broker lets it write, and sometimes those
-// of other nodes.
+// A compromised fleet member. It lies about log positions, forks its own log, impersonates other
+// nodes, requests all entries, replays messages, and sends garbage and a non-member's logs. It
+// usually publishes on topics that a broker would permit, and sometimes on those of other nodes.
 class HostileNode {
  public:
   HostileNode(Cluster& cluster, Role role, std::uint64_t seed);
@@ -20,9 +19,9 @@ class HostileNode {
   NodeId id() const { return key_->node(); }
   // Sends one random message.
   void act();
-  // Sends this many messages, one each `every`.
+  // Sends this many messages at intervals of `every`.
   void act_for(int times, Duration every);
-  // Adds a problem for each node that has stored a log that the attacker sent for a non-member.
+  // Reports each node that wrongly stored a non-member's log sent by the attacker.
   void look(Problems& problems) const;
 
  private:
@@ -62,7 +61,7 @@ class HostileNode {
   std::vector<Bytes> heard_;
 };
 
-// Makes the fleet's authority revoke this node, so that none of its entries count.
+// Makes the fleet's certificate authority revoke the node, invalidating all of its entries.
 void revoke(Cluster& cluster, const NodeId& node);
 
 }  // namespace dunlin::simulation

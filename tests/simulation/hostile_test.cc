@@ -119,7 +119,7 @@ TEST(Hostile, NoiseAndMutatedMessages) {
   });
 }
 
-// A Hello with another node's name needs that node's key.
+// A Hello that impersonates another node is refused, because the sender lacks that node's key.
 TEST(Hostile, HelloOfAnotherNode) {
   Cluster cluster(ClusterOptions{});
   cluster.run_for(seconds(2));
@@ -180,8 +180,8 @@ TEST(Hostile, SegmentsSignedByAnotherKey) {
   }
 }
 
-// A clone with the node's own key writes other entries under the same numbers. The gateway records
-// and reports it, and the rest of the fleet is hardly affected.
+// A clone uses a node's key to sign different entries with the same sequence numbers. The gateway
+// records and reports the fork, and the other nodes are hardly affected.
 TEST(Hostile, ForkMadeWithTheNodesOwnKey) {
   for_seeds(4, [](std::uint64_t seed) {
     Cluster cluster(random_options(seed));
@@ -209,8 +209,7 @@ TEST(Hostile, ForkMadeWithTheNodesOwnKey) {
     EXPECT_GE(forks, 1u);
     cluster.run_for(minutes(10));
     EXPECT_LE(cluster.sent(Cluster::kGateway, "fetch") - fetches, 20u) << "the gateway spins";
-    // The winning branch replaced the stored one, even if that was longer. There is evidence of all
-    // branches.
+    // The gateway must have detected the fork and stored a bounded amount of evidence.
     const std::uint64_t kept = *cluster.gateway().store()->fork_count();
     EXPECT_LE(kept, std::max<std::uint64_t>(forks, 16));
     EXPECT_GE(cluster.gateway().replica().stats().forks, 1u);

@@ -32,7 +32,7 @@ Signature keyed_hash(ByteView public_key, ByteView message) {
   return signature;
 }
 
-// Makes the signatures as large as real ones, because tests look at sizes.
+// Pad keys and certificates to their real sizes, because tests measure message sizes.
 constexpr std::size_t kPublicKeyBytes = 91;
 constexpr std::size_t kFiller = 390;  // of a certificate
 
@@ -61,7 +61,8 @@ class LightVerifier final : public Verifier {
   }
 };
 
-// Checks simulated certificates. Each has a signature, the signed role, node and name, and padding.
+// Verifies simulated certificates, which consist of a signature, a role, a node id, a name and
+// padding.
 class FixedAdmission final : public Admission {
  public:
   FixedAdmission(Bytes authority, Verifier& verifier)
@@ -84,7 +85,7 @@ class FixedAdmission final : public Admission {
     of.name.assign(said.begin() + kFixed, said.end());
     return of;
   }
-  // A name may end with @ and the only cell in which the node may be.
+  // A name that ends in "@CELL" restricts the node to that cell.
   bool is_for(ByteView certificate, std::string_view cell) const override {
     const std::string all(certificate.begin(), certificate.end());
     const std::size_t at = all.rfind('@');

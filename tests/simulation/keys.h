@@ -12,13 +12,13 @@ namespace dunlin::simulation {
 
 std::unique_ptr<Signer> fixed_key(std::uint64_t number);  // ECDSA, as in production
 
-// Fast replacements for large fleets. A signature is a keyed hash, and everybody knows the key.
+// Fast, insecure signing for large simulations. A signature is a hash keyed with a public value.
 std::unique_ptr<Signer> light_key(std::uint64_t number);
 std::unique_ptr<Verifier> make_light_verifier();
 
 std::unique_ptr<Signer> authority_key(bool light);  // the key of the fleet's authority
 
-// The authority of a simulated fleet. Its certificates contain its statements about a node, signed.
+// Returns a simulated certificate: the node's identity `of`, signed by `authority`.
 Bytes fixed_certificate(Signer& authority, const Admitted& of);
 std::unique_ptr<Admission> make_admission(const Signer& authority, Verifier& verifier);
 

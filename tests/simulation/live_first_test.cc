@@ -122,9 +122,9 @@ TEST(LiveFirst, ASlowGatewaySlowsTheBacklogAlone) {
   });
 }
 
-// A full device drops its oldest entries while a returning gateway fetches the newest ones. The
-// oldest entries therefore get a share of the transfer. Otherwise the device would drop them before
-// their turn.
+// After an outage, a gateway fetches the newest entries first, while a device with a full disk
+// drops the oldest. Part of the bandwidth must go to the oldest entries, or they would be dropped
+// unsent.
 TEST(LiveFirst, ReservedShareSavesTheOldestEntries) {
   ClusterOptions options;
   options.agents = 1;

@@ -26,8 +26,8 @@ constexpr const char* kTopicNames[] = {"hello", "gate", "authority", "gossip", "
 constexpr const char* kOperations[] = {"Open", "Seal",       "Define", "Samples",
                                        "Lost", "TimeAnchor", "Revoke", "unknown"};
 
-// Describes a message by the entries that it names. Calls the epochs of each node e1, e2 ... in the
-// order in which they appear.
+// Formats a message with the log entries it refers to. Labels each node's epochs e1, e2 ... in
+// order of appearance.
 class MessageText {
  public:
   std::string operator()(const Hello& hello) {

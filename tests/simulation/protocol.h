@@ -5,8 +5,8 @@
 
 namespace dunlin::simulation {
 
-// Plays "append", "outage" or "reflash" with one agent and one gateway. Returns the messages that
-// they send, one on each line. common/doc/replication.md shows these texts.
+// Simulates the scenario "append", "outage" or "reflash" with one agent and one gateway. Returns a
+// transcript with one message per line, as shown in common/doc/replication.md.
 std::string protocol_transcript(std::string_view name);
 
 }  // namespace dunlin::simulation

@@ -36,10 +36,10 @@ std::optional<Decimal> exact(const Value& value) {
   return decimal == nullptr ? std::nullopt : std::optional(*decimal);
 }
 
-// The type of a field may have grown since, for example from whole numbers to decimals.
+// Compares values, allowing for a field type widened after the append, such as integer to decimal.
 bool equal(const Value& appended, const Value& found) {
   const std::optional<Decimal> before = exact(appended), after = exact(found);
-  // A whole number that is too large for a decimal field keeps its digits as text.
+  // An integer that overflows a decimal field is returned as text.
   if (before && before->decimals == 0 && found == Value(std::to_string(before->mantissa)))
     return true;
   if (!before || !after) return appended == found;

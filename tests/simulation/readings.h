@@ -13,7 +13,7 @@
 
 namespace dunlin::simulation {
 
-// A decimal with the number of decimals that it had when appended.
+// A fixed-point number, at the precision with which it was appended.
 struct Decimal {
   std::int64_t mantissa = 0;
   std::uint8_t decimals = 0;

@@ -1,4 +1,4 @@
-// The fleet converges whatever the bus does, and sends little when there is nothing to do.
+// The fleet converges despite any network fault, and sends few messages when idle.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -14,7 +14,7 @@ using std::chrono::minutes;
 using std::chrono::seconds;
 using testing::IsEmpty;
 
-// If no message gets lost, pushes suffice.
+// On a lossless network, agents push every entry and the gateway never needs to fetch one.
 TEST(Replication, PerfectBus) {
   for_seeds(4, [](std::uint64_t seed) {
     ClusterOptions options = random_options(seed);
@@ -110,7 +110,7 @@ TEST(Replication, ManyStreamsInOneEntry) {
   EXPECT_THAT(settle(cluster, {.crashes = false, .settles_within = minutes(1)}), IsEmpty());
 }
 
-// Each run must be equal on every machine. Otherwise nobody could repeat a failure.
+// Runs must be deterministic across machines, so that failures can be reproduced.
 TEST(Replication, SameSeedSameTranscript) {
   for_seeds(2, [](std::uint64_t seed) {
     const auto transcript = [&](std::uint64_t of) {

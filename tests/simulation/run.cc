@@ -44,7 +44,7 @@ Plan draw_rough(std::uint64_t seed) {
   return plan;
 }
 
-// Long runs without much detail: hours of a larger fleet that measures every few minutes.
+// Long, lightweight runs: a larger fleet that takes a reading every few minutes, for hours.
 Plan draw_light(std::uint64_t seed) {
   Random random(seed ^ 0x11f7);
   Plan plan;

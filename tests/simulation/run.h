@@ -23,11 +23,11 @@ struct RunResult {
 // Builds the result of a run from the cluster and the problems found.
 RunResult finish(Cluster& cluster, Problems problems, std::string about = {});
 
-// The seed chooses the fleet, its policies, and the faults with their times. Most runs are long and
-// light. Some are short and rough, with real stores and keys.
+// Runs a random scenario. The seed determines the fleet, its policies and the fault schedule. Most
+// runs are long and use fake stores and keys. The others are short, with real ones and many faults.
 RunResult run_random(const RunOptions& options);
 
-// A written scenario. Each one has its own file in scenarios/.
+// A hand-written scenario, defined in scenarios/.
 struct Scenario {
   std::string name;
   std::string about;

@@ -8,9 +8,9 @@
 
 namespace dunlin::simulation {
 
-// Runs a scenario for the seeds 1 to `count`, and for seeds that found a mistake before.
-// DUNLIN_SEED=<n> runs only that seed, DUNLIN_SEEDS=<count> runs more. Stops at the first failure
-// and prints how to repeat it.
+// Runs a scenario for the seeds 1 to `count`, and for seeds that once exposed a bug.
+// DUNLIN_SEED=<n> runs only that seed, and DUNLIN_SEEDS=<count> runs more. Stops at the first
+// failure and prints how to reproduce it.
 template <typename Scenario>
 void for_seeds(std::uint64_t count, Scenario scenario, std::vector<std::uint64_t> known = {}) {
   if (const char* more = std::getenv("DUNLIN_SEEDS")) count = std::strtoull(more, nullptr, 10);

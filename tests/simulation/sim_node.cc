@@ -20,8 +20,8 @@ constexpr int kDeadlinesAtOnceMax = 200;
 constexpr std::uint64_t kAmpleSpace = 1ULL << 40;
 constexpr std::uint64_t kOperationsOfACommit = 40;  // approximate size on the disk
 
-// Size of a PUBLISH packet in MQTT 5. An agent uses aliases for its few topics. Gateways have more
-// topics than a broker allows aliases, and brokers use none.
+// Size of an MQTT 5 PUBLISH packet. Assumes that only agents use topic aliases: gateways exceed the
+// broker's alias limit, and brokers send full topics.
 std::size_t publish_bytes(std::size_t topic, std::size_t payload, bool acknowledged, bool alias) {
   std::size_t rest = 2 + (acknowledged ? 2 : 0) + 1 + (alias ? 3 : topic) + payload;
   std::size_t head = 2;
@@ -132,7 +132,7 @@ void SimNode::crash(Death death) {
     } else {
       under_way.resize(random_.below(under_way.size() + 1));
     }
-    // Pending writes may reach the disk before the crash, without an answer to the replica.
+    // Pending writes may reach the disk before the crash without their completion being reported.
     if (!under_way.empty()) (void)store_batch(under_way);
   } else if (store_ && death == Death::power) {
     medium_->cut_power_before(random_.below(kOperationsOfACommit));
@@ -327,7 +327,7 @@ void SimNode::finish_job() {
   if (up() && job_.empty() && store_) compact();
 }
 
-// Works like runtime::Disk when it is idle.
+// Runs one compaction step, as runtime::Disk does when idle.
 void SimNode::compact() {
   const Result<std::uint64_t> merged = store_->compact_step();
   if (merged.ok()) {
@@ -355,7 +355,7 @@ Result<std::vector<WriteOutcome>> SimNode::store_batch(const std::vector<Write>&
   return store_->commit(changes);
 }
 
-// Works like runtime::Disk.
+// Commits a batch as runtime::Disk does, with injected failures.
 void SimNode::commit(std::vector<Write> batch) {
   const double luck = random_.unit();
   const DiskModel& disk = options_.disk;
@@ -387,7 +387,7 @@ void SimNode::commit(std::vector<Write> batch) {
     rest = rest.subspan(write.segments.size());
     for (std::size_t i = 0; i < mine.size(); ++i) {
       const SegmentInfo& info = write.segments[i].info;
-      // If a commit succeeded but was reported as failed, its repetition is a duplicate.
+      // Count each segment once. A commit that succeeded but reported failure is retried.
       const bool fork = mine[i].kind == WriteOutcome::Kind::fork;
       if (fork || info.log.node != id() || counted_[info.log].contains(info.interval())) continue;
       counted_[info.log].insert(info.interval());

@@ -71,21 +71,21 @@ class SimNode final : private TransportEvents {
 
   // Returns false if the disk fails. The cluster then tries again.
   bool start(Instant now);
-  // Kills the process, or cuts the power. Writes under way are lost, or are stored without an
-  // answer. A power failure may store only a part of them.
+  // Kills the process or cuts the power. Pending writes are either lost or stored without being
+  // reported as complete. After a power cut, they may be stored partially.
   enum class Death { process, power };
   void crash(Death death = Death::process);
   std::function<void()> on_crash = [] {};  // closes other files on the node's disk
   // Crashes the node and deletes its database. The next start begins a new epoch.
   void reflash();
-  // Copy the database of a node that is down, and put such a copy back.
+  // These functions back up and restore the database of a stopped node.
   std::any backup();
   void restore(const std::any& backup);
   bool up() const { return replica_ != nullptr; }
 
   Result<void> append(std::size_t rows_max);
   Result<void> append(Sensors::Batch batch);
-  // Appends one reading now without recording it in the ledger. All values are decimals or
+  // Appends one reading that the end-of-run checks do not track. All values are decimals or
   // integers.
   void sample(const StreamSchema& schema, std::span<const std::int64_t> values);
   // Appends a reading that does not fit its schema. The replica must refuse it and change nothing.
@@ -112,7 +112,7 @@ class SimNode final : private TransportEvents {
   std::string client_id() const { return options_.name; }
   bool disk_idle() const { return requests_.empty() && job_.empty(); }
   std::uint64_t segments_merged() const { return merged_; }
-  // The owner under which the replica's memory is counted (scale/heap.h).
+  // The id to which the replica's heap usage is charged (scale/heap.h).
   std::size_t heap_owner() const { return index_ + 1; }
   // MQTT 5 PUBLISH packets on this node's link, including sent ones that got lost.
   struct Wire {
@@ -123,7 +123,7 @@ class SimNode final : private TransportEvents {
   const Wire& received() const { return received_; }
   // Returns the real time that the replica has used.
   std::chrono::nanoseconds busy() const { return busy_; }
-  // Returns the greatest number of bytes of other nodes' segments that waited for the disk.
+  // Returns the peak size in bytes of received segments waiting to be written.
   std::size_t writing_bytes_peak() const { return writing_bytes_peak_; }
 
  private:

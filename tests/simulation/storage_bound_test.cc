@@ -1,4 +1,4 @@
-// The bound of an agent's disk: what it deletes, refuses and reports.
+// Tests what an agent deletes, refuses and reports when it reaches its storage limit.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -27,7 +27,7 @@ ClusterOptions bounded_options(std::uint64_t seed, Overflow overflow) {
   return options;
 }
 
-// Checks every second, for `length`, that every agent's database keeps its bound.
+// Runs for `length` and checks every second that each agent's database is within its size limit.
 void watch_sizes(Cluster& cluster, Duration length) {
   const Instant end = cluster.now() + length;
   while (cluster.now() < end) {
@@ -191,7 +191,7 @@ TEST(StorageBound, DeclaresFragmentedLosses) {
   EXPECT_THAT(cluster.problems(), IsEmpty());
 }
 
-// Retention always wants to delete the oldest entries. Those that no gateway has must stay.
+// Retention must not delete entries that no gateway has acknowledged, however old they are.
 TEST(StorageBound, RetiresOnlyWhatIsAcknowledged) {
   for_seeds(4, [](std::uint64_t seed) {
     ClusterOptions options = random_options(seed);

@@ -6,11 +6,11 @@
 
 namespace dunlin::simulation {
 
-// Formats virtual seconds with all decimals.
+// Formats a virtual time as seconds, at full precision.
 std::string stamp(Instant at);
-// Formats one output for people.
+// Formats a replica's output as human-readable text.
 std::string describe(const replication::Output& output);
-// Computes a hash over all outputs of a replica, in their order.
+// Folds one output of a replica into a running, order-dependent hash.
 std::uint64_t mix(std::uint64_t hash, const replication::Output& output);
 
 }  // namespace dunlin::simulation

@@ -9,7 +9,7 @@
 
 namespace dunlin::test {
 
-// Collects the events of tables while it exists.
+// Collects table events during its lifetime.
 class EventList {
  public:
   explicit EventList(SharedTables& tables) : tables_(tables) {

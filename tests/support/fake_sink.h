@@ -123,7 +123,7 @@ class FakeSink final : public agent::InputSink {
     }
     return out;
   }
-  // Returns the number with a decimal point if the cell has more digits than the schema.
+  // Formats an integer cell, inserting a decimal point if `cell.decimals` is positive.
   static std::string integer_text(const Cell& cell) {
     std::string digits = std::to_string(cell.integer);
     if (cell.decimals <= 0) return digits;

@@ -76,13 +76,12 @@ class Member {
   // Runs a query on the database from this process; returns an empty table on an error.
   query::Table sql(const std::string& query) const;
   std::int64_t sql_integer(const std::string& query) const;
-  // Returns all readings of one node, or of all. The result does not depend on how segments are
-  // cut.
+  // Returns the readings of `node`, or of all nodes by default, independent of segment boundaries.
   std::vector<std::vector<query::Value>> samples(const std::string& node = {}) const;
   // Returns the number of different readings in the database.
   std::int64_t readings(const std::string& node = {}) const;
 
-  // Returns the log of all starts so far.
+  // Returns the program's log output, accumulated across restarts.
   std::string log() const;
   std::vector<nlohmann::json> events(const std::string& event) const;
 
@@ -128,16 +127,16 @@ class Fleet {
   explicit Fleet(Secured secured)
       : authority_(std::move(secured.folder)), broker_(std::move(secured.broker)) {}
   explicit Fleet(std::unique_ptr<Mosquitto> open) : broker_(std::move(open)) {}
-  // Uses the nodes of an existing broker, for an open fleet. Each member starts with a different
-  // node and knows the others.
+  // Creates a fleet without certificates on an existing multi-node broker. Members connect to
+  // different URLs first and use the other URLs as fallbacks.
   explicit Fleet(std::vector<std::string> urls) : urls_(std::move(urls)) {}
 
   Mosquitto& broker() { return *broker_; }
   const TempDir& folder() const { return folder_; }
   // Makes a certificate for a new member and returns its bundle; "" in an open fleet.
   Result<std::string> admit(const Member::Options& member);
-  // Adds a member without starting it. Fills in broker_url, gateway, and "gateway" as a gateway's
-  // default name.
+  // Adds a member without starting it. Sets the options `broker_url` and `gateway`. A gateway's
+  // name defaults to "gateway".
   Member& add_gateway(Member::Options options = {});
   Member& add_agent(const std::string& name, Member::Options options = {});
   Member& gateway() { return *gateways_.front(); }
@@ -145,8 +144,8 @@ class Fleet {
   std::vector<std::unique_ptr<Member>>& agents() { return agents_; }
   Result<void> start();  // starts all stopped members, gateways first
 
-  // Returns "" when every running gateway has all entries of the agents, by its /v1/nodes; else
-  // describes what one lacks.
+  // Describes entries that a running gateway still lacks according to its /v1/nodes. Returns "" if
+  // all gateways have caught up.
   std::string behind() const;
   // Waits until behind() is "" and the readings of each agent equal those on each running gateway,
   // row by row. Returns "" on success.
@@ -170,7 +169,7 @@ class Fleet {
 
 }  // namespace dunlin::test
 
-// Starts a broker and a fleet on it into a new variable; see DUNLIN_START_MOSQUITTO.
+// Starts a broker and declares a Fleet variable that uses it; see DUNLIN_START_MOSQUITTO.
 #define DUNLIN_FLEET(fleet) DUNLIN_FLEET_ON(fleet, ::dunlin::test::Fleet::secure())
 #define DUNLIN_OPEN_FLEET(fleet, ...) \
   DUNLIN_FLEET_ON(fleet, ::dunlin::test::Mosquitto::start(__VA_ARGS__))

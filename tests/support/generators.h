@@ -12,9 +12,9 @@
 #include "common/log/limits.h"
 #include "common/log/log_state.h"
 
-// Random values of the formats for property tests (rapidcheck), small ones first. Every run uses
-// the same values. Set RC_PARAMS="seed=7 max_success=10000" for others. To repeat a failure, use
-// the text that it prints as `reproduce`.
+// Generators of wire-format values for rapidcheck property tests. The seed is fixed; override it
+// with RC_PARAMS="seed=7 max_success=10000". To replay a failure, put the printed `reproduce`
+// string in RC_PARAMS.
 namespace dunlin::test {
 
 inline const int kSameValues = ::setenv("RC_PARAMS", "seed=1 max_success=200", 0);
@@ -128,7 +128,8 @@ inline Revoke any_revoke() {
   return revoke;
 }
 
-// Returns an operation of a future version: [code, ...], or a known one with more fields.
+// Returns an operation as a future version might encode it: with an unknown code, or with extra
+// fields.
 inline UnknownOp any_unknown() {
   const bool known = one_in(2);
   UnknownOp op{known ? below(9) : 100 + below(100), {}};
@@ -205,9 +206,8 @@ inline LogState any_log_state(const LogId& log) {
   return LogState::from_parts(log, std::move(parts));
 }
 
-// Checks a format that has exactly one encoding for each value. Decoded bytes must encode to the
-// same bytes, every changed bit must give another value, and no byte may be missing. `encode` takes
-// the result of `decode`.
+// Checks that an encoding is canonical. Decoding and re-encoding must reproduce `bytes`, a flipped
+// bit must not decode to the same value, and truncated input must be rejected.
 template <typename Decode, typename Encode>
 void expect_canonical(const Bytes& bytes, Decode decode, Encode encode) {
   const auto whole = decode(bytes);

@@ -16,7 +16,8 @@ struct Socket {
   ~Socket() { ::close(fd); }
 };
 
-// Uses HTTP/1.0, so that the answer ends with the connection. Stops earlier after the text `until`.
+// Uses HTTP/1.0, so the response ends when the connection closes. Stops reading early once the
+// response contains `until`.
 Result<HttpReply> request_reply(std::uint16_t port, const std::string& request,
                                 const std::string& until = {}) {
   const Socket socket;

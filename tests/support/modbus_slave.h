@@ -47,7 +47,7 @@ class ModbusSlaves {
     const std::lock_guard lock(mutex_);
     silent_[slave] = silent;
   }
-  // Answers the last request that the slave ignored, and all later ones.
+  // Makes a silent slave send a late reply to its last request and respond normally from then on.
   void answer_late(int slave) {
     const std::lock_guard lock(mutex_);
     silent_[slave] = false;

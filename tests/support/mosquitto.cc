@@ -32,7 +32,8 @@ std::string current_user() {
   return entry ? entry->pw_name : "root";
 }
 
-// Mosquitto listens before it handles signals. A request to reload would kill it until then.
+// Mosquitto starts listening before it installs its signal handlers, so an early SIGHUP would kill
+// it.
 bool handles_sighup(pid_t pid) {
   std::ifstream status("/proc/" + std::to_string(pid) + "/status");
   std::uint64_t caught = 0;
@@ -44,8 +45,8 @@ bool handles_sighup(pid_t pid) {
 
 }  // namespace
 
-// Takes a port below those that Linux gives to other sockets, so it stays free while a broker is
-// stopped. A UDP socket on 127.0.0.2 marks the port for other tests until this process ends.
+// Picks a port below Linux's ephemeral range, so that it stays free while a broker is stopped. To
+// keep parallel tests from picking it too, binds the same UDP port on 127.0.0.2 until exit.
 std::uint16_t free_port() {
   const int mark = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
   for (int tries = 0;; ++tries) {

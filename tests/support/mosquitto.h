@@ -59,8 +59,8 @@ class Mosquitto {
 
 }  // namespace dunlin::test
 
-// Starts a broker into a new variable. Skips the test if mosquitto is missing, or fails it if CI is
-// set in the environment.
+// Starts a broker and declares a variable for it. If mosquitto is not installed, skips the test, or
+// fails it if $CI is set.
 #define DUNLIN_START_MOSQUITTO(broker, ...)                                              \
   auto broker##_result = ::dunlin::test::Mosquitto::start(__VA_ARGS__);                  \
   if (!broker##_result && broker##_result.error().code == ::dunlin::Errc::not_found &&   \

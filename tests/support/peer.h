@@ -9,14 +9,14 @@
 
 namespace dunlin::test {
 
-// A remote node that a test plays. Builds the node's protocol messages, each with the node's nonce
-// and the next message counter.
+// A fake remote node. Builds protocol messages, each with the node's nonce and the next message
+// counter.
 class Peer : public SegmentMaker {
  public:
   explicit Peer(Role role = Role::agent, std::shared_ptr<Signer> key = {})
       : SegmentMaker(Epoch{5}, std::move(key)), role_(role) {}
 
-  // Returns another node with the same key, which starts the same logs again.
+  // Returns a clone with the same key and empty logs.
   Peer twin() const { return Peer(role_, shared_key()); }
 
   replication::Envelope envelope_of(replication::Message message) {

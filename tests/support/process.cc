@@ -38,7 +38,7 @@ std::vector<std::string> environment(const std::vector<std::string>& changes) {
   return result;
 }
 
-// Settings of a new child: its own descriptors 0 to 2 and default signals.
+// posix_spawn settings that redirect the child's standard streams and reset its signal handling.
 class SpawnSettings {
  public:
   explicit SpawnSettings(const ChildProcess::Options& options, int stdin_fd) {

@@ -16,8 +16,8 @@ namespace dunlin::test {
 // /sbin.
 std::optional<std::string> find_program(const std::string& name);
 
-// Returns the path of a program of this build. Prefers the folder DUNLIN_TEST_PROGRAMS, if set,
-// which may have an agent for another processor.
+// Returns the path of a built program. Looks first in $DUNLIN_TEST_PROGRAMS, if set, which may hold
+// a cross-compiled agent.
 std::string built_program(const std::string& name);
 
 // A program that a test runs. The destructor kills it by its pid and reaps it.

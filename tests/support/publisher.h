@@ -24,7 +24,7 @@ class Publisher final : public TransportEvents {
   }
   ~Publisher() override { transport_->stop(true); }
 
-  // Publishes a message. Waits for the connection and for room; returns false after a timeout.
+  // Publishes a message, waiting for a connection and for buffer space. Returns false on timeout.
   bool say(const std::string& topic, ByteView payload, bool retain = false) {
     return eventually([&] {
       return connected_ && transport_->publish(topic, payload, {.qos = 1, .retain = retain}).ok();

@@ -14,8 +14,7 @@
 
 namespace dunlin::test {
 
-// A node that makes signed segments for tests. Entries of a track have the content that the test
-// chooses, and the segments are consecutive.
+// Builds consecutive signed segments of one node's logs, with content chosen by the test.
 class SegmentMaker {
  public:
   static constexpr std::int64_t kStart = 1'767'225'600'000'000;
@@ -31,7 +30,8 @@ class SegmentMaker {
   const NodeId& node() const { return key_->node(); }
   LogId log(Track track = kSamplesTrack) const { return {node(), samples_.log.epoch, track}; }
 
-  // Segments of track 0: the first Open, a definition of stream `id`, or any other operations.
+  // These functions build segments of the control log (track 0): its initial Open entry, a stream
+  // definition, or arbitrary operations.
   SegmentRecord open(const std::string& name = "node") {
     return control({Open{key_->public_key(), name}});
   }
@@ -46,8 +46,9 @@ class SegmentMaker {
     return make(changes_, {{std::move(op)}}, 1);
   }
 
-  // Makes the next `entries` of the samples track. Each has one reading, a second after the last,
-  // with noise that does not compress. The segment needs all earlier entries of track 0.
+  // Builds a segment with the next `entries` sample entries, one second apart. Each holds one
+  // reading with incompressible noise. The segment depends on all control entries (track 0) built
+  // so far.
   SegmentRecord samples(std::size_t entries = 1, std::size_t noise_bytes = 8) {
     std::vector<std::vector<Op>> ops;
     for (std::size_t i = 0; i < entries; ++i) {

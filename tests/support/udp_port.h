@@ -36,8 +36,8 @@ class UdpPort {
     return ::send(fd_, datagram.data(), datagram.size(), 0) ==
            static_cast<ssize_t>(datagram.size());
   }
-  // Returns whether a process listens there. Sends two empty datagrams; if nobody listens, the
-  // second one fails with the result of the first.
+  // Returns whether a process listens on the port. Sends two empty datagrams: on a closed port, the
+  // first triggers an ICMP error that makes the second send fail.
   bool listened_at() const { return send("") && send(""); }
 
  private:

@@ -29,14 +29,14 @@ std::vector<fs::path> documents() {
   return found;
 }
 
-// Counts characters, which may take several bytes.
+// Counts UTF-8 characters rather than bytes.
 std::size_t columns_of(const std::string& line) {
   std::size_t columns = 0;
   for (const char c : line) columns += (static_cast<unsigned char>(c) & 0xc0) == 0x80 ? 0 : 1;
   return columns;
 }
 
-// Walks through the text of a document and leaves out code.
+// Iterates over a document's prose, skipping code.
 template <typename OnLine>
 void each_line(const fs::path& path, const OnLine& on_line) {
   std::ifstream file(path);

@@ -1,5 +1,5 @@
-// Checks rules that a compiler does not know: which folder may include which, what the
-// deterministic core must not use, and how long files and functions may be.
+// Checks project conventions: allowed includes between folders, APIs banned from deterministic
+// code, and length limits for files and functions.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -174,7 +174,7 @@ std::string code_of(const std::string& line) {
   return comment == std::string::npos ? code : code.substr(0, comment);
 }
 
-// Returns the reason why a line is allowed, or null.
+// Returns the entry of kExceptions that exempts this line, or null.
 const Exception* exception_for(const Source& source, const std::string& line) {
   for (const Exception& exception : kExceptions) {
     if (source.path == exception.path && line.find(exception.fragment) != std::string::npos)
@@ -259,9 +259,9 @@ struct Function {
   std::size_t lines;
 };
 
-// Finds the functions in lines[first, last) whose code begins at the column `indent`, and those of
-// the classes there. Relies on clang-format: the closing brace of a function stands alone below the
-// start of its signature, and a class ends with "};".
+// Finds the functions in lines[first, last) that start at column `indent`, and recurses into
+// classes. Assumes clang-format's layout: a function's closing brace aligns with its signature, and
+// a class ends with "};".
 void find_functions(const std::vector<std::string>& lines, std::size_t first, std::size_t last,
                     std::size_t indent, std::vector<Function>& out) {
   static const std::regex kClass(R"(\s*(class|struct|union)\b.*)");

@@ -17,7 +17,8 @@ namespace {
 namespace fs = std::filesystem;
 using Names = std::set<std::string>;
 
-// Returns all files of a folder with this extension as one text, or a single file.
+// Concatenates the files under `path` that have `extension`. Without an extension, reads `path` as
+// a single file.
 std::string content(const std::string& path, const std::string& extension = "") {
   std::string out;
   const auto add = [&](const fs::path& file) {

@@ -12,7 +12,7 @@
 
 #include "dunlin/bytes.h"
 
-// Golden vectors are the bytes that released versions wrote. Each file has one kind:
+// Golden vectors are the bytes that released versions wrote. Each file covers one format:
 //
 //   [name]
 //   about = what the bytes mean
@@ -68,7 +68,7 @@ inline std::map<std::string, Bytes> read_golden(std::string_view file) {
   return found;
 }
 
-// Compares the vectors with the file. Returns those of the file by name.
+// Checks that `all` matches the golden file. Returns the file's vectors, keyed by name.
 inline std::map<std::string, Bytes> expect_golden(std::string_view file, std::string_view header,
                                                   const std::vector<Golden>& all) {
   const char* update = std::getenv("DUNLIN_UPDATE_VECTORS");

@@ -9,7 +9,7 @@
 #include "common/log/entry.h"
 #include "common/security/keys.h"
 
-// The values behind the golden vectors.
+// The sample values that the golden vectors encode.
 namespace dunlin::test {
 
 // The P-256 key of RFC 6979, appendix A.2.5. A TEST KEY: public, never to be used by a node.
@@ -57,7 +57,7 @@ inline Samples greenhouse_samples() {
   return samples;
 }
 
-// Readings of a device without a known time. They hold the extreme values of every value type.
+// Readings from a device whose clock is not set, with the extreme values of every field type.
 inline Samples corner_samples() {
   constexpr auto kMin = std::numeric_limits<std::int64_t>::min();
   constexpr auto kMax = std::numeric_limits<std::int64_t>::max();
@@ -90,7 +90,7 @@ inline UnknownOp later_anchor() {
   return {TimeAnchor::kCode, *from_hex("870803616201020363736174")};
 }  // [8, 3, "b", 1, 2, 3, "sat"]
 
-// The beginning of a device's track 0.
+// The first entries of a device's metadata log (track 0).
 inline std::vector<Entry> control_entries() {
   const Hlc start = Hlc::of(1'760'000'000'000, 0);
   return {{1, start, {Open{test_key()->public_key(), "greenhouse-7"}}},
@@ -100,7 +100,7 @@ inline std::vector<Entry> control_entries() {
             TimeAnchor{3, "6f9a2b1c", 1'500'000, kTestTime, 20'000}}}};
 }
 
-// Two flushes of a samples track.
+// Two log entries that contain readings.
 inline std::vector<Entry> sample_entries() {
   Samples second{.stream = 1, .boot = {}, .base = kTestTime + 2'000'000, .rows = Rows(4)};
   second.rows.add_row(greenhouse_samples().rows, 0);

@@ -21,8 +21,8 @@ namespace runtime {
 class Node;
 }
 
-// How readings of a track are cut into entries, and how much the track keeps. An entry is cut when
-// it reaches the first of the three flush limits.
+// Batching and retention settings of a track, one of a node's parallel logs. Buffered readings are
+// written as one log entry as soon as any of the three flush limits is reached.
 struct TrackOptions {
   std::string name = "samples";
   std::uint32_t flush_readings = 1000;                  // readings per entry
@@ -33,17 +33,17 @@ struct TrackOptions {
   Overflow overflow = Overflow::drop_oldest;            // what happens at a bound
 };
 
-// An agent also keeps the logs of the node with this name, in whichever cell the node is.
+// Makes an agent replicate the logs of the named node, even from another cell (group of agents).
 struct FollowOptions {
   std::string node;
   std::string track;  // empty: all tracks of the node
 };
 
 struct DatabaseOptions {
-  std::string name;  // for people; the key in data_dir is the node's identity
+  std::string name;  // display name; the key in data_dir is the node's identity
   std::string fleet = "default";
   std::vector<std::string> cells{"default"};
-  // For agents: whose logs the agent keeps. open() deletes logs that this scope no longer covers.
+  // For agents: which other nodes' logs to replicate. open() deletes logs outside this scope.
   InterestScope interest = InterestScope::own;
   std::vector<FollowOptions> follows;
   bool tables = false;  // for agents: also keep the changes of the replicated tables
@@ -57,10 +57,10 @@ struct DatabaseOptions {
   std::vector<TrackOptions> tracks{TrackOptions{}};
   std::map<std::string, std::string> stream_tracks;  // stream -> track; "samples" by default
   // An agent may delete a reading once `archive_acks` of these gateways (node ids; empty = any)
-  // have signed that they store it.
+  // have sent a signed acknowledgement for it.
   std::vector<std::string> archive_gateways;
   std::size_t archive_acks = 1;
-  // open() calls this often during long work, for example to keep a watchdog quiet.
+  // open() calls this regularly during slow operations, for example to reset a watchdog timer.
   std::function<void()> on_progress;
 };
 
@@ -81,31 +81,30 @@ class Database {
   static Result<std::unique_ptr<Database>> open(DatabaseOptions options);
   ~Database();
 
-  // Appends readings; each row has one cell per schema field. An unknown stream name defines a new
-  // stream. New fields, and values that need a wider type, create a new version of the stream.
-  // Readings become durable by the track's flush limits, or by flush().
-  // Blocks while the disk is behind, until `stop`. After invalid_argument, too_large or
-  // storage_full no reading was appended. After `closed` (`stop` was requested) the readings may
-  // have been appended or not.
+  // Appends readings; each row has one cell per schema field. Creates the stream, adds fields and
+  // widens types as needed. Readings become durable at the next automatic or explicit flush. Blocks
+  // while the disk cannot keep up; `stop` cancels the wait.
+  // On invalid_argument, too_large or storage_full, nothing was appended. On `closed` (cancelled
+  // through `stop`), the readings may or may not have been appended.
   Result<void> append(const StreamSchema& schema, Rows rows, std::stop_token stop = {});
-  // Like append(), for readings whose times count from the machine's boot because its clock is not
-  // set.
+  // Like append(), but timestamps are relative to boot. Use it while the system clock is not set.
   Result<void> append_since_boot(const StreamSchema& schema, Rows rows, std::stop_token stop = {});
   // Like append(), for files that may have been imported before: skips readings whose time and
   // values this device already stores. Returns the number of new readings. Slower than append();
   // call flush() before the first call.
   Result<std::size_t> append_new(const StreamSchema& schema, Rows rows, std::stop_token stop = {});
-  // Returns how far this device has stored the readings of a source; see Rows::reached(). Errors:
+  // Returns the position at which to resume reading an input source; see Rows::reached(). Errors:
   // io, corrupt.
   Result<SourcePosition> position(const std::string& source) const;
-  // Makes all appended readings durable on this device. Returns `timeout` when that takes longer.
+  // Makes all appended readings durable on this device. Returns `timeout` if it does not finish in
+  // time.
   Result<void> flush(std::chrono::milliseconds timeout);
 
   std::string node_id() const;  // 32 hex digits
   std::string path() const;     // the first SQLite file; you may read it at any time
   void close();                 // flushes and stops; idempotent
 
-  // For the programs of this project only.
+  // Internal API, for Dunlin's own executables only.
   runtime::Node& node();
 
  private:

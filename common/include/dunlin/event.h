@@ -6,25 +6,25 @@
 
 namespace dunlin {
 
-// Something that happened at a node with tables; see SharedTables::on_event().
+// A notification about shared tables or peers; see SharedTables::on_event().
 struct Event {
-  // Each comment says what Event::subject holds. The numbers never change, because the local socket
-  // sends them.
+  // The comment on each kind describes Event::subject. Do not renumber the kinds: their values are
+  // part of the local socket protocol.
   enum class Kind {
-    peer_up,    // the id of a node that came within reach
-    peer_down,  // the id of a node that the broker has lost
+    peer_up,    // the id of a node that became reachable
+    peer_down,  // the id of a node that disconnected from the broker
     // This agent now has all table changes that a gateway held when the two connected. The subject
     // is the gateway's id.
     caught_up,
     change,    // a table whose rows changed; SharedTables::watch() returns the rows
     conflict,  // a table in which a concurrent write lost; `conflicts` has both values
-    refused,   // the id of a node whose write was refused here
+    refused,   // the id of a node whose write this node rejected
     schema,    // the id of a node that added a table, a column or an index
     error,     // no subject: the disk or the broker failed, or events were dropped
   };
   Kind kind = Kind::error;
   std::string subject;
-  std::string detail = {};  // for people
+  std::string detail = {};  // human-readable
 
   bool operator==(const Event&) const = default;
 };

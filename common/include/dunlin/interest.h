@@ -4,8 +4,8 @@
 
 namespace dunlin {
 
-// Whose logs an agent keeps besides its own: none, those of the agents in its cell, or all logs of
-// the fleet. With `fleet` the agent also joins the gateways' backbone.
+// Which other nodes' logs an agent replicates: none, those of its cell (its group of agents), or
+// all. With `fleet`, the agent also joins the backbone, the cell that connects the gateways.
 enum class InterestScope : std::uint8_t { own, cell, fleet };
 
 }  // namespace dunlin

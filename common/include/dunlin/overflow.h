@@ -5,8 +5,8 @@
 
 namespace dunlin {
 
-// What a track does when it reaches its bound and too few gateways hold its oldest readings. The
-// origin counts dropped readings and declares them lost.
+// What an agent does when a log reaches its storage limit before enough gateways have acknowledged
+// the oldest readings. The agent reports any readings it drops as lost.
 enum class Overflow : std::uint8_t {
   drop_oldest,
   refuse_new,      // appends fail with storage_full

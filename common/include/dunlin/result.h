@@ -48,8 +48,8 @@ struct Error {
 namespace detail {
 [[noreturn]] void fail_check(const char* file, int line, const char* what);
 
-// The part of every Result that owns the Error. Errors are rare, so their code is not inline. That
-// keeps programs small and builds short.
+// The part of every Result that owns the Error. Its rarely used error paths are defined out of
+// line, to reduce binary size and build time.
 class Status {
  public:
   Status() = default;

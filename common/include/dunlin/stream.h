@@ -11,11 +11,10 @@
 namespace dunlin {
 
 // The type of a field. `decimal` values are int64 mantissas: 21.53 with two decimals is 2153.
-// Decimals stay exact on every replica; no step rounds them.
+// Decimals stay exact on every replica; they are never rounded.
 //
-// A type describes a field but refuses no value: each value keeps its own kind. When a value needs
-// a wider type, the field's type grows in this order: text, bool, int64, double, decimal, decimal
-// with more digits.
+// Types are not enforced: each value is stored with its own type. When a value does not fit, the
+// field's type widens in this order: text, bool, int64, double, decimal, decimal with more digits.
 enum class FieldType : std::uint8_t { float64 = 0, int64 = 1, decimal = 2, boolean = 3, text = 4 };
 
 std::string_view to_string(FieldType type);  // "double", "int64", "decimal", "bool", "text"
@@ -39,7 +38,8 @@ struct StreamSchema {
   bool operator==(const StreamSchema&) const = default;
 };
 
-// One value of one field, in 16 bytes. The text of a cell lives in the arena of its Rows.
+// One value of one field, in 16 bytes. Text is stored separately, in a buffer of the enclosing
+// Rows.
 struct Cell {
   enum class Kind : std::uint8_t { missing = 0, integer = 1, real = 2, boolean = 3, text = 4 };
 
@@ -63,7 +63,7 @@ struct SourcePosition {
 };
 
 // A batch of readings of one stream: row-major cells, one time per row, one arena for text. To
-// append a row, call begin_row() and then exactly fields() add_*() functions.
+// append a row, call begin_row() and then one add_*() function for each field.
 //
 //   Rows rows(2);
 //   rows.begin_row(time_us); rows.add_integer(2153); rows.add_missing();
@@ -83,9 +83,9 @@ class Rows {
   void begin_row(std::int64_t time_us) { times_.push_back(time_us); }
   void add_missing() { cells_.emplace_back(); }
   void add_integer(std::int64_t value);
-  // Adds an integer with `decimals` more digits after the point than its field in the schema (fewer
-  // if negative). The log stores the exact value and widens the field; stored cells have `decimals`
-  // 0.
+  // Adds a decimal. `decimals` is relative to Field::decimals and may be negative: in a field with
+  // two decimals, add_decimal(21534, 1) means 21.534. The log widens the field as needed to store
+  // the exact value, so Cell::decimals is 0 in stored cells.
   void add_decimal(std::int64_t mantissa, int decimals);
   void add_real(double value);
   void add_boolean(bool value);
@@ -95,9 +95,9 @@ class Rows {
   // Copies a cell of `other`, with its text.
   void add_cell(const Rows& other, const Cell& cell);
 
-  // Records that `source` continues at `position` after the last row. The log stores the position
-  // with the row, and Database::position() returns it after a restart. A batch has at most one
-  // source.
+  // Records that `source` (such as a file) was read up to `position` for the last added row. The
+  // log stores the position with the row, and Database::position() returns it after a restart. A
+  // batch has at most one source.
   void reached(const std::string& source, SourcePosition position);
   const std::string& source() const { return source_; }  // "" for none
   SourcePosition reached(std::size_t row) const;

@@ -15,8 +15,8 @@ class Database;
 // What happened to one row in one transaction.
 struct RowEvent {
   std::string cursor;  // pass it to watch() to continue after this event
-  // {"id": cursor, "table", "kind", "before", "after", "node", "time"}; see common/doc/tables.md,
-  // "Events".
+  // A JSON object with the keys "id" (the cursor), "table", "kind", "before", "after", "node" and
+  // "time"; see common/doc/tables.md, "Events".
   std::string json;
   bool reset = false;  // rows changed that are not listed: read the table again
 };
@@ -33,18 +33,18 @@ struct RowEvents {
 //   auto rows = tables->query("SELECT item, amount FROM stock");
 class SharedTables {
  public:
-  // Keeps the tables of a database in this process. Call it once for a database, and destroy the
-  // result before the database closes. Returns `invalid_argument` for an agent without
+  // Opens the shared tables of a Database that runs in this process. Call it once per database, and
+  // destroy the result before the database closes. Returns `invalid_argument` for an agent without
   // DatabaseOptions::tables.
   static Result<std::unique_ptr<SharedTables>> open(Database& database);
-  // Uses the tables of an agent or gateway on this machine, with the rights of that node. The
-  // caller needs access to its data directory. While that program is stopped, reading works and
-  // all other calls return `closed`.
+  // Connects to an agent or gateway on this machine and acts with that node's permissions. The
+  // caller needs access to its data directory. While that program is stopped, reading works and all
+  // other calls return `closed`.
   static std::unique_ptr<SharedTables> connect(const std::string& data_dir);
   virtual ~SharedTables();
 
   // Runs one SELECT on tables and readings. `values` fill the parameters ?1, ?2 and so on. Returns
-  // at most 10,000 rows or 8 MiB. Errors: `invalid_argument` for wrong SQL, `timeout` after 5 s.
+  // at most 10,000 rows or 8 MiB. Errors: `invalid_argument` for invalid SQL, `timeout` after 5 s.
   Result<SqlResult> query(const std::string& sql, const SqlValues& values = {});
 
   struct Written {
@@ -54,49 +54,49 @@ class SharedTables {
   };
   // Runs statements in one transaction: either INSERT, UPDATE and DELETE, or CREATE TABLE, CREATE
   // INDEX and ALTER TABLE. Returns once the change is durable on this node.
-  // After these errors nothing was written: `invalid_argument` for wrong SQL, `untrusted` without
-  // the right, `exists` for a key or UNIQUE value that is taken, `too_large` above 1,000 rows or
-  // 47 KiB, `storage_full`, `backpressure`. After `timeout` or `closed`, the text of the error says
-  // whether the write may still count.
+  // On these errors nothing was written: `invalid_argument` for invalid SQL, `untrusted` if
+  // permission is denied, `exists` for a duplicate key or UNIQUE value, `too_large` above 1,000
+  // rows or 47 KiB, `storage_full`, `backpressure`. On `timeout` or `closed`, the error message
+  // states whether the write may still take effect.
   virtual Result<Written> write(const std::string& sql, const SqlValues& values = {}) = 0;
   // Returns what write() would change, in the columns `table`, `key` and `change`. Writes nothing.
   virtual Result<SqlResult> dry_run(const std::string& sql, const SqlValues& values = {}) = 0;
 
-  // Returns how many gateways have signed that they store a write. A gateway counts itself.
+  // Returns how many gateways have acknowledged a write, including this node if it is a gateway.
   virtual Result<std::size_t> gateways_holding(const Written& written) = 0;
   // Waits until the given number of gateways store a write, which takes about a second. After
-  // `timeout` the write still counts and replicates later, so do not repeat it.
+  // `timeout` the write remains committed and replicates later, so do not repeat it.
   Result<void> wait_for_gateways(const Written& written, std::size_t gateways,
                                  std::chrono::milliseconds timeout);
 
   // Returns the events of a table after a cursor, in the order of their commits, and does not wait.
   // Cursors survive restarts. An empty cursor gives a single `reset` event. Read the table after a
   // reset; later calls return all later changes. Errors: `not_found` for an unknown table;
-  // `compacted` if events after the cursor were deleted, or tables.db was built again: begin with
+  // `compacted` if events after the cursor were deleted, or tables.db was rebuilt: start over with
   // an empty cursor.
   virtual Result<RowEvents> watch(const std::string& table, const std::string& cursor);
-  // Sets the callback for all later events; an empty callback removes it. The former callback does
-  // not run after this call. The callback has its own thread, so it may block and may call anything
-  // except on_event(). If it is too slow, an `error` event reports dropped events. After connect(),
-  // `error` events also report when the agent or gateway stops and when it runs again.
+  // Sets the callback for all later events; an empty callback removes it. The previous callback
+  // does not run after this call. The callback has its own thread, so it may block and may call
+  // anything except on_event(). If it is too slow, an `error` event reports dropped events. After
+  // connect(), `error` events also report when the agent or gateway stops and when it runs again.
   virtual Result<void> on_event(OnEvent callback) = 0;
 
   // ---- Values under keys such as config/interval: the rows of the built-in table `kv`. ----
 
   // Returns the value, or nothing if the key does not exist. get() and keys() return `closed` if
-  // the node keeps no tables, or has not made them yet after its first start.
+  // the node has shared tables disabled or has not created them yet.
   Result<std::optional<std::string>> get(const std::string& key);
-  // Key and value together have at most 47 KiB. The value may have any bytes. The key is UTF-8
+  // Key and value together must not exceed 47 KiB. The value may be binary. The key is UTF-8
   // without control characters and does not end with '/'; otherwise returns `invalid_argument`.
   Result<Written> put(const std::string& key, const std::string& value);
   // Does nothing if the key does not exist.
   Result<Written> del(const std::string& key);
-  // Returns the keys that begin with `prefix`, in order: the first 10,000 after `after`, or fewer
-  // if they are long. Returns none at the end.
+  // Returns one page of up to 10,000 sorted keys that begin with `prefix`; fewer if the keys are
+  // long. Pass the last key as `after` to get the next page. An empty page marks the end.
   Result<std::vector<std::string>> keys(const std::string& prefix, const std::string& after = {});
-  // Puts the value, or deletes the key if there is no value, but only if `accepts` returns true for
-  // the present value. No other write of this node comes in between. May call `accepts` several
-  // times, and returns its last result.
+  // Compare-and-set: stores `value` only if `accepts` returns true for the current value. A nullopt
+  // `value` deletes the key. Atomic with respect to other writes on this node. May call `accepts`
+  // several times, and returns its last result.
   using Accepts = std::function<bool(const std::optional<std::string>& present)>;
   Result<bool> put_if(const std::string& key, const std::optional<std::string>& value,
                       const Accepts& accepts);

@@ -13,8 +13,9 @@
 
 namespace dunlin {
 
-// A lossy publish/subscribe bus: the part of MQTT that the replica needs. The bus may lose, repeat
-// and reorder messages. It buffers nothing while the link is down, because the log is the queue.
+// A lossy publish/subscribe bus: the part of MQTT that replication needs. The bus may lose, repeat
+// and reorder messages. It buffers nothing while the link is down, because unsent data can be read
+// from the log again.
 
 struct PublishOptions {
   int qos = 0;
@@ -22,8 +23,8 @@ struct PublishOptions {
   std::chrono::seconds expiry{0};  // MQTT 5 message expiry; 0 = never; ignored by MQTT 3.1.1
 };
 
-// The transport calls these from its own thread. Implementations copy, post to a mailbox and
-// return.
+// Callbacks that run on the transport's thread. They should only copy their arguments into a queue
+// and return.
 class TransportEvents {
  public:
   virtual ~TransportEvents() = default;
@@ -36,8 +37,8 @@ class TransportEvents {
 
 struct TransportOptions {
   std::string url{};  // the scheme selects the adapter: mqtt or mqtts
-  // Other brokers of the same bus. When a broker is lost or unreachable, the transport tries the
-  // next one; after the last one it starts again with `url`.
+  // Failover brokers. When a broker is lost or unreachable, the transport tries the next one; after
+  // the last one it starts again with `url`.
   std::vector<std::string> more_urls{};
   std::string client_id{};
   std::string username{};  // "" = none
@@ -76,19 +77,19 @@ class Transport {
                              Will will) = 0;
 
   // Replaces the subscriptions, now and at every later connect. Subscribes to new filters first,
-  // which brings their retained messages, and then unsubscribes from old ones. A message may arrive
-  // twice meanwhile. Never blocks. If the broker refuses a filter, the connection ends.
+  // which delivers their retained messages, and then unsubscribes from old ones. A message may
+  // arrive twice meanwhile. Never blocks. If the broker refuses a filter, the connection ends.
   virtual void listen(std::vector<Subscription> subscriptions) = 0;
 
   // Sends one message; never blocks. After `not_connected` or `backpressure` nothing was sent.
   virtual Result<void> publish(const std::string& topic, ByteView payload,
                                PublishOptions options) = 0;
 
-  // Returns roughly how many published bytes still wait on this machine; a new message waits behind
-  // them. Returns 0 when the number is unknown.
+  // Returns roughly how many published bytes are still in local send queues, or 0 if unknown.
   virtual std::size_t unsent_bytes() = 0;
 
-  // Disconnects; `graceful` suppresses the will. Idempotent. Delivers no event after it returns.
+  // Disconnects; `graceful` suppresses the MQTT last-will message. Idempotent. Delivers no event
+  // after it returns.
   virtual void stop(bool graceful) = 0;
 };
 

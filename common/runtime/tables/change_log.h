@@ -7,25 +7,26 @@
 
 namespace dunlin::runtime {
 
-// The node's log, as the tables use it. Thread-safe.
+// The interface through which the shared tables access the node's log. Thread-safe.
 class ChangeLog {
  public:
   virtual ~ChangeLog() = default;
 
-  // Returns the node's current log for table changes. Each epoch has a new log.
+  // Returns the id of the log to which this node currently appends table changes.
   virtual LogId tables_log() = 0;
-  // Appends a change to that log as one entry, and returns the entry's number when it is durable.
-  // One thread at a time. Errors: `revoked` when the log has ended, `storage_full`, `too_large`;
-  // the entry is then in no log. After `closed` (the node stops, or `stop` was requested) the entry
-  // may be in the log or not.
+  // Appends a change to `log` and returns its sequence number once it is durable. Calls must not
+  // overlap. Nothing was appended if the error is `revoked` (`log` is no longer current),
+  // `storage_full` or `too_large`. After `closed` (shutdown or cancellation) the outcome is
+  // unknown.
   virtual Result<Seq> change(const LogId& log, UnknownOp op, const std::stop_token& stop) = 0;
-  // Returns the number of gateways that are known to store an own change. A gateway counts itself.
+  // Returns how many gateways are known to store an entry that this node wrote. Includes this node
+  // if it is a gateway.
   virtual std::size_t gateways_holding(Epoch epoch, Seq entry) = 0;
-  // Verifies and stores a segment that came without the network (replication::Import). Returns
-  // false if the node had its entries. One thread at a time.
+  // Verifies and stores a segment delivered out of band (replication::Import). Returns false if the
+  // node already had its entries. Calls must not overlap.
   virtual Result<bool> import_segment(Bytes segment, Bytes certificate) = 0;
-  // Sets a function for events of the node. `change` has no subject here: it says that the logs of
-  // table changes have changed. The function runs on the node's loop, so it must not block.
+  // Sets the callback for node events. It runs on the event loop and must not block. A `change`
+  // event carries no table name; it only signals that some log of table changes was modified.
   virtual void on_event(OnEvent callback) = 0;
 };
 

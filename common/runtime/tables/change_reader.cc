@@ -41,7 +41,7 @@ Result<Json> value_of(CborReader& reader) {
   }
 }
 
-// Returns null if there was no row.
+// Converts a CBOR-encoded row to a JSON object. Empty input means no row and yields null.
 Result<Json> row_of(ByteView cbor) {
   if (cbor.empty()) return Json();
   CborReader reader(cbor);

@@ -10,8 +10,8 @@
 
 namespace dunlin::runtime {
 
-// Reads the changes that tables.db lists, also while another process writes them. For one thread at
-// a time.
+// Reads the recent row changes recorded in tables.db. Another process may write to the file
+// concurrently. Not thread-safe.
 class ChangeReader {
  public:
   explicit ChangeReader(const std::string& data_dir) : path_(data_dir + "/tables.db") {}

@@ -12,13 +12,12 @@ namespace dunlin::runtime {
 // Returns the `error` event that tells a slow receiver that events were dropped.
 Event events_dropped();
 
-// Calls a user's function for events, on a thread that does nothing else. Thread-safe.
+// Delivers events to a user callback on a dedicated thread. Thread-safe.
 class EventThread {
  public:
-  // Replaces the function, and waits until the former one has returned. Without a function, no
-  // thread runs.
+  // Replaces the callback, waiting for any call in progress. An empty callback stops the thread.
   void set(OnEvent callback);
-  // Queues an event for the function. Never blocks.
+  // Queues an event for delivery. Never blocks.
   void push(const Event& event);
 
  private:

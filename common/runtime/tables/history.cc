@@ -60,7 +60,7 @@ class History {
   std::unique_ptr<TableLogs> stored_;
 };
 
-// Returns an empty change for an entry without a valid one.
+// Decodes the table change in a log entry. Returns an empty Change if it is missing or invalid.
 table::Change change_of(const Entry& entry) {
   const auto bytes = entry.ops.empty() ? std::nullopt : change_in(entry.ops[0]);
   Result<table::Change> change = table::decode_change(bytes ? bytes->cbor : ByteView());
@@ -73,7 +73,7 @@ UtcMicros time_of(const Entry& entry, const table::Change& change) {
   return change.time > 0 ? change.time : static_cast<UtcMicros>(entry.hlc.millis() * 1000);
 }
 
-// The present definitions, for the names of tables and columns.
+// The current schema, used to look up table and column names.
 struct Names {
   storage::Connection db;
   table::Schema schema{db};

@@ -5,11 +5,11 @@
 
 namespace dunlin::runtime {
 
-// These functions read the past of the tables from a node's logs, while the node may run. A log
-// reaches back to its last restatement. All times are those of the authors' clocks.
+// These functions reconstruct table history from a node's logs, even while the node runs. History
+// is available back to each log's last compaction. Timestamps come from the writers' clocks.
 
-// Makes a new SQLite file with the tables as the changes up to `time` left them. Returns
-// `compacted` if a later restatement has replaced changes.
+// Creates an SQLite file containing the tables as of `time`. Returns `compacted` if log compaction
+// has since deleted the required changes.
 Result<void> build_tables_as_of(const std::string& data_dir, UtcMicros time,
                                 const std::string& file);
 
@@ -18,8 +18,8 @@ Result<void> build_tables_as_of(const std::string& data_dir, UtcMicros time,
 Result<SqlResult> row_history(const std::string& data_dir, const std::string& table,
                               const std::string& key);
 
-// Returns the node's own writes that no gateway holds yet, in the columns `time`, `table`, `key`
-// and `change`. Asks the running node, and returns `closed` without it.
+// Returns this node's writes that no gateway stores yet, in the columns `time`, `table`, `key` and
+// `change`. Returns `closed` if the node is not running.
 Result<SqlResult> outbox(const std::string& data_dir);
 
 }  // namespace dunlin::runtime

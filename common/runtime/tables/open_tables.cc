@@ -11,8 +11,8 @@ Result<std::unique_ptr<SharedTables>> SharedTables::open(Database& database) {
     return {Errc::invalid_argument, "an agent keeps tables only with DatabaseOptions::tables"};
   std::unique_ptr<SharedTables> tables = runtime::TableService::start(
       database.node(), std::filesystem::path(database.path()).parent_path());
-  // An empty write waits until tables.db exists, so that queries find the file. A long rebuild
-  // continues in the background.
+  // Use an empty write to wait until tables.db exists, so that queries can open it. If rebuilding
+  // the file takes too long, return anyway and let it finish in the background.
   const Result<Written> ready = tables->write("");
   if (ready.ok() || ready.error().code == Errc::timeout || ready.error().code == Errc::backpressure)
     return tables;

@@ -95,7 +95,7 @@ Result<std::optional<std::string>> SharedTables::get(const std::string& key) {
 
 Result<std::vector<std::string>> SharedTables::keys(const std::string& prefix,
                                                     const std::string& after) {
-  // The byte 0xff comes after all UTF-8.
+  // UTF-8 never contains 0xff, so prefix + 0xff sorts after every key with this prefix.
   const SqlValues values{prefix, prefix + '\xff', after};
   DUNLIN_ASSIGN(const query::Table table,
                 read_kv(*this,

@@ -1,4 +1,4 @@
-// SharedTables::connect(): the tables of another process, through its socket.
+// Implements SharedTables::connect(), a client that reaches a running node through its Unix socket.
 #include <poll.h>
 
 #include <mutex>

@@ -58,8 +58,8 @@ Result<void> TableFeed::look() {
   return look();
 }
 
-// Notes a log with new entries. Returns `revoked` if the tables contain entries that are no longer
-// valid. That happens after a fork, after a revocation, or when an older copy replaced log.db.
+// Schedules a log's new entries to be applied. Returns `revoked` if entries that were already
+// applied have become invalid through a log fork, a certificate revocation or a restore of log.db.
 Result<void> TableFeed::add(const storage::FeedLog& log) {
   DUNLIN_ASSIGN(const std::optional<Author> author, stored_->author_of(log.log));
   if (!author) return look_at_all(), Result<void>{};  // retry until the certificate arrives
@@ -81,7 +81,7 @@ bool TableFeed::own_is_due() const {
          (batch_.log.node == self().node && batch_.next < batch_.entries.size());
 }
 
-// Reads the next segment of a log. Own logs come first. Returns false when no log is left.
+// Loads the next unapplied segment, preferring this node's logs. Returns false if there is none.
 Result<bool> TableFeed::next_batch() {
   while (!due_.empty()) {
     const auto own = due_.lower_bound({self().node, {}, {}});

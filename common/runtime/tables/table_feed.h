@@ -41,7 +41,7 @@ class TableFeed {
   // Builds the tables again from all logs. Renames the old file if `why` is `corrupt`, and deletes
   // it otherwise. Call look() next.
   Result<void> begin_anew(const Error& why);
-  // Makes the next look() see all logs again, because the tables lack a change.
+  // Makes the next look() rescan all logs. Call it when a change may have been missed.
   void look_at_all() { all_ = true; }
 
   const LogId& self() const { return options_.self; }

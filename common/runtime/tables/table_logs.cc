@@ -14,7 +14,7 @@ Result<std::unique_ptr<TableLogs>> TableLogs::open(const std::string& data_dir) 
 }
 
 Result<std::optional<Author>> TableLogs::author_of(const LogId& log) {
-  // In an open fleet everybody may define tables and write to them.
+  // In a fleet without certificates, every node may define tables and write to them.
   if (!membership_) return std::optional(Author{log, table::Role::fleet_operator, true});
   if (log.node == membership_->authority.node())
     return std::optional(Author{log, table::Role::fleet_operator, true});

@@ -9,17 +9,17 @@
 
 namespace dunlin::runtime {
 
-// Reads a node's log.db, and says which changes of the tables count. The node may run meanwhile.
-// Not thread-safe.
+// Reads log.db to determine which logged table changes are authorised. The node may be running
+// concurrently. Not thread-safe.
 class TableLogs {
  public:
   static Result<std::unique_ptr<TableLogs>> open(const std::string& data_dir);
 
-  // Returns the log's author and its rights, which its certificate says. Returns nothing while this
-  // node lacks the certificate.
+  // Returns the log's author, with the permissions granted by its certificate. Returns nothing if
+  // the certificate has not arrived yet.
   Result<std::optional<table::Author>> author_of(const LogId& log);
-  // Returns the last entry that counts: the last stored one, or an earlier one if the log's node
-  // was revoked.
+  // Returns the sequence number of the log's last valid entry. This is the last stored entry,
+  // unless revoking the author's certificate cut the log short.
   Result<Seq> last_of(const storage::FeedLog& log);
 
   storage::LogFiles files;

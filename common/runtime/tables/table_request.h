@@ -6,7 +6,7 @@
 
 namespace dunlin::runtime {
 
-// Messages on a node's socket for tables. Each one is a CBOR array of SQL values
+// The protocol of the Unix socket tables.sock. Each message is a CBOR array of SQL values
 // (common/doc/tables.md, "The local socket").
 
 inline constexpr const char* kTablesSocket = "tables.sock";
@@ -16,7 +16,7 @@ Bytes encode_values(const SqlValues& values);
 Result<SqlValues> decode_values(ByteView cbor);
 
 Result<void> send_values(const FileDescriptor& socket, const SqlValues& values);
-// Returns `closed` when the other side has ended or does not answer in time.
+// Receives one message. Returns `closed` on disconnect or timeout.
 Result<SqlValues> receive_values(const FileDescriptor& socket);
 
 // Returns an item of a message, or T{} if the item is absent or has another type.
@@ -26,8 +26,9 @@ T item_of(const SqlValues& message, std::size_t index) {
   return item != nullptr ? *item : T{};
 }
 
-// Sends a request to the program that runs with this data directory. Returns the items after "ok",
-// or the program's error; `closed` if no program with tables runs. `kept` gets the connection.
+// Sends a request to the node that uses `data_dir`. Returns its reply without the leading "ok", or
+// its error. Returns `closed` if the node is not running or has tables disabled. If `kept` is not
+// null, it receives the open connection.
 Result<SqlValues> ask_tables(const std::string& data_dir, const SqlValues& request,
                              FileDescriptor* kept = nullptr);
 

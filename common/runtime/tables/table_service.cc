@@ -12,8 +12,8 @@ using std::chrono::seconds;
 
 constexpr std::size_t kJobsMax = 64;
 constexpr auto kPatience = seconds(10);  // how long a caller waits for its write
-// The thread polls all logs at this interval. No event tells it when a certificate arrives, or when
-// entries move to a new log after a fork.
+// Interval for polling all logs. Polling is needed because no event signals that a certificate has
+// arrived, or that entries of a forked log have moved to a new log.
 constexpr auto kLookAgain = seconds(60);
 
 table::Value value_of(const SqlValue& value) {
@@ -160,7 +160,7 @@ Result<void> TableService::open_feed() {
   return feed_->look();
 }
 
-// Returns the next write, or null. Waits for one unless the thread has other work.
+// Dequeues the next write request, or returns null. Unless `busy`, first waits for new work.
 std::shared_ptr<TableService::Job> TableService::next_job(const std::stop_token& stop, bool busy) {
   std::unique_lock lock(mutex_);
   if (!busy &&
@@ -227,7 +227,7 @@ Result<Seq> TableService::append(const UnknownOp& op, const std::stop_token& sto
   if (!entry.ok()) return feed_->tables().roll_back(), entry;
   wrote_ = true;
   if (const Result<void> done = feed_->tables().commit(*entry); !done.ok()) {
-    // The commit failed, but the write is in the log. Folding the log will apply it to the tables.
+    // The commit failed, but the write is in the log. Schedule a rescan to apply it to the tables.
     warn("tables_behind", done.error());
     feed_->look_at_all();
     const std::lock_guard lock(mutex_);

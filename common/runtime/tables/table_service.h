@@ -16,15 +16,15 @@
 
 namespace dunlin::runtime {
 
-// Keeps the tables of a running node. One thread folds the changes of all logs into tables.db and
-// runs writes, in turn. While it folds a backlog, a write waits for one step, some 10 ms. Also
-// serves the TableSocket.
+// Maintains the shared tables of a running node and serves its TableSocket. A worker thread
+// alternates between applying logged changes to tables.db and executing local writes. A backlog
+// delays a write by only one batch, about 10 ms.
 class TableService final : public SharedTables {
  public:
-  // `log` is the node that runs with this data directory. It must outlive the service. The thread
-  // opens tables.db, and tries again if that fails, for example on a full disk.
+  // Starts the worker thread, which opens tables.db and retries on failure. `log` must belong to
+  // the node that uses `data_dir`, and must outlive the service.
   static std::unique_ptr<TableService> start(ChangeLog& log, const std::string& data_dir);
-  // Ends the thread. A write that waits for a full disk returns `closed`.
+  // Stops the worker thread. A write that is blocked by a full disk returns `closed`.
   ~TableService() override;
 
   Result<Written> write(const std::string& sql, const SqlValues& values = {}) override;
@@ -50,7 +50,7 @@ class TableService final : public SharedTables {
   void publish(const Event& event);
   void warn(std::string_view name, const Error& error);
 
-  // These functions run on the thread.
+  // These functions run on the worker thread.
   void run(const std::stop_token& stop);
   Result<bool> fold();
   Result<void> open_feed();

@@ -18,7 +18,7 @@ constexpr int kRequestTimeoutMs = 1000;
 constexpr int kMissesEveryMs = 1000;
 constexpr std::size_t kListenersMax = 32;
 
-// CBOR text must be UTF-8, but an error may quote any bytes.
+// CBOR text must be valid UTF-8, but an error message may contain arbitrary bytes.
 std::string as_utf8(std::string text) {
   if (!is_utf8(text))
     std::ranges::replace_if(
@@ -115,8 +115,8 @@ void TableSocket::publish(const Event& event) {
     each.missed = each.missed || !send_values(each.socket, message_of(event)).ok();
 }
 
-// Tells slow listeners that they missed events, and forgets those that left. Returns whether any
-// listener remains.
+// Notifies slow listeners of dropped events, and removes disconnected listeners. Returns whether
+// any listener remains.
 bool TableSocket::tell_of_misses() {
   const std::lock_guard lock(mutex_);
   std::erase_if(listeners_, [](const Listener& each) {

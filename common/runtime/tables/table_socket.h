@@ -9,17 +9,17 @@
 
 namespace dunlin::runtime {
 
-// Answers other processes on the socket `tables.sock` in the data directory, such as those that use
-// SharedTables::connect(). Has one thread, for one request after the other.
+// Serves local clients, such as SharedTables::connect(), on the Unix socket `tables.sock` in the
+// data directory. Handles requests sequentially on one thread.
 class TableSocket {
  public:
   // `tables` and `log` must outlive the socket.
   TableSocket(SharedTables& tables, ChangeLog& log) : tables_(tables), log_(log) {}
   Result<void> listen(const std::string& data_dir);
-  // Finishes the request under way, and takes no more.
+  // Completes the current request and stops accepting new ones.
   void stop() { thread_ = {}; }
 
-  // Sends an event to the processes that asked for events. Never blocks. Thread-safe.
+  // Sends an event to all subscribed clients. Never blocks. Thread-safe.
   void publish(const Event& event);
 
  private:

@@ -16,7 +16,7 @@ struct BrokerUrl {
   bool tls = false;
 
   static Result<BrokerUrl> parse(std::string_view text);
-  // Whether traffic is neither encrypted nor on this machine only.
+  // Returns whether traffic would leave this machine unencrypted.
   bool is_exposed() const;
   std::string address() const;  // HOST:PORT
 };

@@ -5,10 +5,10 @@
 
 namespace dunlin {
 
-// Finds out why a connection failed, because Paho does not tell. Tries name, TCP and TLS one after
-// another. Returns `untrusted` when the certificate of either side is not accepted, else
-// `not_connected`. May take 2 s for each address of the host and 2 s for TLS, plus the name lookup.
-// Sends no MQTT.
+// Finds out why a connection failed, because the Paho MQTT library reports no cause. Tries DNS, TCP
+// and TLS one after another. Returns `untrusted` when the certificate of either side is not
+// accepted, else `not_connected`. May take 2 s for each address of the host and 2 s for TLS, plus
+// the name lookup. Sends no MQTT.
 Error explain_failure(const BrokerUrl& url, const TransportOptions& options);
 
 // These functions check that OpenSSL can read the configured PEM files. They return `config` with

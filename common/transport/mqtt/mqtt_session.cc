@@ -263,7 +263,8 @@ void MqttSession::expect(mqtt::token::Type request, std::size_t answers) {
   answers_missing_ = answers;
 }
 
-// Waits for all answers, a refusal or the end of the session. Returns false on timeout.
+// Waits until the broker has acknowledged all pending requests or refused one, or the session ends.
+// Returns false on timeout.
 bool MqttSession::settles_within(std::chrono::milliseconds time) {
   std::unique_lock lock(mutex_);
   return changed_.wait_for(
@@ -280,7 +281,7 @@ Result<void> MqttSession::wait_for_answers(const char* what) {
   return {};
 }
 
-// Paho reports the success of a CONNECT twice; do not take the second report for a SUBACK.
+// Paho reports the success of a CONNECT twice; do not mistake the second report for a SUBACK.
 void MqttSession::answered(const mqtt::token& token, std::optional<Error> refusal) {
   const std::lock_guard lock(mutex_);
   if (token.get_type() != awaited_) return;

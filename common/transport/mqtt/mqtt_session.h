@@ -39,15 +39,17 @@ class MqttSession final : private mqtt::callback {
   // Returns after the broker acknowledged every subscription, within 30 s. Errors: `untrusted` when
   // the broker refuses us; `io` when there was no connection and Paho does not tell why.
   Result<void> connect(const std::vector<Transport::Subscription>& subscriptions, const Will& will);
-  // Replaces the subscriptions after connect(), new ones first. Does not wait for the answer.
+  // Replaces the subscriptions, adding new ones before removing old ones. Call it after connect().
+  // Does not wait for the broker's acknowledgement.
   void listen(const std::vector<Transport::Subscription>& subscriptions);
   // Blocks until the connection is lost or unusable and returns the reason; `closed` after
   // cancel().
   Error wait_until_lost();
   // Makes connect() and wait_until_lost() return soon.
   void cancel();
-  // Breaks the TCP connection, so that the broker publishes the will. A DISCONNECT with reason 0x04
-  // would do the same, but Paho C++ 1.2.0 fails to send it. Does nothing without /proc.
+  // Breaks the TCP connection, so that the broker publishes our Last Will message. A DISCONNECT
+  // with reason 0x04 would do the same, but Paho C++ 1.2.0 fails to send it. Does nothing without
+  // /proc.
   void abandon();
 
   Result<void> publish(const std::string& topic, ByteView payload, PublishOptions options);
@@ -112,7 +114,7 @@ class MqttSession final : private mqtt::callback {
   std::size_t receive_maximum_ = 65'535;  // unacknowledged messages that the broker accepts
   bool connected_ = false;
   std::vector<Transport::Subscription> subscribed_;  // sorted
-  // In MQTT 5, the first topics of a connection get a number (alias), which later messages use.
+  // MQTT 5 topic aliases: the first topics published get a number that later messages send instead.
   std::mutex publishing_;  // guards the aliases, so that none is sent before its topic
   std::map<std::string, std::uint16_t> aliases_;
   std::size_t aliases_max_ = 0;

@@ -26,7 +26,7 @@ class MqttSession;
 // on_disconnected follows every lost connection and every failed attempt (wrong password, refused
 // subscription, untrusted certificate), but not stop().
 //
-// Use one client per process: with Paho, further clients need about 2 s to connect.
+// Use one client per process: with Paho, each additional client needs about 2 s to connect.
 class MqttTransport final : public Transport {
  public:
   static Result<std::unique_ptr<Transport>> make(TransportOptions options);

@@ -24,8 +24,8 @@ struct TcpSocket {
 std::vector<TcpSocket> tcp_sockets_to(std::uint16_t peer_port);
 
 // Switches off Nagle's algorithm and requests buffer sizes, within the system's limits
-// (net.core.wmem_max, rmem_max); 0 keeps a size. A large receive buffer delays live messages when
-// somebody floods the broker, because messages are read in order.
+// (net.core.wmem_max, rmem_max); 0 leaves a size unchanged. A large receive buffer delays live
+// messages when somebody floods the broker, because messages are read in order.
 void tune(const TcpSocket& socket, std::size_t send_buffer_bytes, std::size_t receive_buffer_bytes);
 
 // Bytes in the send buffer and its size, both with the kernel's overhead.

@@ -30,7 +30,7 @@ void digest_change(benchmark::State& state) {
   }
   state.SetItemsProcessed(state.iterations());
 }
-// Changes as many logs between two digests as a busy fleet does.
+// Between two digests, update as many logs as would change in a busy fleet.
 void digest_thousand_changes(benchmark::State& state) {
   DigestTrie trie = trie_of(state.range(0));
   Seq head = 1;

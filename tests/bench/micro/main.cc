@@ -8,7 +8,7 @@
 
 namespace {
 
-// Returns the error of a failed run, else nothing. Version 1.8 of the library renamed the members.
+// Returns the run's error, if any. Google Benchmark 1.8 renamed the error fields.
 template <typename Run>
 std::optional<std::string> failure_of(const Run& run) {
   if constexpr (requires { run.error_occurred; }) {

@@ -1,4 +1,4 @@
-// Measures a row of the version vector of a log with many gaps: merging a peer's row, admitting a
+// Measures version vector operations on a log with many gaps: merging a peer's state, adding a
 // segment, and finding missing entries.
 #include <benchmark/benchmark.h>
 
@@ -7,7 +7,7 @@
 namespace dunlin::bench {
 namespace {
 
-// Makes a log in which every second run of ten entries is missing.
+// Builds a log that alternates between ten stored and ten missing entries.
 LogState with_gaps(std::int64_t gaps) {
   LogState state;
   for (Seq i = 0; i <= static_cast<Seq>(gaps); ++i) {

@@ -112,7 +112,8 @@ Result<void> Sink::receive(Link& link) {
       const bool due = ++unconfirmed == options_.confirm_every || message == messages.back();
       if (!due && !complete()) continue;
       unconfirmed = 0;
-      // A confirmation may get lost: the source sends the readings again and gets another one.
+      // A lost confirmation is harmless: the source resends the readings and the sink confirms
+      // again.
       if (!link.publish(topic, std::to_string(last_id_), 0)) return {};
     }
   }

@@ -123,7 +123,7 @@ Result<void> Source::append_all() {
   return {};
 }
 
-// Appends readings in one transaction, which also moves the cursor if that is behind.
+// Appends readings and, in the same transaction, advances the cursor to the last confirmed id.
 Result<void> Source::append(std::size_t count) {
   const std::int64_t appended_us = trickle_ ? clock_us() : 0;
   make(count);
@@ -276,7 +276,7 @@ void Source::stop(std::optional<Error> failure) {
   main_.notify_all();
 }
 
-// Takes a confirmation, which is the last id that the sink has committed.
+// Handles a confirmation, which carries the last id that the sink has committed.
 void Source::on_message(mqtt::const_message_ptr message) {
   const mqtt::string& text = message->get_payload_str();
   std::int64_t id = 0;

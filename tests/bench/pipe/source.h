@@ -7,16 +7,16 @@
 
 namespace dunlin::bench {
 
-// The rival "pipe" is what a careful team would build without Dunlin: a SQLite outbox, JSON over
-// MQTT, a SQLite table at the other end, and a cursor in the outbox. This is the sending process,
-// and sink.h is the receiving one.
+// The "pipe" is the baseline that a careful team would build without Dunlin: a SQLite outbox with a
+// cursor, JSON over MQTT, and a SQLite table at the other end. This is the sending process, and
+// sink.h is the receiving one.
 //
-// The pipe neither loses nor doubles readings. Their ids ascend, and the sink takes them only in
-// order (go-back-N) and confirms the last id that it has committed. After a lost connection, or
-// after 5 s without progress, the source sends again from that id.
+// The pipe delivers each reading exactly once. The sink accepts readings only in id order
+// (go-back-N) and confirms the last id that it has committed. After a lost connection, or after 5 s
+// without progress, the source resends everything after that id.
 //
-// The number of unconfirmed messages stays below mosquitto's queue of 1000, because mosquitto would
-// drop the rest. The outbox is the only queue, so memory does not grow with the backlog.
+// Fewer than 1000 messages are unconfirmed at a time, because mosquitto drops messages beyond that
+// queue length. The outbox is the only queue, so memory does not grow with the backlog.
 struct PipeSourceOptions {
   enum class Mode {
     online,   // append as fast as possible and send meanwhile

@@ -9,9 +9,8 @@
 
 namespace dunlin::simulation {
 
-// Finds the readers of a topic. Stores filters by their levels, so the cost of a search depends on
-// the topic's levels, not on the number of filters. Filters and topics must be valid
-// (topic_filter.h).
+// Finds the subscribers of an MQTT topic. The filters form a trie, so lookup cost depends on the
+// topic's depth, not on the number of filters. Filters and topics must be valid (topic_filter.h).
 template <typename Reader>
 class FilterTrie {
  public:
@@ -24,7 +23,7 @@ class FilterTrie {
     });
     level->readers.push_back(reader);
   }
-  // Removes a filter that was added before. Its levels stay allocated.
+  // Removes a previously added filter without freeing its trie nodes.
   void remove(std::string_view filter, Reader* reader) {
     Level* level = &root_;
     walk(filter, [&](std::string_view name) { level = &level->below.find(name)->second; });

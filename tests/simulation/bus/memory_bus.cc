@@ -225,9 +225,8 @@ void MemoryBus::push_connect(Client& client) {
         client.session, nullptr, false, 0});
 }
 
-// Queues a message for one link, with the delay and copies that its faults cause. Queues lost
-// messages, too, but without content, so that the sender's bytes in flight go down at the usual
-// time.
+// Queues a message on one link, applying the link's random delay and duplication. A lost message is
+// queued without content, so that the sender's in-flight byte count still drops at the usual time.
 void MemoryBus::send(Event event) {
   const Faults faults = event.client->faults.value_or(faults_);
   const bool kept = faults.keeps_qos1 && event.message->options.qos > 0;

@@ -132,8 +132,8 @@ class MemoryBus {
   void end_session(Client& client, bool send_will);
   void tell_disconnected(Client& client, const char* why);
 
-  // Recursive, because an event runs under it and may publish. stop() therefore waits for a
-  // delivery.
+  // Recursive, because callbacks run with it held and may call publish(). As a result, stop()
+  // blocks until a running callback returns.
   mutable std::recursive_mutex mutex_;
   Random random_;
   Faults faults_;

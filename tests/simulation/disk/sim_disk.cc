@@ -137,8 +137,7 @@ bool SimDisk::sync(SimFile& file) {
 
 // ---- failures of machines ----
 
-// Decides how much unsynced data reaches the medium: nothing, a beginning that may end within a
-// write, or random sectors.
+// Chooses which unsynced data survives: none, a prefix that may end mid-write, or random sectors.
 void SimDisk::survive(SimFile& file) {
   const std::vector<SimFile::Change> pending = std::exchange(file.pending, {});
   const std::uint64_t how = random_.below(4);

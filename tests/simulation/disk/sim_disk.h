@@ -13,11 +13,10 @@
 
 namespace dunlin::simulation {
 
-// One file of a simulated disk. Keeps writes that were not synced apart from the content of the
-// medium.
+// One file of a simulated disk. Tracks unsynced writes separately from the durable content.
 //
-// Handles share the file. When the machine stops, a new object replaces every file, and the old one
-// is `dead`. Handles to it get I/O errors and change nothing.
+// All open handles share this object. A crash marks it `dead` and replaces it with a new one, so
+// stale handles get I/O errors and change nothing.
 struct SimFile {
   struct Change {  // a write; without bytes it truncates the file to `offset`
     std::uint64_t offset = 0;
@@ -90,8 +89,8 @@ class SimDisk {
   void kill();
   // Cuts the power.
   void cut_power();
-  // Cuts the power before the n-th change of the disk from now (0: the next one). All operations
-  // fail after that, until cut_power().
+  // Schedules a power cut after `operations` more modifying operations. From then on, every
+  // operation fails until you call cut_power().
   void cut_power_before(std::uint64_t operations) { operations_left_ = operations; }
 
   // Copies the present content, which restore() can put back on this disk or another one. No file

@@ -2,12 +2,12 @@
 
 namespace dunlin::simulation {
 
-// Makes SQLite open its files on the simulated disks, in the whole process, unless a caller names
-// another VFS. Further calls change nothing. The WAL's shared memory lies in the process.
+// Registers the simulated disks as SQLite's default VFS for the process. Idempotent. The WAL index
+// uses process memory instead of shared memory.
 void register_sqlite_vfs();
 
-// Resets SQLite's random generator, from which the salts of WALs come. So a run writes the same
-// files, whatever ran in the process before.
+// Resets SQLite's random generator, which supplies the WAL salts. This makes a run's files
+// independent of earlier runs in the same process.
 void restart_sqlite_randomness();
 
 }  // namespace dunlin::simulation

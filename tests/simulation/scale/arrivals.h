@@ -14,11 +14,11 @@ struct Spread {
 };
 Spread spread_of(std::vector<double> values);
 
-// Records when each segment of readings was cut (made), and when it was durable at the gateways.
+// Records when each segment of readings was created, and when it became durable on the gateways.
 class Arrivals {
  public:
-  // Notes the segments of a write. A repeated write does not count again. `gateways` is the number
-  // of gateways that should get them.
+  // Records the creation of the segments in `write`, ignoring retried writes. `gateways` is the
+  // number of gateways that should receive them.
   void cut(Instant now, const replication::Write& write, std::size_t gateways);
   void arrived(Instant now, const replication::Replicated& replicated);
 
@@ -26,12 +26,12 @@ class Arrivals {
   std::uint64_t readings() const { return readings_; }  // segments that were cut
   std::uint64_t at_one() const { return at_one_; }      // those that are on at least one gateway
   std::uint64_t at_all() const { return at_all_; }      // those that are on all gateways
-  // Marks all segments cut so far. marked_missing() counts those that some gateway still lacks.
+  // Marks all segments created so far. marked_missing() counts those that some gateway still lacks.
   void mark();
   std::size_t marked_missing() const { return marked_missing_; }
 
-  // Returns the seconds from the cut until the first gateway had stored the segment, for arrived
-  // segments that were cut in this time.
+  // Returns the latency in seconds from a segment's creation until a gateway first stored it.
+  // Covers the delivered segments created between `from` and `to`.
   Spread lag(Instant from, Instant to) const;
 
  private:

@@ -18,7 +18,7 @@ struct Command {
   std::string line;  // the command in a form that can be typed again
 };
 
-// "24h", "10m", "30s", "7d".
+// Parses a duration such as "24h", "10m", "30s" or "7d".
 Duration duration_of(const std::string& text) {
   std::int64_t number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
@@ -33,7 +33,7 @@ Duration duration_of(const std::string& text) {
   return std::chrono::seconds(number * seconds);
 }
 
-// "5%", or 0.05.
+// Parses a fraction such as "5%" or "0.05".
 double share_of(std::string text) {
   const bool percent = text.ends_with('%');
   if (percent) text.pop_back();

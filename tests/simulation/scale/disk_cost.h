@@ -4,8 +4,8 @@
 
 namespace dunlin::simulation {
 
-// Measures how much disk readings take. Copies all segments of a store into a real one, which
-// merges them, and counts its pages less those of an empty store.
+// Measures the disk space used by readings. Copies a store's segments into a real SQLite store,
+// compacts it, and subtracts the size of an empty store.
 double disk_bytes_per_reading(SimStore& from);
 
 }  // namespace dunlin::simulation

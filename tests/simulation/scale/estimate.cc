@@ -6,7 +6,7 @@ namespace dunlin::simulation {
 
 namespace {
 
-// Resident memory of the programs, without the replica's knowledge of other nodes.
+// Base resident memory of each program, excluding per-peer state.
 constexpr double kAgentProcess = 12e6;
 constexpr double kGatewayProcess = 20e6;
 // The most memory that a gateway's queues take: received messages, pending disk writes, and

@@ -4,8 +4,8 @@
 
 namespace dunlin::simulation {
 
-// Estimates the machines for a fleet from a simulated run and from measurements of real programs
-// (common/doc/performance.md).
+// Estimates a fleet's hardware requirements from a simulated run and from measurements of real
+// programs (common/doc/performance.md).
 struct Needs {
   double memory_bytes = 0;
   double disk_bytes_a_year = 0;

@@ -154,7 +154,7 @@ class Fleet {
       cluster_.bus().heal(cluster_.node(g).client_id());
   }
 
-  // Runs until `end` and adds a point after each interval.
+  // Runs until `end`, recording statistics after each interval.
   void run_until(Instant end) {
     while (cluster_.now() < end && cluster_.problems().empty()) {
       const Instant next = last_.at + out_.plan.interval;

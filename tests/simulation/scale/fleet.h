@@ -10,10 +10,11 @@
 
 namespace dunlin::simulation {
 
-// A planned fleet of devices, each with one sensor of four channels.
+// Parameters of a simulated fleet in which each device has one four-channel sensor.
 //
-// The run is steady for `steady`. Then the gateways are cut off from the broker for `outage` while
-// the agents continue. Then it runs until the gateways have everything, but at least for `steady`.
+// The fleet first runs normally for `steady`. Then the gateways are disconnected for `outage` while
+// the agents keep sampling. The final phase lasts until the gateways have caught up, and at least
+// for `steady`.
 struct FleetPlan {
   std::size_t agents = 1000;
   std::size_t gateways = 1;
@@ -63,8 +64,8 @@ struct FleetRun {
   FleetPlan plan;
   std::vector<std::string> problems;
   std::vector<FleetPoint> points;
-  // The phases: steady, cut off, catching up after the return, and the rest. Without an outage the
-  // last three are empty.
+  // Statistics for each phase: before the outage, during it, while the gateways catch up, and
+  // afterwards. Without an outage, only `before` is filled.
   FleetStretch before, away, catching_up, after;
   double converged_after = 0;  // seconds after the return
   std::uint64_t readings = 0, segments = 0;

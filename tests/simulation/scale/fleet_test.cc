@@ -112,7 +112,7 @@ TEST(FleetReport, IsAPageWithTheNumbersOfTheRun) {
   }
 }
 
-// The command line, with and without the command's name.
+// The subcommand name `fleet` is optional on the command line.
 TEST(FleetCommand, WritesItsReport) {
   const test::TempDir folder;
   for (const bool named : {false, true}) {

@@ -66,7 +66,7 @@ class Gateway {
     }
     now_.mono = end;
   }
-  // Returns how long each part of a report takes.
+  // Builds the node status report page by page. Returns the seconds spent on each page.
   std::vector<double> report() const {
     std::vector<double> parts;
     std::optional<NodeId> after;
@@ -129,7 +129,7 @@ Peer make_peer(std::size_t number, Signer& authority) {
   return peer;
 }
 
-// Adds the nodes 1 to `nodes`, with the logs that a gateway has of them.
+// Adds the nodes 1 to `nodes` and their logs, as a gateway would have stored them.
 ReplicaStart idle_start(std::size_t nodes, Signer& authority) {
   Random random(1);
   ReplicaStart start{
@@ -168,8 +168,8 @@ GatewayCost gateway_cost(std::size_t logs) {
   cost.bytes_per_idle_log =
       static_cast<double>(heap_bytes(kOwner)) / static_cast<double>(2 * nodes);
 
-  // The first report also pays for the allocator, which tidies up the memory that the start has
-  // freed.
+  // Time the first report separately: it includes malloc consolidating the memory freed at
+  // start-up.
   cost.first_status_part_seconds = std::ranges::max(gateway.report());
   const std::vector<double> parts = gateway.report();
   cost.status_seconds = std::accumulate(parts.begin(), parts.end(), 0.0);

@@ -4,8 +4,8 @@
 
 namespace dunlin::simulation {
 
-// Measures a gateway's replica that knows many logs, two of each node. Most of them are idle. Uses
-// light keys, so that signatures do not hide the other costs.
+// Measures a gateway that tracks many mostly idle logs, two per node. Uses fake signatures, so that
+// cryptography does not dominate the cost.
 struct GatewayCost {
   double start_seconds = 0;  // time to start the replica with all logs
   // Heap memory per log, measured with the maximum number of online peers.
@@ -13,7 +13,7 @@ struct GatewayCost {
   double status_seconds = 0;       // time to describe all nodes
   double status_part_seconds = 0;  // the longest part, which blocks the loop
   double first_status_part_seconds = 0;
-  // Time to take segments of ten readings from fifty nodes, and store them.
+  // CPU time to receive and store a reading, when fifty nodes send segments of ten readings.
   double cpu_us_per_reading = 0;
 };
 GatewayCost gateway_cost(std::size_t logs);

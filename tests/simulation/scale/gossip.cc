@@ -96,8 +96,8 @@ class Gossip {
     cluster_.node(origin).sample(kGossipSensor, {&value, 1});
   }
 
-  // Gives all nodes the first entries of all logs. Otherwise the run would measure how hundreds of
-  // nodes exchange them at their first meeting.
+  // Preload every node with the first entries of all logs, to exclude the initial synchronisation
+  // from the measurement.
   void begin() {
     const auto all = [&](auto what) {
       for (std::size_t i = 0; i < cluster_.size(); ++i) what(i);

@@ -8,14 +8,14 @@
 
 namespace dunlin::simulation {
 
-// Measures a cell without a gateway whose agents all keep its logs. How does an entry reach all of
-// them if its push got lost? There are two kinds of entries:
+// Measures how fast gossip spreads an entry whose initial broadcast was lost. The agents replicate
+// each other's logs without a gateway. There are two cases:
 //
-// said    Nobody gets the push. The origin continues and announces the entry in its Vectors.
-// handed  One keeper gets the push, and the origin dies at once. Only Digests announce the entry.
+// said    No agent receives the entry. Its author stays up and announces it in version vectors.
+// handed  One agent receives the entry and its author dies. Only log digests reveal the entry.
 //
-// A round is one message to all by which nodes compare: the first Digest of a period, or a Vector
-// of the origin. Counts the rounds from the cut until the last keeper has stored the entry.
+// Counts gossip rounds from the entry's creation until every agent has stored it. A round is either
+// the first digest broadcast in a gossip period, or a version vector broadcast by the author.
 struct GossipPlan {
   std::size_t keepers = 10;
   std::size_t entries = 10;  // entries of each kind
@@ -31,7 +31,7 @@ struct GossipSpread {
   std::vector<double> rounds, seconds, spreading;
 };
 
-// All nodes meet for the first time at once. Each has a log that the others lack.
+// Cost of the initial synchronisation, when all nodes connect at once with only their own logs.
 struct GossipMeeting {
   double digests = 0, messages = 0;  // sent by an average keeper
   double seconds = 0;                // until all nodes have everything

@@ -1,4 +1,4 @@
-// Measures a small cell whose agents keep its logs, and checks the printed figures.
+// Runs the gossip benchmark with a few agents and checks the printed figures.
 #include "tests/simulation/scale/gossip.h"
 
 #include <gmock/gmock.h>

@@ -21,7 +21,7 @@ struct Count {
 Count counts[kHeapOwnersMax];
 thread_local std::uint32_t current = 0;
 
-// Returns how much memory the malloc of the GNU C library takes for so many bytes.
+// Returns the size of the block that glibc's malloc uses for a request of this size.
 [[maybe_unused]] std::size_t chunk_of(std::size_t size) {
   return std::max<std::size_t>(32, (size + sizeof(std::size_t) + 15) & ~std::size_t{15});
 }
@@ -73,7 +73,7 @@ void operator delete(void* memory) noexcept {
   std::free(note);
 }
 
-// The operators for arrays, and those without exceptions, call these.
+// The array and nothrow forms of new and delete forward to these operators.
 void operator delete(void* memory, std::size_t) noexcept {
   operator delete(memory);
 }

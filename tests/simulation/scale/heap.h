@@ -3,19 +3,18 @@
 #include <cstddef>
 #include <cstdint>
 
-// Builds with sanitizers count no memory, because their allocator conflicts with ours. The build
+// Heap accounting is off in sanitizer builds, whose allocator conflicts with ours. The build
 // defines DUNLIN_COUNTS_HEAP, because compilers have no common macro for sanitizers.
 
 namespace dunlin::simulation {
 
-// Counts memory by its owner. In programs that include this, operator new notes the current owner,
-// and counts the memory for it until anybody frees it. The counted size is that of malloc's blocks,
-// without the note. Only one thread at a time may allocate for an owner.
+// Tracks heap usage per owner, such as a simulated node. A replacement operator new tags each
+// allocation with the current owner, who is charged until the memory is freed. Sizes include
+// malloc's overhead but not the tag. Only one thread at a time may allocate for an owner.
 
 inline constexpr std::size_t kHeapOwnersMax = 65'536;
 
-// While the object lives, memory is counted for `owner`. 0, and owners beyond the maximum, are not
-// counted.
+// Charges allocations in its scope to `owner`. Owner 0 and out-of-range owners are not tracked.
 class HeapOwner {
  public:
   explicit HeapOwner(std::size_t owner);

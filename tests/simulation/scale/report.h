@@ -6,11 +6,11 @@
 
 namespace dunlin::simulation {
 
-// Report a fleet's run to people: as a table for a terminal, and as an HTML page with plots. The
-// page also has all numbers as JSON in the element "run".
+// These functions format a run's results as a terminal table or as an HTML page with plots. The
+// page embeds all numbers as JSON in the element "run".
 std::string fleet_text(const FleetRun& run);
 std::string fleet_page(const FleetRun& run, const std::string& command);
-// Reports the run to programs, as JSON lines on standard output (tests/bench/figures.h).
+// Prints the results as JSON lines on standard output (tests/bench/figures.h).
 void print_figures(const FleetRun& run);
 
 }  // namespace dunlin::simulation

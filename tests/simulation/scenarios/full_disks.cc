@@ -1,5 +1,5 @@
-// The disks of agents fill up while there is no broker, and get room again later. Acknowledged
-// readings survive, readings without room were refused, and nothing is damaged.
+// The agents' disks fill up during a broker outage, and space is freed later. Acknowledged readings
+// survive, readings that do not fit are refused, and no database is damaged.
 #include "tests/simulation/run.h"
 
 namespace dunlin::simulation {

@@ -1,5 +1,5 @@
-// Three gateways and four cells, each of which two gateways serve. One gateway joins late, one is
-// away for a while, and one leaves for good, all on a bad network. In the end the remaining
+// Three gateways serve four cells, two gateways per cell, on an unreliable network. One gateway
+// joins late, one is temporarily offline, and one leaves permanently. In the end the remaining
 // gateways have every log of every cell.
 #include "tests/simulation/run.h"
 

@@ -1,6 +1,5 @@
-// An attacker has the key of a gateway, beside honest gateways whose Acks the agents need. It
-// claims entries that it does not have, and reports false states of other nodes. Then the authority
-// revokes it. No reading is lost, and no node is stuck.
+// A compromised gateway acknowledges entries that it lacks and lies about other nodes, until it is
+// revoked. Agents also require Acks from honest gateways, so no reading is lost and no node stalls.
 #include "tests/simulation/hostile_node.h"
 #include "tests/simulation/run.h"
 

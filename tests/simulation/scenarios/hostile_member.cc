@@ -1,5 +1,5 @@
-// An attacker has the key of an agent. The other nodes lose and double nothing, and converge after
-// the attack. This includes nodes that restart and one that is reflashed.
+// An attacker has an agent's key. The other nodes neither lose nor duplicate readings, and converge
+// after the attack, even if they restart or are reflashed.
 #include "tests/simulation/hostile_node.h"
 #include "tests/simulation/run.h"
 

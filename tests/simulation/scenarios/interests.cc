@@ -1,6 +1,6 @@
-// Each of several cells has an agent that keeps the whole fleet, one that keeps its cell, and one
-// that follows nodes elsewhere by name. There are restarts, a bad network and crashing gateways. In
-// the end each agent has all logs of its interest.
+// In each cell, one agent replicates the whole fleet, one its own cell, and one selected nodes of
+// other cells. Despite restarts, network faults and gateway crashes, each agent ends up with all
+// the logs it asked for.
 #include "tests/simulation/run.h"
 
 namespace dunlin::simulation {

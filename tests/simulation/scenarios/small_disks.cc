@@ -1,5 +1,5 @@
-// An outage produces more readings than agents can keep. They drop the oldest ones, and declare and
-// count each as lost. They delete entries that a gateway has without declaring a loss.
+// During an outage, agents run out of space, drop their oldest readings and report them as lost.
+// Deleting entries that a gateway has already stored is not reported as a loss.
 #include "tests/simulation/run.h"
 
 namespace dunlin::simulation {

@@ -1,4 +1,4 @@
-// Replicated tables under faults. TableFleet says what must hold.
+// Tests replicated tables under faults. TableFleet checks the invariants.
 #include "tests/simulation/tables/table_fleet.h"
 
 namespace dunlin::simulation {
@@ -67,7 +67,7 @@ RunResult tables_after_a_year(const RunOptions& options) {
   fleet.use(1s, 300s);
   cluster.abandon(agent);
   fleet.use(1s, 600s);
-  // The fleet is off for most of the year, which spares the simulation its idle messages.
+  // Skip a year with all nodes stopped, to avoid simulating a year of idle traffic.
   for (std::size_t node = 0; node < cluster.size(); ++node) cluster.crash(node);
   cluster.run_for(std::chrono::days(365));
   cluster.heal();

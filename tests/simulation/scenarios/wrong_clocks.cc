@@ -1,5 +1,5 @@
-// Clocks start in 1970, jump by hours and drift. Readings keep the times of their sensors, logs
-// keep their order, and no node waits for a clock.
+// Clocks start in 1970, jump by hours and drift. Sensor timestamps and log order are preserved, and
+// no node stalls because of its clock.
 #include "tests/simulation/run.h"
 
 namespace dunlin::simulation {

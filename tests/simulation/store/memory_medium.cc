@@ -44,7 +44,7 @@ Seq covered(const Lost& lost) {
   return sum;
 }
 
-// Keeps only the largest declaration of lost entries for each log.
+// Records a loss report. For each log, only the report that covers the most entries is retained.
 void add_lost(std::vector<Lost>& known, const Lost& lost) {
   const auto same = std::find_if(known.begin(), known.end(), [&](const Lost& other) {
     return other.epoch == lost.epoch && other.track == lost.track;
@@ -445,7 +445,7 @@ class MemoryMedium final : public Medium {
   }
   void kill() override {}
   void cut_power() override { leave_stale(); }
-  // A commit under way may have succeeded or not.
+  // A commit in progress may or may not have succeeded.
   void cut_power_before(std::uint64_t) override {
     if (random_.below(2) == 0) leave_stale();
   }

@@ -22,7 +22,7 @@ class SimStore {
   virtual Result<std::vector<OldSegment>> oldest(const LogId& log, std::uint64_t bytes_min,
                                                  Seq from = 1) = 0;
   virtual Result<std::vector<OldSegment>> first_arrived(std::uint64_t bytes_min) = 0;
-  // A light store keeps no tables.
+  // The in-memory store does not support tables.
   virtual Result<std::vector<OldSegment>> restated(Role) { return std::vector<OldSegment>(); }
   virtual std::string data_dir() const { return {}; }
   virtual Result<std::uint64_t> compact_step() = 0;  // a light store has nothing to merge
@@ -32,19 +32,19 @@ class SimStore {
   virtual Result<std::uint64_t> fork_count() = 0;
 };
 
-// Holds a node's store across its starts. A store that was open when the machine stopped is void:
-// its calls fail or change nothing.
+// Persists a node's data across restarts. A crash invalidates any open store, whose calls then fail
+// or have no effect.
 class Medium {
  public:
   virtual ~Medium() = default;
   virtual Result<std::unique_ptr<SimStore>> open(const NodeId& node, Epoch fresh_epoch,
                                                  Verifier& verifier) = 0;
-  // Kill the process, cut the power, or cut it soon (see SimDisk).
+  // These functions simulate crashes; see the SimDisk functions of the same names.
   virtual void kill() = 0;
   virtual void cut_power() = 0;
   virtual void cut_power_before(std::uint64_t operations) = 0;
   virtual void set_faults(const SimDisk::Faults& faults) = 0;
-  // Copies the content, which can be put back later. No store may be open.
+  // Takes a snapshot that can be restored later. No store may be open.
   virtual std::any backup() const = 0;
   virtual void restore(const std::any& backup) = 0;
   virtual void wipe() = 0;

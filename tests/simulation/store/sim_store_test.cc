@@ -1,5 +1,5 @@
-// Checks that the light store behaves like the real one, and that the real one keeps its promises
-// on a failing disk.
+// Checks that the in-memory store behaves like the SQLite store, and that the SQLite store
+// preserves committed data on a failing disk.
 #include "tests/simulation/store/sim_store.h"
 
 #include <gtest/gtest.h>
@@ -46,8 +46,8 @@ constexpr Epoch kEpoch{7};
 constexpr Epoch kNextEpoch{8};
 constexpr UtcMicros kStart = 1'750'000'000'000'000;
 
-// Makes segments of a few logs of two nodes, some of them from other branches. The first node also
-// has logs of another epoch.
+// Generates segments for several logs of two nodes, including forked versions of those logs. The
+// first node has logs in two epochs.
 class Segments {
  public:
   explicit Segments(std::uint64_t seed) : random_(seed) {
@@ -326,7 +326,7 @@ class Survivor {
     }
   }
 
-  // Segments must hold everything that the state claims, however they were merged meanwhile.
+  // Checks that every entry in `stored` can be read back, even after segments were merged.
   void expect_readable(const LogId& log, const IntervalSet& stored) {
     const auto segments = store_->read(log, {1, kSeqMax}, ~std::uint64_t{0});
     if (!segments.ok()) return;  // the disk may fail just now

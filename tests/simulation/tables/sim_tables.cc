@@ -54,8 +54,8 @@ Result<void> SimTables::step() {
                                                    [this] { return cluster_.random().next(); }}));
     behind_ = true;
   }
-  // Delete entries that a snapshot (restatement) has replaced before the tables read the log. The
-  // disk thread of a real node may be this fast, too.
+  // Delete entries superseded by a snapshot first, and only then apply the log to the tables. The
+  // same order can occur on a real node.
   DUNLIN_ASSIGN(const auto restated, node().store()->restated(node().options().replica.role));
   if (!restated.empty())
     node().step(replication::Retire{restated, replication::Retire::Reason::restated});

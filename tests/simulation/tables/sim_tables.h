@@ -17,8 +17,8 @@ class SimTables {
   SimTables(Cluster& cluster, std::size_t index);
 
   void on_output(const replication::Output& output);
-  // Applies new log entries to the tables, writes snapshots (restatements), and deletes the entries
-  // that those replace. Returns whether the node can take a write now.
+  // Applies new log entries to the tables, writes snapshots, and deletes the entries that the
+  // snapshots supersede. Returns whether the node can accept a write now.
   bool work();
   // Returns false if the statement was refused or changed nothing. Otherwise calls `acknowledged`
   // once the write is durable, unless the node dies first. Requires that work() returned true.
@@ -27,8 +27,8 @@ class SimTables {
 
   // Returns the first value of a query as text, or the error.
   std::string query(const std::string& sql);
-  // Follows the change feed of the table `counts`, with a cursor that survives the node. Reports a
-  // problem if the events do not lead to the present rows.
+  // Reads the change feed of the table `counts`, with a cursor that survives restarts. Reports a
+  // problem if replaying the events does not reproduce the current rows.
   void check_feed();
 
  private:

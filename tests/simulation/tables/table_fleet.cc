@@ -41,7 +41,7 @@ SimTables& TableFleet::tables(std::size_t node) {
   return tables_[node];
 }
 
-// Nodes that are apart give the same names to different tables and columns.
+// Partitioned nodes may independently create different tables and columns with the same names.
 std::string TableFleet::random_definition() {
   constexpr const char* kTypes[] = {
       "", "TEXT", "INTEGER COUNTER", "INTEGER MAX", "INTEGER MIN", "INTEGER DEFAULT 7"};

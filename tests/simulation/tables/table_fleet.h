@@ -8,9 +8,9 @@
 
 namespace dunlin::simulation {
 
-// A fleet in which every node keeps tables. Its users write to tables with random schemas, and to
-// two tables whose right contents are known: `counts` has counters and a maximum, and a key that is
-// deleted from `items` is never inserted again.
+// A fleet in which every node replicates tables. Nodes write to tables with random schemas, and to
+// two tables with predictable contents. `counts` holds counters and a maximum. In `items`, a
+// deleted key is never reinserted.
 class TableFleet {
  public:
   // The seed chooses cells, gateways, clocks and the faults of the network.
@@ -18,12 +18,12 @@ class TableFleet {
 
   Cluster& cluster() { return cluster_; }
   SimTables& tables(std::size_t node);
-  // Lets a random node write about every `mean`, and runs the fleet for `length`. With `kills`, a
-  // node sometimes dies within milliseconds of a write.
+  // Runs the fleet for `length` while random nodes write at intervals that average `mean`. With
+  // `kills`, a node sometimes dies within milliseconds of a write.
   void use(Duration mean, Duration length, bool kills = false);
   void write_randomly(std::size_t node);
   // Ends all faults. Then checks that all nodes have the same rows, that each acknowledged write
-  // counts once, and that no deleted row is back.
+  // was applied exactly once, and that no deleted row has reappeared.
   void check(const std::string& when);
   // Ends the run with check(). Also checks that a new node gets the same rows, and that nodes have
   // deleted the entries that snapshots (restatements) replaced.

@@ -97,7 +97,7 @@ class SamplerTest : public ::testing::Test {
     database_ = *std::move(opened);
     EXPECT_EQ(::mkfifo(pipe_.c_str(), 0600), 0);
   }
-  // Lets one reader of the pipe continue.
+  // Unblocks one driver that is waiting to open the pipe.
   void answer() const { FileDescriptor(::open(pipe_.c_str(), O_WRONLY | O_CLOEXEC)); }
 
   test::TempDir folder_;

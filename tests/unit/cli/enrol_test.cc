@@ -1,4 +1,4 @@
-// Enrols a device at good, wrong and hostile gateways.
+// Tests device enrolment against legitimate, untrusted and malicious gateways.
 #include "cli/enrol.h"
 
 #include <gtest/gtest.h>
@@ -26,7 +26,7 @@ using security::NodeKey;
 constexpr UtcMicros kDay = 86'400'000'000;
 constexpr security::Validity kNoEnd{0, 4'000'000'000'000'000};
 
-// OpenSSL checks certificates by the clock of this machine.
+// OpenSSL checks certificate validity against the real system clock.
 UtcMicros machine_time() {
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   return std::chrono::duration_cast<std::chrono::microseconds>(now).count();
@@ -39,8 +39,8 @@ class EnrolTest : public testing::Test {
     root_ = fleet.authority().to_pem();
     authority_ = fleet.authority().node();
   }
-  // Starts a gateway whose certificate `by` has signed. The test decides what it does with
-  // requests.
+  // Starts a fake gateway with a certificate issued by `by`. Each test supplies the request
+  // handler.
   void serve(Authority& by) {
     const auto key = NodeKey::generate().value();
     const security::Member member{by.fleet(), "north", "gateway", "gate"};
@@ -129,7 +129,7 @@ TEST_F(EnrolTest, ARenewingMemberShowsItsCertificate) {
   EXPECT_TRUE(shown_.empty());
 }
 
-// The fleet's gateways need a certificate of the fleet, not of an authority that the system trusts.
+// Enrolment trusts only the fleet's certificate authority and ignores the system's trust store.
 TEST_F(EnrolTest, TrustsTheAuthorityAlone) {
   Authority world = Authority::create(NodeKey::generate().value(), "world", kNoEnd).value();
   serve(world);
@@ -140,7 +140,7 @@ TEST_F(EnrolTest, TrustsTheAuthorityAlone) {
   EXPECT_FALSE(std::filesystem::exists(data_dir_ + "/node.crt"));
 }
 
-// A certificate with the authority's key that the authority did not sign.
+// Forge a certificate that contains the authority's public key but was signed with another key.
 TEST_F(EnrolTest, TheAuthorityVouchesForItsCertificate) {
   Authority authority = own();
   serve(authority);

@@ -126,7 +126,7 @@ TEST_F(FleetTest, RotatesTheKeysInDailyUse) {
     EXPECT_EQ(now.hosts(), before.hosts()) << name;
     EXPECT_TRUE(verify(now, authority, kLater).ok()) << name;
   }
-  // The former operator is revoked, and the members keep their rights.
+  // The previous operator certificate is revoked. Members stay in the broker's ACL.
   EXPECT_TRUE(fleet.revocations()->contains(operator_before.node()));
   const std::string rights = read(path_ + "/broker/acl");
   EXPECT_EQ(rights.find(operator_before.node().to_string()), std::string::npos);
@@ -212,7 +212,8 @@ TEST_F(FleetTest, RightsAreThoseOfTheTopics) {
   }
 }
 
-// A keeper may read the topics of its own cell and write to the inboxes of that cell.
+// A keeper (an agent that replicates other nodes' logs) may read the topics of its cell (group of
+// nodes) and publish to those nodes' inboxes.
 TEST_F(FleetTest, AKeeperHasTheRightsOfItsCell) {
   Fleet fleet = create();
   const auto keeper = fleet.add({"mountain", "north", "keeper", "pump"}, kNow, 10).value();
@@ -235,7 +236,8 @@ TEST_F(FleetTest, AKeeperHasTheRightsOfItsCell) {
   EXPECT_FALSE(fleet.add({"mountain", "north,_core", "agent", "pond"}, kNow, 10).ok());
 }
 
-// A keeper of the fleet also hears the backbone, and writes to gateways there.
+// An agent that replicates the whole fleet may also read the inter-gateway (backbone) topics and
+// send to gateways over them.
 TEST_F(FleetTest, AKeeperOfTheFleetHasTheRightsOfTheBackbone) {
   Fleet fleet = create();
   const auto keeper = fleet.add({"mountain", "north,_core", "keeper", "display"}, kNow, 10).value();
@@ -248,8 +250,8 @@ TEST_F(FleetTest, AKeeperOfTheFleetHasTheRightsOfTheBackbone) {
     EXPECT_NE(rights.find("topic " + line + "\n"), std::string::npos) << line;
 }
 
-// The process was killed after the append. The log has the revocation, but the broker's files do
-// not.
+// A crash can leave a revocation in the log but not in the broker's ACL, so publish() must
+// regenerate the ACL.
 TEST_F(FleetTest, PublishingWritesTheRightsAnew) {
   Fleet fleet = create();
   const std::string file = path_ + "/broker/acl", rights = read(file);
@@ -258,8 +260,8 @@ TEST_F(FleetTest, PublishingWritesTheRightsAnew) {
   EXPECT_EQ(read(file), rights);
 }
 
-// A member's name can be invited again once its certificate has expired. Only the same node may
-// then take the name.
+// Once a member's certificate has expired, a new invitation may reuse its name, but only for the
+// same node.
 TEST_F(FleetTest, InvitesExpiredMembers) {
   Fleet fleet = create();
   const security::Member pond{"mountain", "north", "agent", "pond"};
@@ -281,7 +283,7 @@ TEST_F(FleetTest, RevokedMembersHaveNoRightsAndLeaveTheirName) {
   EXPECT_EQ(read(path_ + "/broker/acl").find(node.to_string()), std::string::npos);
   EXPECT_EQ(fleet.revocations()->at(node), (Revoke{node, {end}}));
   EXPECT_TRUE(fleet.add({"mountain", "north", "agent", "pond"}, kNow, 10).ok());
-  // If the clock went back, the later entry still counts.
+  // A second revocation supersedes the first even if the clock has gone backwards.
   ASSERT_TRUE(fleet.revoke(node, {}, kNow - 1'000'000'000).ok());
   EXPECT_TRUE(fleet.revocations()->at(node).ends.empty());
 }
@@ -394,7 +396,7 @@ TEST_F(FleetTest, TheAuthoritysLogIsLikeAnyOther) {
   }
 }
 
-// The broker uses the old rights until it reloads them.
+// The broker enforces the old ACL until it reloads the file.
 TEST_F(FleetTest, ABrokerThatCannotBeToldOfItsRightsIsLogged) {
   Fleet fleet = create();
   const auto said = [&](const std::string& pid) {

@@ -12,7 +12,7 @@ namespace {
 
 using nlohmann::json;
 
-// A gateway that knows one node with these logs.
+// A fake gateway that reports a single node with the given logs.
 class GatewayTest : public testing::Test {
  protected:
   GatewayTest() {

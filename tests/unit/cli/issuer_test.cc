@@ -51,7 +51,7 @@ class IssuerTest : public testing::Test {
   http::Response ask(const json& body, UtcMicros now = kIssuedAt) {
     return issuer_.answer(body.dump(), now);
   }
-  // Returns "200", or the status and the code of the problem.
+  // Returns "200" on success, otherwise the HTTP status and the error code.
   std::string outcome(const json& body, UtcMicros now = kIssuedAt) {
     const http::Response response = ask(body, now);
     if (response.status == 200) return "200";
@@ -96,11 +96,10 @@ TEST_F(IssuerTest, AnAnswerThatWasLostIsGivenAgain) {
   const security::Token token = invite("pond");
   const Certificate first = certificate(ask(body(*key_, token)));
   EXPECT_EQ(certificate(ask(body(*key_, token), kIssuedAt + 5 * kIssuerDay)).der(), first.der());
-  // The process was killed between writing two files: the token is used, and there is no
-  // certificate.
+  // Simulate a crash after the token was marked as used but before the certificate was saved.
   std::filesystem::remove(folder_ + "/members/" + first.node().to_string() + ".crt");
   EXPECT_EQ(outcome(body(*key_, token)), "200");
-  // The process was killed before it wrote the broker's rights.
+  // Simulate a crash before the broker's ACL was written.
   const std::string rights = folder_ + "/broker/acl";
   std::filesystem::resize_file(rights, 0);
   EXPECT_EQ(outcome(body(*key_, token)), "200");
@@ -124,7 +123,7 @@ TEST_F(IssuerTest, RefusesRequestsWithoutAToken) {
   EXPECT_EQ(outcome(body(*key_, guessed)), "403 untrusted");
   guessed.id = "../" + token.id;
   EXPECT_EQ(outcome(body(*key_, guessed)), "403 untrusted");
-  // Somebody who overheard a request cannot replace the key in it.
+  // An eavesdropper cannot replay an enrolment request with a different key.
   json stolen = body(*key_, token);
   stolen["request"] = request_of(*other_);
   EXPECT_EQ(outcome(stolen), "403 untrusted");

@@ -24,7 +24,7 @@ using ::testing::SizeIs;
 class CsvInputTest : public ::testing::Test {
  protected:
   CsvInputTest() { sink_.set_now({1'800'000'000'000'000, false}); }
-  // Runs an input over `text` to its end.
+  // Replays `text` through a CSV input and waits for it to finish.
   Result<void> replay(std::string_view text, const std::string& keys) {
     const std::string file = dir_.write("data.csv", text);
     auto made = test::make_input("type = \"csv\"\nfile = \"" + file + "\"\n" + keys);
@@ -86,7 +86,7 @@ TEST_F(CsvInputTest, MalformedRowsAreReportedAndSkipped) {
                      "time = \"ts\"\ntime_format = \"unix\"\n[input.columns]\n"
                      "v = \"v:int64\"\nw = \"w\"\n")
                   .ok());
-  // A value that does not fit affects no other value.
+  // An invalid value does not affect the other values.
   EXPECT_THAT(lines(), ElementsAre("v=1 w=1", "w=5", "v=9 w=9"));
   std::vector<std::string> places;
   for (const auto& report : sink_.reports()) {
@@ -95,7 +95,7 @@ TEST_F(CsvInputTest, MalformedRowsAreReportedAndSkipped) {
   EXPECT_THAT(places, ElementsAre(":3", ":4", ":5", ":6", ":7"));
 }
 
-// A data logger writes a title, then names, units and kinds of the columns.
+// Some data loggers write four header lines: title, column names, units and aggregation types.
 TEST_F(CsvInputTest, AHeaderOfSeveralLines) {
   ASSERT_TRUE(replay("\"TOA5\",\"Hut\",\"CR6\"\n\"TS\",\"Volt\",\"Air\"\n\"at\",\"V\",\"Cel\"\n"
                      "\"\",\"Min\",\"Avg\"\n\"2024-03-01 10:00:00\",13.02,\"NAN\"\n"
@@ -271,7 +271,7 @@ TEST_F(CsvFollowTest, AFileThatIsEmptied) {
   test::InputRun run(sink_, input());
   ASSERT_TRUE(comes_to(1));
   std::filesystem::copy_file(file_, file_ + ".1");
-  // Rows written just before the rotation.
+  // Simulate data that was written just before the file was rotated.
   std::ofstream(file_ + ".1", std::ios::app) << "00002,2\n";
   std::filesystem::resize_file(file_, 0);
   append("1700000003,3\n");

@@ -104,7 +104,7 @@ TEST_F(ExecInputTest, ASuccessForgivesFailures) {
 }
 
 TEST_F(ExecInputTest, KillsAHangingProgramWithItsGroup) {
-  // The program and its child ignore the signal to terminate.
+  // The program and its child ignore SIGTERM.
   test::InputRun run(sink_, input("trap '' TERM\necho $$ > " + file("self") +
                                       "\nsh -c 'trap \"\" TERM; echo $$ > " + file("child") +
                                       "; while :; do sleep 1; done' &\nwhile :; do sleep 1; done",

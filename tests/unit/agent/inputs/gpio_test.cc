@@ -19,7 +19,7 @@ using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 
-// GPIO lines to which the test writes events in the kernel's format. This does not test the kernel.
+// Fake GPIO lines, to which the test writes events in the kernel's format.
 class GpioInputTest : public ::testing::Test {
  protected:
   std::unique_ptr<Input> input(bool rates = false) {
@@ -101,7 +101,7 @@ TEST_F(GpioInputTest, GoesOnFromItsCountWhenTheChipWasGone) {
 TEST_F(GpioInputTest, RatesAreEdgesASecond) {
   test::InputRun run(sink_, input(true));
   ASSERT_TRUE(test::eventually([&] { return sink_.rows() >= 2; }));
-  // The first reading has no rates.
+  // A pulse rate needs two readings, so the first reading has only counts.
   EXPECT_EQ(sink_.lines()[0], "gpio 1700000000000000 rain=0 wind=0");
   EXPECT_EQ(sink_.lines()[1], "gpio 1700000000000000 rain=0 rain_rate=0 wind=0 wind_rate=0");
   EXPECT_EQ(sink_.batches().front().schema.fields[1],

@@ -32,7 +32,8 @@ TEST(Greenhouse, TheSizeOfTheStepsDoesNotMatter) {
   EXPECT_EQ(rows, series(5, 1000));
 }
 
-// The numbers are the same on every platform. A change of this value changes every benchmark.
+// The sensor model's output must be identical on every platform. Changing it affects every
+// benchmark.
 TEST(Greenhouse, TheSeriesIsFixed) {
   const Rows rows = series(1, 10'000);
   Bytes bytes;

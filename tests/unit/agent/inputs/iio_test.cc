@@ -31,7 +31,7 @@ class IioInputTest : public ::testing::Test {
   test::FakeSink sink_;
 };
 
-// The files of a BME280 on a Raspberry Pi.
+// The sysfs files of a BME280 sensor on a Raspberry Pi.
 TEST_F(IioInputTest, ProcessedValuesComeInTheirUnits) {
   sys_.write("bus/iio/devices/iio:device0", {{"name", "bme280"},
                                              {"in_humidityrelative_input", "45123"},
@@ -70,7 +70,7 @@ TEST_F(IioInputTest, ScalesRawValuesByTheirAttributes) {
                                              {"in_temp_raw", "-100"},
                                              {"in_temp_offset", "-1234.5"},
                                              {"in_temp_scale", "-2.5"}});
-  // Attributes for a whole type, a channel with an axis, and a second device of the same name.
+  // This device has a duplicate name, per-axis channels, and scales that several channels share.
   sys_.write("bus/iio/devices/iio:device2", {{"name", "ads1015"},
                                              {"in_accel_x_raw", "-256"},
                                              {"in_accel_y_raw", "0"},

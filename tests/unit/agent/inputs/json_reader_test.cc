@@ -46,7 +46,7 @@ std::string shown(const Reading& reading) {
   return out + (reading.complaint ? " (" + reading.complaint->message() + ")" : "");
 }
 
-// Returns the readings of a document, one in each line, or the error.
+// Parses a JSON document and returns its readings, one per line, or the error.
 std::string shown(const JsonReader& json, std::string_view text, bool wrapped = false) {
   std::vector<Reading> readings;
   const auto result = json.read(text, "s", wrapped, readings);

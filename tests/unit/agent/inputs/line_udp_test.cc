@@ -94,7 +94,7 @@ TEST_F(LineUdpTest, CountsDatagramsThatTheKernelDrops) {
     for (const auto& report : sink_.reports()) sum += report.times;
     return sum;
   };
-  // The next datagram that arrives also reports the last drops.
+  // The kernel reports dropped datagrams only with the next one it delivers, so keep sending.
   std::size_t more = 0;
   ASSERT_TRUE(test::eventually([&] {
     if (sink_.rows() + dropped() == kSent + more) return true;

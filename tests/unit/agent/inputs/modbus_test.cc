@@ -78,7 +78,7 @@ TEST_F(ModbusInputTest, ASlaveThatDoesNotAnswerStopsNobodyElse) {
   test::InputRun run(sink_, tcp(slaves, reg("a", 0) + reg("b", 1, "slave = 2\n")));
   ASSERT_TRUE(reads("b=1001"));
   ASSERT_TRUE(test::eventually([&] { return sink_.rows() >= 10; }));
-  // The driver asks the silent slave less and less often.
+  // The driver backs off from a slave that does not respond.
   EXPECT_LT(slaves.requests(1), slaves.requests(2));
   ASSERT_FALSE(sink_.reports().empty());
   EXPECT_THAT(sink_.reports()[0].where, HasSubstr(" slave 1"));
@@ -126,7 +126,7 @@ TEST_F(ModbusInputTest, ARefusedRegisterCostsItsNeighboursNothing) {
   ASSERT_TRUE(test::eventually([&] { return sink_.rows() >= 10; }));
   EXPECT_TRUE(run.stop().ok());
   EXPECT_THAT(sink_.reports()[0].where, HasSubstr(" slave 1 none at 100"));
-  // The first reading takes four requests, the others two.
+  // The first reading needs four Modbus requests, and each later reading needs two.
   EXPECT_LE(slaves.requests(1), 2 * (sink_.rows() + 2));
 }
 

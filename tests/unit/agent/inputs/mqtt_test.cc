@@ -113,7 +113,7 @@ TEST_F(MqttInputTest, StreamsAndFieldsByTheConfiguration) {
 TEST_F(MqttInputTest, TheQueueIsBoundedAndLossIsReported) {
   test::InputRun run(sink_, input(""));
   connected();
-  // The driver waits for the log while messages arrive.
+  // Block the driver in an append while more messages arrive.
   std::mutex hold;
   std::unique_lock lock(hold);
   std::atomic<bool> hangs = false;

@@ -70,7 +70,7 @@ TEST(TimeFormat, TimesWithoutAnOffsetAreOfTheZone) {
   EXPECT_EQ(berlin.parse("2024-10-27 02:30 UTC").value(), kTwice + 2 * kHour);
 }
 
-// In the hour that clocks show twice, rows with fractions of a second stay in order.
+// Sub-second timestamps stay in order during the repeated hour when daylight saving time ends.
 TEST(TimeFormat, FractionsDoNotJumpInAnHourThatCameTwice) {
   const TimeFormat format =
       TimeFormat::from("auto", TimeZone::from("CET-1CEST,M3.5.0,M10.5.0/3").value()).value();

@@ -12,7 +12,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// The files of sysfs and proc of a machine with a partitioned disk and a card reader.
+// Fake /sys and /proc trees for a machine with a partitioned disk and a card reader.
 class BlockDeviceTest : public testing::Test {
  protected:
   void SetUp() override {

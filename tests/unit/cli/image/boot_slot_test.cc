@@ -23,7 +23,7 @@ std::vector<std::string> names_in(const std::string& fat, const std::string& fol
   return names;
 }
 
-// The image must not depend on the times of files, nor on the host's file system.
+// The image must not depend on file timestamps or on the host's file system.
 TEST(Fat, FilesLieInTheOrderOfTheirNames) {
   const test::TempDir folder;
   std::vector<std::string> names;

@@ -26,7 +26,7 @@ TEST(Command, SaysWhatToInstall) {
             "not_found: no-such-program is not installed");
 }
 
-// Standard input and error are files without a name, and standard output is a pipe.
+// stdin and stderr are anonymous files, and stdout is a pipe.
 TEST(Command, HandsOnNoOpenFiles) {
   EXPECT_EQ(run({{"sh", "-c", "ls -l /proc/self/fd | grep -c deleted"}}).value(), "2\n");
 }

@@ -23,8 +23,8 @@ TEST(Cpio, HasFoldersFilesAndLinksInNameOrder) {
   fill(folder);
   const std::string archive = write_cpio(folder.path().string(), 0x11223344).value();
   std::string head(archive.substr(0, 110));
-  // The entry of a folder with inode 1, mode 0755 and this time, owned by root. "bin" with its
-  // final zero has 4 bytes.
+  // The cpio header of the directory "bin": inode 1, mode 0755, owner root, mtime 0x11223344, and
+  // name length 4 including the NUL.
   EXPECT_EQ(head,
             "070701"
             "00000001"

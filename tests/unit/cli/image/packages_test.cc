@@ -20,7 +20,7 @@ TEST(Changelog, SaysTheNewestVersion) {
   EXPECT_EQ(changelog_version(") ("), "");
 }
 
-// Replaces mmdebstrap. Makes the folder and records which archives were used.
+// A stub for mmdebstrap. Creates the root directory and records which APT sources were requested.
 const std::string kUnpack =
     "for root; do :; done\n"
     "case $* in *security*) ;; *) $REACHABLE || exit 1; more=security ;; esac\n"
@@ -40,7 +40,7 @@ TEST(Packages, SayWhetherTheyHaveDebiansSecurityUpdates) {
 
 TEST(Packages, MayBeUnpackedByTwoAtOnce) {
   const test::TempDir cache;
-  // Another process completes the folder first.
+  // Simulate a concurrent process that finishes unpacking the same packages first.
   const test::StandIn unpack("mmdebstrap", "REACHABLE=true\n" + kUnpack +
                                                "first=${root%.*}\ncp -r \"$root\" \"$first\"\n"
                                                "echo >\"$first/contents\"\n");

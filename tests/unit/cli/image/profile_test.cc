@@ -42,7 +42,7 @@ min_free_bytes = "8MiB"
 flush_interval = "5s"
 )";
 
-// Makes a folder of profiles with the only class `board`.
+// A temporary firmware-profiles folder with a single profile, named `board`.
 class Profiles {
  public:
   explicit Profiles(std::string_view toml) {
@@ -51,7 +51,8 @@ class Profiles {
   }
   std::string path() const { return folder_.path(); }
   Result<Profile> load() const { return load_profile(path(), "board"); }
-  // Returns the mistakes without the folder: "profile.toml:3: cpu: ...".
+  // Returns the profile's validation errors with the directory stripped: "profile.toml:3: cpu:
+  // ...".
   std::string mistakes() const {
     const Result<Profile> profile = load();
     if (profile) return "";
@@ -194,8 +195,8 @@ TEST(Profile, AnUnknownClassIsToldWhichThereAre) {
   EXPECT_THAT(profile_names("/nowhere"), IsEmpty());
 }
 
-// A profile may only name inputs that the agent has. `dunlin` does not contain the agent, so it has
-// its own list.
+// The `dunlin` tool does not link the agent, so it validates profiles against a copy of the agent's
+// list of input types. That copy must be complete.
 TEST(Profile, EveryTypeOfInputMayBeNamed) {
   for (const std::string& type : agent::input_types()) {
     if (type == "nothing") continue;  // registry_test.cc adds this type

@@ -47,7 +47,7 @@ TEST_F(ProfileFolder, MistakesHaveALine) {
   EXPECT_THAT(load("").error().context, HasSubstr("kernel"));
 }
 
-// Reads the recipes of all existing classes.
+// Every image recipe in firmware-profiles/ must load.
 TEST(Recipes, OfTheProjectAreRight) {
   const std::string profiles = std::string(DUNLIN_SOURCE_DIR) + "/firmware-profiles";
   int seen = 0;

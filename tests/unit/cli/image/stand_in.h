@@ -8,7 +8,7 @@
 
 namespace dunlin::test {
 
-// A shell script that replaces a program of this name while the object lives.
+// Replaces the named program with a shell script for the lifetime of this object.
 class StandIn {
  public:
   StandIn(const std::string& name, const std::string& script) : before_(std::getenv("PATH")) {

@@ -9,7 +9,7 @@ namespace {
 
 using Step = cli::Step;
 
-// Three pages of two gateways, ten seconds apart.
+// Returns three /metrics scrapes of two gateways, ten seconds apart.
 Scrapes three_pages() {
   Scrapes scrapes;
   const auto node = [](const char* id, double lag) { return Sample{"lag", {{"node", id}}, lag}; };
@@ -29,7 +29,7 @@ Scrapes three_pages() {
     if (i == 1) {
       scrapes.add_down("two:2");
     } else {
-      // The counter restarts before the last page.
+      // The counter resets before the last scrape.
       scrapes.add("two:2", {node("a", 3), {"total", {{"lane", "live"}}, i == 0 ? 1000.0 : 20.0}});
     }
   }

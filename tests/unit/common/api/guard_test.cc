@@ -15,7 +15,7 @@ using security::NodeKey;
 
 constexpr security::Validity kAlways{0, 4'000'000'000'000'000};
 
-// A node that knows who was revoked.
+// A fake node with a list of revoked members.
 class KnowingNode final : public runtime::NodeView {
  public:
   runtime::NodeReport report() override { return {}; }
@@ -35,7 +35,7 @@ class GuardTest : public testing::Test {
     const auto key = NodeKey::generate().value();
     return authority_.issue(key->public_key(), {"mountain", cell, role, "name"}, kAlways).value();
   }
-  // Returns "200", or the status and the code of the problem.
+  // Returns "200" on success, otherwise the HTTP status and the error code.
   std::string ask(const std::string& path, Bytes der) {
     const auto refused = guard_.refusal({.path = path, .client_certificate = std::move(der)});
     if (!refused) return "200";

@@ -20,7 +20,7 @@ namespace {
 
 using nlohmann::json;
 
-// A node without contents, unless a test adds some.
+// A fake node that reports no data unless a test adds some.
 class QuietNode final : public runtime::NodeView {
  public:
   runtime::NodeReport told;
@@ -46,7 +46,7 @@ class NotingTables final : public SharedTables {
     return Written{2, 7};
   }
 
-  // The events are numbered up to `last`. Events before 5 are forgotten.
+  // The number of the newest change event. Cursors below 5 are rejected as too old.
   std::atomic<int> last = 7;
   OnEvent changed;
   Result<RowEvents> watch(const std::string& table, const std::string& cursor) override {
@@ -79,7 +79,7 @@ class HttpApiTest : public testing::Test {
     api_ = HttpApi::start(node_, options).value();
   }
   std::uint16_t port() const { return static_cast<std::uint16_t>(api_->port()); }
-  // Returns "200", or the status and the code of the problem.
+  // Returns "200" on success, otherwise the HTTP status and the error code.
   std::string post(const std::string& body) const {
     const auto answer = test::http_post(port(), "/v1/sql", body);
     if (!answer.ok()) return answer.error().message();
@@ -191,8 +191,7 @@ TEST_F(HttpApiTest, BoundsTheStreams) {
   api_.reset();
 }
 
-// A web page whose host name points to this machine must not read answers through the user's
-// browser.
+// DNS rebinding: a web page whose host name resolves to this machine must not reach the API.
 TEST_F(HttpApiTest, AnswersUnderItsOwnNamesAlone) {
   HttpApiOptions options;
   options.listen = "127.0.0.1:0";

@@ -24,7 +24,7 @@ class KeyValueEndpointsTest : public testing::Test, protected test::TableNode {
     client_ = std::make_unique<httplib::Client>("127.0.0.1", api_->port());
   }
   httplib::Result get(const std::string& key) { return client_->Get("/v1/kv/" + key); }
-  // Returns the status.
+  // Returns the HTTP status code.
   int put(const std::string& key, const std::string& value, const httplib::Headers& headers = {}) {
     return client_->Put("/v1/kv/" + key, headers, value, "text/plain")->status;
   }

@@ -42,7 +42,7 @@ TEST(TimeZone, AnHourThatClocksLeaveOut) {
   EXPECT_EQ(berlin.to_utc(kLocal), kLocal - kHour);
 }
 
-// A file of version 2 with two transitions and a rule for later years.
+// A version 2 TZif file with two transitions and a rule for later years.
 std::string tz_file() {
   const auto number = [](std::int64_t value, int bytes) {
     std::string out;

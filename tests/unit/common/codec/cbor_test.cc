@@ -32,7 +32,7 @@ Bytes hex(std::string_view digits) {
   return *from_hex(digits);
 }
 
-// Returns whether the bytes are exactly one canonical item, or else the error.
+// Succeeds if `bytes` is exactly one canonical CBOR item.
 Result<void> whole_item(ByteView bytes) {
   CborReader reader(bytes);
   DUNLIN_TRY(reader.skip());

@@ -94,7 +94,7 @@ Samples random_samples(Random& random) {
   const std::size_t fields = 1 + stream * 2;
   Samples op{stream, {}, kStart, Rows(fields)};
   if (random.below(4) == 0) op.boot = random.next() >> random.below(64);
-  // Adds unsigned numbers, because times may wrap.
+  // Unsigned, because adding to the timestamp may overflow.
   std::uint64_t time = random.below(30) == 0 ? 1ULL << 63 : kStart + random.below(1000);
   const std::size_t rows = random.below(5) == 0 ? 0 : random.below(12);
   for (std::size_t row = 0; row < rows; ++row) {
@@ -368,11 +368,11 @@ TEST(Columns, HostileConstantsAreTooLarge) {
   ops.number(1).number(1).hex("00").number(1).constant(1000).constant(1);
   EXPECT_EQ(code_of(decode_columns(ops.bytes, 1, 4000)), Errc::too_large);
 
-  // 100,000 rows with the real 0. Each takes at least nine canonical bytes.
+  // 100,000 rows of 0.0, each of which expands to at least nine bytes of canonical CBOR.
   Pieces reals = one_op(1).constant(150'000).constant(0).constant(0).constant(2);
   EXPECT_EQ(code_of(decode_columns(reals.bytes, 1, 1)), Errc::too_large);
 
-  // A text of 1000 bytes that 2000 cells use.
+  // 2000 values refer to the same 1000-byte string, which exceeds the limit on decoded size.
   Pieces texts =
       one_op(1).constant(2000).constant(0).constant(0).constant(5).number(1).constant(1000);
   texts.bytes.insert(texts.bytes.end(), 1000, 'x');
@@ -417,7 +417,7 @@ TEST(Columns, RefusesWhatNobodyWrites) {
   EXPECT_EQ(code(rows(2).constant(2).hex("01 02 0000 010002")), Errc::malformed);
   EXPECT_EQ(code(rows(2).constant(2).hex("0103")), Errc::malformed);
   EXPECT_EQ(code(rows(2).constant(2).hex("0100")), Errc::malformed);
-  // Wrong texts: invalid UTF-8, order and use of the dictionary.
+  // Malformed text columns: invalid UTF-8, and misordered, unused or missing dictionary entries.
   EXPECT_EQ(code(rows(1).constant(5).number(1).constant(1).hex("ff0000")), Errc::malformed);
   EXPECT_EQ(code(rows(2).constant(5).number(2).constant(1).hex("6162").hex("010200")),
             Errc::malformed);

@@ -166,7 +166,8 @@ TEST(IntColumn, RefusesWhatNobodyWrites) {
     ASSERT_FALSE(back.ok()) << c.hex;
     EXPECT_EQ(back.error().code, c.code) << c.hex;
   }
-  // The same errors inside a long column, where the decoder reads several varints at once.
+  // Invalid varints must also be detected in a long column, where the decoder reads several at
+  // once.
   Bytes bytes = encoded(Ints{0, 1'000'000'007, -5, 2'000'000'011, 77, 3'000'000'019});
   ASSERT_EQ(bytes[0], 1);
   bytes.insert(bytes.begin() + 1, {std::uint8_t{0x80}, std::uint8_t{0x00}});

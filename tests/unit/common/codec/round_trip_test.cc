@@ -1,5 +1,5 @@
-// Encodes, decodes and encodes random values of every log format. Also checks that decoding refuses
-// each truncation, and that a flipped bit is refused or gives another value.
+// Round-trips random values of every log format. Truncated encodings must be rejected, and a
+// flipped bit must be rejected or decode to a different value.
 #include "common/codec/columns.h"
 #include "common/codec/entry_codec.h"
 #include "common/codec/log_state_codec.h"
@@ -94,8 +94,8 @@ Result<std::vector<Entry>> verified(const Signer& signer, ByteView bytes) {
   return std::move(decoded.entries);
 }
 
-// Hash and signature of a segment cover its entries, so an altered segment cannot give other
-// entries.
+// The hash and signature cover a segment's entries, so an altered segment that still verifies must
+// contain the original entries.
 RC_GTEST_PROP(RoundTrip, Segments, ()) {
   static const std::unique_ptr<Signer> kSigner = simulation::light_key(1);
   const LogId log{kSigner->node(), Epoch{test::any_uint()}, Track{test::below(3)}};

@@ -52,7 +52,7 @@ constexpr std::string_view kSegmentsHeader =
     "Encoded segments of the node with the key of keys.txt, epoch 0x0123456789abcdef.\n"
     "Other zstd versions may compress samples_zstd to other bytes; all of them decode these.";
 
-// Checks a segment like a receiver of foreign bytes.
+// Decodes a segment and verifies its signature, as a receiving node would.
 Result<DecodedSegment> verified(ByteView bytes, Verifier& verifier) {
   DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(bytes));
   DUNLIN_ASSIGN(DecodedSegment decoded, decode_segment(header));
@@ -163,9 +163,8 @@ TEST(SegmentCodec, RefusesTruncationsAndTrailingBytes) {
   }
 }
 
-// Some bits are covered by neither hash nor signature: `needs`, which is only a hint, and other
-// encodings of the same entries. All other changes must be refused, and none may give other
-// entries.
+// Flipping a bit must invalidate a segment or leave its entries unchanged. The latter is possible
+// because the signature covers neither the `needs` hint nor the choice of encoding.
 TEST(SegmentCodec, NoFlippedBitChangesWhatWasSigned) {
   const auto verifier = security::make_openssl_verifier();
   for (const SegmentCase& c : segment_cases()) {

@@ -9,7 +9,7 @@ using State = RequestReader::State;
 
 constexpr std::size_t kBodyBytesMax = 1000;
 
-// Reads a request that arrives in pieces of this size. `left` gets the bytes of the next request.
+// Parses a request in chunks of the given size. Stores any bytes after the request in `left`.
 State read(RequestReader& reader, const std::string& text, std::size_t piece, std::string& left) {
   State state = State::head;
   std::size_t at = 0;

@@ -55,14 +55,14 @@ class Client {
     }
     return true;
   }
-  // Returns everything up to the end of the connection, with "(timeout)" if that does not come.
+  // Reads until the server closes the connection. The result contains "(timeout)" if it stays open.
   std::string rest() const {
     std::string text;
     while (append_some(text)) {
     }
     return text;
   }
-  // Reads one answer with Content-Length and leaves the connection open.
+  // Reads one response that has a Content-Length and leaves the connection open.
   std::string answer() const {
     std::string text;
     while (!is_complete(text) && append_some(text)) {
@@ -140,7 +140,7 @@ class HttpServer : public testing::Test {
       return Response{.content_type = "text/plain", .body = request.body};
     });
     server_->route("GET", "/large", [](const Request&) {
-      // More than fits into the sockets' buffers.
+      // This body is larger than the socket buffers.
       return Response{.body = std::string(32 << 20, 'x')};
     });
     server_->route("DELETE", "/echo", [](const Request&) { return Response{.status = 204}; });
@@ -162,7 +162,7 @@ class HttpServer : public testing::Test {
     return "POST /echo HTTP/1.1\r\nHost: h\r\nConnection: close\r\n" + headers + "\r\n" + body;
   }
 
-  // Clients that send a part of a request and then nothing.
+  // Clients that stall in the middle of a request.
   std::vector<std::unique_ptr<Client>> clients(std::size_t count, const std::string& start) const {
     std::vector<std::unique_ptr<Client>> made;
     for (std::size_t i = 0; i < count; ++i) {
@@ -185,7 +185,7 @@ TEST_F(HttpServer, DecodesPathAndQuery) {
   EXPECT_TRUE(answer.ends_with("\r\n\r\n/hello/a b,1+1,yes")) << answer;
 }
 
-// An answer without an end: "begin", then the numbers up to `last`.
+// An endless streaming response: "begin", then each number up to `last` as the test raises it.
 struct Numbers {
   std::atomic<int> last{0};
   std::atomic<bool> idle{false};

@@ -151,10 +151,11 @@ TEST_F(TlsTest, ShowsANewCertificateWithoutARestart) {
   EXPECT_TRUE(client({}, "127.0.0.1")->Get("/who")) << "and the old one still shown";
   std::filesystem::copy_file(fresh.certificate, own_.certificate,
                              std::filesystem::copy_options::overwrite_existing);
-  // The new certificate does not contain the address.
+  // The new certificate is not valid for 127.0.0.1.
   EXPECT_TRUE(test::eventually([&] { return !client({}, "127.0.0.1")->Get("/who"); }));
   EXPECT_TRUE(client()->Get("/who"));
-  // Connected clients stay or connect again. An idle connection makes room for a waiting one.
+  // An existing client still works, but may have to reconnect: the server can evict idle
+  // connections.
   EXPECT_TRUE(test::eventually([&] { return bool(held->Get("/who")); }));
 }
 

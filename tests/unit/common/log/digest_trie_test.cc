@@ -61,7 +61,7 @@ DigestTrie trie_of(const TrieRows& rows) {
 // ---- The definition of the document, computed for a set of logs without a trie. ----
 
 struct Place {
-  // Digests by key and log.
+  // The digest of each log, ordered by trie key and then by log id.
   std::map<std::pair<TrieKey, LogId>, DigestPair> logs;
 
   explicit Place(const TrieRows& rows) {
@@ -280,7 +280,8 @@ RC_GTEST_PROP(DigestTrie, EveryPathHasAnAnswer, ()) {
 }
 
 TEST(DigestTrie, InnerNodesBecomeLeavesAgain) {
-  // Sixteen logs make a leaf. Its hash differs from that of a node with children.
+  // A leaf holds up to 16 logs. A 17th splits it, and removing that log must restore the leaf's
+  // hash.
   const std::vector<LogId> logs(crowd().begin(), crowd().begin() + 17);
   DigestTrie trie;
   for (std::size_t i = 0; i < 16; ++i) put(trie, logs[i], numbered_row(i));

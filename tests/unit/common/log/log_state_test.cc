@@ -12,7 +12,7 @@ namespace {
 
 using Fit = LogState::Fit;
 
-// Returns hash(n) of the right chain, or of another `branch`.
+// Returns a fake hash for entry `seq`. A non-zero `branch` simulates a forked log.
 Hash hash_of(Seq seq, std::uint8_t branch = 0) {
   Hash hash;
   hash.fill(static_cast<std::uint8_t>(seq));
@@ -35,7 +35,7 @@ IntervalSet intervals_of(std::initializer_list<Interval> intervals) {
   return set;
 }
 
-// The same state as plain sets.
+// A reference model of LogState, built on std::set.
 struct Model {
   static constexpr Seq kBound = 40;
   std::set<Seq> held, released, lost, acked;

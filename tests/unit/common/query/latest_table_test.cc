@@ -33,7 +33,7 @@ class LatestTest : public FleetTest {
                     {"h", FieldType::float64, "%", 0},
                     {"s", FieldType::text, "", 0}}});
   }
-  // Returns one reading of t. Leaves out the other fields.
+  // Returns one reading in which only the field `t` has a value.
   static Samples t_at(std::int64_t time, std::int64_t tenths) {
     Samples samples{.stream = 1, .boot = {}, .base = time, .rows = Rows(3)};
     samples.rows.begin_row(time);

@@ -107,7 +107,8 @@ class QueryAnswers : public FleetTest, public testing::WithParamInterface<int> {
                     .ok());
   }
 
-  // Returns the rows of a query as numbers, with texts and NULL as their hash and NaN.
+  // Runs a query in plain SQLite and returns every value as a double: text as its hash, NULL as
+  // NaN.
   std::vector<std::vector<double>> plain(const std::string& sql) {
     Result<storage::Statement> statement = plain_->prepare(sql);
     EXPECT_TRUE(statement.ok()) << sql;
@@ -203,7 +204,7 @@ TEST_P(QueryAnswers, ByTimeReadNoMoreThanTheyNeed) {
     expect_same("SELECT time FROM @ WHERE time < " + std::to_string(kStart + 9 * kMinute) +
                 " ORDER BY time DESC LIMIT " + limit);
   }
-  // Readings with equal times may come in any order, so all of them are compared.
+  // LIMIT may cut arbitrarily between readings with equal times, so exclude the oldest timestamp.
   expect_same(
       "SELECT time, h FROM (SELECT time, h FROM @ ORDER BY time DESC LIMIT 256) "
       "WHERE time > (SELECT min(time) FROM (SELECT time FROM @ ORDER BY time DESC LIMIT 256))"

@@ -267,7 +267,7 @@ TEST_F(QueryTest, DamagedSegmentsAreAnError) {
   const std::string second = " WHERE first = 2 AND log = (SELECT max(id) FROM logs)";
   expect_corrupt("UPDATE segments SET body = x'00'" + second, "segment 2..2 of log");
   expect_corrupt("UPDATE segments SET body = x''" + second, "segment 2..2 of log");
-  // Queries still work on everything outside the damage.
+  // Queries that skip the corrupt segment still succeed.
   const Result<Table> rest =
       reader.query("SELECT count(*) FROM samples WHERE seq <> 2 AND seq > 2");
   ASSERT_TRUE(rest.ok()) << rest.error().message();

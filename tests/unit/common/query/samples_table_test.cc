@@ -103,7 +103,7 @@ TEST_F(SamplesTableTest, ColumnsAreTheUnionOfVersionsAndNodes) {
   first.flush();
   EXPECT_EQ(lines("SELECT temperature FROM stream_air"), Lines{"21.0"});
 
-  // Version 2 appends a field and widens the decimals; the open reader sees it.
+  // Schema version 2 adds a field and more decimal places. A reader that is already open sees both.
   Field finer = kTemperature;
   finer.decimals = 3;
   first.define(2, 2, {"air", {finer, {"humidity", FieldType::int64, "%", 0}}});
@@ -369,7 +369,8 @@ class PruningTest : public SamplesTableTest {
     }
   }
 
-  // Compares the result with that of an equal condition that cannot skip segments.
+  // Checks that `condition` decodes at most `segments_max` segments and matches a full scan's
+  // result.
   void expect_pruned(const std::string& table, const std::string& condition,
                      std::uint64_t segments_max) {
     const std::string select = "SELECT count(*), sum(seq * (row + 1)) FROM " + table + " WHERE ";

@@ -93,7 +93,7 @@ TEST_F(Summaries, FollowARollback) {
 }
 
 TEST_F(Summaries, TakeTheReadingsOfAnotherBranch) {
-  // The present day has readings from before and after the rollback.
+  // The newest day gets two readings, and the rollback below removes only the second.
   origin_.append({integers(1, {{kDayMicros, {10}}})});
   origin_.append({integers(1, {{5 * kDayMicros, {50}}})});
   origin_.flush();

@@ -76,7 +76,7 @@ TEST(AckLedger, OnlyNamedGatewaysCount) {
   EXPECT_FALSE(named.counts(node(2)));
 }
 
-// An agent that travels meets more gateways than the ledger remembers.
+// A roaming agent may get acknowledgements from more gateways than the ledger can track.
 TEST(AckLedger, TheLatestGatewaysCount) {
   AckLedger ledger({{}, 1});
   for (std::uint8_t n = 0; n < 40; ++n) {

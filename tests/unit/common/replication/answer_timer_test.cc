@@ -81,7 +81,8 @@ TEST(AnswerTimer, GatewaysAnswerInTheFirstTenthAndAgentsAfterIt) {
   }
 }
 
-// Counts the nodes that answer before they hear the first answer: on average, and at most.
+// The mean and maximum number of nodes that answer a broadcast before they see another node's
+// answer.
 struct Answers {
   double mean = 0;
   std::size_t most = 0;

@@ -14,14 +14,14 @@ constexpr Duration kAnswered = 20ms;  // gateways answer in a tenth of 200 ms
 
 class AntiEntropyTest : public GatewayTest {
  protected:
-  // The gateway hears entry 2 of a log without entry 1.
+  // The gateway receives entry 2 of a log but not entry 1.
   void hear_with_a_gap(Peer& agent) {
     meet_agent(agent);
     (void)agent.samples();
     hear_live(agent, {agent.samples()});
     serve();
   }
-  // Starts among gateways that have exchanged their Hellos and first Digests.
+  // Starts the gateway, introduces `others` as its peers and discards the start-up messages.
   void start_among(std::vector<Peer*> others) {
     start_linked();
     for (Peer* other : others) meet(*other, {kCore});
@@ -42,7 +42,7 @@ class AntiEntropyTest : public GatewayTest {
     }
     return found;
   }
-  // Returns the Digests to one gateway, and adds up their bytes.
+  // Returns the Digest messages sent to one gateway, and sums their sizes.
   std::vector<Digest> told(const Peer& peer, std::size_t* bytes = nullptr) {
     std::vector<Digest> found;
     for (Sent& sent : sent_in<Digest>(kCore)) {
@@ -52,8 +52,8 @@ class AntiEntropyTest : public GatewayTest {
     }
     return found;
   }
-  // Advances time until the gateway broadcasts a Digest that holds only root hashes. Returns
-  // nothing after `patience`.
+  // Advances time until the gateway broadcasts a Digest with only root hashes, and returns it.
+  // Returns nullopt if `patience` elapses first.
   std::optional<Said> next_said(Duration patience) {
     const Instant end = now_.mono + patience;
     while (now_.mono < end) {
@@ -262,8 +262,8 @@ TEST_F(AntiEntropyTest, AnswersAnInboxInAnInbox) {
   EXPECT_TRUE(told(other_).empty()) << "nothing to say";
 }
 
-// The gateway compares again after a fetch that a trie walk caused, because entries may still be
-// missing. Other fetches start no comparison.
+// After fetching entries that a hash comparison showed to be missing, the gateway compares again in
+// case there are more. Other fetches trigger no comparison.
 TEST_F(AntiEntropyTest, ComparesAgainOnlyAfterAWalk) {
   start_among({&other_});
   const SegmentRecord open = other_.open();
@@ -446,8 +446,8 @@ TEST_F(AntiEntropyTest, PublishesTheSameRootsAfterARestart) {
   EXPECT_EQ(roots(), before);
 }
 
-// Gateways hear of a revocation at different times, and have stored more or less of the log by
-// then.
+// Gateways learn of a revocation at different times, so some have stored entries past its cut-off.
+// Those entries must not show up as a difference.
 TEST_F(AntiEntropyTest, IgnoresEntriesBeyondTheEndOfARevokedNode) {
   close_fleet();
   start_among({&other_});

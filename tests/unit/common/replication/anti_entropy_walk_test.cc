@@ -1,4 +1,4 @@
-// Gateways that hold different logs find the differences. The tests also measure the messages.
+// Tests that gateways find the differences between their logs, and measures the traffic this takes.
 #include <iostream>
 
 #include "common/log/limits.h"
@@ -11,12 +11,12 @@ namespace {
 using namespace test;
 using namespace std::chrono_literals;
 
-// Returns an agent whose signatures cost nothing.
+// Returns an agent with a cheap fake signer.
 Peer agent(std::uint64_t number) {
   return Peer(Role::agent, std::shared_ptr<Signer>(simulation::light_key(1000 + number)));
 }
 
-// Returns logs that a gateway knows without their segments.
+// Returns the states of `count` synthetic logs. No segments exist for these logs.
 std::vector<LogState> numbered_logs(std::uint64_t count) {
   std::vector<LogState> logs;
   for (std::uint64_t n = 0; n < count; ++n) {
@@ -237,7 +237,7 @@ TEST_F(AntiEntropyWalkTest, OneOfManyGatewaysPublishesInAPeriod) {
 
 // ---- what could go on for ever ----
 
-// One gateway deleted the entries before the other one came, and nobody else has them.
+// One gateway deleted entries 1 to 5 before the other joined, so no node can supply them.
 TEST_F(AntiEntropyWalkTest, EntriesThatNobodyHasCauseLittleTraffic) {
   const LogId id{{}, Epoch{1}, kSamplesTrack};
   const auto from_six_on = [&](IntervalSet released) {

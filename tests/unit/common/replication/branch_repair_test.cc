@@ -9,7 +9,7 @@ namespace {
 
 using namespace test;
 
-// Tests an agent whose database may be an old copy, with a gateway that has the newer entries.
+// Tests an agent that was restored from a backup while a gateway holds its newer entries.
 class BranchRepairTest : public ReplicaTest {
  protected:
   // The agent stores `entries` entries, and we make a backup of its database.
@@ -22,7 +22,7 @@ class BranchRepairTest : public ReplicaTest {
     start(agent_options());
     serve();
   }
-  // The gateway gets all that is stored now. Then we restore the backup.
+  // Copies the agent's entries to the fake gateway, then restores the agent from its backup.
   void go_back(Seq control_head, Seq samples_head) {
     for (const auto& [track, head] :
          {std::pair(kControlTrack, control_head), std::pair(kSamplesTrack, samples_head)}) {
@@ -58,7 +58,7 @@ class BranchRepairTest : public ReplicaTest {
     say(items);
     hear(TopicClass::inbox, gateway_.node(), gateway_.ack(replica_->self(), nonce_, items));
   }
-  // Answers as the gateway until the agent has no more questions.
+  // Plays the gateway's role until the agent stops sending requests.
   void be_the_gateway() {
     for (int quiet = 0; quiet < 2; ++quiet) {
       serve();
@@ -115,7 +115,7 @@ TEST_F(BranchRepairTest, NothingIsSentBeforeAGatewayConfirmsTheDatabase) {
   link();
   store_entry();
   EXPECT_TRUE(sent<Segments>().empty());
-  // The agent does not name the log in its Hello, and does not serve it.
+  // Until a gateway confirms that the log is current, the agent neither advertises nor serves it.
   hear(TopicClass::inbox, gateway_.node(), gateway_.wrap(Fetch{9, 1000, {{own(), set_of(1, 4)}}}));
   pass(3s);
   serve();
@@ -444,8 +444,8 @@ TEST_F(BranchRepairTest, FormerEpochsAreSealedOnce) {
   link();
   const LogId former{replica_->self(), Epoch{99}, kSamplesTrack};
   const Vector::Item known{former, 12, sha256(as_bytes("twelve")), set_of(3, 3)};
-  // The agent seals (closes) a log of its lost database only after a gateway has acknowledged the
-  // log and its last entry has stopped changing.
+  // After losing its database, the agent seals (closes) its previous log only once a gateway has
+  // acknowledged that log and the reported length is stable.
   say({known, item(own(kControlTrack), 1)});
   pass(70s);
   serve();
@@ -470,15 +470,15 @@ TEST_F(BranchRepairTest, FormerEpochsAreSealedOnce) {
   sign({known, item(own(kControlTrack), 2)});
   serve();
   EXPECT_EQ(stored(own(kControlTrack)).head(), 2u);
-  // Another gateway has more entries.
+  // A later Ack reports a longer log, so the agent seals it again at the new end.
   sign({{former, 14, sha256(as_bytes("fourteen")), {}}, item(own(kControlTrack), 2)});
   pass(60s);
   serve();
   EXPECT_EQ(seals(former.epoch), (std::map<Track, Seq>{{kSamplesTrack, 14}}));
 }
 
-// A gateway may invent epochs. Their Seals must not fill track 0 or use up this node's quota of
-// logs on its peers.
+// A malicious gateway may report logs that the agent never wrote. Sealing (closing) them all would
+// flood the agent's metadata log and exhaust its log quota on peers.
 TEST_F(BranchRepairTest, OnlySomeUnknownEpochsAreSealed) {
   start(agent_options());
   serve();
@@ -500,7 +500,7 @@ TEST_F(BranchRepairTest, OnlySomeUnknownEpochsAreSealed) {
   EXPECT_LE(sealed, 192u);
 }
 
-// The gateway sends segments that nobody asked for, of an unknown track.
+// The gateway sends unsolicited segments for an unknown track.
 TEST_F(BranchRepairTest, AnUnknownTrackIsIgnored) {
   live_first_life(3);
   link();
@@ -613,8 +613,8 @@ TEST_F(BranchRepairTest, AnAckBeyondASealDoesNotCount) {
   EXPECT_EQ(stored(log).held().count(), 3u);
 }
 
-// Both machines have entries 1 to 3, and so has the gateway. It lacks two of the other machine's
-// entries 4 to 6.
+// The restored agent has entries 1 to 3, and the gateway has 1 to 3 and 6. The gateway's gap must
+// not be mistaken for a fork.
 TEST_F(BranchRepairTest, EntriesThatTheGatewayLacksAreNoDifference) {
   live_first_life(3);
   for (int i = 0; i < 3; ++i) store_entry();

@@ -27,7 +27,7 @@ using dunlin::test::Golden;
 
 using dunlin::test::set_of;
 
-// Two later fields, 42 and ["x", null], from a newer minor version.
+// Two unknown trailing fields, 42 and ["x", null], as a newer minor version might append.
 const LaterFields kLater{2, {0x18, 0x2a, 0x82, 0x61, 0x78, 0xf6}};
 
 Hello sample_hello(NodeState state, const LaterFields& later = {}) {
@@ -350,7 +350,7 @@ TEST(Envelope, UnknownMessagesAreKeptWhole) {
 }
 
 TEST(Envelope, LaterFieldsAreWellFormedAndAtTheEnd) {
-  // A TimeQuery [7, 1, ...] with later fields.
+  // Builds a TimeQuery message, [7, request, ...], with unknown trailing fields.
   const auto query = [](std::uint64_t items, std::string_view request, std::string_view later) {
     return enveloped([&](CborWriter& w) {
       w.array(items), w.uint(7);
@@ -378,7 +378,7 @@ TEST(Envelope, ManyLaterFieldsStayWithinTheLimits) {
   const std::size_t more = flood(100'000).size() - 100'000;
   EXPECT_EQ(decode_envelope(flood(kMessageBytesMax - more))->later.items, kMessageBytesMax - more);
   EXPECT_EQ(refusal(flood(kMessageBytesMax - more + 1)), Errc::too_large);
-  // An announced count alone must not allocate memory.
+  // A huge declared field count must not cause an allocation.
   EXPECT_EQ(refusal(encode_envelope({{}, 1, TimeQuery{1}, {~0ULL - 2, {0xf6}}})), Errc::truncated);
 }
 

@@ -1,4 +1,4 @@
-// Tests what a gateway fetches from other gateways, also of unknown nodes.
+// Tests how a gateway fetches missing entries from other gateways, including logs of unknown nodes.
 #include "common/log/limits.h"
 #include "common/replication/receiver.h"
 #include "tests/unit/common/replication/gateway_fixture.h"
@@ -22,7 +22,7 @@ class OffersTest : public GatewayTest {
     const SegmentInfo& info = last.info;
     return {{info.log, info.last, info.after, std::move(missing)}, floor};
   }
-  // `gateway` reports what it has of these logs.
+  // Delivers a Digest message in which `gateway` advertises `logs`.
   void offer(Peer& gateway, std::vector<Digest::Log> logs) {
     Digest digest{{Digest16{1}, Digest16{2}}, {}, {{TriePath{}, true, std::move(logs)}}};
     hear(TopicClass::inbox, gateway.node(), gateway.wrap(std::move(digest)), kCore);
@@ -51,7 +51,8 @@ class OffersTest : public GatewayTest {
     hear_answer(gateway, segments, request, done, kCore);
     serve();
   }
-  // `gateway` sends segments with certificates, as an answer or pushed.
+  // Delivers segments and certificates from `gateway`: as the reply to `request`, or unsolicited if
+  // `request` is 0.
   void show(Peer& gateway, const std::vector<SegmentRecord>& segments,
             std::vector<Bytes> certificates, std::uint64_t request = 0) {
     Segments message{request == 0 ? Lane::live : Lane::bulk, request, request != 0, {}, {}};
@@ -124,7 +125,7 @@ TEST_F(OffersTest, EntriesThatGatewaysDeletedAreNoGap) {
   now = status(far.log());
   EXPECT_EQ(now.missing_entries, 0u);
   EXPECT_EQ(now.released_entries, 0u);
-  // Entries that a keeper deleted still count as missing, because a gateway may have them.
+  // Entries that a replicating agent deleted still count as missing: a gateway may have them.
   Peer keeper, other;
   keeper.capabilities = {std::string(kKeepsFleet)};
   hear(TopicClass::gate, keeper.node(), keeper.hello(), kCore);
@@ -261,8 +262,8 @@ TEST_F(OffersTest, AreBounded) {
   EXPECT_EQ(wanted.size(), 4096u);
 }
 
-// Two gateways have different entries with one number. Each must see the other branch, or they
-// would differ for ever.
+// Two gateways hold conflicting entries with the same sequence number. Each must fetch the other's
+// version, or they would never converge.
 TEST_F(OffersTest, ABranchOfTheSameLengthIsFetched) {
   start_between();
   Peer agent;
@@ -304,7 +305,7 @@ TEST_F(OffersTest, TheOriginIsAskedWhenAPeerBringsNothing) {
   EXPECT_EQ(wanted(std::get<Fetch>(fetches[0].envelope.message), agent.log()), set_of(3, 4));
 }
 
-// A peer may keep a session open without sending new entries.
+// A peer may stall a fetch by replying again and again without new entries.
 TEST_F(OffersTest, APeerWithoutNewEntriesDoesNotHoldUpOthers) {
   start_between();
   Peer agent;
@@ -344,7 +345,7 @@ TEST_F(OffersTest, SegmentsOfAnUnknownNodeWaitForItsCertificate) {
   show(first_, {open}, {far.certificate}, fetches[0].fetch.request);
   EXPECT_EQ(stored(far.log()).held(), set_of(1, 3));
   EXPECT_EQ(refusals(), 0u);
-  // The certificate is in storage.
+  // After a restart, the gateway uses its stored copy of the node's certificate.
   start_linked();
   meet(first_, {kCore});
   show(first_, {far.samples()}, {});
@@ -425,7 +426,7 @@ TEST_F(OffersTest, NothingIsFetchedBeyondTheEndOfARevokedNode) {
   EXPECT_EQ(refusals(), 0u);
 }
 
-// The first write failed, and the certificate was in it.
+// If the write that contains a node's certificate fails, a later write must store the certificate.
 TEST_F(OffersTest, ACertificateIsStoredAfterAFailedWrite) {
   close_fleet();
   start_between();

@@ -1,4 +1,5 @@
-// Tests agents that follow nodes of other cells, and the gateways that serve them.
+// Tests agents that subscribe to (follow) the logs of nodes in other cells, and the gateways that
+// serve them. A cell is a group of nodes that share MQTT topics.
 #include <gmock/gmock.h>
 
 #include "tests/unit/common/replication/gateway_fixture.h"
@@ -17,7 +18,7 @@ using testing::SizeIs;
 
 constexpr CellIndex kSouth = 2;
 
-// The replica is a gateway of the north and the south, in a fleet with an authority.
+// Tests a gateway that serves the cells "north" and "south" in a fleet with certificates.
 class FollowedGatewayTest : public GatewayTest {
  protected:
   void begin() {
@@ -32,7 +33,7 @@ class FollowedGatewayTest : public GatewayTest {
   void SetUp() override {
     close_fleet();
     begin();
-    // A pump in the south has three entries.
+    // The agent "pump" in the cell "south" sends its first entries.
     pump_.name = "pump";
     pump_.certificate = certificate(pump_.key(), false, pump_.name);
     greet(pump_, Role::agent, {}, kSouth);
@@ -64,7 +65,7 @@ class FollowedGatewayTest : public GatewayTest {
     }
     return logs;
   }
-  // Returns the number of segments that went to all nodes in the north.
+  // Returns the number of segments that were broadcast in the cell "north".
   std::size_t handed_on() {
     std::size_t count = 0;
     for (const Sent& sent : sent_in<Segments>(kNorth)) {
@@ -97,7 +98,7 @@ TEST_F(FollowedGatewayTest, ServesTheLogsOfTheNode) {
   EXPECT_GT(segments, 0u);
 }
 
-// Another gateway introduced the node.
+// The gateway learns a node's name only from a certificate that another gateway forwarded.
 TEST_F(FollowedGatewayTest, KnowsNamesAfterARestart) {
   Peer far{Role::agent}, beyond{Role::gateway}, display{Role::agent};
   GatewayTest::meet(beyond, {kCore});
@@ -126,7 +127,7 @@ TEST_F(FollowedGatewayTest, ForwardsIntoTheCellOfASubscriber) {
   EXPECT_EQ(handed_on(), 0u);
 }
 
-// Only the name in the certificate counts.
+// Subscriptions match only the name in a node's certificate.
 TEST_F(FollowedGatewayTest, IgnoresANameThatIsNotInTheCertificate) {
   Peer display{Role::agent}, boaster{Role::agent};
   meet(display, true, true);
@@ -201,7 +202,7 @@ class FollowingAgentTest : public ReplicaTest {
     }
     return count;
   }
-  // The gateway answers that it has [1..head] of these logs.
+  // Delivers a Digest message in which the gateway advertises entries 1 to `head` of each log.
   void tell(const std::vector<std::pair<LogId, Seq>>& logs) {
     Digest::Leaf leaf{{}, true, {}};
     for (const auto& [log, head] : logs) leaf.logs.push_back({{log, head, {}, {}}, 1});
@@ -250,8 +251,8 @@ TEST_F(FollowingAgentTest, TakesOnlyLogsThatItFollows) {
   }
 }
 
-// The agent follows one track of a node in its own cell. Track 0 names other tracks of that node,
-// but the agent must not fetch them.
+// The agent subscribes to just one log (track) of a neighbour. It must not fetch the other logs
+// that the neighbour's metadata lists.
 class OneTrackTest : public FollowingAgentTest {
  protected:
   std::vector<Followed> follows() const override { return {{"pump", kSamplesTrack}}; }
@@ -305,7 +306,7 @@ TEST_F(FollowingAgentTest, IgnoresOtherLogsInItsInbox) {
   EXPECT_EQ(stored(pond_.log(kControlTrack)).head(), 0u);
 }
 
-// A gateway may have lost the subscription although the agent did not see it go.
+// A gateway may have restarted unnoticed and lost the agent's subscription.
 TEST_F(FollowingAgentTest, SendsAFollowAfterEachHelloOfAGateway) {
   pass(1h);
   (void)asked();

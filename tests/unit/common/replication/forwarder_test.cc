@@ -10,14 +10,15 @@ using namespace test;
 
 class ForwarderTest : public GatewayTest {
  protected:
-  // `beyond_` serves other cells only. `near_` also serves our cell if the test wants that.
+  // Starts the gateway with the peer `beyond_`, which serves other cells. If `near` is true, also
+  // adds `near_`, which serves the same cell as the gateway.
   void start_among(bool near) {
     start_linked();
     meet(beyond_, {kCore});
     if (near) meet(near_, {kNorth, kCore});
     outputs_.clear();
   }
-  // Stores segments that came in our cell.
+  // Delivers segments from `agent` and completes the resulting writes.
   void hear_stored(Peer& agent, const std::vector<SegmentRecord>& segments) {
     hear_live(agent, segments);
     serve();
@@ -25,7 +26,7 @@ class ForwarderTest : public GatewayTest {
   void hear_forwarded(Peer& gateway, const std::vector<SegmentRecord>& segments) {
     hear_live(gateway, segments, kCore);
   }
-  // Returns the messages with segments that went to all nodes in the backbone.
+  // Returns the Segments messages that were broadcast to the other gateways.
   std::vector<Segments> forwarded(TopicClass topic = TopicClass::live) {
     std::vector<Segments> found;
     for (Sent& sent : sent_in<Segments>(kCore)) {
@@ -104,7 +105,7 @@ TEST_F(ForwarderTest, FillsMessagesUpToTheirLimit) {
   EXPECT_LE(messages, 4u);
 }
 
-// Other gateways may not know the node when its log begins.
+// Other gateways may not have a node's certificate yet, so it accompanies the log's first entry.
 TEST_F(ForwarderTest, SendsTheCertificateWithTheBeginningOfALog) {
   close_fleet();
   start_among(false);
@@ -144,7 +145,7 @@ TEST_F(ForwarderTest, ForwardsNothingThatCameThroughTheBackbone) {
   EXPECT_EQ(count_forwarded(), 0u);
 }
 
-// Segments with the same bytes are dropped without being decoded.
+// A byte-identical copy of a stored segment is dropped without being decoded.
 TEST_F(ForwarderTest, TheSecondGatewayStaysSilentWhileItHearsTheFirst) {
   start_among(true);
   Peer agent = of_near();
@@ -158,11 +159,10 @@ TEST_F(ForwarderTest, TheSecondGatewayStaysSilentWhileItHearsTheFirst) {
   EXPECT_EQ(replica_->stats().duplicates, duplicates);
   pass(10s);
   EXPECT_EQ(count_forwarded(), 0u);
-  // Another encoding of the same entries is taken as well.
   EXPECT_EQ(stored(agent.log()).head(), 3u);
 }
 
-// The disk of this gateway is slow.
+// With a slow disk, a gateway may receive a forwarded copy before it has stored the original.
 TEST_F(ForwarderTest, TheSecondGatewayMayHearTheFirstBeforeItsOwnCommit) {
   start_among(true);
   Peer agent = of_near();
@@ -236,7 +236,7 @@ TEST_F(ForwarderTest, ALoneSuspendedGatewayForwardsAtOnce) {
   EXPECT_EQ(count_forwarded(), 1u);
 }
 
-// An idle gateway does not take a long pause between its steps for a suspension.
+// An idle gateway must not mistake a long gap between events for a suspension of its process.
 TEST_F(ForwarderTest, AnIdleGatewayWasNotSuspended) {
   start_among(true);
   Peer agent = of_rank(0, {near_.node()});
@@ -322,7 +322,8 @@ TEST_F(ForwarderTest, KeepsTheLaneOfASegment) {
   EXPECT_EQ(*messages[0].segments[0], *old.bytes);
 }
 
-// Other gateways find the segment by the next Digest.
+// A disconnect discards the forwarding queue. Other gateways detect the missing segments when they
+// next compare log hashes.
 TEST_F(ForwarderTest, TheQueueEndsWithTheConnection) {
   start_among(true);
   Peer agent = of_near();

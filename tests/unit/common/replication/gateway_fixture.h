@@ -11,7 +11,7 @@ namespace dunlin::replication::test {
 
 inline constexpr CellIndex kNorth = 0, kCore = 1;
 
-// Tests a gateway of the cell "north" that also takes part in the backbone.
+// Tests a gateway that serves the cell (group of nodes) "north" and talks to other gateways.
 class GatewayTest : public ReplicaTest {
  protected:
   void start_linked(ReceiverOptions receiver = {}) {
@@ -31,7 +31,7 @@ class GatewayTest : public ReplicaTest {
     outputs_.clear();
   }
 
-  // The following nodes belong to a fleet with an authority.
+  // Enables certificates for all nodes that are started or introduced after this call.
   void close_fleet() { closed_ = true; }
   static Bytes certificate(Signer& authority, const Peer& of, bool gateway) {
     return simulation::fixed_certificate(authority, {of.node(), gateway, of.name});
@@ -49,7 +49,8 @@ class GatewayTest : public ReplicaTest {
     for (const CellIndex cell : cells) greet(gateway, Role::gateway, {}, cell);
     serve();
   }
-  // An agent joins the north, with entry 1 of its track 0.
+  // Introduces `agent` in the cell "north" and stores its first metadata entry. Returns that
+  // segment.
   SegmentRecord meet_agent(Peer& agent) {
     admit(agent, false);
     greet(agent, Role::agent);

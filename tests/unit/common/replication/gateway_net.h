@@ -21,8 +21,8 @@ namespace dunlin::replication::test {
 using dunlin::test::Peer;
 using dunlin::test::SegmentMaker;
 
-// Several gateways with stores in memory, and a bus that takes 5 ms. Time stands still until
-// pass(). Storage answers at once.
+// Simulates several gateways with instant in-memory storage and a message latency of 5 ms. Time
+// advances only in pass().
 class GatewayNet {
  public:
   struct Gateway {
@@ -46,7 +46,7 @@ class GatewayNet {
     Envelope envelope;
   };
 
-  // `more`: logs that the gateway knows without their segments.
+  // Adds and starts a gateway. `more` preloads log states for which no segments exist.
   Gateway& add(std::vector<std::string> cells, std::vector<LogState> more = {}) {
     gateways_.push_back(std::make_unique<Gateway>());
     Gateway& added = *gateways_.back();
@@ -57,8 +57,8 @@ class GatewayNet {
     start(added, std::move(more));
     return added;
   }
-  // Restarts the gateway without a link, from the backup `copy` if one is given. Returns a backup
-  // of the database from before the restart.
+  // Restarts the gateway disconnected, restoring the backup `copy` if given. Returns a backup of
+  // the database from before the restart.
   std::any restart(Gateway& gateway, const std::any& copy = {}) {
     gateway.replica.reset();
     gateway.store.reset();
@@ -110,7 +110,7 @@ class GatewayNet {
       if (still && now_.mono >= end) return;
     }
   }
-  // Lets seconds pass until `holds` returns true. Returns whether it did.
+  // Advances time until `holds` returns true. Returns false on timeout.
   bool pass_until(Duration patience, const std::function<bool()>& holds) {
     for (const Instant end = now_.mono + patience; now_.mono < end && !holds();)
       pass(std::chrono::seconds(1));

@@ -1,4 +1,5 @@
-// Tests keepers (agents that keep all logs of their cell) and their permissions.
+// Tests keepers and their permissions. A keeper is an agent that replicates all logs of its cell
+// (group of nodes).
 #include <gmock/gmock.h>
 
 #include "tests/unit/common/replication/gateway_fixture.h"
@@ -10,7 +11,7 @@ using namespace test;
 using testing::IsEmpty;
 using testing::SizeIs;
 
-// The replica is a keeper of the north, or a gateway of it.
+// Runs the replica under test as either a keeper or a gateway in the cell "north".
 class KeeperTest : public GatewayTest {
  protected:
   void start_keeper() {
@@ -28,7 +29,8 @@ class KeeperTest : public GatewayTest {
     ASSERT_TRUE(step(LinkUp{}).ok());
     outputs_.clear();
   }
-  // A keeper sends its Hello. `admitted`: its certificate has the role as well.
+  // Delivers a Hello in which `keeper` claims the keeper role. If `admitted` is true, its
+  // certificate grants that role.
   void meet_keeper(Peer& keeper, bool admitted) {
     keeper.capabilities = {std::string(kKeepsCell)};
     keeper.certificate =
@@ -37,7 +39,7 @@ class KeeperTest : public GatewayTest {
     serve();
     outputs_.clear();
   }
-  // Returns whether a peer gets segments of a log that it fetches.
+  // Returns whether the replica answers the peer's fetch request for a log with segments.
   bool is_served(Peer& by, const LogId& log) {
     hear(TopicClass::inbox, by.node(), by.wrap(Fetch{9, 100'000, {{log, all_of(log)}}}));
     serve();
@@ -62,7 +64,7 @@ TEST_F(KeeperTest, StoresTheLogsOfItsCell) {
   EXPECT_THAT(sent<Ack>(), IsEmpty()) << "it signs for nothing";
 }
 
-// The Hello is on the topic of gateways, where all nodes look.
+// A keeper announces itself on the gateways' topic, because every node subscribes to that topic.
 TEST_F(KeeperTest, HasItsHelloOnTheTopicOfGateways) {
   start_keeper();
   ASSERT_TRUE(step(LinkDown{}).ok());
@@ -75,7 +77,7 @@ TEST_F(KeeperTest, HasItsHelloOnTheTopicOfGateways) {
               testing::Contains(std::string(kKeepsCell)));
 }
 
-// An answer may arrive after the message that ends the session.
+// Fetched segments may arrive after the message that marks the fetch as done.
 TEST_F(KeeperTest, TakesLateAnswers) {
   start_keeper();
   Peer other{Role::agent}, keeper{Role::agent}, member{Role::agent};
@@ -90,8 +92,8 @@ TEST_F(KeeperTest, TakesLateAnswers) {
   EXPECT_EQ(stored(other.log(kControlTrack)).head(), 1u);
 }
 
-// An agent that no longer keeps its cell's logs publishes its Hello on a different topic. It must
-// clear the Hello that the broker retains on the former topic.
+// An agent that stops replicating its cell's logs publishes its Hello on a different topic. It must
+// clear the retained Hello on the previous topic.
 TEST_F(KeeperTest, AFormerKeeperClearsItsOldHello) {
   for (const bool keeper : {true, false}) {
     if (keeper) {
@@ -127,7 +129,7 @@ TEST_F(KeeperTest, AnOrdinaryAgentStoresNothing) {
   EXPECT_THAT(store_->logs(), SizeIs(1)) << "its own";
 }
 
-// An agent that keeps its cell's logs does not fetch a gateway's own logs.
+// An agent that replicates its cell's logs does not fetch the logs that a gateway writes.
 TEST_F(KeeperTest, KeepsOnlyLogsOfAgents) {
   start_keeper();
   Peer gateway{Role::gateway};
@@ -136,8 +138,8 @@ TEST_F(KeeperTest, KeepsOnlyLogsOfAgents) {
   EXPECT_THAT(sent<Fetch>(), IsEmpty());
 }
 
-// A starting agent waits for a peer's version vector, to check that its database is not an old
-// backup. Without a gateway, an agent that keeps the cell's logs sends that vector.
+// At start-up, an agent checks against a peer's version vector that its database is not an old
+// backup. Without a gateway, an agent that replicates the cell's logs sends that vector.
 TEST_F(KeeperTest, AnswersOriginsIfThereIsNoGateway) {
   start_keeper();
   Peer other{Role::agent};
@@ -187,7 +189,7 @@ TEST_F(KeeperTest, GetsNoLogsOfOtherCells) {
   EXPECT_FALSE(is_served(keeper, there.log().control()));
 }
 
-// A keeper may list a node whose certificate names another cell.
+// An agent must not gain access to a node in another cell by claiming to replicate its log.
 TEST_F(KeeperTest, CannotMoveANodeIntoItsCell) {
   close_fleet();
   start_linked();
@@ -209,7 +211,7 @@ TEST_F(KeeperTest, CannotMoveANodeIntoItsCell) {
   }
 }
 
-// Other agents also know keepers, so that keepers can fetch their logs and confirm their databases.
+// Ordinary agents must recognise keepers (replicating agents) and serve their fetch requests.
 TEST_F(KeeperTest, GetsTheLogOfAnOriginFromTheOrigin) {
   start(agent_options());
   store_entry();
@@ -220,7 +222,8 @@ TEST_F(KeeperTest, GetsTheLogOfAnOriginFromTheOrigin) {
   EXPECT_TRUE(is_served(keeper, own()));
 }
 
-// The agent ignored the keeper's Vector, because it came before the Hello. So the agent asks again.
+// An agent ignores a version vector from an unknown peer, so it requests the vector again once the
+// peer's Hello arrives.
 TEST_F(KeeperTest, IsAskedByAnOriginThatMeetsIt) {
   start(agent_options());
   store_entry();
@@ -235,8 +238,7 @@ TEST_F(KeeperTest, IsAskedByAnOriginThatMeetsIt) {
   EXPECT_THAT(sent<Vector>(), testing::Not(IsEmpty()));
 }
 
-// A gateway publishes Digests (hashes of its logs) in a cell only once an agent there keeps the
-// cell's logs.
+// A gateway publishes its log hashes in a cell only if an agent there replicates the cell's logs.
 TEST_F(KeeperTest, HasGatewaysCompareInItsCell) {
   close_fleet();
   start_linked();

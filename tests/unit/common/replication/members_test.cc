@@ -31,7 +31,7 @@ class MembersTest : public ReplicaTest {
   }
   static Bytes certificate(Authority& authority, const Signer& of, const security::Member& member,
                            UtcMicros until = 1'000'000) {
-    // The certificate has expired. That matters only to connections.
+    // An expired certificate works here, because expiry is checked only when connecting.
     return authority.issue(of.public_key(), member, {0, until}).value().der();
   }
   void start_gateway() {
@@ -127,7 +127,7 @@ TEST_F(MembersTest, StayMembersWhenTheirHelloIsLost) {
   serve();
   EXPECT_EQ(status(peer_.log()).head, 3u);
   EXPECT_EQ(untrusted(), 0u);
-  // Certificates of a former authority are void.
+  // After the fleet's authority is replaced, the certificates that it issued are rejected.
   authority_ = make_authority();
   start_gateway();
   hear_live(peer_, {peer_.samples()});
@@ -136,7 +136,7 @@ TEST_F(MembersTest, StayMembersWhenTheirHelloIsLost) {
   EXPECT_GE(untrusted(), 1u);
 }
 
-// Only an Ack of a gateway in the fleet lets an origin delete entries.
+// An agent may delete entries as acknowledged only if the Ack came from a certified gateway.
 TEST_F(MembersTest, SignAcksOnlyAsGateways) {
   start(closed(agent_options()));
   serve();
@@ -178,8 +178,8 @@ TEST_F(MembersTest, AreRevokedByTheAuthority) {
     return send.topic == TopicClass::inbox && send.target == authority.node();
   })) << "the authority hears nobody";
 
-  // Messages of a revoked node are refused. Its entries up to the end that the authority named are
-  // still taken, also after a restart.
+  // The gateway rejects a revoked node's messages but still accepts its entries up to the
+  // revocation's cut-off. The same holds after a restart.
   for (int restarted = 0; restarted < 2; ++restarted) {
     greet(peer_, Role::agent);
     hear(TopicClass::gossip, peer_.node(), peer_.wrap(Vector{}));
@@ -203,8 +203,8 @@ TEST_F(MembersTest, AreRevokedByTheAuthority) {
   EXPECT_EQ(refused("revoked"), 1u);
 }
 
-// A reader of one cell must not see readings of other cells. A node that is off still belongs to
-// its cell.
+// Access control depends on whether a gateway stores readings from other cells. Offline and revoked
+// nodes must not be mistaken for nodes of another cell.
 TEST_F(MembersTest, BelongToTheirCellEvenWhenOffOrRevoked) {
   peer_.certificate = certificate(authority_, peer_.key(), false, "peer");
   start_gateway();
@@ -309,7 +309,7 @@ TEST_F(MembersTest, CannotFillGapsAfterARevocation) {
   EXPECT_EQ(stored(peer_.log()).head_hash(), last.info.after);
 }
 
-// A revocation counts before it is on the disk, and even if the write fails.
+// A revocation takes effect before it is stored, even if the write fails.
 TEST_F(MembersTest, AreRevokedAtOnce) {
   peer_.certificate = certificate(authority_, peer_.key(), false, "peer");
   start_gateway();
@@ -349,7 +349,7 @@ TEST_F(MembersTest, AcksOfARevokedGatewayAreVoid) {
   EXPECT_EQ(stored(own()).acked(), IntervalSet{});
 }
 
-// A publisher on the authority's topic must not keep the node busy.
+// Anyone who can publish on the authority's topic could send a huge log, so decoding is bounded.
 TEST_F(MembersTest, TheAuthoritysLogIsDecodedWithinABound) {
   start_gateway();
   Peer authority = authority_log();
@@ -388,7 +388,7 @@ TEST_F(MembersTest, AreRevokedOnlyByTheAuthority) {
   EXPECT_EQ(status(peer_.log()).head, 3u);
 }
 
-// The broker may have lost the retained log, or have an old one.
+// Gateways republish the authority's revocation log if the broker's retained copy is lost or stale.
 TEST_F(MembersTest, GetTheAuthoritysLogFromGateways) {
   start_gateway();
   pass(1min);
@@ -428,7 +428,7 @@ TEST_F(MembersTest, GetTheAuthoritysLogFromGateways) {
     whole = std::get<Segments>(envelope.message).segments.size() == 2;
   }
   EXPECT_TRUE(whole);
-  // An agent reads the log but does not publish it.
+  // Unlike a gateway, an agent never republishes the authority's log.
   start(closed(agent_options()));
   serve();
   ASSERT_TRUE(step(LinkUp{}).ok());
@@ -463,7 +463,7 @@ TEST_F(MembersTest, ReportAnAuthorityLogThatIsTooLongForAMessage) {
   }));
 }
 
-// The newest certificate of a node counts, also after a restart. An older one changes nothing.
+// A node's newest certificate wins over older ones, even after a restart.
 TEST_F(MembersTest, AreDescribedByTheirNewestCertificate) {
   const auto issued = [&](const std::string& cell, const std::string& role, UtcMicros until) {
     return certificate(authority_, peer_.key(), {"fleet", cell, role, "peer"}, until);
@@ -578,7 +578,7 @@ TEST_F(IntroducedTest, KeepTheirFirstCertificate) {
   EXPECT_EQ(*members_.certificate_of(far_->node()), own) << "others change nothing of it";
 }
 
-// A Hello with the same certificate adds nothing.
+// A Hello with an already known certificate causes no second write.
 TEST_F(IntroducedTest, AreNotStoredAgainAfterTheirHello) {
   const Bytes shown = certificate(*far_, *authority_);
   ASSERT_TRUE(members_.introduce(shown).ok());
@@ -599,7 +599,7 @@ TEST_F(IntroducedTest, AreNotIntroducedAfterARevocation) {
   EXPECT_EQ(members_.introduce(certificate(*other, *authority_)).error().code, Errc::revoked);
 }
 
-// Certificates in storage may come from a former authority.
+// Stored certificates may have been issued by a previous authority.
 TEST_F(IntroducedTest, NeedANewCertificateUnderAnotherAuthority) {
   const std::unique_ptr<Signer> former = simulation::light_key(99);
   members_.start(far_->node(), certificate(*far_, *former));

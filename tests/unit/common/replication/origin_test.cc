@@ -9,7 +9,7 @@ using namespace test;
 
 class OriginTest : public ReplicaTest {
  protected:
-  // Starts an agent with a stored track 0 and a gateway that is up.
+  // Starts an agent, stores its metadata log (track 0) and connects it to a gateway.
   void start_linked(ReplicaOptions options = agent_options()) {
     start(std::move(options));
     serve();
@@ -214,8 +214,8 @@ TEST_F(OriginTest, RetentionDeletesOnlyAckedEntries) {
   EXPECT_EQ(stored(own()).held().intervals(), (std::vector<Interval>{{4, 5}}));
 }
 
-// The origin deletes acked entries first. Then it deletes every second range of the older half, and
-// then every second range that remains.
+// At its storage limit, the agent deletes acknowledged entries first. Then it thins the older half
+// of its log by repeatedly deleting every second range.
 TEST_F(OriginTest, DropAlternateThinsTheOlderHalf) {
   constexpr Seq kEntries = 34;
   ReplicaOptions options = agent_options();
@@ -272,7 +272,8 @@ TEST_F(OriginTest, DropOldestDeclaresLostEntries) {
     ASSERT_EQ(writes.size(), 1u);
     ASSERT_FALSE(writes[0].releases.empty());
     gone = writes[0].releases.back().interval.last;
-    // The same transaction declares the lost ranges of both rounds. Acked entries are not lost.
+    // The transaction that deletes the entries also records them as lost, except for those that a
+    // gateway had acknowledged.
     const auto ranges = declared(writes);
     ASSERT_EQ(ranges.size(), 1u);
     EXPECT_EQ(ranges[0].first, 3u);
@@ -423,7 +424,7 @@ TEST_F(OriginTest, RefuseNewDeletesNothing) {
   EXPECT_EQ(stored(own()).held().intervals(), (std::vector<Interval>{{2, 5}}));
   EXPECT_EQ(status(own()).lost_entries, 0u);
 
-  // New Acks make room.
+  // Once a gateway acknowledges more entries, the agent can delete them to free space.
   acknowledge(gateway_, own(), 5);
   report_space(1'000'001, store_->log_bytes(own()));
   serve();
@@ -495,7 +496,7 @@ TEST_F(OriginTest, TheHybridClockOnlyGrows) {
   next();
 }
 
-// Each track is below its own bounds, but together they fill the buffer.
+// No single log (track) reaches its flush threshold, but together they fill the append buffer.
 TEST_F(OriginTest, SeveralTracksShareTheBuffer) {
   ReplicaOptions options = agent_options();
   options.origin.tracks = {{.name = "samples"}, {.name = "slow", .track = track_of("slow")}};
@@ -531,7 +532,7 @@ TEST_F(OriginTest, AnEmptyAppendIsDurableAtOnce) {
   EXPECT_EQ(durable[0].ticket + 1, next_ticket());
 }
 
-// A gateway that lost its database takes back its Acks.
+// A gateway that lost its database retracts its acknowledgements.
 TEST_F(OriginTest, AGatewayCanTakeBackItsAck) {
   start_linked();
   store_entry();
@@ -566,7 +567,7 @@ TEST_F(OriginTest, AGatewayThatLostItsDatabaseSeesEveryLog) {
   EXPECT_EQ(sent<Vector>().size(), 0u);
 }
 
-// A broker may deliver a former Ack again.
+// The broker may redeliver an outdated Ack.
 TEST_F(OriginTest, AReplayedAckDoesNotCount) {
   start_linked();
   store_entry();
@@ -680,7 +681,7 @@ TEST_F(OriginTest, ALateFlushIsReported) {
   EXPECT_GE(replica_->stats().flush_late_max, 5s);
 }
 
-// The reading waited for room before the append.
+// Time that a reading spends waiting for buffer space counts towards the flush interval.
 TEST_F(OriginTest, TheFlushIntervalBeginsWhenAReadingArrives) {
   ReplicaOptions options = agent_options();
   options.origin.tracks[0].flush_interval = 1s;

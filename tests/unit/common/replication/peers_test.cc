@@ -124,7 +124,8 @@ class Meeting {
     }
   }
 
-  // Returns the rank that each gateway of the cell computes for itself.
+  // Returns each gateway's position in the forwarding order for `origin`, as that gateway computes
+  // it.
   std::map<NodeId, std::size_t> ranks(const NodeId& origin, CellIndex cell) const {
     std::map<NodeId, std::size_t> found;
     for (const Member& each : members_) {

@@ -21,7 +21,7 @@ class CountingVerifier final : public Verifier {
   std::unique_ptr<Verifier> verifier_ = security::make_mbedtls_verifier();
 };
 
-// Tests a gateway that knows a peer with entries 1 and 2 of its track 0.
+// Tests a gateway that has stored the first two metadata entries (track 0) of a peer.
 class PreparedTest : public ReplicaTest {
  protected:
   void SetUp() override {
@@ -99,7 +99,7 @@ TEST_F(PreparedTest, ChecksOnlySignaturesOfPushedOwnSegments) {
   const Prepared refused = prepared(peer_.segments({bad}));
   ASSERT_NE(refused.signature(bad.bytes, key), nullptr);
   EXPECT_EQ(refused.signature(bad.bytes, key)->error().code, Errc::bad_signature);
-  // The work on one message has a bound.
+  // At most 16 signatures per message are verified in advance.
   std::vector<SegmentRecord> many;
   for (int i = 0; i < 40; ++i) many.push_back(peer_.samples());
   const Prepared some = prepared(peer_.segments(many));

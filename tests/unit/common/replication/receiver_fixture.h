@@ -17,7 +17,7 @@ class ReceiverFixture : public ReplicaTest {
     ASSERT_TRUE(step(LinkUp{}).ok());
     outputs_.clear();
   }
-  // The peer sends its Hello, and entry 1 of its track 0 is stored.
+  // Delivers the peer's Hello and stores its first metadata entry (track 0).
   void meet() {
     greet(peer_, Role::agent);
     hear_live(peer_, {peer_.open()});

@@ -25,14 +25,15 @@ TEST_F(ReceiverLimitsTest, TheWaitingSegmentsAreBounded) {
   serve();
   const LogState state = stored(peer_.log());
   EXPECT_EQ(state.held(), set_of(8, 10));
-  // The dropped segments are a gap like any other.
+  // The gateway fetches the dropped segments again, as it would for any gap.
   pass(2s);
   const auto fetches = sent<Fetch>();
   ASSERT_GE(fetches.size(), 1u);
   EXPECT_EQ(wanted(fetches.back(), peer_.log()), set_of(1, 7));
 }
 
-// The node only counts most of the garbage, to spare its flash.
+// To limit flash wear, only a few segments in a flood of invalid ones are quarantined. The others
+// are counted and dropped.
 TEST_F(ReceiverLimitsTest, AFloodIsNotQuarantined) {
   start_linked({.quarantine_per_second = 2500, .quarantine_burst = 12'500});
   meet();
@@ -116,7 +117,7 @@ TEST_F(ReceiverLimitsTest, SegmentsAreRefusedWhileTheDiskIsBehind) {
   EXPECT_EQ(take<Write>().size(), 1u);
 }
 
-// The decoded size counts, not the size of the message.
+// The limit applies to a message's decoded size, not its size on the wire.
 TEST_F(ReceiverLimitsTest, TheDecodedSizeOfAMessageIsBounded) {
   start_linked();
   meet();
@@ -132,7 +133,8 @@ TEST_F(ReceiverLimitsTest, TheDecodedSizeOfAMessageIsBounded) {
   EXPECT_EQ(stored(peer_.log()).head(), 100u);
 }
 
-// Waiting segments may be small and decode to much more.
+// Small buffered segments may expand greatly when decoded, so the work is spread over several
+// steps.
 TEST_F(ReceiverLimitsTest, WaitingSegmentsAreDecodedStepByStep) {
   start_linked();
   greet(peer_, Role::agent);
@@ -151,8 +153,8 @@ TEST_F(ReceiverLimitsTest, WaitingSegmentsAreDecodedStepByStep) {
   EXPECT_EQ(stored(peer_.log()).held(), set_of(1, 200));
 }
 
-// Entries of track 0 stay decoded until they are stored, which takes much more memory than their
-// bytes.
+// Metadata entries (track 0) wait for storage in decoded form, which is much larger than their
+// encoding.
 TEST_F(ReceiverLimitsTest, TheMemoryOfWritesIsBounded) {
   start_linked();
   meet();
@@ -210,8 +212,8 @@ TEST_F(ReceiverLimitsTest, BadSegmentsGoIntoQuarantine) {
   EXPECT_EQ(stored(peer_.log()).held(), set_of(1, 3));
 }
 
-// Flips each bit of a segment. A segment that is still accepted has the signed entries in another
-// encoding.
+// Flips each bit of a segment in turn. Any variant that is accepted must decode to the original
+// entries.
 TEST_F(ReceiverLimitsTest, AChangedSegmentIsRefused) {
   start_linked();
   meet();

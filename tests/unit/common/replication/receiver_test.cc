@@ -18,7 +18,8 @@ class ReceiverTest : public ReceiverFixture {
     }
     return {};
   }
-  // The peer begins its log a second time. The same branch must win in either order.
+  // Delivers two conflicting versions of a peer's log. The same one must win in either arrival
+  // order.
   void hear_two_branches(bool winner_first) {
     start_linked();
     meet();
@@ -133,7 +134,8 @@ TEST_F(ReceiverTest, EntriesOfAFailedWriteAreFetchedAgain) {
   fail(writes[0], Errc::storage_full);
   EXPECT_TRUE(sent<Vector>().empty());
   EXPECT_EQ(stored(peer_.log()).head(), 0u);
-  // Nobody acknowledged the entries, so the origin says how far its log goes.
+  // The peer got no acknowledgement, so it advertises its last entry number, which triggers a
+  // fetch.
   hear(TopicClass::gossip, peer_.node(), peer_.wrap(Vector{{{peer_.log(), 6, {}, {}}}}));
   pass(2s);
   const auto fetches = sent<Fetch>();
@@ -376,7 +378,7 @@ TEST_F(ReceiverTest, RetiredEntriesAreNeitherMissingNorLost) {
   EXPECT_TRUE(sent<Fetch>().empty());
 }
 
-// A container without a volume keeps its key and loses its database.
+// A device may lose its database but keep its key, as in a container without a volume.
 TEST_F(ReceiverTest, ADeviceThatLosesItsDatabaseIsHeardAtEveryStart) {
   start_linked();
   for (std::uint64_t life = 0; life < 300; ++life) {
@@ -391,7 +393,7 @@ TEST_F(ReceiverTest, ADeviceThatLosesItsDatabaseIsHeardAtEveryStart) {
   const auto logs = known(peer_.node())->logs;
   EXPECT_EQ(logs.size(), 600u);
   EXPECT_TRUE(std::ranges::all_of(logs, [](const LogStatus& log) { return log.proven == 1; }));
-  // Not all logs fit into the Vector, so it must include those of the device's current epoch.
+  // A Vector message cannot list all of the device's logs, so the current ones must have priority.
   (void)sent<Vector>();
   hear(TopicClass::gossip, peer_.node(), peer_.wrap(Vector{}));
   const Vector vector = sent<Vector>().at(0);

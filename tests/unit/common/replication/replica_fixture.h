@@ -20,11 +20,11 @@ using namespace std::chrono_literals;
 inline const StreamSchema kNoise{
     "noise", {{"n", FieldType::int64, "", 0}, {"text", FieldType::text, "", 0}}};
 
-// Tests one replica with a real store. Time stands still until pass(). Storage answers only in
-// serve(), finish() and answer(). All other outputs wait until a test takes them.
+// Tests one replica with a real store. Time advances only in pass(), and storage requests complete
+// only in serve(), finish() and answer(). Other outputs queue up for the test to inspect.
 class ReplicaTest : public testing::Test {
  protected:
-  // Starts a new instance with the contents of the store.
+  // Starts or restarts the replica from the database on disk.
   void start(ReplicaOptions options) {
     replica_.reset();
     store_.reset();
@@ -100,7 +100,7 @@ class ReplicaTest : public testing::Test {
     return found;
   }
 
-  // Answers of storage.
+  // Helpers that complete or fail the replica's storage requests.
   void finish(const Write& write) {
     auto outcomes = store_->commit(write);
     ASSERT_TRUE(outcomes.ok()) << outcomes.error().message();
@@ -129,7 +129,7 @@ class ReplicaTest : public testing::Test {
     }
   }
 
-  // Messages from the bus.
+  // Helpers that deliver messages from peers to the replica.
   void hear(TopicClass topic, const NodeId& node, Bytes payload, CellIndex cell = 0) {
     EXPECT_TRUE(step(Received{topic, node, std::move(payload), false, cell}).ok());
   }
@@ -144,7 +144,7 @@ class ReplicaTest : public testing::Test {
                    bool done = false, CellIndex cell = 0) {
     hear(TopicClass::inbox, peer.node(), peer.segments(segments, request, done), cell);
   }
-  // Returns the Vector item of a gateway that holds [1..head] of an own log without `missing`.
+  // Returns a version vector item that reports entries 1 to `head` of `log`, except for `missing`.
   Vector::Item item(const LogId& log, Seq head, IntervalSet missing = {}) {
     Vector::Item item{log, head, {}, std::move(missing)};
     const auto stored = store_->read(log, {head, head}, 0).value();
@@ -153,19 +153,19 @@ class ReplicaTest : public testing::Test {
     item.hash = entry_hashes(header).value().at(head);
     return item;
   }
-  // `gateway` reports these entries of an own log, and signs an Ack for them.
+  // Makes `gateway` report that it holds the given entries and send a signed Ack for them.
   void acknowledge(Peer& gateway, const LogId& log, Seq head, const IntervalSet& missing = {}) {
     arrive(gateway, log, head, missing);
     hear(TopicClass::inbox, gateway.node(),
          gateway.ack(replica_->self(), nonce_, {item(log, head, missing)}));
   }
-  // `gateway` reports these entries without an Ack.
+  // Makes `gateway` report that it holds the given entries, without sending an Ack.
   void arrive(Peer& gateway, const LogId& log, Seq head, const IntervalSet& missing = {}) {
     hear(TopicClass::inbox, gateway.node(),
          gateway.wrap(Vector{{item(log, head, missing)}, false}));
   }
 
-  // Returns a log of the replica.
+  // Returns the id of the log that the replica currently writes for `track`.
   LogId own(Track track = kSamplesTrack) const {
     return {replica_->self(), replica_->epoch(), track};
   }

@@ -53,8 +53,7 @@ TEST_F(PresenceTest, AForgedHelloIsRefused) {
   Peer forger;
   const NodeId victim = peer_.node();
   const Bytes genuine = peer_.hello();
-  // A forged Hello on another node's topic, on a gateway's topic, with another name or key, with a
-  // change, and from another instance.
+  // Try forged Hellos: on another node's topic, on the gateways' topic, and with altered fields.
   hear(TopicClass::hello, victim, forger.hello());
   hear(TopicClass::gate, victim, genuine);
   const auto changed = [&](auto change) {
@@ -78,7 +77,7 @@ TEST_F(PresenceTest, AForgedHelloIsRefused) {
 
   hear(TopicClass::hello, victim, genuine);
   EXPECT_EQ(state(peer_), PeerState::up);
-  // A forged will does not take a node down either.
+  // A forged MQTT last will must not mark the node as offline.
   changed([](Hello& hello, Envelope&) { hello.state = NodeState::down; });
   EXPECT_EQ(state(peer_), PeerState::up);
 }
@@ -103,7 +102,7 @@ TEST_F(PresenceTest, AnswersItsOwnWillWithAHello) {
   const auto hellos = sent<Hello>();
   ASSERT_EQ(hellos.size(), 1u);
   EXPECT_EQ(hellos[0].state, NodeState::up);
-  // The will of a former instance does not matter.
+  // An MQTT last will from before the node's restart is ignored.
   const Bytes former = replica_->will();
   start_linked();
   hear(TopicClass::gate, replica_->self(), former);
@@ -132,7 +131,7 @@ TEST_F(PresenceTest, ASilentPeerIsStale) {
   EXPECT_EQ(known(peer_.node())->last_seen, now_.utc);
 }
 
-// The gateway starts when the node is gone already.
+// The gateway starts after the node has gone offline.
 TEST_F(PresenceTest, AWillHasTheTimeOfItsNode) {
   start_linked();
   peer_.hlc = Hlc::of(1'700'000'000'123, 4);
@@ -206,7 +205,7 @@ TEST_F(PresenceTest, TheStatusHasTheDiskOfANode) {
   EXPECT_EQ(known(peer_.node())->storage, said);
 }
 
-// Other cells learn the name from the log as well.
+// A renamed node logs its new name, so that nodes that never receive its Hello learn the name, too.
 TEST_F(PresenceTest, ANewNameEntersTheLog) {
   const auto stored_name = [&] {
     const auto contents = store_->load().value();
@@ -244,7 +243,8 @@ TEST_F(PresenceTest, AnAgentReportsSilentStreams) {
   EXPECT_GT(said.back().inputs->silent.begin()->second, 0u);
   EXPECT_EQ(known(replica_->self())->inputs.silent.begin()->second, 360u);
 
-  // A gateway counts the silence of a stream until it hears of the next reading.
+  // The agent reports 70 s since a stream's last reading. The gateway adds the time since that
+  // report.
   start(gateway_options());
   serve();
   ASSERT_TRUE(step(LinkUp{}).ok());
@@ -270,7 +270,7 @@ TEST_F(PresenceTest, AnAgentReportsItsDisk) {
   EXPECT_EQ(known(replica_->self())->storage, said.back().storage);
 }
 
-// The broker names the sender, so no node can speak for another one, or create logs of it.
+// The MQTT topic identifies the sender, so a node cannot impersonate another or create logs for it.
 TEST_F(PresenceTest, APeerSpeaksOnlyForItself) {
   start_linked();
   greet(peer_, Role::agent);

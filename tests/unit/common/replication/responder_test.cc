@@ -11,7 +11,7 @@ using Carried = std::vector<std::pair<Track, Interval>>;
 constexpr std::uint64_t kAmple = 1 << 20;
 constexpr std::uint64_t kBound = 1 << 30;  // size limit of the database, in bytes
 
-// Tests an agent with two entries in track 0 and five segments of readings, some 4000 bytes each.
+// Tests an agent with two metadata entries and five segments of readings, about 4000 bytes each.
 class ResponderTest : public ReplicaTest {
  protected:
   ResponderTest() {
@@ -32,7 +32,7 @@ class ResponderTest : public ReplicaTest {
   Fetch::Want want(Seq first, Seq last, Track track = kSamplesTrack) const {
     return {own(track), set_of(first, last)};
   }
-  // Answers all reads and returns the sent messages.
+  // Completes all pending storage reads and returns the messages that the agent sent.
   std::vector<Segments> answers() {
     serve();
     return sent<Segments>();
@@ -125,7 +125,7 @@ TEST_F(ResponderTest, ServesSeveralRequesters) {
                                                  {other.node(), {{kSamplesTrack, {5, 5}}}}}));
 }
 
-// In a cell with many keepers, hundreds may ask within a second.
+// Hundreds of peers may fetch within a second, so a finished request must free its slot at once.
 TEST_F(ResponderTest, AFinishedRequestMakesRoom) {
   for (int n = 0; n < 70; ++n) {
     Peer other(Role::gateway);
@@ -146,7 +146,8 @@ TEST_F(ResponderTest, SendsDoneIfItHasNoEntries) {
   EXPECT_TRUE(messages[0].segments.empty());
 }
 
-// Near its storage bound, the origin also sends its oldest entries, before it must delete them.
+// An agent normally sends its newest entries first. Near its storage limit it mixes in the oldest,
+// which it may soon have to delete.
 TEST_F(ResponderTest, SendsAQuarterOfTheOldestEntriesNearABound) {
   for (int i = 0; i < 35; ++i) store_entry(4000);
   serve();
@@ -168,7 +169,7 @@ TEST_F(ResponderTest, SendsAQuarterOfTheOldestEntriesNearABound) {
   ASSERT_TRUE(
       step(StorageUsed{.bytes = kBound, .disk_free = kBound, .own = {{own(), kBound}}}).ok());
   EXPECT_NEAR(static_cast<double>(oldest_among(10, half)), 5, 1);
-  // Each entry comes once.
+  // Each entry is sent exactly once.
   ask(peer_, 11, kAmple, {want(1, 40)});
   Carried all = carried(answers());
   std::sort(all.begin(), all.end());

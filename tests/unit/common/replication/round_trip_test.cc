@@ -1,5 +1,5 @@
-// Encodes, decodes and encodes random messages. Also checks that decoding refuses each truncation,
-// and that a flipped bit is refused or gives another message.
+// Round-trips random messages. Truncated encodings must be rejected, and a flipped bit must be
+// rejected or decode to a different message.
 #include "common/replication/envelope.h"
 #include "tests/support/generators.h"
 

@@ -1,4 +1,4 @@
-// Tests how changes of the tables enter the own log, and how gateways and agents get them.
+// Tests how a node logs changes to shared tables, and how they replicate to gateways and agents.
 #include <gmock/gmock.h>
 
 #include "tests/unit/common/replication/gateway_fixture.h"
@@ -12,7 +12,7 @@ using testing::ElementsAre;
 using testing::IsEmpty;
 using testing::SizeIs;
 
-// Returns a change for the present log of a replica.
+// Returns a dummy table change for the replica's current log.
 Change change_of(const Replica& replica) {
   return {{replica.self(), replica.epoch(), kTablesTrack}, {4, {0x82, 0x04, 0x00}}};
 }
@@ -170,7 +170,7 @@ class ServingTablesTest : public GatewayTest {
     hear(TopicClass::inbox, agent.node(),
          agent.wrap(Follow{{{std::string(kEveryNode), kTablesTrack}}}));
   }
-  // Returns the tracks of the segments that went to the reader.
+  // Returns the track of each segment that was sent to `reader_`.
   std::vector<Track> got() {
     std::vector<Track> tracks;
     for (const Sent& sent : sent_in<Segments>(kNorth)) {
@@ -237,8 +237,7 @@ TEST_F(KeepingTablesTest, FetchesTheTrackZeroOfTheWriter) {
   const auto follows = sent<Follow>();
   ASSERT_THAT(follows, SizeIs(1));
   EXPECT_THAT(follows[0].follows, ElementsAre(Followed{"*", kTablesTrack}));
-  // The agent must not fetch yet. While a Fetch is unanswered, fetching the first table change
-  // would have to wait.
+  // The agent must not fetch yet: a pending Fetch would delay the one for the first table change.
   EXPECT_THAT(sent<Fetch>(), IsEmpty());
   const SegmentRecord open = writer_.open();
   hear(TopicClass::inbox, gateway_.node(),

@@ -142,7 +142,8 @@ TEST_F(TimeSyncTest, AsksTheGatewaysInTurnLessAndLessOften) {
   EXPECT_LE(asked[other.node()], 12);
 }
 
-// The will of a gateway arrives late. Then its next Vector comes before its next Hello.
+// A delayed MQTT last will makes a running gateway look offline. Its next version vector must
+// resume time queries, even without a new Hello.
 TEST_F(TimeSyncTest, AsksAGatewayThatReturnsWithoutAHello) {
   start_agent(false);
   greet(gateway_, Role::gateway);
@@ -236,7 +237,8 @@ TEST_F(TimeSyncTest, AGatewayAnswersWhileItKnowsTheTime) {
   ask(6);
   EXPECT_TRUE(sent<TimeReply>().empty());
   now_.synchronised = true;
-  // Each answer costs a signature, so one node must not use up the gateway's budget of answers.
+  // The gateway signs each time response and so rate-limits them. One node must not exhaust that
+  // limit.
   for (std::uint64_t n = 0; n < 1000; ++n) ask(100 + n);
   EXPECT_EQ(sent<TimeReply>().size(), 0u);
   Peer other;

@@ -87,8 +87,8 @@ TEST_F(DatabaseTest, ANewOrFinerFieldMakesANewVersion) {
   ASSERT_TRUE((*database)->append(more, std::move(rows)).ok());
   ASSERT_TRUE((*database)->append(kAir, air(10, 1)).ok());  // the older form still fits
 
-  // Fewer decimals than declared are scaled. More decimals make a new version, so that no value is
-  // rounded.
+  // Values with fewer decimal places than the schema are scaled up. Values with more create a new
+  // schema version, so nothing is rounded.
   const StreamSchema coarse{"air", {{"temperature", FieldType::decimal, "Cel", 1}}};
   Rows tenth(1);
   tenth.begin_row(7), tenth.add_integer(215);

@@ -31,7 +31,7 @@ using namespace std::chrono_literals;
 
 constexpr std::uint64_t kNeverEnough = std::numeric_limits<std::uint64_t>::max();
 
-// Collects the replies of a disk. While it is held, the disk thread waits in a reply, so that
+// Collects the disk thread's replies. A test can block that thread in the reply callback, so that
 // requests pile up.
 class Replies {
  public:
@@ -129,8 +129,8 @@ class DiskTest : public testing::Test {
     const Result<void> done = db->execute(sql.c_str());
     ASSERT_TRUE(done.ok()) << done.error().message();
   }
-  // Counts the commits in a WAL. The last frame of a commit has the size of the database (SQLite
-  // file format, 4.1).
+  // Counts the commits in a WAL. Only a commit's last frame has a non-zero database size field
+  // (SQLite file format, section 4.1).
   std::size_t commits() const {
     std::ifstream file(path_ + "-wal", std::ios::binary);
     const std::string wal{std::istreambuf_iterator<char>(file), {}};
@@ -180,7 +180,7 @@ TEST_F(DiskTest, WritesThatWaitShareOneCommit) {
   EXPECT_EQ(commits(), before + 2);
 }
 
-// Everything before the rollback is written first, and everything after it stays.
+// A rollback gets a separate commit: it runs after earlier writes and does not undo later ones.
 TEST_F(DiskTest, AWriteThatBeginsAnEpochStandsAlone) {
   start({}, true);
   const SegmentRecord first = maker_.samples(2), second = maker_.samples(2);
@@ -194,7 +194,7 @@ TEST_F(DiskTest, AWriteThatBeginsAnEpochStandsAlone) {
   replies_.release();
   ASSERT_TRUE(finished(last).ok());
   EXPECT_EQ(commits(), before + 3);
-  // After the error, the disk opens the same file again.
+  // After the error, the disk thread reopens the database file.
   tamper("CREATE TRIGGER trouble BEFORE INSERT ON segments BEGIN SELECT RAISE(ABORT, 'no'); END");
   const Token failing = ++last_token_;
   disk_->submit(Write{{.segments = {maker_.samples(1)}, .epoch = Epoch{7}}, failing});
@@ -265,7 +265,7 @@ TEST_F(DiskTest, OnlyDeletesWhenFreeSpaceIsLow) {
   EXPECT_EQ(stored_entries(), 0u);
 }
 
-// Other programs took the space, so the file cannot grow, and its oldest entries make room.
+// Other programs have filled the disk, so the node deletes its oldest entries to free space.
 TEST_F(DiskTest, RetiresWhatArrivedFirstOnADiskThatIsNearlyFull) {
   start();
   test::SegmentMaker other(Epoch{9});
@@ -293,7 +293,7 @@ TEST_F(DiskTest, OpensTheFileAnewAfterAnIoError) {
   const SegmentRecord first = maker_.samples(2);
   ASSERT_TRUE(finished(write({first})).ok());
   const SegmentRecord next = maker_.samples(2);
-  // After an error, the disk no longer trusts what it knew of the file.
+  // After a write error, the disk thread must discard its cached state and reload it from the file.
   tamper("DELETE FROM segments; DELETE FROM logs");
   tamper("CREATE TRIGGER trouble BEFORE INSERT ON segments BEGIN SELECT RAISE(ABORT, 'no'); END");
   const auto failed = finished(write({next}));
@@ -333,7 +333,8 @@ TEST_F(DiskTest, AnswersWhileTheFileCannotBeOpened) {
   EXPECT_EQ((*found)[0].bytes, *first.bytes);
 }
 
-// Nobody can find readings in a deleted file, so they must not be reported as durable.
+// Readings written to an unlinked database file will be lost, so they must not be reported as
+// durable.
 TEST_F(DiskTest, WritesNothingToAFileWithoutAName) {
   EXPECT_DEATH(
       {
@@ -379,7 +380,7 @@ TEST_F(DiskTest, RetiresSegmentsByTimeSinceArrival) {
   start({.retain_age = {{kSamplesTrack, std::chrono::seconds(1)}}, .look_bytes = 1});
   test::SegmentMaker other(Epoch{9});
   const SegmentRecord old = other.samples(4);
-  // Own readings stay until a gateway has them.
+  // Retention does not delete this node's readings until a gateway has acknowledged them.
   ASSERT_TRUE(finished(write({maker_.samples(4), other.open(), old})).ok());
   EXPECT_TRUE(eventually([&] { return !replies_.of<Retire>().empty(); }));
   for (const Retire& retire : replies_.of<Retire>()) {

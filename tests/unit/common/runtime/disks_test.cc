@@ -35,7 +35,7 @@ class DisksTest : public testing::Test {
                                         kShards, *verifier_, salvages);
     ASSERT_TRUE(shards.ok()) << shards.error().message();
     makers_.clear();
-    // Returns another node for each shard.
+    // Generate random nodes until there is one for each shard.
     while (makers_.size() < kShards) {
       SegmentMaker maker;
       if (shards->placement.of(maker.node()) == makers_.size()) makers_.push_back(std::move(maker));
@@ -148,7 +148,7 @@ TEST_F(DisksTest, APartThatFailsFailsTheWhole) {
   EXPECT_EQ((*again)[1].kind, WriteOutcome::Kind::stored);
 }
 
-// Both writes concern one node, and the first one waits for another shard.
+// Two writes touch the same node's shard, but the first also waits for a second, locked shard.
 TEST_F(DisksTest, AnswersComeInTheOrderOfTheCommits) {
   start();
   std::vector<Token> asked;
@@ -181,7 +181,7 @@ TEST_F(DisksTest, OneShardTellsOfTheSpaceOfAll) {
   EXPECT_TRUE(disks_->state().writable);
 }
 
-// The bound applies to all shards together. Each one deletes its share.
+// The size limit applies to the total over all shards, and each shard deletes its share.
 TEST_F(DisksTest, RetentionByBytesCountsAllShards) {
   start({.retain_track_bytes = {{kSamplesTrack, 60'000}}, .look_bytes = 1});
   // The shards have 40 KB, 40 KB and 4 KB. None exceeds the bound alone, but all together do.

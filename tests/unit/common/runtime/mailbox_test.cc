@@ -21,7 +21,7 @@ class MailboxTest : public testing::Test {
     const auto task = [&] { return [this, name](const Moment&) { read_ += name; }; };
     return mailbox_.push(sender(from), bytes, now_, task);
   }
-  // Returns the names of the messages in one round.
+  // Runs one batch of queued tasks and returns the names of the messages that it processed.
   std::string round() {
     std::deque<Mailbox::Task> tasks;
     mailbox_.take_round(tasks);
@@ -97,7 +97,7 @@ TEST_F(MailboxTest, BeyondAThousandSendersTheOthersShareATurn) {
   std::size_t rounds = 0;
   while (!round().empty()) ++rounds;
   EXPECT_EQ(rounds, 975u);
-  // Silent senders make room for others.
+  // Idle senders expire, which frees their slots for new senders.
   now_ += 11s;
   for (std::uint32_t n = 2000; n < 2010; ++n) EXPECT_TRUE(push(n, 'b'));
   EXPECT_EQ(round().size(), 10u);

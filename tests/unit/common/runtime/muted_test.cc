@@ -15,7 +15,8 @@ Muted::Writer writer(std::uint8_t n, replication::CellIndex cell = 0) {
 
 class MutedTest : public testing::Test {
  protected:
-  // Returns how many messages of this size, at this pace, are refused until the writer is muted.
+  // Reports a rejected message every `distance`. Returns how many it takes to mute the sender, or 0
+  // if it is never muted.
   int refused_until_muted(const Muted::Writer& who, Duration distance, std::size_t bytes = 100) {
     for (int n = 1; n <= 10'000; ++n, now_ += distance) {
       if (muted_.refused(who, bytes, now_)) return n;

@@ -20,7 +20,7 @@ using ::testing::StartsWith;
 constexpr const char* kIds =
     "gateways = [\"00112233445566778899aabbccddeeff\", \"ffeeddccbbaa99887766554433221100\"]\n";
 
-// Reads a configuration of a data_dir and these `lines`, which begin at line 3.
+// Parses a configuration that consists of `[node]`, `data_dir` and then `lines` (from line 3 on).
 struct ReadConfig {
   explicit ReadConfig(const std::string& lines, Role role = Role::agent,
                       const std::string& data_dir = "d") {
@@ -100,7 +100,7 @@ TEST(NodeConfig, NamesTheMistakesOfAnArchive) {
   const std::string twice = std::string(32, 'a') + "\", \"" + std::string(32, 'a');
   EXPECT_THAT(ReadConfig("[archive]\ngateways = [\"" + twice + "\"]\nacks = 2\n").mistakes,
               ElementsAre(at(4, "names a gateway twice")));
-  // A gateway keeps its own logs.
+  // The [archive] section is valid only for agents.
   EXPECT_THAT(ReadConfig("[archive]\nacks = 1\n", Role::gateway).mistakes,
               ElementsAre(at(3, "archive")));
 }
@@ -263,8 +263,7 @@ TEST(NodeConfig, AnAgentMayKeepTables) {
   EXPECT_THAT(ReadConfig("[tables]\nkeep = 1\n").mistakes, ElementsAre(HasSubstr("keep")));
 }
 
-// The certificate says whether an agent may keep logs of others, and is the default for its
-// interest.
+// An agent's certificate determines whose logs it may replicate and the default for `interest`.
 TEST(NodeConfig, AKeepersInterestIsCertified) {
   const auto with = [](const std::string& cell, const std::string& role, const std::string& lines) {
     const test::TempDir folder;
@@ -288,7 +287,8 @@ TEST(NodeConfig, AKeepersInterestIsCertified) {
               ElementsAre(HasSubstr("needs a certificate for _core")));
 }
 
-// Any authority may have signed the broker's certificate.
+// The broker connection may use certificates from an unrelated CA. HTTPS must still use the
+// fleet's.
 TEST(NodeConfig, HttpsShowsTheMembersOwnCertificate) {
   const test::TempDir folder;
   const security::Bundle other = make_member({"valley", "south", "agent", "other"});

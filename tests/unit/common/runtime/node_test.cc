@@ -17,8 +17,8 @@ namespace {
 using namespace std::chrono_literals;
 using test::eventually;
 
-// A transport for tests. Keeps published messages and delivers those of the test. While it is held,
-// publish() blocks, and with it the node's loop.
+// A fake transport that records published messages and lets tests inject incoming ones. A test can
+// block publish() to stall the node's event loop.
 class Wire final : public Transport {
  public:
   struct Published {
@@ -293,7 +293,7 @@ TEST_F(NodeTest, AppendsThatWaitForRoomKeepTheirOrder) {
   options_.replica.origin.tracks[0].flush_readings = 10;
   start();
   std::stop_source stopped;
-  // Readings stay queued in order even if their caller is stopped while it waits.
+  // Readings stay queued in order even if a blocked append() is cancelled.
   stopped.request_stop();
   int waiting = 0;
   {
@@ -394,8 +394,8 @@ TEST_F(NodeTest, MutesAFloodingSender) {
   EXPECT_EQ(node_->report().mutes, 1u);
 }
 
-// Muting takes topic filters for each other peer. With hundreds of peers the broker might refuse
-// them, so the node mutes nobody.
+// To mute one sender, a node must subscribe to every other peer individually. The broker might
+// reject hundreds of subscriptions, so in a large cell the node mutes nobody.
 TEST_F(NodeTest, MutesNobodyInAVeryLargeCell) {
   options_.muted_for = 1h;
   start_gateway();
@@ -430,7 +430,8 @@ TEST_F(NodeTest, UnmutesASenderAfterAWhile) {
   EXPECT_TRUE(eventually([&] { return wire_->listens_to(live); }));
 }
 
-// Many messages arrive at once in both lanes. The thread prepares some while the loop takes others.
+// Live and backlog messages arrive in a burst, so the read-ahead thread and the event loop process
+// them concurrently.
 TEST_F(NodeTest, StoresSegmentsThatWereReadAhead) {
   start_gateway(security::make_openssl_verifier());
   wire_->events().on_connected();
@@ -466,7 +467,7 @@ TEST_F(NodeTest, TheBulkLaneLeavesRoomForLiveMessages) {
       .lane = replication::Lane::bulk, .segments = {std::make_shared<const Bytes>(300)}});
   const std::string id = peer.node().to_string();
   for (int i = 0; i < 10; ++i) wire_->deliver("cell/bulk/" + id, bulk);
-  // The bulk lane gets half of the mailbox, and one sender gets a quarter of that half.
+  // Backlog messages may fill half of the mailbox, and one sender may use a quarter of that half.
   const std::size_t kept = 4000 / (bulk.size() + 128);
   const Bytes noise(300, 0xff);
   for (int i = 0; i < 4; ++i) wire_->deliver("cell/gossip/" + id, noise);
@@ -597,8 +598,8 @@ TEST_F(NodeTest, IsPresentInEveryCell) {
   EXPECT_EQ(broker.failures.at("io"), 1U);
 }
 
-// An agent that left the backbone clears its Hello there at each connection, because the will of a
-// former connection may arrive late.
+// An agent that has left the inter-gateway topics clears its retained Hello there on every connect,
+// because the MQTT last will of an earlier connection may arrive late.
 TEST_F(NodeTest, TakesItsHelloAwayFromTheBackboneThatItLeft) {
   const auto taken_away = [&] {
     std::size_t times = 0;

@@ -15,7 +15,7 @@ using replication::Lane;
 using replication::Received;
 using replication::TopicClass;
 
-// A verifier that blocks while it is held.
+// A signature verifier that the test can block and release.
 class HeldVerifier final : public Verifier {
  public:
   Result<void> verify(ByteView key, ByteView message, const Signature& signature) override {

@@ -14,7 +14,7 @@
 namespace dunlin {
 namespace {
 
-// Replaces a service manager at the other end of $NOTIFY_SOCKET.
+// A fake systemd that listens on $NOTIFY_SOCKET.
 class Listener {
  public:
   explicit Listener(const std::string& address) : address_(address) {

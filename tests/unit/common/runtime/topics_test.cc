@@ -82,7 +82,7 @@ TEST(Topics, EachRoleListensToWhatItNeeds) {
   }
 }
 
-// Muting narrows the subscriptions only in the writer's cell. The authority's topic is unaffected.
+// Muting a sender narrows the subscriptions only in its cell. The authority's topic is unaffected.
 TEST(Topics, AWriterIsLeftOutByNamingTheOthers) {
   const auto all = subscriptions("farm", {"north", "south"}, Role::gateway, kNode);
   const auto few = narrowed(all, "farm", "north", {kReader});

@@ -94,7 +94,7 @@ TEST_F(CertificateTest, OnlyTheFleetsAuthorityVouches) {
   const Certificate certificate = issue(*device);
   const Authority same_name = Authority::create(key(), "mountain", kYears).value();
   EXPECT_EQ(verify(certificate, same_name.certificate(), kNow).error().code, Errc::untrusted);
-  // A member cannot sign certificates of members, and an authority is no member.
+  // A member cannot issue certificates, and the authority's certificate is not valid as a member's.
   EXPECT_EQ(verify(certificate, certificate, kNow).error().code, Errc::untrusted);
   EXPECT_EQ(fault(authority_.certificate()), Errc::untrusted);
   EXPECT_EQ(
@@ -102,14 +102,14 @@ TEST_F(CertificateTest, OnlyTheFleetsAuthorityVouches) {
       Errc::invalid_argument);
 }
 
-// One key may have several fleets. A member of one fleet is no member of the other.
+// Even if two fleets share an authority key, a certificate for one is not valid in the other.
 TEST_F(CertificateTest, IsOfOneFleet) {
   const auto device = key();
   const auto same = [&] { return NodeKey::from_pem(authority_.key().to_pem().value()).value(); };
   Authority valley = Authority::create(same(), "valley", kYears).value();
   const Member there{"valley", "north face", "agent", member_.name};
   EXPECT_EQ(fault(valley.issue(device->public_key(), there, kYears).value()), Errc::untrusted);
-  // A new certificate for the same key is the same authority.
+  // An authority that is recreated with the same key and fleet name issues valid certificates.
   Authority again = Authority::create(same(), "mountain", kYears).value();
   EXPECT_EQ(fault(again.issue(device->public_key(), member_, kYears).value()), Errc::closed);
 }

@@ -23,7 +23,7 @@ namespace {
 
 using test::Golden;
 
-// The order of P-256.
+// The group order of the P-256 curve.
 constexpr std::string_view kOrder =
     "ffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551";
 // ECDSA signatures (r, s) from RFC 6979, appendix A.2.5, with SHA-256. For the message "sample", s
@@ -44,7 +44,7 @@ Signature joined(std::string_view r, std::string_view s) {
   return signature;
 }
 
-// order - s gives the other valid signature of the same message.
+// If (r, s) is a valid ECDSA signature, so is (r, order - s).
 Signature mirrored(Signature signature) {
   const Bytes order = *from_hex(kOrder);
   int borrow = 0;
@@ -61,8 +61,8 @@ struct Signed {
   Signature signature;
 };
 
-// Makes a signature with this s, and its key. With the random number k = 1, r is the x of the
-// generator, and the private key is (s - z) / r.
+// Constructs an ECDSA signature with the given s, and a key that verifies it. With nonce k = 1, r
+// is the generator's x coordinate and the private key is (s - message hash) / r.
 Signed signed_with(std::string_view s_hex, std::string_view message) {
   using Number = Owned<BIGNUM, BN_free>;
   const Owned<BN_CTX, BN_CTX_free> context(BN_CTX_new());
@@ -174,7 +174,7 @@ TEST_F(Verifiers, RefuseTheHighHalf) {
   expect_refused(key_->public_key(), Errc::bad_signature, high);
 }
 
-// Both libraries must draw the limit between high and low s at the same number.
+// Both crypto libraries must accept an ECDSA s of up to half the group order, and nothing larger.
 TEST_F(Verifiers, TakeTheLowHalfToItsEnd) {
   const auto outcome = [&](std::string_view s) {
     const Signed made = signed_with(s, "sample");
@@ -319,7 +319,7 @@ TEST(NodeKey, RefusesWhatIsNoP256Key) {
   for (const std::string& text :
        {std::string(), std::string("garbage"), pem.substr(0, 100),
         std::string("-----BEGIN EC PRIVATE KEY-----\nAAAA\n-----END EC PRIVATE KEY-----\n"),
-        // secp256k1
+        // A key on the wrong curve (secp256k1).
         std::string("-----BEGIN PRIVATE KEY-----\n"
                     "MIGEAgEAMBAGByqGSM49AgEGBSuBBAAKBG0wawIBAQQgAAAAAAAAAAAAAAAAAAAA\n"
                     "AAAAAAAAAAAAAAAAAAdbzRWhRANCAAQI9PN+LY904Ywbj94jdNXyhAL7irf9HMW3\n"

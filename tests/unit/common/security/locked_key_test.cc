@@ -17,7 +17,7 @@ TEST(LockedKey, OpensWithItsPassphraseAlone) {
   EXPECT_EQ(NodeKey::from_pem(open).value()->public_key(), key->public_key());
   for (const char* wrong : {"", "correct hors", "correct horse "})
     EXPECT_EQ(unlock_key(locked, wrong).error().code, Errc::untrusted) << wrong;
-  // Each call uses another salt.
+  // Each call uses a fresh salt.
   EXPECT_NE(lock_key(open, "correct horse").value(), locked);
 }
 

@@ -47,7 +47,7 @@ TEST(ChooseMerge, WaitsUntilEnoughHaveGathered) {
   EXPECT_EQ(few.begin, few.end);
   EXPECT_EQ(few.resume, 501U);
   EXPECT_EQ(range(choose(Spans().large().add(64))), (Range{1, 65}));
-  // Thirty segments of 1200 bytes fill a large one.
+  // About thirty segments of 1200 bytes reach the target size of a merged segment.
   EXPECT_EQ(range(choose(Spans().large().add(40, 1200, 1, 200))), (Range{1, 33}));
 }
 
@@ -55,7 +55,7 @@ TEST(ChooseMerge, SkipsLargeAndLoneSegments) {
   const MergeChoice none = choose(Spans().large().large().add(1).large());
   EXPECT_EQ(none.begin, none.end);
   EXPECT_EQ(none.resume, 1502U);
-  // Many almost empty entries also make a large segment.
+  // A segment with many entries is too large to merge, even if it has few bytes.
   const MergeChoice idle = choose(Spans().add(100, 2000, kSegmentEntriesMax / 4, 1024));
   EXPECT_EQ(idle.begin, idle.end);
 }
@@ -100,7 +100,7 @@ TEST(ChooseMerge, KeepsToTheLimits) {
   for (std::size_t i = by_entries.begin; i < by_entries.end; ++i) entries += many.all[i].entries();
   EXPECT_GE(by_entries.end - by_entries.begin, 2U);
   EXPECT_LE(entries, kSegmentEntriesMax);
-  // Segments a minute apart, with at most an hour in a merged one.
+  // The segments are a minute apart, and a merged segment may span at most an hour.
   EXPECT_EQ(range(choose(Spans().add(200), true, std::chrono::minutes(60))), (Range{0, 61}));
   const MergeChoice apart = choose(Spans().add(200), true, std::chrono::seconds(30));
   EXPECT_EQ(apart.begin, apart.end);

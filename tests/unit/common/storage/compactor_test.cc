@@ -1,4 +1,5 @@
-// Compaction of a LogStore leaves fewer segments and changes nothing else that anybody can see.
+// Tests that compaction reduces the number of segments in a LogStore and has no other visible
+// effect.
 #include "common/storage/compactor.h"
 
 #include "agent/inputs/greenhouse.h"
@@ -43,7 +44,7 @@ class CompactorTest : public fleet::FleetTest {
     return fewer;
   }
 
-  // Returns what readers, peers and the next start see. It must not depend on how segments are cut.
+  // The store's observable contents, which must not depend on segment boundaries.
   struct Seen {
     std::vector<LogState> states;
     std::map<std::pair<LogId, Seq>, std::pair<Entry, Hash>> entries;
@@ -95,7 +96,7 @@ class CompactorTest : public fleet::FleetTest {
   std::int64_t segments(const std::string& where = "1") {
     return query("SELECT count(*) FROM segments WHERE " + where);
   }
-  // The sums in `logs` equal those over `segments`.
+  // Checks the byte and segment totals in the `logs` table against the `segments` table.
   void expect_sums() {
     EXPECT_EQ(query("SELECT count(*) FROM logs l"
                     " WHERE bytes <> (SELECT sum(length(body)) FROM segments s WHERE s.log = l.id)"
@@ -185,7 +186,7 @@ TEST_F(CompactorTest, AMergedSegmentIsIndexedByAllThatIsInIt) {
   EXPECT_EQ(compact(), 0U);
 }
 
-// 20,000 readings of a greenhouse, a second apart, each flushed at its time to the millisecond.
+// Stores 20,000 simulated readings, a second apart, and flushes each one separately.
 TEST_F(CompactorTest, OneReadingPerFlushEndsAsABatchDevice) {
   open({});
   const auto write = [&](std::uint8_t device, std::size_t rows) {

@@ -13,7 +13,7 @@ class FeedTest : public FleetTest {
     for (int i = 0; i < entries; ++i) origin_.append({integers(1, {{kStart, {i}}})});
     origin_.flush();
   }
-  // Takes all new entries and returns their numbers.
+  // Consumes all new entries from the feed and returns their sequence numbers.
   std::string take() {
     std::string out;
     const auto changed = feed_.changed();

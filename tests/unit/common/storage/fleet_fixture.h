@@ -29,7 +29,7 @@ class Origin {
   const Bytes& public_key() const { return key_->public_key(); }
   LogId log(Track track = kSamplesTrack) const { return {key_->node(), epoch_, track}; }
 
-  // Continues in another epoch, like a node after a reflash.
+  // Starts a new epoch (a fresh set of logs), as a reflashed node does.
   void set_epoch(std::uint64_t epoch) {
     epoch_.value = epoch;
     append(kControlTrack, {Open{key_->public_key(), "node"}});
@@ -74,8 +74,8 @@ class Origin {
     store(track, log_state.stored + 1, log_state.chain.entries.size());
   }
 
-  // Takes back the samples beyond `last`, here and in the store. The next entries are another
-  // branch.
+  // Truncates the log of readings after entry `last`, both in this object and in the store. Later
+  // appends fork the log.
   void roll_back(Seq last) {
     Log& log_state = logs_[log()];
     log_state.chain.entries.resize(last);
@@ -97,7 +97,7 @@ class Origin {
   std::map<LogId, Log> logs_;
 };
 
-// Rows of integers (or mantissas): {time, {values...}}.
+// A timestamp and one integer per field. For a decimal field, the integer is the mantissa.
 struct IntegerRow {
   std::int64_t time;
   std::vector<std::int64_t> values;
@@ -127,7 +127,7 @@ class FleetTest : public testing::Test {
         std::make_unique<LogStore>(*LogStore::open(options, own_key_->node(), *verifier_, nullptr));
   }
 
-  // Runs SQL on the file without the store's knowledge.
+  // Runs SQL directly on the database file, bypassing the store.
   void tamper(const std::string& sql) {
     Result<Connection> db = Connection::open(path_, SQLITE_OPEN_READWRITE);
     ASSERT_TRUE(db.ok());

@@ -27,7 +27,7 @@ class ForgetTest : public testing::Test {
                           nullptr)
         .value();
   }
-  // Logs that the node kept because of its former interest.
+  // Stores segments as if the node had replicated them under an earlier `interest` setting.
   void store(const std::vector<SegmentRecord>& segments) {
     LogStore store = open();
     EXPECT_TRUE(note_interest(path_, own_->node(), "former").ok());
@@ -102,7 +102,7 @@ TEST_F(ForgetTest, DeletesOnlyLogsOfAFormerInterest) {
   EXPECT_EQ(open().state(pump.log())->head(), 3u);
 }
 
-// Deleting may take long, even for one log, so the caller needs signs of progress.
+// Deleting even one log can be slow, so the caller must get progress reports.
 TEST_F(ForgetTest, ReportsProgress) {
   test::SegmentMaker pump, pond;
   store({pump.open("pump"), pump.define(1)});

@@ -35,7 +35,7 @@ class LogStoreTest : public testing::Test {
 
   LogId log(Track track = kSamplesTrack) const { return {key_->node(), Epoch{5}, track}; }
 
-  // Makes the entries 1..n of the data track. Another `branch` differs from entry `from` on.
+  // Builds log entries 1 to `n`. Chains with different `branch` values diverge at entry `from`.
   Chain chain(Seq n, std::int64_t branch = 0, Seq from = 1, std::size_t text_size = 0) const {
     Random random(n);
     Chain out;
@@ -67,7 +67,8 @@ class LogStoreTest : public testing::Test {
             .ok());
     return build_segments(control, chain_start(control), 0, entries, *key_).value().front();
   }
-  // Makes track 0 with the stream of chain() and other operations.
+  // Builds a metadata segment (track 0) that defines the stream that chain() uses, followed by
+  // `more`.
   SegmentRecord control_segment(std::vector<Op> more = {}) const {
     const LogId control = log(kControlTrack);
     Chain entries;
@@ -219,7 +220,7 @@ TEST_F(LogStoreTest, EveryRunOfAnOverlapIsCompared) {
   EXPECT_EQ(outcome.fork_seq, 3U);
 }
 
-// The same branch is stored in the end, whichever came first. The other one is kept as evidence.
+// The same branch of a fork wins in either arrival order. The losing branch is kept as evidence.
 TEST_F(LogStoreTest, OfTwoBranchesTheSmallerHashWinsInEitherOrder) {
   const auto [winner, loser] = branches(15, 8);
   LogStore late = open_at(folder_.file("late.db")), early = open_at(folder_.file("early.db"));
@@ -487,8 +488,7 @@ TEST_F(LogStoreTest, NamesWhatArrivedAfterNewerOnesWereReleased) {
   EXPECT_EQ(late, (std::vector<Interval>{{1, 10}, {21, 30}}));
 }
 
-// The time of day does not count. The age of a reading is the running time of the program since its
-// arrival.
+// A reading's age is how long the program has run since storing it, regardless of the wall clock.
 TEST_F(LogStoreTest, AgeCountsWhileTheProgramRuns) {
   using std::chrono::hours;
   using std::chrono::minutes;
@@ -511,7 +511,7 @@ TEST_F(LogStoreTest, AgeCountsWhileTheProgramRuns) {
   }
   LogStore store = open();  // a stop neither reduces nor increases the age
   EXPECT_EQ(held_for(store, hours(1)), std::vector<Seq>{1});
-  // Late readings are young, however old their times are.
+  // Age is measured from a reading's arrival, not from its timestamp.
   (void)commit_one(store, segment(entries, 31, 40));
   ASSERT_TRUE(store.pass(minutes(30), minutes(1)).ok());
   (void)commit_one(store, segment(entries, 21, 30));
@@ -578,7 +578,7 @@ TEST_F(LogStoreTest, RolledBackEntriesAreGoneAndCanBeStoredAgain) {
   EXPECT_EQ(state_of(store, log()).missing_count(), 0U);
 }
 
-// A failed commit does not change the epoch either.
+// The store switches to a new epoch only if the commit succeeds.
 TEST_F(LogStoreTest, AnEpochBeginsWithACommit) {
   const LogId next{own_->node(), Epoch{78}, kControlTrack};
   const auto make = [&](const LogId& id, std::string_view name) {
@@ -622,7 +622,7 @@ TEST_F(LogStoreTest, TheClockOutlivesItsEpoch) {
   EXPECT_EQ(store.load()->own_hlc, Hlc::of(1234, 5));
 }
 
-// Queries use only what the remaining control entries define.
+// Rolling back metadata entries also removes their definitions from queries.
 TEST_F(LogStoreTest, ControlThatIsRolledBackDefinesNothing) {
   const LogId control = log(kControlTrack);
   std::vector<SegmentRecord> segments{open_segment()};

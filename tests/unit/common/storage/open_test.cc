@@ -82,8 +82,9 @@ TEST_F(OpenTest, AFileOfAnOlderSchemaKeepsItsLogs) {
   for (const KnownNode& node : contents->nodes) EXPECT_TRUE(node.certificate.empty());
 }
 
-// A store without own entries begins a new epoch when it opens. Its first entries may have been
-// lost with the WAL after they reached a gateway, so their numbers must not be reused.
+// If the node has no entries in its log, opening the store begins a new epoch (a fresh log).
+// Entries may have reached a gateway and then been lost with the WAL, so their numbers must not be
+// reused.
 TEST_F(OpenTest, AnEpochWithoutAnEntryIsNotUsedAgain) {
   const std::string path = folder_.file("young.db");
   const auto open_with = [&](std::uint64_t fresh) {
@@ -177,7 +178,7 @@ TEST_F(OpenTest, ADamagedFileIsLeftToTheStartThatSalvages) {
   EXPECT_EQ(held_in(*store), 2u);
 }
 
-// The start was interrupted while it renamed the database, its -wal and its -shm.
+// Simulates a crash while start-up was renaming a damaged database and its -wal and -shm files.
 TEST_F(OpenTest, GoesOnAfterEachRenameOfSettingAside) {
   close();
   const std::string good = bytes_of(path_);
@@ -198,7 +199,7 @@ TEST_F(OpenTest, GoesOnAfterEachRenameOfSettingAside) {
     EXPECT_EQ(held_in(*store), 2u);
     EXPECT_EQ(salvage.has_value(), renamed < 4);
     EXPECT_FALSE(fs::exists(path_ + ".salvaged"));
-    // Every damaged byte still exists in some file.
+    // All three damaged files are preserved.
     std::multiset<std::string> kept;
     for (const std::string& name : files()) {
       if (name.find("damaged") != name.npos) kept.insert(bytes_of(folder_.file(name)));
@@ -207,7 +208,7 @@ TEST_F(OpenTest, GoesOnAfterEachRenameOfSettingAside) {
   }
 }
 
-// A file belongs to a node only while the node has the same key. The key may have been lost.
+// A node that has a new key must not treat the logs written under its old key as its own.
 TEST_F(OpenTest, AnotherKeyFindsNothingOfItsOwn) {
   origin_.define(1, 1, {"numbers", {{"n", FieldType::int64, "", 0}}});
   close();

@@ -1,4 +1,4 @@
-// Stores a random track 0 of a node. The store must open again and read everything back.
+// Stores random metadata entries (track 0). The store must reopen and read them all back.
 #include "common/log/chain.h"
 #include "common/query/query.h"
 #include "common/storage/log_store.h"
@@ -9,7 +9,7 @@
 namespace dunlin::storage {
 namespace {
 
-// Makes a control segment of a hostile writer, with values that make no sense.
+// Builds a metadata segment with nonsensical values, as a hostile node might.
 std::optional<SegmentRecord> any_control(Signer& signer, Epoch epoch) {
   const LogId log{signer.node(), epoch, kControlTrack};
   Chain chain;

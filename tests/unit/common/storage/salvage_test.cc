@@ -39,12 +39,12 @@ class SalvageTest : public fleet::FleetTest {
     }
   }
 
-  // The state after a clean stop: everything is in one file.
+  // Simulates a clean shutdown, which leaves all data in the main database file.
   void close() {
     store_.reset();
     EXPECT_FALSE(fs::exists(path_ + "-wal"));
   }
-  // The state after a crash: a part is in the WAL.
+  // Simulates a crash, which leaves some commits only in the WAL.
   void crash() {
     for (const char* suffix : {"", "-wal"}) fs::copy_file(path_ + suffix, path_ + ".copy" + suffix);
     store_.reset();
@@ -59,7 +59,7 @@ class SalvageTest : public fleet::FleetTest {
     file.seekp(static_cast<std::streamoff>(first_page * kPage));
     file << std::string(pages * kPage, with);
   }
-  // The file may have more pages, because it grows by several at once.
+  // Returns SQLite's page count. The file may be larger, because it grows in chunks.
   std::size_t pages() const {
     Connection db = Connection::open(path_, SQLITE_OPEN_READONLY).value();
     return static_cast<std::size_t>(db.query_integer("PRAGMA page_count").value());
@@ -247,7 +247,7 @@ TEST_F(SalvageTest, NoiseAloneIsSetAsideToo) {
   EXPECT_EQ(salvaged(), 0u);
 }
 
-// The start was interrupted before the salvaged file was complete, so that file is useless.
+// A crash during salvage leaves an incomplete output file, which must not be used.
 TEST_F(SalvageTest, StartsOverAfterACrashWhileSalvaging) {
   close();
   overwrite(pages() / 2, 2, '\x5a');
@@ -256,7 +256,7 @@ TEST_F(SalvageTest, StartsOverAfterACrashWhileSalvaging) {
   EXPECT_GE(salvaged(), 1900u);
 }
 
-// The start was interrupted after the salvaged file was complete, at each step of the replacement.
+// Simulates a crash at each step of replacing the damaged database with the salvaged one.
 TEST_F(SalvageTest, GoesOnAfterACrashWhileExchanging) {
   crash();
   const std::string good = path_ + ".good";

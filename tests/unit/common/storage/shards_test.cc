@@ -76,7 +76,7 @@ TEST_F(ShardsTest, NodesStayInPlaceWhenTheShardCountChanges) {
   for (const std::size_t spread : {1u, 2u, 4u, 1u, 3u, 2u}) {
     SCOPED_TRACE(spread);
     Shards shards = open(spread).value();
-    // All earlier entries are there, and their logs continue in the same file.
+    // Changing the shard count loses no entries, and existing logs stay in their shard.
     std::set<LogId> logs{self_.log(), self_.log(kControlTrack)};
     for (std::size_t i = 0; i < begun; ++i) {
       const NodeId& node = makers[i].node();
@@ -88,7 +88,7 @@ TEST_F(ShardsTest, NodesStayInPlaceWhenTheShardCountChanges) {
     }
     EXPECT_EQ(logs_in(shards.contents), logs);
     EXPECT_EQ(shards.contents.nodes.size(), begun + 1);
-    // New nodes go to the requested number of files.
+    // New nodes are spread over only the configured number of shards.
     for (const std::size_t end = begun + 4; begun < end; ++begun) {
       store(shards, makers[begun]);
       home[makers[begun].node()] = shards.placement.of(makers[begun].node());
@@ -123,14 +123,14 @@ TEST_F(ShardsTest, AFileInAnothersPlaceIsRefused) {
   EXPECT_EQ(refused.error().code, Errc::invalid_argument);
 }
 
-// A revocation decides in every file which branch of a log wins.
+// Every shard needs all revocations to resolve forks, so missing ones are copied at start-up.
 TEST_F(ShardsTest, ARevocationThatOneFileMissedIsToldAtTheStart) {
   const SegmentMaker out;
   Revoke revoke{.node = out.node(), .ends = {}};
   {
     Shards shards = open(3).value();
     store(shards, authority_.open());
-    // The power fails before the other files commit.
+    // Commit to only one shard, as if the power failed before the others committed.
     store(shards, authority_.control({revoke}));
   }
   const Shards shards = open(3).value();

@@ -10,8 +10,8 @@ namespace {
 
 constexpr UtcMicros kTime = 1'700'000'000'000'000;
 
-// Example changes: a `CREATE TABLE`, a write with an insert and an update, and a snapshot
-// (restatement) that replaces them.
+// Example changes: a `CREATE TABLE`, a write with an insert and an update, and a snapshot that
+// replaces both.
 struct Examples {
   Examples() {
     const auto stock = *parse_definitions(

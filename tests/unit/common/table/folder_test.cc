@@ -26,7 +26,7 @@ Change::Part part_for(std::string_view sql) {
   return part;
 }
 
-// Two replicas, and a member that writes what no program of ours would write.
+// Tests two replicas that receive hand-crafted changes from a hostile node.
 class FolderTest : public testing::Test {
  protected:
   // Returns a change of one row in the table kv.

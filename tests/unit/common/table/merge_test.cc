@@ -74,7 +74,7 @@ struct ModelTable {
   }
 };
 
-// A replica beside its model. Entry i of the replica's log stands for ops[i].
+// A replica and its reference model. Entry i of the replica's log corresponds to ops[i].
 struct Pair {
   explicit Pair(int n) : number(n), replica(static_cast<std::uint8_t>(n)) {}
 
@@ -238,7 +238,7 @@ void run_row_rules(std::uint64_t seed) {
     if (what < 70) {
       const Sql sql{statements[random() % 8], {random() % 3, random() % 100}};
       const Result<Written> written = writer.tables().write(sql, kNow + time / 4 + writer.clock);
-      // An agent may not overwrite a gateway.
+      // An agent's write is rejected if it would overwrite a value that a gateway wrote.
       if (written.ok() || written.error().code != Errc::untrusted) writer.keep(written);
     } else if (what < 95) {
       writer.pull(*writers[random() % 3]);

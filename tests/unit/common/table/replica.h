@@ -12,7 +12,7 @@ namespace dunlin::table::test {
 
 inline constexpr UtcMicros kNow = 1'700'000'000'000'000;
 
-// A node with tables and a log in memory. Every call checks that it succeeds.
+// A test node with replicated tables and an in-memory log. Its methods fail the test on error.
 class Replica {
  public:
   explicit Replica(std::uint8_t number, Role role = Role::agent) {
@@ -63,7 +63,7 @@ class Replica {
   }
   Folded pull(Replica& other) { return fold(other.self_, other.log_); }
 
-  // Replaces the log with a snapshot (restatement) of this node's changes.
+  // Replaces the log with a snapshot of this node's changes.
   void restate() {
     log_.clear();
     do {

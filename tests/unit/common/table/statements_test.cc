@@ -42,8 +42,8 @@ std::optional<std::vector<std::string>> rows_of(Connection& db, const std::strin
   return rows;
 }
 
-// Runs each statement in plain SQLite, in the tables of a node, and in those of a second node that
-// folds the changes of the first one.
+// Runs each statement in plain SQLite and in a node's replicated tables. A second node applies the
+// first node's changes.
 class Comparison {
  public:
   Comparison() : plain_(open(":memory:", SQLITE_OPEN_READWRITE)) {
@@ -69,7 +69,8 @@ class Comparison {
     return std::move(Connection::open(path, flags)).value();
   }
 
-  // A record has conditions, a line with its kind, the SQL, and the answer after "----".
+  // Runs one sqllogictest record: optional conditions, a type line, the SQL, and the expected
+  // result after "----".
   void run(const std::vector<std::string>& record) {
     std::string kind, sql;
     for (const std::string& line : record) {

@@ -171,7 +171,8 @@ TEST_F(TablesTest, AgentsWriteWhatWinsAgainstGateways) {
   expect_all("SELECT * FROM jobs", "");
 }
 
-// The gateway writes one column, and an agent with a fast clock another one.
+// The gateway writes one column. An agent whose clock is ahead writes another, which a second agent
+// must still be able to overwrite.
 TEST_F(TablesTest, AgentsBeatEachOtherBesideAGateway) {
   gateway_.define("CREATE TABLE plan(id INTEGER PRIMARY KEY, task, who) MERGE gateways");
   gateway_.write("INSERT INTO plan(id, task) VALUES(1, 'clean')");
@@ -430,7 +431,7 @@ TEST_F(TablesTest, ARestatementNeedsNoEarlierEntries) {
   expect_all("SELECT * FROM stock ORDER BY item", before);
 }
 
-// A node wrote a snapshot (restatement) and later lost the right to define tables, as when a fleet
+// A node wrote a snapshot of its changes and later lost the right to define tables, as when a fleet
 // introduces certificates. The snapshot's rows must still be applied.
 TEST_F(TablesTest, RestatedRowsCountWithoutTheRightToDefine) {
   a_.write("INSERT INTO kv VALUES('a', 1)");

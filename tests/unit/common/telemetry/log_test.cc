@@ -185,8 +185,8 @@ TEST(Log, LinesOfManyThreadsNeverMix) {
   EXPECT_EQ(lines, 400);
 }
 
-// A stopped terminal or a hanging journal must not stop the program. Later it logs how many lines
-// are missing.
+// A blocked terminal or journald must not block the program. The logger drops lines and later
+// reports how many.
 TEST(Log, ABlockedOutputDoesNotBlockTheProgram) {
   Captured captured;
   const std::string filler(1'000, 'x');

@@ -140,7 +140,7 @@ TEST_F(TableServiceTest, BuildsTheTablesAgainFromTheLog) {
   EXPECT_EQ(text("SELECT n FROM stock"), "7");
 }
 
-// An UPDATE must find all rows of the log, also those that other nodes wrote.
+// An UPDATE must wait until all logged changes are applied, including those from other nodes.
 TEST_F(TableServiceTest, WritesWaitUntilTheTablesAreBuilt) {
   test::SegmentMaker other;
   const test::TempDir elsewhere;
@@ -170,7 +170,7 @@ TEST_F(TableServiceTest, WritesWaitUntilTheTablesAreBuilt) {
   EXPECT_EQ(write("UPDATE stock SET n = 1 WHERE item = 4998").rows, 1u) << "after damage";
 }
 
-// A crash came between the log and the commit of the tables.
+// Simulates a crash after a change was logged but before it was committed to tables.db.
 TEST_F(TableServiceTest, FoldsAnOwnEntryBeforeTheFirstWrite) {
   write("CREATE TABLE stock(item TEXT PRIMARY KEY, n INTEGER COUNTER)");
   write("INSERT INTO stock VALUES('nut', 5)");
