@@ -95,8 +95,9 @@ bool AuthorityRelay::on_read_finished(const ReadFinished& finished) {
   const bool whole = !segments.empty() && segments.back().interval.first == 1;
   if (whole && bytes <= kAuthorityMessageBytesMax) {
     if (!reads_.empty()) return true;
-    c_.send(TopicClass::authority, *c_.members.authority(), Lane::live,
-            Segments{Lane::live, 0, true, std::exchange(read_, {})});
+    c_.send_in(
+        kEveryCell, TopicClass::authority, *c_.members.authority(), Lane::live,
+        {c_.nonce, ++c_.last_counter, Segments{Lane::live, 0, true, std::exchange(read_, {})}});
     return true;
   }
   if (state.held().contains(1))

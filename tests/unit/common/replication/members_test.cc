@@ -424,6 +424,7 @@ TEST_F(MembersTest, GetTheAuthoritysLogFromGateways) {
   bool whole = false;
   for (const Send& send : take<Send>()) {
     if (send.topic != TopicClass::authority) continue;
+    EXPECT_EQ(send.cell, kEveryCell);
     const auto envelope = decode_envelope(send.payload).value();
     whole = std::get<Segments>(envelope.message).segments.size() == 2;
   }
