@@ -51,7 +51,7 @@ std::string broker_rights(const std::string& fleet, const NodeId& authority,
   for (const security::Certificate& certificate : members) {
     const security::Member& member = *certificate.member();
     const bool keeper = member.role == "keeper";
-    if (member.role != "agent" && !keeper && member.role != "gateway") continue;
+    if (!member.is_agent() && member.role != "gateway") continue;
     const NodeId node = certificate.node();
     const bool gateway = member.role == "gateway";
     std::vector<std::string> cells = security::cells_of(member.cell);

@@ -18,9 +18,7 @@ struct DeviceOptions {
   std::string passphrase_file;
   std::string name;
   std::string cell;  // "" = the default, or any cell
-  bool gateway = false;
-  bool reader = false;
-  bool keeper = false;
+  std::string role = "agent";
   std::vector<std::string> hosts;
   int days = 825;
   std::string out;
@@ -90,19 +88,15 @@ Result<int> add(const DeviceOptions& asked) {
     DUNLIN_ASSIGN(wifi, read_wifi(asked.wifi_network, asked.wifi_passphrase_file));
   }
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(asked.folder, passphrase_from(asked.passphrase_file)));
-  const std::string role = asked.gateway  ? "gateway"
-                           : asked.reader ? "reader"
-                           : asked.keeper ? "keeper"
-                                          : "agent";
-  const security::Member member{fleet.name(), asked.cell.empty() ? "default" : asked.cell, role,
-                                asked.name};
+  const security::Member member{fleet.name(), asked.cell.empty() ? "default" : asked.cell,
+                                asked.role, asked.name};
   DUNLIN_ASSIGN(security::Bundle bundle, fleet.add(member, utc_now(), asked.days, asked.hosts));
   bundle.wifi = std::move(wifi);
   const std::string path = asked.out.empty() ? asked.name + ".bundle" : asked.out;
   DUNLIN_TRY(security::write_private_file(path, write_bundle(bundle)));
   std::printf(
       "%s %s\nbundle: %s\na broker on another machine needs the new broker/acl and a SIGHUP\n",
-      role.c_str(), bundle.membership.certificate.node().to_string().c_str(), path.c_str());
+      asked.role.c_str(), bundle.membership.certificate.node().to_string().c_str(), path.c_str());
   return kOk;
 }
 
@@ -142,6 +136,22 @@ Result<int> renew_device(const DeviceOptions& asked) {
   return kOk;
 }
 
+// Adds a flag for each role other than "agent". The flags exclude each other.
+void add_roles(CLI::App& command, std::string& chosen) {
+  constexpr std::pair<const char*, const char*> kRoles[] = {
+      {"gateway", "Make a gateway, not an agent"},
+      {"reader", "Make a reader, which may query gateways of its cells over HTTPS"},
+      {"keeper", "Make an agent that may keep all logs of its cell"},
+      {"operator", "Make an agent for your own computer, which writes tables as the operator"}};
+  std::vector<CLI::Option*> flags;
+  for (const auto& [role, help] : kRoles) {
+    CLI::Option* const flag = command.add_flag_callback(
+        std::string("--") + role, [&chosen, name = role] { chosen = name; }, help);
+    for (CLI::Option* const other : flags) flag->excludes(other);
+    flags.push_back(flag);
+  }
+}
+
 }  // namespace
 
 void add_device_commands(CLI::App& app, Command& chosen) {
@@ -157,14 +167,7 @@ void add_device_commands(CLI::App& app, Command& chosen) {
       "--cell", asked->cell,
       "Cell of the device (default: default). Gateways and readers may have several, separated by "
       "commas. Use _core for a reader of all cells, and CELL,_core for a keeper of all logs");
-  CLI::Option* gateway =
-      command->add_flag("--gateway", asked->gateway, "Make a gateway, not an agent");
-  CLI::Option* reader = command->add_flag(
-      "--reader", asked->reader, "Make a reader, which may query gateways of its cells over HTTPS");
-  command->add_flag("--keeper", asked->keeper, "Make an agent that may keep all logs of its cell")
-      ->excludes(gateway)
-      ->excludes(reader);
-  reader->excludes(gateway);
+  add_roles(*command, asked->role);
   command->add_option("--host", asked->hosts,
                       "Host names and addresses of the gateway, for its HTTPS certificate");
   command->add_option("--days", asked->days, "Days until its certificate expires (default: 825)")

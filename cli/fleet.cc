@@ -227,7 +227,7 @@ Result<void> Fleet::rotate(UtcMicros now) {
 
 Result<std::optional<Certificate>> Fleet::holder(const Member& member) {
   DUNLIN_TRY(check_cells(member));
-  if (member.role == "agent" || member.role == "keeper") {
+  if (member.is_agent()) {
     const std::vector<std::string> cells = security::cells_of(member.cell);
     const bool backbone = member.role == "keeper" && cells.size() == 2 && cells[1] == kBackboneName;
     if ((cells.size() != 1 && !backbone) || cells[0] == kBackboneName)

@@ -64,7 +64,7 @@ std::optional<security::Membership> read_membership(config::Table& node, Role ro
   if (!membership) return membership;
   const std::string wanted = role == Role::gateway ? "gateway" : "agent";
   const std::string& certified = membership->certificate.member()->role;
-  if (certified != wanted && !(role == Role::agent && certified == "keeper"))
+  if (certified != wanted && !(role == Role::agent && membership->certificate.member()->is_agent()))
     return wrong(out.bundle ? "bundle" : "data_dir", "its certificate has the role " + certified +
                                                          ", but this program needs " + wanted);
   return membership;

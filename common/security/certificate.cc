@@ -466,7 +466,7 @@ class CertificateAdmission final : public Admission {
     DUNLIN_TRY(verify(certificate, authority_, std::nullopt));
     const Member& member = *certificate.member();
     const bool keeper = member.role == "keeper";
-    if (member.role != "agent" && !keeper && member.role != "gateway")
+    if (!member.is_agent() && member.role != "gateway")
       return {Errc::untrusted,
               "a certificate with the role " + member.role + " does not admit a node"};
     const std::vector<std::string> cells = cells_of(member.cell);

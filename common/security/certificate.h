@@ -22,6 +22,11 @@ struct Member {
       role;  // "agent", "keeper", "gateway", "reader"; for the fleet itself: "broker", "operator"
   std::string name;
   bool operator==(const Member&) const = default;
+
+  // Returns whether the member may run dunlin-agent. An operator's certificate needs a cell for it.
+  bool is_agent() const {
+    return role == "agent" || role == "keeper" || (role == "operator" && !cell.empty());
+  }
 };
 
 std::vector<std::string> cells_of(const std::string& cell);

@@ -371,5 +371,18 @@ TEST(SharedTables, TheOnlyGatewayGetsItsTablesBackFromAnAgent) {
   EXPECT_TRUE(after_replication([&] { return gateway.dunlin({"get", "a"}).text == "1"; }));
 }
 
+TEST(SharedTables, OnlyTheOperatorsAgentWritesToTheOperatorsTable) {
+  DUNLIN_FLEET(fleet);
+  Tables tables(fleet);
+  const Member& desk =
+      fleet.add_agent("desk", {.of_operator = true, .cells = {"north"}, .more = "[tables]\n"});
+  DUNLIN_ASSERT_OK(fleet.start());
+  run(desk, "CREATE TABLE stock(item TEXT PRIMARY KEY, amount INT, place TEXT) WRITERS operator");
+  EXPECT_EQ(run(desk, "INSERT INTO stock VALUES('fuse', 10, 'shelf')"), "1 row changed\n");
+  ASSERT_TRUE(tables.all_have("fuse 10 shelf"));
+  for (const Member* const member : {&tables.north, &tables.van})
+    EXPECT_THAT(run(*member, "DELETE FROM stock"), HasSubstr("only the operator writes"));
+}
+
 }  // namespace
 }  // namespace dunlin

@@ -26,6 +26,7 @@ class Member {
     std::string name = {};
     bool gateway = false;
     bool keeper = false;                  // an agent that keeps all logs of its cell
+    bool of_operator = false;             // an agent with the operator's rights
     std::vector<std::string> cells = {};  // an agent uses the first; empty = "default"
     std::string broker_url = {};
     std::vector<std::string> more_urls = {};    // of the same broker

@@ -16,8 +16,6 @@ Result<std::unique_ptr<TableLogs>> TableLogs::open(const std::string& data_dir) 
 Result<std::optional<Author>> TableLogs::author_of(const LogId& log) {
   // In a fleet without certificates, every node may define tables and write to them.
   if (!membership_) return std::optional(Author{log, table::Role::fleet_operator, true});
-  if (log.node == membership_->authority.node())
-    return std::optional(Author{log, table::Role::fleet_operator, true});
   Bytes der;
   if (log.node == membership_->certificate.node()) {
     der = membership_->certificate.der();
@@ -32,6 +30,8 @@ Result<std::optional<Author>> TableLogs::author_of(const LogId& log) {
   }
   const Result<security::Certificate> certificate = security::Certificate::from_der(der);
   if (!certificate.ok() || !certificate->member()) return std::optional<Author>();
+  if (certificate->member()->role == "operator")
+    return std::optional(Author{log, table::Role::fleet_operator, true});
   const bool gateway = certificate->member()->role == "gateway";
   return std::optional(Author{log, gateway ? table::Role::gateway : table::Role::agent, gateway});
 }

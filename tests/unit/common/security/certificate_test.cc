@@ -126,8 +126,11 @@ TEST_F(CertificateTest, AdmitsAgentsAndGateways) {
     EXPECT_EQ(says, (Admitted{device->node(), gateway, member_.name, false, false, kSecond}))
         << "long over, too";
   }
-  for (const std::string role : {"reader", "operator", "broker", "authority", "Gateway", ""})
+  for (const std::string role : {"reader", "broker", "authority", "Gateway", ""})
     EXPECT_EQ(examine(authority_, role).error().code, Errc::untrusted) << role;
+  EXPECT_FALSE(examine(authority_, "operator").value().gateway) << "the operator's agent";
+  member_.cell.clear();  // as in operator.crt of the fleet's folder
+  EXPECT_EQ(examine(authority_, "operator").error().code, Errc::untrusted);
   Authority foreign = Authority::create(key(), "mountain", kYears).value();
   EXPECT_EQ(examine(foreign, "agent").error().code, Errc::untrusted);
   EXPECT_EQ(admission->examine(authority_.certificate().der()).error().code, Errc::untrusted);
