@@ -48,10 +48,15 @@ bool contains(std::span<const char* const> names, const char* name) {
          });
 }
 
-// SQLite authorizer that makes user statements read-only. `trusted` points to a bool that disables
-// the checks for internal statements; swapping the authorizer instead would invalidate prepared
-// statements. The bool must stay false while a user statement runs, since it may prepare others.
-int authorize(void* trusted, int action, const char* first, const char* second, const char*,
+struct Access {
+  // False while a user's statement is prepared or runs. We switch this flag because replacing the
+  // authorizer would expire our own prepared statements.
+  bool trusted = true;
+  bool beyond_tables = false;  // the user's statement reads more than the replicated tables
+};
+
+// Authorizes one action of a statement.
+int authorize(void* data, int action, const char* first, const char* second, const char* schema,
               const char*) {
   constexpr const char* kDescribing[] = {"table_info", "table_xinfo", "table_list",   "index_list",
                                          "index_info", "index_xinfo", "function_list"};
@@ -60,7 +65,10 @@ int authorize(void* trusted, int action, const char* first, const char* second, 
                                      "encoding"};
   constexpr const char* kSchemaTables[] = {"sqlite_master", "sqlite_temp_master"};
   constexpr const char* kFunctionsRefused[] = {"load_extension", "fts3_tokenizer"};
-  if (*static_cast<const bool*>(trusted)) return SQLITE_OK;
+  Access& access = *static_cast<Access*>(data);
+  if (access.trusted) return SQLITE_OK;
+  if (action == SQLITE_PRAGMA || (action == SQLITE_READ && sqlite3_stricmp(schema, "tables") != 0))
+    access.beyond_tables = true;
   switch (action) {
     case SQLITE_READ:
       // Hide the internal merge state of the replicated tables from users.
@@ -152,24 +160,21 @@ Result<void> bind(sqlite3* db, sqlite3_stmt* stmt, std::span<const Value> parame
   return {};
 }
 
-Value column_value(sqlite3_stmt* stmt, int column) {
-  switch (sqlite3_column_type(stmt, column)) {
-    case SQLITE_INTEGER:
-      return sqlite3_column_int64(stmt, column);
-    case SQLITE_FLOAT:
-      return sqlite3_column_double(stmt, column);
-    case SQLITE_TEXT: {
-      const auto* text = reinterpret_cast<const char*>(sqlite3_column_text(stmt, column));
-      return std::string(text, static_cast<std::size_t>(sqlite3_column_bytes(stmt, column)));
-    }
-    case SQLITE_BLOB: {
-      const auto* data = static_cast<const std::uint8_t*>(sqlite3_column_blob(stmt, column));
-      const auto size = static_cast<std::size_t>(sqlite3_column_bytes(stmt, column));
-      return size == 0 ? Bytes() : Bytes(data, data + size);
-    }
-    default:
-      return std::monostate{};
+// Copies a value to the end of a row. Returns the size of its text or blob.
+std::size_t append_value(std::vector<Value>& row, sqlite3_value* value) {
+  const int type = sqlite3_value_type(value);
+  if (type == SQLITE_INTEGER) return row.emplace_back(std::int64_t{sqlite3_value_int64(value)}), 0;
+  if (type == SQLITE_FLOAT) return row.emplace_back(sqlite3_value_double(value)), 0;
+  if (type == SQLITE_NULL) return row.emplace_back(), 0;
+  const auto* data = static_cast<const std::uint8_t*>(sqlite3_value_blob(value));
+  const ByteView bytes(data,
+                       data == nullptr ? 0 : static_cast<std::size_t>(sqlite3_value_bytes(value)));
+  if (type == SQLITE_TEXT) {
+    row.emplace_back(std::in_place_type<std::string>, as_text(bytes));
+  } else {
+    row.emplace_back(std::in_place_type<Bytes>, bytes.begin(), bytes.end());
   }
+  return bytes.size();
 }
 
 }  // namespace
@@ -177,7 +182,7 @@ Value column_value(sqlite3_stmt* stmt, int column) {
 struct Reader::Impl {
   using Clock = std::chrono::steady_clock;
 
-  bool trusted = true;
+  Access access;
   Clock::time_point began{};  // when the current statement began
   std::chrono::nanoseconds used_before{}, time_max{};
   bool timed_out = false;
@@ -197,6 +202,8 @@ struct Reader::Impl {
   Counts counts{-1};
   std::vector<storage::Statement> select_data_version;
   storage::Statement select_counts, select_names;
+  // Caches statements that read only replicated tables, by their SQL. They need no catalog.
+  std::map<std::string, UserStatement> table_queries;
 
   bool expired();
   Result<void> configure();
@@ -210,6 +217,8 @@ struct Reader::Impl {
   Result<void> show_names(bool shown);
   Result<void> collect(sqlite3_stmt* stmt, const QueryLimits& limits, Table& table,
                        const TakeRows& take);
+  Result<Table> execute(sqlite3_stmt* stmt, std::span<const Value> parameters,
+                        const QueryLimits& limits, const TakeRows& take);
   Result<Table> run(const std::string& sql, std::span<const Value> parameters,
                     const QueryLimits& limits, const TakeRows& take);
   Result<Table> query(const std::string& sql, std::span<const Value> parameters,
@@ -232,7 +241,7 @@ Result<void> Reader::Impl::configure() {
   sqlite3_limit(raw, SQLITE_LIMIT_LENGTH, kValueBytesMax);
   sqlite3_limit(raw, SQLITE_LIMIT_ATTACHED, 0);
   sqlite3_limit(raw, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, 1000);
-  sqlite3_set_authorizer(raw, authorize, &trusted);
+  sqlite3_set_authorizer(raw, authorize, &access);
   context.db = &db;
   context.expired = [this] { return expired(); };
   DUNLIN_TRY(register_samples(context));
@@ -262,6 +271,7 @@ void Reader::Impl::attach_tables() {
   struct stat info {};
   const ino_t now = ::stat(file.c_str(), &info) == 0 ? info.st_ino : 0;
   if (now == tables_file) return;
+  table_queries.clear();
   if (tables_file != 0) (void)db.execute("DETACH tables");
   sqlite3_limit(db.raw(), SQLITE_LIMIT_ATTACHED, kFilesMax);
   // Ignore a failure here: a query that needs the tables will report them as missing.
@@ -301,6 +311,7 @@ Result<bool> Reader::Impl::catalog_is_current() {
 }
 
 Result<void> Reader::Impl::reload_catalog() {
+  table_queries.clear();  // a new stream may hide a table
   DUNLIN_TRY(db.execute("BEGIN"));
   const auto reload = [&]() -> Result<void> {
     DUNLIN_ASSIGN(const auto now, count());
@@ -378,17 +389,15 @@ Result<void> Reader::Impl::show_names(bool shown) {
 
 Result<void> Reader::Impl::collect(sqlite3_stmt* stmt, const QueryLimits& limits, Table& table,
                                    const TakeRows& take) {
+  int code = sqlite3_step(stmt);  // may prepare the statement again, with more columns
   const int columns = sqlite3_column_count(stmt);
   for (int i = 0; i < columns; ++i) table.columns.emplace_back(sqlite3_column_name(stmt, i));
   std::size_t bytes = 0;
-  int code = SQLITE_ROW;
-  while ((code = sqlite3_step(stmt)) == SQLITE_ROW) {
-    for (int i = 0; i < columns; ++i) {
-      const int type = sqlite3_column_type(stmt, i);
-      const bool sized = type == SQLITE_TEXT || type == SQLITE_BLOB;
-      bytes +=
-          sizeof(Value) + (sized ? static_cast<std::size_t>(sqlite3_column_bytes(stmt, i)) : 0);
-    }
+  for (; code == SQLITE_ROW; code = sqlite3_step(stmt)) {
+    std::vector<Value> row;
+    row.reserve(static_cast<std::size_t>(columns));
+    for (int i = 0; i < columns && (take || bytes <= limits.bytes_max); ++i)
+      bytes += sizeof(Value) + append_value(row, sqlite3_column_value(stmt, i));
     if (table.rows.size() == limits.rows_max || bytes > limits.bytes_max) {
       table.truncated = !take;
       if (!take) return {};
@@ -396,9 +405,7 @@ Result<void> Reader::Impl::collect(sqlite3_stmt* stmt, const QueryLimits& limits
       table.rows.clear();
       bytes = 0;
     }
-    std::vector<Value>& row = table.rows.emplace_back();
-    row.reserve(static_cast<std::size_t>(columns));
-    for (int i = 0; i < columns; ++i) row.push_back(column_value(stmt, i));
+    table.rows.push_back(std::move(row));
   }
   if (code == SQLITE_DONE) return {};
   if (timed_out) {
@@ -411,13 +418,27 @@ Result<void> Reader::Impl::collect(sqlite3_stmt* stmt, const QueryLimits& limits
 
 Result<Table> Reader::Impl::run(const std::string& sql, std::span<const Value> parameters,
                                 const QueryLimits& limits, const TakeRows& take) {
-  Table table;
+  constexpr std::size_t kCachedMax = 16;
+  constexpr int kCachedBytesMax = 16 << 10;  // of one statement
+  access.beyond_tables = false;
   DUNLIN_ASSIGN(UserStatement statement, prepare_one(db.raw(), sql));
   if (const std::optional<std::string> faster = from_both_ends(sql)) {
     if (Result<UserStatement> other = prepare_one(db.raw(), *faster); other.ok())
       statement = *std::move(other);
   }
-  DUNLIN_TRY(bind(db.raw(), statement.get(), parameters));
+  Result<Table> table = execute(statement.get(), parameters, limits, take);
+  if (table.ok() && !access.beyond_tables &&
+      sqlite3_stmt_status(statement.get(), SQLITE_STMTSTATUS_MEMUSED, 0) <= kCachedBytesMax) {
+    if (table_queries.size() == kCachedMax) table_queries.clear();
+    table_queries[sql] = std::move(statement);
+  }
+  return table;
+}
+
+Result<Table> Reader::Impl::execute(sqlite3_stmt* stmt, std::span<const Value> parameters,
+                                    const QueryLimits& limits, const TakeRows& take) {
+  Table table;
+  DUNLIN_TRY(bind(db.raw(), stmt, parameters));
   context.failure.reset();
   timed_out = false;
   began = Clock::now(), used_before = processor_time(), time_max = limits.time_max;
@@ -425,7 +446,8 @@ Result<Table> Reader::Impl::run(const std::string& sql, std::span<const Value> p
     return static_cast<Impl*>(self)->expired() ? 1 : 0;
   };
   sqlite3_progress_handler(db.raw(), kOpsBetweenChecks, check_deadline, this);
-  const Result<void> collected = collect(statement.get(), limits, table, take);
+  const Result<void> collected = collect(stmt, limits, table, take);
+  sqlite3_reset(stmt);
   sqlite3_progress_handler(db.raw(), 0, nullptr, nullptr);
   if (!collected.ok()) return collected.error();
   return table;
@@ -452,15 +474,21 @@ Result<Reader> Reader::open(const std::string& path, const std::string& tables) 
 
 Result<Table> Reader::Impl::query(const std::string& sql, std::span<const Value> parameters,
                                   const QueryLimits& limits, const TakeRows& take) {
+  attach_tables();
+  if (const auto cached = table_queries.find(sql); cached != table_queries.end()) {
+    access.trusted = false;
+    Result<Table> table = execute(cached->second.get(), parameters, limits, take);
+    access.trusted = true;
+    return table;
+  }
   if (context.summaries == nullptr) {
     summaries = SummaryReader::open(path);
     context.summaries = summaries ? &*summaries : nullptr;
   }
-  attach_tables();
   DUNLIN_TRY(begin_current());
-  trusted = false;
+  access.trusted = false;
   Result<Table> table = run(sql, parameters, limits, take);
-  trusted = true;
+  access.trusted = true;
   end();
   // Joining readings with `nodes` makes `name` ambiguous. Retry with the readings' column hidden.
   const bool twice = !table.ok() && table.error().context == "ambiguous column name: name";

@@ -84,6 +84,19 @@ TEST_F(TableServiceTest, QueriesSeeTablesBesideTheLog) {
   EXPECT_TRUE(eventually([&] { return ask("SELECT high FROM limits") == 8; }));
 }
 
+TEST_F(TableServiceTest, ARepeatedQuerySeesNewRowsAndColumns) {
+  write("CREATE TABLE stock(item TEXT PRIMARY KEY)");
+  write("INSERT INTO stock VALUES('nut'), ('pin')");
+  query::Reader reader = query::Reader::open(folder_.file("log.db")).value();
+  const auto first = [&] {
+    return reader.query("SELECT * FROM stock", {}, {.rows_max = 1}).value();
+  };
+  EXPECT_EQ(first().rows.at(0), (SqlValues{"nut"}));
+  write("ALTER TABLE stock ADD COLUMN place TEXT");
+  write("INSERT INTO stock VALUES('bolt', 'van')");
+  EXPECT_EQ(first().rows.at(0), (SqlValues{"bolt", "van"}));
+}
+
 TEST_F(TableServiceTest, AnotherProcessWritesThroughTheSocket) {
   EXPECT_TRUE(client_->write("CREATE TABLE stock(item TEXT PRIMARY KEY)").ok());
   const auto written = client_->write("INSERT INTO stock VALUES('nut'), ('bolt')");
