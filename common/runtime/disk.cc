@@ -217,14 +217,22 @@ Result<std::vector<WriteOutcome>> Disk::commit(const std::vector<Write>& batch) 
   Changes changes = batch.front();
   for (std::size_t i = 1; i < batch.size(); ++i) changes.append(batch[i]);
   if (options_.free_min > 0 && (!changes.segments.empty() || !changes.refused.empty())) {
-    DUNLIN_ASSIGN(const replication::StorageUsed used, measure());
-    if (used.room(options_.free_min) < kRoomLeast)
+    DUNLIN_ASSIGN(const bool room, has_room());
+    if (!room)
       return {Errc::storage_full, "the disk has less free space than storage.min_free_bytes"};
   }
   if (changes.epoch) next_epoch_ = changes.epoch;
   Result<std::vector<WriteOutcome>> outcomes = store_->commit(changes);
   if (outcomes.ok() && changes.epoch) epoch_ = *changes.epoch;
   return outcomes;
+}
+
+// Checks the file system first, because measuring the database takes five SQL statements.
+Result<bool> Disk::has_room() {
+  DUNLIN_ASSIGN(const std::uint64_t free, free_bytes(folder_));
+  if (free - std::min(free, options_.free_min) >= file_.wal_bytes_max + kRoomLeast) return true;
+  DUNLIN_ASSIGN(const replication::StorageUsed used, measure());
+  return used.room(options_.free_min) >= kRoomLeast;
 }
 
 // Measures disk usage. The reported free space excludes a reserve for WAL growth, because even

@@ -65,6 +65,7 @@ class Disk {
   void handle(std::deque<DiskQueue::Request> round);
   void write(std::vector<replication::Write> batch);
   Result<std::vector<WriteOutcome>> commit(const std::vector<replication::Write>& batch);
+  Result<bool> has_room();
   Result<replication::StorageUsed> measure();
   Duration arrival_spacing() const;
   void reopen_after(const Error& error);

@@ -156,6 +156,26 @@ void Node::post(Task task) {
   wake_.notify_one();
 }
 
+// Runs a task on the calling thread if the loop sleeps and has no work, which saves two thread
+// switches. Otherwise queues the task for the loop. `lock` must hold mutex_.
+void Node::run_or_post(std::unique_lock<std::mutex> lock, Task task) {
+  std::unique_lock turn(turn_, std::try_to_lock);
+  const Moment moment = now();
+  if (turn.owns_lock() && !work_waits() && moment.mono < wakes_at_) {
+    lock.unlock();
+    task(moment);
+    lock.lock();
+    const Instant wakes_at = next_wake(moment.mono);
+    if (wakes_at >= wakes_at_) return;
+    wakes_at_ = wakes_at;
+  } else {
+    tasks_.push_back(std::move(task));
+  }
+  lock.unlock();
+  turn = {};
+  wake_.notify_one();
+}
+
 Result<void> Node::append(StreamSchema schema, Rows rows, bool since_boot, std::stop_token stop) {
   auto result = std::make_shared<std::promise<Result<void>>>();
   std::future<Result<void>> done = result->get_future();
@@ -165,26 +185,13 @@ Result<void> Node::append(StreamSchema schema, Rows rows, bool since_boot, std::
     parked_.push_back({std::move(*append), result});
     retry_parked(now);
   };
-  bool wake = true;
   {
-    std::unique_lock turn(turn_, std::try_to_lock);
     std::unique_lock lock(mutex_);
     if (closing_) return {Errc::closed, "the node is stopping"};
     append->ticket = ++last_ticket_;
-    const Moment moment = now();
-    append->since = moment.mono;
-    if (turn.owns_lock() && !work_waits() && moment.mono < wakes_at_) {
-      lock.unlock();
-      take(moment);
-      lock.lock();
-      const Instant wakes_at = next_wake(moment.mono);
-      wake = wakes_at < wakes_at_;
-      wakes_at_ = std::min(wakes_at_, wakes_at);
-    } else {
-      tasks_.push_back(take);
-    }
+    append->since = steady_now();
+    run_or_post(std::move(lock), take);
   }
-  if (wake) wake_.notify_one();
   while (done.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready) {
     if (!stop.stop_requested()) continue;
     // A stop was requested, but the append cannot be cancelled: the loop thread may be running it.
@@ -246,16 +253,16 @@ Result<Seq> Node::change(const LogId& log, UnknownOp op, const std::stop_token& 
   auto result = std::make_shared<std::promise<Result<Seq>>>();
   std::future<Result<Seq>> done = result->get_future();
   {
-    const std::lock_guard lock(mutex_);
+    std::unique_lock lock(mutex_);
     if (closing_) return {Errc::closed, "the node is stopping"};
-    tasks_.push_back([this, result, change = Change{log, std::move(op)}](const Moment& now) {
-      const Result<void> taken = replica_.step(now, change);
-      if (taken.ok()) change_ = result;
-      if (!taken.ok()) result->set_value(taken.error());
-      carry_out(now);
-    });
+    run_or_post(std::move(lock),
+                [this, result, change = Change{log, std::move(op)}](const Moment& now) {
+                  const Result<void> taken = replica_.step(now, change);
+                  if (taken.ok()) change_ = result;
+                  if (!taken.ok()) result->set_value(taken.error());
+                  carry_out(now);
+                });
   }
-  wake_.notify_one();
   while (done.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready) {
     if (stop.stop_requested())
       return {Errc::closed, "the program stopped while the change waited for the disk"};

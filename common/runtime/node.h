@@ -100,6 +100,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   void on_message(std::string_view topic, ByteView payload, bool retained) override;
 
   void post(Task task);
+  void run_or_post(std::unique_lock<std::mutex> lock, Task task);
   // Calls `question` on the loop thread and returns its answer; nothing when the loop has ended.
   template <typename Question>
   auto ask(Question question) -> std::optional<decltype(question(Moment{}))>;

@@ -89,8 +89,7 @@ Result<void> Store::prepare() {
                                             " bytes = ?4 WHERE number = ?1"));
   DUNLIN_ASSIGN(select_state_, db_.prepare("SELECT state FROM dunlin_rows"
                                            " WHERE \"table\" = ?1 AND key = ?2"));
-  DUNLIN_ASSIGN(upsert_state_, db_.prepare("INSERT INTO dunlin_rows VALUES(?1, ?2, ?3)"
-                                           " ON CONFLICT DO UPDATE SET state = ?3"));
+  DUNLIN_ASSIGN(upsert_state_, db_.prepare("REPLACE INTO dunlin_rows VALUES(?1, ?2, ?3)"));
   DUNLIN_ASSIGN(insert_conflict_,
                 db_.prepare("INSERT INTO conflicts(\"table\", row, \"column\", lost, lost_node,"
                             " lost_time, kept, kept_node, kept_time)"

@@ -164,6 +164,8 @@ int main(int argc, char** argv) {
       ->add_option("--parts", tables.parts, "parts to measure, comma-separated (default: all)")
       ->delimiter(',')
       ->check(CLI::IsMember({"writes", "reads", "cell", "backlog", "growth"}));
+  run_tables_command->add_option("--sync-delay", tables.sync_delay_us,
+                                 "imitate a slower disk: microseconds to add to each fdatasync");
   run_tables_command->add_option("--updates", tables.updates, "growth: number of changed rows")
       ->check(CLI::Range(10'000, 100'000'000));
 

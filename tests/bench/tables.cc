@@ -1,6 +1,10 @@
 #include "tests/bench/tables.h"
 
+#include <sys/syscall.h>
+#include <unistd.h>
+
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <filesystem>
 #include <functional>
@@ -17,6 +21,16 @@
 #include "tests/bench/fleet.h"
 #include "tests/support/segment_maker.h"
 #include "tests/support/temp_dir.h"
+
+namespace {
+std::atomic<std::uint32_t> sync_delay_us = 0;
+}
+
+// Replaces the C library's function in this process, to imitate a slower disk.
+extern "C" int fdatasync(int fd) {
+  std::this_thread::sleep_for(std::chrono::microseconds(sync_delay_us));
+  return static_cast<int>(::syscall(SYS_fdatasync, fd));
+}
 
 namespace dunlin::bench {
 
@@ -168,7 +182,13 @@ Result<void> read_all(storage::Connection& db, const std::string& sql) {
   while (true) {
     DUNLIN_ASSIGN(const bool more, statement.step());
     if (!more) return {};
-    for (int i = 0; i < sqlite3_column_count(statement.raw()); ++i) (void)statement.text(i);
+    for (int i = 0; i < sqlite3_column_count(statement.raw()); ++i) {
+      if (sqlite3_column_type(statement.raw(), i) == SQLITE_TEXT) {
+        (void)statement.text(i);
+      } else {
+        (void)statement.integer(i);
+      }
+    }
   }
 }
 
@@ -389,6 +409,7 @@ Result<void> measure_growth(std::uint64_t updates, Figures& out) {
 
 Result<Figures> run_tables(const TablesOptions& options) {
   Figures out;
+  sync_delay_us = options.sync_delay_us;
   const auto wanted = [&](const char* part) {
     return options.parts.empty() || options.parts.contains(part);
   };

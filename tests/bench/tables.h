@@ -11,6 +11,7 @@ namespace dunlin::bench {
 struct TablesOptions {
   std::set<std::string> parts;  // of "writes", "reads", "cell", "backlog", "growth"; empty = all
   std::uint64_t updates = 1'000'000;  // for "growth"
+  std::uint32_t sync_delay_us = 0;    // added to each fdatasync of Dunlin and of SQLite
 };
 
 // Measures the replicated tables. Ratios compare with a plain SQLite file in the same run.
