@@ -1,5 +1,7 @@
 #include "tests/bench/query.h"
 
+#include <sys/wait.h>
+
 #include <algorithm>
 #include <cmath>
 #include <filesystem>
@@ -77,6 +79,21 @@ Result<void> time_questions(const std::vector<Question>& questions, const std::s
     out.push_back({.figure = question.figure, .value = took, .unit = "ms", .system = system});
   }
   return {};
+}
+
+// Measures `dunlin sql` from the start of its process to its end.
+Result<void> time_command(const Question& question, const test::TempDir& data_dir, Figures& out) {
+  const auto ask = [&](const std::string& sql) -> Result<void> {
+    DUNLIN_ASSIGN(
+        test::ChildProcess child,
+        test::ChildProcess::start({.program = test::built_program("dunlin"),
+                                   .args = {"sql", "--data-dir", data_dir.path().string(), sql}}));
+    siginfo_t end{};  // ChildProcess::wait() polls, which would add to the time
+    ::waitid(P_PID, static_cast<id_t>(child.pid()), &end, WEXITED | WNOWAIT);
+    if (end.si_status == 0) return {};
+    return {Errc::io, "dunlin sql failed: " + sql};
+  };
+  return time_questions({question}, "dunlin sql", ask, out);
 }
 
 std::uint64_t bytes_in(const std::filesystem::path& folder) {
@@ -175,6 +192,7 @@ Result<void> measure_dunlin(const QueryOptions& options, Figures& out) {
         return table.ok() ? Result<void>{} : table.error();
       },
       out));
+  DUNLIN_TRY(time_command(questions.front(), folder, out));
   const std::uint64_t summaries = std::filesystem::file_size(query::summary_file(path));
   out.push_back(size_of(log_bytes + summaries, options, "dunlin"));
   out.push_back({.figure = "summaries_by_log",
@@ -204,8 +222,10 @@ Result<void> measure_fleet(Figures& out) {
     DUNLIN_TRY(store.commit({.segments = std::move(segments)}));
   }
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(path));
+  const Question latest{"latest_of_100_devices", "SELECT * FROM latest('stream1')"};
+  DUNLIN_TRY(time_command(latest, folder, out));
   return time_questions(
-      {{"latest_of_100_devices", "SELECT * FROM latest('stream1')"}}, "dunlin",
+      {latest}, "dunlin",
       [&](const std::string& sql) -> Result<void> {
         DUNLIN_ASSIGN(const query::Table table, reader.query(sql));
         if (table.rows.size() == kDevices) return {};
