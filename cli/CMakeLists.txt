@@ -8,11 +8,10 @@ add_subdirectory(image)
 dunlin_library(cli COLD
   SOURCES answer.cc authority_log.cc broker.cc broker_files.cc enrol.cc fleet.cc gateway.cc issuer.cc tokens.cc trust.cc wifi.cc
     dashboards/grafana.cc dashboards/panels.cc dashboards/promql.cc
-    report/exposition.cc report/fetch.cc report/page.cc report/panel.cc report/prometheus.cc report/scrapes.cc
-  DEPS dunlin::config dunlin::http dunlin::page dunlin::runtime dunlin::security
+  DEPS dunlin::config dunlin::http dunlin::runtime dunlin::security
   PRIVATE_DEPS dunlin_httplib OpenSSL::Crypto nlohmann_json::nlohmann_json)
 dunlin_program(dunlin
-  SOURCES commands.cc device_commands.cc enrol_commands.cc fleet_commands.cc image_commands.cc image_write.cc main.cc passphrase.cc quarantine_commands.cc report_commands.cc
+  SOURCES commands.cc device_commands.cc enrol_commands.cc fleet_commands.cc image_commands.cc image_write.cc main.cc passphrase.cc quarantine_commands.cc dashboards_command.cc
     backup_commands.cc import_command.cc key_value_commands.cc node_commands.cc table_commands.cc
   DEPS dunlin::cli dunlin::image dunlin::shared_tables nlohmann_json::nlohmann_json)
 target_compile_options(dunlin PRIVATE $<$<CONFIG:Release>:-Os>)

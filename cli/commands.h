@@ -19,7 +19,7 @@ void add_fleet_commands(CLI::App& app, Command& chosen);
 void add_device_commands(CLI::App& app, Command& chosen);
 void add_enrol_commands(CLI::App& app, Command& chosen);
 void add_quarantine_commands(CLI::App& app, Command& chosen);
-void add_report_commands(CLI::App& app, Command& chosen);
+void add_dashboards_command(CLI::App& app, Command& chosen);
 void add_image_commands(CLI::App& app, Command& chosen);
 void add_table_commands(CLI::App& app, Command& chosen);
 void add_import_command(CLI::App& app, Command& chosen);

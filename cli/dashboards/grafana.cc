@@ -33,7 +33,7 @@ ordered_json targets(const Panel& panel) {
     const std::string id(1, static_cast<char>('A' + out.size()));
     ordered_json target{{"refId", id},
                         {"datasource", kSource},
-                        {"expr", promql(series, {})},
+                        {"expr", promql(series)},
                         {"legendFormat", series.name.empty() ? panel.title : legend(series)},
                         {"instant", is_instant(panel)},
                         {"range", !is_instant(panel)}};
@@ -202,7 +202,7 @@ ordered_json panels(const Dashboard& dashboard) {
 
 // Returns a Grafana variable that shows the values of one label and passes another to queries.
 ordered_json variable(const Choice& choice) {
-  const std::string among = promql(choice.among, {});
+  const std::string among = promql(choice.among);
   const bool same = choice.value == choice.text;
   ordered_json out{{"name", choice.name},   {"label", choice.title}, {"type", "query"},
                    {"datasource", kSource}, {"refresh", 2},          {"sort", 1},

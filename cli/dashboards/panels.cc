@@ -132,19 +132,4 @@ const std::vector<Dashboard>& dashboards() {
   return kDashboards;
 }
 
-std::string name_of(const Series& series, const std::map<std::string, std::string>& labels) {
-  std::string out;
-  for (std::size_t at = 0; at < series.name.size();) {
-    const std::size_t end = series.name[at] == '{' ? series.name.find('}', at) : std::string::npos;
-    if (end == std::string::npos) {
-      out += series.name[at++];
-      continue;
-    }
-    const auto label = labels.find(series.name.substr(at + 1, end - at - 1));
-    if (label != labels.end()) out += label->second;
-    at = end + 1;
-  }
-  return out;
-}
-
 }  // namespace dunlin::cli

@@ -88,7 +88,4 @@ Result<std::vector<Dashboard>> read_dashboards(std::string_view toml);
 // Returns the dashboards of panels.toml, which is compiled into the program.
 const std::vector<Dashboard>& dashboards();
 
-// Returns the display name of a series with these labels.
-std::string name_of(const Series& series, const std::map<std::string, std::string>& labels);
-
 }  // namespace dunlin::cli

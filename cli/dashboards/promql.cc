@@ -28,24 +28,19 @@ std::string number(double value) {
   return {text.data(), std::to_chars(text.data(), text.data() + text.size(), value).ptr};
 }
 
-std::string selector(const Series& series, const Asking& asking) {
+std::string selector(const Series& series) {
   const bool buckets = series.form == Form::buckets || series.form == Form::quantile;
   std::string out = series.metric + (buckets ? "_bucket" : "");
   std::string where;
   for (const Matcher& matcher : series.where) {
-    std::string value = matcher.value;
-    if (value.starts_with('$')) {
-      const auto chosen = asking.chosen.find(value.substr(1));
-      if (chosen != asking.chosen.end()) value = chosen->second;
-    }
     where += (where.empty() ? "" : ", ") + matcher.label + (matcher.differs ? "!=" : "=") +
-             in_quotes(value);
+             in_quotes(matcher.value);
   }
   return where.empty() ? out : out + "{" + where + "}";
 }
 
-std::string formed(const Series& series, const Asking& asking) {
-  const std::string of = selector(series, asking);
+std::string formed(const Series& series) {
+  const std::string of = selector(series);
   switch (series.form) {
     case Form::value:
       return of;
@@ -54,9 +49,9 @@ std::string formed(const Series& series, const Asking& asking) {
     case Form::rate:
     case Form::buckets:
     case Form::quantile:
-      return "rate(" + of + "[" + asking.interval + "])";
+      return "rate(" + of + "[$__rate_interval])";
     case Form::increase:
-      return "increase(" + of + "[" + asking.range + "])";
+      return "increase(" + of + "[$__range])";
     case Form::age:
       return "time() - " + of;
     case Form::left:
@@ -74,8 +69,8 @@ std::string combined(const Step& step, const std::string& of) {
 
 }  // namespace
 
-std::string promql(const Series& series, const Asking& asking) {
-  std::string query = formed(series, asking);
+std::string promql(const Series& series) {
+  std::string query = formed(series);
   for (const Step& step : series.combine) query = combined(step, query);
   if (series.form == Form::quantile)
     query = "histogram_quantile(" + number(series.quantile) + ", " + query + ")";

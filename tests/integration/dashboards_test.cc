@@ -1,6 +1,5 @@
 // A real Prometheus scrapes the gateways of a fleet. Every query of the dashboards must return
-// values. Every panel of `dunlin report` must have values, too, from Prometheus and from the
-// gateways.
+// values.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
@@ -18,8 +17,6 @@ namespace {
 
 using nlohmann::json;
 using test::eventually;
-using testing::HasSubstr;
-using testing::Not;
 
 const std::string kSource = DUNLIN_SOURCE_DIR;
 
@@ -28,32 +25,6 @@ std::vector<std::string> files(const std::string& folder, const std::string& ext
   for (const auto& entry : std::filesystem::directory_iterator(kSource + "/" + folder)) {
     if (entry.path().extension() == extension) out.push_back(entry.path().string());
   }
-  return out;
-}
-
-int report(std::vector<std::string> args, const std::string& page) {
-  args.insert(args.begin(), "report");
-  args.insert(args.end(), {"--out", page});
-  return test::run_program({.program = test::built_program("dunlin"),
-                            .args = std::move(args),
-                            .env = {},
-                            .output_file = page + ".log"})
-      .value_or(-1);
-}
-
-std::size_t count(const std::string& text, const std::string& part) {
-  std::size_t found = 0;
-  for (std::size_t at = 0; (at = text.find(part, at)) != std::string::npos; ++at) ++found;
-  return found;
-}
-
-// Returns the titles of panels without values.
-std::vector<std::string> without_values(const std::string& page) {
-  static const std::regex kEmpty(
-      "<h3>([^<]*)</h3><div class=\"about\">[^<]*</div><div class=\"empty\">");
-  std::vector<std::string> out;
-  for (std::sregex_iterator at(page.begin(), page.end(), kEmpty), end; at != end; ++at)
-    out.push_back((*at)[1]);
   return out;
 }
 
@@ -186,63 +157,6 @@ TEST_F(Dashboards, EveryVariableOffersTheExistingValues) {
     }
   }
   EXPECT_EQ(offered.size(), 3U);
-}
-
-TEST_F(Dashboards, EveryPanelOfAReportHasValues) {
-  const auto prometheus = test::Prometheus::start({ports_, {}});
-  ASSERT_TRUE(prometheus.ok()) << prometheus.error().message();
-  const std::string page = fleet_->folder().file("fleet.html");
-  std::size_t panels = 0;
-  const auto drawn = [&](const std::string& source) {
-    const std::string text = read_file(page);
-    EXPECT_THAT(without_values(text), testing::IsEmpty()) << source;
-    EXPECT_GT(count(text, "<h3>"), 60U) << source;
-    EXPECT_THAT(text, HasSubstr("Agents up</h3><div class=\"value plain\">3</div>")) << source;
-    EXPECT_THAT(text, HasSubstr("Gateway " + instance(1) + "</h2>"));
-    EXPECT_THAT(text, HasSubstr("Node pump</h2>"));
-    EXPECT_THAT(text, Not(HasSubstr("<script src")));
-    if (panels == 0) panels = count(text, "<h3>");
-    EXPECT_EQ(count(text, "<h3>"), panels) << "the same panels from both";
-  };
-  const std::vector<std::string> by_prometheus{
-      "--prometheus", (*prometheus)->url(), "--range", "1m", "--node", "pump"};
-  EXPECT_TRUE(eventually(
-      [&] { return report(by_prometheus, page) == 0 && without_values(read_file(page)).empty(); },
-      std::chrono::seconds(60)))
-      << read_file(page + ".log");
-  drawn("Prometheus");
-  ASSERT_EQ(report({"--gateway", "http://" + instance(0), "http://" + instance(1), "--for", "5s",
-                    "--node", "pump"},
-                   page),
-            0)
-      << read_file(page + ".log");
-  drawn("gateways");
-}
-
-// HTTPS accepts the operator's certificate.
-class SecureReport : public Membership {};
-
-TEST_F(SecureReport, ShowsTheOperatorsCertificate) {
-  if (IsSkipped()) return;
-  ASSERT_EQ(dunlin({"device", "add", "front", "--gateway", "--cell", "north", "--host", "localhost",
-                    "--out", bundle("front")}),
-            0);
-  Member front(folder_, {.name = "front",
-                         .gateway = true,
-                         .broker_url = url(),
-                         .node_keys = "bundle = \"" + bundle("front") + "\"\ncells = [\"north\"]\n",
-                         .more = "[https]\nlisten = \"127.0.0.1:0\"\n"});
-  DUNLIN_ASSERT_OK(front.start());
-  const int port = front.events("started").back()["https_port"];
-  const std::string at = "localhost:" + std::to_string(port);
-  const std::string page = folder_.file("fleet.html");
-  ASSERT_EQ(report({"--gateway", "https://" + at, "--for", "1s", "--dir", fleet_}, page), 0)
-      << read_file(page + ".log");
-  EXPECT_THAT(read_file(page), HasSubstr("Gateway " + at + "</h2>"));
-  std::filesystem::remove(page);
-  EXPECT_EQ(report({"--gateway", "https://" + at, "--for", "1s", "--dir", fleet_ + "/none"}, page),
-            1);
-  EXPECT_FALSE(std::filesystem::exists(page));
 }
 
 }  // namespace

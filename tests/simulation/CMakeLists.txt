@@ -17,6 +17,8 @@ file(GLOB scenarios CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/scenarios/*.cc
 add_library(dunlin_scenarios OBJECT run.cc tables/sim_tables.cc tables/table_fleet.cc ${scenarios})
 target_link_libraries(dunlin_scenarios PUBLIC dunlin_simulation dunlin::shared_tables nlohmann_json::nlohmann_json)
 
+add_subdirectory(page)
+
 # Measures the cost of large fleets and of gateways.
 add_library(dunlin_scale STATIC
   scale/arrivals.cc scale/command.cc scale/disk_cost.cc scale/estimate.cc scale/fleet.cc

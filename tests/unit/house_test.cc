@@ -69,7 +69,6 @@ const std::map<std::string, std::set<std::string>> kMayInclude = {
     {"common/config", {"common/base"}},
     {"common/telemetry", {"common/base"}},
     {"common/http", {"common/base", "common/telemetry"}},
-    {"common/page", {"common/base"}},
     {"common/runtime",
      {"common/base", "common/log", "common/codec", "common/table", "common/replication",
       "common/security", "common/storage", "common/query", "common/transport", "common/config",
@@ -81,7 +80,7 @@ const std::map<std::string, std::set<std::string>> kMayInclude = {
     {"cli",
      {"common/base", "common/log", "common/codec", "common/replication", "common/runtime",
       "common/security", "common/storage", "common/transport", "common/http", "common/telemetry",
-      "common/config", "common/page", "common/query"}},
+      "common/config", "common/query"}},
     {"gateway",
      {"common/base", "common/runtime", "common/api", "common/config", "common/telemetry"}},
 };

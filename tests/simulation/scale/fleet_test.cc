@@ -8,7 +8,7 @@
 #include <fstream>
 #include <nlohmann/json.hpp>
 
-#include "common/page/words.h"
+#include "tests/simulation/page/words.h"
 #include "tests/simulation/scale/command.h"
 #include "tests/simulation/scale/report.h"
 #include "tests/support/temp_dir.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/page/words.h"
+#include "tests/simulation/page/words.h"
 
 namespace dunlin::simulation {
 

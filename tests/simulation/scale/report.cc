@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "common/page/page.h"
-#include "common/page/plot.h"
-#include "common/page/words.h"
 #include "common/runtime/version.h"
 #include "tests/bench/figures.h"
+#include "tests/simulation/page/page.h"
+#include "tests/simulation/page/plot.h"
+#include "tests/simulation/page/words.h"
 #include "tests/simulation/scale/fleet_words.h"
 
 namespace dunlin::simulation {

@@ -63,32 +63,24 @@ TEST(Promql, SaysWhatASeriesSays) {
        "sum(up{job=\"dunlin\", program!=\"agent\"})"},
       {"{ metric = 'm', combine = ['max by node', 'median'] }", "quantile(0.5, max by (node) (m))"},
       {"{ metric = 'm_total', as = 'rate', combine = ['sum by direction, lane'] }",
-       "sum by (direction, lane) (rate(m_total[1m]))"},
-      {"{ metric = 'm_total', as = 'increase' }", "increase(m_total[6h])"},
+       "sum by (direction, lane) (rate(m_total[$__rate_interval]))"},
+      {"{ metric = 'm_total', as = 'increase' }", "increase(m_total[$__range])"},
       {"{ metric = 'm', as = 'magnitude' }", "abs(m)"},
       {"{ metric = 'm', as = 'age', where = { node = '$node' }, combine = ['min'] }",
-       "min(time() - m{node=\"a\\\"b\"})"},
+       "min(time() - m{node=\"$node\"})"},
       {"{ metric = 'm', as = 'left' }", "m - time()"},
       {"{ metric = 'm', as = 'buckets', combine = ['sum by le'] }",
-       "sum by (le) (rate(m_bucket[1m]))"},
+       "sum by (le) (rate(m_bucket[$__rate_interval]))"},
       {"{ metric = 'm', as = 'quantile', quantile = 0.99, combine = ['sum by le'] }",
-       "histogram_quantile(0.99, sum by (le) (rate(m_bucket[1m])))"},
+       "histogram_quantile(0.99, sum by (le) (rate(m_bucket[$__rate_interval])))"},
       {"{ metric = 'm', combine = ['sum'], none = 0 }", "sum(m) or vector(0)"},
       {"{ metric = 'm', combine = ['max by node'], named = true, top = 3 }",
        "topk(3, max by (node) (m) * on (node) group_left (name) topk by (node) (1, max by (node, "
        "name) (dunlin_node_info)))"},
   };
   for (const auto& [line, query] : expected) {
-    EXPECT_EQ(
-        promql(series_of(line), {.interval = "1m", .range = "6h", .chosen = {{"node", "a\"b"}}}),
-        query);
+    EXPECT_EQ(promql(series_of(line)), query);
   }
-}
-
-TEST(Panels, NamesOfCurvesTakeTheirLabels) {
-  const Series series = series_of("{ metric = 'm', name = '{direction}, {lane}!' }");
-  EXPECT_EQ(name_of(series, {{"direction", "sent"}, {"lane", "live"}}), "sent, live!");
-  EXPECT_EQ(name_of(series, {{"lane", "live"}}), ", live!");
 }
 
 TEST(Grafana, PanelsOfARowStandBesideEachOther) {

@@ -1,10 +1,10 @@
-#include "common/page/plot.h"
+#include "tests/simulation/page/plot.h"
 
 #include <algorithm>
 #include <cmath>
 
-#include "common/page/canvas.h"
-#include "common/page/page.h"
+#include "tests/simulation/page/canvas.h"
+#include "tests/simulation/page/page.h"
 
 namespace dunlin::page {
 

@@ -1,4 +1,4 @@
-#include "common/page/page.h"
+#include "tests/simulation/page/page.h"
 
 namespace dunlin::page {
 

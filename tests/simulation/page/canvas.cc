@@ -1,12 +1,12 @@
-#include "common/page/canvas.h"
+#include "tests/simulation/page/canvas.h"
 
 #include <algorithm>
 #include <chrono>
 #include <cmath>
 #include <cstdio>
 
-#include "common/page/page.h"
-#include "common/page/words.h"
+#include "tests/simulation/page/page.h"
+#include "tests/simulation/page/words.h"
 
 namespace dunlin::page {
 

@@ -1,4 +1,4 @@
-#include "common/page/words.h"
+#include "tests/simulation/page/words.h"
 
 #include <cmath>
 #include <cstdio>

@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "common/page/plot.h"
+#include "tests/simulation/page/plot.h"
 
 namespace dunlin::page {
 

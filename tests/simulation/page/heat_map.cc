@@ -1,8 +1,8 @@
 #include <algorithm>
 #include <cmath>
 
-#include "common/page/canvas.h"
-#include "common/page/words.h"
+#include "tests/simulation/page/canvas.h"
+#include "tests/simulation/page/words.h"
 
 namespace dunlin::page {
 
