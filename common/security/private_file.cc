@@ -51,7 +51,11 @@ Result<std::string> read_private_file(const std::string& path) {
   if (fd.get() < 0) return io_error("cannot open", path);
   struct stat info {};
   if (::fstat(fd.get(), &info) != 0) return io_error("cannot inspect", path);
-  if ((info.st_mode & 077) != 0) {
+  // systemd lets a service read its credentials through an ACL, which shows as the group's bit.
+  const char* const credentials = std::getenv("CREDENTIALS_DIRECTORY");
+  const bool of_systemd =
+      credentials != nullptr && path.starts_with(std::string(credentials) + "/");
+  if ((info.st_mode & (of_systemd ? 037 : 077)) != 0) {
     return {Errc::io, path + " may be read by others; it must have mode 0600"};
   }
   std::string text(kBytesMax, '\0');

@@ -359,6 +359,20 @@ TEST(NodeKey, RefusesFilesThatOthersMayRead) {
   EXPECT_TRUE(NodeKey::load_or_create(path).ok());
 }
 
+// The systemd of Debian 13 hands credentials to a service with mode 0440.
+TEST(NodeKey, AcceptsTheModeOfACredentialOfSystemd) {
+  const test::TempDir folder;
+  const std::string path = folder.write("node.key", NodeKey::generate().value()->to_pem().value());
+  const auto loads = [&](mode_t mode) {
+    return ::chmod(path.c_str(), mode) == 0 && NodeKey::load_or_create(path).ok();
+  };
+  EXPECT_FALSE(loads(0440));
+  ::setenv("CREDENTIALS_DIRECTORY", folder.path().c_str(), 1);
+  EXPECT_TRUE(loads(0440));
+  EXPECT_FALSE(loads(0444));
+  ::unsetenv("CREDENTIALS_DIRECTORY");
+}
+
 TEST(NodeKey, NeverReplacesADamagedFile) {
   const test::TempDir folder;
   const std::string path = folder.write("node.key", "not a key");
