@@ -36,6 +36,15 @@ class ShardsTest : public testing::Test {
     store(shards, maker.define(1));
     for (int i = 0; i < 3; ++i) store(shards, maker.samples(2));
   }
+  // Adds nodes until every shard has some, because a node's random key decides its shard.
+  static std::vector<SegmentMaker> fill_every_shard(Shards& shards) {
+    std::vector<SegmentMaker> makers;
+    for (std::set<std::size_t> used; used.size() < shards.stores.size() || makers.size() < 12;) {
+      store(shards, makers.emplace_back());
+      used.insert(shards.placement.of(makers.back().node()));
+    }
+    return makers;
+  }
   static std::set<std::size_t> files_of(const Shards& shards, const NodeId& node) {
     std::set<std::size_t> found;
     for (std::size_t shard = 0; shard < shards.stores.size(); ++shard) {
@@ -100,8 +109,7 @@ TEST_F(ShardsTest, NodesStayInPlaceWhenTheShardCountChanges) {
 
 TEST_F(ShardsTest, IdsAreThoseOfTheirFile) {
   Shards shards = open(3).value();
-  std::vector<SegmentMaker> makers(12);
-  for (SegmentMaker& maker : makers) store(shards, maker);
+  fill_every_shard(shards);
   for (std::size_t shard = 0; shard < 3; ++shard) {
     auto db = Connection::open(shard_file(folder_.file("log.db"), shard), SQLITE_OPEN_READONLY);
     ASSERT_TRUE(db.ok());
@@ -114,8 +122,7 @@ TEST_F(ShardsTest, IdsAreThoseOfTheirFile) {
 TEST_F(ShardsTest, AFileInAnothersPlaceIsRefused) {
   {
     Shards shards = open(3).value();
-    std::vector<SegmentMaker> makers(12);
-    for (SegmentMaker& maker : makers) store(shards, maker);
+    fill_every_shard(shards);
   }
   std::filesystem::rename(folder_.file("log-2.db"), folder_.file("log-1.db"));
   const auto refused = open(3);
@@ -142,10 +149,10 @@ TEST_F(ShardsTest, ARevocationThatOneFileMissedIsToldAtTheStart) {
 }
 
 TEST_F(ShardsTest, ADamagedFileIsSalvagedAloneAndKeepsItsNumber) {
-  std::vector<SegmentMaker> makers(12);
+  std::vector<SegmentMaker> makers;
   {
     Shards shards = open(2).value();
-    for (SegmentMaker& maker : makers) store(shards, maker);
+    makers = fill_every_shard(shards);
   }
   {  // its last page
     Connection db = Connection::open(folder_.file("log-1.db"), SQLITE_OPEN_READONLY).value();
