@@ -89,6 +89,16 @@ void Fetcher::on_offer(const Moment& now, const NodeId& peer, const Digest::Log&
   schedule(now, peer, kOfferGrace, true);
 }
 
+void Fetcher::on_relayed(const Moment& now, const NodeId& gateway, const LogId& log, Seq last) {
+  const FetchState* const source = state_of(gateway);
+  const LogRecord* const known = c_.table.find(log);
+  if (source == nullptr || known == nullptr) return;
+  const auto offered = source->offers.find(log);
+  if (offered != source->offers.end() && offered->second.head >= last) return;
+  const Hash* const hash = known->state.hash_after(last);
+  on_offer(now, gateway, {{log, last, hash != nullptr ? *hash : Hash{}, {}}});
+}
+
 // Returns the entries of a peer's offer that this node still needs. Leaves out entries that are
 // stored, being written, declared lost, deleted by retention or invalidated by a revocation.
 IntervalSet Fetcher::wanted_of_offer(const LogId& id, const Offer& offer) const {

@@ -45,6 +45,8 @@ class Fetcher {
   void schedule(const Moment& now, const NodeId& peer, Duration delay, bool news);
   // Records which entries of a log the peer offers, and schedules a Fetch for those that we lack.
   void on_offer(const Moment& now, const NodeId& peer, const Digest::Log& offered);
+  // Fetches missing entries up to `last` from a gateway that has just relayed entry `last`.
+  void on_relayed(const Moment& now, const NodeId& gateway, const LogId& log, Seq last);
   // Returns the peers that have completed a Fetch with new entries since the last call.
   std::set<NodeId> take_fetched() { return std::exchange(fetched_, {}); }
 

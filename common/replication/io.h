@@ -164,6 +164,7 @@ struct Replicated {
   Seq last = 0;
   std::uint64_t entries = 0;
   std::uint64_t readings = 0;
+  UtcMicros earliest = 0;  // time of the earliest reading; 0 if unknown
 };
 struct Imported {
   Result<bool> stored;  // false: the node had these entries

@@ -78,6 +78,13 @@ void Receiver::on_segments(const Moment& now, const NodeId& peer, CellIndex cell
   const bool writes = !batch.segments.empty();
   if (writes) write(std::move(batch));
   if (answer) fetcher_.on_taken(now, peer, useless, writes);
+  // An agent does not hear the authors of table changes, so it must ask the gateway to fill gaps.
+  if (segments.request != 0 || c_.role != Role::agent || !c_.peers.is_gateway(peer)) return;
+  for (const auto& bytes : segments.segments) {
+    const Result<SegmentHeader> header = parse_segment(*bytes);
+    if (header.ok() && header->log.track == kTablesTrack)
+      fetcher_.on_relayed(now, peer, header->log, header->last);
+  }
 }
 
 void Receiver::on_import(const Moment& now, const Import& brought) {
@@ -446,7 +453,9 @@ void Receiver::admit(const Moment& now, const SegmentRecord& segment) {
   const Seq entries = info.last - info.first + 1;
   c_.stats.entries_received += entries;
   c_.stats.readings_received += info.readings;
-  c_.outputs.push_back(Replicated{info.log, info.hlc_last, info.last, entries, info.readings});
+  const UtcMicros earliest = info.readings > 0 && info.boots.empty() ? info.time_min : 0;
+  c_.outputs.push_back(
+      Replicated{info.log, info.hlc_last, info.last, entries, info.readings, earliest});
   if (info.log.track == kTablesTrack) c_.outputs.push_back(TablesBehind{});
 }
 

@@ -253,5 +253,25 @@ TEST_F(KeepingTablesTest, FetchesTheTrackZeroOfTheWriter) {
   EXPECT_EQ(stored(writer_.log()).head(), 0u);
 }
 
+TEST_F(KeepingTablesTest, FetchesAChangeThatWasLostOnItsWay) {
+  const auto relay = [&](const SegmentRecord& segment) {
+    hear(TopicClass::inbox, gateway_.node(), gateway_.segments({segment}));
+    serve();
+    pass(2600ms);
+  };
+  const SegmentRecord open = writer_.open();
+  relay(writer_.change());
+  hear_answer(gateway_, {open}, sent<Fetch>().at(0).request, true);
+  serve();
+  relay(writer_.change());
+  EXPECT_THAT(sent<Fetch>(), IsEmpty()) << "nothing is missing";
+  (void)writer_.change();
+  relay(writer_.change());
+  const auto fetches = sent<Fetch>();
+  ASSERT_THAT(fetches, SizeIs(1));
+  ASSERT_THAT(fetches[0].wants, SizeIs(1));
+  EXPECT_EQ(fetches[0].wants[0].wanted, set_of(3, 3));
+}
+
 }  // namespace
 }  // namespace dunlin::replication
