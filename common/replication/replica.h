@@ -29,6 +29,7 @@ struct ReplicaOptions {
   std::shared_ptr<Admission> admission = {};  // checks certificates; null in an open fleet
   Bytes certificate = {};                     // of this node, in a fleet with an authority
   std::uint64_t seed = 1;
+  std::string version = {};  // of the program, which the Hello announces; may be empty
 };
 
 // The persistent state from which a replica starts.

@@ -13,6 +13,7 @@ std::vector<std::string> Replica::capabilities() const {
   if (interest.keeps_cell()) capabilities.emplace_back(kKeepsCell);
   if (interest.scope == Interest::Scope::fleet) capabilities.emplace_back(kKeepsFleet);
   if (!interest.follows.empty()) capabilities.emplace_back(kFollows);
+  if (!options_.version.empty()) capabilities.push_back("dunlin/" + options_.version);
   return capabilities;
 }
 

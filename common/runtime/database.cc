@@ -18,6 +18,7 @@
 #include "common/runtime/new_rows.h"
 #include "common/runtime/node.h"
 #include "common/runtime/topics.h"
+#include "common/runtime/version.h"
 #include "common/security/bundle.h"
 #include "common/security/keys.h"
 #include "common/storage/forget.h"
@@ -179,6 +180,7 @@ Result<runtime::NodeOptions> node_options(const DatabaseOptions& options) {
   if (gateway || options.interest == InterestScope::fleet)
     replica.cells.emplace_back(kBackboneName);
   replica.role = gateway ? Role::gateway : Role::agent;
+  replica.version = kVersion;
   replica.seed = security::random_u64();
   replica.uplink.pushes = !gateway;
   replica.receiver.archives = gateway;

@@ -5,6 +5,7 @@
 #include <fstream>
 #include <set>
 
+#include "common/runtime/version.h"
 #include "tests/support/certificates.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fleet.h"
@@ -180,7 +181,8 @@ TEST_F(ConvergeTest, ReportsItsStatusOverHttp) {
     EXPECT_EQ(node["lag_entries"], 0);
     EXPECT_EQ(node["lag_seconds"], 0.0);
     EXPECT_EQ(node["protocol"], "1.1");
-    EXPECT_EQ(node["capabilities"], json::array({"columns", "zstd"}));
+    EXPECT_EQ(node["capabilities"],
+              json::array({"columns", "zstd", std::string("dunlin/") + kVersion}));
     if (node["role"] == "gateway") continue;
     EXPECT_EQ(node["cell"], "default");
     EXPECT_EQ(node["state"], "up");
