@@ -12,6 +12,7 @@ struct TablesOptions {
   std::set<std::string> parts;  // of "writes", "reads", "cell", "backlog", "growth"; empty = all
   std::uint64_t updates = 1'000'000;  // for "growth"
   std::uint32_t sync_delay_us = 0;    // added to each fdatasync of Dunlin and of SQLite
+  std::uint32_t cut_seconds = 0;      // above 0: this process becomes tests/bench/rivals/run
 };
 
 // Measures the replicated tables. Ratios compare with a plain SQLite file in the same run.
