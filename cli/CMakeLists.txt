@@ -12,7 +12,7 @@ dunlin_library(cli COLD
   PRIVATE_DEPS dunlin_httplib OpenSSL::Crypto nlohmann_json::nlohmann_json)
 dunlin_program(dunlin
   SOURCES commands.cc device_commands.cc enrol_commands.cc fleet_commands.cc image_commands.cc image_write.cc main.cc passphrase.cc quarantine_commands.cc dashboards_command.cc
-    backup_commands.cc import_command.cc key_value_commands.cc node_commands.cc table_commands.cc
+    backup_commands.cc console_command.cc import_command.cc key_value_commands.cc node_commands.cc table_commands.cc
   DEPS dunlin::cli dunlin::image dunlin::shared_tables nlohmann_json::nlohmann_json)
 target_compile_options(dunlin PRIVATE $<$<CONFIG:Release>:-Os>)
 install(TARGETS dunlin RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT firmware)

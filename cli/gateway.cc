@@ -6,6 +6,8 @@
 #include <charconv>
 #include <nlohmann/json.hpp>
 
+#include "cli/json_text.h"
+#include "cli/trust.h"
 #include "common/log/limits.h"
 #include "common/transport/mqtt/broker_url.h"
 
@@ -67,6 +69,31 @@ Result<std::vector<Revoke::End>> ends_of(const std::string& url, const NodeId& n
   std::ranges::stable_sort(ends, std::ranges::greater(), &Revoke::End::last);
   ends.resize(std::min(ends.size(), kRevokedLogsMax));
   return ends;
+}
+
+Result<std::string> request_ticket(const std::string& url, const Identity& identity) {
+  DUNLIN_ASSIGN(const Trust trust, Trust::make(identity.authority));
+  httplib::Client client(url, identity.certificate_file, identity.key_file);
+  if (!client.is_valid() || client.ssl_context() == nullptr)
+    return {Errc::invalid_argument, "cannot connect to " + url + " with " + identity.key_file};
+  trust.give(client);
+  client.set_connection_timeout(10);
+  const httplib::Result answer = client.Post("/v1/ticket", "", "text/plain");
+  if (!answer && answer.error() == httplib::Error::SSLServerVerification)
+    return {Errc::untrusted, url +
+                                 " has no certificate of this fleet for that host name; use a name"
+                                 " that `dunlin device add --host` gave to the gateway"};
+  if (!answer) return {Errc::io, url + " does not answer: " + httplib::to_string(answer.error())};
+  if (answer->status == 200 && from_hex(answer->body).ok()) return answer->body;
+  return {Errc::untrusted,
+          url + ": " + text_of(json::parse(answer->body, nullptr, false), "detail")};
+}
+
+Result<void> check_alive(const std::string& url) {
+  httplib::Client client(url);
+  client.set_connection_timeout(5);
+  if (client.Get("/healthz")) return {};
+  return {Errc::io, url + " does not answer; start the gateway, or give its address"};
 }
 
 }  // namespace dunlin::cli

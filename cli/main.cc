@@ -12,6 +12,7 @@ int main(int argc, char** argv) {
   cli::add_device_commands(app, chosen);
   cli::add_enrol_commands(app, chosen);
   cli::add_quarantine_commands(app, chosen);
+  cli::add_console_command(app, chosen);
   cli::add_dashboards_command(app, chosen);
   cli::add_image_commands(app, chosen);
   cli::add_table_commands(app, chosen);

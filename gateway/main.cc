@@ -1,3 +1,5 @@
+#include <malloc.h>
+
 #include "common/api/http_api.h"
 #include "common/runtime/node.h"
 #include "common/runtime/program.h"
@@ -27,7 +29,8 @@ int run(const runtime::NodeConfig& config, std::stop_token stop) {
        config.http_exposed,
        config.http_hosts,
        config.https_listen,
-       {config.member_files.certificate, config.member_files.key, config.member_files.authority},
+       {config.member_files.certificate, config.member_files.key, config.member_files.authority,
+        config.browser_certificate, config.browser_key},
        config.database.cells,
        config.issuer,
        config.http_readings,
@@ -49,6 +52,9 @@ int run(const runtime::NodeConfig& config, std::stop_token stop) {
 }  // namespace
 
 int main(int argc, char** argv) {
+  // Without fixed limits, glibc lets each thread keep the memory of the largest answer it has made.
+  mallopt(M_MMAP_THRESHOLD, 256 * 1024);
+  mallopt(M_TRIM_THRESHOLD, 256 * 1024);
   const runtime::Program program{"dunlin-gateway", Role::gateway,
                                  [](config::Table&) { return run; }};
   return runtime::run_program(program, argc, argv);

@@ -1,4 +1,9 @@
 dunlin_library(api COLD
-  SOURCES change_streams.cc endpoints.cc enrolment.cc guard.cc http_api.cc key_value_endpoints.cc queries.cc readings.cc snapshot.cc
+  SOURCES
+    change_streams.cc console.cc endpoints.cc enrolment.cc event_stream.cc fleet_status.cc guard.cc
+    http_api.cc key_value_endpoints.cc problems.cc queries.cc readings.cc sessions.cc snapshot.cc
   DEPS dunlin::http dunlin::metrics dunlin::replication
-  PRIVATE_DEPS dunlin::security dunlin::query dunlin::table_reading dunlin_httplib nlohmann_json::nlohmann_json)
+  PRIVATE_DEPS dunlin::security dunlin::query dunlin::table_reading dunlin_console dunlin_httplib
+    nlohmann_json::nlohmann_json)
+# Compiled alone, so that a change of the console takes seconds to build.
+set_source_files_properties(console.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

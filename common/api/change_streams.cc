@@ -53,10 +53,8 @@ http::Response ChangeStreams::open(const http::Request& request) {
   Watcher watcher{*tables_, *table, request.header("last-event-id"), place};
   Result<std::string> first = watcher.next();
   if (!first.ok()) return http::problem(first.error());
-  return {.content_type = "text/event-stream",
-          .body = *std::move(first),
-          .headers = {{"Cache-Control", "no-store"}},
-          .more = std::move(watcher)};
+  return {
+      .content_type = "text/event-stream", .body = *std::move(first), .more = std::move(watcher)};
 }
 
 }  // namespace dunlin::api

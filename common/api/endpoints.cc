@@ -4,10 +4,12 @@
 #include <nlohmann/json.hpp>
 
 #include "common/api/change_streams.h"
+#include "common/api/console.h"
 #include "common/api/key_value_endpoints.h"
 #include "common/api/queries.h"
 #include "common/api/readings.h"
 #include "common/api/snapshot.h"
+#include "common/storage/quarantine.h"
 
 namespace dunlin::api {
 
@@ -18,6 +20,7 @@ using replication::LogStatus;
 using replication::NodeStatus;
 using runtime::NodeReport;
 using runtime::NodeView;
+using OneNode = std::optional<NodeId>;
 
 std::string epoch_text(Epoch epoch) {
   std::array<std::uint8_t, 8> bytes;
@@ -38,9 +41,21 @@ http::Response answer(const json& body) {
   return {.body = body.dump() + "\n"};
 }
 
-http::Response nodes(const NodeReport& report) {
+http::Response status(const NodeReport& report, const OneNode& only) {
+  return {.body = FleetStatus(report, only).to_json() + "\n"};
+}
+
+json storage_of(const NodeStatus& node) {
+  if (!node.storage) return nullptr;
+  return {{"log_bytes", node.storage->log_bytes},
+          {"free_bytes", node.storage->free_bytes},
+          {"written_bytes", node.storage->written_bytes}};
+}
+
+http::Response nodes(const NodeReport& report, const OneNode& only) {
   json out = json::array();
   for (const NodeStatus& node : report.nodes) {
+    if (node.node != only.value_or(node.node)) continue;
     const Lag lag = lag_of(node, report.now);
     json logs = json::array();
     for (const LogStatus& log : node.logs) {
@@ -52,6 +67,7 @@ http::Response nodes(const NodeReport& report) {
                       {"complete", log.complete},
                       {"missing_entries", log.missing_entries},
                       {"released_entries", log.released_entries},
+                      {"unacked_entries", log.unacked_entries},
                       {"lost_entries", log.lost_entries},
                       {"lost_readings", log.lost_readings},
                       {"forked", log.forked},
@@ -70,6 +86,8 @@ http::Response nodes(const NodeReport& report) {
                    {"last_seen_us", node.last_seen},
                    {"clock_synchronised", node.synchronised ? json(*node.synchronised) : json()},
                    {"clock_skew_seconds", node.skew ? json(seconds(*node.skew)) : json()},
+                   {"certified_until_us", node.certified_until},
+                   {"storage", storage_of(node)},
                    {"cloned", node.cloned},
                    {"revoked", node.revoked},
                    {"turned_away", node.turned_away.has_value()},
@@ -133,11 +151,28 @@ http::Response ready(NodeView& node) {
                                         : "the broker is not connected: " + broker.reason);
 }
 
-constexpr const char* kOverview = R"text(This is a node of Dunlin. It answers:
+// Releases or discards a segment of the quarantine.
+Result<void> settle(const std::string& database, const http::Request& request) {
+  const std::string action = request.parameter("action").value_or("");
+  const std::int64_t id = std::strtoll(request.parameter("id").value_or("").c_str(), nullptr, 10);
+  if (action != "release" && action != "discard")
+    return {Errc::invalid_argument, "action is release or discard"};
+  DUNLIN_ASSIGN(auto db, storage::Connection::open(database, SQLITE_OPEN_READWRITE));
+  storage::Quarantine quarantine(db);
+  DUNLIN_ASSIGN(const bool found,
+                action == "release" ? quarantine.release(id) : quarantine.discard(id));
+  if (found) return {};
+  return {Errc::not_found, "the quarantine has no segment with the id " + std::to_string(id)};
+}
 
+constexpr const char* kOverview = R"text(This is a node of Dunlin.
+Open this address in a browser to see its console. Programs use these endpoints:
+
+GET  /v1/status   how the fleet is doing, and what needs attention
 GET  /v1/nodes    every known node with its logs
 GET  /v1/lag      how far each cell is behind
 GET  /v1/gaps     entries that are missing here
+GET  /v1/fields   the streams with their fields and units
 GET  /v1/series   averages over time, such as /v1/series?stream=air&bucket=1h
 POST /v1/sql      the rows of a query, such as {"sql": "SELECT * FROM latest('air')"}
 GET  /v1/kv/      the keys whose values the fleet shares, such as /v1/kv/config/interval
@@ -150,14 +185,24 @@ GET  /readyz      whether it can store and replicate
 }  // namespace
 
 void add_endpoints(http::Server& server, NodeView& node, telemetry::Metrics& metrics, Guard& guard,
-                   const HttpApiOptions& options) {
+                   EventStream& events, const HttpApiOptions& options) {
   const auto with_report = [&node](http::Response (*make)(const NodeReport&)) {
     return [&node, make](const http::Request&) { return make(node.report()); };
   };
-  server.route("GET", "/", [](const http::Request&) {
-    return http::Response{.content_type = "text/plain; charset=utf-8", .body = kOverview};
-  });
-  server.route("GET", "/v1/nodes", with_report(nodes));
+  // Like with_report(), for endpoints that the parameter `node` can limit to one node.
+  const auto about_nodes = [&node](http::Response (*make)(const NodeReport&, const OneNode&)) {
+    return [&node, make](const http::Request& request) {
+      const std::optional<std::string> only = request.parameter("node");
+      if (!only) return make(node.report(), {});
+      const Result<NodeId> id = NodeId::from_string(*only);
+      return id.ok() ? make(node.report(), *id) : http::problem(id.error());
+    };
+  };
+  add_console(server, kOverview);
+  guard.add_routes(server);
+  server.route("GET", "/v1/status", about_nodes(status));
+  server.route("GET", "/v1/stream", [&events](const http::Request&) { return events.open(); });
+  server.route("GET", "/v1/nodes", about_nodes(nodes));
   server.route("GET", "/v1/lag", with_report(lag));
   server.route("GET", "/v1/gaps", with_report(gaps));
   const auto readings = std::make_shared<Readings>(options.database, options.readings);
@@ -176,6 +221,15 @@ void add_endpoints(http::Server& server, NodeView& node, telemetry::Metrics& met
                });
   server.route("GET", "/v1/series",
                [queries](const http::Request& request) { return queries->series(request); });
+  server.route("GET", "/v1/fields",
+               [queries](const http::Request& request) { return queries->fields(request); });
+  server.route("POST", "/v1/quarantine", [queries, &guard, &options](const http::Request& request) {
+    if (std::optional<http::Response> refused = guard.write_refusal(request)) return *refused;
+    return queries->write([&] {
+      const Result<void> done = settle(options.database, request);
+      return done.ok() ? http::Response{.status = 204} : http::problem(done.error());
+    });
+  });
   add_key_values(server, queries, guard, options);
   server.route("GET", "/v1/changes",
                [streams = std::make_shared<ChangeStreams>(options.tables)](

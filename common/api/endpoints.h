@@ -1,5 +1,6 @@
 #pragma once
 
+#include "common/api/event_stream.h"
 #include "common/api/guard.h"
 #include "common/api/http_api.h"
 #include "common/http/server.h"
@@ -9,6 +10,6 @@ namespace dunlin::api {
 
 // Adds all endpoints to the server. All references must outlive it.
 void add_endpoints(http::Server& server, runtime::NodeView& node, telemetry::Metrics& metrics,
-                   Guard& guard, const HttpApiOptions& options);
+                   Guard& guard, EventStream& events, const HttpApiOptions& options);
 
 }  // namespace dunlin::api

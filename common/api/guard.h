@@ -6,32 +6,31 @@
 #include <string>
 #include <vector>
 
-#include "common/http/message.h"
+#include "common/api/sessions.h"
+#include "common/http/server.h"
 #include "common/runtime/node_view.h"
 #include "common/telemetry/rate_limit.h"
 
 namespace dunlin::api {
 
-// Authorises HTTPS clients by the role in their certificate. Anybody may check liveness and enrol.
-// Other endpoints need the role "operator" or "reader" and a certificate that is not revoked. A
-// reader's certificate must name every cell (group of nodes) of this gateway, or `_core`, which
-// means all cells. Only `_core` suffices if the gateway also stores logs from outside its cells.
-// Counts refusals, and logs them once a minute for each reason. Thread-safe.
+// Decides who may read and write (common/doc/http.md, "Access"). Over HTTPS, a client needs the
+// certificate of a reader or of the operator, or a session that such a client started. Web pages of
+// other sites are always refused. Counts refusals, and logs them once a minute for each reason.
+// Thread-safe.
 class Guard {
  public:
   // `hosts`: names of this machine for plain HTTP, besides IP addresses and localhost.
   Guard(runtime::NodeView& node, std::vector<std::string> cells, std::vector<std::string> hosts)
       : node_(node), cells_(std::move(cells)), hosts_(std::move(hosts)) {}
 
-  // Returns a 401 or 403 response if the request is refused, or nullopt if it is allowed.
-  std::optional<http::Response> refusal(const http::Request& request);
-  // For plain HTTP: returns a 421 response if the Host header is not ours, else nullopt. See
-  // http::is_own_host().
-  std::optional<http::Response> wrong_host(const http::Request& request);
-  // Returns a 403 response if the request may not write: it comes from another site's web page,
-  // from a client with the role "reader", or over plain HTTP from another machine. Call it only for
-  // requests that passed refusal() or wrong_host().
+  // These functions return the error response, or nothing if the request is allowed.
+  std::optional<http::Response> https_refusal(const http::Request& request);
+  std::optional<http::Response> http_refusal(const http::Request& request);
+  // Checks the right to write. The request must have passed one of the two functions above.
   std::optional<http::Response> write_refusal(const http::Request& request);
+
+  // Adds the endpoints for signing in and out. The guard must outlive the server.
+  void add_routes(http::Server& server);
   // Counts a client whose TLS handshake failed.
   void note_no_handshake(const Error& why);
   // Returns the number of refused requests and failed handshakes for each reason, such as
@@ -39,6 +38,12 @@ class Guard {
   std::map<std::string, std::uint64_t> refused() const;
 
  private:
+  // Returns the client's certificate, or that of its session; empty if it has neither.
+  Bytes certificate_of(const http::Request& request) const;
+  bool may_write(const http::Request& request) const;
+  std::optional<http::Response> foreign_page(const http::Request& request);
+  http::Response issue_ticket(const http::Request& request);
+  http::Response sign_in(const http::Request& request);
   bool covers(const std::string& cell)
       const;  // whether a certificate for `cell` may read every cell that this node stores
   void note(const std::string& code, const std::string& detail);
@@ -46,6 +51,7 @@ class Guard {
 
   runtime::NodeView& node_;
   const std::vector<std::string> cells_, hosts_;
+  Sessions sessions_;
   RateLimit logged_;
   mutable std::mutex mutex_;
   std::map<std::string, std::uint64_t> refused_;

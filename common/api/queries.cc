@@ -1,5 +1,7 @@
 #include "common/api/queries.h"
 
+#include <malloc.h>
+
 #include <algorithm>
 #include <future>
 #include <nlohmann/json.hpp>
@@ -8,6 +10,7 @@
 #include "common/base/background_thread.h"
 #include "common/query/day_totals.h"
 #include "common/query/format_table.h"
+#include "common/query/inspect.h"
 #include "common/query/series_table.h"
 #include "common/query/statement.h"
 
@@ -20,6 +23,7 @@ using query::Value;
 
 constexpr auto kWaitForQuery = std::chrono::seconds(1);
 constexpr auto kWaitForGateways = std::chrono::seconds(4);
+constexpr std::size_t kLargeAnswerBytes = 128 << 10;
 constexpr std::size_t kWritesMax = 2;
 constexpr std::size_t kSeriesRowsMax = 100'000;
 
@@ -158,7 +162,11 @@ http::Response Queries::answer(const Ask& ask, bool csv) {
     busy_ = true;
   }
   const Turn turn(*this);
-  std::packaged_task<http::Response()> work([&] { return run(ask, csv); });
+  std::packaged_task<http::Response()> work([&] {
+    http::Response made = run(ask, csv);
+    if (made.body.size() > kLargeAnswerBytes) ::malloc_trim(0);  // returns the rows' memory
+    return made;
+  });
   std::future<http::Response> response = work.get_future();
   const std::jthread thread = background_thread([&](const std::stop_token&) { work(); });
   return response.get();
@@ -219,6 +227,11 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
     return write([&] { return change_tables(*tables, body, sql, parameters); });
   }
   return answer([&](query::Reader& reader) { return reader.query(sql, parameters); });
+}
+
+http::Response Queries::fields(const http::Request& request) {
+  const std::string node = request.parameter("node").value_or("");
+  return answer([&](query::Reader& reader) { return query::inspect_streams(reader, node); });
 }
 
 http::Response Queries::series(const http::Request& request) {

@@ -23,6 +23,7 @@ class Queries {
   // Runs an SQL statement. A write gets an error response if `tables` is null or `guard` refuses.
   http::Response sql(const http::Request& request, Guard& guard, SharedTables* tables);
   http::Response series(const http::Request& request);
+  http::Response fields(const http::Request& request);
   // Runs a handler that writes to the tables, or answers `backpressure` if two are running already.
   // Writes can block on a full disk, and without this limit they could occupy all server threads.
   http::Response write(const std::function<http::Response()>& handler);

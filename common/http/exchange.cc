@@ -23,6 +23,7 @@ std::string format(const Response& response, bool with_body, bool last) {
     out.append("\r\n").append(name).append(": ").append(value);
   };
   add("X-Content-Type-Options", "nosniff");
+  add("Cache-Control", "no-store");
   if (!empty) add("Content-Type", response.content_type);
   if (!empty && !response.more) add("Content-Length", std::to_string(response.body.size()));
   if (last) add("Connection", "close");
@@ -135,6 +136,7 @@ void Exchange::handle(const Router& router) {
   if (!admitted_) {
     request.client_certificate = certificate_;
     request.client_address = address_;
+    request.tls = options_.tls != nullptr;
     if (auto refused = options_.guard ? options_.guard(request) : std::nullopt)
       return answer(*std::move(refused), !whole_ || !reader_.keeps_alive());
     admitted_ = true;
@@ -159,7 +161,7 @@ std::optional<Exchange::Next> Exchange::write_answer() {
   if (!count.ok()) return Next::over;
   written_ += *count;
   if (written_ < output_.size()) return Next::client;
-  output_ = {};
+  std::string().swap(output_);  // frees the memory
   if (more_) {
     enter(Phase::stream, options_.stream_idle_timeout);
   } else if (last_) {

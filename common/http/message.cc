@@ -78,6 +78,8 @@ Response problem(const Error& error) {
 
 std::string_view reason_phrase(int status) {
   switch (status) {
+    case 200:
+      return "OK";
     case 202:
       return "Accepted";
     case 204:

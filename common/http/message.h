@@ -21,6 +21,7 @@ struct Request {
   std::string body;
   Bytes client_certificate;    // DER, verified; empty if the client showed none
   std::string client_address;  // see address_of_peer()
+  bool tls = false;
 
   // Returns the first value of a query parameter.
   std::optional<std::string> parameter(const std::string& name) const;

@@ -2,6 +2,7 @@
 
 #include <openssl/err.h>
 #include <openssl/ssl.h>
+#include <openssl/x509v3.h>
 
 #include <array>
 
@@ -41,6 +42,10 @@ Result<std::shared_ptr<SSL_CTX>> make(const TlsFiles& files) {
   return context;
 }
 
+bool has_name(const SSL_CTX& context, const char* host) {
+  return X509_check_host(SSL_CTX_get0_certificate(&context), host, 0, 0, nullptr) == 1;
+}
+
 }  // namespace
 
 void TlsFree::operator()(SSL* ssl) const {
@@ -57,14 +62,32 @@ TlsContext::Times TlsContext::changed() const {
   std::error_code none;
   return {std::filesystem::last_write_time(files_.certificate, none),
           std::filesystem::last_write_time(files_.key, none),
-          std::filesystem::last_write_time(files_.authority, none)};
+          std::filesystem::last_write_time(files_.authority, none),
+          std::filesystem::last_write_time(files_.browser_certificate, none),
+          std::filesystem::last_write_time(files_.browser_key, none)};
 }
 
 Result<void> TlsContext::read() {
   const Times times = changed();  // taken before reading, so that a later change is noticed
   DUNLIN_ASSIGN(current_, make(files_));
+  if (!files_.browser_certificate.empty()) {
+    SSL_CTX_set_tlsext_servername_callback(current_.get(), choose_certificate);
+    SSL_CTX_set_tlsext_servername_arg(current_.get(), this);
+    DUNLIN_ASSIGN(for_browsers_,
+                  make({files_.browser_certificate, files_.browser_key, files_.authority}));
+  }
   read_ = times;
   return {};
+}
+
+// The fleet's certificate has priority, because devices trust no other one.
+int TlsContext::choose_certificate(SSL* session, int*, void* context) {
+  TlsContext& self = *static_cast<TlsContext*>(context);
+  const char* const host = SSL_get_servername(session, TLSEXT_NAMETYPE_host_name);
+  const std::lock_guard lock(self.mutex_);
+  if (host != nullptr && has_name(*self.for_browsers_, host) && !has_name(*self.current_, host))
+    SSL_set_SSL_CTX(session, self.for_browsers_.get());
+  return SSL_TLSEXT_ERR_OK;
 }
 
 TlsSession TlsContext::session(int fd) {

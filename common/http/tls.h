@@ -19,6 +19,9 @@ struct TlsFiles {
   std::string certificate;
   std::string key;
   std::string authority;
+  // An optional second certificate, which browsers trust. The server presents it to clients that
+  // ask for one of its host names, unless `certificate` has that name too.
+  std::string browser_certificate = {}, browser_key = {};
 };
 
 struct TlsFree {
@@ -38,15 +41,16 @@ class TlsContext {
   TlsSession session(int fd);
 
  private:
-  using Times = std::array<std::filesystem::file_time_type, 3>;
+  using Times = std::array<std::filesystem::file_time_type, 5>;
 
   explicit TlsContext(TlsFiles files) : files_(std::move(files)) {}
   Times changed() const;
   Result<void> read();
+  static int choose_certificate(SSL* session, int* alert, void* context);
 
   const TlsFiles files_;
   std::mutex mutex_;
-  std::shared_ptr<SSL_CTX> current_;
+  std::shared_ptr<SSL_CTX> current_, for_browsers_;
   Times read_;  // modification times of the loaded files
   std::chrono::steady_clock::time_point looked_{};
 };

@@ -1,6 +1,7 @@
 #include "common/query/inspect.h"
 
 #include <algorithm>
+#include <set>
 
 #include "common/codec/entry_codec.h"
 #include "common/codec/log_state_codec.h"
@@ -61,10 +62,18 @@ Result<Table> inspect(const std::string& path) {
 
 Result<Table> inspect_streams(const std::string& path) {
   DUNLIN_ASSIGN(Reader reader, Reader::open(path));
+  return inspect_streams(reader, "");
+}
+
+Result<Table> inspect_streams(Reader& reader, const std::string& node) {
+  const Value only[] = {node};
   // With max(), SQLite takes the other columns from the row of the maximum.
   DUNLIN_ASSIGN(const Table latest,
-                reader.query("SELECT definition, max(version) FROM streams GROUP BY name, node"
-                             " ORDER BY name, node"));
+                reader.query("SELECT definition FROM (SELECT *, max(version) FROM streams"
+                             " WHERE ?1 IN ('', lower(hex(node))) GROUP BY name, node)"
+                             " GROUP BY definition ORDER BY name, min(node)",
+                             only));
+  std::set<std::vector<Value>> listed;
   Table out{{"stream", "field", "type", "unit"}, {}};
   for (const std::vector<Value>& row : latest.rows) {
     const Result<Op> op = decode_op(std::get<Bytes>(row[0]));
@@ -74,9 +83,7 @@ Result<Table> inspect_streams(const std::string& path) {
       std::string type(to_string(field.type));
       if (field.type == FieldType::decimal) type += "(" + std::to_string(field.decimals) + ")";
       std::vector<Value> line{define->schema.name, field.name, std::move(type), field.unit};
-      if (std::find(out.rows.begin(), out.rows.end(), line) == out.rows.end()) {
-        out.rows.push_back(std::move(line));
-      }
+      if (listed.insert(line).second) out.rows.push_back(std::move(line));
     }
   }
   return out;

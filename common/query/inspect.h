@@ -14,5 +14,7 @@ Result<Table> inspect(const std::string& path);
 // Lists the fields that nodes currently declare, in the columns stream, field, type and unit.
 // Errors as for inspect().
 Result<Table> inspect_streams(const std::string& path);
+// Does the same with an open database. A non-empty `node`, an id in hex, selects one node.
+Result<Table> inspect_streams(Reader& reader, const std::string& node);
 
 }  // namespace dunlin::query

@@ -295,6 +295,10 @@ void Node::on_replicated(OnReplicated callback) {
   (void)ask([&](const Moment&) { return on_replicated_ = std::move(callback), true; });
 }
 
+void Node::on_readings(OnReadings callback) {
+  (void)ask([&](const Moment&) { return on_readings_ = std::move(callback), true; });
+}
+
 void Node::on_connection(std::function<void()> callback) {
   {
     const std::lock_guard lock(connection_mutex_);
@@ -565,6 +569,7 @@ void Node::carry_out(const Moment& now) {
         durable_ticket_ = std::max(durable_ticket_, durable->ticket);
       }
       durable_changed_.notify_all();
+      if (on_readings_) on_readings_(replica_.self(), 0);
     } else if (auto* changed = std::get_if<Changed>(&*output)) {
       const Error ended{Errc::revoked, "the log has ended with its epoch"};
       std::exchange(change_, nullptr)
@@ -581,6 +586,9 @@ void Node::carry_out(const Moment& now) {
                                   {"readings", replicated->readings},
                                   {"durable_us", now.utc}});
       }
+      // Control entries count too, because they can give a time to earlier readings.
+      if (on_readings_ && replicated->log.track != kTablesTrack)
+        on_readings_(replicated->log.node, replicated->earliest);
       if (on_replicated_) on_replicated_(*replicated, Duration(now.utc - appended));
     } else if (auto* notice = std::get_if<Notice>(&*output)) {
       if (notice->kind == Notice::Kind::refused) refused_ += 1;

@@ -75,6 +75,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   BrokerState broker() const override { return link_.state(); }
   DiskState disk_state() const override { return disks_->state(); }
   void on_replicated(OnReplicated callback) override;
+  void on_readings(OnReadings callback) override;
   // Sets a callback that runs after each connect to the broker, and repeatedly during handshakes.
   // Runs it immediately if already connected. Calls may come from any thread, but never overlap.
   void on_connection(std::function<void()> callback);
@@ -172,6 +173,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   bool listens_narrowly_ = false;  // subscribed to named writers only
   bool listens_anew_ = false;      // the loop must renew its subscriptions
   OnReplicated on_replicated_;
+  OnReadings on_readings_;
   RateLimit notices_;
   std::thread thread_;
 };

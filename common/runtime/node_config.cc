@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <set>
 
+#include "common/base/files.h"
 #include "common/log/limits.h"
 #include "common/replication/messages.h"
 #include "common/runtime/broker_access.h"
@@ -224,6 +225,21 @@ TrackOptions read_track(config::Table& track, Overflow overflow) {
   return out;
 }
 
+void read_https(config::Table https, NodeConfig& out) {
+  out.https_listen = https.text("listen");
+  if (!out.https_listen.empty() && out.member_files.certificate.empty())
+    https.mistake("listen", "needs a certificate of a fleet; set bundle in [node]");
+  out.browser_certificate = https.text("cert_file");
+  out.browser_key = https.text("key_file");
+  if (out.browser_certificate.empty() && out.browser_key.empty()) return;
+  if (out.https_listen.empty()) https.mistake("cert_file", "has no effect without listen");
+  for (const char* const key : {"cert_file", "key_file"}) {
+    const Result<std::string> pem = read_small_file(https.text(key));
+    if (!pem.ok() || pem->find("-----BEGIN ") == std::string::npos)
+      https.mistake(key, "must name a PEM file that this program can read");
+  }
+}
+
 }  // namespace
 
 NodeConfig read_node_config(config::Table& root, Role role) {
@@ -275,10 +291,7 @@ NodeConfig read_node_config(config::Table& root, Role role) {
   out.http_hosts = http.texts("hosts");
   read_readings(http, out);
   if (role == Role::gateway) {
-    config::Table https = root.table("https");
-    out.https_listen = https.text("listen");
-    if (!out.https_listen.empty() && out.member_files.certificate.empty())
-      https.mistake("listen", "needs a certificate of a fleet; set bundle in [node]");
+    read_https(root.table("https"), out);
     config::Table enrol = root.table("enrol");
     out.issuer = enrol.text("issuer");
     constexpr std::string_view kScheme = "http://";

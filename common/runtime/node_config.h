@@ -19,12 +19,13 @@ struct NodeConfig {
   struct Files {
     std::string certificate, key, authority;
   };
-  Files member_files;                   // in the data directory; "" = no member of a fleet
-  std::string http_listen;              // "" = no HTTP
-  bool http_exposed = false;            // allows plain HTTP to other machines
-  std::vector<std::string> http_hosts;  // names of this machine that HTTP requests may use
-  std::string https_listen;             // "" = no HTTPS; needs a certificate
-  std::string issuer;                   // http://HOST:PORT that serves /v1/enrol; "" = none
+  Files member_files;                            // in the data directory; "" = no member of a fleet
+  std::string http_listen;                       // "" = no HTTP
+  bool http_exposed = false;                     // allows plain HTTP to other machines
+  std::vector<std::string> http_hosts;           // names of this machine that HTTP requests may use
+  std::string https_listen;                      // "" = no HTTPS; needs a certificate
+  std::string browser_certificate, browser_key;  // PEM files for HTTPS; "" = none
+  std::string issuer;  // http://HOST:PORT that serves /v1/enrol; "" = none
   // Maps stream names to the fields whose latest values are exported at /metrics.
   std::map<std::string, std::vector<std::string>> http_readings;
   log::Level log_level = log::Level::info;

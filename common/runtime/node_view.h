@@ -59,6 +59,10 @@ class NodeView {
   // is the time since their author appended them. Runs on the event loop thread.
   using OnReplicated = std::function<void(const replication::Replicated&, Duration latency)>;
   virtual void on_replicated(OnReplicated callback) = 0;
+  // Sets a callback that runs when queries can see new readings of any node, this one included.
+  // `earliest` is the time of the earliest new reading, or 0 if unknown. It must not block.
+  using OnReadings = std::function<void(const NodeId& origin, UtcMicros earliest)>;
+  virtual void on_readings(OnReadings callback) = 0;
 };
 
 }  // namespace dunlin::runtime

@@ -75,7 +75,7 @@ const std::map<std::string, std::set<std::string>> kMayInclude = {
       "common/telemetry"}},
     {"common/api",
      {"common/base", "common/log", "common/replication", "common/security", "common/query",
-      "common/runtime", "common/telemetry", "common/http"}},
+      "common/runtime", "common/telemetry", "common/http", "common/storage", "common/console"}},
     {"agent", {"common/base", "common/runtime", "common/api", "common/config", "common/telemetry"}},
     {"cli",
      {"common/base", "common/log", "common/codec", "common/replication", "common/runtime",

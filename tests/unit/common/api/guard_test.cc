@@ -6,6 +6,7 @@
 #include <set>
 
 #include "common/security/certificate.h"
+#include "tests/support/fake_node.h"
 
 namespace dunlin::api {
 namespace {
@@ -15,20 +16,6 @@ using security::NodeKey;
 
 constexpr security::Validity kAlways{0, 4'000'000'000'000'000};
 
-// A fake node with a list of revoked members.
-class KnowingNode final : public runtime::NodeView {
- public:
-  runtime::NodeReport report() override { return {}; }
-  bool revoked(const NodeId& who) override { return out.contains(who); }
-  bool keeps_other_cells() override { return others; }
-  runtime::BrokerState broker() const override { return {.connected = true}; }
-  runtime::DiskState disk_state() const override { return {}; }
-  void on_replicated(OnReplicated) override {}
-
-  std::set<NodeId> out;
-  bool others = false;
-};
-
 class GuardTest : public testing::Test {
  protected:
   Certificate certificate(const std::string& role, const std::string& cell = "north,south") {
@@ -37,13 +24,13 @@ class GuardTest : public testing::Test {
   }
   // Returns "200" on success, otherwise the HTTP status and the error code.
   std::string ask(const std::string& path, Bytes der) {
-    const auto refused = guard_.refusal({.path = path, .client_certificate = std::move(der)});
+    const auto refused = guard_.https_refusal({.path = path, .client_certificate = std::move(der)});
     if (!refused) return "200";
     const auto problem = nlohmann::json::parse(refused->body);
     return std::to_string(refused->status) + " " + problem.at("code").get<std::string>();
   }
 
-  KnowingNode node_;
+  test::FakeNode node_;
   Guard guard_{node_, {"north", "south"}, {}};
   security::Authority authority_ =
       security::Authority::create(NodeKey::generate().value(), "mountain", kAlways).value();
@@ -61,14 +48,18 @@ TEST_F(GuardTest, LetsReadersRead) {
 
 TEST_F(GuardTest, OnlyTheOperatorWritesFromElsewhere) {
   const auto allows = [&](const std::string& address, Bytes der) {
-    return !guard_.write_refusal(
-        {.path = "/v1/sql", .client_certificate = std::move(der), .client_address = address});
+    const bool tls = !der.empty();
+    return !guard_.write_refusal({.path = "/v1/sql",
+                                  .client_certificate = std::move(der),
+                                  .client_address = address,
+                                  .tls = tls});
   };
   const std::string here("\x7f\0\0\1", 4), there("\x0a\0\0\1", 4), here6(8, '\0');
   EXPECT_TRUE(allows(here, {}));
   EXPECT_TRUE(allows(here6, {}));
   EXPECT_FALSE(allows(there, {}));
   EXPECT_FALSE(allows("", {}));
+  EXPECT_TRUE(guard_.write_refusal({.client_address = here, .tls = true})) << "has no session";
   EXPECT_FALSE(allows(there, certificate("reader").der()));
   EXPECT_TRUE(allows(there, certificate("operator").der()));
 }
@@ -105,13 +96,38 @@ TEST_F(GuardTest, CountsClientsThatTlsRefuses) {
             (std::map<std::string, std::uint64_t>{{"expired", 2}, {"untrusted", 1}}));
 }
 
-TEST_F(GuardTest, AnybodyMayAskThreePaths) {
-  for (const std::string path : {"/healthz", "/v1/authority", "/v1/enrol"})
+TEST_F(GuardTest, OnlyPathsWithoutDataAreOpen) {
+  for (const std::string path :
+       {"/healthz", "/v1/authority", "/v1/enrol", "/v1/sign-in", "/console.js"})
     EXPECT_EQ(ask(path, {}), "200") << path;
   for (const std::string path :
        {"/", "", "/readyz", "/metrics", "/v1/sql", "/v1/nodes", "/healthz/", "//healthz",
-        "/HEALTHZ", "/healthz/../v1/sql", "/v1/enrol/../nodes", "/v1/enrolment"})
+        "/HEALTHZ", "/healthz/../v1/sql", "/v1/enrol/../nodes", "/v1/enrolment", "/v1/ticket",
+        "/v1/session", "/v1/stream"})
     EXPECT_EQ(ask(path, {}), "401 no_certificate") << path;
+}
+
+TEST_F(GuardTest, RefusesACertificateThatExpiredAfterTheHandshake) {
+  const auto key = NodeKey::generate().value();
+  const auto old =
+      authority_.issue(key->public_key(), {"mountain", "", "operator", "a"}, {0, 1'000'000});
+  EXPECT_EQ(ask("/v1/stream", old->der()), "403 expired");
+}
+
+TEST_F(GuardTest, PagesOfOtherSitesMayOnlyLinkHere) {
+  const Bytes der = certificate("operator").der();
+  const auto allows = [&](std::map<std::string, std::string> headers) {
+    headers["host"] = "localhost:7380";
+    const http::Request request{
+        .method = "GET", .path = "/v1/nodes", .headers = headers, .client_certificate = der};
+    EXPECT_EQ(!guard_.https_refusal(request), !guard_.http_refusal(request));
+    return !guard_.http_refusal(request);
+  };
+  EXPECT_TRUE(allows({{"origin", "http://localhost:7380"}, {"sec-fetch-site", "same-origin"}}));
+  EXPECT_TRUE(allows({{"sec-fetch-site", "cross-site"}, {"sec-fetch-dest", "document"}}));
+  EXPECT_FALSE(allows({{"origin", "http://localhost:8000"}}));
+  EXPECT_FALSE(allows({{"sec-fetch-site", "cross-site"}, {"sec-fetch-dest", "script"}}));
+  EXPECT_FALSE(allows({{"sec-fetch-site", "same-site"}, {"sec-fetch-dest", "iframe"}}));
 }
 
 }  // namespace

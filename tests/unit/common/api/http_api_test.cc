@@ -12,6 +12,7 @@
 #include "common/security/keys.h"
 #include "common/storage/log_store.h"
 #include "tests/support/eventually.h"
+#include "tests/support/fake_node.h"
 #include "tests/support/http_client.h"
 #include "tests/support/temp_dir.h"
 
@@ -19,18 +20,6 @@ namespace dunlin::api {
 namespace {
 
 using nlohmann::json;
-
-// A fake node that reports no data unless a test adds some.
-class QuietNode final : public runtime::NodeView {
- public:
-  runtime::NodeReport told;
-  runtime::NodeReport report() override { return told; }
-  bool revoked(const NodeId&) override { return false; }
-  bool keeps_other_cells() override { return false; }
-  runtime::BrokerState broker() const override { return {.connected = true}; }
-  runtime::DiskState disk_state() const override { return {}; }
-  void on_replicated(OnReplicated) override {}
-};
 
 // Records each write. Refuses SQL that contains "no".
 class NotingTables final : public SharedTables {
@@ -95,7 +84,7 @@ class HttpApiTest : public testing::Test {
 
   test::TempDir folder_;
   std::string path_ = folder_.file("log.db");
-  QuietNode node_;
+  test::FakeNode node_;
   std::unique_ptr<HttpApi> api_;
 };
 
@@ -228,7 +217,7 @@ TEST_F(HttpApiTest, ListsItsEndpoints) {
     EXPECT_EQ(answer->body.find("not_found"), std::string::npos) << line;
     ++endpoints;
   }
-  EXPECT_EQ(endpoints, 10);
+  EXPECT_EQ(endpoints, 12);
 }
 
 TEST_F(HttpApiTest, ReportsItsResourceUsage) {

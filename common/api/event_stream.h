@@ -1,0 +1,59 @@
+#pragma once
+
+#include <condition_variable>
+#include <deque>
+#include <functional>
+#include <map>
+#include <mutex>
+#include <set>
+#include <thread>
+
+#include "common/api/fleet_status.h"
+#include "common/http/message.h"
+
+namespace dunlin::api {
+
+// Answers GET /v1/stream with server-sent events about nodes, readings and tables
+// (common/doc/http.md, "Stream"). One thread makes each event once for all clients. That thread
+// starts with the first client, and sleeps while no client is connected. Thread-safe.
+class EventStream {
+ public:
+  static constexpr std::size_t kClientsMax = 48;
+
+  // The thread calls `wake` when clients have new events. This object must outlive its responses.
+  EventStream(runtime::NodeView& node, std::function<void()> wake)
+      : node_(node), wake_(std::move(wake)) {}
+
+  http::Response open();
+  // Ends the thread for good.
+  void stop();
+
+  // These two functions note a change for the next event. They return at once.
+  void readings_stored(const NodeId& origin, UtcMicros earliest);
+  void table_changed(const std::string& table);
+
+ private:
+  void run(const std::stop_token& stop);
+  void update_status(std::unique_lock<std::mutex>& lock);
+  void add_changes();
+  void add_event(const char* name, const std::string& data);
+  // Returns the events after the one with the number `cursor`, and advances the cursor.
+  std::string events_after(std::optional<std::uint64_t>& cursor);
+
+  runtime::NodeView& node_;
+  const std::function<void()> wake_;
+
+  std::mutex mutex_;
+  std::condition_variable_any changed_;
+  std::size_t clients_ = 0;
+  bool stopped_ = false;
+  std::map<NodeId, UtcMicros> readings_;  // the earliest new reading of each node
+  std::set<std::string> tables_;
+  std::shared_ptr<const FleetStatus> status_;  // null while no client is connected
+  std::deque<std::string> events_;
+  std::size_t event_bytes_ = 0;
+  std::uint64_t last_event_ = 0;  // the number of events_.back()
+  std::jthread thread_;
+};
+
+}  // namespace dunlin::api

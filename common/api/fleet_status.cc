@@ -1,0 +1,114 @@
+#include "common/api/fleet_status.h"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "common/api/problems.h"
+#include "common/api/snapshot.h"
+
+namespace dunlin::api {
+
+namespace {
+
+using nlohmann::json;
+using replication::NodeStatus;
+using replication::PeerState;
+using NodeProblem = std::pair<const NodeStatus*, Problem>;
+
+std::string dumped(const json& value) {
+  return value.dump(-1, ' ', false, json::error_handler_t::replace);
+}
+
+const char* condition_of(const NodeStatus& node, bool offline, bool troubled, const Lag& lag) {
+  if (node.revoked) return "revoked";
+  if (offline) return "offline";
+  if (troubled) return "trouble";
+  if (lag.entries > 0) return "behind";
+  return node.state == PeerState::remote ? "remote" : "ok";
+}
+
+// Within one severity, offline nodes come last, so that a large outage hides no other problem.
+json most_urgent(std::vector<NodeProblem> all) {
+  constexpr const char* kSeverities[] = {"critical", "warning", "notice"};
+  std::ranges::stable_sort(all, {}, [](const NodeProblem& each) {
+    const Problem& problem = each.second;
+    return std::tuple(problem.severity, std::string_view(problem.code) == "offline",
+                      -problem.since);
+  });
+  json out = json::array();
+  for (const auto& [node, problem] : all) {
+    if (out.size() == FleetStatus::kProblemsMax) break;
+    out.push_back({{"node", node->node.to_string()},
+                   {"name", node->name},
+                   {"severity", kSeverities[static_cast<std::size_t>(problem.severity)]},
+                   {"code", problem.code},
+                   {"cause", problem.cause},
+                   {"advice", problem.advice},
+                   {"since_us", problem.since}});
+  }
+  return out;
+}
+
+}  // namespace
+
+FleetStatus::FleetStatus(const runtime::NodeReport& report, const std::optional<NodeId>& only)
+    : time_(report.now.utc) {
+  // A node that is not in our cells can report only through another gateway.
+  const bool relayed = std::ranges::any_of(report.nodes, [&](const NodeStatus& node) {
+    return node.role == Role::gateway && node.state == PeerState::up && node.node != report.self;
+  });
+  std::vector<NodeProblem> all;
+  std::size_t devices = 0, reporting = 0, attention = 0;
+  for (const NodeStatus& node : report.nodes) {
+    if (node.authority || node.node != only.value_or(node.node)) continue;
+    const bool up = node.state == PeerState::up;
+    const bool offline = !up && !(node.state == PeerState::remote && relayed);
+    bool troubled = false;
+    const auto add = [&](std::vector<Problem> problems) {
+      for (Problem& problem : problems) {
+        troubled = troubled || problem.severity != Problem::Severity::notice;
+        all.emplace_back(&node, std::move(problem));
+      }
+    };
+    if (node.node == report.self) add(own_problems(report));
+    if (!node.revoked) add(problems_of(node, offline, report));
+    if (node.role == Role::agent && !node.revoked) devices += 1, reporting += up ? 1U : 0U;
+    attention += troubled ? 1U : 0U;
+    const Lag lag = lag_of(node, report.now);
+    rows_.push_back(dumped({node.node.to_string(), node.name, node.cell, name_of(node.role),
+                            condition_of(node, offline, troubled, lag), lag.entries}));
+  }
+  std::ranges::sort(rows_);
+  const std::size_t total = all.size();
+  summary_ = dumped({{"self", report.self.to_string()},
+                     {"devices", devices},
+                     {"reporting", reporting},
+                     {"attention", attention},
+                     {"problems_total", total},
+                     {"problems", most_urgent(std::move(all))}});
+}
+
+std::string FleetStatus::json_with(const std::vector<std::string>& rows, bool complete) const {
+  std::string out = summary_;
+  out.back() = ',';
+  out += "\"time_us\":" + std::to_string(time_) + ",\"complete\":" + (complete ? "true" : "false");
+  out += ",\"nodes\":[";
+  for (const std::string& row : rows) out.append(out.back() == '[' ? "" : ",").append(row);
+  out += "]}";
+  return out;
+}
+
+std::string FleetStatus::to_json() const {
+  return json_with(rows_, true);
+}
+
+std::optional<std::string> FleetStatus::changes_since(const FleetStatus& before) const {
+  const auto id = [](std::string_view row) { return row.substr(0, row.find(',')); };
+  if (!std::ranges::includes(rows_, before.rows_, {}, id, id)) return to_json();  // a node is gone
+  std::vector<std::string> changed;
+  std::ranges::set_difference(rows_, before.rows_, std::back_inserter(changed));
+  if (changed.empty() && summary_ == before.summary_) return std::nullopt;
+  return json_with(changed, false);
+}
+
+}  // namespace dunlin::api

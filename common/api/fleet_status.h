@@ -1,0 +1,32 @@
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/runtime/node_view.h"
+
+namespace dunlin::api {
+
+// Says how the fleet is doing: counts, the most urgent problems, and one short row for each node
+// (common/doc/http.md, "Status").
+class FleetStatus {
+ public:
+  static constexpr std::size_t kProblemsMax = 100;
+
+  // With `only`, the status covers that one node.
+  explicit FleetStatus(const runtime::NodeReport& report, const std::optional<NodeId>& only = {});
+
+  std::string to_json() const;
+  // Returns JSON that lists only the nodes that differ from `before`; nothing if all is the same.
+  std::optional<std::string> changes_since(const FleetStatus& before) const;
+
+ private:
+  std::string json_with(const std::vector<std::string>& rows, bool complete) const;
+
+  UtcMicros time_;
+  std::string summary_;            // a JSON object with everything but the time and the nodes
+  std::vector<std::string> rows_;  // JSON arrays that begin with the node's id, in ascending order
+};
+
+}  // namespace dunlin::api

@@ -1,0 +1,115 @@
+#include "common/api/problems.h"
+
+#include "common/api/snapshot.h"
+#include "common/base/wall_clock.h"
+
+namespace dunlin::api {
+
+namespace {
+
+using replication::NodeStatus;
+using enum Problem::Severity;
+using Problems = std::vector<Problem>;
+
+// The alerts in docker/prometheus/rules use the same four limits.
+constexpr Duration kLagMax = std::chrono::minutes(10);
+constexpr Duration kSkewMax = std::chrono::seconds(5);
+constexpr Duration kRenewAhead = std::chrono::days(21);
+constexpr std::uint64_t kFreeBytesMin = 64 << 20;
+
+constexpr std::uint64_t kSilentSecondsMax = 3600;
+
+std::string counted(std::uint64_t number, const std::string& thing) {
+  return std::to_string(number) + " " + thing + (number == 1 ? "" : "s");
+}
+
+void check_identity(const NodeStatus& node, UtcMicros now, Problems& out) {
+  if (node.cloned)
+    out.push_back({critical, "cloned", "Two machines use this node's key.",
+                   "Stop one of them, delete its data directory, and add it as a new device."});
+  if (node.turned_away)
+    out.push_back({critical, "turned_away",
+                   "The gateway refuses new logs of this node, because it has too many logs.",
+                   "Give the node a data directory that survives a restart."});
+  if (node.certified_until == 0 || node.certified_until > now + kRenewAhead.count()) return;
+  const std::string day = utc_text(node.certified_until).substr(0, 10);
+  if (node.certified_until < now) {
+    out.push_back({critical, "certificate_expired", "The certificate expired on " + day + ".",
+                   "Run `dunlin device renew` on its bundle, and copy the bundle to the node."});
+  } else {
+    out.push_back({warning, "certificate_expiring", "The certificate expires on " + day + ".",
+                   "Run `dunlin renew` on the node."});
+  }
+}
+
+void check_logs(const NodeStatus& node, Problems& out) {
+  std::uint64_t lost = 0;
+  bool forked = false;
+  for (const auto& log : node.logs) lost += log.lost_readings, forked = forked || log.forked;
+  if (lost > 0)
+    out.push_back({notice, "lost",
+                   "The node dropped " + counted(lost, "reading") + " before a gateway had them.",
+                   "Raise `max_bytes` in `[storage]`, so that the node can stay offline longer."});
+  if (forked)
+    out.push_back({notice, "forked", "A log of this node had two different histories.",
+                   "If nobody restored or copied its database, revoke the node."});
+}
+
+void check_running(const NodeStatus& node, const Moment& now, Problems& out) {
+  if (lag_of(node, now).age > kLagMax && !node.turned_away)
+    out.push_back(
+        {warning, "behind", "Readings have been missing for more than ten minutes.",
+         "A slow link catches up by itself. If a whole cell is behind, check the broker."});
+  if (node.storage && node.storage->log_bytes > 0 && node.storage->free_bytes < kFreeBytesMin)
+    out.push_back({warning, "disk_low", "The disk has less than 64 MiB free.",
+                   "Look for another program that fills the disk, or install a larger one."});
+  if (node.skew && std::chrono::abs(*node.skew) > kSkewMax) {
+    const auto skew = std::chrono::round<std::chrono::seconds>(*node.skew).count();
+    out.push_back({warning, "clock_skew",
+                   "The clock is " + std::to_string(std::abs(skew)) + " seconds " +
+                       (skew > 0 ? "ahead." : "behind."),
+                   "Compare `timedatectl` on the node and on the gateway."});
+  }
+  if (node.inputs.refused > 0)
+    out.push_back({notice, "readings_refused", "Inputs delivered readings that were not stored.",
+                   "The node's log names the input and the reason."});
+  for (const auto& [stream, silent] : node.inputs.silent) {
+    if (silent <= kSilentSecondsMax) continue;
+    out.push_back({notice, "stream_silent",
+                   "The stream " + stream + " has had no reading for more than an hour.",
+                   "If that is unusual, check the sensor, its cable and the node's log."});
+  }
+}
+
+}  // namespace
+
+Problems own_problems(const runtime::NodeReport& report) {
+  Problems out;
+  if (!report.disk.writable)
+    out.push_back({critical, "store_not_writable", "The disk is full, read-only or broken.",
+                   "Make room or replace the disk. The node's log names the error."});
+  if (!report.broker.connected && !report.broker.reason.empty())
+    out.push_back({critical, "broker_away", "The broker is unreachable: " + report.broker.reason,
+                   "Check that the broker runs. Devices keep their readings meanwhile."});
+  if (report.disk.quarantined > 0)
+    out.push_back(
+        {warning, "quarantine",
+         "The quarantine holds " + counted(report.disk.quarantined, "refused segment") + ".",
+         "Look at the senders and reasons, then release or discard each segment."});
+  return out;
+}
+
+Problems problems_of(const NodeStatus& node, bool offline, const runtime::NodeReport& report) {
+  Problems out;
+  check_identity(node, report.now.utc, out);
+  // Without a broker every node seems offline, and own_problems() names the real cause.
+  if (offline && report.broker.connected)
+    out.push_back({warning, "offline", "The node is offline.",
+                   "Check its power and its network. It sends its stored readings when it returns.",
+                   node.last_seen});
+  if (!offline) check_running(node, report.now, out);
+  check_logs(node, out);
+  return out;
+}
+
+}  // namespace dunlin::api

@@ -1,0 +1,29 @@
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "common/runtime/node_view.h"
+
+namespace dunlin::api {
+
+// Something that is wrong with a node, in words for its owner.
+struct Problem {
+  // A `notice` reports something that is over or harmless. The other two need attention.
+  enum class Severity { critical, warning, notice };
+
+  Severity severity;
+  const char* code;  // a stable name for programs
+  std::string cause;
+  const char* advice;
+  UtcMicros since = 0;  // 0: unknown
+};
+
+// Returns the problems of the node that made the report: with its broker, disk and quarantine.
+std::vector<Problem> own_problems(const runtime::NodeReport& report);
+
+// Returns the problems of any node of the report. `offline` says that the node does not report.
+std::vector<Problem> problems_of(const replication::NodeStatus& node, bool offline,
+                                 const runtime::NodeReport& report);
+
+}  // namespace dunlin::api

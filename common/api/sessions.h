@@ -1,0 +1,43 @@
+#pragma once
+
+#include <map>
+#include <mutex>
+#include <optional>
+#include <string>
+
+#include "common/base/sha256.h"
+#include "common/base/time.h"
+
+namespace dunlin::api {
+
+// Lets a browser stand in for a client certificate. The certificate's holder requests a ticket, and
+// the browser exchanges that ticket for a session. Tickets and sessions are random secrets, of
+// which this class keeps only hashes, in memory. Thread-safe.
+class Sessions {
+ public:
+  static constexpr Duration kTicketLifetime = std::chrono::minutes(5);
+  static constexpr Duration kSessionLifetime = std::chrono::hours(12);
+  // A certificate with this many tickets, or sessions, loses its oldest one to the next.
+  static constexpr std::size_t kPerCertificateMax = 32;
+
+  std::string issue_ticket(const Bytes& certificate, Instant now);
+  // Uses up a ticket, and returns the secret of a session that is valid for this `host` only.
+  // Returns nothing if the ticket is unknown, used or expired.
+  std::optional<std::string> open(const std::string& ticket, const std::string& host, Instant now);
+  // Returns the certificate behind a session; empty if the session is unknown or expired.
+  Bytes certificate_of(const std::string& session, const std::string& host, Instant now) const;
+  void close(const std::string& session, const std::string& host);
+
+ private:
+  struct Grant {
+    Bytes certificate;
+    Instant until;
+  };
+  using Grants = std::map<Hash, Grant>;
+  static std::string add(Grants& grants, const std::string& host, Grant grant, Instant now);
+
+  mutable std::mutex mutex_;
+  Grants tickets_, sessions_;
+};
+
+}  // namespace dunlin::api

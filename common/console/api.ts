@@ -1,0 +1,81 @@
+// Requests to the node that served this page. common/doc/http.md describes the endpoints.
+
+export type Value = string | number | bigint | null;
+export interface Rows<Row = Value[]> { columns: string[]; rows: Row[]; truncated: boolean }
+export interface Field { stream: string; name: string; type: string; unit: string }
+
+// An error response of the node.
+export class Refusal extends Error {
+  constructor(readonly status: number, readonly code: string, detail: string) {
+    super(detail);
+  }
+}
+
+export const session: { may_write: boolean; name?: string; role?: string } = { may_write: false };
+
+// Parses JSON. Integers beyond 2^53, such as generated row ids, stay exact where browsers allow it.
+function parse(text: string) {
+  if (!/[[,]-?(9\d{15}|\d{17})/.test(text)) return JSON.parse(text);
+  return JSON.parse(text, (_, value, context?: { source?: string }) =>
+    (!Number.isSafeInteger(value) && /^-?\d+$/.test(context?.source ?? "")
+      ? BigInt(context!.source!) : value));
+}
+
+async function send(method: string, path: string, body?: string) {
+  for (let attempt = 1; ; attempt++) {
+    const response = await fetch(path, { method, body }).catch(() => {
+      throw new Refusal(0, "no_answer", "The node does not answer.");
+    });
+    const json = response.headers.get("Content-Type")?.includes("json");
+    const answer = json ? parse(await response.text()) : {};
+    if (response.ok) return answer;
+    // The node has waited a second for another query before it answers "busy".
+    if (answer.code === "busy" && attempt < 10) continue;
+    throw new Refusal(response.status, answer.code, answer.detail ?? `HTTP ${response.status}`);
+  }
+}
+
+let previous: Promise<unknown> = Promise.resolve();
+
+// Sends requests one at a time, because the node runs one query at a time. Throws Refusal.
+export function request<Answer>(method: string, path: string, body?: string): Promise<Answer> {
+  const answer = previous.then(() => send(method, path, body));
+  previous = answer.catch(() => {});
+  return answer;
+}
+
+export function sql<Row = Value[]>(text: string, ...params: Value[]) {
+  const body = JSON.stringify({ sql: text, params });
+  return request<Rows<Row> & { changed?: number }>("POST", "v1/sql", body);
+}
+
+export const quoted = (name: string) => `"${name.replaceAll('"', '""')}"`;
+
+// Returns the fields of each stream, for the whole fleet or for one node.
+export async function streams(node = "") {
+  const found = new Map<string, Field[]>();
+  const { rows } = await request<Rows<string[]>>("GET", `v1/fields?node=${node}`);
+  for (const [stream, name, type, unit] of rows) {
+    const fields = found.get(stream) ?? [];
+    if (!fields.some(field => field.name === name)) fields.push({ stream, name, type, unit });
+    found.set(stream, fields);
+  }
+  return found;
+}
+
+export const isNumeric = (field: Field) => field.type !== "text";
+
+export interface Column { name: string; type: string; key: boolean }
+
+// Returns the columns of each replicated table. The result is empty on a node without tables.
+export async function tables() {
+  const found = new Map<string, Column[]>();
+  const { rows } = await sql<[string, string, string, number]>(`
+    SELECT t.name, c.name, c.type, c.pk
+    FROM pragma_table_list t, pragma_table_info(t.name, t.schema) c
+    WHERE t.schema = 'tables' AND t.strict ORDER BY t.name = 'kv', t.name, c.cid`);
+  for (const [table, name, type, key] of rows) {
+    found.set(table, [...(found.get(table) ?? []), { name, type, key: key > 0 }]);
+  }
+  return found;
+}

@@ -1,0 +1,81 @@
+// Builds elements. Strings always become text nodes, so data from devices cannot inject markup.
+
+export type Child = Node | string | false | null | undefined | Child[];
+type Attributes = Record<string, string | number | boolean | undefined | ((event: any) => unknown)>;
+
+function nodesOf(child: Child): (Node | string)[] {
+  return Array.isArray(child) ? child.flatMap(nodesOf) : child ? [child] : [];
+}
+
+// Creates an element. A function becomes an event listener; `false` omits an attribute.
+export function h<Tag extends keyof HTMLElementTagNameMap>(
+  tag: Tag, attributes: Attributes = {}, ...children: Child[]
+): HTMLElementTagNameMap[Tag] {
+  const element = document.createElement(tag);
+  for (const [name, value] of Object.entries(attributes)) {
+    if (typeof value === "function") element.addEventListener(name.slice("on".length), value);
+    else if (value === true) element.setAttribute(name, "");
+    else if (value !== false && value !== undefined) element.setAttribute(name, String(value));
+  }
+  for (const node of nodesOf(children)) element.append(node);
+  return element;
+}
+
+// Replaces the children of an element. The keyboard focus moves to the new control with the same
+// label, so that live updates do not throw a keyboard user out.
+export function fill(parent: Element, ...children: Child[]) {
+  const label = (control: Element) => control.getAttribute("aria-label") ?? control.textContent;
+  const focused = parent.contains(document.activeElement) ? document.activeElement : null;
+  const scrolled = parent.querySelector(".scroll")?.scrollLeft;
+  parent.replaceChildren();
+  for (const node of nodesOf(children)) parent.append(node);
+  if (scrolled) parent.querySelector(".scroll")?.scrollTo(scrolled, 0);
+  if (!focused) return;
+  [...parent.querySelectorAll<HTMLElement>(focused.tagName)]
+    .find(control => label(control) === label(focused))?.focus({ preventScroll: true });
+}
+
+// Like fill(), but keeps the present children and their listeners if the new ones look the same.
+// That preserves selected text, a click in progress, and the position of a screen reader.
+export function update(parent: Element, ...children: Child[]) {
+  const fresh = h("div", {}, children);
+  if (fresh.innerHTML !== parent.innerHTML) fill(parent, [...fresh.childNodes]);
+}
+
+export function button(text: Child, onclick: () => unknown, attributes: Attributes = {}) {
+  return h("button", { type: "button", onclick, ...attributes }, text);
+}
+
+export function toggle(text: Child, pressed: boolean, onclick: () => unknown) {
+  return button(text, onclick, { "aria-pressed": String(pressed) });
+}
+
+export function table(label: string, columns: string[], rows: Child[][]) {
+  return h("div", { class: "scroll card", tabindex: 0, role: "region", "aria-label": label },
+    h("table", {},
+      h("thead", {}, h("tr", {}, columns.map(name => h("th", { scope: "col" }, name)))),
+      h("tbody", {}, rows.map(row => h("tr", {},
+        row.map((cell, index) => h("td", { "data-label": columns[index] }, cell)))))));
+}
+
+// Sets the parts of a text that stand between backticks as code.
+export function prose(text: string): Child {
+  return text.split("`").map((part, index) => (index % 2 ? h("code", {}, part) : part));
+}
+
+export const muted = (...text: Child[]) => h("span", { class: "muted" }, text);
+
+export function placeholder(title: string, advice = "") {
+  return h("p", { class: "card placeholder" }, h("strong", {}, title), muted(prose(advice)));
+}
+
+// Saves rows as a CSV file.
+export function download(name: string, rows: (string | number | bigint | null)[][]) {
+  // A leading apostrophe keeps spreadsheets from running a device's text as a formula.
+  const quote = (text: string) => `"${text.replace(/^[=+\-@\t\r]/, "'$&").replaceAll('"', '""')}"`;
+  const lines = rows.map(row =>
+    row.map(cell => (typeof cell === "string" ? quote(cell) : cell)).join(",") + "\r\n");
+  const href = URL.createObjectURL(new Blob(lines, { type: "text/csv" }));
+  h("a", { href, download: `${name}.csv` }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}

@@ -1,0 +1,12 @@
+// The parts of dygraphs (https://dygraphs.com) that the console uses. Debian ships no types for it.
+declare module "dygraphs" {
+  export default class Dygraph {
+    static PLUGINS: unknown[];
+    static Plugins: Record<"Axes" | "Grid", unknown>;
+    constructor(element: HTMLElement, data: unknown[], options: object);
+    updateOptions(options: object): void;
+    resize(): void;
+    destroy(): void;
+    toDataXCoord(pixels: number): number;
+  }
+}

@@ -1,0 +1,104 @@
+// Keeps the state of the fleet up to date, over one connection to GET /v1/stream.
+import { h } from "./dom";
+import { MINUTE, SECOND, duration } from "./format";
+
+export const CONDITIONS = {
+  ok: "Healthy", behind: "Catching up", trouble: "Has a problem", offline: "Offline",
+  remote: "At another gateway", revoked: "Revoked",
+};
+export type Condition = keyof typeof CONDITIONS;
+
+export interface Member {
+  id: string; name: string; cell: string; role: string; condition: Condition; lag: number;
+}
+export interface Problem {
+  node: string; name: string; severity: "critical" | "warning" | "notice"; code: string;
+  cause: string; advice: string; since_us: number;
+}
+export interface Status {
+  self: string; time_us: number; devices: number; reporting: number; attention: number;
+  problems: Problem[]; problems_total: number;
+  complete: boolean; nodes: [string, string, string, string, Condition, number][];
+}
+export interface Events {
+  nodes: Status;
+  readings: Record<string, number>;  // the earliest new reading of each node, or of "*", in µs
+  tables: string[];
+  connected: boolean;
+}
+
+export const members = new Map<string, Member>();
+export let status: Status;
+let clockOffset = 0;
+
+// Returns the node's time, because the browser's clock may be wrong.
+export const now = () => Date.now() + clockOffset;
+
+export const ago = (time: number) =>
+  (now() - time < MINUTE ? "just now" : `${duration(now() - time)} ago`);
+
+export const nameOf = (id: string) => members.get(id)?.name || id.slice(0, 8);
+export const linkTo = (id: string) =>
+  (members.has(id) ? h("a", { href: `#/device?id=${id}` }, nameOf(id)) : id);
+
+const collator = new Intl.Collator("en", { numeric: true });
+export const byName = (a: string, b: string) => collator.compare(nameOf(a), nameOf(b));
+
+const bus = new EventTarget();
+
+export function listen<Name extends keyof Events>(
+  name: Name, listener: (data: Events[Name]) => unknown, options?: AddEventListenerOptions,
+) {
+  bus.addEventListener(name, event => listener((event as CustomEvent).detail), options);
+}
+
+function emit<Name extends keyof Events>(name: Name, detail: Events[Name]) {
+  bus.dispatchEvent(new CustomEvent(name, { detail }));
+}
+
+function onNodes(update: Status) {
+  status = update;
+  clockOffset = update.time_us / 1000 - Date.now();
+  if (update.complete) members.clear();
+  for (const [id, name, cell, role, condition, lag] of update.nodes) {
+    members.set(id, { id, name, cell, role, condition, lag });
+  }
+  if (update.complete) {  // events may be missing, so every page reloads its data
+    emit("readings", { "*": 0 });
+    emit("tables", []);
+    emit("connected", true);
+  }
+  emit("nodes", update);
+}
+
+let source: EventSource | undefined;
+let timer = 0;
+
+export function disconnect() {
+  source?.close();
+  clearTimeout(timer);
+}
+
+// Opens the stream, and opens it again whenever it fails or falls silent.
+export function connect() {
+  disconnect();
+  const retry = () => {
+    disconnect();
+    timer = setTimeout(connect, 2 * SECOND);
+    emit("connected", false);
+  };
+  const expectEvent = () => {
+    clearTimeout(timer);
+    timer = setTimeout(retry, 40 * SECOND);  // the node sends an event at least every 15 s
+  };
+  source = new EventSource("v1/stream");
+  source.onerror = retry;
+  expectEvent();
+  for (const name of ["nodes", "readings", "tables", "alive"] as const) {
+    source.addEventListener(name, ({ data }) => {
+      expectEvent();
+      if (name === "nodes") onNodes(JSON.parse(data));
+      else if (name !== "alive") emit(name, JSON.parse(data));
+    });
+  }
+}

@@ -1,0 +1,71 @@
+import { h, update } from "./dom";
+import { Events, listen } from "./fleet";
+
+// One visit of a page. Its listeners, timers and tasks end when the user leaves the page.
+export class Page {
+  readonly root = h("div", { class: "page" });
+  readonly errors = h("div", { role: "alert" });
+  private readonly visit = new AbortController();
+  private readonly failures = new Map<unknown, string>();
+  readonly signal = this.visit.signal;
+
+  constructor(private readonly path: string, readonly params: URLSearchParams) {}
+
+  leave() {
+    this.visit.abort();
+  }
+
+  // Stores the page's state in the address, so that a copy of the address shows the same view.
+  remember(params: string[][]) {
+    if (this.signal.aborted) return;
+    history.replaceState(null, "", `#${this.path}?${new URLSearchParams(params)}`);
+  }
+
+  on<Name extends keyof Events>(name: Name, listener: (data: Events[Name]) => unknown) {
+    listen(name, listener, { signal: this.signal });
+  }
+
+  every(period: number, work: () => unknown) {
+    const timer = setInterval(() => document.hidden || work(), period);
+    this.signal.addEventListener("abort", () => clearInterval(timer));
+  }
+
+  // Runs `work`, and shows its error until work with the same `key` succeeds.
+  async attempt(key: unknown, work: () => Promise<unknown>) {
+    try {
+      await work();
+      this.failures.delete(key);
+    } catch (error) {
+      this.failures.set(key, (error as Error).message);
+    }
+    const messages = [...new Set(this.failures.values())];
+    update(this.errors, messages.map(message => h("p", { class: "error" }, message)));
+  }
+
+  // Runs `work` now, and returns two functions that run it again. Runs never overlap. `now` is for
+  // the user's actions. `soon` is for events: after a run it rests for `pause` milliseconds, and
+  // for longer if the run was slow, so that open pages cannot keep the node busy.
+  task(work: () => Promise<unknown>, pause = 0) {
+    let running = false, restUntil = 0, timer = 0;
+    let wanted: "now" | "soon" | undefined;
+    const run = async () => {
+      clearTimeout(timer);
+      if (running || !wanted || this.signal.aborted) return;
+      const began = performance.now();
+      if (wanted === "soon" && began < restUntil) {
+        timer = setTimeout(run, restUntil - began);
+        return;
+      }
+      running = true;
+      wanted = undefined;
+      await this.attempt(work, work);
+      running = false;
+      restUntil = began + Math.max(pause, Math.min(5 * (performance.now() - began), 15_000));
+      run();
+    };
+    const now = () => { wanted = "now"; run(); };
+    const soon = () => { wanted ??= "soon"; run(); };
+    queueMicrotask(now);
+    return { now, soon };
+  }
+}

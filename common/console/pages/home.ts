@@ -1,0 +1,59 @@
+// Home: the verdict, what needs attention, and a map of all nodes.
+import { button, fill, h, muted, placeholder, prose, update } from "../dom";
+import { Problem, ago, linkTo, members, nameOf, status } from "../fleet";
+import { SECOND, count, number } from "../format";
+import { Page } from "../page";
+import { nodeMap } from "./node_map";
+
+const SEVERITIES = { critical: "Urgent", warning: "Warning", notice: "Note" };
+const SHOWN_AT_FIRST = 5;
+
+export function problemList(problems: Problem[]) {
+  return problems.length > 0 && h("ul", { class: "card problems" }, problems.map(problem =>
+    h("li", {},
+      h("span", { class: `badge ${problem.severity}` }, SEVERITIES[problem.severity]),
+      h("p", {}, linkTo(problem.node), " ", problem.cause,
+        problem.since_us > 0 && ` It was last heard ${ago(problem.since_us / 1000)}.`,
+        muted(prose(problem.advice),
+          problem.code === "quarantine" && [" ", h("a", { href: "#/events" }, "Open Events")])))));
+}
+
+function verdict() {
+  const { devices, reporting, attention } = status;
+  const reports = devices ? count(reporting, "device reports", "devices report") : "No devices yet";
+  if (attention) return `${reports}; ${count(attention, "needs", "need")} attention`;
+  return devices ? `${reports}; all is well` : reports;
+}
+
+export function home(page: Page) {
+  const title = h("h1", { "aria-live": "polite" }), about = h("p", { class: "muted" });
+  const sign = h("i"), attention = h("section");
+  let expanded = false;
+
+  function show() {
+    const { problems, problems_total, devices, self } = status;
+    const all = [...members.values()];
+    const remote = all.filter(member => member.condition === "remote").length;
+    const shown = expanded ? problems : problems.slice(0, SHOWN_AT_FIRST);
+    const hidden = problems_total - shown.length;
+    sign.className = `sign ${status.attention ? problems[0].severity : devices ? "ok" : "notice"}`;
+    update(title, verdict());
+    update(about, "Seen from ", h("b", {}, nameOf(self)), ".",
+      remote > 0 && ` Other gateways serve ${count(remote, "more node")}.`,
+      devices > 0 && [" ", h("a", { href: "#/readings" }, "See the readings")]);
+    update(attention,
+      shown.length > 0 && h("h2", {}, status.attention ? "Needs attention" : "Worth knowing"),
+      problemList(shown),
+      hidden > 0 && (expanded ? muted(`${number(hidden)} more are less urgent.`)
+        : button(`Show more (${number(hidden)})`, () => { expanded = true; show(); })),
+      !devices && placeholder("Waiting for the first device",
+        "Start `dunlin-agent run --config agent.toml` with this gateway's broker. " +
+        "The device appears here within seconds."));
+  }
+
+  show();
+  fill(page.root, h("div", { class: "verdict" }, sign, h("div", {}, title, about)), attention,
+    nodeMap(page));
+  page.on("nodes", show);
+  page.every(30 * SECOND, show);
+}

@@ -1,0 +1,105 @@
+import { Field, isNumeric, sql, streams } from "../api";
+import { LINES_MAX, swatch } from "../chart";
+import { h, muted, toggle, update } from "../dom";
+import { byName, nameOf } from "../fleet";
+import { number } from "../format";
+import { Selection } from "../series";
+
+const FIELDS_MAX = 12, FIELDS_AT_FIRST = 4, DEVICES_AT_FIRST = 6, DEVICES_OFFERED = 14;
+
+// Adds or removes an item. The list never becomes empty; when it is full, its first item goes.
+function toggled(list: string[], item: string, max: number) {
+  if (!list.includes(item)) return [...list, item].slice(-max);
+  return list.length > 1 ? list.filter(other => other !== item) : list;
+}
+
+// Lets the user choose a stream, and some of its fields and devices.
+export class Picker {
+  readonly element: HTMLElement;
+  private wanted: Selection;  // an empty part means that the user has not chosen
+  private streams = new Map<string, Field[]>();
+  private stream = "";  // the stream to which `devices` belong
+  private devices: string[] = [];
+  private readonly streamMenu = h("select", { "aria-label": "Stream" });
+  private readonly fieldList = h("div", { class: "row", role: "group", "aria-label": "Fields" });
+  private readonly deviceList = h("div", { class: "row", role: "group", "aria-label": "Devices" });
+  private readonly search = h("input",
+    { type: "search", placeholder: "Find a device", "aria-label": "Find a device", hidden: true });
+
+  // `onStream` must call load().
+  constructor(params: URLSearchParams, private onChange: () => void, onStream: () => void) {
+    this.wanted = {
+      stream: params.get("stream") ?? "",
+      fields: params.getAll("field").slice(0, FIELDS_MAX),
+      nodes: params.getAll("node").slice(0, LINES_MAX),
+    };
+    this.streamMenu.onchange = () => {
+      this.wanted = { ...this.wanted, stream: this.streamMenu.value, fields: [] };
+      onStream();
+    };
+    this.search.oninput = () => this.show();
+    this.element = h("div", { class: "card picker" },
+      muted("Stream"), h("div", {}, this.streamMenu), muted("Fields"), this.fieldList,
+      muted("Devices"), h("div", { class: "row" }, this.search, this.deviceList));
+  }
+
+  // Returns the chosen fields, in the order of the stream.
+  get fields() {
+    const all = this.streams.get(this.stream) ?? [];
+    const chosen = all.filter(field => this.wanted.fields.includes(field.name));
+    return chosen.length ? chosen : all.slice(0, FIELDS_AT_FIRST);
+  }
+
+  get selection(): Selection {
+    const chosen = this.wanted.nodes.filter(node => this.devices.includes(node));
+    return {
+      stream: this.stream,
+      fields: this.fields.map(field => field.name),
+      nodes: chosen.length ? chosen : this.devices.slice(0, DEVICES_AT_FIRST),
+    };
+  }
+
+  get params() {
+    const { stream, fields, nodes } = this.selection;
+    return [["stream", stream], ...fields.map(field => ["field", field]),
+      ...nodes.map(node => ["node", node])];
+  }
+
+  // Asks the node which streams exist, and which devices write the chosen one.
+  async load() {
+    const found = new Map([...await streams()]
+      .map(([name, fields]) => [name, fields.filter(isNumeric)] as const)
+      .filter(([, fields]) => fields.length));
+    const stream = (this.wanted.stream ||= [...found.keys()][0] ?? "");
+    const { rows } = await sql<string[]>(
+      "SELECT DISTINCT lower(hex(node)) FROM streams WHERE name = ?", stream);
+    this.streams = found;
+    this.stream = stream;
+    this.devices = rows.flat().sort(byName);
+    this.element.hidden = !found.size;
+    update(this.streamMenu, [...found.keys()].map(name => h("option", { value: name }, name)));
+    this.streamMenu.value = this.wanted.stream;
+    this.show();
+  }
+
+  private choose(part: "fields" | "nodes", item: string, max: number) {
+    this.wanted[part] = toggled(this.selection[part], item, max);
+    this.show();
+    this.onChange();
+  }
+
+  private show() {
+    const { fields, nodes } = this.selection;
+    const text = this.search.value.trim().toLowerCase();
+    const found = this.devices.filter(node => nameOf(node).toLowerCase().includes(text));
+    const offered = [...new Set([...nodes, ...found.slice(0, DEVICES_OFFERED)])].sort(byName);
+    this.search.hidden = this.devices.length <= DEVICES_OFFERED && !text;
+    update(this.fieldList, this.streams.get(this.stream)?.map(({ name }) =>
+      toggle(name, fields.includes(name), () => this.choose("fields", name, FIELDS_MAX))));
+    update(this.deviceList,
+      offered.map(node => Object.assign(
+        toggle([swatch(nodes.indexOf(node)), nameOf(node)], nodes.includes(node),
+          () => this.choose("nodes", node, LINES_MAX)), { value: node })),
+      found.length > DEVICES_OFFERED && muted(`of ${number(found.length)}`));
+  }
+}

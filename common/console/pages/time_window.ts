@@ -1,0 +1,69 @@
+import { button, h, toggle } from "../dom";
+import { now } from "../fleet";
+import { DAY, HOUR, MINUTE, SECOND } from "../format";
+import { Range } from "../series";
+
+const PRESETS: [string, number][] = [
+  ["1 min", MINUTE], ["10 min", 10 * MINUTE], ["Hour", HOUR], ["Day", DAY], ["Week", 7 * DAY],
+  ["Month", 30 * DAY], ["Year", 365 * DAY],
+];
+const clamp = (value: number, low: number, high: number) => Math.min(high, Math.max(low, value));
+
+// The span of time that charts show. A live window ends now, and moves with the clock.
+export class TimeWindow {
+  span = HOUR;
+  private end?: number;
+
+  constructor(params: URLSearchParams, private readonly onChange: () => void) {
+    this.set(Number(params.get("span")) || HOUR, Number(params.get("end")) || undefined);
+  }
+
+  get live() {
+    return this.end === undefined;
+  }
+
+  // A live range reaches a little into the future, so that the newest dot is never cut off.
+  get range(): Range {
+    const end = this.end ?? now();
+    return [end - this.span, end + (this.live ? Math.max(this.span / 100, SECOND) : 0)];
+  }
+
+  get params() {
+    return [["span", String(this.span)], ...(this.live ? [] : [["end", String(this.end)]])];
+  }
+
+  private set(span: number, end?: number) {
+    this.span = Math.round(clamp(span, SECOND, 30 * 365 * DAY));
+    this.end = end === undefined ? end : Math.round(clamp(end, this.span, Date.UTC(2200, 0)));
+  }
+
+  show(span: number, end?: number) {
+    this.set(span, end);
+    this.onChange();
+  }
+
+  // Chooses a window for readings that exist from `first` to `last`.
+  fit(first: number, last: number) {
+    if (Math.abs(now() - last) > DAY) return this.set(clamp(last - first, MINUTE, 7 * DAY), last);
+    this.set(PRESETS.find(([, span]) => span >= Math.min(now() - first, DAY))![1]);
+  }
+
+  controls() {
+    const until = (end: number) => (end < now() ? end : undefined);
+    const move = (share: number) => () =>
+      this.show(this.span, until((this.end ?? now()) + share * this.span));
+    const zoom = (factor: number) => () =>
+      this.show(this.span * factor, this.end && until(this.end + this.span * (factor - 1) / 2));
+    const icon = (sign: string, label: string, action: () => void) =>
+      button(sign, action, { "aria-label": label, title: label });
+    return [
+      h("div", { class: "joined", role: "group", "aria-label": "Time range" },
+        PRESETS.map(([name, span]) =>
+          toggle(name, this.live && span === this.span, () => this.show(span)))),
+      h("div", { class: "joined" },
+        icon("←", "Earlier", move(-0.5)), icon("−", "Zoom out", zoom(3)),
+        icon("+", "Zoom in", zoom(1 / 3)), icon("→", "Later", move(0.5))),
+      toggle("Live", this.live, () => this.show(this.span, this.live ? now() : undefined)),
+    ];
+  }
+}

@@ -1,0 +1,77 @@
+// Loads readings for charts from GET /v1/series.
+import { Rows, request } from "./api";
+import { DAY, HOUR, MINUTE, SECOND } from "./format";
+
+export interface Point { time: number; count: number; mean: number; min: number; max: number }
+export interface Selection { stream: string; fields: string[]; nodes: string[] }
+export type Range = [from: number, to: number];
+type Row = [time: number, node: string, name: string, field: string, count: number,
+  mean: number | null, min: number, max: number];
+
+// No length lies between ten minutes and an hour, because whole hours come from fast summaries.
+// Half a day is missing too, because days and nights would turn the line into a zigzag.
+const BUCKETS = [
+  ...[1, 2, 5, 10, 20, 50, 100, 200, 500], ...[1, 2, 5, 10, 20, 30].map(n => n * SECOND),
+  ...[1, 2, 5, 10].map(n => n * MINUTE), ...[1, 2, 3, 6].map(n => n * HOUR),
+];
+
+// Returns the shortest round bucket that divides a span of time into at most `points` buckets.
+export function bucketFor(span: number, points: number) {
+  return BUCKETS.find(length => span / length <= points) ?? Math.ceil(span / points / DAY) * DAY;
+}
+
+// Splits points at gaps: pauses that are much longer than the pauses around them.
+export function runsOf(points: Point[]): Point[][] {
+  const pauses = points.slice(1).map((point, index) => point.time - points[index].time);
+  const runs: Point[][] = points.length ? [[points[0]]] : [];
+  pauses.forEach((pause, index) => {
+    const nearby = pauses.slice(Math.max(0, index - 4), index + 5).sort((a, b) => a - b);
+    // An empty bucket among buckets with several readings is a gap. Otherwise it may be jitter.
+    const factor = points[index].count + points[index + 1].count > 6 ? 1.5 : 2.5;
+    if (pause > factor * nearby[(nearby.length - 1) >> 1]) runs.push([]);
+    runs[runs.length - 1].push(points[index + 1]);
+  });
+  return runs;
+}
+
+// The buckets of some fields and devices. A load requests only the part that may have changed.
+export class Series {
+  bucket = 0;
+  private key = "";
+  private rows: Row[] = [];
+  private loaded: Range = [0, 0];
+  private staleFrom = 0;
+
+  // Takes an event about new readings. Returns whether the readings may belong to these nodes.
+  outdate(event: Record<string, number>, nodes: string[]) {
+    const earliest = Math.min(...["*", ...nodes].map(node => event[node] ?? Infinity));
+    this.staleFrom = Math.min(this.staleFrom, earliest / 1000);
+    return earliest < Infinity;
+  }
+
+  async load(selection: Selection, [from, to]: Range, bucket: number) {
+    const key = JSON.stringify([selection, bucket]);
+    const kept = key === this.key && from >= this.loaded[0];
+    if (kept && to <= this.loaded[1] && this.staleFrom > this.loaded[1] + bucket) return;
+    const first = kept ? Math.max(from, Math.min(this.staleFrom, this.loaded[1], to)) : from;
+    const start = Math.max(0, Math.floor(first / bucket) * bucket);
+    this.key = "";  // after a failure, the next load requests everything
+    this.staleFrom = Infinity;
+    const { rows } = await request<Rows<Row>>("GET", "v1/series?" + new URLSearchParams([
+      ["stream", selection.stream], ["fields", selection.fields.join(",")],
+      ["from", `${start}000`], ["to", `${Math.ceil(to)}000`], ["bucket", `${bucket}ms`],
+      ...selection.nodes.map(node => ["node", node]),
+    ]));
+    const earlier = ([time]: Row) => kept && time / 1000 > from - bucket && time / 1000 < start;
+    this.rows = this.rows.filter(earlier).concat(rows);
+    this.key = key;
+    this.bucket = bucket;
+    this.loaded = [from, to];
+  }
+
+  points(field: string, node: string): Point[] {
+    return this.rows.filter(row => row[1] === node && row[3] === field && row[5] !== null)
+      .map(([time, , , , count, mean, min, max]) =>
+        ({ time: time / 1000, count, mean: Number(mean), min: Number(min), max: Number(max) }));
+  }
+}

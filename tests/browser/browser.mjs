@@ -1,0 +1,66 @@
+import assert from 'node:assert/strict';
+import fs from 'node:fs';
+import test from 'node:test';
+import { chromium } from 'playwright-core';
+import { Fleet, eventually } from './fleet.mjs';
+
+// A Chromium that collects script errors, violations of the security policy, and requests to other
+// hosts in `faults`.
+export class Browser {
+  faults = [];
+
+  static async start() {
+    const executablePath = process.env.PATH.split(':').map((folder) => `${folder}/chromium`)
+      .find((path) => fs.existsSync(path));
+    assert(executablePath, 'chromium is not installed');
+    const args = ['--disable-gpu', '--disable-quic', '--no-proxy-server',
+      '--host-resolver-rules=MAP *localhost 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'];
+    return Object.assign(new Browser(), { chromium: await chromium.launch({ executablePath, args }) });
+  }
+
+  // Opens a page that shares no cookies with other pages.
+  async open(url, { phone = false, dark = false } = {}) {
+    const context = await this.chromium.newContext({
+      viewport: phone ? { width: 375, height: 760 } : { width: 1280, height: 800 },
+      hasTouch: phone, colorScheme: dark ? 'dark' : 'light', timezoneId: 'UTC',
+      ignoreHTTPSErrors: true,
+    });
+    context.setDefaultTimeout(60_000);
+    const page = await context.newPage();
+    page.on('pageerror', (error) => this.faults.push(error.stack));
+    page.on('console', (message) => {
+      if (/Content.Security.Policy/.test(message.text())) this.faults.push(message.text());
+    });
+    page.on('request', (request) => {
+      if (new URL(request.url()).origin !== new URL(url).origin) this.faults.push(request.url());
+    });
+    page.on('dialog', (dialog) => dialog.accept());
+    await page.goto(url);
+    return page;
+  }
+}
+
+// Calls `work` with a new fleet and browser, and fails if the browser met a fault.
+export async function withFleet(work, options) {
+  const fleet = await Fleet.start(options);
+  let browser;
+  try {
+    browser = await Browser.start();
+    await work(fleet, browser);
+    assert.deepEqual(browser.faults, []);
+  } finally {
+    await browser?.chromium.close();
+    fleet.stop();
+  }
+}
+
+export const scenario = (name, work, options) => test(name, () => withFleet(work, options));
+
+export const click = (page, name) => page.getByRole('button', { name, exact: true }).click();
+
+// Waits until the elements have exactly these texts, or until their texts match a pattern.
+export const shows = (page, selector, wanted) => eventually(async () => {
+  const texts = await page.locator(selector).allTextContents();
+  if (wanted instanceof RegExp) assert.match(texts.join('\n'), wanted);
+  else assert.deepEqual(texts, wanted);
+});

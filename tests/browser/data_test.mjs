@@ -1,0 +1,131 @@
+// Tests the pages about data: Readings, SQL and Tables.
+import assert from 'node:assert/strict';
+import fs from 'node:fs';
+import { click, scenario, shows } from './browser.mjs';
+import { eventually } from './fleet.mjs';
+
+const MINUTE = 60_000;
+const paramsOf = (page) => new URLSearchParams(page.url().split('?')[1]);
+const describes = (page, pattern) => eventually(async () =>
+  assert.match(await page.locator('.plot').first().getAttribute('aria-label'), pattern));
+
+async function downloaded(page) {
+  const [file] = await Promise.all([page.waitForEvent('download'), click(page, 'Download CSV')]);
+  return fs.readFileSync(await file.path(), 'utf8').trim().split('\r\n').slice(1);
+}
+
+// Returns whether a line crosses the middle of the first chart. Grid lines are grey.
+const drawnInMiddle = (page) => page.locator('canvas').first().evaluate((canvas) => {
+  const { data } = canvas.getContext('2d').getImageData(canvas.width / 2, 0, 1, canvas.height);
+  return data.some((blue, n) => n % 4 === 2 && blue - data[n - 2] > 100 && data[n + 1] > 100);
+});
+
+scenario('a chart moves live, shows a gap, and fills it with late readings', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const page = await browser.open(`${gateway.url}#/readings`);
+  await shows(page, '.placeholder', /No readings yet/);
+  const pond = await fleet.agent('pond');
+  const start = Date.now() - 50 * MINUTE;
+  const lines = Array.from({ length: 50 }, (_, n) => `water level=${n}.5 ${start + n * MINUTE}`);
+  await pond.say(...lines.slice(0, 10), ...lines.slice(30));
+  await describes(page, /pond: from 0.5 to 49.5, gaps: 1/);
+  assert(!await drawnInMiddle(page));
+  await pond.say('water level=60.25');
+  await shows(page, '.legend li', ['pond 60.25']);
+  await pond.say(...lines.slice(10, 30));
+  await describes(page, /gaps: 0/);
+  assert(await drawnInMiddle(page));
+
+  const { rows } = await gateway.get('v1/series?stream=water&bucket=5s');
+  assert.equal(rows.length, 51);
+  assert.deepEqual(await downloaded(page), rows.map(([time, , ...rest]) =>
+    JSON.stringify([new Date(time / 1000), ...rest]).slice(1, -1)));
+
+  const own = await browser.open(`${pond.url}#/readings`);
+  await shows(own, '.legend li', ['pond 60.25']);
+  await pond.say('water level=-7');
+  await describes(own, /from -7 to/);
+});
+
+scenario('a view zooms from a year to a second, and its link restores it', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const time = Date.now() - 30 * MINUTE;
+  for (const [name, level] of [['pond', 1], ['well', 2]]) {
+    await (await fleet.agent(name)).say(`air wind=3 ${time}`, `water level=${level},flow=5 ${time}`);
+  }
+  await eventually(async () => (await gateway.sql('SELECT * FROM stream_water')).length === 2);
+  const page = await browser.open(`${gateway.url}#/readings`);
+  await page.getByLabel('Stream').selectOption('water');
+  await click(page, 'flow');
+  await click(page, 'Year');
+  await shows(page, 'main', /mean of 1 day/);
+  await shows(page, '.legend li', ['pond 1', 'well 2']);
+  await click(page, 'pond');
+  await click(page, 'Hour');
+
+  const { x, y, width } = await page.locator('.plot').boundingBox();
+  await page.mouse.move(x + 0.4 * width, y + 50);
+  await page.mouse.down();
+  await page.mouse.move(x + 0.6 * width, y + 50);
+  await page.mouse.up();
+  await eventually(() => Math.round(paramsOf(page).get('span') / MINUTE) === 13);
+  await shows(await browser.open(page.url()), '.legend li', ['well 2']);
+  for (let n = 0; n < 7; n++) await click(page, 'Zoom in');
+  await shows(page, 'main', /mean of 1 ms/);
+  await shows(page, '.error', []);
+});
+
+scenario('SQL shows rows, charts and errors, and a link runs nothing', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  await (await fleet.agent('pond')).say('water level=1 1790000000000', 'water level=4 1790000060000');
+  await eventually(async () => (await gateway.sql('SELECT * FROM stream_water')).length === 2);
+  const page = await browser.open(`${gateway.url}#/sql?q=INSERT INTO kv VALUES('a', 1)`);
+  const editor = page.getByLabel('SQL statement');
+  await editor.fill('SELECT time, level FROM ');
+  await click(page, 'stream_water');
+  await page.keyboard.press('Control+Enter');
+  await shows(page, 'td', ['2026-09-21 14:13:20.000', '1', '2026-09-21 14:14:20.000', '4']);
+  await click(page, 'Chart');
+  await describes(page, /level: from 1 to 4/);
+  await editor.fill("SELECT 9007199254740993, '=1+1'");
+  await click(page, 'Run');
+  assert.deepEqual(await downloaded(page), [`9007199254740993,"'=1+1"`]);
+  await editor.fill('SELECT depth FROM stream_water');
+  await click(page, 'Run');
+  await shows(page, '.error', ['no such column: depth']);
+  assert.deepEqual(await gateway.sql('SELECT * FROM kv'), []);
+});
+
+scenario('Tables edits rows and shows the changes of others', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const page = await browser.open(`${gateway.url}#/tables`);
+  await shows(page, '.tabs a', ['kv']);
+  await gateway.sql('CREATE TABLE stock(id INTEGER PRIMARY KEY, item TEXT, amount INTEGER)');
+  await page.getByRole('link', { name: 'stock' }).click();
+  await shows(page, 'th', /amount/);
+  await click(page, 'Add row');
+  await page.getByLabel('item').fill("o'ring");
+  await page.getByLabel('amount').fill('many');
+  await click(page, 'Save');
+  await shows(page, 'dialog .error', /INTEGER column stock.amount/);
+  await page.getByLabel('amount').fill('3');
+  await click(page, 'Save');
+
+  await page.getByRole('button', { name: 'Edit' }).click();
+  await gateway.sql('UPDATE stock SET amount = 8');
+  await shows(page, '[data-label=amount]', ['8']);
+  await page.getByLabel('item').fill('007');
+  await click(page, 'Save');
+  await shows(page, '[data-label=item]', ['007']);
+  assert.deepEqual(await gateway.sql('SELECT item, amount FROM stock'), [['007', 8]]);
+  await page.getByRole('button', { name: 'Edit' }).click();
+  await click(page, 'Delete');
+  await shows(page, 'td', []);
+
+  await gateway.sql(`INSERT INTO stock VALUES ${
+    Array.from({ length: 52 }, (_, n) => `(${n}, 'nut ${n}', 0)`)}`);
+  await click(page, 'Next');
+  await shows(page, '[data-label=id]', ['50', '51']);
+  await page.getByLabel('Find rows').fill('NUT 17');
+  await shows(page, '[data-label=id]', ['17']);
+});

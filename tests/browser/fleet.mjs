@@ -1,0 +1,152 @@
+// Runs a real broker, gateways and agents in a temporary folder.
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import fs from 'node:fs';
+import net from 'node:net';
+import os from 'node:os';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { HOST, freePort, post, startLink } from './network.mjs';
+
+const BIN = process.env.DUNLIN_BIN;
+
+// Calls `check` until it neither throws nor returns false, and returns its result.
+export async function eventually(check, seconds = 60) {
+  for (const end = Date.now() + seconds * 1000; ; await sleep(50)) {
+    try {
+      const result = await check();
+      if (result !== false) return result;
+      throw new Error(`this never became true: ${check}`);
+    } catch (error) {
+      if (Date.now() > end) throw error;
+    }
+  }
+}
+
+class Member {
+  constructor(fleet, role, name, port) {
+    Object.assign(this, { fleet, role, name, port, url: `http://${HOST}:${port}/` });
+  }
+
+  async start() {
+    this.process = this.fleet.launch(this.name, `${BIN}/dunlin-${this.role}`,
+      ['run', '--config', `${this.name}.toml`]);
+    await eventually(() => this.process.exitCode !== null || this.events('started').length > 0);
+    if (this.process.exitCode !== null) throw new Error(this.fleet.read(`${this.name}.log`));
+    this.id = this.events('started')[0].node;
+  }
+
+  async stop() {
+    this.process.kill();
+    await once(this.process, 'exit');
+  }
+
+  events(name) {
+    return this.fleet.read(`${this.name}.log`).split('\n').slice(0, -1)
+      .filter((line) => line.includes(`"event":"${name}"`)).map((line) => JSON.parse(line));
+  }
+
+  get = async (path) => (await fetch(this.url + path)).json();
+  sql = async (sql, ...params) => (await post(this.port, '/v1/sql', { sql, params })).rows;
+
+  // Hands readings in line protocol, with times in milliseconds, to an agent.
+  say(...lines) {
+    return eventually(() => once(
+      net.connect(`${this.fleet.folder}/${this.name}.sock`).end(`${lines.join('\n')}\n`).resume(),
+      'close'));
+  }
+}
+
+export class Fleet {
+  folder = fs.mkdtempSync(`${os.tmpdir()}/dunlin-browser-`);
+  #endings = [];
+
+  static async start({ certificates = false } = {}) {
+    const fleet = Object.assign(new Fleet(), { certificates, port: await freePort() });
+    if (certificates) fleet.dunlin('fleet', 'init', 'farm', '--port', `${fleet.port}`);
+    fs.writeFileSync(`${fleet.folder}/open.conf`,
+      `listener ${fleet.port} ${HOST}\nallow_anonymous true\nset_tcp_nodelay true\n`);
+    fleet.broker = fleet.launch('broker', 'mosquitto',
+      ['-c', certificates ? 'fleet/broker/mosquitto.conf' : 'open.conf']);
+    await eventually(() => fleet.read('broker.log').includes(' running'));
+    return fleet;
+  }
+
+  // The kernel ends the program if this process dies first.
+  launch(name, program, args) {
+    const log = fs.openSync(`${this.folder}/${name}.log`, 'w');
+    const child = spawn('setpriv', ['--pdeathsig', 'KILL', program, ...args],
+      { cwd: this.folder, stdio: ['ignore', log, log] });
+    fs.closeSync(log);
+    this.#endings.push(() => child.kill('SIGKILL'));
+    return child;
+  }
+
+  stop() {
+    this.#endings.forEach((end) => end());
+    fs.rmSync(this.folder, { recursive: true, force: true, maxRetries: 5 });
+  }
+
+  read = (file) => fs.readFileSync(`${this.folder}/${file}`, 'utf8');
+  run = (program, ...args) =>
+    execFileSync(program, args, { cwd: this.folder, encoding: 'utf8', stdio: 'pipe' }).trim();
+  dunlin = (...args) => this.run(`${BIN}/dunlin`, ...args);
+
+  // With `cuttable`, the member reaches the broker through `member.link`.
+  async #add(role, name, nodeKeys, { toml = '', level = 'info', cuttable }) {
+    const member = new Member(this, role, name, await freePort());
+    if (cuttable) {
+      member.link = await startLink(this.port);
+      this.#endings.push(() => member.link.cut());
+    }
+    if (this.certificates) {
+      this.dunlin('device', 'add', name,
+        ...(role === 'gateway' ? ['--gateway', '--host', 'localhost'] : []));
+    }
+    fs.writeFileSync(`${this.folder}/${name}.toml`, `
+      [node]
+      name = "${name}"
+      data_dir = "${name}"
+      ${nodeKeys}
+      ${this.certificates ? `bundle = "${name}.bundle"`
+        : `[broker]\nurl = "mqtt://${HOST}:${(member.link ?? this).port}"`}
+      [storage]
+      max_bytes = 0
+      [http]
+      listen = "${HOST}:${member.port}"
+      [log]
+      format = "json"
+      level = "${level}"
+      ${toml}`);
+    await member.start();
+    await eventually(async () => (await member.get('readyz')).ready === true);
+    return member;
+  }
+
+  gateway({ name = 'gateway', cells = ['default'], ...options } = {}) {
+    return this.#add('gateway', name, `cells = ${JSON.stringify(cells)}`, options);
+  }
+
+  agent(name, { cell = 'default', toml = '', flush = 'flush_interval = "20ms"', ...options } = {}) {
+    return this.#add('agent', name, `cell = "${cell}"`, { ...options, toml: `
+      [[track]]
+      name = "samples"
+      ${flush}
+      [[input]]
+      type = "line_protocol"
+      precision = "ms"
+      socket = "${this.folder}/${name}.sock"
+      ${toml}` });
+  }
+}
+
+// Returns an input that writes `readings` made-up readings at once, `period` seconds apart. The
+// last one is `ago` seconds old.
+export const history = (readings, period, { seed = 1, ago = 0 } = {}) => `
+  [[input]]
+  type = "model"
+  stream = "air"
+  seed = ${seed}
+  speed = 0
+  readings = ${readings}
+  period = "${period}s"
+  start = "${new Date(Date.now() - (readings * period + ago) * 1000).toISOString()}"`;

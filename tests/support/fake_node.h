@@ -1,0 +1,30 @@
+#pragma once
+
+#include <mutex>
+#include <set>
+
+#include "common/runtime/node_view.h"
+
+namespace dunlin::test {
+
+// A node that reports whatever a test puts into its fields.
+class FakeNode final : public runtime::NodeView {
+ public:
+  runtime::NodeReport report() override {
+    const std::lock_guard lock(mutex);
+    return told;
+  }
+  bool revoked(const NodeId& who) override { return out.contains(who); }
+  bool keeps_other_cells() override { return others; }
+  runtime::BrokerState broker() const override { return {.connected = true}; }
+  runtime::DiskState disk_state() const override { return {}; }
+  void on_replicated(OnReplicated) override {}
+  void on_readings(OnReadings) override {}
+
+  std::mutex mutex;  // hold it to change `told` while another thread may ask for a report
+  runtime::NodeReport told;
+  std::set<NodeId> out;  // revoked members
+  bool others = false;
+};
+
+}  // namespace dunlin::test
