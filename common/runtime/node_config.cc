@@ -229,12 +229,12 @@ void read_https(config::Table https, NodeConfig& out) {
   out.https_listen = https.text("listen");
   if (!out.https_listen.empty() && out.member_files.certificate.empty())
     https.mistake("listen", "needs a certificate of a fleet; set bundle in [node]");
-  out.browser_certificate = https.text("cert_file");
-  out.browser_key = https.text("key_file");
+  out.browser_certificate = security::find_private_file(https.text("cert_file"));
+  out.browser_key = security::find_private_file(https.text("key_file"));
   if (out.browser_certificate.empty() && out.browser_key.empty()) return;
   if (out.https_listen.empty()) https.mistake("cert_file", "has no effect without listen");
   for (const char* const key : {"cert_file", "key_file"}) {
-    const Result<std::string> pem = read_small_file(https.text(key));
+    const Result<std::string> pem = read_small_file(security::find_private_file(https.text(key)));
     if (!pem.ok() || pem->find("-----BEGIN ") == std::string::npos)
       https.mistake(key, "must name a PEM file that this program can read");
   }

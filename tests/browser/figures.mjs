@@ -1,9 +1,11 @@
 // Prints the figures of the console as lines of JSON. Arguments name the parts; the default is all.
 import fs from 'node:fs';
+import http from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { click, shows, withFleet } from './browser.mjs';
 import { cellsOf, crowd, introduce } from './crowd.mjs';
 import { eventually, history } from './fleet.mjs';
+import { subscribe } from './network.mjs';
 
 const median = (values) => values.sort((a, b) => a - b)[values.length >> 1];
 const print = (figure, value, unit, bound) =>
@@ -116,25 +118,38 @@ async function live(fleet, browser) {
   }), 'ms', 300);
   await page.context().close();
 
+  let request;
   for (let n = 0; n < 20; n++) {
-    await shows(await browser.open(`${gateway.url}#/readings`), '.legend li', /agent/);
+    const chart = await browser.open(`${gateway.url}#/readings`);
+    await shows(chart, '.legend li', /agent/);
+    request ??= new URL((await chart.waitForRequest(/v1.series/)).url());
   }
-  const shared = await latency();
-  // Real pages run on other machines, so measure again with Chromium at the lowest priority.
-  const session = await browser.chromium.newBrowserCDPSession();
-  for (const { id } of (await session.send('SystemInfo.getProcessInfo')).processInfo) {
-    const group = `/proc/${id}/autogroup`;
-    if (fs.existsSync(group)) await eventually(() => fs.writeFileSync(group, '19'));
-    fleet.run('chrt', '--all-tasks', '--idle', '--pid', '0', `${id}`);
-  }
-  let requests = 0;
-  for (const context of browser.chromium.contexts()) context.on('request', () => requests++);
-  const began = Date.now(), busy = await latency();
-  print('requests_of_20_pages', 1000 * requests / (Date.now() - began), '1/s');
-  print('live_latency_with_20_pages_and_their_browser', shared / calm, '1');
-  print('memory_of_20_pages', memoryOf(gateway) - before, 'B', 8e6);
   print('live_latency_p50', calm, 'ms');
-  print('live_latency_with_20_pages', busy / calm, '1', 1.2);
+  print('live_latency_with_20_pages_drawn_here', await latency() / calm, '1');
+  print('memory_of_20_pages', memoryOf(gateway) - before, 'B', 8e6);
+  for (const context of browser.chromium.contexts()) await context.close();
+
+  const alone = await latency(), remote = { requests: 0 }, ends = [];
+  while (ends.length < 20) ends.push(await imitatePage(gateway, request, remote));
+  print('live_latency_with_20_pages_elsewhere', await latency() / alone, '1', 1.2);
+  print('requests_of_these_pages', remote.requests / 15, '1/s');
+  ends.forEach((end) => end());
+  await sleep(1000);
+}
+
+// Makes the requests of a live chart, as a browser on another machine would, and draws nothing.
+// Unlike the real page, it never rests. Returns a function that ends it.
+function imitatePage(gateway, request, counts) {
+  const agent = new http.Agent({ keepAlive: true });
+  let waits = false;
+  return subscribe(gateway.port, '/v1/stream', () => {
+    if (waits) return;
+    waits = true;
+    counts.requests++;
+    request.searchParams.set('from', `${Date.now() - 300}000`);
+    request.searchParams.set('to', `${Date.now() + 1000}000`);
+    http.get(request, { agent }, (response) => response.resume().on('end', () => (waits = false)));
+  });
 }
 
 const parts = { nodes, year, live }, chosen = process.argv.slice(2);
