@@ -260,6 +260,11 @@ void Sampler::start(const std::string& type, std::unique_ptr<Input> input) {
 }
 
 void Sampler::look_after() {
+  std::vector<std::string> failing;
+  for (const auto& [type, inputs] : counts().down) {
+    if (inputs > 0) failing.push_back(type);
+  }
+  if (std::exchange(failing_, failing) != failing) database_.node().set_failing(failing);
   const std::lock_guard lock(mutex_);
   for (const auto& runner : runners_) runner->look();
 }

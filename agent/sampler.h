@@ -22,7 +22,7 @@ class Sampler {
 
   void start(const std::string& type, std::unique_ptr<Input> input);
 
-  // Logs inputs that hang. Call it every few seconds.
+  // Logs inputs that hang, and reports failing inputs to the node. Call it every few seconds.
   void look_after();
 
   // Stops all inputs. Waits up to `patience` for them and then abandons the threads of hanging
@@ -37,6 +37,7 @@ class Sampler {
 
   Database& database_;
   std::shared_ptr<Books> books_;
+  std::vector<std::string> failing_;  // as last reported
   mutable std::mutex mutex_;
   std::vector<std::shared_ptr<Runner>> runners_;
 };

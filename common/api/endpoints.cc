@@ -93,6 +93,7 @@ http::Response nodes(const NodeReport& report, const OneNode& only) {
                    {"turned_away", node.turned_away.has_value()},
                    {"logs", std::move(logs)},
                    {"readings_refused", node.inputs.refused},
+                   {"failing_inputs", node.inputs.failing},
                    {"streams", std::move(streams)},
                    {"lag_entries", lag.entries},
                    {"lag_seconds", seconds(lag.age)}});

@@ -23,6 +23,13 @@ std::string counted(std::uint64_t number, const std::string& thing) {
   return std::to_string(number) + " " + thing + (number == 1 ? "" : "s");
 }
 
+// Quotes and shortens a name that a device chose, so that it cannot pass for our advice.
+std::string foreign(std::string name) {
+  constexpr std::size_t kShownMax = 40;
+  std::erase(name, '"');
+  return '"' + name.substr(0, kShownMax) + (name.size() > kShownMax ? "...\"" : "\"");
+}
+
 void check_identity(const NodeStatus& node, UtcMicros now, Problems& out) {
   if (node.cloned)
     out.push_back({critical, "cloned", "Two machines use this node's key.",
@@ -70,13 +77,17 @@ void check_running(const NodeStatus& node, const Moment& now, Problems& out) {
                        (skew > 0 ? "ahead." : "behind."),
                    "Compare `timedatectl` on the node and on the gateway."});
   }
+  for (const std::string& type : node.inputs.failing) {
+    out.push_back({warning, "input_failing", "An input of the type " + foreign(type) + " fails.",
+                   "Check the sensor and its cable. The node's log names the reason."});
+  }
   if (node.inputs.refused > 0)
     out.push_back({notice, "readings_refused", "Inputs delivered readings that were not stored.",
                    "The node's log names the input and the reason."});
   for (const auto& [stream, silent] : node.inputs.silent) {
     if (silent <= kSilentSecondsMax) continue;
     out.push_back({notice, "stream_silent",
-                   "The stream " + stream + " has had no reading for more than an hour.",
+                   "The stream " + foreign(stream) + " has had no reading for more than an hour.",
                    "If that is unusual, check the sensor, its cable and the node's log."});
   }
 }

@@ -157,7 +157,8 @@ struct MessageWriter {
     }
   }
   void operator()(const Vector& m) {
-    begin_message(w, m.inputs ? 5 : 4, later, Vector::kCode);
+    const bool failing = m.inputs && !m.inputs->failing.empty();
+    begin_message(w, failing ? 6 : m.inputs ? 5 : 4, later, Vector::kCode);
     write_items(w, m.logs), w.boolean(m.whole);
     if (m.storage) {
       w.array(3), w.uint(m.storage->log_bytes);
@@ -169,6 +170,8 @@ struct MessageWriter {
     w.array(2), w.uint(m.inputs->refused), w.array(m.inputs->silent.size());
     for (const auto& [stream, silence] : m.inputs->silent)
       w.array(2), w.text(stream), w.uint(silence);
+    if (failing) w.array(m.inputs->failing.size());
+    for (const std::string& type : m.inputs->failing) w.text(type);
   }
   void operator()(const Fetch& m) {
     begin_message(w, 4, later, Fetch::kCode);
@@ -325,6 +328,16 @@ Result<Vector::Inputs> read_inputs(CborReader& r) {
     inputs.silent.emplace(std::move(stream), silence);
   }
   return inputs;
+}
+
+Result<std::vector<std::string>> read_failing(CborReader& r) {
+  DUNLIN_ASSIGN(const std::uint64_t count, read_list(r, kInputStreamsMax));
+  if (count == 0) return r.error(Errc::malformed, "the list of failing inputs is empty");
+  std::vector<std::string> types;
+  while (types.size() < count) {
+    DUNLIN_ASSIGN(types.emplace_back(), read_name(r));
+  }
+  return types;
 }
 
 Result<Message> read_ack(CborReader& r) {
@@ -505,6 +518,10 @@ Result<Envelope> decode_envelope(ByteView bytes) {
     if (vector != nullptr && later > 0 && r.peek() == CborReader::Type::array) {
       DUNLIN_ASSIGN(vector->inputs, read_inputs(r));
       later -= 1;
+      if (later > 0 && r.peek() == CborReader::Type::array) {
+        DUNLIN_ASSIGN(vector->inputs->failing, read_failing(r));
+        later -= 1;
+      }
     }
     DUNLIN_ASSIGN(envelope.later, read_later(r, later));
     DUNLIN_TRY(r.finish());

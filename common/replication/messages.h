@@ -21,7 +21,7 @@ namespace dunlin::replication {
 // message's number on the wire. The MQTT topic identifies the sender.
 
 inline constexpr std::uint64_t kProtocolVersion = 1;  // major version; other ones are refused
-inline constexpr std::uint64_t kProtocolMinor = 1;    // for information only
+inline constexpr std::uint64_t kProtocolMinor = 2;    // for information only
 
 enum class NodeState : std::uint64_t { down = 0, up = 1 };
 enum class Lane : std::uint64_t { live = 0, bulk = 1 };
@@ -92,6 +92,7 @@ struct Vector {
   struct Inputs {
     std::uint64_t refused = 0;                    // readings that the log refused since the start
     std::map<std::string, std::uint64_t> silent;  // seconds since the last reading, by stream
+    std::vector<std::string> failing = {};        // types of inputs that hang or failed; since 1.2
     bool operator==(const Inputs&) const = default;
   };
   std::vector<Item> logs;
@@ -101,9 +102,8 @@ struct Vector {
   bool operator==(const Vector&) const = default;
 };
 
-// Lets two replicas find the logs in which they differ. The first Digest is a broadcast with only
-// the root hashes of the sender's DigestTrie. Replies descend into the differing subtrees: they
-// carry the child hashes of a large subtree, or list the logs of a small one.
+// Lets two replicas find the logs in which they differ. The first Digest has only the root hashes
+// of a DigestTrie. Replies describe the differing subtrees by their child hashes or their logs.
 struct Digest {
   static constexpr std::uint64_t kCode = 2;
   struct Place {

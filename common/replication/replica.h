@@ -75,6 +75,11 @@ class Replica {
   const Stats& stats() const { return context_.stats; }
   // Adds readings that a sensor input rejected to this node's count of refused readings.
   void count_refused(std::uint64_t readings) { context_.inputs.refused(readings); }
+  // Sets the types of the sensor inputs that fail now, at most 32, and reports them to gateways.
+  void set_failing(const Moment& now, std::vector<std::string> types) {
+    context_.inputs.failing(std::move(types));
+    uplink_.say_soon(now);
+  }
   const NodeId& self() const { return context_.self(); }
   Epoch epoch() const { return context_.epoch; }
   bool revoked(const NodeId& node) const { return context_.members.revoked(node); }

@@ -55,6 +55,7 @@ class InputStats {
   // so that streams that never deliver are reported as silent.
   void took(const std::string& stream, Instant now) { last_[stream] = now; }
   void refused(std::uint64_t readings) { refused_ += readings; }
+  void failing(std::vector<std::string> types) { failing_ = std::move(types); }
 
   // Returns these statistics for a Vector message. If not all streams fit, includes those that have
   // been silent longest.
@@ -63,6 +64,7 @@ class InputStats {
  private:
   std::uint64_t refused_ = 0;
   std::map<std::string, Instant> last_;
+  std::vector<std::string> failing_;
 };
 
 }  // namespace dunlin::replication

@@ -209,6 +209,10 @@ void Node::count_refused(std::uint64_t readings) {
   wake_.notify_one();
 }
 
+void Node::set_failing(std::vector<std::string> types) {
+  post([this, types = std::move(types)](const Moment& now) { replica_.set_failing(now, types); });
+}
+
 Result<void> Node::flush(std::chrono::milliseconds timeout) {
   std::unique_lock lock(mutex_);
   const Ticket ticket = last_ticket_;

@@ -27,7 +27,7 @@ scenario('the pages follow a device that is cut off and returns', async (fleet, 
   const device = await browser.open(gateway.url);
   await device.getByRole('link', { name: 'pond' }).click();
   await shows(device, '.value', ['level 1.5', 'pump on']);
-  await shows(device, 'dd', /Dunlin \d+\.\d+\.\d+, protocol 1\.1/);
+  await shows(device, 'dd', /Dunlin \d+\.\d+\.\d+, protocol 1\.\d/);
 
   pond.link.cut();
   await pond.say('water level=2.5,pump="off"');
@@ -50,6 +50,14 @@ scenario('the pages follow a device that is cut off and returns', async (fleet, 
   await fleet.agent('mast');
   await shows(home, 'h1', ['2 devices report; all is well']);
   await shows(home, '#alert', ['']);
+});
+
+scenario('an input that never worked needs attention', async (fleet, browser) => {
+  const page = await browser.open((await fleet.gateway()).url);
+  await fleet.agent('pond', { toml: '[[input]]\ntype = "csv"\nfile = "missing.csv"' });
+  await shows(page, '.problems', /pond An input of the type "csv" fails/);
+  await page.locator('.problems a').click();
+  await shows(page, '.facts div', /Failing inputscsv/);
 });
 
 scenario('search and keyboard reach one node among a thousand', async (fleet, browser) => {

@@ -16,7 +16,7 @@ interface Report {
   protocol: string | null; capabilities: string[] | null;
   clock_synchronised: boolean | null; clock_skew_seconds: number | null;
   storage: { log_bytes: number; free_bytes: number } | null;
-  readings_refused: number; streams: { name: string; silent_seconds: number }[];
+  readings_refused: number; failing_inputs: string[];
 }
 
 const UNKNOWN = "Not reported yet";
@@ -47,14 +47,12 @@ function facts(report: Report, peak: number) {
   const { storage, readings_refused: refused, certified_until_us: until } = report;
   const lost = total(report, "lost_readings");
   const program = report.capabilities?.find(each => each.startsWith("dunlin/"));
-  const failing = [...(refused ? [`${count(refused, "reading")} refused`] : []),
-    ...report.streams.filter(stream => stream.silent_seconds * SECOND > 15 * MINUTE).map(stream =>
-      `${stream.name} silent for ${duration(stream.silent_seconds * SECOND)}`)];
+  const failing = [...report.failing_inputs, refused && `${count(refused, "reading")} refused`];
   return Object.entries<Child>({
     "Last heard": report.last_seen_us ? ago(report.last_seen_us / 1000) : "Never",
     "Backlog": backlog(report, peak),
     "Losses": lost ? count(lost, "reading") : "None",
-    "Failing inputs": failing.join(", ") || "None reported",
+    "Failing inputs": failing.filter(Boolean).join(", ") || "None reported",
     "Clock": clock(report),
     "Certificate": until ? `Valid until ${moment(until / 1000).slice(0, 10)}` : "None known",
     "Storage": storage?.log_bytes
