@@ -420,7 +420,9 @@ Result<Table> Reader::Impl::run(const std::string& sql, std::span<const Value> p
                                 const QueryLimits& limits, const TakeRows& take) {
   constexpr std::size_t kCachedMax = 16;
   constexpr int kCachedBytesMax = 16 << 10;  // of one statement
-  access.beyond_tables = false;
+  // The authorizer does not see a table that a statement only joins with USING or NATURAL.
+  access.beyond_tables = sqlite3_strlike("%using%", sql.c_str(), 0) == 0 ||
+                         sqlite3_strlike("%natural%", sql.c_str(), 0) == 0;
   DUNLIN_ASSIGN(UserStatement statement, prepare_one(db.raw(), sql));
   if (const std::optional<std::string> faster = from_both_ends(sql)) {
     if (Result<UserStatement> other = prepare_one(db.raw(), *faster); other.ok())
