@@ -152,18 +152,23 @@ http::Response ready(NodeView& node) {
                                         : "the broker is not connected: " + broker.reason);
 }
 
-// Releases or discards a segment of the quarantine.
+// Releases or discards a segment of the quarantine. A request names the segment by its hash,
+// because its id may belong to another segment by now.
 Result<void> settle(const std::string& database, const http::Request& request) {
   const std::string action = request.parameter("action").value_or("");
-  const std::int64_t id = std::strtoll(request.parameter("id").value_or("").c_str(), nullptr, 10);
   if (action != "release" && action != "discard")
     return {Errc::invalid_argument, "action is release or discard"};
+  DUNLIN_ASSIGN(const Bytes hash, from_hex(request.parameter("hash").value_or("")));
   DUNLIN_ASSIGN(auto db, storage::Connection::open(database, SQLITE_OPEN_READWRITE));
+  DUNLIN_ASSIGN(auto transaction, storage::Transaction::begin(db));
+  DUNLIN_ASSIGN(
+      const std::int64_t id,
+      db.query_integer("SELECT max(id) FROM quarantine WHERE hash = x'" + to_hex(hash) + "'"));
   storage::Quarantine quarantine(db);
   DUNLIN_ASSIGN(const bool found,
                 action == "release" ? quarantine.release(id) : quarantine.discard(id));
-  if (found) return {};
-  return {Errc::not_found, "the quarantine has no segment with the id " + std::to_string(id)};
+  if (found) return transaction.commit();
+  return {Errc::not_found, "this segment is not in the quarantine"};
 }
 
 constexpr const char* kOverview = R"text(This is a node of Dunlin.

@@ -27,13 +27,14 @@ const char* condition_of(const NodeStatus& node, bool offline, bool troubled, co
   return node.state == PeerState::remote ? "remote" : "ok";
 }
 
-// Within one severity, offline nodes come last, so that a large outage hides no other problem.
+// Within one severity, clones come first and offline nodes last. So a problem of many nodes does
+// not push a rare one off the list.
 json most_urgent(std::vector<NodeProblem> all) {
   constexpr const char* kSeverities[] = {"critical", "warning", "notice"};
   std::ranges::stable_sort(all, {}, [](const NodeProblem& each) {
     const Problem& problem = each.second;
-    return std::tuple(problem.severity, std::string_view(problem.code) == "offline",
-                      -problem.since);
+    const std::string_view code = problem.code;
+    return std::tuple(problem.severity, code != "cloned", code == "offline", -problem.since);
   });
   json out = json::array();
   for (const auto& [node, problem] : all) {

@@ -54,13 +54,16 @@ export const quoted = (name: string) => `"${name.replaceAll('"', '""')}"`;
 // Returns the fields of each stream, for the whole fleet or for one node.
 export async function streams(node = "") {
   const found = new Map<string, Field[]>();
-  const { rows } = await request<Rows<string[]>>("GET", `v1/fields?node=${node}`);
+  const { rows, truncated } = await request<Rows<string[]>>("GET", `v1/fields?node=${node}`);
   for (const [stream, name, type, unit] of rows) {
     const fields = found.get(stream) ?? [];
-    if (!fields.some(field => field.name === name)) fields.push({ stream, name, type, unit });
+    const known = fields.find(field => field.name === name);
+    if (!known) fields.push({ stream, name, type, unit });
+    else if (!isNumeric(known)) Object.assign(known, { type, unit });
+    else if (known.unit !== unit) known.unit = "";  // devices disagree, so any unit may be wrong
     found.set(stream, fields);
   }
-  return found;
+  return Object.assign(found, { truncated });
 }
 
 export const isNumeric = (field: Field) => field.type !== "text";

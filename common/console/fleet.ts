@@ -34,8 +34,11 @@ let clockOffset = 0;
 // Returns the node's time, because the browser's clock may be wrong.
 export const now = () => Date.now() + clockOffset;
 
-export const ago = (time: number) =>
-  (now() - time < MINUTE ? "just now" : `${duration(now() - time)} ago`);
+export function ago(time: number) {
+  const age = now() - time;
+  if (Math.abs(age) < MINUTE) return "just now";
+  return age > 0 ? `${duration(age)} ago` : `${duration(-age)} in the future`;
+}
 
 export const nameOf = (id: string) => members.get(id)?.name || id.slice(0, 8);
 export const linkTo = (id: string) =>

@@ -102,8 +102,9 @@ addEventListener("hashchange", () => {
 
 // Browsers allow six connections to a host, so a hidden tab gives up its stream.
 document.addEventListener("visibilitychange", () => {
-  if (admitted && !document.hidden) connect();
-  else disconnect();
+  if (document.hidden) disconnect();
+  else if (admitted) connect();
+  else start();  // the user may have signed in through another tab
 });
 
 start();

@@ -60,6 +60,7 @@ export class Page {
       wanted = undefined;
       await this.attempt(work, work);
       running = false;
+      if (this.failures.has(work)) setTimeout(() => this.failures.has(work) && soon(), 10_000);
       restUntil = began + Math.max(pause, Math.min(5 * (performance.now() - began), 15_000));
       run();
     };

@@ -15,8 +15,11 @@ const BUCKETS = [
   ...[1, 2, 5, 10].map(n => n * MINUTE), ...[1, 2, 3, 6].map(n => n * HOUR),
 ];
 
-// Returns the shortest round bucket that divides a span of time into at most `points` buckets.
-export function bucketFor(span: number, points: number) {
+const ROWS_MAX = 14_000;  // so many rows fit into one answer, even with long names
+
+// Returns the shortest round bucket that divides a span of time into at most `wanted` buckets.
+export function bucketFor(span: number, wanted: number, { fields, nodes }: Selection) {
+  const points = Math.min(wanted, ROWS_MAX / fields.length / nodes.length);
   return BUCKETS.find(length => span / length <= points) ?? Math.ceil(span / points / DAY) * DAY;
 }
 
@@ -38,6 +41,7 @@ export function runsOf(points: Point[]): Point[][] {
 export class Series {
   bucket = 0;
   private key = "";
+  private stream = "";
   private rows: Row[] = [];
   private loaded: Range = [0, 0];
   private staleFrom = 0;
@@ -57,11 +61,16 @@ export class Series {
     const start = Math.max(0, Math.floor(first / bucket) * bucket);
     this.key = "";  // after a failure, the next load requests everything
     this.staleFrom = Infinity;
-    const { rows } = await request<Rows<Row>>("GET", "v1/series?" + new URLSearchParams([
-      ["stream", selection.stream], ["fields", selection.fields.join(",")],
+    if (selection.stream !== this.stream) this.rows = [];
+    this.stream = selection.stream;
+    // A list of fields cannot express names with commas or outer blanks.
+    const odd = selection.fields.some(name => /,|^\s|\s$/.test(name));
+    const { rows, truncated } = await request<Rows<Row>>("GET", "v1/series?" + new URLSearchParams([
+      ["stream", selection.stream], ["fields", odd ? "*" : selection.fields.join(",")],
       ["from", `${start}000`], ["to", `${Math.ceil(to)}000`], ["bucket", `${bucket}ms`],
       ...selection.nodes.map(node => ["node", node]),
     ]));
+    if (truncated) throw new Error("The answer is too large. Choose fewer devices.");
     const earlier = ([time]: Row) => kept && time / 1000 > from - bucket && time / 1000 < start;
     this.rows = this.rows.filter(earlier).concat(rows);
     this.key = key;

@@ -74,7 +74,7 @@ Result<Table> inspect_streams(Reader& reader, const std::string& node) {
                              " GROUP BY definition ORDER BY name, min(node)",
                              only));
   std::set<std::vector<Value>> listed;
-  Table out{{"stream", "field", "type", "unit"}, {}};
+  Table out{{"stream", "field", "type", "unit"}, {}, latest.truncated};
   for (const std::vector<Value>& row : latest.rows) {
     const Result<Op> op = decode_op(std::get<Bytes>(row[0]));
     const auto* define = op.ok() ? std::get_if<Define>(&*op) : nullptr;

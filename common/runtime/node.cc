@@ -573,7 +573,8 @@ void Node::carry_out(const Moment& now) {
         durable_ticket_ = std::max(durable_ticket_, durable->ticket);
       }
       durable_changed_.notify_all();
-      if (on_readings_) on_readings_(replica_.self(), 0);
+      const UtcMicros earliest = std::exchange(own_earliest_, std::nullopt).value_or(0);
+      if (on_readings_) on_readings_(replica_.self(), earliest);
     } else if (auto* changed = std::get_if<Changed>(&*output)) {
       const Error ended{Errc::revoked, "the log has ended with its epoch"};
       std::exchange(change_, nullptr)
@@ -602,8 +603,18 @@ void Node::carry_out(const Moment& now) {
       if (bulk_reads_.size() == kBulkReadsMax) bulk_reads_.pop_front();
       bulk_reads_.push_back(*read);
     } else {
+      if (const auto* write = std::get_if<Write>(&*output)) note_own_readings(*write);
       disks_->submit(std::move(*output));
     }
+  }
+}
+
+void Node::note_own_readings(const Write& write) {
+  for (const SegmentRecord& segment : write.segments) {
+    const SegmentInfo& info = segment.info;
+    if (info.log.node != replica_.self() || info.log.track == kTablesTrack) continue;
+    const UtcMicros earliest = info.readings > 0 && info.boots.empty() ? info.time_min : 0;
+    own_earliest_ = std::min(own_earliest_.value_or(earliest), earliest);
   }
 }
 

@@ -103,6 +103,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   void on_message(std::string_view topic, ByteView payload, bool retained) override;
 
   void post(Task task);
+  void note_own_readings(const replication::Write& write);
   void run_or_post(std::unique_lock<std::mutex> lock, Task task);
   // Calls `question` on the loop thread and returns its answer; nothing when the loop has ended.
   template <typename Question>
@@ -176,6 +177,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   bool listens_anew_ = false;      // the loop must renew its subscriptions
   OnReplicated on_replicated_;
   OnReadings on_readings_;
+  std::optional<UtcMicros> own_earliest_;  // of the own readings that are being written
   RateLimit notices_;
   std::thread thread_;
 };

@@ -38,7 +38,7 @@ scenario('a link signs in once, with the role of whoever asked for it', async (f
   await guest.getByRole('link', { name: 'Tables' }).click();
   await shows(guest, 'td', ['a', '1']);
   assert.equal(await statusOf(guest, 'v1/sql', WRITE), 403);
-  assert.equal(await statusOf(guest, 'v1/quarantine?action=discard&id=1', '-'), 403);
+  assert.equal(await statusOf(guest, 'v1/quarantine?action=discard&hash=00', '-'), 403);
 
   await operator.getByRole('link', { name: 'Events' }).click();
   fleet.dunlin('device', 'revoke', 'ada');

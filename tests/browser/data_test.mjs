@@ -75,6 +75,18 @@ scenario('a view zooms from a year to a second, and its link restores it', async
   await shows(page, '.error', []);
 });
 
+scenario('many lines, and a field with a comma, are charted to the end', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const fields = [...'abcdefghijk', 'x,y'], end = Date.now();
+  const lines = Array.from({ length: 700 }, (_, n) =>
+    `air ${fields.map((name) => `${name.replace(',', '\\,')}=${n}`)} ${end - (699 - n) * 5000}`);
+  for (const name of 'pqrs') await (await fleet.agent(name)).say(...lines);
+  await eventually(async () => (await gateway.sql('SELECT a FROM stream_air')).length === 2800);
+  const page = await browser.open(`${gateway.url}#/readings?field=${fields.join('&field=')}`);
+  await describes(page, /s: from \d+ to 699, gaps: 0/);
+  await shows(page, 'figure h2', fields.map((name) => `${name} `));
+});
+
 scenario('SQL shows rows, charts and errors, and a link runs nothing', async (fleet, browser) => {
   const gateway = await fleet.gateway();
   await (await fleet.agent('pond')).say('water level=1 1790000000000', 'water level=4 1790000060000');
@@ -119,6 +131,10 @@ scenario('Tables edits rows and shows the changes of others', async (fleet, brow
   await shows(page, '[data-label=item]', ['007']);
   assert.deepEqual(await gateway.sql('SELECT item, amount FROM stock'), [['007', 8]]);
   await page.getByRole('button', { name: 'Edit' }).click();
+  await gateway.sql('UPDATE stock SET amount = 2');
+  await page.getByLabel('amount').fill('9');
+  await click(page, 'Save');
+  await shows(page, 'dialog .error', /changed the row meanwhile/);
   await click(page, 'Delete');
   await shows(page, 'td', []);
 

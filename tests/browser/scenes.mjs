@@ -65,6 +65,7 @@ export async function loaded(page, name) {
   const sign = { home: '.tiles', readings: '.legend li, .placeholder', device: 'dd',
     sql: '.names h2', tables: 'th', events: 'section h2' }[name];
   await page.locator(sign).first().waitFor();
+  await page.locator('.value:empty').first().waitFor({ state: 'detached' });
   if (name !== 'sql') return;
   await page.getByRole('button', { name: 'Run' }).click();
   await page.locator('th').first().waitFor();

@@ -2,7 +2,7 @@
 import { Field, Value, isNumeric, request, sql, streams } from "../api";
 import { sparkline } from "../chart";
 import { Child, fill, h, muted, placeholder, update } from "../dom";
-import { CONDITIONS, Status, ago, members, nameOf, status } from "../fleet";
+import { CONDITIONS, Status, ago, members, nameOf, now, status } from "../fleet";
 import { HOUR, MINUTE, SECOND, bytes, count, duration, measured, moment } from "../format";
 import { Page } from "../page";
 import { Range, Series, bucketFor } from "../series";
@@ -92,14 +92,20 @@ class StreamValues {
       "SELECT field, value, time / 1000 FROM latest(?) WHERE node = ?", stream, node);
     const last = Math.max(0, ...rows.map(row => row[2]));
     const fields = this.fields.filter(isNumeric).map(field => field.name);
-    if (last && fields.length) {
-      const selection = { stream, fields, nodes: [node] };
-      await this.series.load(selection, [last - HOUR, last], bucketFor(HOUR, 360));
+    const selection = { stream, fields, nodes: [node] }, end = Math.min(last, now() + HOUR);
+    try {
+      if (!last || !fields.length) return;
+      await this.series.load(selection, [end - HOUR, end], bucketFor(HOUR, 360, selection));
+    } finally {
+      this.show(rows, last);
     }
+  }
+
+  private show(rows: [string, Value, number][], last: number) {
     update(this.age, last ? ago(last) : "no readings with a known time");
     this.fields.forEach((field, index) => {
       const latest = rows.find(row => row[0] === field.name);
-      const points = this.series.points(field.name, node);
+      const points = this.series.points(field.name, this.node);
       const range: Range = [Math.min(points[0]?.time ?? last, last - MINUTE), last];
       update(this.cards[index], muted(field.name), " ",
         h("b", {}, latest ? valueText(field, latest[1]) : "–"), sparkline(points, range));

@@ -12,15 +12,15 @@ function part(title: string, about: string, columns: string[], rows: Child[][]) 
 
 const hash = (hex: string) => h("code", { title: hex }, hex.slice(0, 12));
 
-async function quarantine(settle: (action: string, id: number) => unknown) {
+async function quarantine(settle: (action: string, digest: string) => unknown) {
   type Row = [number, string, string, string, number, number, number, string, number];
   const { rows } = await sql<Row>(`
     SELECT id, lower(hex(peer)), reason, detail, at / 1000, times, length(body), lower(hex(hash)),
       released
     FROM main.quarantine ORDER BY at DESC`);
-  const actions = (id: number) => h("div", { class: "joined" },
-    button("Release", () => settle("release", id), { "aria-label": `Release segment ${id}` }),
-    button("Discard", () => confirm("Delete this segment for good?") && settle("discard", id),
+  const actions = (id: number, digest: string) => h("div", { class: "joined" },
+    button("Release", () => settle("release", digest), { "aria-label": `Release segment ${id}` }),
+    button("Discard", () => confirm("Delete this segment for good?") && settle("discard", digest),
       { class: "danger", "aria-label": `Discard segment ${id}` }));
   return part("Quarantine",
     "Segments of logs that this node refused. Release a segment to have it checked again.",
@@ -29,7 +29,8 @@ async function quarantine(settle: (action: string, id: number) => unknown) {
       at ? moment(at) : "unknown", linkTo(peer),
       h("p", { class: "wrap" }, h("b", {}, reason.replaceAll("_", " ")), " ", muted(detail)),
       number(times), bytes(size), hash(digest),
-      released ? muted("Being checked") : session.may_write ? actions(id) : muted("Read-only"),
+      released ? muted("Being checked")
+        : session.may_write ? actions(id, digest) : muted("Read-only"),
     ]));
 }
 
@@ -63,8 +64,8 @@ async function revocations() {
 
 export function events(page: Page) {
   const parts = h("div", { class: "page stacked" });
-  const settle = (action: string, id: number) => page.attempt("settle", () =>
-    request("POST", `v1/quarantine?action=${action}&id=${id}`).finally(load.now));
+  const settle = (action: string, digest: string) => page.attempt("settle", () =>
+    request("POST", `v1/quarantine?action=${action}&hash=${digest}`).finally(load.now));
   const load: ReturnType<Page["task"]> = page.task(async () => {
     update(parts, await quarantine(settle), clones(), await forks(), await revocations());
   }, SECOND);

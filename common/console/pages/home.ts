@@ -18,10 +18,12 @@ export function problemList(problems: Problem[]) {
           problem.code === "quarantine" && [" ", h("a", { href: "#/events" }, "Open Events")])))));
 }
 
-function verdict() {
+function verdict(remote: number) {
   const { devices, reporting, attention } = status;
   const reports = devices ? count(reporting, "device reports", "devices report") : "No devices yet";
   if (attention) return `${reports}; ${count(attention, "needs", "need")} attention`;
+  if (remote) return `${reports} here; ${number(remote)} elsewhere`;
+  if (status.problems_total) return `${reports}; ${count(status.problems_total, "note")}`;
   return devices ? `${reports}; all is well` : reports;
 }
 
@@ -37,9 +39,9 @@ export function home(page: Page) {
     const shown = expanded ? problems : problems.slice(0, SHOWN_AT_FIRST);
     const hidden = problems_total - shown.length;
     sign.className = `sign ${status.attention ? problems[0].severity : devices ? "ok" : "notice"}`;
-    update(title, verdict());
+    update(title, verdict(remote));
     update(about, "Seen from ", h("b", {}, nameOf(self)), ".",
-      remote > 0 && ` Other gateways serve ${count(remote, "more node")}.`,
+      remote > 0 && " Only their own gateways know whether nodes of other cells are online.",
       devices > 0 && [" ", h("a", { href: "#/readings" }, "See the readings")]);
     update(attention,
       shown.length > 0 && h("h2", {}, status.attention ? "Needs attention" : "Worth knowing"),

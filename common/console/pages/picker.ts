@@ -67,7 +67,8 @@ export class Picker {
 
   // Asks the node which streams exist, and which devices write the chosen one.
   async load() {
-    const found = new Map([...await streams()]
+    const all = await streams();
+    const found = new Map([...all]
       .map(([name, fields]) => [name, fields.filter(isNumeric)] as const)
       .filter(([, fields]) => fields.length));
     const stream = (this.wanted.stream ||= [...found.keys()][0] ?? "");
@@ -77,7 +78,8 @@ export class Picker {
     this.stream = stream;
     this.devices = rows.flat().sort(byName);
     this.element.hidden = !found.size;
-    update(this.streamMenu, [...found.keys()].map(name => h("option", { value: name }, name)));
+    update(this.streamMenu, [...found.keys()].map(name => h("option", { value: name }, name)),
+      all.truncated && h("option", { disabled: true }, "(too many streams to list)"));
     this.streamMenu.value = this.wanted.stream;
     this.show();
   }

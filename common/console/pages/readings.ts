@@ -2,8 +2,8 @@
 import { sql } from "../api";
 import { Chart } from "../chart";
 import { button, download, fill, h, placeholder, update } from "../dom";
-import { nameOf } from "../fleet";
-import { SECOND, duration, moment } from "../format";
+import { nameOf, now } from "../fleet";
+import { HOUR, SECOND, duration, moment } from "../format";
 import { Page } from "../page";
 import { Selection, Series, bucketFor } from "../series";
 import { Picker } from "./picker";
@@ -16,11 +16,12 @@ function downloadCsv(series: Series, { stream, fields, nodes }: Selection) {
         [new Date(time).toISOString(), nameOf(node), field, count, mean, min, max])))]);
 }
 
-// Moves the window to where the selection has readings.
+// Moves the window to where the selection has readings. Ignores readings from the future.
 async function fit(window: TimeWindow, { stream, nodes }: Selection) {
   const { rows: [[first, last]] } = await sql<number[]>(
-    "SELECT min(time), max(time) FROM samples WHERE stream = ?1" +
-    (nodes.length === 1 ? " AND node = ?2" : ""), stream, ...(nodes.length === 1 ? nodes : []));
+    "SELECT min(time), max(time) FROM samples WHERE stream = ?1 AND time < ?2" +
+    (nodes.length === 1 ? " AND node = ?3" : ""),
+    stream, Math.round(now() + HOUR) * 1000, ...(nodes.length === 1 ? nodes : []));
   if (last) window.fit(Number(first) / 1000, Number(last) / 1000);
 }
 
@@ -73,9 +74,8 @@ export function readings(page: Page) {
   const data = page.task(async () => {
     const { selection } = picker;
     if (!selection.fields.length) return;
-    const bucket = bucketFor(window.span, innerWidth < 700 ? 400 : 1000);
-    await series.load(selection, window.range, bucket);
-    draw();
+    const bucket = bucketFor(window.span, innerWidth < 700 ? 400 : 1000, selection);
+    await series.load(selection, window.range, bucket).finally(draw);
   });
   const choices = page.task(async () => {
     await picker.load();

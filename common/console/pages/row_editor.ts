@@ -10,12 +10,15 @@ export function textOf(literal: string) {
   return /^-?\d\.\d{16,}e/.test(literal) ? String(Number(literal)) : literal;
 }
 
+const inQuotes = (text: string) => `'${text.replaceAll("'", "''")}'`;
+
 // Returns the literal for a text that the user typed in place of the literal `before`.
 function literalOf(text: string, { type }: Column, before: string) {
   if (text === "") return "NULL";
   const isText = type === "TEXT" || (type === "ANY" && before.startsWith("'"));
-  const plain = /^(-?(0|[1-9]\d*)(\.\d+)?(e[-+]?\d+)?|x'([\da-f]{2})*')$/i.test(text);
-  return plain && !isText ? text : `'${text.replaceAll("'", "''")}'`;
+  const plain = /^([-+]?(?!0\d)(\d+\.?\d*|\.\d+)(e[-+]?\d+)?|x'([\da-f]{2})*')$/i
+    .test(text.trim());
+  return plain && !isText ? text.trim() : inQuotes(text);
 }
 
 // Opens the dialog. Without `row`, it adds a new row.
@@ -36,21 +39,23 @@ export function editRow(parent: Element, table: string, columns: Column[], row?:
     writing = true;
     try {
       if ((await sql(statement)).changed) return dialog.close();
-      throw new Error("Nothing changed. The row is gone, or its merge rule keeps the old value.");
+      throw new Error("Nothing was saved. Somebody has changed the row meanwhile, or its merge " +
+        "rule keeps the old value. Open the row again.");
     } catch (error) {
       update(message, h("p", { class: "error" }, (error as Error).message));
     }
     writing = false;
   }
 
-  // Writes only the edited columns, so that concurrent changes of other columns survive.
+  // Writes only the edited columns, and only if nobody else has changed them meanwhile.
   function save(event: Event) {
     event.preventDefault();
     const edited = fields.filter(field => field.input.value !== field.shown);
     if (!edited.length) return dialog.close();
     const names = edited.map(field => field.name);
     const values = edited.map(field => literalOf(field.input.value, field.column, field.before));
-    write(row ? `UPDATE ${quoted(table)} SET (${names}) = (${values}) WHERE ${where}`
+    const same = edited.map(field => ` AND quote(${field.name}) = ${inQuotes(field.before)}`);
+    write(row ? `UPDATE ${quoted(table)} SET (${names}) = (${values}) WHERE ${where}${same.join("")}`
       : `INSERT INTO ${quoted(table)}(${names}) VALUES (${values})`);
   }
 

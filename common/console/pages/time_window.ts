@@ -44,7 +44,7 @@ export class TimeWindow {
 
   // Chooses a window for readings that exist from `first` to `last`.
   fit(first: number, last: number) {
-    if (Math.abs(now() - last) > DAY) return this.set(clamp(last - first, MINUTE, 7 * DAY), last);
+    if (now() - last > DAY) return this.set(clamp(last - first, MINUTE, 7 * DAY), last);
     this.set(PRESETS.find(([, span]) => span >= Math.min(now() - first, DAY))![1]);
   }
 

@@ -56,7 +56,7 @@ TEST_F(FleetStatusTest, ListsTheMostUrgentProblemsFirst) {
   add().cloned = true;
   add().turned_away = Instant(1min);
   add(PeerState::down).revoked = true;
-  EXPECT_THAT(codes(), ElementsAre("certificate_expired", "cloned", "turned_away", "behind",
+  EXPECT_THAT(codes(), ElementsAre("cloned", "certificate_expired", "turned_away", "behind",
                                    "disk_low", "clock_skew", "certificate_expiring", "offline",
                                    "lost", "forked", "readings_refused", "stream_silent"));
   EXPECT_EQ(status()["devices"], 11);
