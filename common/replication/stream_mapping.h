@@ -18,8 +18,9 @@ struct StreamMapping {
   bool identity = false;               // rows need no change
 };
 
-// Maps a schema. `latest` is the stream's present version, with id 0 if the stream is unknown. A
-// new version gets `next_id`. Returns `invalid_argument` or `too_large`.
+// Matches the fields of incoming rows to the stream's stored schema `latest`, whose id is 0 for a
+// new stream. If they do not fit, the result defines a new version with the id `next_id`. Returns
+// `invalid_argument` or `too_large` if the incoming schema is invalid or exceeds a limit.
 Result<StreamMapping> map_stream(const StreamSchema& incoming, const Rows& rows,
                                  const Define& latest, std::uint64_t next_id);
 

@@ -301,8 +301,8 @@ void Disk::write(std::vector<Write> batch) {
     next += item.segments.size();
     const auto end = outcomes->begin() + static_cast<std::ptrdiff_t>(next);
     reply_(replication::WriteFinished{item.token, std::vector<WriteOutcome>(begin, end)});
-    // A snapshot of table writes (restatement) makes older entries obsolete. Adding `look_bytes`
-    // triggers an immediate retention check, which deletes them.
+    // A snapshot of the tables makes older entries obsolete. Treat it as a large write, so that the
+    // disk thread looks for entries to delete right away.
     for (const SegmentRecord& segment : item.segments)
       written_since_look_ += segment.info.restatement ? options_.look_bytes : segment.bytes->size();
   }

@@ -23,8 +23,8 @@ constexpr std::size_t kBulkReadsMax = 64;
 // For this long after a segment with new readings arrives, the loop spends at most half of its time
 // on backlog (bulk) messages.
 constexpr Duration kLiveComes = std::chrono::milliseconds(200);
-// How many backlog (bulk) messages the loop passes to ReadAhead at once when no new readings
-// arrive.
+// Number of backlog messages that ReadAhead decodes in advance. While live readings arrive, it gets
+// only one, so that the backlog does not delay them.
 constexpr std::size_t kBulkAhead = 4;
 // The event loop processes messages for this long before it checks for completed disk requests.
 constexpr Duration kReadingTime = std::chrono::milliseconds(2);

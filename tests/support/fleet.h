@@ -64,7 +64,8 @@ class Member {
   bool say(const std::string& lines,
            std::chrono::milliseconds patience = std::chrono::seconds(20)) const;
 
-  // Returns a column of `status` for a node's samples track; -1 if the node is unknown.
+  // Runs the command `status`, and returns one column of its row about this node's readings.
+  // Returns -1 if the node is unknown.
   std::int64_t status(const std::string& node, const std::string& column) const;
 
   // HTTP requests. The status is 0 without an answer; the JSON is null if it is invalid.

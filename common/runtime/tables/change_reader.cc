@@ -54,7 +54,8 @@ Result<Json> row_of(ByteView cbor) {
   return row;
 }
 
-// Returns the cursor "NUMBER-MARK" that identifies a row of dunlin_changes (see table::ChangeList).
+// Returns the cursor of a row of dunlin_changes: its row number, a hyphen, and the random id of the
+// program run that wrote the row.
 std::string cursor_of(const storage::Statement& line) {
   return std::to_string(line.integer(0)) + "-" + std::to_string(line.integer(1));
 }

@@ -227,7 +227,7 @@ Result<Seq> TableService::append(const UnknownOp& op, const std::stop_token& sto
   if (!entry.ok()) return feed_->tables().roll_back(), entry;
   wrote_ = true;
   if (const Result<void> done = feed_->tables().commit(*entry); !done.ok()) {
-    // The commit failed, but the write is in the log. Schedule a rescan to apply it to the tables.
+    // The write is durable in log.db, although tables.db refused it. Apply it from the log later.
     warn("tables_behind", done.error());
     feed_->look_at_all();
     const std::lock_guard lock(mutex_);
