@@ -79,10 +79,10 @@ void check_running(const NodeStatus& node, const Moment& now, Problems& out) {
   }
   for (const std::string& type : node.inputs.failing) {
     out.push_back({warning, "input_failing", "An input of the type " + foreign(type) + " fails.",
-                   "Check the sensor and its cable. The node's log names the reason."});
+                   "Look for `input_failed` or `input_hangs` in the node's log."});
   }
   if (node.inputs.refused > 0)
-    out.push_back({notice, "readings_refused", "Inputs delivered readings that were not stored.",
+    out.push_back({notice, "readings_refused", "Some readings could not be read or stored.",
                    "The node's log names the input and the reason."});
   for (const auto& [stream, silent] : node.inputs.silent) {
     if (silent <= kSilentSecondsMax) continue;

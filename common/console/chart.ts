@@ -1,5 +1,6 @@
 // Draws lines over time with dygraphs. A band around each line shows its minimum and maximum.
 import Dygraph from "dygraphs";
+import { Field } from "./api";
 import { h, muted, update } from "./dom";
 import { measured, moment, symbol } from "./format";
 import { Point, Range, runsOf } from "./series";
@@ -14,14 +15,14 @@ export interface Line { name: string; points: Point[] }
 export const swatch = (index: number) => h("i", { class: `swatch line-${index}` });
 
 // Returns a row for each time. Dygraphs draws a line through null, and breaks it at NaN.
-function rowsOf(lines: Line[]) {
+function rowsOf(lines: Line[], split: typeof runsOf) {
   const rows = new Map<number, (number[] | null)[]>();
   lines.forEach((line, index) => {
     const set = (time: number, value: number[]) => {
       if (!rows.has(time)) rows.set(time, lines.map(() => null));
       rows.get(time)![index] = value;
     };
-    for (const run of runsOf(line.points)) {
+    for (const run of split(line.points)) {
       for (const { time, min, mean, max } of run) set(time, [min, mean, max]);
       set(run[run.length - 1].time + 1, [NaN, NaN, NaN]);
     }
@@ -37,7 +38,7 @@ function axisLabel(value: number) {
 
 export class Chart {
   readonly element: HTMLElement;
-  private readonly plot = h("div", { class: "plot", role: "img" });
+  private readonly plot = h("div", { class: "plot", role: "img", tabindex: 0 });
   private readonly legend = h("ul", { class: "legend" });
   private readonly when = muted();
   private readonly selection = h("div", { class: "selection", hidden: true });
@@ -49,16 +50,33 @@ export class Chart {
   private pointer?: number;  // pixels from the left edge, while the pointer is over the chart
 
   // With `onZoom`, the user can select a range by dragging, or with Ctrl and the wheel.
-  constructor(private title: string, private unit: string, onZoom?: (range: Range) => void) {
+  constructor(private field: Omit<Field, "stream">, onZoom?: (range: Range) => void) {
+    const { name: title, unit } = field;
     const area = h("div", { class: "area" }, this.plot, this.selection);
     this.element = h("figure", { class: "card chart" },
       h("figcaption", {}, h("h2", {}, title, " ", muted(symbol(unit))), this.when),
       area, this.legend);
     area.addEventListener("pointermove", event => this.hover(this.pixelsOf(event)));
     area.addEventListener("pointerleave", () => this.hover(undefined));
+    this.plot.onblur = () => this.hover(undefined);
+    this.plot.onkeydown = ({ key }) => {  // the arrow keys stand in for the pointer
+      const step = { ArrowLeft: -10, ArrowRight: 10 }[key], width = this.plot.clientWidth;
+      if (step) this.hover(Math.min(width, Math.max(0, (this.pointer ?? width) + step)));
+    };
     if (onZoom) this.allowZoom(area, onZoom);
     this.resizing.observe(area);
     this.scheme.onchange = () => this.draw(this.lines, this.range);
+  }
+
+  private get isSwitch() {
+    return this.field.type === "bool";
+  }
+
+  // A switch may report only when it changes, so a pause between its readings is no gap.
+  private split = (points: Point[]) => (this.isSwitch && points.length ? [points] : runsOf(points));
+
+  private text(value: number) {
+    return (this.isSwitch && ["off", "on"][value]) || measured(value, this.field.unit);
   }
 
   destroy() {
@@ -74,20 +92,21 @@ export class Chart {
     this.range = range;
     const style = getComputedStyle(this.element);
     const colour = (name: string) => style.getPropertyValue(name).trim();
-    const rows = rowsOf(lines);
+    const rows = rowsOf(lines, this.split);
     const file = rows.length ? rows : [[new Date(range[0]), ...lines.map(() => null)]];
     const options = {
       labels: ["time", ...lines.map((_, index) => String(index))],
       colors: lines.map((_, index) => colour(`--line-${index}`)),
       gridLineColor: colour("--border"), axisLineColor: colour("--border"),
       drawPoints: lines.every(line => line.points.length <= 90),
-      dateWindow: [...range], valueRange: scaleOf(lines.flatMap(line => line.points)),
+      dateWindow: [...range],
+      valueRange: this.isSwitch ? [0, 1] : scaleOf(lines.flatMap(line => line.points)),
     };
     if (this.graph) this.graph.updateOptions({ ...options, file });
     this.graph ??= new Dygraph(this.plot, file, {
       ...options, customBars: true, connectSeparatedPoints: true, drawGapEdgePoints: true,
       strokeWidth: 1.6, pointSize: 1.8, fillAlpha: 0.13, gridLineWidth: 1, yRangePad: 12,
-      axisLabelFontSize: 12, interactionModel: {},
+      axisLabelFontSize: 12, interactionModel: {}, stepPlot: this.isSwitch,
       axes: {
         x: { drawGrid: false, pixelsPerLabel: 62, axisLabelWidth: 84 },
         y: { axisLabelWidth: 48, pixelsPerLabel: 30, axisLabelFormatter: axisLabel },
@@ -95,16 +114,16 @@ export class Chart {
     });
     this.element.classList.toggle("blank", !rows.length);
     this.plot.setAttribute("aria-label",
-      `Chart of ${this.title}. ${lines.map(line => this.describe(line)).join(" ")}`);
+      `Chart of ${this.field.name}. ${lines.map(line => this.describe(line)).join(" ")}`);
     this.hover(this.pointer);
   }
 
   // Sums up a line for screen readers.
   private describe({ name, points }: Line) {
     if (!points.length) return `${name}: no readings.`;
-    const low = measured(Math.min(...points.map(point => point.min)), this.unit);
-    const high = measured(Math.max(...points.map(point => point.max)), this.unit);
-    return `${name}: from ${low} to ${high}, gaps: ${runsOf(points).length - 1}.`;
+    const low = this.text(Math.min(...points.map(point => point.min)));
+    const high = this.text(Math.max(...points.map(point => point.max)));
+    return `${name}: from ${low} to ${high}, gaps: ${this.split(points).length - 1}.`;
   }
 
   // Shows the values under the pointer in the legend, or else the last values.
@@ -115,14 +134,14 @@ export class Chart {
     const pick = (points: Point[]) => {
       if (time === undefined) return points[points.length - 1];
       const distance = (point: Point) => Math.abs(point.time - time);
-      return points.filter(point => distance(point) < span / 50)
+      return points.filter(point => distance(point) < span / Math.min(50, points.length))
         .sort((a, b) => distance(a) - distance(b))[0];
     };
     update(this.when, time !== undefined && moment(time, span < 60_000));
     update(this.legend, this.lines.map(({ name, points }, index) => {
       const point = pick(points);
       return h("li", {}, swatch(index), name, " ",
-        h("b", {}, point ? measured(+point.mean.toFixed(decimalsOf(point)), this.unit) : "–"));
+        h("b", {}, point ? this.text(+point.mean.toFixed(decimalsOf(point))) : "–"));
     }));
   }
 

@@ -37,11 +37,9 @@ export function runsOf(points: Point[]): Point[][] {
   return runs;
 }
 
-// The buckets of some fields and devices. A load requests only the part that may have changed.
+// The buckets of one stream's fields and devices. A load requests only what may have changed.
 export class Series {
-  bucket = 0;
   private key = "";
-  private stream = "";
   private rows: Row[] = [];
   private loaded: Range = [0, 0];
   private staleFrom = 0;
@@ -61,8 +59,6 @@ export class Series {
     const start = Math.max(0, Math.floor(first / bucket) * bucket);
     this.key = "";  // after a failure, the next load requests everything
     this.staleFrom = Infinity;
-    if (selection.stream !== this.stream) this.rows = [];
-    this.stream = selection.stream;
     // A list of fields cannot express names with commas or outer blanks.
     const odd = selection.fields.some(name => /,|^\s|\s$/.test(name));
     const { rows, truncated } = await request<Rows<Row>>("GET", "v1/series?" + new URLSearchParams([
@@ -74,7 +70,6 @@ export class Series {
     const earlier = ([time]: Row) => kept && time / 1000 > from - bucket && time / 1000 < start;
     this.rows = this.rows.filter(earlier).concat(rows);
     this.key = key;
-    this.bucket = bucket;
     this.loaded = [from, to];
   }
 

@@ -186,11 +186,11 @@ Exchange::Next Exchange::await_part() {
 void Exchange::continue_stream() {
   const bool idle = Clock::now() >= deadline_;
   awake_ = false;
+  if (options_.guard && options_.guard(reader_.request())) return say_farewell();
   std::optional<std::string> part = more_(idle);
   if (!part) return say_farewell();
   if (idle) enter(Phase::stream, options_.stream_idle_timeout);
   if (part->empty()) return;
-  if (options_.guard && options_.guard(reader_.request())) return say_farewell();
   awake_ = true;
   output_ = *std::move(part);
   written_ = 0;

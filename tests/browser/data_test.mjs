@@ -75,6 +75,19 @@ scenario('a view zooms from a year to a second, and its link restores it', async
   await shows(page, '.error', []);
 });
 
+scenario('rooms that are streams of one agent share a chart', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const hub = await fleet.agent('hub');
+  await hub.say('hall warmth=18.5,open=true', 'kitchen warmth=21.5');
+  await eventually(async () => (await gateway.sql('SELECT * FROM samples')).length === 3);
+  const page = await browser.open(`${gateway.url}#/readings`);
+  await click(page, 'kitchen');
+  await hub.say(`kitchen warmth=22.5 ${Date.now() + 200}`);
+  const legends = ['hall 18.5', 'kitchen 22.5', 'hall on', 'kitchen –'];
+  await shows(page, '.legend li', legends);
+  await shows(await browser.open(page.url()), '.legend li', legends);
+});
+
 scenario('many lines, and a field with a comma, are charted to the end', async (fleet, browser) => {
   const gateway = await fleet.gateway();
   const fields = [...'abcdefghijk', 'x,y'], end = Date.now();

@@ -56,7 +56,7 @@ scenario('an input that never worked needs attention', async (fleet, browser) =>
   const page = await browser.open((await fleet.gateway()).url);
   await fleet.agent('pond', { toml: '[[input]]\ntype = "csv"\nfile = "missing.csv"' });
   await shows(page, '.problems', /pond An input of the type "csv" fails/);
-  await page.locator('.problems a').click();
+  await page.locator('.problems a').first().click();
   await shows(page, '.facts div', /Failing inputscsv/);
 });
 

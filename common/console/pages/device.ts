@@ -1,5 +1,5 @@
 // A device: its problems, its latest values, and the facts that it reports about itself.
-import { Field, Value, isNumeric, request, sql, streams } from "../api";
+import { Field, Value, isNumeric, quoted, request, sql, streams } from "../api";
 import { sparkline } from "../chart";
 import { Child, fill, h, muted, placeholder, update } from "../dom";
 import { CONDITIONS, Status, ago, members, nameOf, now, status } from "../fleet";
@@ -47,7 +47,7 @@ function facts(report: Report, peak: number) {
   const { storage, readings_refused: refused, certified_until_us: until } = report;
   const lost = total(report, "lost_readings");
   const program = report.capabilities?.find(each => each.startsWith("dunlin/"));
-  const failing = [...report.failing_inputs, refused && `${count(refused, "reading")} refused`];
+  const failing = [...report.failing_inputs, refused && `${count(refused, "reading")} failed`];
   return Object.entries<Child>({
     "Last heard": report.last_seen_us ? ago(report.last_seen_us / 1000) : "Never",
     "Backlog": backlog(report, peak),
@@ -69,6 +69,15 @@ function valueText(field: Field, value: Value) {
   return typeof value === "number" ? measured(value, field.unit) : String(value);
 }
 
+// Returns the address of a field's chart, or for a text field that of a query for its history.
+function linkOf(field: Field, node: string) {
+  const { stream, name } = field;
+  if (isNumeric(field)) return `#/readings?${new URLSearchParams({ stream, field: name, node })}`;
+  const q = `SELECT time, ${quoted(name)} FROM ${quoted(`stream_${stream}`)}
+WHERE node = '${node}' ORDER BY time DESC LIMIT 100`;
+  return `#/sql?${new URLSearchParams({ q })}`;
+}
+
 // The latest values of one stream. The cards stay in place, so a click never misses one.
 class StreamValues {
   readonly element: HTMLElement;
@@ -79,8 +88,7 @@ class StreamValues {
   constructor(private node: string, private stream: string, readonly fields: Field[]) {
     this.cards = fields.map(field => h("a", {
       class: "card value",
-      href: isNumeric(field) &&
-        `#/readings?${new URLSearchParams({ stream, field: field.name, node })}`,
+      href: linkOf(field, node),
     }));
     this.element = h("section", {},
       h("h2", {}, stream, " ", this.age), h("div", { class: "values" }, this.cards));

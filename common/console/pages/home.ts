@@ -49,8 +49,8 @@ export function home(page: Page) {
       hidden > 0 && (expanded ? muted(`${number(hidden)} more are less urgent.`)
         : button(`Show more (${number(hidden)})`, () => { expanded = true; show(); })),
       !devices && placeholder("Waiting for the first device",
-        "Start `dunlin-agent run --config agent.toml` with this gateway's broker. " +
-        "The device appears here within seconds."));
+        "Start `dunlin-agent run --config agent.toml`. The agent needs this gateway's broker, " +
+        `and one of its cells, such as \`${members.get(self)?.cell}\`.`));
   }
 
   show();

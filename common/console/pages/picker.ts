@@ -13,13 +13,16 @@ function toggled(list: string[], item: string, max: number) {
   return list.length > 1 ? list.filter(other => other !== item) : list;
 }
 
-// Lets the user choose a stream, and some of its fields and devices.
+// Lets the user choose streams, and some of their fields and devices.
 export class Picker {
   readonly element: HTMLElement;
   private wanted: Selection;  // an empty part means that the user has not chosen
   private streams = new Map<string, Field[]>();
   private stream = "";  // the stream to which `devices` belong
   private devices: string[] = [];
+  private compared: string[];  // further streams, whose fields of the same names join the charts
+  private writers = new Map<string, string[]>();  // the devices of each chosen stream
+  private readonly comparisons = h("div", { class: "row", role: "group", "aria-label": "Compare" });
   private readonly streamMenu = h("select", { "aria-label": "Stream" });
   private readonly fieldList = h("div", { class: "row", role: "group", "aria-label": "Fields" });
   private readonly deviceList = h("div", { class: "row", role: "group", "aria-label": "Devices" });
@@ -27,7 +30,9 @@ export class Picker {
     { type: "search", placeholder: "Find a device", "aria-label": "Find a device", hidden: true });
 
   // `onStream` must call load().
-  constructor(params: URLSearchParams, private onChange: () => void, onStream: () => void) {
+  constructor(params: URLSearchParams, private onChange: () => void,
+    private onStream: () => void) {
+    this.compared = params.getAll("with").slice(0, LINES_MAX - 1);
     this.wanted = {
       stream: params.get("stream") ?? "",
       fields: params.getAll("field").slice(0, FIELDS_MAX),
@@ -35,11 +40,13 @@ export class Picker {
     };
     this.streamMenu.onchange = () => {
       this.wanted = { ...this.wanted, stream: this.streamMenu.value, fields: [] };
+      this.compared = [];
       onStream();
     };
     this.search.oninput = () => this.show();
     this.element = h("div", { class: "card picker" },
-      muted("Stream"), h("div", {}, this.streamMenu), muted("Fields"), this.fieldList,
+      muted("Stream"), h("div", { class: "row" }, this.streamMenu, this.comparisons),
+      muted("Fields"), this.fieldList,
       muted("Devices"), h("div", { class: "row" }, this.search, this.deviceList));
   }
 
@@ -59,24 +66,39 @@ export class Picker {
     };
   }
 
+  // Returns what to load of the chosen stream and of each compared one.
+  get selections(): Selection[] {
+    const { fields, nodes } = this.selection;
+    return [...this.writers].map(([stream, writers]) => ({
+      stream,
+      fields: fields.filter(name => this.streams.get(stream)?.some(field => field.name === name)),
+      nodes: nodes.filter(node => writers.includes(node)),
+    })).filter(each => each.fields.length && each.nodes.length);
+  }
+
   get params() {
     const { stream, fields, nodes } = this.selection;
     return [["stream", stream], ...fields.map(field => ["field", field]),
-      ...nodes.map(node => ["node", node])];
+      ...nodes.map(node => ["node", node]), ...this.compared.map(name => ["with", name])];
   }
 
-  // Asks the node which streams exist, and which devices write the chosen one.
+  // Asks the node which streams exist, and which devices write the chosen ones.
   async load() {
     const all = await streams();
     const found = new Map([...all]
       .map(([name, fields]) => [name, fields.filter(isNumeric)] as const)
       .filter(([, fields]) => fields.length));
     const stream = (this.wanted.stream ||= [...found.keys()][0] ?? "");
-    const { rows } = await sql<string[]>(
-      "SELECT DISTINCT lower(hex(node)) FROM streams WHERE name = ?", stream);
+    const writers = new Map<string, string[]>();
+    for (const name of [stream, ...this.compared]) {
+      const { rows } = await sql<string[]>(
+        "SELECT DISTINCT lower(hex(node)) FROM streams WHERE name = ?", name);
+      writers.set(name, rows.flat());
+    }
     this.streams = found;
     this.stream = stream;
-    this.devices = rows.flat().sort(byName);
+    this.devices = [...new Set([...writers.values()].flat())].sort(byName);
+    this.writers = writers;
     this.element.hidden = !found.size;
     update(this.streamMenu, [...found.keys()].map(name => h("option", { value: name }, name)),
       all.truncated && h("option", { disabled: true }, "(too many streams to list)"));
@@ -90,18 +112,28 @@ export class Picker {
     this.onChange();
   }
 
+  private compare(stream: string) {
+    const others = this.compared.filter(name => name !== stream);
+    this.compared = this.compared.includes(stream) ? others : [...others, stream].slice(1 - LINES_MAX);
+    this.onStream();
+  }
+
   private show() {
     const { fields, nodes } = this.selection;
     const text = this.search.value.trim().toLowerCase();
     const found = this.devices.filter(node => nameOf(node).toLowerCase().includes(text));
     const offered = [...new Set([...nodes, ...found.slice(0, DEVICES_OFFERED)])].sort(byName);
     this.search.hidden = this.devices.length <= DEVICES_OFFERED && !text;
+    const similar = [...this.streams].filter(([name, its]) =>
+      name !== this.stream && its.some(field => fields.includes(field.name)));
+    update(this.comparisons, similar.length > 0 && muted("compare with"),
+      similar.map(([name]) => toggle(name, this.compared.includes(name), () => this.compare(name))));
     update(this.fieldList, this.streams.get(this.stream)?.map(({ name }) =>
       toggle(name, fields.includes(name), () => this.choose("fields", name, FIELDS_MAX))));
     update(this.deviceList,
       offered.map(node => Object.assign(
-        toggle([swatch(nodes.indexOf(node)), nameOf(node)], nodes.includes(node),
-          () => this.choose("nodes", node, LINES_MAX)), { value: node })),
+        toggle([!this.compared.length && swatch(nodes.indexOf(node)), nameOf(node)],
+          nodes.includes(node), () => this.choose("nodes", node, LINES_MAX)), { value: node })),
       found.length > DEVICES_OFFERED && muted(`of ${number(found.length)}`));
   }
 }

@@ -53,7 +53,8 @@ class Result {
     const choice = (name: string, asChart: boolean) =>
       toggle(name, this.asChart === asChart, () => { this.asChart = asChart; this.show(result); });
     this.chart?.destroy();
-    this.chart = this.asChart && lines.length ? new Chart("Result", "") : undefined;
+    this.chart = this.asChart && lines.length
+      ? new Chart({ name: "Result", type: "double", unit: "" }) : undefined;
     fill(this.element,
       h("div", { class: "row spread" },
         h("div", { class: "joined" }, choice("Table", false), choice("Chart", true)),

@@ -1,6 +1,6 @@
 // Readings: a chart for each chosen field, with a line for each chosen device.
 import { sql } from "../api";
-import { Chart } from "../chart";
+import { Chart, LINES_MAX, Line } from "../chart";
 import { button, download, fill, h, placeholder, update } from "../dom";
 import { nameOf, now } from "../fleet";
 import { HOUR, SECOND, duration, moment } from "../format";
@@ -9,11 +9,21 @@ import { Selection, Series, bucketFor } from "../series";
 import { Picker } from "./picker";
 import { TimeWindow } from "./time_window";
 
-function downloadCsv(series: Series, { stream, fields, nodes }: Selection) {
-  download(stream, [["time", "device", "field", "count", "mean", "min", "max"],
-    ...fields.flatMap(field => nodes.flatMap(node =>
-      series.points(field, node).map(({ time, count, mean, min, max }) =>
-        [new Date(time).toISOString(), nameOf(node), field, count, mean, min, max])))]);
+// Returns a field's lines: one for each stream and device.
+function linesOf(field: string, picker: Picker, series: Map<string, Series>): Line[] {
+  const { selections, selection: { nodes: all } } = picker;
+  const label = (stream: string, node: string) => (selections.length === 1 ? nameOf(node)
+    : all.length === 1 ? stream : `${nameOf(node)}: ${stream}`);
+  return selections.flatMap(({ stream, nodes }) => nodes.map(node =>
+    ({ name: label(stream, node), points: series.get(stream)?.points(field, node) ?? [] })));
+}
+
+function downloadCsv(picker: Picker, series: Map<string, Series>) {
+  const { stream, fields } = picker.selection;
+  download(stream, [["time", "source", "field", "count", "mean", "min", "max"],
+    ...fields.flatMap(field => linesOf(field, picker, series).flatMap(({ name, points }) =>
+      points.map(({ time, count, mean, min, max }) =>
+        [new Date(time).toISOString(), name, field, count, mean, min, max])))]);
 }
 
 // Moves the window to where the selection has readings. Ignores readings from the future.
@@ -26,7 +36,7 @@ async function fit(window: TimeWindow, { stream, nodes }: Selection) {
 }
 
 export function readings(page: Page) {
-  const series = new Series();
+  let series = new Map<string, Series>(), bucket = 0;
   const window = new TimeWindow(page.params, changed);
   const picker = new Picker(page.params, changed, () => { streamChosen = true; choices.now(); });
   const controls = h("div", { class: "row" }), area = h("div", { class: "charts" });
@@ -47,8 +57,7 @@ export function readings(page: Page) {
 
   function makeCharts() {
     charts.forEach(chart => chart.destroy());
-    charts = picker.fields.map(({ name, unit }) =>
-      new Chart(name, unit, ([from, to]) => window.show(to - from, to)));
+    charts = picker.fields.map(field => new Chart(field, ([from, to]) => window.show(to - from, to)));
     fill(area, charts.map(chart => chart.element), !charts.length && placeholder("No readings yet",
       "Add an `[[input]]` to an agent's configuration. Every number becomes a chart here."));
     toolbar.hidden = caption.hidden = !charts.length;
@@ -58,24 +67,30 @@ export function readings(page: Page) {
     clearTimeout(preview);
     preview = 0;
     if (page.signal.aborted) return;
-    const { fields, nodes } = picker.selection, { range } = window;
+    const { fields } = picker.selection, { range } = window;
     if (chartsKey !== JSON.stringify(picker.fields)) makeCharts();
     chartsKey = JSON.stringify(picker.fields);
-    charts.forEach((chart, index) => chart.draw(
-      nodes.map(node => ({ name: nameOf(node), points: series.points(fields[index], node) })),
-      range));
+    const lines = fields.map(field => linesOf(field, picker, series));
+    charts.forEach((chart, index) => chart.draw(lines[index].slice(0, LINES_MAX), range));
     drawnAt = Date.now();
     update(controls, window.controls());
-    update(caption,
+    update(caption, lines[0]?.length > LINES_MAX && `Only ${LINES_MAX} lines fit a chart. `,
       window.live ? "" : `From ${moment(range[0])} to ${moment(range[1])}. `,
-      `Each point is the mean of ${duration(series.bucket)}. Drag across a chart to zoom in.`);
+      `Each point is the mean of ${duration(bucket)}. Drag across a chart to zoom in.`);
   }
 
   const data = page.task(async () => {
     const { selection } = picker;
     if (!selection.fields.length) return;
-    const bucket = bucketFor(window.span, innerWidth < 700 ? 400 : 1000, selection);
-    await series.load(selection, window.range, bucket).finally(draw);
+    const length = bucketFor(window.span, innerWidth < 700 ? 400 : 1000, selection);
+    const { selections } = picker, { range } = window;
+    series = new Map(selections.map(({ stream }) => [stream, series.get(stream) ?? new Series()]));
+    try {
+      for (const each of selections) await series.get(each.stream)!.load(each, range, length);
+      bucket = length;
+    } finally {
+      draw();
+    }
   });
   const choices = page.task(async () => {
     await picker.load();
@@ -95,15 +110,16 @@ export function readings(page: Page) {
 
   const toolbar = h("div", { class: "row spread", hidden: true }, controls,
     h("div", { class: "row" }, button("Copy link", copyLink),
-      button("Download CSV", () => downloadCsv(series, picker.selection)), copied));
+      button("Download CSV", () => downloadCsv(picker, series)), copied));
   fill(page.root, h("h1", {}, "Readings"), picker.element, toolbar, area, caption);
   page.on("readings", event => {
-    if (series.outdate(event, picker.selection.nodes)) data.soon();
+    const { nodes } = picker.selection;
+    if ([...series.values()].filter(each => each.outdate(event, nodes)).length) data.soon();
     if (charts.length) choices.soon();
     else choices.now();
   });
   // Moves a live window while no readings arrive.
   page.every(SECOND, () =>
-    window.live && Date.now() - drawnAt > Math.max(SECOND, series.bucket) && data.soon());
+    window.live && Date.now() - drawnAt > Math.max(SECOND, bucket) && data.soon());
   page.signal.addEventListener("abort", () => charts.forEach(chart => chart.destroy()));
 }
