@@ -140,7 +140,12 @@ std::string TableFleet::rows_of(std::size_t node) {
 bool TableFleet::agree() {
   std::set<std::string> kinds;
   for (std::size_t node = 0; node < cluster_.size(); ++node) {
-    if (!cluster_.gone(node)) kinds.insert(tables(node).work() ? rows_of(node) : "busy");
+    if (cluster_.gone(node)) continue;
+    // work() may resume a paused snapshot of the tables, so give the node time to write it.
+    bool idle = false;
+    for (int tries = 0; tries < 20 && !(idle = tables(node).work()); ++tries)
+      cluster_.run_for(std::chrono::seconds(1));
+    kinds.insert(idle ? rows_of(node) : "busy");
   }
   return kinds.size() == 1 && !kinds.contains("busy");
 }
