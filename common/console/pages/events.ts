@@ -6,7 +6,8 @@ import { SECOND, bytes, moment, number } from "../format";
 import { Page } from "../page";
 
 function part(title: string, about: string, columns: string[], rows: Child[][]) {
-  return h("section", {}, h("h2", {}, title, " ", muted(rows.length ? number(rows.length) : "none")),
+  return h("section", {},
+    h("h2", {}, title, " ", muted(rows.length ? number(rows.length) : "none")),
     muted(about), rows.length > 0 && table(title, columns, rows));
 }
 

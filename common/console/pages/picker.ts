@@ -114,7 +114,8 @@ export class Picker {
 
   private compare(stream: string) {
     const others = this.compared.filter(name => name !== stream);
-    this.compared = this.compared.includes(stream) ? others : [...others, stream].slice(1 - LINES_MAX);
+    this.compared = this.compared.includes(stream) ? others
+      : [...others, stream].slice(1 - LINES_MAX);
     this.onStream();
   }
 
@@ -127,7 +128,8 @@ export class Picker {
     const similar = [...this.streams].filter(([name, its]) =>
       name !== this.stream && its.some(field => fields.includes(field.name)));
     update(this.comparisons, similar.length > 0 && muted("compare with"),
-      similar.map(([name]) => toggle(name, this.compared.includes(name), () => this.compare(name))));
+      similar.map(([name]) =>
+        toggle(name, this.compared.includes(name), () => this.compare(name))));
     update(this.fieldList, this.streams.get(this.stream)?.map(({ name }) =>
       toggle(name, fields.includes(name), () => this.choose("fields", name, FIELDS_MAX))));
     update(this.deviceList,

@@ -21,7 +21,8 @@ function cell(value: Value, column: string) {
 function linesOf({ columns, rows }: Rows): Line[] {
   const at = columns.findIndex(isTime);
   const skipped = ["epoch", "seq", "row", columns.includes("name") && "node"];
-  const used = [...columns.keys()].filter(index => index !== at && !skipped.includes(columns[index]));
+  const used = [...columns.keys()]
+    .filter(index => index !== at && !skipped.includes(columns[index]));
   const lines = new Map<string, Point[]>();
   for (const row of rows) {
     const time = row[at];
@@ -30,7 +31,8 @@ function linesOf({ columns, rows }: Rows): Line[] {
       const mean = row[index], name = [...labels, columns[index]].join(" ");
       if (typeof time !== "number" || typeof mean !== "number") continue;
       if (!lines.has(name)) lines.set(name, []);
-      lines.get(name)!.push({ time: Math.floor(time / 1000), count: 1, mean, min: mean, max: mean });
+      lines.get(name)!
+        .push({ time: Math.floor(time / 1000), count: 1, mean, min: mean, max: mean });
     }
   }
   return [...lines].map(([name, points]) =>

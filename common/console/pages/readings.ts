@@ -57,7 +57,8 @@ export function readings(page: Page) {
 
   function makeCharts() {
     charts.forEach(chart => chart.destroy());
-    charts = picker.fields.map(field => new Chart(field, ([from, to]) => window.show(to - from, to)));
+    charts = picker.fields.map(field =>
+      new Chart(field, ([from, to]) => window.show(to - from, to)));
     fill(area, charts.map(chart => chart.element), !charts.length && placeholder("No readings yet",
       "Add an `[[input]]` to an agent's configuration. Every number becomes a chart here."));
     toolbar.hidden = caption.hidden = !charts.length;

@@ -55,7 +55,8 @@ export function editRow(parent: Element, table: string, columns: Column[], row?:
     const names = edited.map(field => field.name);
     const values = edited.map(field => literalOf(field.input.value, field.column, field.before));
     const same = edited.map(field => ` AND quote(${field.name}) = ${inQuotes(field.before)}`);
-    write(row ? `UPDATE ${quoted(table)} SET (${names}) = (${values}) WHERE ${where}${same.join("")}`
+    write(row
+      ? `UPDATE ${quoted(table)} SET (${names}) = (${values}) WHERE ${where}${same.join("")}`
       : `INSERT INTO ${quoted(table)}(${names}) VALUES (${values})`);
   }
 

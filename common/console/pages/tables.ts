@@ -43,7 +43,8 @@ async function rowsOf(name: string, columns: Column[], text: string, offset: num
 
 export function browse(page: Page) {
   const tabs = h("nav", { class: "row tabs", "aria-label": "Tables" });
-  const search = h("input", { type: "search", placeholder: "Find rows", "aria-label": "Find rows" });
+  const search = h("input",
+    { type: "search", placeholder: "Find rows", "aria-label": "Find rows" });
   const list = h("section"), conflicts = h("section", { class: "stacked" });
   let name = page.params.get("table") ?? "", columns: Column[] = [], offset = 0;
   const toolbar = h("div", { class: "row spread", hidden: true }, search,
