@@ -126,8 +126,7 @@ void write_seeds() {
   write_columns();
   write_operations();
   write_fleet();
-  for (const char* target :
-       {"csv", "exposition", "http", "json", "line_protocol", "sensor", "time", "topic"}) {
+  for (const char* target : {"csv", "http", "json", "line_protocol", "sensor", "time", "topic"}) {
     write_text(target, source / "tests/fuzz/seeds" / (std::string(target) + ".txt"));
   }
   write_text("config", source / "agent/packaging/agent.example.toml");
