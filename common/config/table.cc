@@ -65,6 +65,15 @@ Tree* Table::ask(std::string_view key) const {
   return tree_->find(key);
 }
 
+std::string Table::path(std::string_view key, std::string fallback) {
+  const Tree* const member = ask(key);
+  const std::string given = text(key, std::move(fallback));
+  if (member == nullptr || member->from_environment || given.empty() || given.starts_with('/'))
+    return given;
+  const std::string& file = state_->root.file;
+  return file.substr(0, file.rfind('/') + 1) + given;
+}
+
 std::string Table::where(std::string_view key) const {
   const Tree* member = tree_ == nullptr ? nullptr : tree_->find(key);
   const Tree* at = member != nullptr ? member : tree_;

@@ -30,6 +30,9 @@ class Table {
   // invalid value as a configuration mistake.
   std::string text(std::string_view key, std::string fallback = "");
   std::string required_text(std::string_view key);  // absent or empty is a mistake
+  // Reads the path of a file or folder. A relative path counts from the main configuration file, or
+  // from the working directory if an environment variable sets it.
+  std::string path(std::string_view key, std::string fallback = "");
   std::int64_t integer(std::string_view key, std::int64_t fallback, std::int64_t min,
                        std::int64_t max);
   double real(std::string_view key, double fallback, double min, double max);

@@ -9,15 +9,15 @@ namespace dunlin::runtime {
 
 void read_broker_access(config::Table& table, TransportOptions& options) {
   options.username = table.text("username", options.username);
-  const std::string password_file = table.text("password_file");
+  const std::string password_file = table.path("password_file");
   if (!password_file.empty()) {
     options.password_file = security::find_private_file(password_file);
     if (!std::ifstream(options.password_file).good())
       table.mistake("password_file", "cannot be read");
   }
   const bool has_own = table.has("cert_file") || table.has("key_file");
-  options.cert_file = security::find_private_file(table.text("cert_file", options.cert_file));
-  options.key_file = security::find_private_file(table.text("key_file", options.key_file));
+  options.cert_file = security::find_private_file(table.path("cert_file", options.cert_file));
+  options.key_file = security::find_private_file(table.path("key_file", options.key_file));
   if (has_own && (options.cert_file.empty() || options.key_file.empty())) {
     table.mistake("cert_file", "set both cert_file and key_file, or neither");
   } else if (has_own) {
@@ -25,7 +25,7 @@ void read_broker_access(config::Table& table, TransportOptions& options) {
     if (!read.ok()) table.mistake("cert_file", read.error().context);
   }
   if (table.has("ca_file")) {
-    options.ca_file = security::find_private_file(table.text("ca_file"));
+    options.ca_file = security::find_private_file(table.path("ca_file"));
     const Result<void> read = check_authorities(options.ca_file);
     if (!read.ok()) table.mistake("ca_file", read.error().context);
   }

@@ -33,7 +33,7 @@ std::string host_name() {
 // both contain a node certificate, uses the one that expires later.
 std::optional<security::Membership> read_membership(config::Table& node, Role role,
                                                     NodeConfig& out) {
-  const std::string bundle_file = security::find_private_file(node.text("bundle"));
+  const std::string bundle_file = security::find_private_file(node.path("bundle"));
   const auto wrong = [&](const char* key, const std::string& what) {
     node.mistake(key, what);
     return std::optional<security::Membership>();
@@ -104,10 +104,25 @@ void read_interest(config::Table& root, config::Table& node, const security::Mem
                  "needs a certificate for _core, but this node's is for \"" + member->cell + "\"");
 }
 
+// Version 0.1 counted a relative data_dir from the working directory. After an upgrade, a node must
+// not leave its data behind and start again with a new key.
+std::string read_data_dir(config::Table& node) {
+  const std::string written = node.required_text("data_dir");
+  if (written.empty()) return written;
+  const std::string data_dir = node.path("data_dir");
+  const auto has_log = [](const std::string& at) {
+    return ::access((at + "/log.db").c_str(), F_OK) == 0;
+  };
+  if (has_log(written) && !has_log(data_dir))
+    node.mistake("data_dir", "counts from the configuration file and means " + data_dir +
+                                 ", but a database is in ./" + written + "; write the full path");
+  return data_dir;
+}
+
 void read_node(config::Table& root, Role role, NodeConfig& out) {
   config::Table node = root.table("node");
   DatabaseOptions& options = out.database;
-  options.data_dir = node.required_text("data_dir");
+  options.data_dir = read_data_dir(node);
   const std::optional<security::Membership> membership = read_membership(node, role, out);
   const security::Member* member = membership ? &*membership->certificate.member() : nullptr;
   const auto certified = [&](const char* key, const std::string& value, const std::string& by) {
@@ -229,18 +244,31 @@ void read_https(config::Table https, NodeConfig& out) {
   out.https_listen = https.text("listen");
   if (!out.https_listen.empty() && out.member_files.certificate.empty())
     https.mistake("listen", "needs a certificate of a fleet; set bundle in [node]");
-  out.browser_certificate = security::find_private_file(https.text("cert_file"));
-  out.browser_key = security::find_private_file(https.text("key_file"));
+  out.browser_certificate = security::find_private_file(https.path("cert_file"));
+  out.browser_key = security::find_private_file(https.path("key_file"));
   if (out.browser_certificate.empty() && out.browser_key.empty()) return;
   if (out.https_listen.empty()) https.mistake("cert_file", "has no effect without listen");
   for (const char* const key : {"cert_file", "key_file"}) {
-    const Result<std::string> pem = read_small_file(security::find_private_file(https.text(key)));
+    const Result<std::string> pem = read_small_file(security::find_private_file(https.path(key)));
     if (!pem.ok() || pem->find("-----BEGIN ") == std::string::npos)
       https.mistake(key, "must name a PEM file that this program can read");
   }
 }
 
 }  // namespace
+
+std::vector<std::string> default_config_paths(Role role) {
+  const std::string name = role == Role::gateway ? "gateway.toml" : "agent.toml";
+  return {name, "/etc/dunlin/" + name};
+}
+
+Result<std::string> data_dir_of(const std::string& path) {
+  DUNLIN_ASSIGN(auto document, config::Document::load({path, config::process_environment()}));
+  const std::string data_dir = document.root().table("node").path("data_dir");
+  if (!data_dir.empty() && data_dir.find("${") == std::string::npos) return data_dir;
+  return {Errc::config,
+          path + ": data_dir in [node] is missing, or uses a variable that is not set here"};
+}
 
 NodeConfig read_node_config(config::Table& root, Role role) {
   NodeConfig out;

@@ -36,4 +36,12 @@ struct NodeConfig {
 // errors in the config::Document of `root`; the result is valid only if there are none.
 NodeConfig read_node_config(config::Table& root, Role role);
 
+// Returns the configuration files that programs try without --config, in this order: the one in the
+// working directory, and the one in /etc/dunlin.
+std::vector<std::string> default_config_paths(Role role);
+
+// Reads data_dir from a configuration file. Does not validate the other keys, which may refer to
+// files and environment variables that only the service can access.
+Result<std::string> data_dir_of(const std::string& path);
+
 }  // namespace dunlin::runtime

@@ -70,17 +70,13 @@ std::optional<Loaded> load(const Program& program, const std::string& path) {
   return loaded;
 }
 
-// Reads data_dir without validating the rest of the configuration, which may refer to files and
-// environment variables that only the service can access.
-std::optional<std::string> data_dir_of(const std::string& path) {
-  Result<config::Document> document = config::Document::load({path, config::process_environment()});
-  const std::string data_dir = document.ok() ? document->root().table("node").text("data_dir") : "";
-  if (!data_dir.empty() && data_dir.find("${") == std::string::npos) return data_dir;
-  constexpr const char* kUnknown =
-      ": data_dir in [node] is missing, or uses a variable that is not set here";
-  std::fprintf(stderr, "%s\n",
-               document.ok() ? (path + kUnknown).c_str() : document.error().context.c_str());
-  return std::nullopt;
+Result<std::string> find_config(Role role) {
+  const std::vector<std::string> paths = default_config_paths(role);
+  for (const std::string& path : paths) {
+    if (::access(path.c_str(), F_OK) == 0 || errno == EACCES) return path;
+  }
+  return {Errc::not_found, "found neither ./" + paths[0] + " nor " + paths[1] +
+                               "; create one of them, or name another file with --config"};
 }
 
 // Blocks the signals that we handle. A dedicated thread waits for them, so no handlers are needed.
@@ -145,9 +141,9 @@ int run(const Program& program, const std::string& path) {
   return code;
 }
 
-int fail(const Error& error) {
+int fail(const Error& error, int code = kFailure) {
   std::fprintf(stderr, "%s\n", error.context.c_str());
-  return kFailure;
+  return code;
 }
 
 // Formats the number of rejected readings and the state of the broker connection.
@@ -262,10 +258,14 @@ void announce(Database& database, const NodeConfig& config, int http_port, int h
 int run_program(const Program& program, int argc, char** argv) {
   CLI::App app(program.name);
   app.require_subcommand(1);
+  const std::string version = program.name + " " + kVersion + " (" + kRevision + ")";
+  app.set_version_flag("--version", version, "Print the version");
+  const std::vector<std::string> paths = default_config_paths(program.role);
   std::string path;
   const auto with_config = [&](const char* name, const char* help) {
     CLI::App* command = app.add_subcommand(name, help);
-    command->add_option("--config", path, "Configuration file (TOML)")->required();
+    command->add_option("--config", path,
+                        "Configuration file (default: ./" + paths[0] + ", else " + paths[1] + ")");
     return command;
   };
   CLI::App* run_command = with_config(
@@ -297,9 +297,14 @@ int run_program(const Program& program, int argc, char** argv) {
     return app.exit(error) == 0 ? kOk : kUsage;
   }
   if (version_command->parsed()) {
-    std::printf("%s %s (%s)\n", program.name.c_str(), kVersion, kRevision);
+    std::puts(version.c_str());
     return kOk;
   }
+  // Docker reserves the exit code 2 of a health check.
+  const int unusable = health_command->parsed() ? kFailure : kUsage;
+  const Result<std::string> found = path.empty() ? find_config(program.role) : path;
+  if (!found.ok()) return fail(found.error(), unusable);
+  path = *found;
   if (check_command->parsed()) return load(program, path) ? kOk : kUsage;
   if (run_command->parsed()) return run(program, path);
   for (const Program::Command& command : program.commands) {
@@ -308,8 +313,8 @@ int run_program(const Program& program, int argc, char** argv) {
     const std::optional<Loaded> loaded = load(program, path);
     return loaded ? command.run(loaded->config, parsed->remaining()) : kUsage;
   }
-  const std::optional<std::string> data_dir = data_dir_of(path);
-  if (!data_dir) return health_command->parsed() ? kFailure : kUsage;
+  const Result<std::string> data_dir = data_dir_of(path);
+  if (!data_dir.ok()) return fail(data_dir.error(), unusable);
   if (health_command->parsed()) return healthcheck(*data_dir);
   if (json) format = "json";
   if (status_command->parsed()) return print_status(*data_dir, format);
