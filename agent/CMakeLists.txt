@@ -1,6 +1,6 @@
 add_subdirectory(inputs)
 dunlin_library(agent COLD
-  SOURCES agent.cc footprint.cc import.cc import_time.cc modules.cc sampler.cc stream_types.cc
+  SOURCES agent.cc footprint.cc import.cc import_time.cc modules.cc posted.cc sampler.cc stream_types.cc
   DEPS dunlin::inputs dunlin::runtime
   PRIVATE_DEPS ${CMAKE_DL_LIBS})
 dunlin_program(dunlin-agent

@@ -81,10 +81,12 @@ Result<std::unique_ptr<Input>> make_input(const Wanted& wanted) {
   return Error{Errc::invalid_argument, mistakes.front()};
 }
 
-// Counts the readings, and stores them if there is a database.
+// Counts the readings, and passes them to `store` if that is set. With a database, the import
+// continues where an earlier one ended.
 class Counter final : public InputSink {
  public:
-  explicit Counter(Database* database = nullptr) : database_(database) {}
+  explicit Counter(StoreNew store = {}, Database* database = nullptr)
+      : store_(std::move(store)), database_(database) {}
 
   Stamp now() override { return {utc_now(), false}; }
   Result<void> append(const StreamSchema& schema, Rows rows, bool) override {
@@ -94,8 +96,8 @@ class Counter final : public InputSink {
       for (std::size_t i = 0; i < schema.fields.size(); ++i) count(schema.fields[i], rows, row, i);
     }
     readings += rows.size();
-    if (database_ == nullptr) return {};
-    DUNLIN_ASSIGN(const std::size_t fresh, database_->append_new(schema, std::move(rows)));
+    if (!store_) return {};
+    DUNLIN_ASSIGN(const std::size_t fresh, store_(schema, std::move(rows)));
     stored += fresh;
     return {};
   }
@@ -162,6 +164,7 @@ class Counter final : public InputSink {
     seen.example = digits;
   }
 
+  const StoreNew store_;
   Database* const database_;
   std::map<std::string, Seen> fields_;
   std::vector<std::string> order_;
@@ -185,7 +188,9 @@ DatabaseOptions careful(DatabaseOptions options) {
   return options;
 }
 
-Result<void> run_import(const runtime::NodeConfig& config, Wanted wanted) {
+// Shows what the file contains. Returns the number of its readings if the user wants to store them,
+// else 0.
+Result<std::uint64_t> preview(Wanted& wanted) {
   if (!wanted.keys.contains("time")) {
     DUNLIN_ASSIGN(const TimeColumn found, find_time_column(wanted.file));
     wanted.keys["time"] = toml_text(found.time);
@@ -196,19 +201,21 @@ Result<void> run_import(const runtime::NodeConfig& config, Wanted wanted) {
   Counter understood;
   DUNLIN_TRY(look->run(understood, {}));
   understood.print(wanted);
-  if (wanted.dry_run || understood.readings == 0) return {};
+  if (wanted.dry_run || understood.readings == 0) return 0;
   if (!wanted.yes) {
     DUNLIN_ASSIGN(const bool agreed, agrees());
-    if (!agreed) return {};
+    if (!agreed) return 0;
   }
+  return understood.readings;
+}
 
-  DUNLIN_ASSIGN(const std::unique_ptr<Database> database, open_offline(careful(config.database)));
+Result<void> store_file(const Wanted& wanted, std::uint64_t readings, const StoreNew& store,
+                        Database* database) {
   DUNLIN_ASSIGN(const std::unique_ptr<Input> input, make_input(wanted));
-  Counter taken(database.get());
+  Counter taken(store, database);
   Result<void> done = input->run(taken, {});
-  if (done.ok()) done = database->flush(std::chrono::minutes(1));
-  database->close();
-  const std::uint64_t before = understood.readings - std::min(understood.readings, taken.stored);
+  if (done.ok() && database != nullptr) done = database->flush(std::chrono::minutes(1));
+  const std::uint64_t before = readings - std::min(readings, taken.stored);
   std::printf("%llu readings were stored, and %llu were already there\n",
               static_cast<unsigned long long>(taken.stored),
               static_cast<unsigned long long>(done.ok() ? before : 0));
@@ -219,7 +226,25 @@ Result<void> run_import(const runtime::NodeConfig& config, Wanted wanted) {
           ". Wait until gateways have the stored readings, and import again: it continues there"};
 }
 
+Result<void> run_import(const runtime::NodeConfig& config, Wanted wanted) {
+  DUNLIN_ASSIGN(const std::uint64_t readings, preview(wanted));
+  if (readings == 0) return {};
+  DUNLIN_ASSIGN(const std::unique_ptr<Database> database, open_offline(careful(config.database)));
+  const auto store = [&](const StreamSchema& schema, Rows rows) {
+    return database->append_new(schema, std::move(rows));
+  };
+  const Result<void> done = store_file(wanted, readings, store, database.get());
+  database->close();
+  return done;
+}
+
 }  // namespace
+
+Result<void> import_through(const StoreNew& store, const std::vector<std::string>& arguments) {
+  DUNLIN_ASSIGN(Wanted wanted, parse(arguments));
+  DUNLIN_ASSIGN(const std::uint64_t readings, preview(wanted));
+  return readings == 0 ? Result<void>() : store_file(wanted, readings, store, nullptr);
+}
 
 int import_file(const runtime::NodeConfig& config, const std::vector<std::string>& arguments) {
   Result<Wanted> wanted = parse(arguments);

@@ -16,4 +16,9 @@ inline constexpr const char* kImportHelp =
 // Runs the command `import` and returns the exit code. The agent must be stopped first.
 int import_file(const runtime::NodeConfig& config, const std::vector<std::string>& arguments);
 
+// Stores the readings of a batch that are not stored yet, and returns their number.
+using StoreNew = std::function<Result<std::size_t>(const StreamSchema& schema, Rows rows)>;
+// Imports a file with the same arguments, questions and output, but passes the readings to `store`.
+Result<void> import_through(const StoreNew& store, const std::vector<std::string>& arguments);
+
 }  // namespace dunlin::agent

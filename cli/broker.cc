@@ -1,6 +1,7 @@
 #include "cli/broker.h"
 
 #include <signal.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -33,6 +34,7 @@ class Echo final : public TransportEvents {
   void on_disconnected(const Error& reason) override {
     const std::lock_guard lock(mutex_);
     reason_ = reason;
+    changed_.notify_all();
   }
   void on_message(std::string_view topic, ByteView payload, bool) override {
     const std::lock_guard lock(mutex_);
@@ -44,6 +46,12 @@ class Echo final : public TransportEvents {
   bool connected() {
     std::unique_lock lock(mutex_);
     return changed_.wait_for(lock, kPatience, [&] { return connected_; });
+  }
+  Result<void> first_attempt() {
+    std::unique_lock lock(mutex_);
+    changed_.wait_for(lock, 2 * kPatience, [&] { return connected_ || reason_; });
+    if (connected_) return {};
+    return reason_.value_or(Error{Errc::timeout, "the broker does not answer"});
   }
   bool hears(const std::set<std::string>& topics) {
     std::unique_lock lock(mutex_);
@@ -85,6 +93,17 @@ Result<void> publish(TransportOptions how, const std::string& fleet, const NodeI
     return echo.failure(broker + " took the authority's log, but did not send it back");
   transport->stop(true);
   return {};
+}
+
+Result<void> try_broker(TransportOptions how) {
+  how.client_id = "dunlin-doctor-" + std::to_string(::getpid());
+  const Bytes no_message;
+  Echo echo(no_message);
+  DUNLIN_ASSIGN(const std::unique_ptr<Transport> transport, make_transport(std::move(how)));
+  DUNLIN_TRY(transport->start(echo, {}, {}));
+  const Result<void> connected = echo.first_attempt();
+  transport->stop(true);
+  return connected;
 }
 
 Result<void> reload_broker(const std::string& pid_file) {

@@ -15,6 +15,9 @@ namespace dunlin::cli {
 Result<void> publish(TransportOptions how, const std::string& fleet, const NodeId& authority,
                      const std::set<std::string>& cells, const Bytes& message);
 
+// Connects to the broker once, and returns the reason if that fails.
+Result<void> try_broker(TransportOptions how);
+
 // Makes a mosquitto on this machine reload its ACL, if the process in `pid_file` runs. Returns `io`
 // when the signal fails.
 Result<void> reload_broker(const std::string& pid_file);

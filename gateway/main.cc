@@ -36,12 +36,15 @@ int run(const runtime::NodeConfig& config, std::stop_token stop) {
        config.http_readings,
        tables.get()});
   if (!http.ok()) return runtime::fail_to_start(http.error());
-  runtime::announce(**database, config, (*http)->port(), (*http)->https_port());
   {
     // The summariser must stop before the database closes. SQLite does not remove a WAL that still
     // has a reader.
     const runtime::Summariser summariser((*database)->path());
-    runtime::wait_until(stop, config.database.data_dir, (*database)->node());
+    runtime::serve_until(stop, **database, config,
+                         {(*http)->port(), (*http)->https_port(), [&](FileDescriptor listener) {
+                            (*http)->answer_commands(std::move(listener));
+                            return Result<void>();
+                          }});
   }
   http->reset();
   tables.reset();  // a write that is under way still becomes durable

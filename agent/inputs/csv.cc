@@ -317,7 +317,7 @@ class CsvInput final : public Input {
 
 Result<std::unique_ptr<Input>> make_csv_input(config::Table& table) {
   CsvOptions options;
-  options.file = table.required_text("file");
+  if (!table.required_text("file").empty()) options.file = table.path("file");
   options.stream = stream_key(table, "csv");
   options.format = CsvFormat::from(table, true);
   options.speed = table.real("speed", 0, 0, 1e9);

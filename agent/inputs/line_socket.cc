@@ -147,7 +147,7 @@ class LineSocketInput final : public Input {
 
 Result<std::unique_ptr<Input>> make_line_socket_input(config::Table& table) {
   LineSocketInput::Options options;
-  options.path = table.required_text("socket");
+  if (!table.required_text("socket").empty()) options.path = table.path("socket");
   if (options.path.empty()) return Error{Errc::config, table.where("socket") + ": missing"};
   if (options.path.size() >= sizeof(sockaddr_un::sun_path)) {
     table.mistake("socket", "the path is longer than 107 bytes");

@@ -131,6 +131,7 @@ http::Response gaps(const NodeReport& report) {
     for (const LogStatus& log : node.logs) {
       for (const Interval& gap : log.missing.intervals()) {
         out.push_back({{"node", node.node.to_string()},
+                       {"name", node.name},
                        {"epoch", epoch_text(log.log.epoch)},
                        {"track", log.log.track.value},
                        {"first", gap.first},
@@ -171,6 +172,18 @@ Result<void> settle(const std::string& database, const http::Request& request) {
   return {Errc::not_found, "this segment is not in the quarantine"};
 }
 
+http::Response holders(SharedTables* tables, const http::Request& request) {
+  if (tables == nullptr) return Queries::no_tables();
+  const auto number = [&](const char* name) -> std::uint64_t {
+    return std::strtoull(request.parameter(name).value_or("").c_str(), nullptr, 10);
+  };
+  const SharedTables::Written written{.entry = number("entry"), .epoch = number("epoch")};
+  if (written.entry == 0 || written.epoch == 0)
+    return http::problem({Errc::invalid_argument, "name a write: /v1/holders?epoch=N&entry=N"});
+  const Result<std::size_t> gateways = tables->gateways_holding(written);
+  return gateways.ok() ? answer({{"gateways", *gateways}}) : http::problem(gateways.error());
+}
+
 constexpr const char* kOverview = R"text(This is a node of Dunlin.
 Open this address in a browser to see its console. Programs use these endpoints:
 
@@ -179,6 +192,7 @@ GET  /v1/nodes    every known node with its logs
 GET  /v1/lag      how far each cell is behind
 GET  /v1/gaps     entries that are missing here
 GET  /v1/fields   the streams with their fields and units
+GET  /v1/readings readings as they arrive, such as /v1/readings?stream=air
 GET  /v1/series   averages over time, such as /v1/series?stream=air&bucket=1h
 POST /v1/sql      the rows of a query, such as {"sql": "SELECT * FROM latest('air')"}
 GET  /v1/kv/      the keys whose values the fleet shares, such as /v1/kv/config/interval
@@ -236,6 +250,7 @@ void add_endpoints(http::Server& server, NodeView& node, telemetry::Metrics& met
       return done.ok() ? http::Response{.status = 204} : http::problem(done.error());
     });
   });
+  server.route("GET", "/v1/holders", std::bind_front(holders, options.tables));
   add_key_values(server, queries, guard, options);
   server.route("GET", "/v1/changes",
                [streams = std::make_shared<ChangeStreams>(options.tables)](

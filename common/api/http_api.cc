@@ -5,6 +5,7 @@
 #include "common/api/endpoints.h"
 #include "common/api/enrolment.h"
 #include "common/api/guard.h"
+#include "common/api/reading_endpoints.h"
 
 namespace dunlin::api {
 
@@ -22,14 +23,20 @@ class Serving final : public HttpApi {
     node.on_replicated([this](const replication::Replicated&, Duration latency) {
       metrics_.observe_replication_latency(latency);
     });
-    node.on_readings(std::bind_front(&EventStream::readings_stored, &events_));
+    node.on_readings([this](const NodeId& origin, UtcMicros earliest) {
+      events_.readings_stored(origin, earliest);
+      if (readings_.followed()) wake_streams();
+    });
+    add_routes(http_);
+    add_routes(local_);
   }
   ~Serving() override {
     node_.on_replicated({});
     node_.on_readings({});
     if (options_.tables != nullptr) (void)options_.tables->on_event({});
     events_.stop();
-    http_.reset();
+    http_.stop();
+    local_.stop();
     https_.reset();
   }
 
@@ -41,13 +48,24 @@ class Serving final : public HttpApi {
     wake_streams();  // a client may have connected meanwhile
     return {};
   }
+  Result<void> listen(const std::string& address) override {
+    DUNLIN_ASSIGN(port_, http_.start(address));
+    if (options_.http_exposed) log::warn("http_exposed", {{"listen", address}});
+    return {};
+  }
+  void answer_commands(FileDescriptor listener) override { local_.start(std::move(listener)); }
   int port() const override { return port_; }
   int https_port() const override { return https_port_; }
 
  private:
+  void add_routes(http::Server& server) {
+    add_endpoints(server, node_, metrics_, guard_, events_, options_);
+    readings_.add_routes(server);
+  }
+
   void wake_streams() {
     if (!started_) return;
-    for (http::Server* const server : {http_.get(), https_.get()})
+    for (http::Server* const server : {&http_, &local_, https_.get()})
       if (server != nullptr) server->wake_streams();
   }
 
@@ -59,13 +77,7 @@ class Serving final : public HttpApi {
   }
 
   Result<void> start_servers() {
-    if (options_.http_exposed) log::warn("http_exposed", {{"listen", options_.listen}});
-    if (!options_.listen.empty()) {
-      http_ = std::make_unique<http::Server>(http::ServerOptions{
-          .guard = [this](const http::Request& request) { return guard_.http_refusal(request); }});
-      add_endpoints(*http_, node_, metrics_, guard_, events_, options_);
-      DUNLIN_ASSIGN(port_, http_->start(options_.listen));
-    }
+    if (!options_.listen.empty()) DUNLIN_TRY(listen(options_.listen));
     if (options_.https_listen.empty()) return {};
     http::ServerOptions members_only;
     DUNLIN_ASSIGN(members_only.tls, http::TlsContext::load(options_.tls));
@@ -74,7 +86,7 @@ class Serving final : public HttpApi {
     };
     members_only.on_no_handshake = [this](const Error& why) { guard_.note_no_handshake(why); };
     https_ = std::make_unique<http::Server>(std::move(members_only));
-    add_endpoints(*https_, node_, metrics_, guard_, events_, options_);
+    add_routes(*https_);
     if (!options_.issuer.empty()) add_enrolment(*https_, options_.issuer, options_.tls.authority);
     DUNLIN_ASSIGN(https_port_, https_->start(options_.https_listen));
     return {};
@@ -85,8 +97,11 @@ class Serving final : public HttpApi {
   Guard guard_;
   telemetry::Metrics metrics_;
   EventStream events_{node_, [this] { wake_streams(); }};
-  std::atomic<bool> started_ = false;  // both servers exist
-  std::unique_ptr<http::Server> http_, https_;
+  std::atomic<bool> started_ = false;  // https_ does not change any more
+  ReadingEndpoints readings_{guard_, options_};
+  http::Server http_{{.guard = std::bind_front(&Guard::http_refusal, &guard_)}};
+  http::Server local_;  // the permissions of its socket admit the clients
+  std::unique_ptr<http::Server> https_;
   int port_ = 0, https_port_ = 0;
 };
 

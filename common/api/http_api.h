@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/file_descriptor.h"
 #include "common/http/tls.h"
 #include "common/runtime/node_view.h"
 #include "common/telemetry/log.h"
@@ -17,6 +18,14 @@ namespace dunlin::api {
 struct InputCounts {
   std::map<std::string, std::uint64_t> errors;  // malformed lines and files, by input type
   std::map<std::string, std::uint64_t> down;    // inputs that hang or wait after a failure, by type
+};
+
+// Readings that a client posted.
+struct PostedReadings {
+  StreamSchema schema;
+  Rows rows;
+  bool timed = false;       // false: the rows still need the present time
+  bool skip_known = false;  // do not store readings that the log has already
 };
 
 struct HttpApiOptions {
@@ -36,6 +45,8 @@ struct HttpApiOptions {
   // Maps a stream's name to the fields whose newest values appear in /metrics.
   std::map<std::string, std::vector<std::string>> readings = {};
   SharedTables* tables = nullptr;  // for statements that write; null: the node has none
+  // Stores readings durably and returns how many were new. Gateways leave this function empty.
+  std::function<Result<std::size_t>(PostedReadings)> append = {};
 };
 
 // The HTTP endpoints of a node (common/doc/http.md). Serves until it is destroyed; `node` and the
@@ -44,6 +55,11 @@ class HttpApi {
  public:
   static Result<std::unique_ptr<HttpApi>> start(runtime::NodeView& node, HttpApiOptions options);
   virtual ~HttpApi() = default;
+  // Starts plain HTTP if HttpApiOptions::listen was empty. After an error, you may try again.
+  virtual Result<void> listen(const std::string& address) = 0;
+  // Serves the same endpoints on a listening Unix socket, whose clients may all write. Call it
+  // once.
+  virtual void answer_commands(FileDescriptor listener) = 0;
   virtual int port() const = 0;        // 0 = none
   virtual int https_port() const = 0;  // 0 = none
 };

@@ -35,7 +35,12 @@ Result<Value> parameter_of(const json& value) {
   if (value.is_number_integer()) return Value{value.get<std::int64_t>()};
   if (value.is_number()) return Value{value.get<double>()};
   if (value.is_string()) return Value{value.get<std::string>()};
-  return {Errc::invalid_argument, "a parameter is null, a bool, a number or a text"};
+  if (value.size() == 1 && value.contains("blob") && value["blob"].is_string()) {
+    DUNLIN_ASSIGN(Bytes bytes, from_hex(value["blob"].get<std::string>()));
+    return Value{std::move(bytes)};
+  }
+  return {Errc::invalid_argument,
+          R"(a parameter is null, a bool, a number, a text or {"blob": HEX})"};
 }
 
 // Returns a time in microseconds, from a number or a text such as "2026-11-22 10:30".
@@ -132,7 +137,8 @@ http::Response change_tables(SharedTables& tables, const json& body, const std::
   // The write is stored locally even if the gateways did not confirm it in time. Answer 202 then:
   // an error status would make the client retry and write twice.
   return {.status = held ? 200 : 202,
-          .body = json{{"changed", written->rows}, {"entry", written->entry}}.dump() + "\n"};
+          .body = json{{"changed", written->rows}, {"entry", written->entry}}.dump() + "\n",
+          .headers = {{"Dunlin-Epoch", std::to_string(written->epoch)}}};
 }
 
 }  // namespace

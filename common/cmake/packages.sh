@@ -14,7 +14,7 @@ build_packages=(
 # Needed to run a fleet on this machine.
 fleet_packages=(mosquitto mosquitto-clients curl jq xz-utils)
 # Programs that tests run. promtool is part of Debian's prometheus.
-test_packages=(openssl faketime mtools zstd fdisk e2fsprogs nats-server prometheus)
+test_packages=(openssl faketime mtools zstd fdisk e2fsprogs nats-server prometheus zsh fish groff-base)
 # Needed by ./check docker in addition.
 docker_packages=(docker.io docker-compose mmdebstrap iproute2 util-linux)
 # Needed to build firmware for other processors, and to run its tests in an emulator.

@@ -57,12 +57,12 @@ struct Server::Impl {
 
   explicit Impl(ServerOptions wanted) : options(std::move(wanted)) {
     options.threads = std::clamp<std::size_t>(options.threads, 1, 8);
+    wake.reset(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
+    DUNLIN_CHECK(wake.get() >= 0);
   }
 
   void start(FileDescriptor listening) {
     listener = std::move(listening);
-    wake.reset(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
-    DUNLIN_CHECK(wake.get() >= 0);
     for (std::size_t n = 0; n < options.threads; ++n) threads.emplace_back([this] { work(); });
     threads.emplace_back([this] { serve(); });
   }
@@ -232,10 +232,14 @@ void Server::route(const std::string& method, const std::string& path, Handler h
 }
 
 Result<int> Server::start(const std::string& address) {
-  DUNLIN_CHECK(impl_->threads.empty());
   DUNLIN_ASSIGN(Listener listener, listen_on(address));
-  impl_->start(std::move(listener.fd));
+  start(std::move(listener.fd));
   return listener.port;
+}
+
+void Server::start(FileDescriptor listener) {
+  DUNLIN_CHECK(impl_->threads.empty());
+  impl_->start(std::move(listener));
 }
 
 void Server::wake_streams() {

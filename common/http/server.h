@@ -8,6 +8,7 @@
 #include <string>
 #include <string_view>
 
+#include "common/base/file_descriptor.h"
 #include "common/http/message.h"
 #include "common/http/router.h"
 #include "common/http/tls.h"
@@ -56,8 +57,10 @@ class Server {
 
   // Listens on "127.0.0.1:7380", "[::1]:7380" or "name:7380" and returns the port; port 0 takes any
   // free one. Errors: `invalid_argument` for other texts, `io` when the address cannot be bound.
-  // Call it once.
+  // Do not call it again after it has succeeded.
   Result<int> start(const std::string& address);
+  // Serves on a non-blocking socket that listens already, such as a Unix socket.
+  void start(FileDescriptor listener);
 
   // Asks all streaming responses for their next part (Response::more). Never blocks.
   void wake_streams();

@@ -48,6 +48,7 @@ std::string address_of_peer(int fd) {
   const auto bytes = [](const auto& address, std::size_t from, std::size_t count) {
     return std::string(reinterpret_cast<const char*>(&address) + from, count);
   };
+  if (peer.ss_family == AF_UNIX) return {127, 0, 0, 1};  // the client is on this machine
   if (peer.ss_family == AF_INET)
     return bytes(reinterpret_cast<const sockaddr_in&>(peer).sin_addr, 0, 4);
   if (peer.ss_family != AF_INET6) return {};

@@ -157,6 +157,20 @@ std::string format_json(const Table& table) {
   return formatter.part(table) + formatter.end(table.truncated);
 }
 
+std::string format_json(const Reading& reading) {
+  Json fields = Json::object();
+  for (const auto& [name, value] : reading.fields) fields[name] = std::visit(ToJson{}, value);
+  return dump({{"time", std::visit(ToJson{}, reading.time)},
+               {"stream", reading.stream},
+               {"node", reading.node},
+               {"name", reading.name},
+               {"fields", std::move(fields)}});
+}
+
+std::string plain_text(const Value& value) {
+  return std::visit(PlainText{}, value);
+}
+
 std::string PartFormatter::part(const Table& rows) {
   std::string out;
   if (std::exchange(first_, false)) {

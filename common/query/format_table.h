@@ -22,6 +22,17 @@ std::string format_csv(const Table& table);
 // null, blobs are hex text, and bytes that are not UTF-8 become U+FFFD.
 std::string format_json(const Table& table);
 
+// One reading, with the values that SQL gives for it.
+struct Reading {
+  Value time;  // UTC microseconds; NULL if the time is unknown
+  std::string stream, node, name;
+  std::vector<std::pair<std::string, Value>> fields = {};  // without the missing values
+};
+// Formats {"time":...,"stream":...,"node":...,"name":...,"fields":{...}} on one line.
+std::string format_json(const Reading& reading);
+// Formats a value without quotes or escapes. NULL gives an empty text.
+std::string plain_text(const Value& value);
+
 // Formats a result incrementally. Concatenating the output of each part() and of end() gives the
 // same text as format_csv() or format_json().
 class PartFormatter {

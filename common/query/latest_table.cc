@@ -20,6 +20,7 @@ enum LatestColumn : int {
   kLatestName,
   kLatestField,
   kLatestValue,
+  kLatestStream,
   kLatestStreamArgument,  // the arguments, as hidden columns
   kLatestFieldsArgument,
 };
@@ -35,6 +36,7 @@ struct LatestLine {
   const Catalog::Log* log = nullptr;  // for node and name
   std::string_view field;             // points into the catalog
   Value value;
+  const Catalog::Stream* stream = nullptr;
 };
 
 // Implements latest() by scanning readings from newest to oldest. Drops each device from the scan
@@ -126,7 +128,7 @@ class Latest {
       if (std::holds_alternative<std::monostate>(value) || (real != nullptr && std::isnan(*real)))
         continue;
       const std::string_view name = fields_.stream->columns[fields_.columns[i]].name;
-      device.lines[i] = {time, place.log, name, std::move(value)};
+      device.lines[i] = {time, place.log, name, std::move(value), fields_.stream};
       device.unknown -= 1;
     }
     device.readings += 1;
@@ -154,12 +156,28 @@ class Latest {
   std::map<const Catalog::Log*, Device*> device_of_;
 };
 
+// Implements latest('*', fields). Skips the streams that have none of the fields.
+Result<std::vector<LatestLine>> latest_of_all(SamplesContext& context, const LatestQuery& query) {
+  std::vector<LatestLine> all;
+  for (const auto& [name, stream] : context.catalog->streams()) {
+    LatestQuery one{name, {}, query.node, query.name};
+    for (const std::string& field : query.fields) {
+      if (std::ranges::count(stream.columns, field, &Catalog::Column::name) > 0)
+        one.fields.push_back(field);
+    }
+    if (one.fields.empty() && !query.fields.empty()) continue;
+    DUNLIN_ASSIGN(const auto lines, Latest(context, std::move(one)).lines());
+    all.insert(all.end(), lines.begin(), lines.end());
+  }
+  return all;
+}
+
 struct LatestFunction {
   using Line = LatestLine;
   static constexpr const char* kName = "latest";
   static constexpr const char* kDeclaration =
       "CREATE TABLE x(time INTEGER, node TEXT, name TEXT, field TEXT, value,"
-      " stream HIDDEN, fields HIDDEN)";
+      " stream TEXT, streams HIDDEN, fields HIDDEN)";
   static constexpr CallShape kShape{.usage = "use latest(stream [, fields])",
                                     .first_argument = kLatestStreamArgument,
                                     .arguments_needed = 1,
@@ -179,6 +197,7 @@ struct LatestFunction {
         return std::vector<Line>();  // no line can match
       }
     }
+    if (query.stream == "*") return latest_of_all(context, query);
     return Latest(context, std::move(query)).lines();
   }
 
@@ -194,6 +213,8 @@ struct LatestFunction {
         return out(std::string(line.field));
       case kLatestValue:
         return std::visit(out, line.value);
+      case kLatestStream:
+        return out(line.stream->name);
       default:  // the arguments, which SQLite does not check again
         return;
     }

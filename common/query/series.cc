@@ -40,7 +40,8 @@ class Series {
       c_.summaries->end();
     }
     if (!added.ok()) {
-      if (added.error().code == Errc::timeout || added.error().code == Errc::invalid_argument)
+      const Errc code = added.error().code;
+      if (code == Errc::timeout || code == Errc::invalid_argument || code == Errc::too_large)
         return added.error();
       c_.summaries = nullptr;  // fall back to the readings; the next query reopens the summaries
       buckets_.clear();
@@ -187,8 +188,7 @@ class Series {
       last_->fields.resize(columns_.size());
     }
     if (buckets_.size() * columns_.size() > kSeriesLinesMax)
-      return {Errc::invalid_argument,
-              "the result has more than a million lines; use a longer bucket"};
+      return {Errc::too_large, "the result has more than a million lines; use a longer bucket"};
     return last_;
   }
 
@@ -216,8 +216,7 @@ class Series {
       for (std::int64_t time = before == nullptr ? line.time : before->time + query_.bucket;
            time < line.time; time += query_.bucket) {
         if (lines.size() + added.size() >= kSeriesLinesMax)
-          return {Errc::invalid_argument,
-                  "the result has more than a million lines; use a longer bucket"};
+          return {Errc::too_large, "the result has more than a million lines; use a longer bucket"};
         SeriesLine& gap = added.emplace_back(SeriesLine{time, line.log, line.field, {}});
         if (query_.fill == SeriesQuery::Fill::previous) gap.values.last = before->values.last;
       }

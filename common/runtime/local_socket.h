@@ -1,5 +1,7 @@
 #pragma once
 
+#include <sys/socket.h>
+
 #include <string>
 
 #include "common/base/file_descriptor.h"
@@ -8,11 +10,12 @@
 namespace dunlin::runtime {
 
 // A Unix socket in the data directory, on which a running node serves local clients. Any process
-// with write access to the directory can connect. Message boundaries are preserved.
+// with write access to the directory can connect. The default type preserves message boundaries.
 class LocalSocket {
  public:
   // Starts listening, replacing any stale socket. Returns `io` if the socket cannot be created.
-  static Result<LocalSocket> listen(const std::string& data_dir, const std::string& name);
+  static Result<LocalSocket> listen(const std::string& data_dir, const std::string& name,
+                                    int type = SOCK_SEQPACKET);
   // Connects to a running node, and sets send and receive timeouts of 5 s. Returns `closed` if
   // nothing is listening, or `timeout` if the listen backlog is full.
   static Result<FileDescriptor> connect(const std::string& data_dir, const std::string& name);
@@ -33,5 +36,13 @@ class LocalSocket {
   std::string name_;
   FileDescriptor listener_;
 };
+
+inline constexpr const char* kCommandSocket = "dunlin.sock";
+
+// Creates the stream socket on which a node answers the program `dunlin` with HTTP. The node's
+// user, root and the group `dunlin` may connect. That group cannot enter the data directory, so
+// under systemd the socket is in /run, and the data directory has a link to it. Returns `io` on
+// failure.
+Result<LocalSocket> listen_for_commands(const std::string& data_dir);
 
 }  // namespace dunlin::runtime

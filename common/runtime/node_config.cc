@@ -60,6 +60,7 @@ std::optional<security::Membership> read_membership(config::Table& node, Role ro
     if (!installed || until(bundle->membership) > until(*membership)) {
       membership = bundle->membership;
       out.bundle = *std::move(bundle);
+      out.bundle_file = bundle_file;
     }
   }
   if (!membership) return membership;

@@ -16,6 +16,7 @@ namespace dunlin::runtime {
 struct NodeConfig {
   DatabaseOptions database;
   std::optional<security::Bundle> bundle;  // to install in the data directory
+  std::string bundle_file;                 // where that bundle is
   struct Files {
     std::string certificate, key, authority;
   };

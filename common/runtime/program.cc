@@ -1,5 +1,6 @@
 #include "common/runtime/program.h"
 
+#include <fcntl.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
@@ -16,6 +17,7 @@
 #include "common/query/statement.h"
 #include "common/runtime/ack_watch.h"
 #include "common/runtime/health.h"
+#include "common/runtime/node.h"
 #include "common/runtime/print_sql.h"
 #include "common/runtime/service_manager.h"
 #include "common/runtime/tables/table_request.h"
@@ -182,6 +184,28 @@ int print_status(const std::string& data_dir, const std::string& format) {
   return done.ok() ? kOk : fail(done.error());
 }
 
+void announce(Database& database, const NodeConfig& config, int http_port, int https_port) {
+  log::info("started", {{"node", database.node_id()},
+                        {"name", config.database.name},
+                        {"version", kVersion},
+                        {"revision", kRevision},
+                        {"database", database.path()},
+                        {"http_port", http_port},
+                        {"https_port", https_port}});
+  const Result<void> told = ServiceManager::from_environment().ready();
+  if (!told.ok()) log::warn("service_manager", {{"error", told.error().message()}});
+}
+
+// Passes the socket of the command line to the program. Turns the waiting client away on failure.
+bool hand_over(const LocalSocket& socket, const Duties& duties) {
+  const Result<void> done =
+      duties.answer_commands(FileDescriptor(::fcntl(socket.fd(), F_DUPFD_CLOEXEC, 0)));
+  if (done.ok()) return true;
+  log::error("no_command_socket", {{"error", done.error().message()}});
+  (void)socket.accept();
+  return false;
+}
+
 }  // namespace
 
 Result<std::string> describe_field(const std::string& data_dir, const std::string& stream,
@@ -199,8 +223,10 @@ Result<std::string> describe_streams(const std::string& data_dir) {
   return query::format_text(streams);
 }
 
-void wait_until(const std::stop_token& stop, const std::string& data_dir, NodeView& node,
-                const std::function<void()>& beat) {
+void serve_until(const std::stop_token& stop, Database& database, const NodeConfig& config,
+                 const Duties& duties) {
+  NodeView& node = database.node();
+  const std::string& data_dir = config.database.data_dir;
   using Clock = std::chrono::steady_clock;
   struct Chore {
     Duration every;
@@ -208,7 +234,7 @@ void wait_until(const std::stop_token& stop, const std::string& data_dir, NodeVi
     Clock::time_point at = Clock::now();
   };
   std::vector<Chore> chores;
-  if (beat) chores.push_back({kBeat, beat});
+  if (duties.beat) chores.push_back({kBeat, duties.beat});
   const ServiceManager manager = ServiceManager::from_environment();
   if (const std::optional<Duration> interval = ServiceManager::watchdog_interval()) {
     chores.push_back({*interval / 2, [&] {
@@ -220,6 +246,10 @@ void wait_until(const std::stop_token& stop, const std::string& data_dir, NodeVi
   chores.push_back({kAcksEvery, [&] { acks.look(node.report()); }});
   const Result<HealthSocket> health = HealthSocket::listen(data_dir);
   if (!health.ok()) log::warn("no_healthcheck", {{"error", health.error().message()}});
+  const Result<LocalSocket> commands = listen_for_commands(data_dir);
+  if (!commands.ok()) log::warn("no_command_socket", {{"error", commands.error().message()}});
+  int unanswered = commands.ok() ? commands->fd() : -1;
+  announce(database, config, duties.http_port, duties.https_port);
   const StopEvent event(stop);
   while (!stop.stop_requested()) {
     int wait_ms = event.timeout_ms();
@@ -232,27 +262,18 @@ void wait_until(const std::stop_token& stop, const std::string& data_dir, NodeVi
       const int left_ms = std::max(static_cast<int>(left.count()), 0);
       wait_ms = wait_ms < 0 ? left_ms : std::min(wait_ms, left_ms);
     }
-    pollfd polled[] = {{event.fd(), POLLIN, 0}, {health.ok() ? health->fd() : -1, POLLIN, 0}};
-    if (::poll(polled, 2, wait_ms) > 0 && polled[1].revents != 0)
-      health->answer(node, acks.warning());
+    pollfd polled[] = {{event.fd(), POLLIN, 0},
+                       {health.ok() ? health->fd() : -1, POLLIN, 0},
+                       {unanswered, POLLIN, 0}};
+    if (::poll(polled, 3, wait_ms) <= 0) continue;
+    if (polled[1].revents != 0) health->answer(node, acks.warning());
+    if (polled[2].revents != 0 && hand_over(*commands, duties)) unanswered = -1;
   }
 }
 
 int fail_to_start(const Error& error) {
   log::error("cannot_start", {{"error", error.message()}});
   return kFailure;
-}
-
-void announce(Database& database, const NodeConfig& config, int http_port, int https_port) {
-  log::info("started", {{"node", database.node_id()},
-                        {"name", config.database.name},
-                        {"version", kVersion},
-                        {"revision", kRevision},
-                        {"database", database.path()},
-                        {"http_port", http_port},
-                        {"https_port", https_port}});
-  const Result<void> told = ServiceManager::from_environment().ready();
-  if (!told.ok()) log::warn("service_manager", {{"error", told.error().message()}});
 }
 
 int run_program(const Program& program, int argc, char** argv) {

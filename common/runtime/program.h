@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/file_descriptor.h"
 #include "common/config/table.h"
 #include "common/runtime/node_config.h"
 #include "common/runtime/node_view.h"
@@ -37,17 +38,23 @@ Result<std::string> describe_field(const std::string& data_dir, const std::strin
 // Returns a text table of all streams, with the fields and types of each stream's latest schema.
 Result<std::string> describe_streams(const std::string& data_dir);
 
-// Blocks until a stop request. Meanwhile, as long as the node's event loop is responsive, resets
-// the systemd watchdog and serves `healthcheck` (see HealthSocket). Also calls `beat`, if given, at
-// least every ten seconds.
-void wait_until(const std::stop_token& stop, const std::string& data_dir, NodeView& node,
-                const std::function<void()>& beat = {});
+// What a program does while its node runs.
+struct Duties {
+  int http_port = 0, https_port = 0;  // for the log; 0 = none
+  // Starts to answer on the listening socket of the command line. It is called when the first
+  // client connects, so that nodes without such clients need no memory for it.
+  std::function<Result<void>(FileDescriptor listener)> answer_commands;
+  std::function<void()> beat = {};  // called every ten seconds
+};
+
+// Logs that the program is ready, notifies systemd, and blocks until a stop request. Meanwhile, as
+// long as the node's event loop is responsive, resets the systemd watchdog and serves
+// `healthcheck`.
+void serve_until(const std::stop_token& stop, Database& database, const NodeConfig& config,
+                 const Duties& duties);
 
 // Logs why the program cannot start and returns its exit code.
 int fail_to_start(const Error& error);
-
-// Logs that the program is ready and notifies systemd. Pass port 0 for a disabled listener.
-void announce(Database& database, const NodeConfig& config, int http_port, int https_port = 0);
 
 int run_program(const Program& program, int argc, char** argv);
 

@@ -26,7 +26,9 @@ std::string uri_of(const std::string& path, bool immutable) {
 // `immutable=1`.
 template <typename Open>
 auto open_readable(const std::string& path, Open open) -> decltype(open(path)) {
-  if (!database_exists(path)) return Error{Errc::not_found, "there is no " + path};
+  if (!database_exists(path))
+    return Error{Errc::not_found,
+                 "there is no " + path + "; the agent or gateway makes it at its first start"};
   auto opened = open(uri_of(path, false));
   if (opened.ok() || opened.error().code != Errc::io) return opened;
 

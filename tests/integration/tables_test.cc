@@ -337,17 +337,17 @@ TEST(SharedTables, TheCommandLineImportsRowsAndShowsTheirPast) {
     out << "\xef\xbb\xbfid,name\r\n1,\"a \"\"nut\"\",\nsmall\"\r\n2,\n3,\"\"\n";
     for (int id = 4; id <= 2500; ++id) out << id << "," << std::string(100, 'x') << "\n";
   }
-  EXPECT_EQ(gateway.dunlin({"import", "parts", file}).text, "2500 rows imported\n");
+  EXPECT_EQ(gateway.dunlin({"import", file, "--table", "parts"}).text, "2500 rows imported\n");
   EXPECT_EQ(gateway.sql("SELECT name FROM parts LIMIT 3").rows,
             (std::vector<SqlValues>{{"a \"nut\",\nsmall"}, {SqlValue()}, {""}}));
   const std::string then = std::to_string(gateway.sql_integer("SELECT now()"));
   std::ofstream(file, std::ios::app) << "2501,good\nseven,bad\n2503,good\n";
-  EXPECT_THAT(gateway.dunlin({"import", "parts", file}).text,
+  EXPECT_THAT(gateway.dunlin({"import", file, "--table", "parts"}).text,
               HasSubstr("row 2502 after the header"));
   EXPECT_THAT(gateway.dunlin({"sql", "--dry-run", "DELETE FROM parts WHERE id = 7"}).text,
               HasSubstr("deleted"));
   std::ofstream(file) << "key,value\n1,10\n2,0.5\n3,007\n4,\"10\"\n";
-  EXPECT_EQ(gateway.dunlin({"import", "kv", file}).code, 0);
+  EXPECT_EQ(gateway.dunlin({"import", file, "--table", "kv"}).code, 0);
   EXPECT_EQ(gateway.sql("SELECT value FROM kv").rows,
             (std::vector<SqlValues>{{std::int64_t{10}}, {0.5}, {"007"}, {"10"}}));
   const std::string count = "SELECT count(*) FROM parts";

@@ -80,7 +80,7 @@ const std::map<std::string, std::set<std::string>> kMayInclude = {
     {"cli",
      {"common/base", "common/log", "common/codec", "common/replication", "common/runtime",
       "common/security", "common/storage", "common/transport", "common/http", "common/telemetry",
-      "common/config", "common/query"}},
+      "common/config", "common/query", "agent"}},
     {"gateway",
      {"common/base", "common/runtime", "common/api", "common/config", "common/telemetry"}},
 };

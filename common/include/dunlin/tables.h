@@ -45,7 +45,7 @@ class SharedTables {
 
   // Runs one SELECT on tables and readings. `values` fill the parameters ?1, ?2 and so on. Returns
   // at most 10,000 rows or 8 MiB. Errors: `invalid_argument` for invalid SQL, `timeout` after 5 s.
-  Result<SqlResult> query(const std::string& sql, const SqlValues& values = {});
+  virtual Result<SqlResult> query(const std::string& sql, const SqlValues& values = {});
 
   struct Written {
     std::size_t rows = 0;     // inserted, changed or deleted

@@ -82,26 +82,27 @@ bool SharedTables::is_text(const std::string& value) {
 }
 
 Result<std::optional<std::string>> SharedTables::get(const std::string& key) {
-  // Users can also write `kv` with SQL. So cast numbers to bytes, and treat NULL as a missing key.
+  // Users can also write `kv` with SQL. So hex() also reads numbers, and NULL means a missing key.
   const SqlValues values{key};
   DUNLIN_ASSIGN(
       const query::Table table,
-      read_kv(*this, "SELECT CAST(value AS BLOB) FROM tables.kv WHERE key = ?1 AND value NOT NULL",
+      read_kv(*this, "SELECT lower(hex(value)) FROM tables.kv WHERE key = ?1 AND value NOT NULL",
               values));
   if (table.rows.empty()) return std::optional<std::string>();
-  const Bytes& value = std::get<Bytes>(table.rows[0][0]);
+  DUNLIN_ASSIGN(const Bytes value, from_hex(std::get<std::string>(table.rows[0][0])));
   return std::optional(std::string(value.begin(), value.end()));
 }
 
 Result<std::vector<std::string>> SharedTables::keys(const std::string& prefix,
                                                     const std::string& after) {
   // UTF-8 never contains 0xff, so prefix + 0xff sorts after every key with this prefix.
-  const SqlValues values{prefix, prefix + '\xff', after};
-  DUNLIN_ASSIGN(const query::Table table,
-                read_kv(*this,
-                        "SELECT key FROM tables.kv WHERE key >= ?1 AND key < ?2 AND key > ?3"
-                        " AND value NOT NULL ORDER BY key",
-                        values));
+  const SqlValues values{prefix, after};
+  DUNLIN_ASSIGN(
+      const query::Table table,
+      read_kv(*this,
+              "SELECT key FROM tables.kv WHERE key >= ?1 AND key < ?1 || x'ff' AND key > ?2"
+              " AND value NOT NULL ORDER BY key",
+              values));
   std::vector<std::string> keys;
   for (const std::vector<Value>& row : table.rows) keys.push_back(std::get<std::string>(row[0]));
   return keys;

@@ -119,7 +119,8 @@ TEST_P(LatestAnswers, EqualThoseOfAPlainQuery) {
   const std::string order = " ORDER BY name, node, instr('ths', field)";
   const auto plain = [&](const std::string& fields) {
     return answer(
-        "SELECT time, node, name, field, value FROM (SELECT *, row_number() OVER (PARTITION BY "
+        "SELECT time, node, name, field, value, stream FROM (SELECT *, row_number() OVER "
+        "(PARTITION BY "
         "node, field ORDER BY nth) AS newer FROM (SELECT *, dense_rank() OVER (PARTITION BY node "
         "ORDER BY time DESC, epoch, seq, \"row\") AS nth FROM samples WHERE stream = 'air' AND "
         "time IS NOT NULL) WHERE nth <= 100 AND value IS NOT NULL AND field IN (" +

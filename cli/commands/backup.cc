@@ -1,0 +1,239 @@
+// The commands `snapshot` and `log` (docs/backup.md).
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdio>
+#include <filesystem>
+#include <map>
+
+#include "cli/commands/node_command.h"
+#include "common/base/files.h"
+#include "common/runtime/tables/table_request.h"
+#include "common/security/bundle.h"
+#include "common/storage/log_files.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+namespace fs = std::filesystem;
+
+Error cannot_make(const std::string& path) {
+  return {Errc::io, "cannot make " + path + ": " + last_os_error()};
+}
+
+// Renames a finished file or folder to `path`. Flushes the file system before and after.
+Result<void> put_in_place(const std::string& unfinished, const std::string& path) {
+  const FileDescriptor file(::open(unfinished.c_str(), O_RDONLY | O_CLOEXEC));
+  if (::syncfs(file.get()) != 0 || ::rename(unfinished.c_str(), path.c_str()) != 0 ||
+      ::syncfs(file.get()) != 0)
+    return cannot_make(path);
+  return {};
+}
+
+// ---- snapshots ----
+
+// Copies a consistent snapshot of a database, even while a node writes to it.
+Result<void> copy_database(const std::string& from, const std::string& to) {
+  DUNLIN_ASSIGN(auto db, storage::Connection::open(from, SQLITE_OPEN_READONLY));
+  if (const auto read = db.query_integer("SELECT count(*) FROM sqlite_schema"); !read.ok())
+    return {read.error().code, "cannot read " + from + ": " + sqlite3_errmsg(db.raw())};
+  DUNLIN_ASSIGN(storage::Statement copy, db.prepare("VACUUM INTO ?1"));
+  const Result<void> done = copy.bind(1, std::string_view(to)).run();
+  if (done.ok()) return {};
+  return {done.error().code, "cannot copy " + from + ": " + done.error().context};
+}
+
+// Copies key, certificates and databases into a new or empty folder. The folder's owner owns the
+// copies. Renames log.db into place last, so that an interrupted copy does not look complete.
+Result<void> copy_node(const fs::path& from, const fs::path& to) {
+  if (!storage::database_exists(from / "log.db"))
+    return {Errc::not_found, from.string() + " is no data directory and no complete snapshot"};
+  struct stat owner {};
+  if ((::mkdir(to.c_str(), 0700) != 0 && errno != EEXIST) || ::stat(to.c_str(), &owner) != 0)
+    return cannot_make(to);
+  std::error_code error;
+  for (const fs::directory_entry& entry : fs::directory_iterator(to, error)) {
+    if (entry.path().filename() != "lost+found")
+      return {Errc::exists,
+              to.string() + " is not empty; a snapshot and a restore need an empty folder"};
+  }
+  std::vector<fs::path> names;
+  for (const fs::directory_entry& entry : fs::directory_iterator(from, error)) {
+    const std::string name = entry.path().filename();
+    // Skip WALs, damaged files and tables.db, which the node rebuilds from its log.
+    const bool wanted =
+        name.ends_with(".db") ? name != "tables.db" : name.find(".db") == std::string::npos;
+    if (std::error_code gone; wanted && entry.is_regular_file(gone)) names.emplace_back(name);
+  }
+  if (error) return {Errc::io, "cannot read " + from.string() + ": " + error.message()};
+  std::ranges::sort(names, std::greater<>());  // summaries.db must not be newer than the logs
+  for (const fs::path& name : names) {
+    const fs::path copy = to / (name == "log.db" ? "log.db.unfinished" : name);
+    if (name.extension() == ".db") {
+      DUNLIN_TRY(copy_database(from / name, copy));
+    } else if (!fs::copy_file(from / name, copy, error)) {
+      return {Errc::io, "cannot copy " + (from / name).string() + ": " + error.message()};
+    }
+    // Some file systems, such as FAT, have no owners and modes.
+    if ((::chmod(copy.c_str(), 0600) != 0 ||
+         ::chown(copy.c_str(), owner.st_uid, owner.st_gid) != 0) &&
+        errno != EPERM)
+      return cannot_make(copy);
+  }
+  return put_in_place(to / "log.db.unfinished", to / "log.db");
+}
+
+Result<int> save_snapshot(const NodeArguments& asked) {
+  DUNLIN_TRY(copy_node(asked.node.data_dir, asked.file));
+  std::printf("Saved a snapshot in %s. It contains the node's secret key.\n", asked.file.c_str());
+  return kOk;
+}
+
+Result<int> restore_snapshot(const NodeArguments& asked) {
+  DUNLIN_TRY(copy_node(asked.file, asked.node.data_dir));
+  std::printf("Restored %s. You can start the program now.\n", asked.node.data_dir.c_str());
+  return kOk;
+}
+
+// ---- segments (common/doc/log_format.md, "Exported segments") ----
+
+constexpr std::int64_t kExportId = 0x444e4c58;  // "DNLX"
+
+Result<std::size_t> write_segments(const std::string& data_dir, const std::string& path) {
+  DUNLIN_ASSIGN(storage::LogFiles files, storage::open_log_files(data_dir + "/log.db"));
+  DUNLIN_ASSIGN(const auto membership, security::load_membership(data_dir));
+  DUNLIN_ASSIGN(auto out,
+                storage::Connection::open(path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE));
+  DUNLIN_TRY(out.execute(
+      ("PRAGMA journal_mode = OFF; PRAGMA user_version = 1; PRAGMA application_id = " +
+       std::to_string(kExportId) +
+       "; BEGIN; CREATE TABLE segments(id INTEGER PRIMARY KEY, body BLOB, certificate BLOB)")
+          .c_str()));
+  DUNLIN_ASSIGN(auto insert, out.prepare("INSERT INTO segments(body, certificate) VALUES(?1, ?2)"));
+  // Export logs of track 0 first: they describe each node's other logs, which hold the data. Export
+  // the authority's log last. Once the importing gateway has read its revocations, it refuses the
+  // certificates of revoked nodes.
+  DUNLIN_ASSIGN(auto logs,
+                files.db.prepare("SELECT l.id, iif(l.node = ?1, ?2, n.certificate) FROM logs l "
+                                 "LEFT JOIN nodes n ON n.node = lower(hex(l.node))"
+                                 " ORDER BY l.node IS ?3, l.track <> 0"));
+  const NodeId self = membership ? membership->certificate.node() : NodeId{};
+  const NodeId authority = membership ? membership->authority.node() : NodeId{};
+  const Bytes own = membership ? membership->certificate.der() : Bytes();
+  logs.bind(1, ByteView(self.bytes)).bind(2, ByteView(own)).bind(3, ByteView(authority.bytes));
+  DUNLIN_ASSIGN(auto segments,
+                files.db.prepare("SELECT body FROM segments WHERE log = ?1 ORDER BY first"));
+  std::size_t count = 0;
+  while (true) {
+    DUNLIN_ASSIGN(const bool more_logs, logs.step());
+    if (!more_logs) break;
+    segments.bind(1, logs.integer(0));
+    for (ByteView certificate = logs.blob(1);; certificate = {}, ++count) {
+      DUNLIN_ASSIGN(const bool more, segments.step());
+      if (!more) break;
+      DUNLIN_TRY(insert.bind(1, segments.blob(0)).bind(2, certificate).run());
+    }
+  }
+  DUNLIN_TRY(out.execute("COMMIT"));
+  return count;
+}
+
+Result<int> export_segments(const NodeArguments& asked) {
+  if (::access(asked.file.c_str(), F_OK) == 0)
+    return {Errc::exists, asked.file + " exists; delete it, or name another file"};
+  const std::string unfinished = asked.file + ".unfinished";
+  ::unlink(unfinished.c_str());
+  const Result<std::size_t> count = write_segments(asked.node.data_dir, unfinished);
+  if (!count.ok()) return ::unlink(unfinished.c_str()), count.error();
+  DUNLIN_TRY(put_in_place(unfinished, asked.file));
+  std::printf("%zu segments exported\n", *count);
+  return kOk;
+}
+
+Result<storage::Connection> open_export(const std::string& path) {
+  if (std::error_code ignored; !fs::is_regular_file(path, ignored))
+    return {Errc::not_found, path + " is not a file"};
+  DUNLIN_ASSIGN(auto db, storage::Connection::open(path, SQLITE_OPEN_READONLY));
+  sqlite3_db_config(db.raw(), SQLITE_DBCONFIG_TRUSTED_SCHEMA, 0, nullptr);
+  sqlite3_db_config(db.raw(), SQLITE_DBCONFIG_ENABLE_VIEW, 0, nullptr);
+  sqlite3_limit(db.raw(), SQLITE_LIMIT_LENGTH, runtime::kTableMessageBytesMax);
+  const Result<std::int64_t> id = db.query_integer("PRAGMA application_id");
+  if (!id.ok() || *id != kExportId)
+    return {Errc::malformed, path + " is damaged, or `dunlin log export` did not make it"};
+  DUNLIN_ASSIGN(const std::int64_t version, db.query_integer("PRAGMA user_version"));
+  if (version != 1) return {Errc::unsupported, "a later version of Dunlin made " + path};
+  return db;
+}
+
+// Uploads segments from an exported file to the gateway, and tallies the results.
+struct SegmentImport {
+  const std::string& data_dir;
+  std::size_t stored = 0, known = 0;
+  std::map<std::int64_t, std::string, std::greater<>> refused = {};  // reasons by id
+
+  Result<void> send(storage::Statement& rows) {
+    const auto bytes = [&](int i) { return Bytes(rows.blob(i).begin(), rows.blob(i).end()); };
+    while (true) {
+      DUNLIN_ASSIGN(const bool more, rows.step());
+      if (!more) return {};
+      const Result<SqlValues> answer =
+          runtime::ask_tables(data_dir, {"import", bytes(1), bytes(2)});
+      if (answer.ok()) {
+        ++(runtime::item_of<std::int64_t>(*answer, 0) != 0 ? stored : known);
+      } else if (answer.error().code == Errc::closed || answer.error().code == Errc::storage_full) {
+        return answer.error();
+      } else {
+        refused[rows.integer(0)] = answer.error().context;
+      }
+    }
+  }
+};
+
+Result<int> import_segments(const NodeArguments& asked) {
+  DUNLIN_ASSIGN(storage::Connection db, open_export(asked.file));
+  DUNLIN_ASSIGN(auto all, db.prepare("SELECT id, body, certificate FROM segments ORDER BY id"));
+  DUNLIN_ASSIGN(auto one, db.prepare("SELECT id, body, certificate FROM segments WHERE id = ?1"));
+  SegmentImport job{asked.node.data_dir};
+  DUNLIN_TRY(job.send(all));
+  // The gateway accepts a revoked node's segments only newest first, but the file has them oldest
+  // first. Resend the refused segments until a round stores nothing new.
+  for (std::size_t before = 0; std::exchange(before, job.stored) < job.stored;) {
+    for (const auto& each : std::exchange(job.refused, {}))
+      DUNLIN_TRY(job.send(one.bind(1, each.first)));
+  }
+  int lines = 10;
+  for (auto it = job.refused.rbegin(); it != job.refused.rend() && lines-- > 0; ++it)
+    std::fprintf(stderr, "segment %lld: %s\n", static_cast<long long>(it->first),
+                 it->second.c_str());
+  std::printf("%zu segments stored, %zu known before, %zu refused\n", job.stored, job.known,
+              job.refused.size());
+  return job.refused.empty() ? kOk : kFailure;
+}
+
+}  // namespace
+
+void add_backup_commands(CLI::App& app, Command& chosen) {
+  CLI::App& snapshot =
+      *app.add_subcommand("snapshot", "Back up a node, or restore it")->require_subcommand(1);
+  NodeCommand(snapshot, chosen, "save", "Copy the key and the data of a node, which may be running",
+              save_snapshot, Needs::files)
+      .with("folder", &NodeArguments::file, "New folder for the snapshot");
+  NodeCommand(snapshot, chosen, "restore", "Fill an empty data directory from a snapshot",
+              restore_snapshot, Needs::files)
+      .with("folder", &NodeArguments::file, "Folder of the snapshot");
+  CLI::App& logs =
+      *app.add_subcommand("log", "Carry readings and tables to a gateway without a network")
+           ->require_subcommand(1);
+  NodeCommand(logs, chosen, "export", "Write all segments of a node into a file", export_segments,
+              Needs::files)
+      .with("file", &NodeArguments::file, "New file");
+  NodeCommand(logs, chosen, "import",
+              "Let the running gateway verify and store the segments of a file", import_segments,
+              Needs::files)
+      .with("file", &NodeArguments::file, "File that `dunlin log export` wrote");
+}
+
+}  // namespace dunlin::cli

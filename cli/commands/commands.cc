@@ -1,0 +1,113 @@
+#include "cli/commands/commands.h"
+
+#include <cstdio>
+
+#include "cli/commands/help.h"
+#include "common/base/files.h"
+#include "common/base/wall_clock.h"
+#include "common/query/format_table.h"
+#include "common/runtime/version.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+// Exceptions end here. They come from JSON: from answers with an unexpected shape, and from
+// arguments that are not UTF-8.
+Result<int> run_chosen(const Command& chosen) try {
+  const std::jthread progress = show_progress();
+  DUNLIN_ASSIGN(const int code, chosen());
+  if (std::fflush(stdout) == 0 && std::ferror(stdout) == 0) return code;
+  return {Errc::io, "cannot write to standard output: " + last_os_error()};
+} catch (const std::exception& error) {
+  return {Errc::malformed, "cannot understand the arguments or the node's answer (" +
+                               std::string(error.what()) +
+                               "); use UTF-8, and compare the versions of both programs"};
+}
+
+// An error may quote a device or a gateway, which must not control the terminal.
+int print_error(const Error& error) {
+  std::fflush(stdout);
+  std::istringstream lines("dunlin: " + error.context);
+  for (std::string line; std::getline(lines, line);)
+    std::fprintf(stderr, "%s\n", query::printable(line).c_str());
+  return error.code == Errc::invalid_argument ? kUsage : kFailure;
+}
+
+}  // namespace
+
+std::unique_ptr<CLI::App> make_parser(Command& chosen) {
+  auto app = std::make_unique<CLI::App>(
+      "Watch and manage a Dunlin fleet, and read and write its data. The program finds the gateway "
+      "or agent on this machine by itself",
+      "dunlin");
+  app->require_subcommand(1);
+  app->set_help_flag("-h,--help", "Print this help");
+  const std::string version = std::string("dunlin ") + kVersion + " (" + kRevision + ")";
+  app->set_version_flag("--version", version, "Print the version");
+  for (const auto add :
+       {add_status_commands, add_doctor_command, add_console_command, add_reading_commands,
+        add_export_command, add_import_command, add_table_commands, add_key_value_commands,
+        add_fleet_commands, add_device_commands, add_enrol_commands, add_image_commands,
+        add_backup_commands, add_quarantine_commands, add_dashboards_command, add_context_commands,
+        add_shell_commands})
+    add(*app, chosen);
+  app->add_subcommand("version", "Print the version")->callback([&chosen, version] {
+    chosen = [version] { return std::puts(version.c_str()), kOk; };
+  });
+  return app;
+}
+
+int run_dunlin(std::vector<std::string> arguments) {
+  Command chosen;
+  const std::unique_ptr<CLI::App> app = make_parser(chosen);
+  if (!arguments.empty() && arguments[0] == "__complete") {
+    for (const std::string& word : completions(*app, {arguments.begin() + 1, arguments.end()}))
+      std::puts(word.c_str());
+    return kOk;
+  }
+  if (arguments.empty() || arguments[0] == "help") {
+    std::erase(arguments, "help");
+    arguments.push_back("--help");
+  }
+  // Users of kubectl write `--context NAME` before the command.
+  if (arguments.size() > 2 &&
+      app->get_subcommand("status")->get_option_no_throw(arguments[0]) != nullptr &&
+      arguments[0] != "--json")
+    std::rotate(arguments.begin(), arguments.begin() + 2, arguments.end());
+  try {
+    app->parse(std::vector(arguments.rbegin(), arguments.rend()));
+  } catch (const CLI::CallForHelp&) {
+    return std::fputs(help_text(command_in(*app, arguments)).c_str(), stdout), kOk;
+  } catch (const CLI::CallForVersion& version) {
+    return std::puts(version.what()), kOk;
+  } catch (const CLI::ParseError& error) {
+    return print_error({Errc::invalid_argument, explain_usage(*app, arguments, error.what())});
+  }
+  const Result<int> code = run_chosen(chosen);
+  return code.ok() ? *code : print_error(code.error());
+}
+
+void add_credentials(CLI::App* command, std::string& path) {
+  command->add_option("--bundle", path, "Sign in as this reader, not as the operator")
+      ->excludes(add_folder(command, path));
+}
+
+std::string day_of(UtcMicros time) {
+  const std::string text = utc_text(time);
+  return text.substr(0, text.find('T'));
+}
+
+CLI::Option* add_folder(CLI::App* command, std::string& folder) {
+  return command->add_option(
+      "--dir", folder,
+      "Folder of the fleet (default: ./fleet, or else /var/lib/dunlin-issuer if it exists)");
+}
+
+CLI::Option* add_passphrase(CLI::App* command, std::string& file) {
+  return command
+      ->add_option("--passphrase-file", file, "File with the passphrase of the authority's key")
+      ->envname("DUNLIN_PASSPHRASE_FILE");
+}
+
+}  // namespace dunlin::cli

@@ -1,0 +1,50 @@
+#pragma once
+
+#include <CLI/CLI.hpp>
+#include <functional>
+#include <string>
+
+#include "cli/commands/terminal.h"
+#include "common/base/time.h"
+#include "dunlin/result.h"
+
+namespace dunlin::cli {
+
+inline constexpr int kOk = 0, kFailure = 1, kUsage = 2;
+
+// Runs the selected command. Returns the exit code, or the error that the program then prints.
+using Command = std::function<Result<int>()>;
+
+// Returns the parser of the whole command line. Parsing stores the selected command in `chosen`.
+std::unique_ptr<CLI::App> make_parser(Command& chosen);
+// Runs the program `dunlin` with the arguments after its name, and returns the exit code.
+int run_dunlin(std::vector<std::string> arguments);
+
+// These functions add commands to `app`. When the user selects one, they store it in `chosen`.
+void add_status_commands(CLI::App& app, Command& chosen);
+void add_doctor_command(CLI::App& app, Command& chosen);
+void add_reading_commands(CLI::App& app, Command& chosen);
+void add_export_command(CLI::App& app, Command& chosen);
+void add_context_commands(CLI::App& app, Command& chosen);
+void add_shell_commands(CLI::App& app, Command& chosen);
+void add_fleet_commands(CLI::App& app, Command& chosen);
+void add_device_commands(CLI::App& app, Command& chosen);
+void add_enrol_commands(CLI::App& app, Command& chosen);
+void add_quarantine_commands(CLI::App& app, Command& chosen);
+void add_dashboards_command(CLI::App& app, Command& chosen);
+void add_console_command(CLI::App& app, Command& chosen);
+void add_image_commands(CLI::App& app, Command& chosen);
+void add_table_commands(CLI::App& app, Command& chosen);
+void add_import_command(CLI::App& app, Command& chosen);
+void add_key_value_commands(CLI::App& app, Command& chosen);
+void add_backup_commands(CLI::App& app, Command& chosen);
+
+// Helpers for all commands.
+std::string day_of(UtcMicros time);  // 2026-11-22
+CLI::Option* add_folder(CLI::App* command, std::string& folder);
+// Adds --bundle and --dir, which both name the credentials for HTTPS.
+void add_credentials(CLI::App* command, std::string& path);
+// Adds the option that names the file with the passphrase of the authority's key.
+CLI::Option* add_passphrase(CLI::App* command, std::string& file);
+
+}  // namespace dunlin::cli

@@ -1,0 +1,95 @@
+// The commands that store gateways under a name.
+#include <cstdio>
+#include <filesystem>
+
+#include "cli/commands/node_command.h"
+#include "cli/node/contexts.h"
+#include "common/runtime/print_sql.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+struct ContextOptions {
+  std::string name;
+  Target gateway;
+  bool json = false;
+};
+
+Result<int> make_current(Contexts contexts, const std::string& name) {
+  contexts.current = name;
+  DUNLIN_TRY(contexts.save());
+  std::printf("Commands now use %s.\n",
+              contexts.all.contains(name) ? contexts.all[name].url.c_str() : "this machine");
+  if (std::getenv("DUNLIN_URL") != nullptr || std::getenv("DUNLIN_DIR") != nullptr)
+    std::fputs("DUNLIN_URL or DUNLIN_DIR is set and overrides the context; unset it.\n", stderr);
+  return kOk;
+}
+
+Result<int> add_context(const ContextOptions& asked) {
+  if (asked.name == Contexts::kLocal || asked.name.empty())
+    return {Errc::invalid_argument, "this name means the local machine; choose another one"};
+  Target gateway = asked.gateway;
+  DUNLIN_ASSIGN(gateway.url, checked_url(gateway.url));
+  if (gateway.url.starts_with("https://"))
+    gateway.credentials = std::filesystem::absolute(
+        gateway.credentials.empty() ? default_fleet_folder() : gateway.credentials);
+  DUNLIN_ASSIGN(const auto node, NodeClient::open(gateway));
+  DUNLIN_TRY(node->ask("/v1/lag"));  // fails now if the address or the credentials are wrong
+  DUNLIN_ASSIGN(Contexts contexts, Contexts::load());
+  contexts.all[asked.name] = gateway;
+  return make_current(contexts, asked.name);
+}
+
+Result<int> use_context(const ContextOptions& asked) {
+  DUNLIN_ASSIGN(const Contexts contexts, Contexts::load());
+  if (asked.name != Contexts::kLocal) DUNLIN_TRY(contexts.find(asked.name));
+  return make_current(contexts, asked.name);
+}
+
+Result<int> remove_context(const ContextOptions& asked) {
+  DUNLIN_ASSIGN(Contexts contexts, Contexts::load());
+  DUNLIN_TRY(contexts.find(asked.name));
+  contexts.all.erase(asked.name);
+  return make_current(contexts,
+                      contexts.current == asked.name ? Contexts::kLocal : contexts.current);
+}
+
+Result<int> list_contexts(const ContextOptions& asked) {
+  DUNLIN_ASSIGN(Contexts contexts, Contexts::load());
+  contexts.all[Contexts::kLocal] = {};
+  SqlResult table{{"current", "name", "url", "credentials"}, {}};
+  for (const auto& [name, each] : contexts.all)
+    table.rows.push_back({name == contexts.current ? "*" : "", name, each.url, each.credentials});
+  DUNLIN_TRY(runtime::print_result(table, asked.json ? "json" : "text"));
+  return kOk;
+}
+
+}  // namespace
+
+void add_context_commands(CLI::App& app, Command& chosen) {
+  const auto asked = std::make_shared<ContextOptions>();
+  CLI::App* const group =
+      app.add_subcommand("context", "Store the gateways on other machines, and choose one")
+          ->require_subcommand(1);
+  const auto add = [&](const char* name, const char* help,
+                       Result<int> (*run)(const ContextOptions&)) {
+    CLI::App* const command = group->add_subcommand(name, help);
+    if (run != list_contexts)
+      command->add_option("name", asked->name, "Name of the context")->required();
+    return command->callback(
+        [&chosen, asked, run] { chosen = [asked, run] { return run(*asked); }; });
+  };
+  CLI::App* const command =
+      add("add", "Test the access to a gateway, store it, and use it from now on", add_context);
+  command->add_option("url", asked->gateway.url, "Address of the gateway: https://HOST:PORT")
+      ->required();
+  add_credentials(command, asked->gateway.credentials);
+  add("use", "Choose the gateway for later commands. The name `local` means this machine",
+      use_context);
+  add("list", "List the stored gateways", list_contexts)
+      ->add_flag("--json", asked->json, "Print JSON");
+  add("remove", "Forget a gateway", remove_context);
+}
+
+}  // namespace dunlin::cli

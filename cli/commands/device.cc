@@ -1,0 +1,222 @@
+#include <cstdio>
+#include <memory>
+
+#include "cli/commands/commands.h"
+#include "cli/commands/passphrase.h"
+#include "cli/fleet.h"
+#include "cli/node/log_ends.h"
+#include "cli/wifi.h"
+#include "common/base/wall_clock.h"
+#include "common/security/private_file.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+struct DeviceOptions {
+  std::string folder = default_fleet_folder();
+  std::string passphrase_file;
+  std::string name;
+  std::string cell;  // "" = the default, or any cell
+  std::string role = "agent";
+  std::vector<std::string> hosts;
+  int days = 825;
+  std::string out;
+  std::string file;  // the certificate or bundle to renew
+  std::string wifi_network;
+  std::string wifi_passphrase_file;
+  std::string gateway_url;
+  bool nothing_counts = false;
+};
+
+// Returns the certificate of the only member with that node id, or else with that name.
+Result<security::Certificate> find_member(const DeviceOptions& asked) {
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(asked.folder));
+  DUNLIN_ASSIGN(const auto members, fleet.members());
+  DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
+  std::vector<security::Certificate> found;
+  for (const security::Certificate& each : members) {
+    const NodeId node = each.node();
+    if (revoked.contains(node)) continue;
+    if (node.to_string() == asked.name) return each;
+    const security::Member& member = *each.member();
+    if (member.name == asked.name && (asked.cell.empty() || member.cell == asked.cell))
+      found.push_back(each);
+  }
+  if (found.size() == 1) return found[0];
+  return {Errc::invalid_argument,
+          found.empty() ? "no member is named " + asked.name + "; see `dunlin fleet show`"
+                        : "several cells have a member " + asked.name + "; choose one with --cell"};
+}
+
+// Returns the gateway that tells which readings of a revoked node stay valid.
+Result<Target> gateway_for(const DeviceOptions& asked) {
+  DUNLIN_ASSIGN(const std::vector<Target> found,
+                find_targets({.url = asked.gateway_url}, Role::gateway));
+  Target gateway = found.front();
+  gateway.credentials = asked.folder;
+  return gateway;
+}
+
+Result<int> revoke(const DeviceOptions& asked) {
+  DUNLIN_ASSIGN(const security::Certificate member, find_member(asked));
+  const NodeId node = member.node();
+  const bool has_logs = member.member()->role != "reader";
+  Result<std::vector<Revoke::End>> ends = std::vector<Revoke::End>();
+  Target gateway;
+  // Ask the gateway before locking the folder, so that a slow answer blocks no other command.
+  if (has_logs && !asked.nothing_counts) {
+    DUNLIN_ASSIGN(gateway, gateway_for(asked));
+    ends = ends_of(gateway, node);
+    if (ends.ok() && ends->empty())
+      ends = Error{Errc::not_found, gateway.describe() + " has no log of " + node.to_string()};
+  }
+  if (!ends.ok()) {
+    std::fprintf(
+        stderr,
+        "dunlin: the device is not revoked. Name a gateway that has its readings with --gateway, "
+        "or hide all its readings with --nothing-counts\n");
+    return ends.error();
+  }
+  const std::size_t logs = ends->size();
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(asked.folder, passphrase_from(asked.passphrase_file)));
+  DUNLIN_TRY(fleet.revoke(node, *std::move(ends), utc_now()));
+  const std::string valid = !has_logs   ? ""
+                            : logs == 0 ? "; none of its readings stay valid"
+                                        : "; its readings on " + gateway.describe() + " stay valid";
+  std::printf("revoked %s%s\n", node.to_string().c_str(), valid.c_str());
+  const Result<void> published = std::move(fleet).publish();
+  if (published.ok()) return kOk;
+  std::fprintf(
+      stderr,
+      "dunlin: the revocation is saved here, but not published; run `dunlin fleet publish`\n");
+  return published.error();
+}
+
+Result<int> add(const DeviceOptions& asked) {
+  std::optional<security::Wifi> wifi;
+  if (!asked.wifi_network.empty()) {
+    DUNLIN_ASSIGN(wifi, read_wifi(asked.wifi_network, asked.wifi_passphrase_file));
+  }
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(asked.folder, passphrase_from(asked.passphrase_file)));
+  const security::Member member{fleet.name(), asked.cell.empty() ? "default" : asked.cell,
+                                asked.role, asked.name};
+  DUNLIN_ASSIGN(security::Bundle bundle, fleet.add(member, utc_now(), asked.days, asked.hosts));
+  bundle.wifi = std::move(wifi);
+  const std::string path = asked.out.empty() ? asked.name + ".bundle" : asked.out;
+  DUNLIN_TRY(security::write_private_file(path, write_bundle(bundle)));
+  std::printf(
+      "%s %s\nbundle: %s\na broker on another machine needs the new broker/acl and a SIGHUP\n",
+      asked.role.c_str(), bundle.membership.certificate.node().to_string().c_str(), path.c_str());
+  return kOk;
+}
+
+// Returns the member's latest certificate, or issues a new one if less than a third of its validity
+// period remains. An expired certificate can be renewed, too, unless another node has taken the
+// name.
+Result<security::Certificate> lasting(const DeviceOptions& asked,
+                                      const security::Certificate& shown) {
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(asked.folder, passphrase_from(asked.passphrase_file)));
+  DUNLIN_TRY(verify(shown, fleet.authority(), std::nullopt));
+  DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
+  if (revoked.contains(shown.node()))
+    return {Errc::revoked, shown.node().to_string() + " was revoked"};
+  DUNLIN_ASSIGN(security::Certificate latest, fleet.member(shown.node()));
+  const UtcMicros now = utc_now();
+  const UtcMicros third = asked.days * UtcMicros{86'400'000'000} / 3;
+  if (now < latest.validity().until - third) return latest;
+  return fleet.admit(latest.public_key(), *latest.member(), now, asked.days, latest.hosts());
+}
+
+Result<int> renew_device(const DeviceOptions& asked) {
+  DUNLIN_ASSIGN(const std::string text, security::read_private_file(asked.file));
+  Result<security::Bundle> bundle = security::read_bundle(text);
+  const Result<security::Certificate> shown =
+      bundle.ok() ? bundle->membership.certificate : security::Certificate::from_pem(text);
+  if (!shown.ok()) return {shown.error().code, asked.file + ": " + shown.error().context};
+  DUNLIN_ASSIGN(const security::Certificate latest, lasting(asked, *shown));
+  const bool renewed = latest.der() != shown->der();
+  if (renewed) {
+    if (bundle.ok()) bundle->membership.certificate = latest;
+    DUNLIN_TRY(security::write_private_file(asked.file,
+                                            bundle.ok() ? write_bundle(*bundle) : latest.to_pem()));
+  }
+  std::printf("%s%s: valid until %s\n",
+              renewed ? "" : "no need to renew yet: ", latest.member()->name.c_str(),
+              day_of(latest.validity().until).c_str());
+  return kOk;
+}
+
+// Adds a flag for each role other than "agent". The flags exclude each other.
+void add_roles(CLI::App& command, std::string& chosen) {
+  constexpr std::pair<const char*, const char*> kRoles[] = {
+      {"gateway", "Make a gateway, not an agent"},
+      {"reader", "Make a reader, which may query gateways of its cells over HTTPS"},
+      {"keeper", "Make an agent that may keep all logs of its cell"},
+      {"operator", "Make an agent for your own computer, which writes tables as the operator"}};
+  std::vector<CLI::Option*> flags;
+  for (const auto& [role, help] : kRoles) {
+    CLI::Option* const flag = command.add_flag_callback(
+        std::string("--") + role, [&chosen, name = role] { chosen = name; }, help);
+    for (CLI::Option* const other : flags) flag->excludes(other);
+    flags.push_back(flag);
+  }
+}
+
+}  // namespace
+
+void add_device_commands(CLI::App& app, Command& chosen) {
+  const auto asked = std::make_shared<DeviceOptions>();
+  CLI::App* device =
+      app.add_subcommand("device", "Manage the members of the fleet")->require_subcommand(1);
+  CLI::App* command = device->add_subcommand(
+      "add", "Make a member and write its bundle, which belongs on the device");
+  add_folder(command, asked->folder);
+  add_passphrase(command, asked->passphrase_file);
+  command->add_option("name", asked->name, "Name of the device")->required();
+  command->add_option(
+      "--cell", asked->cell,
+      "Cell of the device (default: default). Gateways and readers may have several, separated by "
+      "commas. Use _core for a reader of all cells, and CELL,_core for a keeper of all logs");
+  add_roles(*command, asked->role);
+  command->add_option("--host", asked->hosts,
+                      "Host names and addresses of the gateway, for its HTTPS certificate");
+  command->add_option("--days", asked->days, "Days until its certificate expires (default: 825)")
+      ->check(CLI::Range(1, 7300));
+  CLI::Option* network =
+      command->add_option("--wifi-network", asked->wifi_network,
+                          "Wireless network to join (WPA2), for devices with a Dunlin image");
+  CLI::Option* passphrase =
+      command->add_option("--wifi-passphrase-file", asked->wifi_passphrase_file,
+                          "File with the passphrase of that network");
+  network->needs(passphrase);
+  passphrase->needs(network);
+  command->add_option("--out", asked->out, "File for the bundle (default: NAME.bundle)");
+  command->callback([&chosen, asked] { chosen = [asked] { return cli::add(*asked); }; });
+
+  command = device->add_subcommand(
+      "renew", "Renew the certificate in a member's bundle or node.crt on this machine");
+  add_folder(command, asked->folder);
+  add_passphrase(command, asked->passphrase_file);
+  command->add_option("file", asked->file, "Bundle or certificate; only its owner may have access")
+      ->required();
+  command
+      ->add_option("--days", asked->days, "Days until the new certificate expires (default: 825)")
+      ->check(CLI::Range(1, 7300));
+  command->callback([&chosen, asked] { chosen = [asked] { return renew_device(*asked); }; });
+
+  command = device->add_subcommand(
+      "revoke", "End a membership. Readings that a gateway already has stay valid");
+  add_folder(command, asked->folder);
+  add_passphrase(command, asked->passphrase_file);
+  command->add_option("name", asked->name, "Name or node id of the device")->required();
+  command->add_flag("--nothing-counts", asked->nothing_counts,
+                    "Also hide all readings of the device that gateways already have");
+  command->add_option("--cell", asked->cell, "Cell of the device, if several cells have this name");
+  command->add_option(
+      "--gateway", asked->gateway_url,
+      "Address of a gateway that has the node's readings (default: that of `dunlin status`)");
+  command->callback([&chosen, asked] { chosen = [asked] { return revoke(*asked); }; });
+}
+
+}  // namespace dunlin::cli

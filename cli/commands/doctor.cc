@@ -1,0 +1,273 @@
+// The command doctor: checks a node, which need not be running, and says what to do.
+#include <sys/statvfs.h>
+#include <sys/timex.h>
+#include <unistd.h>
+
+#include <cstdio>
+#include <filesystem>
+
+#include "agent/inputs/input.h"
+#include "cli/broker.h"
+#include "cli/commands/node_command.h"
+#include "common/base/wall_clock.h"
+#include "common/query/format_table.h"
+#include "common/runtime/node_config.h"
+#include "common/runtime/print_sql.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+using nlohmann::json;
+
+// A configuration file, read for one of the two programs.
+struct ReadConfig {
+  runtime::NodeConfig config;
+  std::vector<std::string> mistakes;
+};
+
+ReadConfig read_config_as(const std::string& path, Role role) {
+  auto document = config::Document::load({path, config::process_environment()});
+  if (!document.ok()) return {{}, {document.error().context}};
+  runtime::NodeConfig config = runtime::read_node_config(document->root(), role);
+  if (role == Role::agent) {
+    for (config::Table& table : document->root().tables("input")) {
+      if (const auto input = agent::make_input(table); !input.ok()) table.mistake(input.error());
+    }
+  }
+  return {std::move(config), document->mistakes()};
+}
+
+// A file does not say which program reads it. So its name decides, or else the number of mistakes.
+ReadConfig read_config(const std::string& path) {
+  ReadConfig agent = read_config_as(path, Role::agent),
+             gateway = read_config_as(path, Role::gateway);
+  if (path.ends_with("agent.toml")) return agent;
+  return path.ends_with("gateway.toml") || gateway.mistakes.size() < agent.mistakes.size() ? gateway
+                                                                                           : agent;
+}
+
+std::string size_text(std::uint64_t bytes) {
+  return bytes >> 30 >= 10 ? std::to_string(bytes >> 30) + " GiB"
+                           : std::to_string(bytes >> 20) + " MiB";
+}
+
+// Checks one node. It prefers what the running node reports, and otherwise looks for itself.
+class Examination {
+ public:
+  Examination(const Target& node, SqlResult& findings) : node_(node), findings_(findings) {}
+
+  void run() {
+    check_configuration();
+    check_program();
+    check_broker();
+    check_clock();
+    check_disk();
+    check_certificate();
+    while (!problems_.empty()) say_problem("node", problems_.begin()->first);
+  }
+
+ private:
+  void say(const char* check, const char* result, const std::string& finding,
+           const std::string& advice = {}) {
+    const std::string& name = !node_.config.empty() ? node_.config
+                              : node_.url.empty()   ? node_.data_dir
+                                                    : node_.url;
+    findings_.rows.push_back({name, check, result, finding, advice});
+  }
+
+  // Reports the problems of one kind that the running node knows. Returns false if it has none.
+  bool say_problem(const char* check, const std::string code) {
+    for (auto [each, end] = problems_.equal_range(code); each != end; ++each) {
+      const json& problem = each->second;
+      say(check, problem.at("severity") == "critical" ? "failed" : "warning", problem.at("cause"),
+          problem.at("advice"));
+    }
+    return problems_.erase(code) > 0;
+  }
+
+  void check_configuration() {
+    if (node_.config.empty() || !node_.has_files())
+      return say("configuration", "skipped", "This command cannot read the node's files.",
+                 node_.config.empty() ? "Run it on the node's machine with --config."
+                                      : "Run it with sudo.");
+    ReadConfig read = read_config(node_.config);
+    for (const std::string& mistake : read.mistakes)
+      say("configuration", "failed", mistake, "Correct the file, and start or reload the program.");
+    if (!read.mistakes.empty()) return;
+    say("configuration", "ok", "The file has no mistakes.");
+    config_ = std::move(read.config);
+  }
+
+  Result<void> ask_node() {
+    DUNLIN_ASSIGN(const auto client, NodeClient::open(node_));
+    DUNLIN_ASSIGN(const json fleet, client->ask("/v1/status"));
+    const std::string only = "?node=" + fleet.at("self").get<std::string>();
+    DUNLIN_ASSIGN(const json status, client->ask("/v1/status" + only));
+    ahead_seconds_ = (status.at("time_us").get<double>() - static_cast<double>(utc_now())) / 1e6;
+    for (const json& problem : status.at("problems"))
+      problems_.emplace(problem.at("code"), problem);
+    DUNLIN_ASSIGN(const json nodes, client->ask("/v1/nodes" + only));
+    self_ = nodes.at("nodes").at(0);
+    connected_ = client->ask("/readyz").ok() || problems_.contains("store_not_writable");
+    for (const json& node : fleet.at("nodes"))
+      has_gateway_ |= node.at(3) == "gateway" && node.at(4) != "offline";
+    return {};
+  }
+
+  void check_program() {
+    const Result<void> asked = ask_node();
+    if (asked.ok())
+      return say("program", "ok",
+                 "The " + self_.at("role").get<std::string>() + " " + self_.at("name").dump() +
+                     " is running.");
+    stopped_ = asked.error().code == Errc::not_connected && node_.url.empty();
+    if (!stopped_) return say("program", "failed", asked.error().context);
+    const bool gateway =
+        config_ ? config_->database.role == Role::gateway : node_.config.ends_with("gateway.toml");
+    const std::string program = gateway ? "dunlin-gateway" : "dunlin-agent";
+    say("program", "failed", "The program is not running.",
+        node_.config.empty() ? "Start it."
+        : node_.config.starts_with("/etc/")
+            ? "Run `sudo systemctl enable --now " + program + "`, then read `journalctl -u " +
+                  program + "`."
+            : "Run `" + program + " run --config " + node_.config + "`.");
+  }
+
+  void check_broker() {
+    if (say_problem("broker", "broker_away")) return;
+    if (connected_ && !has_gateway_)
+      return say("broker", "warning", "The node is connected, but hears no gateway.",
+                 "Start a gateway with the same broker, fleet and cell. The agent keeps its "
+                 "readings meanwhile.");
+    if (connected_) return say("broker", "ok", "The node is connected.");
+    if (!self_.is_null())
+      return say("broker", "warning", "The node is still connecting.", "Check again in a minute.");
+    // A second connection with the same certificate would disconnect a running node.
+    if (!config_ || !stopped_)
+      return say("broker", "skipped", "This check needs a valid configuration.");
+    TransportOptions how = config_->database.transport;
+    how.url = config_->database.broker_url;
+    if (config_->bundle) how.ca_file = how.cert_file = how.key_file = config_->bundle_file;
+    const Result<void> reached = try_broker(how);
+    if (reached.ok()) return say("broker", "ok", "The broker accepts this node.");
+    say("broker", "failed", reached.error().context,
+        "Start the broker, or correct [broker] in the configuration.");
+  }
+
+  void check_clock() {
+    constexpr UtcMicros kYear2026 = 1'767'225'600'000'000;
+    constexpr const char* kAdvice =
+        "Set the clock with NTP, for example with `sudo timedatectl set-ntp true`.";
+    const std::string now = utc_text(utc_now());
+    if (utc_now() < kYear2026)
+      return say("clock", "failed", "The clock of this machine says " + now + ".", kAdvice);
+    if (std::abs(ahead_seconds_) > 5)
+      return say("clock", "warning",
+                 "The clocks of the node and of this machine differ by " +
+                     age_text(std::abs(ahead_seconds_)) + ".",
+                 kAdvice);
+    timex state{};
+    if (node_.url.empty() && ::adjtimex(&state) == TIME_ERROR)
+      return say("clock", "warning",
+                 "The clock says " + now + ", but no time service keeps it right.", kAdvice);
+    say("clock", "ok", "The clock says " + now + ".");
+  }
+
+  void check_disk() {
+    if (say_problem("disk", "store_not_writable") || say_problem("disk", "disk_low")) return;
+    if (!config_ && !self_.is_null()) return say("disk", "ok", "The node can store readings.");
+    if (!config_) return say("disk", "skipped", "This check needs a valid configuration.");
+    std::filesystem::path folder = std::filesystem::absolute(node_.data_dir);
+    struct statvfs disk {};
+    while (::statvfs(folder.c_str(), &disk) != 0 && folder.has_relative_path())
+      folder = folder.parent_path();
+    const std::uint64_t free = std::uint64_t{disk.f_bavail} * disk.f_frsize,
+                        kept = config_->database.disk_free_min;
+    if ((disk.f_flag & ST_RDONLY) != 0)
+      return say("disk", "failed", folder.string() + " is read-only.",
+                 "Look for disk errors with `dmesg`, or choose another data_dir.");
+    if (free <= kept)
+      return say("disk", "failed",
+                 size_text(free) + " are free, and the node leaves " + size_text(kept) +
+                     " to other programs.",
+                 "Make room, or lower min_free_bytes in [storage].");
+    say("disk", "ok", size_text(free) + " are free.");
+  }
+
+  void check_certificate() {
+    if (say_problem("certificate", "certificate_expired") ||
+        say_problem("certificate", "certificate_expiring"))
+      return;
+    if (!config_ && self_.is_null())
+      return say("certificate", "skipped", "This check needs a valid configuration.");
+    security::Validity valid{0,
+                             self_.is_null() ? 0 : self_.at("certified_until_us").get<UtcMicros>()};
+    if (const auto stored = security::load_membership(node_.data_dir);
+        config_ && stored.ok() && *stored)
+      valid = (*stored)->certificate.validity();
+    if (config_ && config_->bundle) valid = config_->bundle->membership.certificate.validity();
+    if (valid.until == 0)
+      return say("certificate", "warning",
+                 "The node has none, so anyone who reaches the broker can join.",
+                 "That is fine on one machine. For more, begin with `dunlin fleet init`.");
+    const std::string period = "The certificate is valid until " + day_of(valid.until) + ".";
+    if (valid.from > utc_now())
+      return say("certificate", "failed",
+                 "The certificate is not valid before " + day_of(valid.from) + ".",
+                 "Check the clock.");
+    if (valid.until < utc_now())
+      return say("certificate", "failed", "The certificate expired on " + day_of(valid.until) + ".",
+                 "Run `dunlin device renew` on its bundle, and copy the bundle to the node.");
+    if (valid.until < utc_now() + 21 * kUtcDay)
+      return say("certificate", "warning", period, "Run `dunlin renew`.");
+    say("certificate", "ok", period);
+  }
+
+  const Target& node_;
+  SqlResult& findings_;
+  std::optional<runtime::NodeConfig> config_;  // set if the file is valid
+  json self_;                                  // the running node's entry in /v1/nodes
+  std::multimap<std::string, json> problems_;  // by code; those that are not reported yet
+  double ahead_seconds_ = 0;
+  bool stopped_ = false, connected_ = false, has_gateway_ = false;
+};
+
+void print_findings(const SqlResult& findings) {
+  std::string node;
+  for (const SqlValues& row : findings.rows) {
+    const auto at = [&](std::size_t i) { return query::printable(query::plain_text(row[i])); };
+    if (at(0) != node)
+      std::printf("%s%s\n", node.empty() ? "" : "\n", coloured(Colour::bold, at(0)).c_str());
+    node = at(0);
+    std::string result = at(2);
+    const Colour colour = result == "ok"       ? Colour::green
+                          : result == "failed" ? Colour::red
+                                               : Colour::yellow;
+    result.resize(9, ' ');
+    std::printf("%s%-15s%s\n", coloured(colour, result).c_str(), at(1).c_str(), at(3).c_str());
+    if (!at(4).empty()) std::printf("%24s%s\n", "", at(4).c_str());
+  }
+}
+
+Result<int> examine(const NodeArguments& asked) {
+  DUNLIN_ASSIGN(const std::vector<Target> nodes, find_targets(asked.named));
+  SqlResult findings{{"node", "check", "result", "finding", "advice"}, {}};
+  for (const Target& node : nodes) Examination(node, findings).run();
+  if (asked.format == "text") print_findings(findings);
+  if (asked.format != "text") DUNLIN_TRY(runtime::print_result(findings, asked.format));
+  const auto failed = [](const SqlValues& row) { return row[2] == SqlValue("failed"); };
+  return std::ranges::any_of(findings.rows, failed) ? kFailure : kOk;
+}
+
+}  // namespace
+
+void add_doctor_command(CLI::App& app, Command& chosen) {
+  NodeCommand(app, chosen, "doctor",
+              "Check configuration, broker, clock, disk and certificate. The command says what to "
+              "do about each fault, and exits with 1 if a check fails",
+              examine, Needs::nothing)
+      .with_json();
+}
+
+}  // namespace dunlin::cli

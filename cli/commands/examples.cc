@@ -1,0 +1,83 @@
+// The examples in the help and in the manual pages. A test parses each of them.
+#include "cli/commands/help.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+constexpr const char* kExamples = R"shell(
+dunlin status
+dunlin status --url http://127.0.0.1:7380 --json
+dunlin nodes
+dunlin lag
+dunlin gaps --json
+dunlin doctor
+dunlin doctor --config agent.toml
+dunlin console
+dunlin console https://gate.example.org:7443 --bundle ada.bundle
+dunlin streams
+dunlin tail air
+dunlin tail --json -n 0
+dunlin append air temperature=21.5 door=open
+dunlin export air --from 7d --every 1h > air.csv
+dunlin export air --from 2026-11-01 --to 2026-12-01 --device pond --format jsonl
+dunlin import readings.csv --stream air --timezone Europe/Berlin
+dunlin import sensors.csv --table sensors
+dunlin sql "SELECT name, value FROM latest('air', 'temperature')"
+dunlin sql --format csv < report.sql
+dunlin history stock fuse
+dunlin outbox
+dunlin watch stock
+dunlin events
+dunlin put config/interval 10s --wait gateways=1
+dunlin get config/interval
+dunlin del config/interval
+dunlin keys config/
+dunlin fleet init mountain --broker broker.example.org
+dunlin fleet show
+dunlin fleet export > authority.crt
+dunlin fleet rotate
+dunlin fleet publish
+dunlin fleet token greenhouse-7 --cell north > greenhouse-7.token
+dunlin fleet serve --listen 127.0.0.1:7390
+dunlin device add greenhouse-7 --cell north
+dunlin device add gate --gateway --cell north --host gate.example.org
+dunlin device renew greenhouse-7.bundle
+dunlin device revoke greenhouse-7
+dunlin enrol --token-file greenhouse-7.token
+dunlin renew --now
+dunlin image build raspberrypi-arm64 --bundle pond.bundle --out pond.img.xz
+dunlin image inspect pond.img.xz
+dunlin image write pond.img.xz /dev/sdX --expand
+dunlin image run pond.img.xz
+dunlin snapshot save /backup/monday
+dunlin snapshot restore /backup/monday
+dunlin log export /media/stick/island.dunlin
+dunlin log import /media/stick/island.dunlin
+dunlin quarantine list
+dunlin quarantine release 17
+dunlin quarantine discard --all
+dunlin dashboards --out /var/lib/grafana/dashboards
+dunlin context add north https://gate.example.org:7443 --bundle ada.bundle
+dunlin context use north
+dunlin context list
+dunlin context remove north
+dunlin completion bash > ~/.bash_completion
+dunlin manual /usr/local/share/man/man1
+dunlin version
+)shell";
+
+}  // namespace
+
+Words examples_of(const CLI::App& command) {
+  if (command.get_parent() == nullptr)
+    return {"dunlin status", "dunlin tail", "dunlin export air --from 7d --every 1h > air.csv"};
+  Words found;
+  std::istringstream lines(kExamples);
+  for (std::string line; std::getline(lines, line);) {
+    if ((line + " ").starts_with(full_name(command) + " ")) found.push_back(line);
+  }
+  return found;
+}
+
+}  // namespace dunlin::cli

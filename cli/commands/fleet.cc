@@ -1,0 +1,186 @@
+#include <cstdio>
+#include <memory>
+#include <nlohmann/json.hpp>
+
+#include "cli/commands/commands.h"
+#include "cli/commands/passphrase.h"
+#include "cli/fleet.h"
+#include "cli/issuer.h"
+#include "cli/node/target.h"
+#include "cli/tokens.h"
+#include "common/base/wall_clock.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+constexpr int kDays = 825;
+
+struct FleetOptions {
+  std::string folder = default_fleet_folder();
+  Fleet::Plan plan{"", {"127.0.0.1", "localhost"}, 8883, "", ""};
+  bool locked = false;
+  std::string passphrase_file;
+  bool json = false;
+  security::Member member{"", "default", "agent", ""};
+  std::string gateway;
+  int hours = 24;
+  std::string listen = "127.0.0.1:7390";
+  int days = kDays;
+};
+
+Result<int> init(const FleetOptions& asked) {
+  Fleet::Plan plan = asked.plan;
+  if (asked.locked || !asked.passphrase_file.empty()) {
+    DUNLIN_ASSIGN(plan.passphrase, new_passphrase(asked.passphrase_file));
+  }
+  DUNLIN_ASSIGN(const Fleet fleet, Fleet::create(asked.folder, plan, utc_now()));
+  std::printf("fleet %s in %s\nbroker: mosquitto -c %s/broker/mosquitto.conf\n",
+              fleet.name().c_str(), fleet.folder().c_str(), fleet.folder().c_str());
+  return kOk;
+}
+
+void print_json(const Fleet& fleet, const std::vector<security::Certificate>& members,
+                const std::map<NodeId, Revoke>& revoked) {
+  nlohmann::json out{{"fleet", fleet.name()},
+                     {"authority", fleet.authority().node().to_string()},
+                     {"valid_until_us", fleet.authority().validity().until},
+                     {"broker", fleet.addresses().broker},
+                     {"gateway", fleet.addresses().gateway},
+                     {"members", nlohmann::json::array()}};
+  for (const security::Certificate& each : members) {
+    const security::Member& member = *each.member();
+    out["members"].push_back({{"node", each.node().to_string()},
+                              {"name", member.name},
+                              {"cell", member.cell},
+                              {"role", member.role},
+                              {"valid_until_us", each.validity().until},
+                              {"revoked", revoked.contains(each.node())}});
+  }
+  std::printf("%s\n", out.dump(2, ' ', false, nlohmann::json::error_handler_t::replace).c_str());
+}
+
+Result<int> show(const FleetOptions& asked) {
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(asked.folder));
+  DUNLIN_ASSIGN(const auto members, fleet.members());
+  DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
+  if (asked.json) return print_json(fleet, members, revoked), kOk;
+  const security::Certificate& authority = fleet.authority();
+  std::printf("fleet      %s\nauthority  %s, until %s\nbroker     %s\n\n", fleet.name().c_str(),
+              authority.node().to_string().c_str(), day_of(authority.validity().until).c_str(),
+              fleet.addresses().broker.c_str());
+  std::printf("%-32s  %-8s %-12s %-10s %s\n", "node", "role", "cell", "until", "name");
+  for (const security::Certificate& each : members) {
+    const security::Member& member = *each.member();
+    std::printf("%-32s  %-8s %-12s %-10s %s\n", each.node().to_string().c_str(),
+                member.role.c_str(), member.cell.c_str(),
+                revoked.contains(each.node()) ? "revoked" : day_of(each.validity().until).c_str(),
+                member.name.c_str());
+  }
+  return kOk;
+}
+
+Result<int> rotate(const FleetOptions& asked) {
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(asked.folder, passphrase_from(asked.passphrase_file)));
+  DUNLIN_TRY(fleet.rotate(utc_now()));
+  std::printf(
+      "new keys for operator and broker; the authority's certificate is valid until %s\n"
+      "a broker on another machine needs the new files of %s/broker and a SIGHUP\n",
+      day_of(fleet.authority().validity().until).c_str(), fleet.folder().c_str());
+  const Result<void> published = std::move(fleet).publish();
+  if (published.ok()) return kOk;
+  std::fprintf(stderr,
+               "dunlin: the new keys are saved here, but the former operator's revocation is not "
+               "published; run `dunlin fleet publish`\n");
+  return published.error();
+}
+
+Result<int> export_authority(const FleetOptions& asked) {
+  DUNLIN_ASSIGN(const Fleet fleet, Fleet::open(asked.folder));
+  std::printf("%s", fleet.authority().to_pem().c_str());
+  return kOk;
+}
+
+Result<int> publish(const FleetOptions& asked) {
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(asked.folder));
+  DUNLIN_TRY(std::move(fleet).publish());
+  return kOk;
+}
+
+Result<int> token(const FleetOptions& asked) {
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(asked.folder));
+  const std::string& gateway = asked.gateway.empty() ? fleet.addresses().gateway : asked.gateway;
+  if (gateway.empty())
+    return {Errc::invalid_argument,
+            "the fleet has no gateway for enrolment; name one with --gateway https://HOST:PORT"};
+  if (!security::is_gateway_url(gateway))
+    return {Errc::invalid_argument, "the gateway's address must look like https://HOST[:PORT]"};
+  security::Member member = asked.member;
+  member.fleet = fleet.name();
+  DUNLIN_TRY(fleet.check_inviting(member, utc_now()));
+  const security::Token made = security::make_token(gateway, fleet.authority().node());
+  const UtcMicros until = utc_now() + asked.hours * UtcMicros{3'600'000'000};
+  DUNLIN_TRY(write_invitation(fleet.folder(), made.id, {made.secret, member, until, {}}));
+  std::printf("%s\n", write_token(made).c_str());
+  return kOk;
+}
+
+}  // namespace
+
+void add_fleet_commands(CLI::App& app, Command& chosen) {
+  const auto asked = std::make_shared<FleetOptions>();
+  CLI::App* fleet =
+      app.add_subcommand("fleet", "Manage the fleet's authority")->require_subcommand(1);
+  const auto add = [&](const char* name, const char* what,
+                       Result<int> (*run)(const FleetOptions&)) {
+    CLI::App* command = fleet->add_subcommand(name, what);
+    add_folder(command, asked->folder);
+    command->callback([&chosen, asked, run] { chosen = [asked, run] { return run(*asked); }; });
+    return command;
+  };
+  CLI::App* command = add("init", "Make a fleet: the authority and the files for the broker", init);
+  command->add_option("name", asked->plan.name, "Name of the fleet")->required();
+  command->add_option("--broker", asked->plan.broker_hosts,
+                      "Host names and addresses of the broker (default: 127.0.0.1 localhost)");
+  command->add_option("--port", asked->plan.broker_port, "Port of the broker (default: 8883)");
+  command->add_option("--gateway", asked->plan.gateway,
+                      "https://HOST:PORT of the gateway where devices enrol");
+  command->add_flag("--passphrase", asked->locked,
+                    "Ask for a passphrase that locks the authority's key");
+  add_passphrase(command, asked->passphrase_file);
+  add("show", "Show the authority and its members", show)
+      ->add_flag("--json", asked->json, "Print JSON");
+  add("export", "Print the authority's certificate", export_authority);
+  command =
+      add("rotate", "Replace the keys of operator and broker; extend the authority's certificate",
+          rotate);
+  add_passphrase(command, asked->passphrase_file);
+  add("publish", "Publish the authority's log to the broker again", publish);
+  command = add("token", "Print a token with which one device can enrol", token);
+  command->add_option("name", asked->member.name, "Name of the device")->required();
+  command->add_option("--cell", asked->member.cell, "Cell of the device (default: default)");
+  command->add_option("--gateway", asked->gateway,
+                      "https://HOST:PORT of the gateway where the device enrols");
+  command->add_flag_callback(
+      "--keeper", [asked] { asked->member.role = "keeper"; },
+      "Make an agent that may keep all logs of its cell");
+  command->add_option("--hours", asked->hours, "Hours until the token expires (default: 24)")
+      ->check(CLI::Range(1, 24 * 366));
+  command = fleet->add_subcommand(
+      "serve", "Issue certificates to devices that enrol or renew through a gateway");
+  add_folder(command, asked->folder);
+  add_passphrase(command, asked->passphrase_file);
+  command->add_option("--listen", asked->listen,
+                      "Address on this machine (default: 127.0.0.1:7390)");
+  command->add_option("--days", asked->days, "Days until certificates expire (default: 825)")
+      ->check(CLI::Range(1, 7300));
+  command->callback([&chosen, asked] {
+    chosen = [asked] {
+      pause_progress();
+      return serve_enrolments(asked->folder, asked->listen, asked->days,
+                              passphrase_from(asked->passphrase_file));
+    };
+  });
+}
+
+}  // namespace dunlin::cli

@@ -1,0 +1,194 @@
+#include "cli/commands/help.h"
+
+#include "common/config/nearest.h"
+#include "common/runtime/version.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+// A list of commands, arguments or options, each with its description.
+struct Section {
+  std::string title;
+  std::vector<std::pair<std::string, std::string>> items;
+};
+
+// The main help begins a new section at each of these commands.
+const std::map<std::string, std::string> kSectionAt = {
+    {"status", "Watch the fleet"}, {"streams", "Readings"},
+    {"sql", "SQL and tables"},     {"fleet", "Members and certificates"},
+    {"snapshot", "Maintenance"},   {"context", "This program"}};
+
+// The placeholders for the values of options. Other options use the last word of their name.
+const std::map<std::string, std::string> kPlaceholders = {
+    {"config", "FILE"},    {"bundle", "FILE"},     {"token", "FILE"},     {"settings", "FILE"},
+    {"disk", "FILE"},      {"out", "PATH"},        {"from", "TIME"},      {"to", "TIME"},
+    {"as-of", "TIME"},     {"every", "LENGTH"},    {"timeout", "LENGTH"}, {"last", "COUNT"},
+    {"after", "ID"},       {"wait", "gateways=N"}, {"gateway", "URL"},    {"broker", "HOST"},
+    {"listen", "ADDRESS"}, {"profiles", "DIR"},    {"programs", "DIR"},   {"cache", "DIR"}};
+
+std::string capitals(std::string text) {
+  for (char& c : text) c = static_cast<char>(std::toupper(c));
+  return text;
+}
+
+std::string term_of(const CLI::Option& option) {
+  if (option.get_positional())
+    return capitals(option.get_name(true)) + (option.get_expected_max() > 1 ? "..." : "");
+  const std::string name = option.get_lnames().at(0);
+  const std::string term =
+      (option.get_snames().empty() ? "" : "-" + option.get_snames()[0] + ", ") + "--" + name;
+  if (option.get_expected_min() == 0) return term;
+  return term + " " +
+         (kPlaceholders.contains(name) ? kPlaceholders.at(name)
+                                       : capitals(name.substr(name.rfind('-') + 1)));
+}
+
+std::string summary_of(const CLI::App& command) {
+  const std::string description = command.get_description();
+  return description.substr(0, description.find(". "));
+}
+
+std::string usage_of(const CLI::App& command) {
+  std::string usage = full_name(command) + (subcommand_names(command).empty() ? "" : " COMMAND");
+  for (const CLI::Option* const option : command.get_options()) {
+    if (option->get_required()) usage += " " + term_of(*option);
+    if (!option->get_required() && option->get_positional()) usage += " [" + term_of(*option) + "]";
+  }
+  return usage + " [OPTIONS]";
+}
+
+std::vector<Section> sections_of(const CLI::App& command) {
+  std::vector<Section> sections{{"Commands"}};
+  for (const CLI::App* const each : command.get_subcommands({})) {
+    if (command.get_parent() == nullptr && kSectionAt.contains(each->get_name()))
+      sections.push_back({kSectionAt.at(each->get_name())});
+    sections.back().items.emplace_back(each->get_name(), summary_of(*each) + ".");
+  }
+  sections.insert(sections.end(), {Section{"Arguments"}, Section{"Options"}});
+  for (const CLI::Option* const option : command.get_options()) {
+    const std::string title = option->get_positional()                     ? "Arguments"
+                              : capitals(option->get_group()) == "OPTIONS" ? "Options"
+                                                                           : option->get_group();
+    auto section = std::ranges::find(sections, title, &Section::title);
+    if (section == sections.end()) section = sections.insert(section, Section{title});
+    section->items.emplace_back(term_of(*option), option->get_description() + ".");
+  }
+  std::erase_if(sections, [](const Section& section) { return section.items.empty(); });
+  return sections;
+}
+
+// Breaks a text into lines of 80 columns. The first line begins with `start`, and the others are
+// indented as far.
+std::string wrapped(const std::string& start, const std::string& text) {
+  std::string done, line = start;
+  std::istringstream words(text);
+  for (std::string word; words >> word;) {
+    if (line.size() > start.size() && line.size() + word.size() >= 80)
+      done += std::exchange(line, std::string(start.size(), ' ')) + "\n";
+    line += (line.size() > start.size() ? " " : "") + word;
+  }
+  return done + line + "\n";
+}
+
+std::string roff(const std::string& text) {
+  static const std::map<char, std::string> kEscapes = {
+      {'-', "\\-"}, {'\\', "\\e"}, {'\'', "\\(aq"}, {'`', "\\(ga"}, {'~', "\\(ti"}};
+  std::string out;
+  for (const char c : text) out += kEscapes.contains(c) ? kEscapes.at(c) : std::string(1, c);
+  return out;
+}
+
+}  // namespace
+
+const CLI::App& command_in(const CLI::App& app, const Words& words) {
+  for (const CLI::App* const each : app.get_subcommands({})) {
+    if (!words.empty() && each->get_name() == words[0])
+      return command_in(*each, {words.begin() + 1, words.end()});
+  }
+  return app;
+}
+
+std::string full_name(const CLI::App& command, char separator) {
+  const CLI::App* const parent = command.get_parent();
+  return (parent == nullptr ? "" : full_name(*parent, separator) + separator) + command.get_name();
+}
+
+Words subcommand_names(const CLI::App& command) {
+  Words names;
+  for (const CLI::App* const each : command.get_subcommands({})) names.push_back(each->get_name());
+  return names;
+}
+
+Words option_names(const CLI::App& command) {
+  Words names;
+  for (const CLI::Option* const option : command.get_options()) {
+    for (const std::string& name : option->get_lnames()) names.push_back("--" + name);
+  }
+  return names;
+}
+
+std::string help_text(const CLI::App& command) {
+  std::string text =
+      wrapped("", command.get_description() + ".") + "\nUsage: " + usage_of(command) + "\n";
+  const std::vector<Section> sections = sections_of(command);
+  std::size_t width = 0;
+  for (const Section& section : sections) {
+    for (const auto& item : section.items) width = std::max(width, item.first.size());
+  }
+  for (const Section& section : sections) {
+    text += "\n" + section.title + ":\n";
+    for (const auto& [term, description] : section.items)
+      text += wrapped("  " + term + std::string(width + 2 - term.size(), ' '), description);
+  }
+  text += "\nExamples:\n";
+  for (const std::string& example : examples_of(command)) text += "  " + example + "\n";
+  if (subcommand_names(command).empty()) return text;
+  return text + "\n`" + full_name(command) + " COMMAND --help` describes a command.\n";
+}
+
+std::string manual_page(const CLI::App& command) {
+  const std::string name = full_name(command, '-');
+  std::string page =
+      ".TH " + roff(capitals(name)) + " 1 \"\" \"Dunlin " + kVersion + "\"\n.nh\n.ad l\n";
+  page += ".SH NAME\n" + roff(name + " - " + summary_of(command)) + "\n";
+  page += ".SH SYNOPSIS\n" + roff(usage_of(command)) + "\n";
+  page += ".SH DESCRIPTION\n" + roff(command.get_description()) + ".\n";
+  for (const Section& section : sections_of(command)) {
+    page += ".SH " + capitals(section.title) + "\n";
+    for (const auto& [term, description] : section.items)
+      page += ".TP\n.B " + roff(term) + "\n" + roff(description) + "\n";
+  }
+  page += ".SH EXAMPLES\n.nf\n";
+  for (const std::string& example : examples_of(command)) page += roff(example) + "\n";
+  page +=
+      ".fi\n.SH EXIT STATUS\n0 means success, 1 a failure, and 2 a mistake in the arguments.\n.SH "
+      "SEE ALSO\n";
+  std::vector<const CLI::App*> related = command.get_subcommands({});
+  if (command.get_parent() != nullptr) related.push_back(command.get_parent());
+  for (const CLI::App* const each : related)
+    page += ".BR " + roff(full_name(*each, '-')) + " (1)\n";
+  return page;
+}
+
+std::string explain_usage(const CLI::App& app, const Words& words, const std::string& error) {
+  const CLI::App& command = command_in(app, words);
+  const std::string name = full_name(command), help = "\n`" + name + " --help` tells more.";
+  const auto depth = static_cast<std::size_t>(std::ranges::count(name, ' '));
+  const Words commands = subcommand_names(command), options = option_names(command);
+  if (!commands.empty() && depth == words.size())
+    return "`" + name + "` needs a command.\n\n" + help_text(command);
+  if (!commands.empty() && !words[depth].starts_with('-'))
+    return "there is no command \"" + words[depth] + "\"" +
+           config::did_you_mean(words[depth], commands) + help;
+  for (const std::string& word : words) {
+    if (word == "--") break;
+    const std::string option = word.substr(0, word.find('='));
+    if (option.starts_with("--") && std::ranges::count(options, option) == 0)
+      return "`" + name + "` has no option " + option + config::did_you_mean(option, options) +
+             help;
+  }
+  return error + "\nExample: " + examples_of(command).at(0) + help;
+}
+
+}  // namespace dunlin::cli

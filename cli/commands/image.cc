@@ -1,0 +1,149 @@
+#include <cstdio>
+#include <memory>
+
+#include "cli/commands/commands.h"
+#include "cli/commands/image_write.h"
+#include "cli/image/build.h"
+#include "cli/image/inspect.h"
+#include "cli/image/run.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+struct ImageOptions {
+  image::BuildOptions build;
+  std::string image;
+  image::RunOptions run;
+  ImageWrite write;
+  bool no_clock = false;
+};
+
+void print(const image::Manifest& manifest) {
+  std::printf("%s for %s: Dunlin %s (%s), kernel %s\n", manifest.profile.c_str(),
+              manifest.architecture.c_str(), manifest.version.c_str(), manifest.revision.c_str(),
+              manifest.kernel.c_str());
+  if (!manifest.security_updates) std::printf("  WITHOUT Debian's security updates\n");
+  for (const image::Manifest::Part& each : manifest.parts)
+    std::printf("  %-8s %10llu bytes  %s\n", each.name.c_str(), (unsigned long long)each.size,
+                each.sha256.c_str());
+}
+
+Result<int> inspect(const std::string& file) {
+  DUNLIN_ASSIGN(const image::Inspected inspected, image::inspect(file));
+  bool sound = true;
+  for (const image::Inspected::Slot& slot : inspected.slots) {
+    std::printf("slot %s: ", slot.name.c_str());
+    print(slot.manifest);
+    for (const std::string& part : slot.differs)
+      std::printf("  %s DIFFERS from the manifest\n", part.c_str());
+    sound = sound && slot.differs.empty();
+  }
+  const auto& owner = inspected.owner;
+  if (owner)
+    std::printf("bundle: %s of cell %s, fleet %s, node %s\n", owner->name.c_str(),
+                owner->cell.c_str(), owner->fleet.c_str(), owner->node.c_str());
+  std::printf("token: %s\n", inspected.token ? "present" : "none");
+  for (const std::string& each : inspected.settings) std::printf("settings: %s\n", each.c_str());
+  for (const auto& each : inspected.slots[0].manifest.contents) {
+    std::string names;
+    for (const std::string& licence : each.licences) names += (names.empty() ? "" : ", ") + licence;
+    std::printf("%s %s: %s\n", each.package.c_str(), each.version.c_str(),
+                names.empty() ? "see its copyright file" : names.c_str());
+  }
+  return sound ? kOk : kFailure;
+}
+
+Result<int> build(const image::BuildOptions& options) {
+  DUNLIN_ASSIGN(const image::BuiltImage built, image::build(options));
+  print(built.manifest);
+  if (!built.manifest.security_updates)
+    std::fprintf(
+        stderr,
+        "warning: Debian's archive of security updates did not answer when the packages in "
+        "%s were fetched; delete them to try again\n",
+        options.cache.c_str());
+  std::printf("%s: %llu bytes\n", options.out.c_str(), (unsigned long long)built.size);
+  return kOk;
+}
+
+Result<int> run(const std::string& file, const image::RunOptions& options) {
+  DUNLIN_ASSIGN(const bool older, image::provide_disk(file, options.disk));
+  if (older)
+    std::fprintf(stderr,
+                 "starting the disk %s, which is older than %s; delete it to use the new image\n",
+                 options.disk.c_str(), file.c_str());
+  return image::become_machine(options);
+}
+
+}  // namespace
+
+void add_image_commands(CLI::App& app, Command& chosen) {
+  const auto asked = std::make_shared<ImageOptions>();
+  CLI::App* image =
+      app.add_subcommand("image", "Make and use disk images for devices")->require_subcommand(1);
+
+  CLI::App* command = image->add_subcommand("build", "Build an image for a device class");
+  image::BuildOptions& options = asked->build;
+  command->add_option("profile", options.profile, "Device class, a subfolder of --profiles")
+      ->required();
+  command->add_option("--bundle", options.bundle,
+                      "Bundle of the device, for an image for one device");
+  command->add_option("--token", options.token,
+                      "File with a token, with which the device enrols itself");
+  command->add_option("--settings", options.settings,
+                      "TOML files to add to the agent's configuration");
+  command
+      ->add_option("--out", options.out,
+                   "File for the image: NAME.img.xz, NAME.img.zst or NAME.img")
+      ->required();
+  options.profiles = asked->run.profiles = "firmware-profiles";
+  command->add_option("--profiles", options.profiles,
+                      "Folder of all device classes (default: firmware-profiles)");
+  command->add_option("--programs", options.programs,
+                      "Folder with the programs (default: build/firmware/PROFILE/tree)");
+  options.cache = "build/packages";
+  command->add_option("--cache", options.cache,
+                      "Folder that keeps Debian's packages (default: build/packages)");
+  command->callback([&chosen, asked] {
+    if (asked->build.programs.empty())
+      asked->build.programs = "build/firmware/" + asked->build.profile + "/tree";
+    chosen = [asked] { return cli::build(asked->build); };
+  });
+
+  command = image->add_subcommand(
+      "inspect", "Show the content of an image. Fails if it differs from the manifest");
+  command->add_option("image", asked->image, "Image from `dunlin image build`")->required();
+  command->callback([&chosen, asked] { chosen = [asked] { return cli::inspect(asked->image); }; });
+
+  command = image->add_subcommand("write", "Write an image to a card or disk and check it");
+  command->add_option("image", asked->write.image, "Image from `dunlin image build`")->required();
+  command->add_option("device", asked->write.device, "The whole card or disk, such as /dev/sdX")
+      ->required();
+  command->add_flag("--expand", asked->write.expand,
+                    "Extend the data partition to the end of the disk");
+  command->add_flag("--yes", asked->write.yes, "Do not ask for confirmation");
+  command->callback([&chosen, asked] { chosen = [asked] { return write_image(asked->write); }; });
+
+  command =
+      image->add_subcommand("run", "Boot an image in QEMU, which reaches this machine as 10.0.2.2");
+  command->add_option("image", asked->image, "Image from `dunlin image build`")->required();
+  command->add_option("--disk", asked->run.disk,
+                      "File that keeps the machine's disk (default: IMAGE.disk)");
+  command->add_option("--profiles", asked->run.profiles,
+                      "Folder of all device classes (default: firmware-profiles)");
+  command->add_flag("--no-clock", asked->no_clock,
+                    "Start the machine in 1970, like one without a clock battery");
+  command->add_option("qemu", asked->run.qemu, "More options for QEMU, after --");
+  command->callback([&chosen, asked] {
+    image::RunOptions& run = asked->run;
+    if (run.disk.empty()) run.disk = asked->image + ".disk";
+    run.clock = !asked->no_clock;
+    chosen = [asked] {
+      pause_progress();
+      return cli::run(asked->image, asked->run);
+    };
+  });
+}
+
+}  // namespace dunlin::cli

@@ -1,0 +1,238 @@
+// The command import: puts a CSV file into a table or a stream.
+#include <sqlite3.h>
+
+#include <cmath>
+#include <cstdio>
+#include <fstream>
+#include <span>
+
+#include "agent/import.h"
+#include "cli/commands/node_command.h"
+#include "cli/node/stream_reader.h"
+#include "common/base/files.h"
+#include "common/base/utf8.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+constexpr std::size_t kImportValuesMax = 2000;  // values in one INSERT
+constexpr std::size_t kRecordBytesMax = 128 * 1024;
+
+// Converts an unquoted CSV field to an SQL value. It becomes a number only if the conversion
+// round-trips exactly, so 007 stays text.
+SqlValue bare_value(const std::string& text) {
+  if (text.empty()) return {};
+  const std::int64_t integer = std::strtoll(text.c_str(), nullptr, 10);
+  if (std::to_string(integer) == text) return integer;
+  const double real = std::strtod(text.c_str(), nullptr);
+  char again[32];
+  if (std::isfinite(real) && text == sqlite3_snprintf(sizeof again, again, "%!.15g", real))
+    return real;
+  return text;
+}
+
+// Reads a record of RFC 4180, as `sql --format csv` writes it: an empty field without quotes is
+// NULL. Skips empty lines, and returns no fields at the end.
+Result<SqlValues> read_record(std::istream& in) {
+  while (in.peek() == '\n' || in.peek() == '\r') in.get();
+  SqlValues fields;
+  if (in.eof()) return fields;
+  std::string text;
+  bool has_quotes = false, open = false;
+  for (std::size_t bytes = 0; bytes < kRecordBytesMax; ++bytes) {
+    const int c = in.get();
+    if (in.bad()) return {Errc::io, "cannot read the file"};
+    if (c == EOF && open) break;
+    if (c == '"' && open && in.peek() == '"') {
+      text += static_cast<char>(in.get());
+    } else if (c == '"' && (open || text.empty())) {
+      open = !open, has_quotes = true;
+    } else if (!open && (c == ',' || c == '\n' || c == '\r' || c == EOF)) {
+      if (!is_utf8(text)) return {Errc::malformed, "save the file with the encoding UTF-8"};
+      fields.push_back(has_quotes ? SqlValue(text) : bare_value(text));
+      if (c != ',') return fields;
+      text.clear(), has_quotes = false;
+    } else {
+      text += static_cast<char>(c);
+    }
+  }
+  return {Errc::malformed, "a quote is not closed, or the row is longer than 128 KiB"};
+}
+
+class RowImport {
+ public:
+  RowImport(SharedTables& tables, const std::string& table, const SqlValues& header)
+      : tables_(tables), columns_(header.size()) {
+    for (const SqlValue& name : header) {
+      const std::string comma = places_.empty() ? "" : ", ",
+                        column = sql_name(query::plain_text(name));
+      insert_ += comma + column;
+      places_ += comma + "?";
+      update_ += comma + column + " = excluded." + column;
+    }
+    insert_ = "INSERT INTO " + sql_name(table) + "(" + insert_ + ") VALUES";
+  }
+
+  // Imports rows until the first invalid one. The rows before that one stay imported.
+  Result<void> run(std::istream& in) {
+    SqlValues values;
+    while (true) {
+      const Result<SqlValues> row = read_record(in);
+      const bool good = row.ok() && row->size() == columns_;
+      if (good) values.insert(values.end(), row->begin(), row->end());
+      if (!good || values.size() >= kImportValuesMax) DUNLIN_TRY(write(std::exchange(values, {})));
+      if (!row.ok()) return row.error();
+      if (row->empty()) return {};
+      if (!good) return {Errc::malformed, "the row has another number of fields than the header"};
+    }
+  }
+
+  std::size_t rows = 0;  // imported so far
+  std::vector<SharedTables::Written> writes;
+
+ private:
+  // Inserts rows. If the write is refused, retries each half, until the parts fit into a log entry
+  // or the invalid row is found.
+  Result<void> write(std::span<const SqlValue> values) {
+    const std::size_t count = values.size() / columns_;
+    if (count == 0) return {};
+    std::string sql = insert_;
+    for (std::size_t i = 0; i < count; ++i) sql += (i == 0 ? "(" : ", (") + places_ + ")";
+    const auto written = tables_.write(sql + " ON CONFLICT DO UPDATE SET " + update_,
+                                       SqlValues(values.begin(), values.end()));
+    if (written.ok()) {
+      rows += count;
+      report_progress(std::to_string(rows) + " rows");
+      writes.push_back(*written);
+      return {};
+    }
+    const Errc code = written.error().code;
+    if (count == 1 || code == Errc::timeout || code == Errc::closed || code == Errc::backpressure)
+      return written.error();
+    DUNLIN_TRY(write(values.first(count / 2 * columns_)));
+    return write(values.subspan(count / 2 * columns_));
+  }
+
+  SharedTables& tables_;
+  const std::size_t columns_;
+  std::string insert_, places_, update_;
+};
+
+Result<int> import_rows(const NodeArguments& asked) {
+  DUNLIN_ASSIGN(const Target node, find_node(asked.named, Needs::node));
+  std::ifstream in(asked.file, std::ios::binary);
+  if (!in) return {Errc::io, "cannot open " + asked.file + ": " + last_os_error()};
+  if (in.peek() == 0xef) in.ignore(3);  // a byte-order mark
+  DUNLIN_ASSIGN(const SqlValues header, read_record(in));
+  if (header.empty()) return {Errc::malformed, asked.file + " is empty"};
+  if (query::plain_text(header[0]).find_first_of(";\t") != std::string::npos)
+    return {Errc::malformed, asked.file + " must separate its fields with commas"};
+  DUNLIN_ASSIGN(const auto tables, open_tables(node));
+  RowImport job(*tables, asked.table, header);
+  const Result<void> done = job.run(in);
+  std::printf("%zu rows imported\n", job.rows);
+  if (!done.ok())
+    return {done.error().code, asked.file + ", row " + std::to_string(job.rows + 1) +
+                                   " after the header: " + done.error().context};
+  for (const SharedTables::Written& each : job.writes)
+    DUNLIN_TRY(wait_as_asked(asked, *tables, each));
+  return kOk;
+}
+
+nlohmann::json posted_value(const Rows& rows, const Cell& cell, const Field& field) {
+  if (cell.kind == Cell::Kind::missing) return nullptr;
+  if (cell.kind == Cell::Kind::text) return rows.text(cell);
+  if (cell.kind == Cell::Kind::boolean) return cell.boolean;
+  if (cell.kind == Cell::Kind::real) return cell.real;
+  const int decimals = field.decimals + cell.decimals;
+  if (decimals == 0) return cell.integer;
+  return std::strtod((std::to_string(cell.integer) + "e" + std::to_string(-decimals)).c_str(),
+                     nullptr);
+}
+
+// Sends readings to the agent, in parts that fit into a request. Returns how many were new.
+Result<std::size_t> post_new(NodeClient& agent, const StreamSchema& schema, const Rows& rows) {
+  constexpr std::size_t kPostedValuesMax = 20'000;
+  nlohmann::json body{{"stream", schema.name}, {"columns", {"time"}}, {"skip_known", true}};
+  for (const Field& field : schema.fields) {
+    body["columns"].push_back(field.name);
+    body["units"][field.name] = field.unit;
+  }
+  std::size_t stored = 0;
+  for (std::size_t row = 0; row < rows.size(); ++row) {
+    nlohmann::json& values = body["rows"].emplace_back(nlohmann::json::array({rows.time(row)}));
+    for (std::size_t i = 0; i < rows.fields(); ++i)
+      values.push_back(posted_value(rows, rows.cell(row, i), schema.fields[i]));
+    if (row + 1 < rows.size() && body["rows"].size() * rows.fields() < kPostedValuesMax) continue;
+    DUNLIN_ASSIGN(const nlohmann::json answer, agent.ask("/v1/readings", body));
+    stored += answer.at("stored").get<std::size_t>();
+    body.erase("rows");
+  }
+  return stored;
+}
+
+// `options` are the arguments of `dunlin-agent import`, which reads the file.
+Result<int> import_readings(const NodeArguments& asked, std::vector<std::string> options) {
+  std::shared_ptr<NodeClient> agent;
+  std::size_t sent = 0;
+  const auto store = [&](const StreamSchema& schema, const Rows& rows) -> Result<std::size_t> {
+    if (!agent) {
+      DUNLIN_ASSIGN(const Target node, find_node(asked.named, Needs::agent));
+      DUNLIN_ASSIGN(agent, NodeClient::open(node));
+    }
+    report_progress(std::to_string(sent += rows.size()) + " readings");
+    return post_new(*agent, schema, rows);
+  };
+  options.push_back(asked.file);
+  pause_progress();
+  DUNLIN_TRY(agent::import_through(store, options));
+  return kOk;
+}
+
+constexpr std::pair<const char*, const char*> kReadingOptions[] = {
+    {"--stream", "Store the readings in this stream (default: the name of the file)"},
+    {"--time", "Take the times from this column (default: the one that looks like times)"},
+    {"--time-format", "Read the times with this format, such as '%d.%m.%Y %H:%M'"},
+    {"--timezone", "Read the times in this zone, such as Europe/Berlin (default: UTC)"},
+    {"--column", "Rename a column, and set its type and unit: 'NAME=FIELD:TYPE:UNIT'"},
+    {"--delimiter", "Split the lines at this character"},
+    {"--decimal", "Read this character as the decimal point"},
+    {"--header", "Say with true or false whether the first line names the columns"},
+    {"--skip-rows", "Skip so many lines at the start"}};
+
+}  // namespace
+
+void add_import_command(CLI::App& app, Command& chosen) {
+  const auto options = std::make_shared<std::vector<std::string>>();
+  const auto run = [options](const NodeArguments& asked) {
+    return asked.table.empty() ? import_readings(asked, *options) : import_rows(asked);
+  };
+  NodeCommand command(app, chosen, "import",
+                      "Import a CSV file as readings, or as rows of a table. Readings go to the "
+                      "running agent, and a second import doubles none of them",
+                      run, Needs::nothing);
+  command.with("file", &NodeArguments::file, "CSV file whose first line names the columns")
+      .with("--table", &NodeArguments::table, "Insert or update rows of this table")
+      .with_wait();
+  CLI::Option* const table = command.app->get_option("--table");
+  command.app->get_option("--wait")->needs(table);
+  for (const auto& [name, help] : kReadingOptions) {
+    const auto add = [options, option = name](const std::string& value) {
+      options->insert(options->end(), {option, value});
+    };
+    command.app->add_option(name)->description(help)->each(add)->take_all()->excludes(table)->group(
+        "Readings");
+  }
+  for (const auto& [name, help] :
+       {std::pair{"--dry-run", "Show what the file has, and store nothing"},
+        {"--yes", "Do not ask for confirmation"}}) {
+    command.app
+        ->add_flag_callback(
+            name, [options, flag = name] { options->push_back(flag); }, help)
+        ->excludes(table)
+        ->group("Readings");
+  }
+}
+
+}  // namespace dunlin::cli

@@ -1,0 +1,86 @@
+// The commands put, get, del and keys (docs/tables.md, "Keys and values").
+#include <unistd.h>
+
+#include <cstdio>
+
+#include "cli/commands/node_command.h"
+#include "common/query/format_table.h"
+#include "common/runtime/print_sql.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+Result<int> put_value(const NodeArguments& asked) {
+  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+  DUNLIN_ASSIGN(const std::string value, text_or_input(asked));
+  DUNLIN_ASSIGN(const SharedTables::Written written, tables->put(asked.key, value));
+  DUNLIN_TRY(wait_as_asked(asked, *tables, written));
+  return kOk;
+}
+
+Result<int> delete_key(const NodeArguments& asked) {
+  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+  DUNLIN_ASSIGN(const SharedTables::Written written, tables->del(asked.key));
+  DUNLIN_TRY(wait_as_asked(asked, *tables, written));
+  return kOk;
+}
+
+// Prints a key's value. Text output is byte-exact unless it goes to a terminal.
+Result<int> print_value(const NodeArguments& asked) {
+  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+  DUNLIN_ASSIGN(const auto value, tables->get(asked.key));
+  if (!value) return kFailure;
+  if (asked.format != "text") {
+    const SqlValue cell =
+        SharedTables::is_text(*value) ? SqlValue(*value) : Bytes(value->begin(), value->end());
+    DUNLIN_TRY(
+        runtime::print_result(SqlResult{{"key", "value"}, {{asked.key, cell}}}, asked.format));
+  } else if (::isatty(STDOUT_FILENO) != 0) {
+    std::puts(query::printable(*value).c_str());
+  } else {
+    std::fwrite(value->data(), 1, value->size(), stdout);
+  }
+  return kOk;
+}
+
+Result<int> print_keys(const NodeArguments& asked) {
+  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+  const bool text = asked.format == "text";
+  query::PartFormatter formatter(asked.format == "json");
+  for (std::string last;;) {
+    DUNLIN_ASSIGN(const std::vector<std::string> keys, tables->keys(asked.text.value_or(""), last));
+    SqlResult part{{"key"}, {}};
+    for (const std::string& key : keys) {
+      if (text) std::puts(query::printable(key).c_str());
+      part.rows.push_back({key});
+    }
+    if (!text) std::fputs(formatter.part(part).c_str(), stdout);
+    if (keys.empty()) break;
+    last = keys.back();
+  }
+  if (asked.format == "json") std::puts(formatter.end().c_str());
+  return kOk;
+}
+
+}  // namespace
+
+void add_key_value_commands(CLI::App& app, Command& chosen) {
+  constexpr const char* kKey = "Key, such as config/interval";
+  NodeCommand(app, chosen, "put", "Set the value of a key in the whole fleet", put_value)
+      .with("key", &NodeArguments::key, kKey)
+      .with_text("value", "Value (default: standard input)")
+      .with_wait();
+  NodeCommand(app, chosen, "get", "Print the value of a key; exit with 1 if there is none",
+              print_value)
+      .with("key", &NodeArguments::key, kKey)
+      .with_format();
+  NodeCommand(app, chosen, "del", "Delete a key in the whole fleet", delete_key)
+      .with("key", &NodeArguments::key, kKey)
+      .with_wait();
+  NodeCommand(app, chosen, "keys", "List the keys that have a value", print_keys)
+      .with_text("prefix", "List only keys that begin like this, such as config/")
+      .with_format();
+}
+
+}  // namespace dunlin::cli

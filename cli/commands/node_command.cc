@@ -1,0 +1,124 @@
+#include "cli/commands/node_command.h"
+
+#include <unistd.h>
+
+#include <cerrno>
+#include <charconv>
+#include <cstdio>
+
+#include "common/base/files.h"
+#include "common/config/units.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+// Parses "gateways=N" and returns N, or 0 if the text has another form.
+std::size_t gateways_in(std::string_view wait) {
+  constexpr std::string_view kWord = "gateways=";
+  if (!wait.starts_with(kWord)) return 0;
+  std::size_t gateways = 0;
+  const char* const end = wait.data() + wait.size();
+  return std::from_chars(wait.data() + kWord.size(), end, gateways).ptr == end ? gateways : 0;
+}
+
+}  // namespace
+
+Result<Target> find_node(const TargetOptions& named, Needs needs) {
+  if (needs == Needs::nothing) return Target();
+  DUNLIN_ASSIGN(
+      const std::vector<Target> found,
+      find_targets(named, needs == Needs::agent ? std::optional(Role::agent) : std::nullopt));
+  const Target& node = found.front();
+  if (needs != Needs::files || node.has_files()) return node;
+  if (node.url.empty())
+    return {Errc::io, "you may not open " + node.data_dir + "; run this command with sudo"};
+  return {Errc::invalid_argument, "this command needs the files of a node and cannot use " +
+                                      node.url +
+                                      "; run it on the node's machine with --config or --data-dir"};
+}
+
+NodeCommand::NodeCommand(CLI::App& parent, Command& chosen, const char* name, const char* help,
+                         std::function<Result<int>(const NodeArguments&)> run, Needs needs)
+    : app(parent.add_subcommand(name, help)) {
+  TargetOptions& named = arguments->named;
+  std::vector<CLI::Option*> options{
+      app->add_option("--config", named.config, "Use the agent or gateway with this configuration"),
+      app->add_option("--data-dir", named.data_dir,
+                      "Use the agent or gateway with this data directory"),
+      app->add_option("--context", named.context,
+                      "Use a stored gateway, or `local` for this machine")};
+  if (needs != Needs::files)
+    options.push_back(
+        app->add_option("--url", named.url, "Use the node at this HTTP or HTTPS address"));
+  for (std::size_t i = 0; i < options.size(); ++i) {
+    options[i]->group("Another node");
+    for (std::size_t j = 0; j < i; ++j) options[i]->excludes(options[j]);
+  }
+  app->callback([&chosen, asked = arguments, run, needs] {
+    chosen = [asked, run, needs]() -> Result<int> {
+      DUNLIN_ASSIGN(asked->node, find_node(asked->named, needs));
+      return run(*asked);
+    };
+  });
+}
+
+NodeCommand& NodeCommand::with(const std::string& name, std::string NodeArguments::*field,
+                               const char* help) {
+  app->add_option(name, (*arguments).*field, help)->required(!name.starts_with("--"));
+  return *this;
+}
+
+NodeCommand& NodeCommand::with_text(const char* name, const char* help) {
+  app->add_option_function<std::string>(
+      name, [asked = arguments](const std::string& text) { asked->text = text; }, help);
+  return *this;
+}
+
+NodeCommand& NodeCommand::with_format() {
+  app->add_option("--format", arguments->format, "Print text, csv or json (default: text)")
+      ->check(CLI::IsMember({"text", "csv", "json"}));
+  return with_json();
+}
+
+NodeCommand& NodeCommand::with_json() {
+  app->add_flag_callback(
+      "--json", [asked = arguments] { asked->format = "json"; }, "Print JSON");
+  return *this;
+}
+
+NodeCommand& NodeCommand::with_wait() {
+  app->add_option("--wait", arguments->wait,
+                  "With gateways=N, wait until N gateways store the write")
+      ->check([](const std::string& text) -> std::string {
+        return gateways_in(text) > 0 ? "" : "write it like gateways=2";
+      });
+  app->add_option("--timeout", arguments->timeout,
+                  "Wait at most so long for the gateways (default: 30s)")
+      ->check([](const std::string& text) -> std::string {
+        return config::parse_duration(text).ok() ? "" : "write it like 30s or 5min";
+      });
+  return *this;
+}
+
+Result<std::string> text_or_input(const NodeArguments& asked) {
+  if (asked.text) return *asked.text;
+  pause_progress();
+  if (::isatty(STDIN_FILENO) != 0) std::fputs("Reading standard input; Ctrl-D ends it.\n", stderr);
+  std::string input(1 << 20, '\0');
+  input.resize(std::fread(input.data(), 1, input.size(), stdin));
+  if (std::ferror(stdin) != 0) return {Errc::io, "cannot read standard input: " + last_os_error()};
+  if (std::feof(stdin) == 0) return {Errc::too_large, "standard input is longer than 1 MiB"};
+  report_progress();
+  return input;
+}
+
+Result<void> wait_as_asked(const NodeArguments& asked, SharedTables& tables,
+                           const SharedTables::Written& written) {
+  DUNLIN_ASSIGN(const Duration timeout, config::parse_duration(asked.timeout));
+  report_progress("waiting for gateways");
+  return tables.wait_for_gateways(written, gateways_in(asked.wait),
+                                  std::chrono::ceil<std::chrono::milliseconds>(timeout));
+}
+
+}  // namespace dunlin::cli

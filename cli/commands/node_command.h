@@ -1,0 +1,45 @@
+#pragma once
+
+#include "cli/commands/commands.h"
+#include "cli/node/client.h"
+
+namespace dunlin::cli {
+
+// Arguments of the commands that work on an agent or gateway.
+struct NodeArguments {
+  TargetOptions named;
+  Target node;  // the node that `named` means
+  std::string format = "text";
+  std::string wait, timeout = "30s";
+  std::string table, stream, key, file, cursor, as_of;
+  std::optional<std::string> text;  // SQL or a value
+  bool dry_run = false;
+};
+
+// What a command needs: any node, an agent, the right to open a node's files, or nothing because
+// the command calls find_node() itself.
+enum class Needs { node, agent, files, nothing };
+Result<Target> find_node(const TargetOptions& named, Needs needs);
+
+// Adds a command with the options that name a node. It finds the node before it calls `run`.
+struct NodeCommand {
+  NodeCommand(CLI::App& parent, Command& chosen, const char* name, const char* help,
+              std::function<Result<int>(const NodeArguments&)> run, Needs needs = Needs::node);
+  // Adds an option if `name` starts with "--", or else a required positional argument.
+  NodeCommand& with(const std::string& name, std::string NodeArguments::*field, const char* help);
+  NodeCommand& with_text(const char* name, const char* help);
+  NodeCommand& with_json();
+  NodeCommand& with_format();  // --format and --json
+  NodeCommand& with_wait();    // --wait and --timeout
+
+  CLI::App* const app;
+  const std::shared_ptr<NodeArguments> arguments = std::make_shared<NodeArguments>();
+};
+
+// Returns the text argument, or else standard input. Returns `too_large` above 1 MiB.
+Result<std::string> text_or_input(const NodeArguments& asked);
+// Waits for gateways if the user gave --wait.
+Result<void> wait_as_asked(const NodeArguments& asked, SharedTables& tables,
+                           const SharedTables::Written& written);
+
+}  // namespace dunlin::cli

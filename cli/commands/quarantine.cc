@@ -1,0 +1,141 @@
+#include <algorithm>
+#include <cstdio>
+#include <memory>
+#include <nlohmann/json.hpp>
+
+#include "cli/commands/node_command.h"
+#include "common/base/wall_clock.h"
+#include "common/storage/quarantine.h"
+#include "common/storage/schema.h"
+#include "common/storage/shard_files.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+using storage::Connection;
+using storage::Quarantine;
+
+struct QuarantineOptions {
+  std::string data_dir;
+  std::vector<std::int64_t> ids;
+  bool all = false;
+  bool json = false;
+};
+
+std::string database_of(const QuarantineOptions& asked) {
+  return asked.data_dir + "/log.db";
+}
+
+// Opens a node's database, which a running agent or gateway may be using at the same time.
+Result<Connection> open(const std::string& path) {
+  DUNLIN_ASSIGN(Connection db, Connection::open(path, SQLITE_OPEN_READWRITE));
+  sqlite3_busy_timeout(db.raw(), 10'000);
+  DUNLIN_TRY(storage::check_schema(db, path));
+  return db;
+}
+
+std::string second_of(UtcMicros time) {
+  return utc_text(time).substr(0, 19) + "Z";
+}
+
+// Lists quarantined data from all database files (shards): segments that the node refused, and
+// entries that it set aside because a log had two conflicting histories.
+Result<std::vector<Quarantine::Item>> items_of(const QuarantineOptions& asked) {
+  std::vector<std::size_t> shards = storage::further_shards(database_of(asked));
+  shards.insert(shards.begin(), 0);
+  std::vector<Quarantine::Item> all;
+  for (const std::size_t shard : shards) {
+    DUNLIN_ASSIGN(Connection db, open(storage::shard_file(database_of(asked), shard)));
+    DUNLIN_ASSIGN(const std::vector<Quarantine::Item> items, Quarantine(db).list());
+    all.insert(all.end(), items.begin(), items.end());
+  }
+  return all;
+}
+
+Result<int> list(const QuarantineOptions& asked) {
+  DUNLIN_ASSIGN(const std::vector<Quarantine::Item> items, items_of(asked));
+  nlohmann::json out = nlohmann::json::array();
+  if (!asked.json)
+    std::printf("%-6s %-20s %-32s %-14s %5s %7s  %s\n", "id", "last", "peer", "reason", "times",
+                "bytes", "detail");
+  for (const Quarantine::Item& item : items) {
+    if (asked.json) {
+      out.push_back({{"id", item.id},
+                     {"peer", item.peer.to_string()},
+                     {"reason", item.reason},
+                     {"detail", item.detail},
+                     {"at_us", item.at},
+                     {"times", item.times},
+                     {"bytes", item.bytes},
+                     {"released", item.released}});
+      continue;
+    }
+    const std::string id = item.id == 0 ? "-" : std::to_string(item.id);
+    std::printf("%-6s %-20s %-32s %-14s %5llu %7llu  %s%s\n", id.c_str(),
+                item.at == 0 ? "-" : second_of(item.at).c_str(), item.peer.to_string().c_str(),
+                item.reason.c_str(), static_cast<unsigned long long>(item.times),
+                static_cast<unsigned long long>(item.bytes), item.detail.c_str(),
+                item.released ? " (released)" : "");
+  }
+  if (asked.json)
+    std::printf("%s\n", out.dump(2, ' ', false, nlohmann::json::error_handler_t::replace).c_str());
+  return kOk;
+}
+
+Result<int> change(const QuarantineOptions& asked, Result<bool> (Quarantine::*what)(std::int64_t),
+                   const char* done) {
+  DUNLIN_ASSIGN(Connection db, open(database_of(asked)));
+  Quarantine quarantine(db);
+  std::vector<std::int64_t> ids = asked.ids;
+  if (asked.all) {
+    DUNLIN_ASSIGN(const std::vector<Quarantine::Item> items, quarantine.list());
+    for (const Quarantine::Item& item : items) {
+      if (item.id != 0) ids.push_back(item.id);
+    }
+  } else if (ids.empty()) {
+    return {Errc::invalid_argument, "name the segments by their ids, or use --all"};
+  }
+  for (const std::int64_t id : ids) {
+    DUNLIN_ASSIGN(const bool changed, (quarantine.*what)(id));
+    if (!changed)
+      return {Errc::not_found, "the quarantine has no segment with the id " + std::to_string(id)};
+  }
+  std::printf("%zu %s\n", ids.size(), done);
+  return kOk;
+}
+
+Result<int> release(const QuarantineOptions& asked) {
+  return change(asked, &Quarantine::release, "released; the gateway will check them again");
+}
+Result<int> discard(const QuarantineOptions& asked) {
+  return change(asked, &Quarantine::discard, "deleted");
+}
+
+}  // namespace
+
+void add_quarantine_commands(CLI::App& app, Command& chosen) {
+  const auto asked = std::make_shared<QuarantineOptions>();
+  CLI::App* group =
+      app.add_subcommand("quarantine", "Manage segments that the gateway on this machine refused")
+          ->require_subcommand(1);
+  const auto add = [&](const char* name, const char* what,
+                       Result<int> (*run)(const QuarantineOptions&)) {
+    const auto on_node = [asked, run](const NodeArguments& arguments) {
+      asked->data_dir = arguments.node.data_dir;
+      return run(*asked);
+    };
+    return NodeCommand(*group, chosen, name, what, on_node, Needs::files).app;
+  };
+  add("list", "List the segments with their senders and reasons", list)
+      ->add_flag("--json", asked->json, "Print JSON");
+  for (CLI::App* command :
+       {add("release",
+            "Let the gateway check segments again; invalid ones return to the quarantine", release),
+        add("discard", "Delete segments", discard)}) {
+    command->add_option("id", asked->ids, "Ids from `dunlin quarantine list`");
+    command->add_flag("--all", asked->all, "All segments");
+  }
+}
+
+}  // namespace dunlin::cli

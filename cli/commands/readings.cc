@@ -1,0 +1,162 @@
+// The commands streams, tail and append.
+#include <unistd.h>
+
+#include <cstdio>
+#include <set>
+
+#include "cli/commands/node_command.h"
+#include "cli/node/stream_reader.h"
+#include "common/base/wall_clock.h"
+#include "common/query/inspect.h"
+#include "common/runtime/print_sql.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+using nlohmann::json;
+
+Result<SqlResult> fields_of(const Target& target) {
+  if (target.has_files()) return query::inspect_streams(target.data_dir + "/log.db");
+  DUNLIN_ASSIGN(const auto node, NodeClient::open(target));
+  DUNLIN_ASSIGN(const json fields, node->ask("/v1/fields"));
+  return rows_from(fields);
+}
+
+Result<int> print_streams(const NodeArguments& asked) {
+  DUNLIN_TRY(runtime::print_result(fields_of(asked.node), asked.format));
+  return kOk;
+}
+
+struct TailOptions {
+  std::int64_t last = 10, count = INT64_MAX;
+};
+
+// Returns the newest readings of one stream, or of all streams, as lines of JSON.
+Result<std::vector<std::string>> newest_lines(const NodeArguments& asked, std::int64_t count) {
+  DUNLIN_ASSIGN(const auto node, open_tables(asked.node));
+  DUNLIN_ASSIGN(const auto streams,
+                asked.text ? Result(std::vector{*asked.text}) : stream_names(*node));
+  std::multimap<SqlValue, std::string> by_time;
+  for (const std::string& stream : streams) {
+    Result<StreamReader> reader = StreamReader::open(*node, stream);
+    if (!reader.ok() && reader.error().code != Errc::invalid_argument) return reader.error();
+    // The user may be waiting for the first reading of a new stream.
+    if (!reader.ok())
+      std::fprintf(stderr, "So far, %s\n", query::printable(reader.error().context).c_str());
+    if (!reader.ok() || count == 0) continue;
+    DUNLIN_ASSIGN(const auto readings, reader->newest(count));
+    for (const query::Reading& each : readings)
+      by_time.emplace(each.time, query::format_json(each));
+    while (std::ssize(by_time) > count) by_time.erase(by_time.begin());
+  }
+  std::vector<std::string> lines;
+  for (const auto& [time, line] : by_time) lines.push_back(line);
+  return lines;
+}
+
+std::string reading_text(const std::string& line) {
+  const auto reading = nlohmann::ordered_json::parse(line);
+  std::string values;
+  for (const auto& [name, value] : reading.at("fields").items())
+    values += " " + name + "=" + value.dump();
+  return (reading.at("time").is_null() ? "unknown time" : utc_text(reading.at("time"))) + "  " +
+         query::printable(reading.at("name")) + "  " +
+         coloured(Colour::bold, query::printable(reading.at("stream"))) + " " +
+         query::printable(values);
+}
+
+Result<int> tail_readings(TailOptions options, const NodeArguments& asked) {
+  const auto print = [&](const std::string& line) {
+    std::puts((asked.format == "json" ? line : reading_text(line)).c_str());
+    options.count -= 1;
+  };
+  // The query for the newest readings runs after the node has begun to send new ones. So no reading
+  // falls between the two, but both may have the same reading.
+  std::optional<std::set<std::string>> shown;
+  const auto take = [&](const std::string& line) -> Result<bool> {
+    if (!shown) {
+      DUNLIN_ASSIGN(const auto lines, newest_lines(asked, std::min(options.last, options.count)));
+      std::ranges::for_each(lines, print);
+      shown.emplace(lines.begin(), lines.end());
+      if (lines.empty()) std::fputs("Waiting for readings; Ctrl-C stops.\n", stderr);
+      pause_progress();
+    }
+    if (!line.empty() && shown->erase(line) == 0) print(line);
+    return !output_ended(0) && options.count > 0;
+  };
+  DUNLIN_ASSIGN(const auto node, NodeClient::open(asked.node));
+  DUNLIN_TRY(node->follow("/v1/readings", {{"stream", asked.text.value_or("")}}, {}, take));
+  return kOk;
+}
+
+struct AppendOptions {
+  std::vector<std::string> values;
+  std::string time;
+};
+
+Result<int> append_reading(const AppendOptions& options, const NodeArguments& asked) {
+  json columns = json::array(), row = json::array();
+  if (!options.time.empty()) {
+    DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+    DUNLIN_ASSIGN(const UtcMicros time, time_from(*tables, options.time));
+    columns.push_back("time"), row.push_back(time);
+  }
+  for (const std::string& pair : options.values) {
+    const std::size_t equals = pair.find('=');
+    if (equals == std::string::npos || equals == 0 || equals + 1 == pair.size())
+      return {Errc::invalid_argument,
+              "cannot read " + pair + "; write a value like temperature=21.5"};
+    if (pair.starts_with("time="))
+      return {Errc::invalid_argument, "give the reading's time with --time"};
+    const std::string text = pair.substr(equals + 1);
+    const json parsed = json::parse(text, nullptr, false);
+    columns.push_back(pair.substr(0, equals));
+    row.push_back(parsed.is_primitive() ? parsed : json(text));
+    if (!parsed.is_primitive() && text.find_first_not_of("+-.,0123456789") == std::string::npos)
+      std::fprintf(stderr, "%s is stored as text. Write numbers like 0.5 or -21.5.\n",
+                   text.c_str());
+  }
+  DUNLIN_ASSIGN(const auto agent, NodeClient::open(asked.node));
+  DUNLIN_TRY(
+      agent->ask("/v1/readings",
+                 {{"stream", asked.stream}, {"columns", columns}, {"rows", json::array({row})}}));
+  return kOk;
+}
+
+}  // namespace
+
+void add_reading_commands(CLI::App& app, Command& chosen) {
+  NodeCommand(app, chosen, "streams", "List the streams with their fields, types and units",
+              print_streams)
+      .with_format();
+
+  const auto tail = std::make_shared<TailOptions>();
+  CLI::App* command =
+      NodeCommand(app, chosen, "tail", "Print the newest readings, and then each one as it arrives",
+                  [tail](const NodeArguments& asked) { return tail_readings(*tail, asked); })
+          .with_text("stream", "Name of the stream (default: all streams)")
+          .with_json()
+          .app;
+  command->add_option("-n,--last", tail->last, "Begin with so many stored readings (default: 10)")
+      ->check(CLI::Range(0, 256));
+  command->add_option("--count", tail->count, "Stop after so many readings")
+      ->check(CLI::Range(1, INT32_MAX));
+
+  const auto reading = std::make_shared<AppendOptions>();
+  command = NodeCommand(
+                app, chosen, "append",
+                "Add one reading to the log of the agent on this machine. The command returns when "
+                "the reading is on the disk",
+                [reading](const NodeArguments& asked) { return append_reading(*reading, asked); },
+                Needs::agent)
+                .with("stream", &NodeArguments::stream, "Name of the stream, which may be new")
+                .app;
+  command
+      ->add_option("values", reading->values, "FIELD=VALUE, with a number, true, false or a text")
+      ->required();
+  command->add_option("--time", reading->time,
+                      "Use this time in UTC, or an age such as 5m (default: now)");
+}
+
+}  // namespace dunlin::cli

@@ -1,0 +1,141 @@
+// The commands status, nodes, lag and gaps. With --json they print the answer of the HTTP endpoint
+// that has the same name.
+#include <cstdio>
+
+#include "cli/commands/node_command.h"
+#include "common/base/wall_clock.h"
+#include "common/query/format_table.h"
+#include "common/runtime/print_sql.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+using nlohmann::json;
+
+Result<json> report_of(const NodeArguments& asked, const std::string& name) {
+  DUNLIN_ASSIGN(const auto node, NodeClient::open(asked.node));
+  return node->ask("/v1/" + name);
+}
+
+std::string since(UtcMicros then, UtcMicros now) {
+  return age_text((static_cast<double>(now) - static_cast<double>(then)) / 1e6);
+}
+
+std::string verdict_of(const json& status) {
+  const std::int64_t devices = status.at("devices"), reporting = status.at("reporting"),
+                     attention = status.at("attention");
+  const std::string some = reporting == devices ? "" : std::to_string(reporting) + " of ";
+  const std::string report =
+      devices == 0 ? "No device has reported yet"
+                   : some + count_of(devices, "device") + (reporting == 1 ? " reports" : " report");
+  if (attention == 0) return coloured(Colour::green, report + "; nothing needs attention.");
+  return coloured(Colour::yellow, report + "; " + count_of(attention, "node") +
+                                      (attention == 1 ? " needs" : " need") + " attention.");
+}
+
+Result<int> print_status(const NodeArguments& asked) {
+  DUNLIN_ASSIGN(const json status, report_of(asked, "status"));
+  if (asked.format == "json") return std::puts(status.dump().c_str()), kOk;
+  std::string text = verdict_of(status) + "\n";
+  for (const json& problem : status.at("problems")) {
+    const auto said = [&](const char* key) { return query::printable(problem.at(key)); };
+    std::string severity = said("severity");
+    const Colour colour = severity == "critical"  ? Colour::red
+                          : severity == "warning" ? Colour::yellow
+                                                  : Colour::bold;
+    severity.resize(10, ' ');
+    const UtcMicros began = problem.at("since_us");
+    text += "\n" + coloured(colour, severity) + said(said("name").empty() ? "node" : "name") +
+            (began == 0 ? "" : " (for " + since(began, status.at("time_us")) + ")") + ": " +
+            said("cause") + "\n          " + said("advice") + "\n";
+  }
+  const std::int64_t more =
+      status.at("problems_total").get<std::int64_t>() - std::ssize(status.at("problems"));
+  if (more > 0) text += "\nThis list leaves out " + count_of(more, "less urgent problem") + ".\n";
+  for (const json& node : status.at("nodes")) {
+    if (node.at(0) == status.at("self"))
+      text += "\nThe " + query::printable(node.at(3)) + " \"" + query::printable(node.at(1)) +
+              "\" answered.\n";
+  }
+  std::fputs(text.c_str(), stdout);
+  return kOk;
+}
+
+std::string version_of(const json& node) {
+  constexpr std::string_view kProgram = "dunlin/";
+  for (const json& each : node.at("capabilities")) {
+    if (const std::string text = each; text.starts_with(kProgram))
+      return text.substr(kProgram.size());
+  }
+  return "";
+}
+
+SqlResult node_rows(const json& report) {
+  SqlResult table{{"name", "role", "cell", "state", "last_seen", "missing", "version", "node"}, {}};
+  for (const json& node : report.at("nodes")) {
+    if (node.at("role") == "authority") continue;
+    const auto at = [&](const char* key) { return value_from(node.at(key)); };
+    const UtcMicros seen = node.at("last_seen_us");
+    table.rows.push_back({at("name"), at("role"), at("cell"),
+                          node.at("revoked") == true ? "revoked" : at("state"),
+                          seen == 0 ? "" : since(seen, utc_now()) + " ago", at("lag_entries"),
+                          version_of(node), at("node")});
+  }
+  std::ranges::sort(table.rows);
+  return table;
+}
+
+SqlResult lag_rows(const json& report) {
+  SqlResult table{{"cell", "nodes", "most_missing", "longest_wait"}, {}};
+  for (const json& cell : report.at("cells")) {
+    const auto at = [&](const char* key) { return value_from(cell.at(key)); };
+    table.rows.push_back(
+        {at("cell"), at("nodes"), at("lag_entries_max"), age_text(cell.at("lag_seconds_max"))});
+  }
+  return table;
+}
+
+SqlResult gap_rows(const json& report) {
+  SqlResult table{{"name", "first", "last", "age", "track", "epoch", "node"}, {}};
+  for (const json& gap : report.at("gaps")) {
+    const auto at = [&](const char* key) { return value_from(gap.at(key)); };
+    table.rows.push_back({gap.value("name", ""), at("first"), at("last"),
+                          age_text(gap.at("age_seconds")), gap.at("track").dump(), at("epoch"),
+                          at("node")});
+  }
+  return table;
+}
+
+}  // namespace
+
+void add_status_commands(CLI::App& app, Command& chosen) {
+  NodeCommand(app, chosen, "status", "Show how the fleet is doing, and what needs attention",
+              print_status)
+      .with_json();
+  const auto add = [&](const char* name, const char* help, SqlResult (*rows_of)(const json&),
+                       const char* if_empty) {
+    const auto run = [=](const NodeArguments& asked) -> Result<int> {
+      DUNLIN_ASSIGN(const json report, report_of(asked, name));
+      if (asked.format == "json") return std::puts(report.dump().c_str()), kOk;
+      const SqlResult table = rows_of(report);
+      if (table.rows.empty() && asked.format == "text") return std::puts(if_empty), kOk;
+      DUNLIN_TRY(runtime::print_result(table, asked.format));
+      return kOk;
+    };
+    NodeCommand(app, chosen, name, help, run).with_format();
+  };
+  add("nodes",
+      "List the agents and gateways. `missing` counts the log entries of a node that have not "
+      "arrived yet",
+      node_rows, "No node is known.");
+  add("lag",
+      "Show how far each cell is behind. A row gives the most log entries that are missing of one "
+      "node, and the longest wait for one",
+      lag_rows, "No other node has reported yet.");
+  add("gaps",
+      "List the log entries that exist but have not arrived yet. The node fetches them by itself",
+      gap_rows, "No entries are missing.");
+}
+
+}  // namespace dunlin::cli

@@ -1,0 +1,155 @@
+// The commands sql, history, outbox, watch and events (docs/tables.md).
+#include <unistd.h>
+
+#include <cstdio>
+#include <filesystem>
+#include <nlohmann/json.hpp>
+
+#include "cli/commands/node_command.h"
+#include "cli/node/stream_reader.h"
+#include "common/base/files.h"
+#include "common/query/statement.h"
+#include "common/runtime/print_sql.h"
+#include "common/runtime/tables/history.h"
+#include "common/storage/row_values.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+Result<int> print_rows(const Result<SqlResult>& rows, const NodeArguments& asked) {
+  DUNLIN_TRY(runtime::print_result(rows, asked.format));
+  return kOk;
+}
+
+// Rebuilds the tables as they were at --as-of in a temporary folder, and queries them.
+Result<void> query_as_of(const NodeArguments& asked, SharedTables& tables, const std::string& sql) {
+  DUNLIN_TRY(find_node(asked.named, Needs::files));
+  const bool number = asked.as_of.find_first_not_of("0123456789") == std::string::npos;
+  DUNLIN_ASSIGN(const UtcMicros time, time_from(tables, asked.as_of));
+  // `history` prints times in milliseconds, so a time given as text includes its whole millisecond.
+  const UtcMicros until = time + (number ? 0 : 999);
+  std::error_code ignored;
+  std::string folder = std::filesystem::temp_directory_path(ignored) / "dunlin-XXXXXX";
+  if (::mkdtemp(folder.data()) == nullptr)
+    return {Errc::io, "cannot make a folder in TMPDIR: " + last_os_error()};
+  const std::string file = folder + "/tables.db";
+  Result<void> done = runtime::build_tables_as_of(asked.node.data_dir, until, file);
+  if (done.ok())
+    done = runtime::print_query(asked.node.data_dir + "/log.db", sql, asked.format, file);
+  std::filesystem::remove_all(folder, ignored);
+  return done;
+}
+
+Result<void> query_now(const NodeArguments& asked, SharedTables& tables, const std::string& sql) {
+  if (asked.node.has_files())
+    return runtime::print_query(asked.node.data_dir + "/log.db", sql, asked.format);
+  DUNLIN_ASSIGN(SqlResult rows, tables.query(sql));
+  const bool truncated = rows.truncated;
+  rows.truncated =
+      truncated && asked.format == "json";  // the error below explains the other formats
+  DUNLIN_TRY(runtime::print_result(rows, asked.format));
+  if (!truncated) return {};
+  return {Errc::too_large,
+          "the node sent only the first " + std::to_string(rows.rows.size()) +
+              " rows; use `dunlin export`, or run the query with sudo on the node's machine"};
+}
+
+Result<int> run_sql(const NodeArguments& asked) {
+  DUNLIN_ASSIGN(const std::string sql, text_or_input(asked));
+  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+  if (query::statement_of(sql).kind == query::Statement::Kind::reads) {
+    DUNLIN_TRY(asked.as_of.empty() ? query_now(asked, *tables, sql)
+                                   : query_as_of(asked, *tables, sql));
+    return kOk;
+  }
+  if (!asked.as_of.empty()) return {Errc::invalid_argument, "--as-of works only with SELECT"};
+  if (asked.dry_run) return print_rows(tables->dry_run(sql), asked);
+  DUNLIN_ASSIGN(const SharedTables::Written written, tables->write(sql));
+  DUNLIN_TRY(wait_as_asked(asked, *tables, written));
+  runtime::print_written(storage::stored(written.rows), storage::stored(written.entry),
+                         asked.format);
+  return kOk;
+}
+
+Result<int> print_history(const NodeArguments& asked) {
+  return print_rows(runtime::row_history(asked.node.data_dir, asked.table, asked.key), asked);
+}
+
+Result<int> print_outbox(const NodeArguments& asked) {
+  return print_rows(runtime::outbox(asked.node.data_dir), asked);
+}
+
+Result<int> follow_changes(const NodeArguments& asked) {
+  DUNLIN_ASSIGN(const auto node, NodeClient::open(asked.node));
+  const auto print = [](const std::string& line) {
+    constexpr std::string_view kData = "data: ";
+    if (line.starts_with(kData)) std::puts(line.c_str() + kData.size());
+    return !output_ended(0);
+  };
+  DUNLIN_TRY(node->follow("/v1/changes", {{"table", asked.table}},
+                          {{"Last-Event-ID", asked.cursor}}, print));
+  return kOk;
+}
+
+// Prints the changes of a table. If it may read tables.db, the node need not be running.
+Result<int> watch_table(const NodeArguments& asked) {
+  pause_progress();
+  if (!asked.node.has_files()) return follow_changes(asked);
+  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+  std::string cursor = asked.cursor;
+  for (bool begun = false;; begun = true) {
+    Result<RowEvents> read = tables->watch(asked.table, cursor);
+    if (!read.ok() && read.error().code == Errc::compacted) read = tables->watch(asked.table, "");
+    // Only an error in the first read is fatal. Later reads can fail temporarily while the node
+    // rebuilds its tables.
+    if (!read.ok() && !begun) return read.error();
+    const bool news = read.ok() && !read->events.empty();
+    if (read.ok()) cursor = read->cursor;
+    for (std::size_t i = 0; news && i < read->events.size(); ++i)
+      std::puts(read->events[i].json.c_str());
+    if (output_ended(news ? 0 : 50)) return kOk;
+  }
+}
+
+Result<int> print_events(const NodeArguments& asked) {
+  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+  DUNLIN_TRY(tables->on_event([](const Event& event) {
+    const nlohmann::json line{
+        {"kind", to_string(event.kind)}, {"subject", event.subject}, {"detail", event.detail}};
+    std::puts(line.dump().c_str());
+    std::fflush(stdout);
+  }));
+  pause_progress();
+  while (!output_ended(-1)) continue;
+  return kOk;
+}
+
+}  // namespace
+
+void add_table_commands(CLI::App& app, Command& chosen) {
+  NodeCommand sql(app, chosen, "sql", "Query readings and tables, or change tables", run_sql);
+  sql.with_text("statement", "SQL (default: standard input)")
+      .with("--as-of", &NodeArguments::as_of,
+            "Read the tables as they were at this time in UTC, such as '2026-11-22 10:30'")
+      .with_format()
+      .with_wait();
+  sql.app->add_flag("--dry-run", sql.arguments->dry_run,
+                    "Show what would change, and write nothing");
+  NodeCommand(app, chosen, "history", "List the writes to a row, with author and time",
+              print_history, Needs::files)
+      .with("table", &NodeArguments::table, "Name of the table")
+      .with("key", &NodeArguments::key,
+            "Primary key of the row; for several columns, such as 'van, 7'")
+      .with_format();
+  NodeCommand(app, chosen, "outbox", "List the writes that no gateway holds yet", print_outbox,
+              Needs::files)
+      .with_format();
+  NodeCommand(app, chosen, "watch", "Print each change of a table as a line of JSON", watch_table)
+      .with("table", &NodeArguments::table, "Name of the table")
+      .with("--after", &NodeArguments::cursor, "Begin after the event with this id");
+  NodeCommand(app, chosen, "events", "Print events of peers and tables as lines of JSON",
+              print_events, Needs::files);
+}
+
+}  // namespace dunlin::cli

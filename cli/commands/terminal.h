@@ -1,0 +1,28 @@
+#pragma once
+
+#include <string>
+#include <thread>
+
+namespace dunlin::cli {
+
+enum class Colour { bold = 1, red = 31, green = 32, yellow = 33 };
+// Colours a text if standard output is a terminal and NO_COLOR is not set.
+std::string coloured(Colour colour, const std::string& text);
+
+// Returns a text such as "1 device" or "3 devices".
+std::string count_of(std::int64_t number, const std::string& thing);
+// Returns a rounded length of time, such as "40s", "5m", "3h" or "12d".
+std::string age_text(double seconds);
+
+// Flushes standard output and waits. Returns whether the reader of the output has gone away.
+bool output_ended(int wait_ms);
+
+// Shows progress if standard error is a terminal: after two seconds, and then every five, a line
+// says that the command still works. The lines end when the returned thread is destroyed.
+std::jthread show_progress();
+// Sets what these lines say, such as "4000 readings", and ends a pause.
+void report_progress(std::string text = {});
+// Pauses these lines while the command waits for the user, or runs until Ctrl-C.
+void pause_progress();
+
+}  // namespace dunlin::cli

@@ -1,0 +1,43 @@
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "dunlin/result.h"
+#include "dunlin/role.h"
+
+namespace dunlin::cli {
+
+// The agent or gateway that a command works on. It has either a URL or a data directory.
+struct Target {
+  std::string url = {};          // http://HOST:PORT or https://HOST:PORT
+  std::string credentials = {};  // for HTTPS: the bundle of a reader, or the folder of the fleet
+  std::string data_dir = {};
+  std::string config = {};  // the configuration file of a local node, if it is known
+
+  // Returns whether this process may open the node's files.
+  bool has_files() const;
+  // Returns the path of a local node's socket.
+  std::string socket() const;
+  // Returns the URL, or a text such as "the node in /var/lib/dunlin-agent".
+  std::string describe() const;
+};
+
+// The options with which a user names a node. At most one of them is set.
+struct TargetOptions {
+  std::string url, context, config, data_dir;
+};
+
+// Returns the nodes that a command could mean, the likeliest first (docs/cli.md, "How dunlin finds
+// a node"). The list is never empty. `only` limits the search on this machine to one role.
+Result<std::vector<Target>> find_targets(const TargetOptions& options,
+                                         std::optional<Role> only = {});
+
+// Returns the folder of the fleet's authority for commands without --dir.
+std::string default_fleet_folder();
+
+// Returns `url` without a slash at its end, or `invalid_argument` if it is no address of a node.
+Result<std::string> checked_url(std::string url);
+
+}  // namespace dunlin::cli

@@ -1,0 +1,139 @@
+#include "common/api/reading_endpoints.h"
+
+#include <cmath>
+#include <nlohmann/json.hpp>
+
+#include "common/query/tail.h"
+
+namespace dunlin::api {
+
+namespace {
+
+using nlohmann::json;
+
+constexpr int kFollowersMax = 8;
+constexpr std::size_t kPostedRowsMax = 1000;
+
+// Stores 21.5 as an exact decimal, which takes less room than a double.
+FieldType add_number(double number, Rows& rows) {
+  double scale = 1;
+  for (int decimals = 0; decimals <= 6 && std::abs(number) < 1e9; ++decimals, scale *= 10) {
+    if (std::round(number * scale) / scale != number) continue;
+    rows.add_decimal(std::llround(number * scale), decimals);
+    return FieldType::decimal;
+  }
+  rows.add_real(number);
+  return FieldType::float64;
+}
+
+bool is_int64(const json& value) {
+  return value.is_number_unsigned() ? value.get<std::uint64_t>() <= INT64_MAX
+                                    : value.is_number_integer();
+}
+
+// Adds a value to the last row, and gives the field the value's type. The log widens that type if
+// other rows need it.
+Result<void> add_value(const json& value, Field& field, Rows& rows) {
+  if (value.is_null()) {
+    rows.add_missing();
+  } else if (value.is_boolean()) {
+    rows.add_boolean(value.get<bool>());
+    field.type = FieldType::boolean;
+  } else if (is_int64(value)) {
+    rows.add_integer(value.get<std::int64_t>());
+    field.type = FieldType::int64;
+  } else if (value.is_number()) {
+    field.type = add_number(value.get<double>(), rows);
+  } else if (value.is_string()) {
+    rows.add_text(value.get<std::string>());
+  } else {
+    return {Errc::invalid_argument, field.name + " must be a number, a text, true, false or null"};
+  }
+  return {};
+}
+
+// Throws if a key is missing or has the wrong type.
+Result<PostedReadings> posted_in(const json& body) {
+  if (body.size() > 3 + body.count("units") + body.count("skip_known"))
+    return {Errc::invalid_argument, "the keys are stream, columns, rows, units and skip_known"};
+  PostedReadings posted{.schema = {body.at("stream").get<std::string>()},
+                        .skip_known = body.value("skip_known", false)};
+  const auto columns = body.at("columns").get<std::vector<std::string>>();
+  auto units = body.value("units", std::map<std::string, std::string>());
+  posted.timed = !columns.empty() && columns[0] == "time";
+  const std::size_t first = posted.timed ? 1 : 0;
+  std::vector<Field>& fields = posted.schema.fields;
+  for (std::size_t i = first; i < columns.size(); ++i) {
+    if (columns[i] == "time") return {Errc::invalid_argument, "time must be the first column"};
+    fields.push_back({columns[i], FieldType::text, units[columns[i]]});
+  }
+  const auto& rows = body.at("rows").get_ref<const json::array_t&>();
+  if (fields.empty() || rows.size() > kPostedRowsMax)
+    return {Errc::invalid_argument, "send at least one field, and at most 1000 rows"};
+  posted.rows = Rows(fields.size());
+  for (const json& row : rows) {
+    if (!row.is_array() || row.size() != columns.size())
+      return {Errc::invalid_argument, "each row must have one value for each column"};
+    if (posted.timed && !is_int64(row[0]))
+      return {Errc::invalid_argument, "time must be a number of microseconds since 1970"};
+    posted.rows.begin_row(posted.timed ? row[0].get<std::int64_t>() : 0);
+    for (std::size_t i = 0; i < fields.size(); ++i)
+      DUNLIN_TRY(add_value(row[first + i], fields[i], posted.rows));
+  }
+  return posted;
+}
+
+}  // namespace
+
+Result<PostedReadings> parse_posted_readings(const std::string& body) {
+  try {
+    return posted_in(json::parse(body));
+  } catch (const json::exception&) {
+    return {Errc::invalid_argument,
+            R"(write the body like {"stream": "air", "columns": ["temp"], "rows": [[21.5]]})"};
+  }
+}
+
+void ReadingEndpoints::add_routes(http::Server& server) {
+  server.route("GET", "/v1/readings", std::bind_front(&ReadingEndpoints::follow, this));
+  server.route("POST", "/v1/readings", std::bind_front(&ReadingEndpoints::append, this));
+}
+
+http::Response ReadingEndpoints::follow(const http::Request& request) {
+  const std::shared_ptr<void> place(nullptr, [this](void*) { --followers_; });
+  if (++followers_ > kFollowersMax)
+    return http::problem(503, "busy", "Busy", "8 programs follow readings already; close one");
+  const auto tail = query::Tail::open(options_.database, request.parameter("stream").value_or(""));
+  if (!tail.ok()) return http::problem(tail.error());
+  const auto more = [place, tail = *tail](bool idle) -> std::optional<std::string> {
+    const auto readings = tail->next();
+    if (!readings.ok()) {
+      log::warn("tail_failed", {{"error", readings.error().message()}});
+      return std::nullopt;
+    }
+    std::string lines;
+    for (const query::Reading& reading : *readings) lines += query::format_json(reading) + "\n";
+    // An empty line keeps the connection alive, and makes the server call this function again.
+    return lines.empty() && (idle || tail->has_more()) ? "\n" : lines;
+  };
+  return {.content_type = "application/x-ndjson", .body = "\n", .more = more};
+}
+
+http::Response ReadingEndpoints::append(const http::Request& request) {
+  if (std::optional<http::Response> refused = guard_.write_refusal(request)) return *refused;
+  if (!options_.append)
+    return http::problem(
+        {Errc::invalid_argument,
+         "this node is a gateway, which has no readings of its own; send them to an agent"});
+  Result<PostedReadings> posted = parse_posted_readings(request.body);
+  if (!posted.ok()) return http::problem(posted.error());
+  // Appends wait for the disk. Without this limit they could occupy all threads of the server.
+  if (appending_.exchange(true))
+    return http::problem(503, "busy", "Busy", "another append is under way; try again");
+  const std::shared_ptr<void> turn(nullptr, [this](void*) { appending_ = false; });
+  const Result<std::size_t> stored = options_.append(*std::move(posted));
+  if (!stored.ok()) return http::problem(stored.error());
+  return {.body = json{{"stored", *stored}}.dump() + "\n"};
+}
+
+}  // namespace dunlin::api

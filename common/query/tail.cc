@@ -1,0 +1,115 @@
+#include "common/query/tail.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "common/codec/log_state_codec.h"
+#include "common/storage/row_values.h"
+
+namespace dunlin::query {
+
+namespace {
+
+Value sql_value_of(const Rows& rows, const Cell& cell, const Field& field) {
+  if (cell.kind == Cell::Kind::text) return std::string(rows.text(cell));
+  if (cell.kind == Cell::Kind::boolean) return std::int64_t{cell.boolean};
+  if (cell.kind == Cell::Kind::real) return cell.real;
+  if (field.type != FieldType::decimal) return cell.integer;
+  return static_cast<double>(cell.integer) / std::pow(10, field.decimals);
+}
+
+Value utc_of_row(const Catalog::Log& log, const Samples& samples, std::size_t row) {
+  std::int64_t time = samples.rows.time(row);
+  if (!samples.boot) return time;
+  if (log.boots == nullptr || !log.boots->contains(*samples.boot)) return {};
+  return __builtin_add_overflow(time, log.boots->at(*samples.boot), &time) ? Value() : Value(time);
+}
+
+}  // namespace
+
+Result<std::shared_ptr<Tail>> Tail::open(const std::string& path, std::string stream) {
+  DUNLIN_ASSIGN(storage::LogFiles files, storage::open_log_files(path));
+  std::shared_ptr<Tail> tail(new Tail(std::move(files), std::move(stream)));
+  DUNLIN_TRY(tail->skip_stored());
+  return tail;
+}
+
+Result<void> Tail::skip_stored() {
+  DUNLIN_TRY(feed_.changed());
+  DUNLIN_ASSIGN(auto select, files_.db.prepare("SELECT node, epoch, track, state FROM logs"));
+  while (true) {
+    DUNLIN_ASSIGN(const bool more, select.step());
+    if (!more) return {};
+    DUNLIN_ASSIGN(const LogId log, storage::read_log_id(select, 0));
+    DUNLIN_ASSIGN(const LogState state, decode_log_state(log, select.blob(3)));
+    for (const auto& run : state.runs()) taken_[log].insert(Interval{run.first, run.last});
+  }
+}
+
+// A control log has no readings. It defines streams and the times of boots, so a change of it makes
+// the catalog out of date.
+Result<void> Tail::find_changes() {
+  DUNLIN_ASSIGN(const std::vector<storage::FeedLog> logs, feed_.changed());
+  bool outdated = catalog_ == nullptr;
+  for (const storage::FeedLog& log : logs) {
+    const bool control = log.log.track == kControlTrack;
+    const bool new_log = taken_.try_emplace(log.log).first->second.empty();
+    outdated = outdated || control || new_log;
+    if (!control) changed_.push_back(log);
+  }
+  if (!outdated) return {};
+  DUNLIN_ASSIGN(catalog_, Catalog::load(files_.db));
+  for (const auto& [id, log] : std::exchange(undefined_, {})) changed_.push_back(log);
+  return {};
+}
+
+Result<std::vector<Reading>> Tail::next() {
+  for (bool looked = false; !looked || !changed_.empty();) {
+    if (changed_.empty()) {
+      DUNLIN_TRY(find_changes());
+      looked = true;
+      continue;
+    }
+    const storage::FeedLog log = changed_.front();
+    changed_.pop_front();
+    DUNLIN_ASSIGN(const auto segment, feed_.next(log, taken_[log.log]));
+    if (!segment) continue;
+    DUNLIN_ASSIGN(const std::vector<Entry> entries, segment->entries());
+    if (auto readings = readings_of(log.log, entries)) {
+      taken_[log.log].insert(segment->fresh);
+      changed_.push_back(log);
+      return *std::move(readings);
+    }
+    undefined_[log.log] = log;
+  }
+  return std::vector<Reading>();
+}
+
+std::optional<std::vector<Reading>> Tail::readings_of(const LogId& id,
+                                                      const std::vector<Entry>& entries) const {
+  const auto log = std::ranges::find(catalog_->logs(), id, &Catalog::Log::log);
+  std::vector<Reading> readings;
+  for (const Entry& entry : entries) {
+    for (const Op& op : entry.ops) {
+      const auto* const samples = std::get_if<Samples>(&op);
+      if (samples == nullptr) continue;
+      if (log == catalog_->logs().end() || !log->definitions->contains(samples->stream))
+        return std::nullopt;
+      const Catalog::Shape& shape = *log->definitions->at(samples->stream);
+      if (entry.seq > log->last || (!stream_.empty() && shape.stream->name != stream_)) continue;
+      const Rows& rows = samples->rows;
+      for (std::size_t row = 0; row < rows.size(); ++row) {
+        readings.push_back(
+            {utc_of_row(*log, *samples, row), shape.stream->name, log->node, log->name});
+        for (std::size_t i = 0; i < std::min(rows.fields(), shape.fields.size()); ++i) {
+          if (rows.cell(row, i).kind == Cell::Kind::missing) continue;
+          readings.back().fields.emplace_back(
+              shape.fields[i].name, sql_value_of(rows, rows.cell(row, i), shape.fields[i]));
+        }
+      }
+    }
+  }
+  return readings;
+}
+
+}  // namespace dunlin::query

@@ -1,0 +1,41 @@
+#pragma once
+
+#include <deque>
+
+#include "common/query/catalog.h"
+#include "common/query/format_table.h"
+#include "common/storage/feed.h"
+
+namespace dunlin::query {
+
+// Follows a database like `tail -f`. It returns each reading that is stored after open() once,
+// including old readings that arrive late. Not thread-safe.
+class Tail {
+ public:
+  // An empty `stream` selects all streams. Returns the errors of Reader::open().
+  static Result<std::shared_ptr<Tail>> open(const std::string& path, std::string stream);
+
+  // Returns the new readings of at most one segment, and never waits.
+  Result<std::vector<Reading>> next();
+  // Returns whether next() may find more readings although nothing else is stored meanwhile.
+  bool has_more() const { return !changed_.empty(); }
+
+ private:
+  Tail(storage::LogFiles files, std::string stream)
+      : files_(std::move(files)), stream_(std::move(stream)) {}
+  Result<void> skip_stored();
+  Result<void> find_changes();
+  // Returns nothing if the definition of a stream has not arrived yet.
+  std::optional<std::vector<Reading>> readings_of(const LogId& id,
+                                                  const std::vector<Entry>& entries) const;
+
+  storage::LogFiles files_;
+  const std::string stream_;
+  storage::Feed feed_{files_};
+  std::unique_ptr<const Catalog> catalog_;
+  std::map<LogId, IntervalSet> taken_;
+  std::deque<storage::FeedLog> changed_;
+  std::map<LogId, storage::FeedLog> undefined_;  // logs that wait for a stream's definition
+};
+
+}  // namespace dunlin::query

@@ -1,0 +1,182 @@
+// Runs the program `dunlin` in a shell, with a real broker, gateway and agent.
+#include "tests/integration/shell.h"
+
+namespace dunlin {
+namespace {
+
+using testing::ContainsRegex;
+using testing::HasSubstr;
+using testing::Not;
+
+// The shell's folder has gateway.toml and agent.toml, so commands need no options.
+class CommandLine : public Membership {
+ protected:
+  void SetUp() override {
+    Membership::SetUp();
+    if (IsSkipped() || HasFailure()) return;
+    ASSERT_THAT(sh("dunlin device add gateway --gateway --cell north --host localhost && dunlin "
+                   "device add agent --cell north"),
+                Not(HasSubstr("exit ")));
+    gateway_.configure(
+        [](Member::Options& options) { options.more = "[https]\nlisten = '127.0.0.1:0'\n"; });
+    DUNLIN_ASSERT_OK(gateway_.start());
+    DUNLIN_ASSERT_OK(agent_.start());
+    ASSERT_TRUE(prints("dunlin status", "1 device reports"));
+  }
+  std::string sh(const std::string& script) const { return run_shell(folder_, script); }
+  // Repeats a command until its output matches a regular expression.
+  testing::AssertionResult prints(const std::string& script, const std::string& pattern) const {
+    std::string text;
+    const auto matches = [&] { return testing::Value(text = sh(script), ContainsRegex(pattern)); };
+    return testing::AssertionResult(test::after_replication(matches)) << text;
+  }
+  std::string http() const { return "http://127.0.0.1:" + std::to_string(gateway_.http_port()); }
+  std::string https() const {
+    return "https://localhost:" + gateway_.events("started").back()["https_port"].dump();
+  }
+
+  Member gateway_ = make("gateway", true), agent_ = make("agent");
+};
+
+TEST_F(CommandLine, ShowsTheFleetAndWhatNeedsAttention) {
+  EXPECT_TRUE(
+      prints("dunlin nodes", "\nagent    agent    north  up .*\ngateway  gateway  north  up "));
+  EXPECT_TRUE(prints("dunlin lag", "\nnorth +1 +0 "));
+  EXPECT_TRUE(prints("dunlin gaps", "No entries are missing"));
+  for (const std::string name : {"status", "nodes", "lag", "gaps"})
+    EXPECT_EQ(sh("dunlin " + name + " --json | jq keys"),
+              sh("curl -s " + http() + "/v1/" + name + " | jq keys"));
+  agent_.kill();
+  EXPECT_TRUE(prints("dunlin status", "^0 of 1 device.*needs attention.*warning +agent .*offline"));
+  EXPECT_THAT(sh("dunlin append air t=1"),
+              ContainsRegex("is not running; .*dunlin doctor.*exit 1"));
+}
+
+TEST_F(CommandLine, UsesColoursAndProgressOnlyOnATerminal) {
+  EXPECT_THAT(sh("script -qc 'dunlin status' /dev/null"), HasSubstr("\x1b["));
+  EXPECT_THAT(sh("dunlin status; NO_COLOR=1 script -qc 'dunlin status' /dev/null"),
+              Not(HasSubstr("\x1b")));
+  EXPECT_THAT(sh("script -qc 'dunlin put a b --wait gateways=5 --timeout 6s' /dev/null"),
+              HasSubstr("Still working after 2 s"));
+}
+
+TEST_F(CommandLine, AnAppendedReadingSurvivesACrashAndIsExported) {
+  EXPECT_EQ(sh(R"(dunlin append air t=21.5 'note=a "b", c' n=3 ok=true --time '2026-01-01 10:00' &&
+                  dunlin append air t=22.5 --time '2026-01-01 10:30' &&
+                  dunlin append air t=-1 --time 2026-01-02 && dunlin append soil t=7)"),
+            "");
+  agent_.kill();
+  DUNLIN_ASSERT_OK(agent_.start());
+  ASSERT_TRUE(
+      prints(R"sh(echo "SELECT stream, value FROM latest('*', 't')" | dunlin sql --format csv)sh",
+             "air,-1.*soil,7"));
+  ASSERT_TRUE(prints("dunlin export air | wc -l", "^4"));
+  EXPECT_EQ(sh("dunlin export air --from '2026-01-01 10:30' --to 2026-01-02 | tr -d '\\r'"),
+            "time,name,t,note,n,ok\n2026-01-01T10:30:00.000000Z,agent,22.5,,,\n");
+  EXPECT_EQ(sh("dunlin export air --to '2026-01-01 10:01' --format line"),
+            R"(air,name=agent t=21.5,note="a \"b\", c",n=3i,ok=true 1767261600000000000)"
+            "\n");
+  EXPECT_EQ(sh("dunlin export air --device agent --every 1h --format jsonl | jq '.fields.t + 0'"),
+            "22\n-1\n");
+  EXPECT_THAT(sh("dunlin export ari"), HasSubstr(R"(did you mean "air")"));
+  EXPECT_THAT(sh("dunlin export air >/dev/full"), ContainsRegex("No space left.*exit 1"));
+  EXPECT_THAT(sh("dunlin append air t=1 --config gateway.toml"),
+              HasSubstr("send them to an agent"));
+}
+
+TEST_F(CommandLine, TailPrintsStoredAndNewReadingsAsExportDoes) {
+  sh("dunlin append air t=1.5 --time 1h");
+  ASSERT_TRUE(prints("dunlin export air", "1\\.5"));
+  EXPECT_EQ(sh(R"(dunlin tail air --json --count 3 | {
+      read -r first; echo "$first"
+      dunlin append soil t=0; dunlin append air t=2.5 --time 2m; dunlin append air t=3.5 --time 1m
+      cat; } | sort >tailed; dunlin export air --json | diff - tailed; wc -l <tailed)"),
+            "3\n");
+}
+
+TEST_F(CommandLine, ImportsOnceAndExportsMoreThanOneAnswerHolds) {
+  sh(R"(seq 25000 | awk 'BEGIN { print "time,n" } { print 1767225600 + $1 "," $1 }' >big.csv)");
+  EXPECT_THAT(sh("dunlin import big.csv --yes"), HasSubstr("25000 readings were stored"));
+  EXPECT_THAT(sh("dunlin import big.csv --yes"), HasSubstr("25000 were already there"));
+  ASSERT_TRUE(prints("dunlin sql 'SELECT count(*) FROM stream_big'", "25000"));
+  for (const std::string& how : {std::string(), "--url " + http(), "--every 1s --url " + https()})
+    EXPECT_EQ(sh("dunlin export big " + how +
+                 " | awk -F, 'NR > 1 { print $3 + 0 }' | cmp - <(seq 25000)"),
+              "")
+        << how;
+}
+
+TEST_F(CommandLine, FindsANodeByOptionThenEnvironmentThenContext) {
+  const auto answers = [&](const std::string& command) {
+    return sh("cd / && " + command + " | tail -n 1");
+  };
+  const std::string gateway = "The gateway \"gateway\" answered.\n",
+                    agent = "The agent \"agent\" answered.\n";
+  EXPECT_EQ(answers("DUNLIN_URL=" + http() + " dunlin status"), gateway);
+  EXPECT_EQ(answers("DUNLIN_URL=" + http() + " dunlin status --config ~/agent.toml"), agent);
+  folder_.write("relative.toml",
+                "[node]\ndata_dir = '" +
+                    std::filesystem::relative(agent_.data_dir(), folder_.path()).string() + "'\n");
+  EXPECT_EQ(answers("dunlin status --config ~/relative.toml"), agent);
+  EXPECT_THAT(sh("dunlin context add north " + https()), HasSubstr("Commands now use https"));
+  EXPECT_EQ(answers("dunlin status"), gateway);
+  EXPECT_EQ(answers("DUNLIN_DIR=" + agent_.data_dir() + " dunlin status"), agent);
+  EXPECT_THAT(sh("dunlin --context nort status"), HasSubstr(R"(did you mean "north")"));
+  EXPECT_EQ(sh("dunlin append air t=1"), "") << "the context must not hide the local agent";
+  ASSERT_TRUE(prints("dunlin export air", ",agent,1"));
+  EXPECT_THAT(sh("dunlin device revoke agent"), HasSubstr("on " + https() + " stay valid"));
+}
+
+TEST_F(CommandLine, AContextHasTheRightsOfItsCertificate) {
+  sh("dunlin device add ada --reader --cell north,_core; dunlin context add boss " + https());
+  EXPECT_EQ(sh("dunlin put colour red --wait gateways=1"), "");
+  EXPECT_THAT(sh("dunlin context add ada " + https() + " --bundle ada.bundle"),
+              HasSubstr("now use"));
+  EXPECT_THAT(sh("dunlin put colour blue"), HasSubstr("exit 1"));
+  EXPECT_EQ(sh("dunlin get colour"), "red");
+  EXPECT_THAT(sh("dunlin context add a " + https() + " --bundle a.bundle"), HasSubstr("exit 1"));
+  EXPECT_THAT(sh("dunlin fleet init other --dir other --broker localhost; dunlin context add b "
+                 "--dir other " +
+                 https()),
+              HasSubstr("no certificate of this fleet"));
+  EXPECT_THAT(sh("stat -Lc %a " + agent_.data_dir() + "/dunlin.sock"), ContainsRegex("^6[06]0"));
+}
+
+TEST_F(CommandLine, RefusesMalformedReadingsAndStoresNone) {
+  for (const std::string rest :
+       {R"(["t"], "rows": [[1], [1, 2]])", R"(["t"], "rows": [[1], [{}]])",
+        R"(["t", "t"], "rows": [[1, 2]])", R"(["time", "t"], "rows": [["noon", 1]])",
+        R"(["time", "t"], "rows": [[9223372036854775807, 1]])", R"([], "rows": [[]])",
+        R"([""], "rows": [[1]])", R"(["t"], "row": [[1]])", "["}) {
+    folder_.write("body", R"({"stream": "air", "columns": )" + rest + "}");
+    EXPECT_EQ(sh("curl -s --unix-socket " + agent_.data_dir() +
+                 "/dunlin.sock -d @body http://localhost/v1/readings | jq .status"),
+              "400\n")
+        << rest;
+  }
+  EXPECT_EQ(agent_.readings(), 0);
+}
+
+TEST_F(CommandLine, DoctorNamesEachFaultAndItsCure) {
+  const std::string doctor = "dunlin doctor --config agent.toml";
+  EXPECT_TRUE(
+      prints(doctor, "ok +configuration.*ok +program.*ok +broker.*ok +disk.*ok +certificate"));
+  agent_.stop();
+  EXPECT_THAT(sh(doctor), ContainsRegex("failed +program.*dunlin-agent run.*ok +broker.*exit 1"));
+  broker_ = {};
+  EXPECT_THAT(sh(doctor), ContainsRegex("failed +broker.*Start the broker"));
+  EXPECT_TRUE(prints("dunlin doctor --config gateway.toml", "(failed|warning) +broker"));
+  const std::string faketime = "DONT_FAKE_MONOTONIC=1 faketime ";
+  EXPECT_THAT(sh(faketime + "2001-01-01 " + doctor), ContainsRegex("failed +clock.*NTP"));
+  EXPECT_THAT(sh(faketime + "'3 years' " + doctor),
+              ContainsRegex("failed +certificate.*expired.*renew"));
+  agent_.configure(
+      [](Member::Options& options) { options.storage_keys = "min_free_bytes = '900000GiB'\n"; });
+  EXPECT_THAT(sh(doctor), ContainsRegex("failed +disk.*Make room"));
+  agent_.configure([](Member::Options& options) { options.storage_keys = "max_byte = 0\n"; });
+  EXPECT_THAT(sh(doctor), ContainsRegex("failed +configuration +agent.toml:[0-9].*max_bytes"));
+  EXPECT_THAT(sh("echo '[[' >>agent.toml; " + doctor), ContainsRegex("agent.toml:[0-9].*exit 1"));
+}
+
+}  // namespace
+}  // namespace dunlin
