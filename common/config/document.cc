@@ -22,17 +22,20 @@ Result<Tree> parse_file(const std::string& path) {
   return parse_toml(text, path);
 }
 
-// Returns the files conf.d/*.toml beside the main file, by name.
-std::vector<std::string> drop_ins(const std::string& path) {
+// Returns the files conf.d/*.toml and then NAME.d/*.toml beside NAME.toml, each folder by name.
+std::vector<std::string> drop_ins(const std::filesystem::path& path) {
   std::vector<std::string> out;
-  std::error_code error;
-  const auto folder = std::filesystem::path(path).parent_path() / "conf.d";
-  std::filesystem::directory_iterator entry(folder, error);
-  while (!error && entry != std::filesystem::directory_iterator()) {
-    if (entry->path().extension() == ".toml") out.push_back(entry->path().string());
-    entry.increment(error);
+  for (const std::string& folder : {std::string("conf.d"), path.stem().string() + ".d"}) {
+    const auto first = std::ssize(out);
+    std::error_code error;
+    std::filesystem::directory_iterator entry(path.parent_path() / folder, error);
+    while (!error && entry != std::filesystem::directory_iterator()) {
+      if (entry->path().extension() == ".toml") out.push_back(entry->path().string());
+      entry.increment(error);
+    }
+    std::sort(out.begin() + first, out.end());
+    if (path.stem() == "conf") break;  // both folders are the same
   }
-  std::sort(out.begin(), out.end());
   return out;
 }
 

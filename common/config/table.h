@@ -76,8 +76,8 @@ class Table {
   bool in_array_;
 };
 
-// A configuration file, merged with the files conf.d/*.toml beside it in name order. A later file
-// replaces single keys and appends to arrays of tables.
+// A configuration file NAME.toml, merged with conf.d/*.toml and then NAME.d/*.toml beside it, in
+// name order. A later file replaces single keys and appends to arrays of tables.
 //
 // Texts may contain ${VAR} and ${VAR:-default}; $${ is a literal ${. A ${VAR} that is neither set
 // nor has a default is a mistake.

@@ -240,6 +240,16 @@ type = "a"
               ElementsAre(HasSubstr("conf.d/10-early.toml:5: [[input]] x: unknown key")));
 }
 
+TEST(Document, EachProgramHasItsOwnDropIns) {
+  const test::TempDir dir;
+  for (const std::string folder : {"agent.d", "conf.d"}) {
+    std::filesystem::create_directory(dir.path() / folder);
+    dir.write(folder + "/x.toml", "from = \"" + folder + "\"\n");
+  }
+  EXPECT_EQ(Document::load({dir.write("agent.toml", ""), {}})->root().text("from"), "agent.d");
+  EXPECT_EQ(Document::load({dir.write("gateway.toml", ""), {}})->root().text("from"), "conf.d");
+}
+
 TEST(Document, MissingFilesAndWrongDropInsAreErrors) {
   const test::TempDir dir;
   EXPECT_EQ(Document::load({dir.file("none.toml"), {}}).error().code, Errc::not_found);
