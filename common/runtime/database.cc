@@ -14,6 +14,7 @@
 
 #include "common/base/file_descriptor.h"
 #include "common/log/limits.h"
+#include "common/query/query.h"
 #include "common/runtime/interest.h"
 #include "common/runtime/new_rows.h"
 #include "common/runtime/node.h"
@@ -359,6 +360,11 @@ Result<std::size_t> Database::append_new(const StreamSchema& schema, Rows rows,
 
 Result<SourcePosition> Database::position(const std::string& source) const {
   return storage::read_source(impl_->path, source);
+}
+
+Result<SqlResult> Database::query(const std::string& sql, const SqlValues& values) const {
+  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(impl_->path));
+  return reader.query(sql, values);
 }
 
 Result<void> Database::flush(std::chrono::milliseconds timeout) {

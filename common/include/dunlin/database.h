@@ -12,6 +12,7 @@
 #include "dunlin/interest.h"
 #include "dunlin/overflow.h"
 #include "dunlin/role.h"
+#include "dunlin/sql.h"
 #include "dunlin/stream.h"
 #include "dunlin/transport.h"
 
@@ -99,6 +100,10 @@ class Database {
   // Makes all appended readings durable on this device. Returns `timeout` if it does not finish in
   // time.
   Result<void> flush(std::chrono::milliseconds timeout);
+  // Runs one SELECT on the flushed readings and the tables (docs/sql.md). `values` fill the
+  // parameters ?1, ?2 and so on. Returns at most 10,000 rows or 8 MiB. Errors: `invalid_argument`
+  // for invalid SQL, `timeout` after 5 s.
+  Result<SqlResult> query(const std::string& sql, const SqlValues& values = {}) const;
 
   std::string node_id() const;  // 32 hex digits
   std::string path() const;     // the first SQLite file; you may read it at any time

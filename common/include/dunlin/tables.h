@@ -26,7 +26,7 @@ struct RowEvents {
 };
 
 // SQLite tables that the whole fleet shares. Every node may read and write them, also offline
-// (docs/tables.md; examples/ has programs). Link dunlin::shared_tables. Thread-safe.
+// (docs/tables.md; examples/ has programs). Thread-safe.
 //
 //   auto tables = dunlin::SharedTables::connect("/var/lib/dunlin-agent");
 //   auto written = tables->write("UPDATE stock SET amount = amount - 1 WHERE item = ?", {"fuse"});
