@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(dunlin VERSION 0.1.0 LANGUAGES C CXX
+project(dunlin VERSION 0.2.0 LANGUAGES C CXX
         DESCRIPTION "A replicated sensor log for fleets")
 
 option(DUNLIN_TESTS "Build tests and benchmarks" ON)
@@ -10,12 +10,16 @@ set(DUNLIN_SANITIZE "" CACHE STRING "Value for -fsanitize=, e.g. address,undefin
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_CURRENT_SOURCE_DIR}/common/cmake)
 include(DunlinTargets)
 include(DunlinDependencies)
+include(DunlinPackages)
 
 add_subdirectory(common)
 add_subdirectory(agent)
 add_subdirectory(gateway)
 add_subdirectory(cli)
 add_subdirectory(firmware-profiles/base)
+# Builds all that `cmake --install` needs, and no tests.
+add_custom_target(shipped)
+add_dependencies(shipped dunlin-agent dunlin-gateway dunlin dunlin-manual libdunlin)
 if(DUNLIN_TESTS)
   enable_testing()
   add_subdirectory(examples)

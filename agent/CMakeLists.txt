@@ -20,7 +20,6 @@ foreach(module dunlin-agent-http dunlin-agent-tables)
   add_dependencies(dunlin-agent ${module})
 endforeach()
 
-# The component `firmware` is what a device needs. The program `dunlin` of cli/ is also in it.
-install(TARGETS dunlin-agent RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT firmware)
-install(TARGETS dunlin-agent-http dunlin-agent-tables LIBRARY DESTINATION lib/dunlin COMPONENT firmware)
+install(TARGETS dunlin-agent RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT agent)
+install(TARGETS dunlin-agent-http dunlin-agent-tables LIBRARY DESTINATION lib/dunlin COMPONENT agent)
 add_subdirectory(packaging)

@@ -13,5 +13,5 @@ dunlin_library(cli COLD
 add_subdirectory(node)
 add_subdirectory(commands)
 dunlin_program(dunlin SOURCES main.cc DEPS dunlin::commands)
-install(TARGETS dunlin RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT firmware)
+install(TARGETS dunlin RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT cli)
 add_subdirectory(packaging)

@@ -1,3 +1,3 @@
 foreach(name inventory leaderboard notes sensor)
-  dunlin_program(example-${name} SOURCES ${name}.cc DEPS dunlin::shared_tables)
+  dunlin_program(example-${name} SOURCES ${name}.cc DEPS dunlin::dunlin)
 endforeach()

@@ -1,6 +1,19 @@
-# @ONLY keeps systemd's own @system-service as it is.
-foreach(unit dunlin-enrol@.service dunlin-renew@.service dunlin-issuer.service)
-  configure_file(${unit}.in ${unit} @ONLY)
-  install(FILES ${CMAKE_CURRENT_BINARY_DIR}/${unit} DESTINATION lib/systemd/system)
-endforeach()
-install(FILES dunlin-renew@.timer DESTINATION lib/systemd/system)
+dunlin_units(cli dunlin-broker.service dunlin-enrol@.service dunlin-issuer.service dunlin-renew@.service)
+install(FILES dunlin-renew@.timer DESTINATION lib/systemd/system COMPONENT cli)
+
+# The program writes its own manual pages and completions. A cross build cannot run it, and has none.
+if(CMAKE_CROSSCOMPILING)
+  add_custom_target(dunlin-manual)
+  return()
+endif()
+add_custom_command(OUTPUT share/man/man1/dunlin.1.gz DEPENDS dunlin
+  COMMAND rm -rf share
+  COMMAND mkdir -p share/man/man1 share/bash-completion/completions share/zsh/vendor-completions
+    share/fish/vendor_completions.d
+  COMMAND dunlin completion bash > share/bash-completion/completions/dunlin
+  COMMAND dunlin completion zsh > share/zsh/vendor-completions/_dunlin
+  COMMAND dunlin completion fish > share/fish/vendor_completions.d/dunlin.fish
+  COMMAND dunlin manual share/man/man1
+  COMMAND gzip -9nr share/man)
+add_custom_target(dunlin-manual ALL DEPENDS share/man/man1/dunlin.1.gz)
+install(DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/share/ TYPE DATA COMPONENT cli)

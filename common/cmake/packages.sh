@@ -11,6 +11,8 @@ library_packages=(
 build_packages=(
   g++ cmake ninja-build ccache pkg-config git ca-certificates esbuild "${library_packages[@]}"
 )
+# Needed by ./package in addition.
+deb_packages=(dpkg-dev file)
 # Needed to run a fleet on this machine.
 fleet_packages=(mosquitto mosquitto-clients curl jq xz-utils)
 # Programs that tests run. promtool is part of Debian's prometheus.

@@ -1,6 +1,10 @@
 # Only firmware has this program. It keeps the agent running on systems without systemd.
 dunlin_program(dunlin-supervisor SOURCES supervisor.cc)
-install(TARGETS dunlin-supervisor RUNTIME DESTINATION bin COMPONENT firmware EXCLUDE_FROM_ALL)
+
+# The component `firmware` holds what a device needs.
+install(TARGETS dunlin dunlin-agent dunlin-agent-http dunlin-agent-tables dunlin-supervisor
+  RUNTIME DESTINATION bin COMPONENT firmware EXCLUDE_FROM_ALL
+  LIBRARY DESTINATION lib/dunlin COMPONENT firmware EXCLUDE_FROM_ALL)
 
 # Licences and versions of libraries that are built into the device's programs.
 install(FILES ${PROJECT_SOURCE_DIR}/LICENSE DESTINATION share/doc/dunlin RENAME copyright

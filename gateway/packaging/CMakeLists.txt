@@ -1,4 +1,7 @@
-configure_file(dunlin-gateway.service.in dunlin-gateway.service @ONLY)
-install(FILES ${CMAKE_CURRENT_BINARY_DIR}/dunlin-gateway.service DESTINATION lib/systemd/system)
-install(FILES gateway.example.toml DESTINATION ${CMAKE_INSTALL_SYSCONFDIR}/dunlin)
-install(FILES prometheus.example.yml DESTINATION ${CMAKE_INSTALL_DOCDIR})
+dunlin_units(gateway dunlin-gateway.service)
+install(FILES gateway.example.toml DESTINATION ${DUNLIN_DATADIR} COMPONENT gateway)
+
+# Prometheus and Grafana often run on a machine without a gateway, so the package dunlin has their files.
+install(FILES prometheus.example.yml DESTINATION ${DUNLIN_DATADIR}/prometheus COMPONENT cli)
+install(DIRECTORY ${PROJECT_SOURCE_DIR}/docker/prometheus/rules DESTINATION ${DUNLIN_DATADIR}/prometheus COMPONENT cli)
+install(DIRECTORY ${PROJECT_SOURCE_DIR}/docker/grafana/dashboards DESTINATION ${DUNLIN_DATADIR}/grafana COMPONENT cli)

@@ -1,3 +1,5 @@
+rule_files: [/usr/share/dunlin/prometheus/rules/*.yml]
+
 scrape_configs:
   - job_name: dunlin
     scrape_interval: 15s

@@ -1,0 +1,5 @@
+cmake_minimum_required(VERSION 3.16)
+project(embed CXX)
+find_package(dunlin REQUIRED)
+add_executable(embed main.cc)
+target_link_libraries(embed PRIVATE dunlin::dunlin)
