@@ -21,7 +21,7 @@ x-service: &service
 
 x-gateway: &gateway
   <<: *service
-  image: ${DUNLIN_GATEWAY_IMAGE:-dunlin-gateway:0.1.0}
+  image: ${DUNLIN_GATEWAY_IMAGE:-dunlin-gateway:0.2.0}
   build: &build
     context: ..
     dockerfile: docker/Dockerfile
@@ -36,14 +36,14 @@ x-gateway: &gateway
 
 x-agent: &agent
   <<: *service
-  image: ${DUNLIN_AGENT_IMAGE:-dunlin-agent:0.1.0}
+  image: ${DUNLIN_AGENT_IMAGE:-dunlin-agent:0.2.0}
   build: {<<: *build, target: agent}
   depends_on: *made
   mem_limit: 64m
 
 x-tools: &tools
   <<: *confined
-  image: ${DUNLIN_TOOLS_IMAGE:-dunlin-tools:0.1.0}
+  image: ${DUNLIN_TOOLS_IMAGE:-dunlin-tools:0.2.0}
   build: {<<: *build, target: tools}
   mem_limit: 128m
 
