@@ -36,33 +36,33 @@ struct TrackOptions {
 
 // Makes an agent replicate the logs of the named node, even from another cell (group of agents).
 struct FollowOptions {
-  std::string node;
-  std::string track;  // empty: all tracks of the node
+  std::string node{};
+  std::string track{};  // empty: all tracks of the node
 };
 
 struct DatabaseOptions {
-  std::string name;  // display name; the key in data_dir is the node's identity
+  std::string name{};  // display name; the key in data_dir is the node's identity
   std::string fleet = "default";
   std::vector<std::string> cells{"default"};
   // For agents: which other nodes' logs to replicate. open() deletes logs outside this scope.
   InterestScope interest = InterestScope::own;
-  std::vector<FollowOptions> follows;
+  std::vector<FollowOptions> follows{};
   bool tables = false;  // for agents: also keep the changes of the replicated tables
   Role role = Role::agent;
-  std::string data_dir;        // holds node.key (0600), log.db and lock; created when absent
-  std::string broker_url;      // "" = no replication
-  TransportOptions transport;  // open() fills in url, client_id and seed
+  std::string data_dir{};        // holds node.key (0600), log.db and lock; created when absent
+  std::string broker_url{};      // "" = no replication
+  TransportOptions transport{};  // open() fills in url, client_id and seed
   std::uint64_t bytes_max = 64 * 1024 * 1024;  // size of the database; 0 = unbounded
   std::uint64_t disk_free_min = 16 * 1024 * 1024;
   std::size_t shards = 1;  // for gateways: files that share the logs of other nodes, at most 8
   std::vector<TrackOptions> tracks{TrackOptions{}};
-  std::map<std::string, std::string> stream_tracks;  // stream -> track; "samples" by default
+  std::map<std::string, std::string> stream_tracks{};  // stream -> track; "samples" by default
   // An agent may delete a reading once `archive_acks` of these gateways (node ids; empty = any)
   // have sent a signed acknowledgement for it.
-  std::vector<std::string> archive_gateways;
+  std::vector<std::string> archive_gateways{};
   std::size_t archive_acks = 1;
   // open() calls this regularly during slow operations, for example to reset a watchdog timer.
-  std::function<void()> on_progress;
+  std::function<void()> on_progress{};
 };
 
 // A replicated log of readings in one folder. open() starts the node, which stores the log and
