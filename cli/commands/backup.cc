@@ -1,4 +1,4 @@
-// The commands `snapshot` and `log` (docs/backup.md).
+// The commands `snapshot` and `log` (docs/operate.md).
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
