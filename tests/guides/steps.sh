@@ -1,0 +1,157 @@
+# shellcheck shell=bash disable=SC2154  # tests/guides/follow sets the variables
+# Defines the steps that pages name in <!-- test: ... -->. A step prepares what a page assumes, or
+# checks what its prose promises.
+
+# ---- fleets ----
+
+# installed MACHINE [agent] [gateway]
+installed() {
+  local roles=("${@:2}")
+  on "$1" dunlin "${roles[@]/#/dunlin-}"
+  inside usermod -aG dunlin ada
+}
+
+open_fleet() { follow docs/first-fleet.md "Add a reading"; }
+certified_fleet() { follow docs/certificates.md "Give a person access"; }
+
+three_greenhouses() {
+  local n
+  installed gate-1 agent gateway
+  inside systemctl start mosquitto dunlin-gateway
+  for n in 1 2 3; do
+    save "node = {name = 'greenhouse-$n', data_dir = '/srv/$n'}" /srv/$n.toml
+    inside systemd-run --unit greenhouse-$n --service-type notify dunlin-agent run --config /srv/$n.toml
+    inside dunlin append air temperature=14.$n --config /srv/$n.toml
+  done
+  arrives air greenhouse-2
+  inside systemctl stop greenhouse-2
+}
+
+# ---- checks ----
+
+# arrives STREAM [DEVICE]: waits for a reading.
+arrives() { eventually has_reading "$@"; }
+has_reading() { inside dunlin sql "SELECT 'found' FROM stream_$1 ${2:+"WHERE name = '$2'"} LIMIT 1" | grep -x found; }
+
+# answers URL TEXT: waits until the answer has the text.
+answers() { eventually has_text "$@"; }
+has_text() { inside curl -sS "$1" | tee -a "$out" | grep -F "$2"; }
+
+# subscribed TOPIC STREAM [OPTION...]: publishes a value, and tells whether one has arrived yet.
+subscribed() { inside mosquitto_pub -t "$1" -m '{"value": 1}' "${@:3}" && has_reading "$2"; }
+
+# agent_has TABLE TEXT
+agent_has() { inside dunlin sql --config /etc/dunlin/agent.toml "SELECT * FROM $1" | grep -F "$2"; }
+
+refuses_a_bundle() {
+  user 'dunlin fleet init valley && dunlin device add pump && sudo cp pump.bundle /etc/dunlin/'
+  save "node.bundle = 'pump.bundle'" /etc/dunlin/agent.d/fleet.toml
+  if inside systemctl restart dunlin-agent; then fail "the agent took the bundle"; fi
+}
+
+# ---- surroundings ----
+
+# broker_needs_password USER PASSWORD
+broker_needs_password() {
+  inside mosquitto_passwd -c -b /etc/mosquitto/passwords "$@"
+  inside chown mosquitto /etc/mosquitto/passwords
+  save $'listener 1883\npassword_file /etc/mosquitto/passwords\n' /etc/mosquitto/conf.d/login.conf
+  inside systemctl restart mosquitto
+}
+
+# certificate NAME: makes /etc/dunlin/NAME.crt and NAME.key for NAME.example.org.
+certificate() {
+  inside openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj "/CN=$1.example.org" \
+    -addext "subjectAltName=DNS:$1.example.org" -out "/etc/dunlin/$1.crt" -keyout "/etc/dunlin/$1.key"
+}
+
+# Makes the alert for a gateway wait for two seconds instead of two minutes.
+hurry_alerts() { inside sed -i 's/for: 2m$/for: 2s/' /usr/share/dunlin/prometheus/rules/alerts.yml; }
+
+keep_restocking() {
+  inside systemd-run sh -c 'while dunlin sql "UPDATE stock SET amount = amount + 1"; do sleep 1; done'
+}
+
+# new_hardware MACHINE: leaves an agent nothing but its configuration.
+new_hardware() {
+  on "$1"
+  inside systemctl disable --now dunlin-agent
+  inside rm -r /var/lib/{,private/}dunlin-agent /etc/dunlin/agent.bundle
+}
+
+# carry FOLDER MACHINE: copies a folder to a machine, and goes on there.
+carry() {
+  inside tar -cP "$1" >/run/carried
+  on "$2"
+  inside tar -xP </run/carried
+}
+
+# ---- docs/inputs.md ----
+
+# Provides the files that the examples read, with sensors in /sys as the kernel shows them.
+input_sources() {
+  open_fleet
+  certificate sensors
+  save "$least_agent" /etc/dunlin/agent.toml
+  save "track = [{name = 'samples', flush_interval = '100ms'}]" /etc/dunlin/agent.d/quick.toml
+  inside bash -e <<'TEXT'
+put() { mkdir -p "${1%/*}" && printf '%s\n' "${@:2}" >"$1"; }
+put /etc/dunlin/sensors.password secret
+put /srv/air.csv time,temperature 2026-06-01T12:00:00Z,21.5 2026-06-01T12:00:10Z,21.6
+put /srv/station.csv 'Station 4' 'date;time;temp' '2026-06-01;12:00;21,5'
+mount -t tmpfs tmpfs /sys/class
+mount -t tmpfs tmpfs /sys/bus
+put /sys/class/thermal/thermal_zone0/type cpu-thermal
+put /sys/class/thermal/thermal_zone0/temp 45000
+put /sys/class/hwmon/hwmon0/name ina219
+put /sys/class/hwmon/hwmon0/curr1_input 120
+put /sys/bus/iio/devices/iio:device0/name ads1015
+put /sys/bus/iio/devices/iio:device0/in_voltage0_input 1200
+put /sys/bus/w1/devices/28-0000075c0a1f/w1_slave \
+  '72 01 4b 46 7f ff 0e 10 57 : crc=57 YES' '72 01 4b 46 7f ff 0e 10 57 t=23125'
+systemctl restart dunlin-agent
+TEXT
+}
+
+# section ANCHOR: prints the text under one heading.
+section() {
+  awk -v wanted="$1" '/^##+ / { sub(/^#+ /, ""); gsub(/ /, "-"); on = tolower($0) == wanted } on' docs/inputs.md
+}
+
+# Prints the keys that the examples on standard input set, without those of free-form tables.
+example_keys() {
+  sed -nE '/^\[input\./,/^```/{ s/^\[input\.(\w+)\]$/\1/p; d }; s/^(\w+) = .*/\1/p; s/^\[\[input\.(\w+).*/\1/p'
+}
+
+# sections_of ANCHOR: prints a section, and the sections about formats that it leads to.
+sections_of() {
+  local link
+  section "$1"
+  for link in formats-of-lines json layout-of-csv times; do
+    [[ $(section "$1") != *"(#$link)"* ]] || sections_of $link
+  done
+}
+
+# Collects all keys from the sources. Each needs an example. Then offers each type the keys that its
+# sections do not both show and explain, and the agent must call them all unknown.
+every_input_key_is_documented() {
+  local keys types type key shown explained others said
+  keys=$(cat agent/inputs/*.cc common/runtime/broker_access.cc | grep -zoP '\btable\.\w+\(\s*"\K\w+(?=")' | tr '\0' '\n' | sort -u)
+  types=$(grep -oP '^ +\{"\K\w+' agent/inputs/registry.cc)
+  said=$(comm -3 <(echo "$keys") <(example_keys <docs/inputs.md | sort -u))
+  [[ -z $said ]] || fail "the examples and the code differ in these keys: $said"
+  for type in $types; do
+    shown=$(sections_of "$type" | example_keys)
+    explained=$(section keys-of-each-type && sections_of "$type")
+    [[ -n $shown ]] || fail "the input $type has no example"
+    others=()
+    for key in $keys; do
+      [[ $'\n'$shown$'\n' == *$'\n'$key$'\n'* && $explained =~ \`(\[+input\.)?${key}[]\`] ]] || others+=("$key")
+    done
+    save "$(printf '[[input]]\ntype = "%s"\n' "$type" && printf '%s = 0\n' "${others[@]}")" probe.toml
+    said=$(user 'dunlin-agent check --config probe.toml || true' 2>&1)
+    for key in "${others[@]}"; do
+      [[ $said == *"] $key: unknown key"* ]] || fail "the input $type reads $key, which its section lacks: $said"
+    done
+  done
+}
