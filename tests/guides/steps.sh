@@ -44,7 +44,7 @@ subscribed() { inside mosquitto_pub -t "$1" -m '{"value": 1}' "${@:3}" && has_re
 agent_has() { inside dunlin sql --config /etc/dunlin/agent.toml "SELECT * FROM $1" | grep -F "$2"; }
 
 refuses_a_bundle() {
-  user 'dunlin fleet init valley && dunlin device add pump && sudo cp pump.bundle /etc/dunlin/'
+  user 'dunlin fleet init valley; dunlin device add pump; sudo cp pump.bundle /etc/dunlin/'
   save "node.bundle = 'pump.bundle'" /etc/dunlin/agent.d/fleet.toml
   if inside systemctl restart dunlin-agent; then fail "the agent took the bundle"; fi
 }
