@@ -81,8 +81,8 @@ Result<std::unique_ptr<Input>> make_input(const Wanted& wanted) {
   return Error{Errc::invalid_argument, mistakes.front()};
 }
 
-// Counts the readings, and passes them to `store` if that is set. With a database, the import
-// continues where an earlier one ended.
+// Counts the readings, and passes them to `store` if that is set. If `database` is set, the import
+// resumes at the file position that an earlier import saved in it.
 class Counter final : public InputSink {
  public:
   explicit Counter(StoreNew store = {}, Database* database = nullptr)

@@ -18,7 +18,8 @@ int import_file(const runtime::NodeConfig& config, const std::vector<std::string
 
 // Stores the readings of a batch that are not stored yet, and returns their number.
 using StoreNew = std::function<Result<std::size_t>(const StreamSchema& schema, Rows rows)>;
-// Imports a file with the same arguments, questions and output, but passes the readings to `store`.
+// Like the command `import`, but passes the file's readings to `store` instead of opening the
+// database.
 Result<void> import_through(const StoreNew& store, const std::vector<std::string>& arguments);
 
 }  // namespace dunlin::agent

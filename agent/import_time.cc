@@ -122,7 +122,7 @@ Result<TimeColumn> find_column(const std::string& path, bool usual) {
       if (cell < row.cells().size())
         time += (time.empty() ? "" : " ") + std::string(row.cells()[cell]);
     }
-    // A row with units may follow the header.
+    // Skip times without a digit, because a row with units may follow the header.
     if (time.find_first_of("0123456789") != std::string::npos) times.push_back(std::move(time));
   }
   if (cells.empty() && usual) return find_column(path, false);

@@ -13,7 +13,8 @@ namespace {
 
 constexpr auto kDurableWithin = std::chrono::seconds(20);
 
-// Returns whether readings that no gateway has may fill half of the room that the log is allowed.
+// Returns whether readings that no gateway has received may already fill half of the log's storage
+// limit.
 bool is_half_full(const runtime::NodeReport& report, const DatabaseOptions& options) {
   const std::uint64_t used = report.disk.database_bytes, free = report.disk.disk_free;
   std::uint64_t room = used + free - std::min(free, options.disk_free_min);

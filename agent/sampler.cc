@@ -17,7 +17,7 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-constexpr std::size_t kPlacesMax = 64;  // places with their own rate limit, per input
+constexpr std::size_t kPlacesMax = 64;  // per input: sources with their own rate limit for warnings
 constexpr auto kRestartFirst = std::chrono::seconds(1);
 constexpr auto kRestartMax = std::chrono::seconds(300);
 constexpr auto kStoredWithin = std::chrono::seconds(5);  // timeout of the flush in position()
@@ -76,7 +76,7 @@ class Sampler::Runner final : public InputSink {
 
   const std::string type_;
   const std::unique_ptr<Input> input_;
-  Database& database_;  // do not use it once cut_off_ is set
+  Database& database_;  // must not be used once cut_off_ is set
   const std::shared_ptr<Books> books_;
   RateLimit warnings_{std::chrono::minutes(1), kPlacesMax};
   std::stop_source stop_;
@@ -87,9 +87,9 @@ class Sampler::Runner final : public InputSink {
   std::mutex mutex_;
   std::condition_variable changed_;
   std::optional<std::chrono::microseconds> patience_;  // set while the input waits for its sensor
-  Clock::time_point since_;                            // when it began to wait
-  bool told_ = false;                                  // the hang was logged
-  bool failed_ = false;                                // waits for its restart
+  Clock::time_point since_;  // when the input began to wait for its sensor
+  bool told_ = false;        // the hang was logged
+  bool failed_ = false;      // the input failed and waits for its restart
   bool storing_ = false;
   bool ended_ = false;
   bool cut_off_ = false;

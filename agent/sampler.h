@@ -37,7 +37,7 @@ class Sampler {
 
   Database& database_;
   std::shared_ptr<Books> books_;
-  std::vector<std::string> failing_;  // as last reported
+  std::vector<std::string> failing_;  // the failing inputs, as last reported to the node
   mutable std::mutex mutex_;
   std::vector<std::shared_ptr<Runner>> runners_;
 };

@@ -19,7 +19,7 @@ namespace dunlin::agent {
 
 namespace {
 
-constexpr int kEndsWithinMs = 100;  // time to end after a signal
+constexpr int kEndsWithinMs = 100;  // time that a program gets to exit after a signal
 
 struct Pipe {
   FileDescriptor out, in;
@@ -98,7 +98,7 @@ Result<ChildProgram> ChildProgram::start(const std::vector<std::string>& command
   posix_spawn_file_actions_addopen(files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
   posix_spawn_file_actions_adddup2(files, out.in.get(), STDOUT_FILENO);
   posix_spawn_file_actions_adddup2(files, err.in.get(), STDERR_FILENO);
-  // Some libraries open sockets without close-on-exec.
+  // Close all other descriptors in the child: some libraries open sockets without close-on-exec.
   posix_spawn_file_actions_addclosefrom_np(files, STDERR_FILENO + 1);
 
   sigset_t none, all;

@@ -27,7 +27,7 @@ class ChildProgram {
   ChildProgram& operator=(ChildProgram&&) = delete;
   ~ChildProgram();  // kills the program
 
-  int out() const { return out_.get(); }  // both are non-blocking
+  int out() const { return out_.get(); }  // out() and err() are non-blocking
   int err() const { return err_.get(); }
   // Returns a descriptor that becomes readable when the program ends, or -1 on kernels before 5.3.
   // In both cases, pass it to poll(2) with poll_ms() as the timeout.

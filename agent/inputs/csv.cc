@@ -20,7 +20,7 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 constexpr std::size_t kCsvLineBytesMax = 1 << 20;
-constexpr std::chrono::seconds kLookEvery(1);  // at the end of a followed file
+constexpr std::chrono::seconds kLookEvery(1);  // how often to poll a file for new rows
 // The input stops following a renamed file after this many reads that find no new rows.
 constexpr int kLastLooks = 5;
 // Re-read this many bytes before the saved position. When daylight saving ends, an hour repeats.
@@ -89,9 +89,9 @@ class Replay {
 
  private:
   enum class Pass {
-    resume,  // continue after the rows in the log
+    resume,  // skip the rows that the log already stores
     afresh,  // start at the first row
-    rest,    // like `resume`, but only if the log has some of the file
+    rest,    // like `resume`, but skip a file of which the log has no rows
   };
 
   // Reads a file to its end, or until another file replaces it. Returns false and stores no rows if
@@ -285,17 +285,17 @@ class Replay {
   SelfDefiningStreams streams_;
   Reading reading_;
   CsvReader reader_;
-  bool rotated_;  // a rotated file may have the last rows
+  bool rotated_;  // unread rows may remain in a rotated file
   // State of the current file.
   std::string path_;
   Pass pass_ = Pass::resume;
   std::uint64_t check_ = 0;
   bool first_line_ = true, identified_ = false, other_file_ = false;
-  std::optional<SourcePosition> skip_to_;  // the log has the rows up to here
+  std::optional<SourcePosition> skip_to_;  // rows before this position are already stored
   bool first_of_pass_ = true;
   std::uint64_t rows_ = 0, rows_of_pass_ = 0, rows_since_flush_ = 0;
   std::int64_t first_us_ = 0, last_us_ = 0,
-               before_last_us_ = 0;  // times in this pass, as in the file
+               before_last_us_ = 0;  // the file's own timestamps, before any shift
   std::int64_t first_time_us_ = 0;
   std::int64_t offset_us_ = 0;
   Clock::time_point begin_{};

@@ -27,7 +27,7 @@ std::string_view trimmed(std::string_view text, char delimiter) {
 Result<void> CsvRow::split(std::string_view line, char delimiter) {
   cells_.clear();
   unquoted_.clear();
-  unquoted_.reserve(line.size());  // so that views into it stay valid
+  unquoted_.reserve(line.size());  // a reallocation would invalidate the cells' views
   for (;;) {
     skip_blanks(line, delimiter);
     if (delimiter == ' ' && line.empty() && !cells_.empty()) return {};

@@ -55,7 +55,7 @@ class CsvReader {
   std::string utf8_, time_text_, number_;
   std::int64_t lines_ = 0;
   std::size_t headless_ = 0;        // rows in which we looked for the header
-  std::vector<std::string> names_;  // columns of the widest of these rows
+  std::vector<std::string> names_;  // the cells of the widest candidate for the header
   std::size_t width_ = 0;           // number of cells in a row
   std::vector<std::size_t> time_cells_;
   std::vector<Column> columns_;

@@ -45,7 +45,7 @@ class GpioInput final : public Input {
   struct Counter {
     FileDescriptor events;
     std::uint32_t seen = 0;  // the number of the last edge
-    std::int64_t count = 0;  // since the agent started
+    std::int64_t count = 0;  // edges counted since the agent started
   };
 
   Result<void> sample(InputSink& sink) {
@@ -83,7 +83,8 @@ class GpioInput final : public Input {
       const auto whole = static_cast<std::size_t>(n) / sizeof events[0];
       if (whole > 0) last = events[whole - 1].line_seqno;
     }
-    const std::uint32_t fresh = last - counter.seen;  // modulo 2^32, like the kernel's numbers
+    // Wraps at 2^32, like the kernel's edge numbers.
+    const std::uint32_t fresh = last - counter.seen;
     counter.seen = last;
     counter.count += fresh;
     return fresh;

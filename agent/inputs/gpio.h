@@ -21,7 +21,7 @@ struct GpioOptions {
   std::string stream;
   std::chrono::microseconds interval;
   bool rates = false;
-  std::vector<std::pair<std::string, GpioLine>> lines;  // by field
+  std::vector<std::pair<std::string, GpioLine>> lines;  // each field's name and its GPIO line
 };
 // For tests: `request` replaces the kernel's GPIO lines.
 std::unique_ptr<Input> make_gpio_input(

@@ -17,7 +17,7 @@ struct GpioLine {
   std::string line;  // its number, or its name as `gpioinfo` shows it
   Edge edge = Edge::rising;
   Bias bias = Bias::as_is;
-  std::uint32_t debounce_us = 0;  // done by the kernel; 0 = none
+  std::uint32_t debounce_us = 0;  // the kernel's debounce period; 0 = none
 };
 
 // Requests a line from the kernel (5.10 or newer, version 2 of its GPIO interface). The descriptor

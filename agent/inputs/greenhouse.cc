@@ -7,7 +7,7 @@ namespace dunlin::agent {
 
 namespace {
 
-constexpr std::uint64_t kUpdateReadings = 64;  // readings between updates of the slow processes
+constexpr std::uint64_t kUpdateReadings = 64;  // readings between updates of weather and battery
 constexpr std::int64_t kOne = 65536;
 
 // Returns the height of the sun from 0 to 65536: half a sine from 6:00 to 18:00. Uses Bhaskara's

@@ -47,10 +47,10 @@ class Greenhouse {
   Random random_;
   std::uint64_t count_ = 0;
   std::int64_t cloud_ = 45'000;       // share of light that passes; 65536 = all
-  std::int64_t weather_ = 0;          // 0.01 Cel
-  std::int64_t moisture_ = 0;         // 0.1 %
+  std::int64_t weather_ = 0;          // the weather's effect on temperature, in 0.01 Cel
+  std::int64_t moisture_ = 0;         // offset of the humidity, in 0.1 %
   std::int64_t warmth_ = 1600 << 16;  // delayed temperature, 0.01 Cel / 65536
-  std::int64_t charge_ = 4150 << 16;  // mV / 65536
+  std::int64_t charge_ = 4150 << 16;  // battery voltage, in mV / 65536
   Line temperature_, humidity_, light_;
 };
 

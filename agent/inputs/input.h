@@ -14,8 +14,8 @@
 
 namespace dunlin::agent {
 
-// The current time for drivers that stamp readings themselves. If the machine's clock is not set,
-// `time_us` counts from its boot and `since_boot` is true; replicas correct the time later.
+// The current time for drivers that timestamp readings themselves. If the machine's clock is not
+// set, `time_us` counts from its boot and `since_boot` is true; replicas correct the time later.
 struct Stamp {
   std::int64_t time_us = 0;
   bool since_boot = false;

@@ -105,7 +105,7 @@ void add_natural(const std::string& name, const Json& json, Reading& out) {
   }
   if (!json.is_number()) return;
   if (json.is_number_unsigned() && json.get<std::uint64_t>() > INT64_MAX)
-    return out.add_text(name, json.dump());  // an identifier made of digits
+    return out.add_text(name, json.dump());  // keep a huge integer as text: it is an identifier
   const auto whole = json.is_number_integer() ? parse_integer(json.dump()) : std::nullopt;
   if (whole && (*whole > kExact || *whole < -kExact)) {
     out.add_integer(name, *whole);
@@ -133,7 +133,7 @@ struct JsonReader::Access {
   static const Json* find(const Json& json, const Key& key) {
     if (key.text.empty()) return nullptr;
     if (const Json* member = step(json, key.text))
-      return member;  // the name itself may contain dots
+      return member;  // a member's name may itself contain dots
     const Json* at = &json;
     for (const std::string& part : key.path) {
       if (at != nullptr) at = step(*at, part);

@@ -23,10 +23,10 @@ struct LineProtocolFormat {
 };
 struct JsonLinesFormat {
   JsonReader reader;
-  std::string stream;  // for lines that do not name their stream
+  std::string stream;  // stream for lines that do not name one
 };
 struct SenmlFormat {
-  std::string stream;  // for records without a name
+  std::string stream;  // stream for records without a name
 };
 struct CsvLinesFormat {
   CsvFormat csv;
@@ -68,7 +68,7 @@ class LineIntake {
   const LineFormat format_;
   InputSink& sink_;
   SelfDefiningStreams streams_;
-  std::vector<Reading> readings_;  // from the last line
+  std::vector<Reading> readings_;  // readings parsed from the last line
   JsonLines document_;
   std::optional<Error> dropped_;  // why earlier lines of a document were dropped
   CsvReader rows_;

@@ -109,7 +109,8 @@ class LineSocketInput final : public Input {
     if (socket.get() < 0) {
       if (errno == EAGAIN || errno == EINTR || errno == ECONNABORTED) return;
       sink.report(options_.path, {Errc::io, last_os_error()});
-      wait_for(stop, std::chrono::milliseconds(100));  // no descriptors left: do not spin
+      // Pause to avoid a busy loop, because the process may have run out of file descriptors.
+      wait_for(stop, std::chrono::milliseconds(100));
       return;
     }
     if (clients_.size() >= options_.clients_max) {

@@ -4,7 +4,7 @@ namespace dunlin::agent {
 
 void LineSplitter::emit(std::string_view line, const OnLine& on_line) {
   if (discarding_) {
-    discarding_ = false;  // already reported when the line grew too long
+    discarding_ = false;  // the overlong line was already reported
     return;
   }
   if (line.ends_with('\r')) line.remove_suffix(1);

@@ -51,7 +51,8 @@ enum class Failure {
 };
 
 Failure failure_of(int error) {
-  if (error == EMBXGPATH || error == EMBXGTAR) return Failure::away;  // from a Modbus gateway
+  // A Modbus gateway reports these errors when it cannot reach the slave.
+  if (error == EMBXGPATH || error == EMBXGTAR) return Failure::away;
   if (error > MODBUS_ENOBASE && error < EMBBADCRC) return Failure::refused;
   return error == ETIMEDOUT || error >= EMBBADCRC ? Failure::away : Failure::broken;
 }
@@ -64,7 +65,7 @@ class ModbusInput final : public Input {
  public:
   struct Options {
     std::string stream;
-    std::optional<HostPort> tcp;  // empty: use `serial`
+    std::optional<HostPort> tcp;  // if empty, the input uses the serial line
     SerialPort serial;
     std::chrono::microseconds interval, timeout;
     std::vector<ModbusRegister> registers;
@@ -146,7 +147,7 @@ class ModbusInput final : public Input {
     std::string where = place() + " slave " + std::to_string(request.slave);
     if (error != 0) {
       const bool refused = failure_of(error) == Failure::refused;
-      if (refused) slave.pause = {};  // a refusal is an answer, too
+      if (refused) slave.pause = {};  // a slave that refuses is alive, so end its back-off
       if (refused && request.registers.size() > 1) return ask_for_each(request, slave, rows, sink);
       if (refused) {
         const ModbusRegister& reg = options_.registers[request.registers.front()];

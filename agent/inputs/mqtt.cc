@@ -154,7 +154,7 @@ class MqttInput final : public Input {
 
   Options options_;
   SelfDefiningStreams streams_;
-  std::vector<Reading> readings_;  // from one message
+  std::vector<Reading> readings_;  // readings parsed from the current message
 };
 
 }  // namespace

@@ -10,12 +10,12 @@ namespace dunlin::agent {
 // allowed.
 
 std::optional<std::int64_t> parse_integer(std::string_view text);
-std::optional<double> parse_real(std::string_view text);  // finite only
+std::optional<double> parse_real(std::string_view text);  // refuses NaN and infinity
 
 // An exact decimal number: mantissa / 10^decimals. "1.50" has two decimals, "2e3" none.
 struct DecimalNumber {
   std::int64_t mantissa = 0;
-  std::uint8_t decimals = 0;  // at most 18
+  std::uint8_t decimals = 0;  // digits after the point, at most 18
 };
 
 // Parses [+-]digits[.digits][e[+-]digits]. Returns nullopt for anything else and for numbers that

@@ -14,16 +14,16 @@ namespace dunlin::agent {
 // A value with its name and type.
 struct NamedValue {
   Field field;
-  Cell cell;         // for all types but text
-  std::string text;  // for FieldType::text only
+  Cell cell;         // the value, unless it is text
+  std::string text;  // the value, if it is text
 };
 
 // A reading from a self-describing source, such as a line of line protocol or a JSON object.
 struct Reading {
   std::string stream;
-  std::optional<std::int64_t> time_us;  // absent = now
+  std::optional<std::int64_t> time_us;  // if absent, the reading gets the current time
   std::vector<NamedValue> values;
-  std::optional<SourcePosition> reached;  // where its source continues after this reading
+  std::optional<SourcePosition> reached;  // the read position in the source after this reading
   // Why a value or the time could not be used as received. The rest of the reading is stored. The
   // caller, who knows the line or topic, reports the complaint.
   std::optional<Error> complaint;

@@ -12,7 +12,7 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 constexpr int kVersionMax = 10;
-constexpr double kRelativeBelow = 268'435'456;  // seconds
+constexpr double kRelativeBelow = 268'435'456;  // smaller times, in seconds, are relative to now
 
 // SenML's base fields (bn, bu, bt, bv, bs). Once a record sets one, it also applies to later
 // records.

@@ -63,7 +63,7 @@ struct SensorOptions {
   std::string stream;
   std::string place;  // where to look for sensors
   std::chrono::microseconds interval;
-  SensorNames names = {};  // a missing device is reported
+  SensorNames names = {};  // the input reports any of these devices that it cannot find
 };
 
 // Reads the table `names` of an [[input]].

@@ -32,7 +32,7 @@ class SelfDefiningStreams {
   void set_repeated(bool repeated) { repeated_ = repeated; }
 
   static constexpr std::size_t kStreamsMax = 4096;
-  static constexpr std::size_t kTextBytesMax = 16 * 1024;  // of one reading
+  static constexpr std::size_t kTextBytesMax = 16 * 1024;  // limit for the text of one reading
   static constexpr std::size_t kBatchRowsMax = 1000;
   static constexpr std::size_t kBatchTextBytesMax = 32 * 1024;
 
@@ -52,7 +52,7 @@ class SelfDefiningStreams {
     Rows rows;
     std::size_t text_bytes = 0;
     bool since_boot = false;
-    bool queued = false;  // is in pending_
+    bool queued = false;  // whether pending_ lists this stream
   };
 
   static constexpr std::size_t kNowhere = static_cast<std::size_t>(-1);

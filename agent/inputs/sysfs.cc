@@ -24,7 +24,7 @@ bool says_nothing(int error) {
 
 Result<std::optional<std::string>> read_attribute(const std::string& path) {
   const FileDescriptor file(open(path.c_str(), O_RDONLY | O_CLOEXEC));
-  char page[4096];  // the largest attribute
+  char page[4096];  // a sysfs attribute has at most one page
   const ssize_t n = file.get() < 0 ? -1 : read(file.get(), page, sizeof page);
   if (n < 0 && says_nothing(errno)) return std::optional<std::string>();
   if (n < 0) return Error{Errc::io, path + ": " + last_os_error()};

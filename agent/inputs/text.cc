@@ -32,7 +32,7 @@ std::string excerpt(std::string_view text) {
 std::string stream_name_from(std::string_view text) {
   std::size_t size = std::min(text.size(), kNameBytesMax);
   while (size < text.size() && size > 0 && (text[size] & 0xc0) == 0x80)
-    --size;  // do not cut a letter
+    --size;  // do not cut within a UTF-8 character
   std::string out(text.substr(0, size));
   const bool letters = is_utf8(out);
   std::replace_if(

@@ -166,7 +166,7 @@ bool scan_directive(char directive, Scanner& in, Parts& t) {
       return in.number(4, 4, t.year);
     case 'y':
       if (!in.number(2, 2, t.year)) return false;
-      t.year += t.year < 69 ? 2000 : 1900;  // as POSIX defines it
+      t.year += t.year < 69 ? 2000 : 1900;  // POSIX's rule for two-digit years
       return true;
     case 'm':
       return in.number(1, 2, t.month);

@@ -12,8 +12,8 @@ namespace dunlin::agent {
 
 namespace {
 
-constexpr std::int64_t kSwitchedOn = 85'000;  // value in the memory after a reset
-constexpr std::int64_t kStarved = 127'937;    // value after a conversion without power
+constexpr std::int64_t kSwitchedOn = 85'000;  // a sensor reports 85 degrees after a reset
+constexpr std::int64_t kStarved = 127'937;    // a sensor reports this if it lacked power
 constexpr std::string_view kAfterReset =
     "0c";  // seventh byte after a reset; a conversion changes it
 
