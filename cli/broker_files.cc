@@ -41,7 +41,8 @@ std::string broker_rights(const std::string& fleet, const NodeId& authority,
   out += "\n# the operator\nuser " + fleet_operator.to_string() + "\ntopic readwrite " +
          runtime::topic_name(fleet, "+", TopicClass::authority, authority) +
          "\ntopic read $SYS/broker/#\n";
-  std::map<std::string, std::vector<NodeId>> fetching;  // nodes that fetch from agents, by cell
+  // For each cell (group of nodes), the nodes that fetch logs from its agents.
+  std::map<std::string, std::vector<NodeId>> fetching;
   for (const security::Certificate& certificate : members) {
     const security::Member& member = *certificate.member();
     if (member.role != "gateway" && member.role != "keeper") continue;
@@ -70,7 +71,9 @@ std::string broker_rights(const std::string& fleet, const NodeId& authority,
         out += "topic write " + name.substr(0, name.rfind('/')) + "/+\n";
       };
       own(replication::presence_topic(gateway || keeper));
-      if (keeper) own(TopicClass::hello);  // a keeper may also run as a plain agent
+      // An agent that may store other nodes' logs (a keeper) can also run as an ordinary agent, so
+      // it needs the ordinary agents' topic too.
+      if (keeper) own(TopicClass::hello);
       own(TopicClass::live);
       own(TopicClass::gossip);
       own(TopicClass::bulk);

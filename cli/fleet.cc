@@ -83,8 +83,8 @@ std::string user_name() {
 
 Result<void> check_cells(const Member& member) {
   for (const std::string& each : security::cells_of(member.cell)) {
-    // The roles "reader" and "keeper" may use the reserved name `_core`, which grants read access
-    // to all cells (groups of nodes).
+    // The roles "reader" and "keeper" (an agent that stores others' logs) may use the reserved cell
+    // name `_core`, which grants read access to all cells (groups of nodes).
     const bool reads = member.role == "reader" || member.role == "keeper";
     if (reads && each == kBackboneName) continue;
     if (!runtime::is_cell_name(each))

@@ -24,7 +24,7 @@ using nlohmann::json;
 using security::Certificate;
 
 struct Request {
-  std::string request;  // PEM
+  std::string request;  // the certificate signing request, as PEM
   std::string token;    // id of the token; "" = a renewal
   Hash proof{};
 };

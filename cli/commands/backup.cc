@@ -69,7 +69,8 @@ Result<void> copy_node(const fs::path& from, const fs::path& to) {
     if (std::error_code gone; wanted && entry.is_regular_file(gone)) names.emplace_back(name);
   }
   if (error) return {Errc::io, "cannot read " + from.string() + ": " + error.message()};
-  std::ranges::sort(names, std::greater<>());  // summaries.db must not be newer than the logs
+  // Copy summaries.db before the logs, so that it never covers entries that the copied logs lack.
+  std::ranges::sort(names, std::greater<>());
   for (const fs::path& name : names) {
     const fs::path copy = to / (name == "log.db" ? "log.db.unfinished" : name);
     if (name.extension() == ".db") {
@@ -113,9 +114,9 @@ Result<std::size_t> write_segments(const std::string& data_dir, const std::strin
        "; BEGIN; CREATE TABLE segments(id INTEGER PRIMARY KEY, body BLOB, certificate BLOB)")
           .c_str()));
   DUNLIN_ASSIGN(auto insert, out.prepare("INSERT INTO segments(body, certificate) VALUES(?1, ?2)"));
-  // Export logs of track 0 first: they describe each node's other logs, which hold the data. Export
-  // the authority's log last. Once the importing gateway has read its revocations, it refuses the
-  // certificates of revoked nodes.
+  // Export the control tracks first: they hold the keys and stream definitions for the other logs.
+  // Export the authority's log last. Once the importing gateway has read its revocations, it
+  // refuses the certificates of revoked nodes.
   DUNLIN_ASSIGN(auto logs,
                 files.db.prepare("SELECT l.id, iif(l.node = ?1, ?2, n.certificate) FROM logs l "
                                  "LEFT JOIN nodes n ON n.node = lower(hex(l.node))"
@@ -172,7 +173,8 @@ Result<storage::Connection> open_export(const std::string& path) {
 struct SegmentImport {
   const std::string& data_dir;
   std::size_t stored = 0, known = 0;
-  std::map<std::int64_t, std::string, std::greater<>> refused = {};  // reasons by id
+  // Why the gateway refused each segment, by the segment's id.
+  std::map<std::int64_t, std::string, std::greater<>> refused = {};
 
   Result<void> send(storage::Statement& rows) {
     const auto bytes = [&](int i) { return Bytes(rows.blob(i).begin(), rows.blob(i).end()); };

@@ -12,8 +12,8 @@ namespace dunlin::cli {
 
 namespace {
 
-// Exceptions end here. They come from JSON: from answers with an unexpected shape, and from
-// arguments that are not UTF-8.
+// Catches all exceptions. The JSON library throws them for answers with an unexpected shape, and
+// for arguments that are not UTF-8.
 Result<int> run_chosen(const Command& chosen) try {
   const std::jthread progress = show_progress();
   DUNLIN_ASSIGN(const int code, chosen());
@@ -25,7 +25,8 @@ Result<int> run_chosen(const Command& chosen) try {
                                "); use UTF-8, and compare the versions of both programs"};
 }
 
-// An error may quote a device or a gateway, which must not control the terminal.
+// Escape control characters: an error may quote text from a device or a gateway, and that text must
+// not control the terminal.
 int print_error(const Error& error) {
   std::fflush(stdout);
   std::istringstream lines("dunlin: " + error.context);
@@ -70,7 +71,7 @@ int run_dunlin(std::vector<std::string> arguments) {
     std::erase(arguments, "help");
     arguments.push_back("--help");
   }
-  // Users of kubectl write `--context NAME` before the command.
+  // Also accept `--context NAME` before the command, as kubectl does.
   if (arguments.size() > 2 &&
       app->get_subcommand("status")->get_option_no_throw(arguments[0]) != nullptr &&
       arguments[0] != "--json")

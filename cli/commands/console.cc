@@ -35,7 +35,7 @@ Result<int> print_link(ConsoleOptions asked) {
   DUNLIN_ASSIGN(const NodeClient::Answer ticket, node->send("/v1/ticket", ""));
   DUNLIN_TRY(from_hex(ticket.body));
   std::fprintf(stderr, "Open this link within five minutes. It works once.\n");
-  // Browsers do not send the part after '#', so the ticket reaches no proxy's log.
+  // Put the sign-in ticket after '#'. Browsers do not send that part of a URL, so no proxy logs it.
   std::printf("%s/#ticket=%s\n", asked.browser_url.c_str(), ticket.body.c_str());
   return kOk;
 }

@@ -38,7 +38,8 @@ ReadConfig read_config_as(const std::string& path, Role role) {
   return {std::move(config), document->mistakes()};
 }
 
-// A file does not say which program reads it. So its name decides, or else the number of mistakes.
+// A configuration file does not say whether it is for an agent or a gateway. Decide by the file's
+// name, or else choose the program that finds fewer mistakes in it.
 ReadConfig read_config(const std::string& path) {
   ReadConfig agent = read_config_as(path, Role::agent),
              gateway = read_config_as(path, Role::gateway);
@@ -52,7 +53,8 @@ std::string size_text(std::uint64_t bytes) {
                            : std::to_string(bytes >> 20) + " MiB";
 }
 
-// Checks one node. It prefers what the running node reports, and otherwise looks for itself.
+// Checks one node. Uses the node's own reports if it is running, and otherwise inspects it
+// directly.
 class Examination {
  public:
   Examination(const Target& node, SqlResult& findings) : node_(node), findings_(findings) {}
@@ -143,7 +145,8 @@ class Examination {
     if (connected_) return say("broker", "ok", "The node is connected.");
     if (!self_.is_null())
       return say("broker", "warning", "The node is still connecting.", "Check again in a minute.");
-    // A second connection with the same certificate would disconnect a running node.
+    // Do not test the broker while the node runs: a second connection with the node's certificate
+    // would disconnect it.
     if (!config_ || !stopped_)
       return say("broker", "skipped", "This check needs a valid configuration.");
     TransportOptions how = config_->database.transport;
@@ -228,7 +231,7 @@ class Examination {
   SqlResult& findings_;
   std::optional<runtime::NodeConfig> config_;  // set if the file is valid
   json self_;                                  // the running node's entry in /v1/nodes
-  std::multimap<std::string, json> problems_;  // by code; those that are not reported yet
+  std::multimap<std::string, json> problems_;  // problems not printed yet, by code
   double ahead_seconds_ = 0;
   bool stopped_ = false, connected_ = false, has_gateway_ = false;
 };

@@ -10,7 +10,7 @@ struct ImageWrite {
   std::string image;
   std::string device;
   bool expand = false;  // extend the data partition to the end of the disk
-  bool yes = false;     // do not ask
+  bool yes = false;     // do not ask for confirmation
 };
 // Shows the device, asks for confirmation, writes the image and reads it back. Returns the exit
 // code.

@@ -16,7 +16,7 @@ namespace dunlin::cli {
 
 namespace {
 
-constexpr std::size_t kImportValuesMax = 2000;  // values in one INSERT
+constexpr std::size_t kImportValuesMax = 2000;  // most values in one INSERT
 constexpr std::size_t kRecordBytesMax = 128 * 1024;
 
 // Converts an unquoted CSV field to an SQL value. It becomes a number only if the conversion
@@ -88,7 +88,7 @@ class RowImport {
     }
   }
 
-  std::size_t rows = 0;  // imported so far
+  std::size_t rows = 0;  // rows imported so far
   std::vector<SharedTables::Written> writes;
 
  private:

@@ -8,7 +8,7 @@ namespace dunlin::cli {
 // Arguments of the commands that work on an agent or gateway.
 struct NodeArguments {
   TargetOptions named;
-  Target node;  // the node that `named` means
+  Target node;  // the node that the options in `named` select
   std::string format = "text";
   std::string wait, timeout = "30s";
   std::string table, stream, key, file, cursor, as_of;
@@ -16,8 +16,8 @@ struct NodeArguments {
   bool dry_run = false;
 };
 
-// What a command needs: any node, an agent, the right to open a node's files, or nothing because
-// the command calls find_node() itself.
+// What a command needs before it runs: any node, an agent, or access to a node's files. A command
+// that calls find_node() itself needs nothing.
 enum class Needs { node, agent, files, nothing };
 Result<Target> find_node(const TargetOptions& named, Needs needs);
 

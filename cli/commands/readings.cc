@@ -41,7 +41,7 @@ Result<std::vector<std::string>> newest_lines(const NodeArguments& asked, std::i
   for (const std::string& stream : streams) {
     Result<StreamReader> reader = StreamReader::open(*node, stream);
     if (!reader.ok() && reader.error().code != Errc::invalid_argument) return reader.error();
-    // The user may be waiting for the first reading of a new stream.
+    // An unknown stream is no error, because the user may be waiting for its first reading.
     if (!reader.ok())
       std::fprintf(stderr, "So far, %s\n", query::printable(reader.error().context).c_str());
     if (!reader.ok() || count == 0) continue;
@@ -71,8 +71,8 @@ Result<int> tail_readings(TailOptions options, const NodeArguments& asked) {
     std::puts((asked.format == "json" ? line : reading_text(line)).c_str());
     options.count -= 1;
   };
-  // The query for the newest readings runs after the node has begun to send new ones. So no reading
-  // falls between the two, but both may have the same reading.
+  // Query the stored readings only after the live feed has started, so that no reading is missed in
+  // between. The query and the feed may then both return the same reading.
   std::optional<std::set<std::string>> shown;
   const auto take = [&](const std::string& line) -> Result<bool> {
     if (!shown) {

@@ -55,7 +55,7 @@ Words candidates(const CLI::App& command, const std::string& before, const std::
 }
 
 Result<int> write_manual(const CLI::App& command, const std::string& folder) {
-  std::error_code ignored;  // the write reports a missing folder
+  std::error_code ignored;  // if this fails, writing the file reports the error
   std::filesystem::create_directories(folder, ignored);
   const std::string path = folder + "/" + full_name(command, '-') + ".1";
   if (!(std::ofstream(path) << manual_page(command) << std::flush))

@@ -46,8 +46,8 @@ Result<void> query_now(const NodeArguments& asked, SharedTables& tables, const s
     return runtime::print_query(asked.node.data_dir + "/log.db", sql, asked.format);
   DUNLIN_ASSIGN(SqlResult rows, tables.query(sql));
   const bool truncated = rows.truncated;
-  rows.truncated =
-      truncated && asked.format == "json";  // the error below explains the other formats
+  // Only JSON output flags the truncation. For other formats, the error below reports it.
+  rows.truncated = truncated && asked.format == "json";
   DUNLIN_TRY(runtime::print_result(rows, asked.format));
   if (!truncated) return {};
   return {Errc::too_large,
@@ -92,7 +92,7 @@ Result<int> follow_changes(const NodeArguments& asked) {
   return kOk;
 }
 
-// Prints the changes of a table. If it may read tables.db, the node need not be running.
+// Prints the changes of a table. If the user may read tables.db, the node need not be running.
 Result<int> watch_table(const NodeArguments& asked) {
   pause_progress();
   if (!asked.node.has_files()) return follow_changes(asked);

@@ -15,7 +15,7 @@ namespace dunlin::cli {
 namespace {
 
 std::mutex progress_mutex;
-std::optional<std::string> progress_text = "";  // nothing during a pause
+std::optional<std::string> progress_text = "";  // empty while progress output is paused
 
 void print_progress(std::stop_token stop) {
   std::condition_variable_any stopped;
@@ -23,7 +23,7 @@ void print_progress(std::stop_token stop) {
   for (int seconds = 1;; ++seconds) {
     stopped.wait_for(lock, stop, std::chrono::seconds(1), [] { return false; });
     if (stop.stop_requested()) return;
-    // A full pipe means that a pager waits for the user.
+    // Show no progress while the output pipe is full, because a pager is then waiting for the user.
     pollfd out{STDOUT_FILENO, POLLOUT, 0};
     if (!progress_text || ::poll(&out, 1, 0) == 0) seconds = 0;
     if (seconds % 5 == 2)

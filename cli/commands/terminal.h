@@ -20,9 +20,9 @@ bool output_ended(int wait_ms);
 // Shows progress if standard error is a terminal: after two seconds, and then every five, a line
 // says that the command still works. The lines end when the returned thread is destroyed.
 std::jthread show_progress();
-// Sets what these lines say, such as "4000 readings", and ends a pause.
+// Sets the text of the progress lines, such as "4000 readings", and resumes them after a pause.
 void report_progress(std::string text = {});
-// Pauses these lines while the command waits for the user, or runs until Ctrl-C.
+// Pauses the progress lines while the command waits for the user, or runs until Ctrl-C.
 void pause_progress();
 
 }  // namespace dunlin::cli

@@ -18,7 +18,7 @@ enum class Form : std::uint8_t { value, magnitude, rate, increase, age, left, bu
 
 struct Matcher {
   std::string label;
-  std::string value;  // "$x" = the user's selection for x
+  std::string value;  // "$x" stands for the dashboard variable x
   bool differs = false;
 };
 
@@ -35,9 +35,9 @@ struct Series {
   std::vector<Matcher> where = {};
   std::vector<Step> combine = {};
   bool named = false;               // adds the name of `node` from dunlin_node_info
-  std::size_t top = 0;              // shows only the greatest; 0 = all
-  std::optional<double> none = {};  // value to show if there is none
-  std::string name = {};            // "{label}" is replaced by its value
+  std::size_t top = 0;              // show only the N greatest series; 0 = all
+  std::optional<double> none = {};  // value to show if the query returns no data
+  std::string name = {};            // legend; "{label}" stands for that label's value
 };
 
 struct Panel {
@@ -53,10 +53,10 @@ struct Panel {
   } unit;
   std::string title;
   std::string about;
-  std::uint64_t width = 0;                    // in columns, of 24
-  std::optional<double> warn = {}, bad = {};  // thresholds
+  std::uint64_t width = 0;                    // in grid columns; a dashboard has 24
+  std::optional<double> warn = {}, bad = {};  // thresholds for the warning and error colours
   std::optional<double> warn_below = {}, bad_below = {};
-  std::vector<std::string> words = {};  // texts for 0 and 1
+  std::vector<std::string> words = {};  // texts to display for the values 0 and 1
   std::vector<Series> series = {};
 };
 

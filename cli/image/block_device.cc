@@ -92,9 +92,11 @@ void add_holders(const fs::path& disk, const Names& names, std::vector<std::stri
 }
 
 std::string model_of(const fs::path& disk) {
-  const std::string vendor = line_of(disk / "device/vendor");  // a number for PCI devices
+  // PCI devices give a numeric vendor id here.
+  const std::string vendor = line_of(disk / "device/vendor");
   const std::string model = line_of(disk / "device/model");
-  if (model.empty()) return line_of(disk / "device/name");  // memory cards
+  // Memory cards have a name instead of a model.
+  if (model.empty()) return line_of(disk / "device/name");
   return vendor.empty() || vendor.starts_with("0x") ? model : vendor + " " + model;
 }
 

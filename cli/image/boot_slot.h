@@ -15,7 +15,7 @@ struct BootSlot {
   const Profile& profile;
   const Recipe& recipe;
   std::string profiles;  // the folder of all profiles
-  std::string release;   // of the kernel
+  std::string release;   // the kernel's release
   std::string serial;    // serial of the file system, "1234-ABCD"; identifies the disk
 
   std::string arguments(const std::string& slot) const;

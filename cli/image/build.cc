@@ -265,7 +265,8 @@ class Build {
       const bool of_slot = each.path().parent_path() == boot_.path("a");
       if (each.is_regular_file()) taken += each.file_size() * (of_slot ? 2 : 1);
     }
-    const std::uint64_t room = profile_.partitions.boot / 32 * 31;  // 1/32 is FAT's overhead
+    // FAT needs about 1/32 of the partition for itself.
+    const std::uint64_t room = profile_.partitions.boot / 32 * 31;
     if (taken <= room) return {};
     return {Errc::too_large, "the boot files of both slots need " + std::to_string(taken) +
                                  " bytes, but the boot partition has room for " +
@@ -310,7 +311,7 @@ class Build {
   Stage root_, initrd_, boot_;
   std::optional<Modules> modules_;
   std::string release_;
-  std::string bundle_, token_;  // contents; "" = none
+  std::string bundle_, token_;  // contents of the credential files; "" = none
   std::string owner_;           // node id or token id
   std::string seed_;
   Manifest manifest_;

@@ -16,7 +16,7 @@ struct BuildOptions {
   std::string profile;
   std::string profiles;               // the folder of all profiles
   std::string programs;               // holds usr/bin/dunlin-agent and the others, cross-built
-  std::string cache;                  // for unpacked packages
+  std::string cache;                  // folder that caches unpacked packages
   std::string bundle;                 // bundle file for a single device; "" = none
   std::string token;                  // file with an enrolment token; "" = none
   std::vector<std::string> settings;  // TOML files to add to the agent's configuration

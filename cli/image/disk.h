@@ -17,7 +17,7 @@ struct Layout {
   enum Partition { boot, root_a, root_b, data };
 
   Extent partitions[kCount];
-  std::uint64_t size = 0;  // of the disk; includes GPT's second table at the end
+  std::uint64_t size = 0;  // size of the disk, including GPT's backup table at its end
 };
 
 struct Sizes {

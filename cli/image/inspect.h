@@ -19,12 +19,12 @@ struct Inspected {
     Manifest manifest;
     std::vector<std::string> differs;  // parts that differ from the manifest
   };
-  std::vector<Slot> slots;  // without empty slots
+  std::vector<Slot> slots;  // the A/B root slots that hold an image
   struct Owner {
     std::string name, cell, fleet, node;
   };
-  std::optional<Owner> owner;         // the owner of the bundle on the boot slot
-  bool token = false;                 // the boot slot has an enrolment token
+  std::optional<Owner> owner;         // the device named by the boot partition's bundle
+  bool token = false;                 // the boot partition has an enrolment token
   std::vector<std::string> settings;  // file names in conf.d
 };
 

@@ -13,10 +13,10 @@ struct Manifest {
   static constexpr const char* kFile = "manifest.json";
 
   std::string profile, architecture, boot;
-  std::string version, revision;  // of Dunlin
+  std::string version, revision;  // Dunlin's version and source revision
   std::string kernel;             // the kernel's release
   bool security_updates = false;  // includes Debian's security updates of the build time
-  std::int64_t time = 0;          // of all files, in seconds since 1970
+  std::int64_t time = 0;          // modification time of all files, in seconds since 1970
   struct Part {
     std::string name;  // "kernel", "initrd", "root"
     std::uint64_t size = 0;

@@ -30,7 +30,7 @@ class Modules {
 
   struct Module {
     std::string file;
-    std::vector<std::string> needs;  // names; the last one is loaded first
+    std::vector<std::string> needs;  // names of required modules; the last is loaded first
   };
   std::map<std::string, Module> modules_;
   std::set<std::string> builtin_;

@@ -19,7 +19,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr const char* kContents = "/contents";  // exists once a folder of packages is complete
+constexpr const char* kContents = "/contents";  // this file marks a package folder as complete
 
 std::string joined(const std::vector<std::string>& texts, const std::string& between) {
   std::string all;
@@ -102,7 +102,8 @@ Result<void> provide(const Packages::Wanted& wanted, const std::string& root) {
     fs::remove_all(fresh, failed);
     return fetched;
   }
-  if (!fs::exists(root + kContents)) fs::remove_all(root, failed);  // left by an interrupted run
+  // Remove an incomplete folder that an interrupted run left behind.
+  if (!fs::exists(root + kContents)) fs::remove_all(root, failed);
   fs::rename(fresh, root, failed);
   if (!failed) return {};
   const std::string why = failed.message();

@@ -20,13 +20,13 @@ struct Profile {
   std::uint64_t ram = 0;
   std::uint64_t flash = 0;
   std::uint64_t wear_per_day = 0;    // bytes a day that the flash's lifetime allows
-  std::string console;               // for the kernel: "ttyAMA0"
+  std::string console;               // the kernel's console device: "ttyAMA0"
   std::vector<std::string> sensors;  // useful types of [[input]]
 
   struct Partitions {
     std::uint64_t boot = 0;
-    std::uint64_t root = 0;  // for each of A and B
-    std::uint64_t data = 0;  // minimum
+    std::uint64_t root = 0;  // size of each of the two root partitions
+    std::uint64_t data = 0;  // minimum size of the data partition
   } partitions;
 
   struct Limits {

@@ -16,18 +16,18 @@ std::string to_string(Boot boot);
 struct Recipe {
   std::string kernel;  // the package that contains the kernel
   Boot boot = Boot::u_boot;
-  bool mbr = false;                     // for boot ROMs that cannot read GPT
-  std::vector<std::string> components;  // of Debian's archive
+  bool mbr = false;                     // use an MBR, for boot ROMs that cannot read GPT
+  std::vector<std::string> components;  // components of Debian's archive, such as "main"
   std::vector<std::string> packages;
-  std::vector<std::string> programs;       // their libraries are added automatically
-  std::vector<std::string> files;          // files and folders; the last name may contain `*`
-  std::vector<std::string> applets;        // of busybox
+  std::vector<std::string> programs;  // programs to install, along with their libraries
+  std::vector<std::string> files;  // files and folders to copy; the last component may contain `*`
+  std::vector<std::string> applets;        // busybox commands to install
   std::vector<std::string> early_modules;  // kernel modules needed to find the disk
   std::vector<std::string> modules;        // kernel modules, loaded for present hardware
-  std::vector<std::string> arguments;      // of the kernel
+  std::vector<std::string> arguments;      // the kernel's command line
   // The settings below apply only when the image runs in QEMU.
-  std::string firmware;                // a file on the host
-  std::vector<std::string> variables;  // NAME=value, replaces its U-Boot's defaults
+  std::string firmware;                // path of the firmware file on the host
+  std::vector<std::string> variables;  // NAME=value; replaces U-Boot's default environment
 };
 
 // Loads a recipe. Returns `config` with each mistake as `file:line: [section] key: problem`.

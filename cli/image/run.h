@@ -15,7 +15,7 @@ struct RunOptions {
   std::string disk;               // the virtual machine's disk file
   std::string profiles;           // the folder of all profiles
   bool clock = true;              // false: the machine starts in 1970
-  std::vector<std::string> qemu;  // further options, after ours
+  std::vector<std::string> qemu;  // extra options for QEMU
 };
 
 // Replaces this process by QEMU with the machine of the disk's profile. Its console uses our

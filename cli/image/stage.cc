@@ -147,7 +147,7 @@ Result<void> Stage::add_tree(const std::string& host_folder) {
 }
 
 Result<void> Stage::set_times(std::int64_t time) const {
-  const auto seconds = static_cast<std::time_t>(time);  // 32 bits on some processors
+  const auto seconds = static_cast<std::time_t>(time);  // time_t has 32 bits on some processors
   const timespec both[2] = {{seconds, 0}, {seconds, 0}};
   for (const auto& each : fs::recursive_directory_iterator(folder_))
     if (::utimensat(AT_FDCWD, each.path().c_str(), both, AT_SYMLINK_NOFOLLOW) != 0)

@@ -88,7 +88,8 @@ Result<void> NodeClient::open_socket() {
                                  "adduser $USER dunlin` and log in again"};
   socket_file_.reset(::open(path.c_str(), O_PATH | O_CLOEXEC));
   if (socket_file_.get() < 0) return not_running(target_);
-  // The socket's own path may be longer than the 107 bytes that connect() accepts.
+  // Connect through a short path in /proc, because the socket's real path may exceed the 107 bytes
+  // that connect() accepts.
   http_ =
       std::make_unique<httplib::Client>("/proc/self/fd/" + std::to_string(socket_file_.get()), 80);
   http_->set_address_family(AF_UNIX);

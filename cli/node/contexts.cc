@@ -42,7 +42,7 @@ Result<void> Contexts::save() const {
   nlohmann::json stored{{"current", current}, {"contexts", nlohmann::json::object()}};
   for (const auto& [name, each] : all)
     stored["contexts"][name] = {{"url", each.url}, {"credentials", each.credentials}};
-  std::error_code ignored;  // the write reports a missing folder
+  std::error_code ignored;  // if this fails, writing the file reports the error
   std::filesystem::create_directories(contexts_file().parent_path(), ignored);
   return security::write_private_file(contexts_file(), stored.dump(2) + "\n");
 }

@@ -9,7 +9,7 @@ namespace dunlin::cli {
 // The gateways that the user has stored under a name, in ~/.config/dunlin/contexts.json. The file
 // has the paths of credentials, but no secrets.
 struct Contexts {
-  static constexpr const char* kLocal = "local";  // always exists, and means this machine
+  static constexpr const char* kLocal = "local";  // the built-in context for this machine
 
   // Returns no contexts if the file is missing, and `config` if it is damaged.
   static Result<Contexts> load();

@@ -69,7 +69,7 @@ Result<std::vector<std::string>> stream_names(SharedTables& node) {
 
 Result<UtcMicros> time_from(SharedTables& node, const std::string& text) {
   if (text == "now") return utc_now();
-  // A short number is more likely a year, or seconds, than a moment early in 1970.
+  // Only a long number counts as microseconds. A short one more likely means a year or seconds.
   if (text.size() > 13 && text.size() < 19 &&
       text.find_first_not_of("0123456789") == std::string::npos)
     return std::strtoll(text.c_str(), nullptr, 10);
@@ -133,8 +133,8 @@ Result<void> StreamReader::read(const Selection& selection, const Take& take) {
   return {};
 }
 
-// Moves a window over the time. The window grows while it has few values, and shrinks when its
-// values do not fit into one answer.
+// Reads the time range in consecutive windows. The window grows while it has few values, and
+// shrinks when its values do not fit into one answer.
 Result<void> StreamReader::read_device(const std::string& id, const Selection& selection,
                                        const Take& take) {
   const std::int64_t step = std::max<std::int64_t>(selection.every.count(), 1);
@@ -151,7 +151,7 @@ Result<void> StreamReader::read_device(const std::string& id, const Selection& s
         page.ok() ? page->truncated
                   : page.error().code == Errc::timeout || page.error().code == Errc::too_large;
     if (too_much && width > step) {
-      // The values that did arrive tell how far one answer reaches.
+      // The answer was truncated. Use the time span that it covered to choose a smaller window.
       const std::int64_t reached =
           page.ok() ? std::get<std::int64_t>(page->rows.at(page->rows.size() / 2).at(0)) - from
                     : width / 16;

@@ -54,7 +54,8 @@ Result<std::vector<Target>> on_this_machine(std::optional<Role> only) {
     }
     if (!found.empty()) break;
   }
-  // A package also installs a configuration for a program that the user never starts.
+  // Prefer nodes that have a data directory, because a package installs a configuration even if the
+  // user never starts the program.
   std::ranges::stable_partition(found, [](const Target& each) { return may_exist(each.data_dir); });
   if (!found.empty()) return found;
   if (only != Role::agent) return at_url("http://127.0.0.1:7380");
