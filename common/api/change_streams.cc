@@ -11,7 +11,7 @@ struct Watcher {
   SharedTables& tables;
   const std::string table;
   std::string cursor;
-  const std::shared_ptr<void> place;  // counts this stream as open
+  const std::shared_ptr<void> place;  // the stream counts as open while this pointer lives
 
   // Returns the next events as text. If the client's cursor is too old, the stream starts over.
   Result<std::string> next() {
@@ -28,7 +28,8 @@ struct Watcher {
   }
 
   std::string operator()(bool idle) {
-    const Result<std::string> news = next();  // fails for a moment while the tables are built again
+    // next() fails temporarily while the node rebuilds its tables from the logs.
+    const Result<std::string> news = next();
     const std::string text = news.ok() ? *news : "";
     // The keep-alive carries the cursor, which also advances when only other tables change.
     return text.empty() && idle ? ": still here\nid: " + cursor + "\n\n" : text;

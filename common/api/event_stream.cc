@@ -13,9 +13,10 @@ using std::chrono::steady_clock;
 
 constexpr auto kEventSpacing = 200ms;
 constexpr auto kStatusSpacing = 500ms;
-constexpr int kStatusRests = 20;  // the pause after a status, as a multiple of the time it took
-constexpr std::size_t kEventBytesMax = 128 << 10;  // kept for slow clients
-constexpr std::size_t kNamedNodesMax = 200;        // in one event about readings
+// After computing the fleet's status, pause this many times as long as the computation took.
+constexpr int kStatusRests = 20;
+constexpr std::size_t kEventBytesMax = 128 << 10;  // size of the buffer for slow clients
+constexpr std::size_t kNamedNodesMax = 200;        // most nodes that one event about readings lists
 
 std::string event_text(const char* name, std::string data) {
   data.insert(0, std::string("event: ") + name + "\ndata: ").append("\n\n");
@@ -102,7 +103,8 @@ void EventStream::add_changes() {
   add_event("readings", times.dump());
 }
 
-// Releases the lock meanwhile, because report() waits for the node's loop, which calls us.
+// Recomputes the fleet's status. Releases the lock meanwhile to avoid a deadlock: report() waits
+// for the node's event loop, which takes this lock when it reports a change.
 void EventStream::update_status(std::unique_lock<std::mutex>& lock) {
   std::shared_ptr<const FleetStatus> before = status_;
   lock.unlock();

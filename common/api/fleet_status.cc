@@ -27,8 +27,8 @@ const char* condition_of(const NodeStatus& node, bool offline, bool troubled, co
   return node.state == PeerState::remote ? "remote" : "ok";
 }
 
-// Within one severity, clones come first and offline nodes last. So a problem of many nodes does
-// not push a rare one off the list.
+// Sorts problems of equal severity: cloned nodes come first and offline nodes last. Otherwise many
+// offline nodes could push a rare problem off the list.
 json most_urgent(std::vector<NodeProblem> all) {
   constexpr const char* kSeverities[] = {"critical", "warning", "notice"};
   std::ranges::stable_sort(all, {}, [](const NodeProblem& each) {
@@ -54,7 +54,7 @@ json most_urgent(std::vector<NodeProblem> all) {
 
 FleetStatus::FleetStatus(const runtime::NodeReport& report, const std::optional<NodeId>& only)
     : time_(report.now.utc) {
-  // A node that is not in our cells can report only through another gateway.
+  // Nodes that this gateway does not serve can reach it only while another gateway is online.
   const bool relayed = std::ranges::any_of(report.nodes, [&](const NodeStatus& node) {
     return node.role == Role::gateway && node.state == PeerState::up && node.node != report.self;
   });
@@ -105,7 +105,8 @@ std::string FleetStatus::to_json() const {
 
 std::optional<std::string> FleetStatus::changes_since(const FleetStatus& before) const {
   const auto id = [](std::string_view row) { return row.substr(0, row.find(',')); };
-  if (!std::ranges::includes(rows_, before.rows_, {}, id, id)) return to_json();  // a node is gone
+  // A node has disappeared since the previous status.
+  if (!std::ranges::includes(rows_, before.rows_, {}, id, id)) return to_json();
   std::vector<std::string> changed;
   std::ranges::set_difference(rows_, before.rows_, std::back_inserter(changed));
   if (changed.empty() && summary_ == before.summary_) return std::nullopt;

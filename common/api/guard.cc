@@ -47,7 +47,8 @@ Bytes Guard::certificate_of(const http::Request& request) const {
   return sessions_.certificate_of(session_of(request), request.header("host"), steady_now());
 }
 
-// Any web page can make a browser send requests. Two headers tell which page did.
+// Guards against cross-site requests: any web page can make a browser send requests, but two
+// headers reveal which site the page came from.
 std::optional<http::Response> Guard::foreign_page(const http::Request& request) {
   const std::string page = request.header("origin"), site = request.header("sec-fetch-site");
   const std::string host = "://" + request.header("host");
@@ -75,7 +76,8 @@ std::optional<http::Response> Guard::https_refusal(const http::Request& request)
   if (role == "reader" && !covers(shown->member()->cell))
     return refuse(403, "not_allowed",
                   "the client's certificate does not cover all cells of this gateway");
-  if (shown->validity().until < utc_now())  // a session or a stream may outlast its handshake
+  // Check the expiry on every request, because a session or a stream may outlive the certificate.
+  if (shown->validity().until < utc_now())
     return refuse(403, "expired", "the client's certificate has expired");
   if (node_.revoked(shown->node()))
     return refuse(403, "revoked", "the fleet's authority revoked the client");
@@ -103,7 +105,7 @@ std::optional<http::Response> Guard::write_refusal(const http::Request& request)
                             : "another machine writes over HTTPS, with the operator's certificate");
 }
 
-// A session cannot request tickets, or it could renew itself for ever.
+// A browser session must not request sign-in tickets, or it could renew itself for ever.
 http::Response Guard::issue_ticket(const http::Request& request) {
   if (request.client_certificate.empty())
     return refuse(401, "no_certificate", "a ticket needs HTTPS and a client certificate");

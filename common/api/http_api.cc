@@ -97,10 +97,10 @@ class Serving final : public HttpApi {
   Guard guard_;
   telemetry::Metrics metrics_;
   EventStream events_{node_, [this] { wake_streams(); }};
-  std::atomic<bool> started_ = false;  // https_ does not change any more
+  std::atomic<bool> started_ = false;  // true once https_ has its final value
   ReadingEndpoints readings_{guard_, options_};
   http::Server http_{{.guard = std::bind_front(&Guard::http_refusal, &guard_)}};
-  http::Server local_;  // the permissions of its socket admit the clients
+  http::Server local_;  // needs no guard: the Unix socket's permissions control access
   std::unique_ptr<http::Server> https_;
   int port_ = 0, https_port_ = 0;
 };

@@ -33,18 +33,19 @@ struct HttpApiOptions {
   std::string database;  // path of the SQLite file, for /v1/sql
   std::string version;
   std::string revision;
-  std::function<InputCounts()> input_counts;  // may be empty
+  std::function<InputCounts()> input_counts;  // supplies the inputs' error counts; may be empty
   log::Level log_level = log::Level::info;    // the agent's HTTP module has its own logger
   log::Format log_format = log::Format::logfmt;
   bool http_exposed = false;                 // `listen` is open to other machines; logs a warning
   std::vector<std::string> http_hosts = {};  // names of this machine that HTTP clients may use
   std::string https_listen = {};             // HTTPS for members of the fleet; "" = none
-  http::TlsFiles tls = {};                   // for HTTPS
-  std::vector<std::string> cells = {};       // stored here; HTTPS readers need all of them
-  std::string issuer = {};                   // http://HOST:PORT that serves /v1/enrol; "" = none
+  http::TlsFiles tls = {};                   // certificate and key files for HTTPS
+  // The cells (groups of nodes) that this node stores. An HTTPS client needs access to all of them.
+  std::vector<std::string> cells = {};
+  std::string issuer = {};  // http://HOST:PORT that serves /v1/enrol; "" = none
   // Maps a stream's name to the fields whose newest values appear in /metrics.
   std::map<std::string, std::vector<std::string>> readings = {};
-  SharedTables* tables = nullptr;  // for statements that write; null: the node has none
+  SharedTables* tables = nullptr;  // runs SQL writes; null if the node has no shared tables
   // Stores readings durably and returns how many were new. Gateways leave this function empty.
   std::function<Result<std::size_t>(PostedReadings)> append = {};
 };
@@ -60,8 +61,8 @@ class HttpApi {
   // Serves the same endpoints on a listening Unix socket, whose clients may all write. Call it
   // once.
   virtual void answer_commands(FileDescriptor listener) = 0;
-  virtual int port() const = 0;        // 0 = none
-  virtual int https_port() const = 0;  // 0 = none
+  virtual int port() const = 0;        // returns 0 if HTTP is off
+  virtual int https_port() const = 0;  // returns 0 if HTTPS is off
 };
 
 }  // namespace dunlin::api

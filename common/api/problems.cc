@@ -23,7 +23,8 @@ std::string counted(std::uint64_t number, const std::string& thing) {
   return std::to_string(number) + " " + thing + (number == 1 ? "" : "s");
 }
 
-// Quotes and shortens a name that a device chose, so that it cannot pass for our advice.
+// Quotes and shortens a name that a device chose, so that a user cannot mistake the name for part
+// of our message.
 std::string foreign(std::string name) {
   constexpr std::size_t kShownMax = 40;
   std::erase(name, '"');
@@ -113,7 +114,8 @@ Problems own_problems(const runtime::NodeReport& report) {
 Problems problems_of(const NodeStatus& node, bool offline, const runtime::NodeReport& report) {
   Problems out;
   check_identity(node, report.now.utc, out);
-  // Without a broker every node seems offline, and own_problems() names the real cause.
+  // While this node has no broker connection, every other node seems offline. Do not report them:
+  // own_problems() reports the lost connection instead.
   if (offline && report.broker.connected)
     out.push_back({warning, "offline", "The node is offline.",
                    "Check its power and its network. It sends its stored readings when it returns.",

@@ -16,7 +16,7 @@ struct Problem {
   const char* code;  // a stable name for programs
   std::string cause;
   const char* advice;
-  UtcMicros since = 0;  // 0: unknown
+  UtcMicros since = 0;  // when the problem began; 0: unknown
 };
 
 // Returns the problems of the node that made the report: with its broker, disk and quarantine.

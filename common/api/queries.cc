@@ -170,7 +170,8 @@ http::Response Queries::answer(const Ask& ask, bool csv) {
   const Turn turn(*this);
   std::packaged_task<http::Response()> work([&] {
     http::Response made = run(ask, csv);
-    if (made.body.size() > kLargeAnswerBytes) ::malloc_trim(0);  // returns the rows' memory
+    // Return the memory of a large result to the operating system.
+    if (made.body.size() > kLargeAnswerBytes) ::malloc_trim(0);
     return made;
   });
   std::future<http::Response> response = work.get_future();

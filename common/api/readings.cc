@@ -66,7 +66,7 @@ class Readings::Collection {
   const std::chrono::steady_clock::time_point end_ =
       std::chrono::steady_clock::now() + std::chrono::seconds(2);
   const UtcMicros oldest_;
-  std::map<std::string, std::size_t> shown_;  // by stream
+  std::map<std::string, std::size_t> shown_;  // number of values added for each stream
   std::vector<Snapshot::Reading> readings_;
   std::map<std::string, std::uint64_t> left_out_{
       {"failed", 0}, {"old", 0}, {"text", 0}, {"too_many", 0}, {"unknown", 0}};

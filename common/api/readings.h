@@ -16,7 +16,8 @@ namespace dunlin::api {
 // Has its own connection to the database, so it never waits for a user's query. Thread-safe.
 class Readings {
  public:
-  using Fields = std::map<std::string, std::vector<std::string>>;  // by stream; '*' means all
+  // Maps a stream's name to its selected fields; '*' selects all fields.
+  using Fields = std::map<std::string, std::vector<std::string>>;
   static constexpr std::size_t kShownMax = 1000;
   static constexpr Duration kAgeMax = std::chrono::hours(24);
 

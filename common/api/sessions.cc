@@ -12,7 +12,7 @@ Hash hash_of(const std::string& secret, const std::string& host) {
 
 }  // namespace
 
-// Stores a grant and returns its new secret.
+// Stores a ticket or a session, and returns the random secret that identifies it.
 std::string Sessions::add(Grants& grants, const std::string& host, Grant grant, Instant now) {
   std::erase_if(grants, [&](const auto& each) { return each.second.until <= now; });
   std::size_t held = 0;

@@ -17,7 +17,8 @@ class Sessions {
  public:
   static constexpr Duration kTicketLifetime = std::chrono::minutes(5);
   static constexpr Duration kSessionLifetime = std::chrono::hours(12);
-  // A certificate with this many tickets, or sessions, loses its oldest one to the next.
+  // Each certificate may have this many tickets and this many sessions. A further one replaces the
+  // oldest.
   static constexpr std::size_t kPerCertificateMax = 32;
 
   std::string issue_ticket(const Bytes& certificate, Instant now);

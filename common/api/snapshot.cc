@@ -50,7 +50,8 @@ Lag lag_of(const NodeStatus& node, const Moment& now) {
     lag.entries += log.missing_entries;
     lag.age = std::max(lag.age, lag_of(log, now));
   }
-  if (node.turned_away) {  // the size of the node's backlog is unknown
+  // We refuse this node's new logs, so we cannot count its missing entries. Report at least one.
+  if (node.turned_away) {
     lag.entries = std::max<std::uint64_t>(lag.entries, 1);
     lag.age = std::max(lag.age, now.mono - *node.turned_away);
   }
@@ -75,7 +76,8 @@ Snapshot::Process look_at_process() {
   std::getline(file, stat);
   std::istringstream fields(stat.substr(std::min(stat.rfind(')') + 1, stat.size())));
   const std::vector<std::string> of{std::istream_iterator<std::string>(fields), {}};
-  const auto number = [&](std::size_t field) {  // numbered as in the manual page
+  // Returns a numeric field; `field` is its number in proc_pid_stat(5).
+  const auto number = [&](std::size_t field) {
     return of.size() > field - 3 ? std::strtoull(of[field - 3].c_str(), nullptr, 10) : 0ULL;
   };
   const auto ticks = static_cast<double>(::sysconf(_SC_CLK_TCK));

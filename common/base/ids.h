@@ -27,10 +27,14 @@ struct StrongId {
   auto operator<=>(const StrongId&) const = default;
 };
 
-using Epoch = StrongId<struct EpochTag>;  // random; chosen when a database is created
-using Track = StrongId<struct TrackTag>;  // 0 = control; other tracks carry data
-using Nonce = StrongId<struct NonceTag>;  // random; chosen at every start of a node, never stored
-using Seq = std::uint64_t;                // sequence number of an entry; the first is 1
+// Identifies one generation of a node's logs. Chosen at random, for example for a new database.
+using Epoch = StrongId<struct EpochTag>;
+// Selects one of a node's parallel logs. Track 0, the control track, holds the node's key and
+// stream definitions; the others hold data.
+using Track = StrongId<struct TrackTag>;
+// Identifies one run of a node's process. Chosen at random at every start, and never stored.
+using Nonce = StrongId<struct NonceTag>;
+using Seq = std::uint64_t;  // sequence number of an entry; the first is 1
 
 inline constexpr Track kControlTrack{0};
 inline constexpr Track kSamplesTrack{1};

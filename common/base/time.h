@@ -25,8 +25,8 @@ inline constexpr UtcMicros kUtcDay = 86'400'000'000;
 // The current time, which the runtime or the simulator passes to every call of the replication
 // core.
 struct Moment {
-  Instant mono;              // never jumps
-  UtcMicros utc = 0;         // may jump
+  Instant mono;              // monotonic time, which never jumps
+  UtcMicros utc = 0;         // wall-clock time, which may jump
   bool synchronised = true;  // false: do not trust `utc` (no clock battery, no NTP yet)
 };
 

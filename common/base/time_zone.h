@@ -52,7 +52,7 @@ class TimeZone {
 
   std::int64_t first_ = 0;  // offset before the first transition
   std::vector<Transition> transitions_;
-  std::optional<Rule> rule_;  // after the last transition
+  std::optional<Rule> rule_;  // applies after the last transition
 };
 
 }  // namespace dunlin

@@ -1,6 +1,6 @@
 // On 32-bit Debian 12, std::chrono::system_clock and gmtime overflow in 2038. This file uses a
 // 64-bit time_t internally. No interface exposes that type, so the ABI stays the same.
-#define _FILE_OFFSET_BITS 64  // _TIME_BITS requires it
+#define _FILE_OFFSET_BITS 64  // _TIME_BITS=64 requires 64-bit file offsets
 #define _TIME_BITS 64
 #include "common/base/wall_clock.h"
 

@@ -32,7 +32,7 @@ void CborWriter::uint(std::uint64_t value) {
 }
 void CborWriter::integer(std::int64_t value) {
   if (value >= 0) return uint(static_cast<std::uint64_t>(value));
-  const auto magnitude = ~static_cast<std::uint64_t>(value);  // -1 - value
+  const auto magnitude = ~static_cast<std::uint64_t>(value);  // CBOR stores -1 - value
   append_head(out_, [&](auto* p, std::size_t n) { return cbor_encode_negint(magnitude, p, n); });
 }
 void CborWriter::bytes(ByteView value) {
@@ -68,7 +68,7 @@ struct CborReader::Item {
   std::uint64_t value = 0;    // integer (magnitude), array (items), float (bits) or bool
   std::size_t head_size = 0;  // bytes that libcbor read
   const std::uint8_t* data = nullptr;
-  std::size_t size = 0;  // of strings
+  std::size_t size = 0;  // length of a string
 };
 
 namespace {

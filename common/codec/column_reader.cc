@@ -240,7 +240,7 @@ Result<void> ColumnReader::read_texts(CellColumn& out, std::size_t count) {
   return {};
 }
 
-// ---- fields that nobody asked for ----
+// ---- skipping fields ----
 
 Result<void> ColumnReader::skip_field(std::size_t rows) {
   DUNLIN_ASSIGN(const Kinds kinds, read_tags(rows, skipped_));

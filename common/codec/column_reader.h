@@ -30,7 +30,7 @@ using IntColumn = std::vector<std::int64_t>;
 // The values of one field in all readings with the same ColumnShape. Each type of value (integer,
 // text and so on) has a separate array, in the order of the readings.
 struct CellColumn {
-  std::optional<CellTag> only;  // the tag of all cells; `tags` is empty then
+  std::optional<CellTag> only;  // set if all cells have one tag; `tags` is then empty
   std::vector<CellTag> tags;    // the tag of each cell
   IntColumn integers;
   IntColumn reals;                           // IEEE 754 bits
@@ -48,7 +48,7 @@ class ColumnReader {
  public:
   // One operation of a log entry. operations() returns them in log order.
   struct Operation {
-    std::size_t entry = 0;  // counted from the first entry of the segment
+    std::size_t entry = 0;  // index of the operation's entry within the segment
     std::size_t shape = 0;  // index into shapes(); kRaw for other operations than Samples
     ByteView raw = {};      // canonical CBOR of a raw operation
   };
@@ -56,11 +56,11 @@ class ColumnReader {
 
   // The columns of a ColumnShape that belong to no single field, such as row counts and timestamps.
   struct SamplesColumns {
-    IntColumn boots;       // of each operation; empty if the shape has none
-    IntColumn counts;      // readings of each operation
-    std::size_t rows = 0;  // readings of all operations
-    IntColumn times;       // of each reading
-    IntColumn bases;       // of each operation: distance from the time of its first reading
+    IntColumn boots;       // boot number of each operation; empty if times are UTC
+    IntColumn counts;      // number of readings in each operation
+    std::size_t rows = 0;  // total number of readings
+    IntColumn times;       // timestamp of each reading
+    IntColumn bases;       // each operation's base time, relative to its first reading
   };
 
   ColumnReader(ByteView payload, std::size_t entries) : in_(payload), entries_(entries) {}
@@ -78,7 +78,7 @@ class ColumnReader {
 
   struct Clocks {
     HlcMode mode = HlcMode::absolute;
-    IntColumn millis, counters;  // of each entry
+    IntColumn millis, counters;  // the two parts of each entry's hybrid logical clock
   };
   Result<Clocks> clocks();
   Result<void> end() const;

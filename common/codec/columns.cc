@@ -33,7 +33,8 @@ std::size_t huffman_size(ByteView bytes) {
   for (const std::uint32_t count : counts)
     if (count > 0) nodes.push(count);
   std::size_t bits = 0;
-  while (nodes.size() > 1) {  // each node adds one bit to all bytes below it
+  // Joining two nodes of the Huffman tree adds one bit to the code of every byte below them.
+  while (nodes.size() > 1) {
     std::uint32_t node = nodes.top();
     nodes.pop();
     node += nodes.top();
@@ -72,7 +73,7 @@ struct RealIndex {
   explicit RealIndex(std::span<const std::int64_t> bits) {
     const std::size_t slots = std::bit_ceil(bits.size() * 2);
     const int shift = 64 - std::countr_zero(slots);
-    std::vector<std::uint32_t> table(slots);  // index + 1, linear probing
+    std::vector<std::uint32_t> table(slots);  // hash table of index + 1, with linear probing
     indices.reserve(bits.size());
     for (const std::int64_t value : bits) {
       auto slot = static_cast<std::size_t>(to_unsigned(value) * 0x9e3779b97f4a7c15ULL >> shift);
@@ -119,7 +120,7 @@ class Encoder {
 
  private:
   struct Group {
-    const ColumnShape* shape;  // key of shape_index_
+    const ColumnShape* shape;  // points to a key of shape_index_
     std::vector<const Samples*> ops;
   };
 
@@ -359,7 +360,8 @@ class Decoder {
       const auto end = std::find_if(next, operations.end(),
                                     [&](const auto& op) { return op.entry != next->entry; });
       std::vector<Op>& ops = entries_[next->entry].ops;
-      ops.reserve(static_cast<std::size_t>(end - next));  // samples_ keeps pointers to them
+      // Prevent reallocation, because samples_ keeps pointers to the operations.
+      ops.reserve(static_cast<std::size_t>(end - next));
       for (; next != end; ++next) {
         if (next->shape != ColumnReader::kRaw) {
           samples_[next->shape].push_back(&std::get<Samples>(ops.emplace_back(Samples{})));
@@ -440,7 +442,7 @@ class Decoder {
 
   ColumnReader in_;
   std::vector<Entry> entries_;
-  std::vector<std::vector<Samples*>> samples_;  // of each shape
+  std::vector<std::vector<Samples*>> samples_;  // the Samples operations of each ColumnShape
   // Scratch buffers, reused for each ColumnShape and field.
   ColumnReader::SamplesColumns common_;
   CellColumn cells_;

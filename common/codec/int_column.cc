@@ -37,8 +37,7 @@ class ExactDivisor {
  public:
   explicit ExactDivisor(std::uint64_t divisor)
       : shift_(std::countr_zero(divisor)), inverse_(divisor >> shift_), limit_(~0ULL / divisor) {
-    const std::uint64_t odd =
-        inverse_;  // correct to 3 bits; each step of Newton's method doubles them
+    const std::uint64_t odd = inverse_;  // starts correct to 3 bits; each Newton step doubles that
     for (int i = 0; i < 5; ++i) inverse_ *= 2 - odd * inverse_;
   }
   bool divides(std::uint64_t value) const { return std::rotr(value * inverse_, shift_) <= limit_; }
@@ -142,7 +141,7 @@ std::uint8_t* put_packed(std::uint8_t* to, const Residual& residual, std::size_t
     const auto width = static_cast<unsigned>(std::bit_width(bits));
     *to++ = static_cast<std::uint8_t>(width);
     std::uint64_t pending = 0;
-    unsigned pending_bits = 0;  // fewer than 8 between two values
+    unsigned pending_bits = 0;  // bits not yet written; fewer than 8 after each value
     for (std::size_t k = 0; k < size; ++k) {
       pending |= block[k] << pending_bits;
       pending_bits += width;
@@ -191,7 +190,7 @@ Result<void> read_varints(PayloadReader& in, std::span<std::int64_t> out) {
     ++i;
   }
   in.skip(static_cast<std::size_t>(at - rest.data()));
-  for (; i < out.size(); ++i) {  // near the end; also finds the error
+  for (; i < out.size(); ++i) {  // slow path for the last bytes and for invalid input
     DUNLIN_ASSIGN(const std::uint64_t value, in.varint());
     out[i] = to_signed(value);
   }
@@ -398,15 +397,15 @@ Result<void> skip_ints(PayloadReader& in, std::size_t count) {
   if (count == 0) return {};
   DUNLIN_ASSIGN(const std::uint8_t code, in.byte());
   const auto mode = static_cast<IntMode>(code);
-  std::size_t heads = 0;                                 // values that stand before the residuals
-  std::size_t varints = mode >= IntMode::delta ? 1 : 0;  // the scale
+  std::size_t heads = 0;  // number of leading values that the column's header stores
+  std::size_t varints = mode >= IntMode::delta ? 1 : 0;  // these modes store a scale as a varint
   switch (mode) {
     case IntMode::constant:
       heads = count, varints += 1;
       break;
     case IntMode::plain:
       break;
-    case IntMode::packed:  // the minimum
+    case IntMode::packed:  // this mode also stores the minimum
       varints += 1;
       break;
     case IntMode::delta:
@@ -422,7 +421,7 @@ Result<void> skip_ints(PayloadReader& in, std::size_t count) {
   if (mode < IntMode::packed) varints += std::exchange(residuals, 0);
   const ByteView rest = in.rest();
   std::size_t at = 0;
-  while (varints > 0 && at + 8 <= rest.size()) {  // each ends with a byte below 0x80
+  while (varints > 0 && at + 8 <= rest.size()) {  // each varint ends with a byte below 0x80
     const std::uint64_t ends = ~load_le64(rest.data() + at) & 0x8080808080808080ULL;
     const auto found = static_cast<std::size_t>(std::popcount(ends));
     if (found >= varints) break;

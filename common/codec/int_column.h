@@ -13,13 +13,13 @@ namespace dunlin {
 // their greatest common divisor and picks the mode with the shortest output; ties go to the lowest
 // mode number. The number of values is not stored, and an empty column has no bytes.
 enum class IntMode : std::uint8_t {
-  constant = 0,       // one value
-  plain = 1,          // varints
-  delta = 2,          // varints of steps
-  delta2 = 3,         // varints of the changes between steps
+  constant = 0,       // all values are equal, and one is stored
+  plain = 1,          // each value as a varint
+  delta = 2,          // differences between values, as varints
+  delta2 = 3,         // differences between differences, as varints
   packed = 4,         // distances from the smallest value, packed into bits
-  packed_delta = 5,   // steps, packed into bits
-  packed_delta2 = 6,  // changes between steps, packed into bits
+  packed_delta = 5,   // differences between values, packed into bits
+  packed_delta2 = 6,  // differences between differences, packed into bits
 };
 
 struct IntPlan {

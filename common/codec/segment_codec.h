@@ -17,7 +17,7 @@ inline constexpr std::size_t kSegmentTargetBytes = 128 * 1024;
 
 // An entry's chain hash and encoded size.
 struct ChainLink {
-  Hash after{};                     // hash(seq)
+  Hash after{};                     // the chain hash up to and including this entry
   std::size_t canonical_bytes = 0;  // size of the entry's canonical encoding
 };
 
@@ -66,7 +66,7 @@ Result<std::vector<Entry>> decode_entries(const SegmentHeader& header);
 struct DecodedSegment {
   SegmentInfo info;
   std::vector<Entry> entries;
-  std::size_t canonical_bytes = 0;  // of the entries; measures the work, even if `bytes` are few
+  std::size_t canonical_bytes = 0;       // uncompressed size of the entries; measures decoding work
   std::uint64_t unknown_operations = 0;  // operations of newer minor versions
 };
 Result<DecodedSegment> decode_segment(const SegmentHeader& header);
@@ -74,11 +74,11 @@ Result<DecodedSegment> decode_segment(const SegmentHeader& header);
 // The chain hashes hash(first - 1) ... hash(last) of a segment. Used to find the entry at which two
 // versions of a log diverge.
 struct EntryHashes {
-  Seq before = 0;  // first - 1
+  Seq before = 0;  // the sequence number just before the segment
   std::vector<Hash> hashes;
 
   bool covers(Seq seq) const { return seq >= before && seq - before < hashes.size(); }
-  // Requires covers().
+  // Returns the chain hash of entry `seq`. Requires covers(seq).
   const Hash& at(Seq seq) const { return hashes[static_cast<std::size_t>(seq - before)]; }
 };
 Result<EntryHashes> entry_hashes(const SegmentHeader& header);

@@ -18,8 +18,8 @@ UnknownOp restated_op(Seq first);
 // If `entry` ends a snapshot (see restated_op), returns the snapshot's range of entries.
 std::optional<Interval> restatement_of(const Entry& entry);
 
-// Wraps a table change together with its original epoch `from`. The repair of a diverged log uses
-// this when it moves the change into a new epoch.
+// Wraps a table change together with `from`, the epoch (generation of the node's logs) in which it
+// was written. A node uses this when it repairs a forked log by moving changes to a new log.
 UnknownOp moved_op(Epoch from, const UnknownOp& change);
 
 struct ChangeBytes {

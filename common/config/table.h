@@ -71,7 +71,7 @@ class Table {
   Table open(std::string_view key, Tree* member, bool in_array) const;
 
   std::shared_ptr<State> state_;
-  Tree* tree_;        // in state_; null for an absent table
+  Tree* tree_;        // points into state_; null for an absent table
   std::string path_;  // "input.columns"; "" for the root
   bool in_array_;
 };

@@ -18,7 +18,7 @@ struct Tree {
   enum class Kind : std::uint8_t { table, array, text, integer, real, boolean, other };
 
   Kind kind = Kind::table;
-  std::string file;        // or the name of the environment variable
+  std::string file;        // the file or environment variable that set this value
   std::uint32_t line = 0;  // 0 = not from a file
   std::string text;
   std::int64_t integer = 0;
@@ -27,8 +27,8 @@ struct Tree {
   bool from_environment = false;   // a text that converts to the requested type
   bool optional = false;           // not a mistake if the program does not ask for it
   bool opened = false;             // the program reads this table key by key
-  std::vector<Member> members;     // of a table, in file order
-  std::vector<Tree> items;         // of an array
+  std::vector<Member> members;     // a table's members, in file order
+  std::vector<Tree> items;         // an array's items
   std::vector<std::string> known;  // keys that the program asked for
 
   Tree* find(std::string_view key);

@@ -16,7 +16,7 @@ namespace dunlin::http {
 
 namespace {
 
-constexpr std::size_t kRecordBytes = 16 << 10;  // of a TLS record
+constexpr std::size_t kRecordBytes = 16 << 10;  // maximum size of a TLS record
 
 Error handshake_fault(const SSL* session) {
   const long shown = SSL_get_verify_result(session);
@@ -94,7 +94,7 @@ Result<std::size_t> Connection::write(std::string_view bytes) {
 }
 
 void Connection::end_output() {
-  if (tls_ != nullptr) SSL_shutdown(tls_.get());  // do not wait for the answer
+  if (tls_ != nullptr) SSL_shutdown(tls_.get());  // do not wait for the client's reply
   ::shutdown(fd(), SHUT_WR);
   events_ = POLLIN;
 }

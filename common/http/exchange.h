@@ -66,7 +66,7 @@ class Exchange {
   const ServerOptions& options_;
   Connection connection_;
   const std::string address_;  // see address_of_peer()
-  Bytes certificate_;          // see Request
+  Bytes certificate_;          // see Request::client_certificate
   Phase phase_ = Phase::request;
   Clock::time_point since_, deadline_;
   std::string input_;  // unparsed input
@@ -77,7 +77,7 @@ class Exchange {
   std::string output_;
   std::size_t written_ = 0;  // bytes of `output_` already sent
   bool last_ = false;        // the connection ends after this answer
-  std::function<std::optional<std::string>(bool idle)> more_;  // see Response
+  std::function<std::optional<std::string>(bool idle)> more_;  // see Response::more
   bool awake_ = false;                                         // more_ may have a new part
 };
 

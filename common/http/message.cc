@@ -50,7 +50,8 @@ std::optional<std::string> Request::parameter(const std::string& name) const {
 }
 
 bool is_loopback(std::string_view client_address) {
-  constexpr std::string_view kIpv6("\0\0\0\0\0\0\0\0", 8);  // ::1 is the only one in ::/64
+  // We keep only the first 64 bits of an IPv6 address. If they are zero, the address is ::1.
+  constexpr std::string_view kIpv6("\0\0\0\0\0\0\0\0", 8);
   return client_address == kIpv6 || (client_address.size() == 4 && client_address[0] == 127);
 }
 

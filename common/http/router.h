@@ -21,7 +21,8 @@ class Router {
   Response dispatch(const Request& request) const;
 
  private:
-  std::map<std::string, std::map<std::string, Handler>> handlers_;  // by path, then by method
+  // The handlers, keyed by path and then by method.
+  std::map<std::string, std::map<std::string, Handler>> handlers_;
 };
 
 }  // namespace dunlin::http

@@ -33,7 +33,7 @@ using Clock = Exchange::Clock;
 constexpr std::size_t kClientsMax = 128;
 // Limits the total bytes of requests and responses in memory. A single one may exceed the limit.
 constexpr std::size_t kHeldBytesMax = 16 << 20;
-constexpr std::chrono::seconds kPauseOfAccepting{1};  // after accept() fails
+constexpr std::chrono::seconds kPauseOfAccepting{1};  // pause after accept() fails
 
 // Blocks SIGPIPE, which would kill the process when OpenSSL writes to a disconnected client.
 void block_sigpipe() {

@@ -17,12 +17,12 @@
 namespace dunlin::http {
 
 struct ServerOptions {
-  std::size_t threads = 4;  // 1 to 8; handlers run on them, several at once
+  std::size_t threads = 4;  // number of threads that run handlers, 1 to 8
   std::size_t body_bytes_max = 1 << 20;
   std::chrono::milliseconds head_timeout{5'000};    // from the first byte to the end of the head
-  std::chrono::milliseconds body_timeout{10'000};   // all of the body
-  std::chrono::milliseconds write_timeout{10'000};  // for the whole answer
-  std::chrono::milliseconds idle_timeout{5'000};    // until the first byte of a request
+  std::chrono::milliseconds body_timeout{10'000};   // time limit for the whole body
+  std::chrono::milliseconds write_timeout{10'000};  // time limit for sending the response
+  std::chrono::milliseconds idle_timeout{5'000};    // time limit for a request to begin
   std::chrono::milliseconds stream_idle_timeout{15'000};  // see Response::more
   std::shared_ptr<TlsContext> tls = {};                   // for HTTPS; null: plain HTTP
   // Called when a request's head is complete, before the body is read. Returns the answer to a

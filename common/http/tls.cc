@@ -68,7 +68,8 @@ TlsContext::Times TlsContext::changed() const {
 }
 
 Result<void> TlsContext::read() {
-  const Times times = changed();  // taken before reading, so that a later change is noticed
+  // Get the modification times before reading the files, so that we notice a change in between.
+  const Times times = changed();
   DUNLIN_ASSIGN(current_, make(files_));
   if (!files_.browser_certificate.empty()) {
     SSL_CTX_set_tlsext_servername_callback(current_.get(), choose_certificate);

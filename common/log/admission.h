@@ -18,8 +18,8 @@ struct Admitted {
   NodeId node;
   bool gateway = false;
   std::string name;
-  bool keeper = false;  // an agent that may keep all logs of its cell
-  bool fleet = false;   // a keeper that may also keep the logs of all other cells
+  bool keeper = false;  // the agent may store the logs of all nodes in its cell (group)
+  bool fleet = false;   // the agent may store the logs of the whole fleet
   UtcMicros until = 0;  // expiry; among several certificates, the latest expiry wins
   bool operator==(const Admitted&) const = default;
 };

@@ -63,8 +63,8 @@ class DigestTrie {
   // Two tries have equal roots if and only if they hold the same logs with the same digests.
   DigestPair roots() const { return hash_of(root_); }
 
-  // ---- Walking down with a peer. Every path has hashes, even without a node in this trie. They
-  // depend only on the logs under the path, so any two peers can compare them. ----
+  // ---- Comparing with a peer's trie. A path's hashes depend only on the logs under the path, so
+  // two peers can compare any path, even if their tries have no node there. ----
 
   // Returns the number of logs under a path. O(depth). Callers send a peer the list of these logs
   // if they are few, and the child hashes otherwise. With a threshold of 8 logs, finding one
@@ -88,11 +88,11 @@ class DigestTrie {
     DigestPair digest;
     bool before(const Item& other) const;
   };
-  using Items = std::vector<Item>;  // ascending; capacity equals size
+  using Items = std::vector<Item>;  // sorted logs, with no spare capacity
 
   struct Node {
     std::variant<Items, std::vector<Node>> below;  // a leaf has logs, an inner node 16 children
-    std::uint32_t count = 0;                       // number of logs below
+    std::uint32_t count = 0;                       // number of logs in this subtree
     mutable bool hashed = true;                    // `digest` is up to date
     mutable DigestPair digest = {};
   };

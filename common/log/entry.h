@@ -24,8 +24,8 @@ struct Hlc {
 
 // ---- Operations. Each has a number, its code on the wire, which never changes. ----
 
-// The first entry of a node's control log (track 0); publishes the node's public key. Anyone can
-// verify the key, because the NodeId is its hash.
+// The first entry of a node's control track (its log of metadata); publishes the node's public key.
+// Anyone can verify the key, because the NodeId is its hash.
 struct Open {
   static constexpr std::uint64_t kCode = 0;
   Bytes public_key;  // SubjectPublicKeyInfo, DER
@@ -43,12 +43,12 @@ struct Seal {
   bool operator==(const Seal&) const = default;
 };
 
-// A version of a stream's schema. Samples refer to its `id`, which is unique in the epoch and never
-// reused. Each version has its own id.
+// A version of a stream's schema. Samples refer to its `id`, which is unique within one generation
+// of the node's logs (an epoch) and never reused. Each version has its own id.
 struct Define {
   static constexpr std::uint64_t kCode = 2;
   std::uint64_t id = 0;
-  std::uint64_t version = 1;  // of the stream with this name, from 1
+  std::uint64_t version = 1;  // counts the stream's schema versions, from 1
   StreamSchema schema;
   bool operator==(const Define&) const = default;
 };
@@ -88,7 +88,7 @@ struct TimeAnchor {
   static constexpr std::uint64_t kCode = 8;
   std::uint64_t boot = 0;         // number of the boot, as counted by this database
   std::string boot_id;            // the kernel's id
-  std::int64_t monotonic_us = 0;  // since the boot
+  std::int64_t monotonic_us = 0;  // time since the boot
   std::int64_t utc_us = 0;
   std::uint64_t uncertainty_us = 0;
   bool operator==(const TimeAnchor&) const = default;

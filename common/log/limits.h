@@ -8,10 +8,10 @@ namespace dunlin {
 // Limits of the data format, the same on every node. Input that exceeds them is rejected.
 inline constexpr std::size_t kEntryBytesMax = 48 * 1024;  // canonical CBOR of one entry
 inline constexpr std::size_t kEntryOpsBytesMax =
-    kEntryBytesMax - 1024;                                  // for an entry's operations
+    kEntryBytesMax - 1024;                                  // size limit for an entry's operations
 inline constexpr std::size_t kSegmentBytesMax = 64 * 1024;  // an encoded segment
 inline constexpr std::size_t kSegmentDecodedBytesMax =
-    1024 * 1024;  // canonical bytes of its entries
+    1024 * 1024;  // uncompressed size of a segment's entries
 inline constexpr std::size_t kSegmentEntriesMax = 4096;
 inline constexpr std::size_t kMessageBytesMax = 128 * 1024;  // an envelope on the wire
 // The log of the fleet's certificate authority must fit into one message. The log's limit leaves
@@ -21,9 +21,9 @@ inline constexpr std::size_t kAuthorityLogBytesMax = kAuthorityMessageBytesMax -
 // SQL stores sequence numbers as signed integers.
 inline constexpr std::uint64_t kSeqMax = 1ULL << 62;
 
-inline constexpr std::size_t kFieldsMax = 256;     // of a stream
-inline constexpr std::size_t kNameBytesMax = 128;  // of a node, stream, field or unit
+inline constexpr std::size_t kFieldsMax = 256;     // most fields in a stream
+inline constexpr std::size_t kNameBytesMax = 128;  // longest name of a node, stream, field or unit
 inline constexpr std::size_t kEntryReadingsMax = 1000;
-inline constexpr std::size_t kRevokedLogsMax = 256;  // of one node, in its Revoke
+inline constexpr std::size_t kRevokedLogsMax = 256;  // most logs that one revocation can list
 
 }  // namespace dunlin

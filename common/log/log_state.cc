@@ -128,8 +128,8 @@ void LogState::roll_back(Seq last, const Hash& hash) {
   if (!runs_.empty() && runs_.back().last > last)
     runs_.back().last = last, runs_.back().after = hash;
   for (IntervalSet* set : {&lost_, &released_, &acked_}) set->erase({last + 1, ~Seq{0}});
-  // Old table changes were deleted because a later snapshot (a restatement) replaced them. The
-  // rollback may remove that snapshot, so count the deleted entries as missing again.
+  // This node deleted old table changes because a later snapshot in the log replaced them. The
+  // rollback may remove that snapshot, so the node needs the deleted entries again.
   if (id_.track == kTablesTrack) released_ = {};
   if (lost_.empty()) lost_readings_ = 0;
   if (head_ > last) head_ = last, head_hash_ = last == 0 ? Hash{} : hash;

@@ -38,7 +38,7 @@ class LogState {
   // How an incoming segment relates to the stored entries.
   enum class Fit {
     fresh,     // all entries are new, and the hashes match the adjacent stored entries
-    covered,   // every entry is held or released already; compare the hashes
+    covered,   // all entries are stored or were deleted by retention; compare the hashes
     overlaps,  // some entries are held; compare their hashes before storing it
     fork,      // a hash at either end conflicts with the adjacent stored entry
   };
@@ -65,7 +65,8 @@ class LogState {
   // Measures fragmentation: the number of contiguous ranges of stored or deleted entries. The size
   // of this object, in memory and on disk, grows with that number.
   std::size_t pieces() const;
-  // Returns whether `interval` touches one of the ranges that pieces() counts.
+  // Returns whether `interval` touches a range of stored or deleted entries, so that storing it
+  // would not increase pieces().
   bool joins(Interval interval) const;
 
   Fit fit(const SegmentInfo& segment) const;

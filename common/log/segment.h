@@ -21,11 +21,13 @@ struct SegmentHeader {
   Seq first = 0;
   Seq last = 0;
   Hash before{};  // hash(first - 1)
-  Seq needs = 0;  // the track-0 entry needed to understand this segment; 0 on track 0
+  // A reader needs the author's control track (key and stream definitions) up to this entry. 0 in
+  // segments of the control track itself.
+  Seq needs = 0;
   PayloadCodec codec = PayloadCodec::columns;
   std::uint64_t payload_size = 0;  // size after decompression
   ByteView payload;                // points into the encoded segment
-  Signature signature{};           // of head_statement(log, last, hash(last))
+  Signature signature{};           // signs head_statement(log, last, hash(last))
 };
 
 // The time range of readings taken during one boot while UTC was unknown, in microseconds since
@@ -49,13 +51,14 @@ struct SegmentInfo {
   Hash before{};
   Hash after{};  // hash(last)
   Seq needs = 0;
-  Hlc hlc_last;  // of the last entry
+  Hlc hlc_last;  // logical timestamp of the last entry
   std::uint64_t readings = 0;
   std::vector<std::uint64_t> streams;  // Define::id of all Samples inside, ascending
-  UtcMicros time_min = 0;              // of readings with UTC; max < min if none has it
+  UtcMicros time_min = 0;  // range of the readings' UTC times; max < min if there are none
   UtcMicros time_max = -1;
-  std::vector<BootSpan> boots = {};          // of readings without UTC, by boot
-  std::optional<Interval> restatement = {};  // of tables: the last one that ends in this segment
+  std::vector<BootSpan> boots = {};  // time ranges of the readings without UTC, by boot
+  // In a log of table changes: the entries of the last snapshot that ends in this segment.
+  std::optional<Interval> restatement = {};
 
   Interval interval() const { return {first, last}; }
 };
@@ -63,8 +66,8 @@ struct SegmentInfo {
 // A verified segment on its way to storage or to a peer. Immutable and shared.
 struct SegmentRecord {
   SegmentInfo info;
-  std::shared_ptr<const Bytes> bytes;  // as received, first encoded or merged
-  std::vector<Entry> control;          // decoded entries; for track-0 segments only
+  std::shared_ptr<const Bytes> bytes;  // the encoded segment
+  std::vector<Entry> control;          // the decoded entries, only if the log is a control track
 };
 
 }  // namespace dunlin

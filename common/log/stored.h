@@ -20,8 +20,8 @@ struct KnownNode {
   NodeId node;
   Bytes public_key;
   std::string name;
-  Bytes certificate = {};   // signed by the fleet's authority; empty in an open fleet
-  UtcMicros last_seen = 0;  // by the latest Sighting; 0 = never
+  Bytes certificate = {};   // signed by the fleet's authority; empty if the fleet has none
+  UtcMicros last_seen = 0;  // when we last heard from the node; 0 = never
 };
 
 // The time at which this node heard from another node, by this node's clock.
@@ -59,7 +59,7 @@ struct Quarantined {
   std::string detail;
   UtcMicros at = 0;
   std::shared_ptr<const Bytes> bytes;
-  std::int64_t id = 0;  // in the table `quarantine`; 0 before it is stored
+  std::int64_t id = 0;  // row id in the table `quarantine`; 0 until stored
 };
 
 // The position up to which this node has stored the readings of an input source.
@@ -81,9 +81,9 @@ struct Changes {
   std::vector<std::pair<Hlc, Revoke>> revocations = {};
   std::vector<Quarantined> refused = {};
   std::vector<std::int64_t> settled = {};  // ids to remove from the table `quarantine`
-  std::vector<Sighting> sightings = {};    // the latest of each node
+  std::vector<Sighting> sightings = {};    // when we last heard from each node
   std::vector<ReadSource> sources = {};
-  std::optional<Epoch> epoch = {};  // the new epoch of the database
+  std::optional<Epoch> epoch = {};  // set if this node starts a new generation of logs
 
   // Returns whether these changes need a commit of their own.
   bool stands_alone() const { return epoch || !rollbacks.empty(); }
@@ -107,8 +107,8 @@ struct WriteOutcome {
   // now ends with this segment, and the replaced entries from `fork_seq` on move to the table
   // `forks`.
   enum class Kind { stored, duplicate, fork, won } kind = Kind::stored;
-  Seq fork_seq = 0;    // the first sequence number with two hashes
-  bool known = false;  // this fork is recorded already, or too many of its log are
+  Seq fork_seq = 0;    // the first entry in which the branches differ
+  bool known = false;  // the fork was recorded before, or the log has too many recorded forks
 };
 
 struct StoredSegment {

@@ -102,7 +102,7 @@ void Totals::add_number(double value) {
 
 void Totals::add_integers(const std::int64_t* values, std::size_t size, std::uint8_t decimals) {
   std::int64_t low = values[0], high = values[0];
-  std::uint64_t total = 0;  // may wrap around
+  std::uint64_t total = 0;  // this sum may wrap around
   for (std::size_t i = 0; i < size; ++i) {
     low = std::min(low, values[i]);
     high = std::max(high, values[i]);

@@ -21,7 +21,7 @@ class Sum {
 
  private:
   std::int64_t exact_ = 0;
-  std::uint8_t decimals_ = 0;  // of exact_
+  std::uint8_t decimals_ = 0;  // digits after the point in exact_
   double inexact_ = 0;
   bool has_inexact_ = false;
 };
@@ -29,7 +29,7 @@ class Sum {
 // The count, minimum, maximum and sum of one field in one time bucket.
 struct Totals {
   std::uint64_t count = 0;    // values that are not missing
-  std::uint64_t numbers = 0;  // numbers and booleans among them
+  std::uint64_t numbers = 0;  // values that are numbers or booleans
   double min = std::numeric_limits<double>::infinity();
   double max = -std::numeric_limits<double>::infinity();
   Sum sum = {};

@@ -201,7 +201,8 @@ class Catalog::Builder {
   }
 
   Catalog& catalog_;
-  std::map<Bytes, const Shape*> shapes_;  // by canonical definition without id and version
+  // Deduplicates schemas. The key is the encoded definition without its id and version.
+  std::map<Bytes, const Shape*> shapes_;
   std::map<std::string, Names> names_;
   std::map<NodeId, Revoke> revoked_;
   std::map<std::string, std::string> names_of_nodes_;

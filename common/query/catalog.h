@@ -43,7 +43,7 @@ class Catalog {
       return column < field_of_column.size() ? field_of_column[column] : -1;
     }
   };
-  using Definitions = std::map<std::uint64_t, const Shape*>;  // by Define::id
+  using Definitions = std::map<std::uint64_t, const Shape*>;  // schemas, keyed by Define::id
   // Maps a device's boot number to the UTC time of that boot, in microseconds. Derived from the
   // first clock reference (TimeAnchor) logged for the boot.
   using Boots = std::map<std::uint64_t, UtcMicros>;
@@ -52,7 +52,7 @@ class Catalog {
     std::int64_t id = 0;  // logs.id
     LogId log;
     std::string node;   // 32 hex digits
-    std::string name;   // of the node, for people
+    std::string name;   // the node's display name
     std::string epoch;  // 16 hex digits
     const Definitions* definitions = nullptr;
     const Boots* boots = nullptr;

@@ -27,13 +27,13 @@ enum LatestColumn : int {
 
 struct LatestQuery {
   std::string stream;
-  std::vector<std::string> fields;  // empty: all
+  std::vector<std::string> fields;  // the fields to return; empty: all
   std::optional<std::string> node, name;
 };
 
 struct LatestLine {
   UtcMicros time = 0;
-  const Catalog::Log* log = nullptr;  // for node and name
+  const Catalog::Log* log = nullptr;  // supplies the columns `node` and `name`
   std::string_view field;             // points into the catalog
   Value value;
   const Catalog::Stream* stream = nullptr;
@@ -75,7 +75,7 @@ class Latest {
     std::vector<LatestLine> lines;
     std::size_t unknown = 0;  // fields that the device has and that are not found yet
     std::size_t readings = 0;
-    UtcMicros time = 0;  // of the last reading
+    UtcMicros time = 0;  // timestamp of the reading that was scanned last
     std::vector<Identity> at_time;
   };
 
@@ -152,7 +152,7 @@ class Latest {
   const LatestQuery query_;
   TimeScan scan_;
   ChosenFields fields_;
-  std::map<std::string_view, Device> devices_;  // by node
+  std::map<std::string_view, Device> devices_;  // keyed by node id
   std::map<const Catalog::Log*, Device*> device_of_;
 };
 
@@ -194,7 +194,7 @@ struct LatestFunction {
       } else if (column == kLatestFieldsArgument) {
         query.fields = field_names(text_of(*values));
       } else if (!equal_text(column == kLatestNode ? query.node : query.name, *values)) {
-        return std::vector<Line>();  // no line can match
+        return std::vector<Line>();  // no row can match
       }
     }
     if (query.stream == "*") return latest_of_all(context, query);

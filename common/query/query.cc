@@ -31,8 +31,8 @@ constexpr std::size_t kStatementBytesMax = 16 * 1024;
 // Process-wide heap limit for SQLite, which has no per-connection limit. Normal use needs a few
 // MiB, but a short WITH statement can expand to terabytes while it is being compiled.
 constexpr std::int64_t kMemoryMax = 256 * 1024 * 1024;
-constexpr int kWaitShare = 2;          // see QueryLimits::time_max
-constexpr int kOpsBetweenChecks = 50;  // SQLite operations; some microseconds
+constexpr int kWaitShare = 2;          // wall time may be this multiple of the CPU time limit
+constexpr int kOpsBetweenChecks = 50;  // SQLite operations between checks of the time limit
 constexpr int kFilesMax = 10;          // SQLite attaches at most this many files
 
 // Returns the processor time that the calling thread has used.
@@ -49,8 +49,8 @@ bool contains(std::span<const char* const> names, const char* name) {
 }
 
 struct Access {
-  // False while a user's statement is prepared or runs. We switch this flag because replacing the
-  // authorizer would expire our own prepared statements.
+  // False while a user's statement is prepared or runs. The authorizer stays installed and reads
+  // this flag, because replacing an authorizer would expire our own prepared statements.
   bool trusted = true;
   bool beyond_tables = false;  // the user's statement reads more than the replicated tables
 };
@@ -118,7 +118,7 @@ Result<UserStatement> prepare_one(sqlite3* db, const std::string& sql) {
     sqlite3_stmt* stmt = nullptr;
     if (sqlite3_prepare_v2(db, rest, -1, &stmt, &rest) != SQLITE_OK) return statement_error(db);
     UserStatement next(stmt);
-    if (next == nullptr) continue;  // white space and comments
+    if (next == nullptr) continue;  // the rest was only white space or comments
     if (statement != nullptr)
       return {Errc::invalid_argument, "the SQL has more than one statement"};
     statement = std::move(next);
@@ -194,7 +194,7 @@ struct Reader::Impl {
   // Member order matters: the connection must close after the statements below are destroyed, and
   // before the members above, which its virtual tables use.
   storage::Connection db;
-  std::map<std::string, std::string> tables;  // of streams: name -> declaration
+  std::map<std::string, std::string> tables;  // each stream table's name and declaration
   std::vector<std::int64_t> data_versions;
   // A fingerprint that tells when to reload the catalog: the row counts of `streams`, `logs` and
   // `anchors`, the counter `redefined` in `meta`, and a hash of all node names.
@@ -202,7 +202,8 @@ struct Reader::Impl {
   Counts counts{-1};
   std::vector<storage::Statement> select_data_version;
   storage::Statement select_counts, select_names;
-  // Caches statements that read only replicated tables, by their SQL. They need no catalog.
+  // Caches statements that read only replicated tables, keyed by their SQL. Such statements do not
+  // need the catalog of streams.
   std::map<std::string, UserStatement> table_queries;
 
   bool expired();
@@ -311,7 +312,8 @@ Result<bool> Reader::Impl::catalog_is_current() {
 }
 
 Result<void> Reader::Impl::reload_catalog() {
-  table_queries.clear();  // a new stream may hide a table
+  // Drop cached statements, because a new stream's table may shadow a table that they read.
+  table_queries.clear();
   DUNLIN_TRY(db.execute("BEGIN"));
   const auto reload = [&]() -> Result<void> {
     DUNLIN_ASSIGN(const auto now, count());
@@ -370,7 +372,7 @@ Result<void> Reader::Impl::begin_current() {
     if (!current.ok()) return current.error();
     DUNLIN_TRY(reload_catalog());
   }
-  return db.execute("BEGIN");  // the next query shows the newest streams
+  return db.execute("BEGIN");  // give up; this query may miss the newest streams
 }
 
 // Ends the transaction, unless a failed statement already did.
@@ -389,7 +391,8 @@ Result<void> Reader::Impl::show_names(bool shown) {
 
 Result<void> Reader::Impl::collect(sqlite3_stmt* stmt, const QueryLimits& limits, Table& table,
                                    const TakeRows& take) {
-  int code = sqlite3_step(stmt);  // may prepare the statement again, with more columns
+  // SQLite may recompile the statement in this call, which can add result columns.
+  int code = sqlite3_step(stmt);
   const int columns = sqlite3_column_count(stmt);
   for (int i = 0; i < columns; ++i) table.columns.emplace_back(sqlite3_column_name(stmt, i));
   std::size_t bytes = 0;
@@ -419,8 +422,9 @@ Result<void> Reader::Impl::collect(sqlite3_stmt* stmt, const QueryLimits& limits
 Result<Table> Reader::Impl::run(const std::string& sql, std::span<const Value> parameters,
                                 const QueryLimits& limits, const TakeRows& take) {
   constexpr std::size_t kCachedMax = 16;
-  constexpr int kCachedBytesMax = 16 << 10;  // of one statement
-  // The authorizer does not see a table that a statement only joins with USING or NATURAL.
+  constexpr int kCachedBytesMax = 16 << 10;  // size limit for one cached statement
+  // SQLite does not tell the authorizer about a table that is only joined with USING or NATURAL. So
+  // assume that such a statement reads more than the replicated tables.
   access.beyond_tables = sqlite3_strlike("%using%", sql.c_str(), 0) == 0 ||
                          sqlite3_strlike("%natural%", sql.c_str(), 0) == 0;
   DUNLIN_ASSIGN(UserStatement statement, prepare_one(db.raw(), sql));

@@ -54,7 +54,7 @@ struct ReadingsCursor : sqlite3_vtab_cursor {
   ReadingPlace reading;
   std::size_t quick_end = 0;  // the readings before this index match and need no further check
   std::size_t field = 0;
-  std::size_t fields = 0;  // lines for each reading
+  std::size_t fields = 0;  // result rows for each reading
 };
 
 int fail(sqlite3_vtab* vtab, const Error& error) {
@@ -170,7 +170,7 @@ int best_index(sqlite3_vtab* vtab, sqlite3_index_info* info) {
   info->idxNum = order_of(table, info);
   info->orderByConsumed = info->idxNum != kByLog;
   info->estimatedRows = static_cast<sqlite3_int64>(rows) + 1;
-  info->estimatedCost = 1000 + rows;  // decoding at least one segment
+  info->estimatedCost = 1000 + rows;  // every scan decodes at least one segment
   info->idxStr = sqlite3_mprintf("%s", plan.c_str());
   info->needToFreeIdxStr = 1;
   return info->idxStr == nullptr ? SQLITE_NOMEM : SQLITE_OK;
@@ -358,7 +358,7 @@ void result_cell(sqlite3_context* out, const FieldColumn& column, std::size_t ro
                  const Field& declared) {
   switch (column.tag(row)) {
     case CellTag::missing:
-      return;  // NULL
+      return;  // the result stays NULL
     case CellTag::integer:
       if (declared.type == FieldType::decimal) {
         return sqlite3_result_double(out, decimal_value(column.integer(row), declared.decimals));

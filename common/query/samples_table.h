@@ -27,8 +27,8 @@ class SummaryReader;
 struct SamplesContext {
   storage::Connection* db = nullptr;
   const Catalog* catalog = nullptr;       // replaced only between statements
-  std::vector<std::string> schemas = {};  // of all files (log_files.h)
-  SummaryReader* summaries = nullptr;     // null if there are none
+  std::vector<std::string> schemas = {};  // SQL schema name of each database file
+  SummaryReader* summaries = nullptr;     // null if the database has no hourly summaries
   bool names = true;                      // the tables have a column `name`
   std::uint64_t segments_decoded = 0;
   std::optional<Error> failure;   // the error of a failed statement

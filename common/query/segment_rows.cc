@@ -64,7 +64,8 @@ Result<void> SegmentRows::read(ByteView payload, const Catalog::Log& log, Seq fi
   }
 
   std::vector<std::size_t> operation(columns_.size()), row(columns_.size());
-  std::vector<std::pair<const Catalog::Stream*, std::uint64_t>> counts;  // readings in the entry
+  // Counts each stream's readings in the current entry.
+  std::vector<std::pair<const Catalog::Stream*, std::uint64_t>> counts;
   std::size_t entry = ~std::size_t{0};
   std::uint64_t cells = 0;
   for (const ColumnReader::Operation& op : operations) {

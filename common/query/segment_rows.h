@@ -12,7 +12,7 @@ namespace dunlin::query {
 
 // Which readings and fields of a segment a query needs.
 struct WantedFields {
-  std::optional<std::string> stream;  // nothing: all streams
+  std::optional<std::string> stream;  // the stream to read; if absent, all streams
   std::vector<bool> columns;          // by index in Catalog::Stream::columns; empty: all of them
   bool times = true;
   bool operator==(const WantedFields&) const = default;
@@ -74,7 +74,7 @@ class SegmentRows {
     Seq seq = 0;
     std::optional<UtcMicros> started;  // added to the times to get UTC; empty if UTC is unknown
     std::uint64_t row = 0;  // position of the first reading among those of its stream in the entry
-    std::uint64_t cells = 0;  // cells before the part in the segment
+    std::uint64_t cells = 0;  // number of values in the segment before this batch
 
     // Returns the UTC of a reading in microseconds; nothing if it is unknown.
     std::optional<UtcMicros> time(std::size_t at) const {
@@ -96,7 +96,7 @@ class SegmentRows {
   Result<void> read_fields(ColumnReader& in, const WantedFields& wanted, std::size_t rows,
                            Columns& out);
 
-  Bytes payload_;  // the texts of fields point into it
+  Bytes payload_;  // the fields' text values point into this buffer
   std::vector<Columns> columns_;
   std::vector<Part> parts_;
 };

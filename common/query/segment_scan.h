@@ -18,7 +18,7 @@ struct ScanFilter {
   static constexpr std::int64_t kHighest = std::numeric_limits<std::int64_t>::max();
 
   WantedFields wanted;              // streams and fields
-  std::optional<std::string> node;  // the texts of Catalog::Log
+  std::optional<std::string> node;  // compared with the text in Catalog::Log
   std::optional<std::string> name;
   std::optional<std::string> epoch;
   std::int64_t seq_min = kLowest;
@@ -84,14 +84,14 @@ class SegmentScan {
   storage::Connection* db_;
   std::uint64_t* decoded_;
   std::map<std::size_t, Statements> statements_;
-  Statements* here_ = nullptr;  // of the shard that stores log_
+  Statements* here_ = nullptr;  // statements for the database file that stores log_
 
   const Catalog* catalog_ = nullptr;
   ScanFilter filter_;
   std::size_t next_log_ = 0;
   const Catalog::Log* log_ = nullptr;
   const IntervalSet* taken_ = nullptr;  // entries of log_ to skip
-  StreamIds wanted_ids_;                // of the wanted stream in log_, if the filter names one
+  StreamIds wanted_ids_;                // log_'s ids for the stream that the filter selects, if any
   Seq seen_ = 0;                        // the highest entry of log_ so far
 
   std::int64_t segment_id_ = -1;  // the decoded segment; kept across start()

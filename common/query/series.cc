@@ -64,7 +64,7 @@ class Series {
   // Consecutive readings of a segment.
   struct Run {
     const Catalog::Log& log;
-    const SegmentRows::Part& part;  // the part in which the run begins
+    const SegmentRows::Part& part;  // the batch that contains the first reading
     std::size_t begin = 0, end = 0;
   };
   struct Key {
@@ -74,7 +74,7 @@ class Series {
   };
   struct Bucket {
     const Catalog::Log* log = nullptr;
-    std::vector<Aggregate> fields;  // as in columns_
+    std::vector<Aggregate> fields;  // one aggregate for each element of columns_
   };
 
   ScanFilter filter() const {
@@ -235,9 +235,10 @@ class Series {
   const Catalog::Stream* stream_ = nullptr;
   std::vector<std::size_t> columns_;  // the columns that the query asks for
   std::int64_t low_ = 0, high_ = 0;   // the range of the readings that are read now
-  std::map<std::int64_t, const IntervalSet*> summarised_;  // by logs.id
+  // The entries that the hourly summaries already cover, by logs.id.
+  std::map<std::int64_t, const IntervalSet*> summarised_;
   std::map<Key, Bucket> buckets_;
-  Key last_key_{};  // most runs continue the bucket of the run before
+  Key last_key_{};  // caches the last bucket, which the next readings usually share
   Bucket* last_ = nullptr;
 };
 

@@ -15,10 +15,11 @@ struct SeriesQuery {
   enum class Fill { none, null, previous };
 
   std::string stream;
-  std::vector<std::string> fields;  // empty: all
+  std::vector<std::string> fields;  // the fields to aggregate; empty: all
   std::int64_t bucket = 0;          // microseconds; 0: one bucket of all readings
   Fill fill = Fill::none;
-  bool ends = true;  // wants the first and the last value of a bucket, which summaries do not have
+  // The query reads a bucket's first or last value, which the hourly summaries do not store.
+  bool ends = true;
   std::optional<std::string> node, name;
   // The time range to aggregate. Aligned to bucket boundaries unless `bucket` is 0.
   std::int64_t time_min = ScanFilter::kLowest, time_max = ScanFilter::kHighest;
@@ -28,7 +29,7 @@ struct SeriesQuery {
 
 struct SeriesLine {
   std::int64_t time = 0;
-  const Catalog::Log* log = nullptr;  // for node and name
+  const Catalog::Log* log = nullptr;  // supplies the columns `node` and `name`
   std::string_view field;             // points into the catalog
   Aggregate values;
 };

@@ -24,7 +24,7 @@ enum SeriesColumn : int {
   kSum,
   kFirst,
   kLast,
-  kStreamArgument,  // the arguments, as hidden columns
+  kStreamArgument,  // the function's arguments are hidden columns
   kFieldsArgument,
   kBucketArgument,
   kFillArgument,

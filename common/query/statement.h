@@ -10,9 +10,9 @@ namespace dunlin::query {
 // read.
 struct Statement {
   enum class Kind {
-    reads,    // Reader runs it
+    reads,    // a query, which Reader runs
     writes,   // changes rows of the replicated tables
-    defines,  // changes their schema
+    defines,  // changes the schema of the replicated tables
   };
   Kind kind = Kind::reads;
   std::string_view text;  // without white space, comments before it and semicolons after it

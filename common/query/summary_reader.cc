@@ -59,7 +59,8 @@ Result<const SummaryReader::Log*> SummaryReader::find(
   if (!taken.ok()) return storage::as_corrupt(taken.error());
   const auto now = rollbacks.find(log.id);
   if (rolled_back != (now == rollbacks.end() ? 0 : now->second.times)) return nullptr;
-  if (taken->last().value_or(0) > log.last) return nullptr;  // the node was revoked since
+  // The summaries are stale if they include entries that a revocation has since invalidated.
+  if (taken->last().value_or(0) > log.last) return nullptr;
   out.taken = *taken;
   return &(logs_[log.log] = std::move(out));
 }

@@ -31,14 +31,14 @@ class SummaryReader {
     IntervalSet taken;  // the entries in the summaries
   };
   // Looks up which entries of `log` are summarised. Returns null if none are, or if a rollback has
-  // made the summaries stale. `rollbacks` is from read_rollbacks(). The result is valid until the
-  // next start().
+  // made the summaries stale. `rollbacks` comes from read_rollbacks(). The result is valid until
+  // the next start().
   Result<const Log*> find(const Catalog::Log& log,
                           const std::map<std::int64_t, storage::Rollbacks>& rollbacks);
 
   // Returns the first and the last UTC day with a summary of a stream; nothing if there is none.
   struct Days {
-    std::int64_t first = 0, last = 0;  // as day_of()
+    std::int64_t first = 0, last = 0;  // days since 1970, from day_of()
   };
   Result<std::optional<Days>> days_of(const std::string& stream);
 
@@ -46,7 +46,7 @@ class SummaryReader {
     std::string_view stream, name;
   };
   struct Range {
-    UtcMicros first = 0, last = 0;  // whole hours
+    UtcMicros first = 0, last = 0;  // the range covers whole hours
   };
   using TakeHour = std::function<Result<void>(UtcMicros hour, const Totals& totals)>;
   // Calls `take` with a field's totals for each non-empty hour in `range`, oldest first. Returns

@@ -12,8 +12,8 @@ namespace dunlin::query {
 
 namespace {
 
-constexpr std::size_t kDaysInMemoryMax = 1024;  // some 2 MB
-constexpr std::int64_t kSummaryShare = 20;      // a twentieth of the log
+constexpr std::size_t kDaysInMemoryMax = 1024;  // these days take about 2 MB
+constexpr std::int64_t kSummaryShare = 20;  // summaries may take 1/20 of the log database's size
 constexpr std::int64_t kNoDay = std::numeric_limits<std::int64_t>::min();
 
 Result<storage::Connection> open_summaries(const std::string& path) {
@@ -72,12 +72,13 @@ Result<void> SummaryWriter::update(const std::stop_token& stop) {
   feed_.reset();    // the next call looks at all logs again
   fields_.clear();  // a rollback may have removed the newest field ids
   days_.clear();
-  if (!updated.ok() && updated.error().code == Errc::corrupt) {  // the log or the summaries?
+  // Find out whether the damage is in summaries.db or in the log database.
+  if (!updated.ok() && updated.error().code == Errc::corrupt) {
     const Result<std::string> verdict = db_.query_text("PRAGMA quick_check(1)");
     damaged_ = damaged_ || !verdict.ok() || *verdict != "ok";
   }
   if (damaged_)
-    DUNLIN_TRY(storage::set_aside(summary_file(database_)));  // the next open() begins anew
+    DUNLIN_TRY(storage::set_aside(summary_file(database_)));  // the next open() creates a new file
   return updated;
 }
 
@@ -113,7 +114,7 @@ Result<void> SummaryWriter::add_changed_logs(const std::stop_token& stop) {
   for (const Catalog::Log& log : catalog->logs()) known[log.id] = &log;
   for (const storage::FeedLog& log : changed) {
     if (stop.stop_requested()) return {};
-    const auto found = known.find(log.id);  // control logs have no readings
+    const auto found = known.find(log.id);  // control tracks have no readings
     if (found != known.end()) DUNLIN_TRY(add_log(log, *found->second, stop));
   }
   return {};
@@ -208,7 +209,8 @@ Result<IntervalSet> SummaryWriter::add_segment(const storage::FeedSegment& segme
                                                const Catalog::Log& log, const Cursor& cursor) {
   const Result<void> decoded =
       rows_.decode(segment.body, log, segment.interval.first, segment.interval.last, {});
-  if (!decoded.ok()) return IntervalSet();  // queries and the scrub report the damage
+  // Skip a damaged segment. Queries and the background integrity check report the damage.
+  if (!decoded.ok()) return IntervalSet();
   std::uint64_t readings = 0;
   IntervalSet added = segment.fresh;
   for (const SegmentRows::Part& part : rows_.parts()) {

@@ -77,7 +77,7 @@ class SummaryWriter {
   storage::Connection db_;
   std::string database_;
   std::string damaged_file_;
-  bool damaged_ = false;  // the summaries do not read back
+  bool damaged_ = false;  // summaries.db is corrupt
   // Heap-allocated so that the reference in `feed_` survives a move of this object.
   std::unique_ptr<storage::LogFiles> files_;
   std::optional<storage::Feed> feed_;
@@ -86,9 +86,9 @@ class SummaryWriter {
       upsert_day_;
   std::map<std::pair<std::string, std::string>, std::int64_t> fields_;  // ids by stream and name
   std::int64_t begins_ = 0;                  // first day that has summaries
-  std::map<std::int64_t, Waiting> waiting_;  // by logs.id
+  std::map<std::int64_t, Waiting> waiting_;  // keyed by the log's row id
   SegmentRows rows_;
-  std::map<Day, Addition> days_;  // to add to the table
+  std::map<Day, Addition> days_;  // totals not yet written to the table `days`
 };
 
 }  // namespace dunlin::query

@@ -20,7 +20,8 @@ int plan_call(sqlite3_vtab* vtab, sqlite3_index_info* info, const CallShape& sha
         argument || text ? op == '=' : column >= 0 && column == shape.time && op != 0;
     if (!useful) continue;
     if (!constraint.usable) {
-      if (argument) return SQLITE_CONSTRAINT;  // comes from a table that is read later
+      // Reject this query plan: the argument comes from a table that the plan reads later.
+      if (argument) return SQLITE_CONSTRAINT;
       continue;
     }
     if (text && std::strcmp(sqlite3_vtab_collation(info, i), "BINARY") != 0) continue;

@@ -27,9 +27,9 @@ namespace dunlin::query {
 struct CallShape {
   const char* usage;  // shown when an argument is missing
   int first_argument;
-  int arguments_needed;  // further ones are optional
-  int node, name;        // text columns; conditions of equality are used
-  int time = -1;         // a column whose ranges are used and by which lines are sorted; -1: none
+  int arguments_needed;  // number of required arguments; further ones are optional
+  int node, name;        // text columns that the function can filter by equality
+  int time = -1;         // column that sorts the rows and can be filtered by range; -1: none
 };
 int plan_call(sqlite3_vtab* vtab, sqlite3_index_info* info, const CallShape& shape);
 
@@ -113,7 +113,7 @@ class FunctionTable {
 
   static int connect(sqlite3* db, void* context, int, const char* const*, sqlite3_vtab** out,
                      char**) {
-    sqlite3_vtab_config(db, SQLITE_VTAB_INNOCUOUS);  // it only reads this database
+    sqlite3_vtab_config(db, SQLITE_VTAB_INNOCUOUS);  // the function only reads this database
     const int code = sqlite3_declare_vtab(db, Function::kDeclaration);
     if (code != SQLITE_OK) return code;
     auto* table = new Table();

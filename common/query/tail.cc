@@ -46,8 +46,8 @@ Result<void> Tail::skip_stored() {
   }
 }
 
-// A control log has no readings. It defines streams and the times of boots, so a change of it makes
-// the catalog out of date.
+// A node's control track holds stream definitions and boot times instead of readings. When it
+// changes, the catalog must be reloaded.
 Result<void> Tail::find_changes() {
   DUNLIN_ASSIGN(const std::vector<storage::FeedLog> logs, feed_.changed());
   bool outdated = catalog_ == nullptr;

@@ -17,7 +17,8 @@ class Tail {
 
   // Returns the new readings of at most one segment, and never waits.
   Result<std::vector<Reading>> next();
-  // Returns whether next() may find more readings although nothing else is stored meanwhile.
+  // Returns whether stored segments may still be unread, so that the caller should call next()
+  // again without waiting.
   bool has_more() const { return !changed_.empty(); }
 
  private:

@@ -25,7 +25,8 @@ Result<void> TimeScan::start(const Catalog& catalog, ScanFilter filter, Order or
   place_ = {};
   first_phase_ = true;
   in_part_ = false;
-  std::map<std::size_t, bool> shards;  // whether a log has boots with an anchor
+  // For each database file: whether the UTC time of any boot is known for one of its logs.
+  std::map<std::size_t, bool> shards;
   for (const Catalog::Log& log : catalog.logs()) {
     if (filter_.node && *filter_.node != log.node) continue;
     if (filter_.name && *filter_.name != log.name) continue;
@@ -65,10 +66,11 @@ Result<void> TimeScan::add_sources(std::size_t shard, bool anchored) {
     DUNLIN_ASSIGN(source.segments, db_->prepare(sql));
     source.segments.bind(1, filter_.time_min).bind(2, filter_.time_max);
   }
-  // Disable the list_logs() optimisation for the time-since-boot query. SQLite computes and sorts
-  // its whole result up front, so replacing the query midway would save nothing.
+  // Never narrow the query for times since boot to the wanted logs (list_logs()). SQLite computes
+  // and sorts its whole result up front, so replacing the query midway would save nothing.
   sources_.back().patience = ScanFilter::kHighest;
-  if (!anchored) sources_.pop_back();  // without anchors, reading boot_spans is useless
+  // Times since boot cannot be converted unless the UTC time of some boot is known.
+  if (!anchored) sources_.pop_back();
   Shard& both = shards_[shard];
   DUNLIN_ASSIGN(both.body, db_->prepare("SELECT body FROM " + schema + "segments WHERE id = ?1"));
   // Finds how far earlier segments overlap a given one. An entry that is in several segments is
@@ -83,9 +85,9 @@ Result<void> TimeScan::add_sources(std::size_t shard, bool anchored) {
 // requested logs only. Switches only if those logs have no more segments than were skipped so far.
 // The new query may repeat segments; seen_ filters those out.
 Result<void> TimeScan::list_logs(Source& source) {
-  constexpr std::size_t kLogsMax = 10'000;  // bounds the statement
+  constexpr std::size_t kLogsMax = 10'000;  // limits the length of the SQL statement
   const std::string schema = storage::schema_of(source.shard) + ".";
-  std::string ids = "0";  // no log has this id
+  std::string ids = "0";  // starts the list with an id that no log has
   std::size_t count = 0;
   for (const auto& [id, log] : logs_) {
     if (storage::shard_of_id(id) == source.shard && ++count <= kLogsMax)

@@ -82,17 +82,17 @@ class TimeScan {
   storage::Connection* db_;
   std::uint64_t* decoded_;
   SegmentScan untimed_;      // the readings without a known UTC
-  bool in_part_ = false;     // place_ is in a part of untimed_
+  bool in_part_ = false;     // the current reading comes from untimed_
   bool first_phase_ = true;  // readings with and without UTC are scanned in separate phases
 
   ScanFilter filter_;
   Order order_ = Order::newest_first;
   bool repeats_ = false;
-  std::map<std::int64_t, WantedLog> logs_;  // by logs.id
+  std::map<std::int64_t, WantedLog> logs_;  // the logs to scan, keyed by row id
   std::map<std::size_t, Shard> shards_;
   std::deque<Source> sources_;
   std::set<std::int64_t> seen_;                  // prevents opening a segment twice
-  std::vector<std::unique_ptr<Opened>> opened_;  // a heap by the next reading
+  std::vector<std::unique_ptr<Opened>> opened_;  // a heap, ordered by each segment's next reading
   ReadingPlace place_;
 };
 

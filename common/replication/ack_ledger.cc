@@ -21,8 +21,8 @@ IntervalSet AckLedger::heard(const LogId& log, const NodeId& gateway, IntervalSe
   return acked(reports);
 }
 
-// Evicts a gateway to bound the ledger's memory. Entries that were acked only thanks to this
-// gateway stay acked until another Ack for their log omits them.
+// Forgets a gateway to bound memory. Entries that reached their quorum through this gateway still
+// count as acknowledged, until a later Ack for their log omits them.
 void AckLedger::retire(NodeId gateway) {
   std::erase(known_, gateway);
   for (auto& [log, reports] : reports_) {

@@ -12,8 +12,8 @@ namespace dunlin::replication {
 // Configures when a node may delete its own entries: which gateways may acknowledge the entries,
 // and how many of these gateways must do so.
 struct ArchivePolicy {
-  std::vector<NodeId> gateways;  // empty: every gateway of the fleet
-  std::size_t acks = 1;          // from different gateways
+  std::vector<NodeId> gateways;  // the gateways whose Acks count; empty: all
+  std::size_t acks = 1;          // number of different gateways that must acknowledge
 };
 
 // Tracks which entries of this node's logs the gateways have acknowledged. An entry is "acked" once

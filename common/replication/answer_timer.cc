@@ -16,7 +16,8 @@ constexpr std::uint64_t kOne = 1 << 16;
 // square of 2 or more yields a 1 bit and is halved.
 std::uint64_t log2_fixed(std::uint64_t x) {
   const auto whole = static_cast<unsigned>(std::bit_width(x)) - 1;
-  std::uint64_t mantissa = whole >= 31 ? x >> (whole - 31) : x << (31 - whole);  // 31 places
+  // The mantissa has 31 fractional bits.
+  std::uint64_t mantissa = whole >= 31 ? x >> (whole - 31) : x << (31 - whole);
   std::uint64_t places = 0;
   for (int i = 0; i < 16; ++i) {
     mantissa = mantissa * mantissa >> 31;

@@ -20,10 +20,10 @@ class AnswerTimer {
   void echoed(Duration after);
   // Returns a random delay. `nodes` is the number of nodes that could answer, including this one.
   Duration draw(Random& random, std::size_t nodes, bool gateway) const;
-  Duration span() const;  // c of the formula
+  Duration span() const;  // returns c of the formula in the class comment
 
  private:
-  std::array<Duration, 32> echoes_{};  // a ring of the latest ones
+  std::array<Duration, 32> echoes_{};  // ring buffer of the latest echo times
   std::size_t heard_ = 0;
 };
 

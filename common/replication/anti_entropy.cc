@@ -8,17 +8,21 @@ namespace {
 
 using std::chrono::seconds;
 
-constexpr Duration kDigestPeriod = seconds(30);  // doubles while nothing changes
+// Interval between broadcasts of our root hashes. It doubles while no log changes.
+constexpr Duration kDigestPeriod = seconds(30);
 constexpr Duration kDigestPeriodMax = seconds(300);
-constexpr Duration kAsked = seconds(10);  // how long this node continues walks after its Digest
+// After broadcasting its root hashes, this node follows up replies for this long.
+constexpr Duration kAsked = seconds(10);
 // Limits on Digest traffic: the size of a message, and the byte rate to each peer.
 constexpr std::size_t kMessageBytes = 16 * 1024;
 constexpr std::int64_t kBytesPerSecond = 16 * 1024 / 30;
 constexpr std::int64_t kBurst = 64 * 1024;
-constexpr int kLooksMax = 8;  // differing Digests without progress before the periods grow again
-constexpr std::size_t kListedMax = 8;       // a place with more logs sends hashes instead of a list
+// After this many comparisons without progress, Digests are sent at growing intervals again.
+constexpr int kLooksMax = 8;
+// A Digest lists a subtree's logs if there are at most this many, and else its child hashes.
+constexpr std::size_t kListedMax = 8;
 constexpr std::size_t kCountedMax = 64;     // replaces kListedMax if the peer has listed its logs
-constexpr std::size_t kListedGapsMax = 64;  // of a log in a message
+constexpr std::size_t kListedGapsMax = 64;  // most gaps that a message lists for one log
 
 std::size_t size_of(const Digest& digest) {
   std::size_t bytes = 64 + digest.places.size() * 170;
@@ -45,10 +49,11 @@ void AntiEntropy::keep(CellIndex cell) {
   for (const auto& [id, log] : c_.table.logs) c_.table.touched.insert(id);
 }
 
-// Returns whether the Digests of `cell` cover this log. An ordinary cell covers the logs of its
-// agents; the backbone covers those of all agents and gateways.
+// Returns whether the peers in `cell` (a group of nodes) compare this log. In an ordinary cell they
+// compare its agents' logs. In the backbone, which links the gateways, they compare all logs.
 bool AntiEntropy::belongs(CellIndex cell, const LogId& log) const {
-  if (c_.members.is_authority(log.node)) return false;  // AuthorityRelay handles it
+  // AuthorityRelay distributes the authority's log instead.
+  if (c_.members.is_authority(log.node)) return false;
   if (cell == c_.peers.backbone() || only_cell_) return true;
   if (log.node == c_.self()) return role_ == Role::agent;
   return c_.peers.in_cell(log.node, cell) && !c_.peers.gateways().contains(log.node);
@@ -74,8 +79,8 @@ void AntiEntropy::on_replica_up(const Moment& now, const NodeId& node, CellIndex
   if (scope == scopes_.end() || !c_.peers.add_replica(node, cell)) return;
   std::unique_ptr<DigestState>& state = c_.peers.find(node)->digests;
   if (!state) state = std::make_unique<DigestState>(DigestState{{kBytesPerSecond, kBurst}});
-  // Send a Digest soon, because the peer or this node may have missed entries while they were
-  // apart. The random delay keeps all nodes from sending their Digests at the same moment.
+  // Compare logs soon, because the peer or this node may have missed entries while they were apart.
+  // The random delay keeps all nodes from sending their hashes at the same moment.
   const Instant soon = now.mono + Duration(c_.random.below(kGreetingSpread));
   if (c_.peers.replicas(cell).size() == 1) scope->second.due = soon;
   scope->second.due = std::min(scope->second.due, soon);
@@ -184,7 +189,7 @@ Result<void> AntiEntropy::on_digest(const Moment& now, const Received& received,
   const bool to_all = received.topic == TopicClass::gossip;
   if (digest.roots == roots) {
     c_.stats.vectors_equal += 1;
-    leave_answer(scope);  // the peer has the same roots, so our answer is redundant
+    leave_answer(scope);  // the peer sent our root hashes, so we need not send them
     if (!to_all || !bare) return {};
     if (roots.missing == Digest16{}) {
       rest(now, scope, roots == scope.said);
@@ -195,8 +200,8 @@ Result<void> AntiEntropy::on_digest(const Moment& now, const Received& received,
     return {};
   }
   c_.stats.vectors_different += 1;
-  // Two replicas may differ for ever over entries that no reachable node has. So use the short
-  // Digest period only until kLooksMax comparisons have made no progress.
+  // Two replicas may differ for ever if one lacks entries that no reachable node has. So stop
+  // comparing at short intervals once kLooksMax comparisons have made no progress.
   DigestState::Difference& difference = state_of(peer).differences[received.cell];
   if (difference.ours != roots || difference.theirs != digest.roots)
     difference = {roots, digest.roots};
@@ -212,8 +217,8 @@ Result<void> AntiEntropy::on_digest(const Moment& now, const Received& received,
           now.mono + timer_.draw(c_.random, replicas.size() + 1, role_ == Role::gateway);
     return {};
   }
-  // Every replica receives a broadcast reply. Follow it up only if our root hashes were broadcast
-  // recently, by us or by an identical replica.
+  // A broadcast reply reaches every replica. Continue the comparison only if the reply concerns us:
+  // we, or a replica with the same logs, recently broadcast our root hashes.
   if (to_all && (!scope.asked_at || *scope.asked_at + kAsked < now.mono)) return {};
   settle(received.cell, digest);
   if (!bare) state_of(peer).walked.insert(received.cell);
@@ -242,8 +247,8 @@ void AntiEntropy::walk(const Moment& now, Scope& scope, const NodeId& peer, cons
   }
 }
 
-// Assigns `cell` to the nodes in a peer's Digest whose cell is unknown. Skips nodes whose
-// certificate does not allow that cell.
+// A peer's Digest for `cell` (a group of nodes) lists logs of that cell's nodes. Records this
+// membership for nodes whose cell we do not know, if their certificate allows it.
 void AntiEntropy::settle(CellIndex cell, const Digest& theirs) {
   if (only_cell_ || cell == c_.peers.backbone()) return;
   for (const Digest::Leaf& leaf : theirs.leaves) {
@@ -259,8 +264,8 @@ void AntiEntropy::settle(CellIndex cell, const Digest& theirs) {
   refresh();
 }
 
-// Offers the logs that the peer listed to the Fetcher. Adds to the reply `out` the logs in which we
-// may have entries that the peer lacks.
+// Tells the Fetcher which entries the peer has in the logs that it listed. Adds to the reply `out`
+// the logs in which we may have entries that the peer lacks.
 void AntiEntropy::compare(const Moment& now, const Scope& scope, const NodeId& peer,
                           const Digest::Leaf& leaf, Digest& out) {
   std::map<LogId, const Digest::Log*> theirs;

@@ -18,11 +18,12 @@ namespace dunlin::replication {
 // entries. See "Digests" in replication.md.
 class AntiEntropy {
  public:
-  // Set `only_cell` for an agent that replicates only the logs of its own cell. Every stored log
-  // then counts as part of that cell.
+  // Set `only_cell` for an agent that replicates only the logs of its own cell (group of nodes).
+  // Every stored log then counts as part of that cell.
   AntiEntropy(Context& context, Fetcher& fetcher, Role role, bool only_cell);
 
-  // Starts comparing the logs of `cell` with peers. For the backbone, these are all logs.
+  // Starts comparing the logs of the nodes in `cell` with peers. For the backbone, the cell that
+  // links the gateways, compares the logs of all nodes.
   void keep(CellIndex cell);
   bool keeps(CellIndex cell) const { return scopes_.contains(cell); }
 
@@ -34,7 +35,8 @@ class AntiEntropy {
   void look(const Moment& now);
   void on_deadline(const Moment& now);
   std::optional<Instant> next_deadline() const;
-  // Returns a log's description for a Digest: its head, its gaps and its first retained entry.
+  // Describes a log for comparison with a peer: its newest entry, its gaps and its first retained
+  // entry.
   Digest::Log log_of(const LogId& log) const;
 
  private:
@@ -42,8 +44,8 @@ class AntiEntropy {
     DigestTrie trie;
     Instant due{};  // time of this node's next Digest
     Duration period{};
-    DigestPair said;  // the last Digest, of this node or of another one with the same roots
-    std::optional<Instant> asked_at;  // when we last published our roots or heard equal ones
+    DigestPair said;  // the root hashes that we, or an identical replica, last broadcast
+    std::optional<Instant> asked_at;  // when our root hashes were last broadcast, by any node
     std::optional<Instant> answer_at;
   };
   struct Echo {
@@ -57,7 +59,7 @@ class AntiEntropy {
   // doubles the interval between Digests.
   void rest(const Moment& now, Scope& scope, bool same);
   void leave_answer(Scope& scope);                            // cancels our pending answer
-  void say(const Moment& now, CellIndex cell, Scope& scope);  // publishes a Digest with the roots
+  void say(const Moment& now, CellIndex cell, Scope& scope);  // broadcasts our root hashes
   // Sends a Digest to one peer, or to all if `to` is null.
   void send(const Moment& now, CellIndex cell, const NodeId* to, Digest digest);
   // Describes a trie path in `out`: lists its logs if they are few, else the hashes of its
@@ -66,7 +68,8 @@ class AntiEntropy {
   // Compares the trie nodes in a peer's Digest with ours, and adds the differences to the reply
   // `out`.
   void walk(const Moment& now, Scope& scope, const NodeId& peer, const Digest& theirs, Digest& out);
-  void settle(CellIndex cell, const Digest& theirs);  // notes the cells of unknown nodes
+  // Records that nodes in the peer's Digest belong to `cell`, if their cell was unknown.
+  void settle(CellIndex cell, const Digest& theirs);
   // Compares the logs that a peer listed with ours.
   void compare(const Moment& now, const Scope& scope, const NodeId& peer, const Digest::Leaf& leaf,
                Digest& out);
@@ -81,7 +84,7 @@ class AntiEntropy {
   const bool only_cell_;
   std::map<CellIndex, Scope> scopes_;
   AnswerTimer timer_;
-  std::optional<Echo> echo_;  // of the last Digest to all
+  std::optional<Echo> echo_;  // times how long the broker takes to echo our last broadcast
 };
 
 }  // namespace dunlin::replication

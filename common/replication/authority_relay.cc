@@ -10,8 +10,8 @@ namespace {
 
 using std::chrono::seconds;
 
-constexpr Duration kPublishDelay = seconds(5);   // also the shortest period
-constexpr Duration kPublishSpread = seconds(5);  // so that gateways publish at different times
+constexpr Duration kPublishDelay = seconds(5);   // minimum wait before publishing the log
+constexpr Duration kPublishSpread = seconds(5);  // random extra wait, to spread gateways out
 
 // The entry ranges and end hashes that a message reports for a log.
 struct Extent {

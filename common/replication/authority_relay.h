@@ -6,10 +6,10 @@
 
 namespace dunlin::replication {
 
-// Keeps the log of the fleet's certificate authority in a retained MQTT message in each cell, so
-// that a new node receives the whole log. Any gateway may publish the log, because the authority
-// has signed it. A gateway does so some seconds after connecting, and whenever the broker's copy is
-// missing or differs from its own.
+// Keeps the log of the fleet's certificate authority in a retained MQTT message in each cell (group
+// of nodes), so that a new node receives the whole log. Any gateway may publish the log, because
+// the authority has signed it. A gateway does so some seconds after connecting, and whenever the
+// broker's copy is missing or differs from its own.
 class AuthorityRelay {
  public:
   // Set `publishes` on a gateway. An agent receives the authority's log but never publishes it.
@@ -30,7 +30,7 @@ class AuthorityRelay {
   Context& c_;
   Receiver& receiver_;
   const bool publishes_;
-  std::map<Token, LogId> reads_;  // under way, one for each epoch of the log
+  std::map<Token, LogId> reads_;  // pending storage reads of the authority's log
   std::vector<std::shared_ptr<const Bytes>> read_;
 };
 

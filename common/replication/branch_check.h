@@ -17,8 +17,8 @@ class BranchCheck {
   enum class Branch {
     ours,
     another,
-    beyond,   // the gateway has entries after the log's Seal; this node ignores them
-    unknown,  // storage was asked; repeat the question when on_read_finished() returns true
+    beyond,   // the gateway has entries after the log's declared end; this node ignores them
+    unknown,  // our hash is being read; ask again when on_read_finished() returns true
   };
   // Compares a gateway's hash of entry `head` with the local hash. Assumes a match if this node has
   // deleted the entry. Returns `unknown` while the local hash has yet to be read from storage.
@@ -33,7 +33,7 @@ class BranchCheck {
   std::optional<bool> on_read_finished(const ReadFinished& finished);
 
  private:
-  static constexpr std::size_t kEndsMax = 64;  // of a log
+  static constexpr std::size_t kEndsMax = 64;  // most hashes to cache for one log
   static constexpr std::int64_t kReadsPerSecond = 10, kReadsBurst = 256;
   struct Reading {
     LogId log;
@@ -44,7 +44,7 @@ class BranchCheck {
   void remember(const LogId& log, Seq seq, std::optional<Hash> hash);
 
   Context& c_;
-  std::map<LogId, Ends> ends_;  // hashes of entries, mostly of the last ones of segments
+  std::map<LogId, Ends> ends_;  // cached entry hashes, mostly from the ends of segments
   std::map<Token, Reading> readings_;
   TokenBucket reads_{kReadsPerSecond, kReadsBurst};
 };

@@ -10,13 +10,15 @@ namespace dunlin::replication {
 namespace {
 
 constexpr Duration kAnswerTimeout = std::chrono::seconds(3);
-constexpr Duration kReordering = std::chrono::milliseconds(500);  // of messages at the broker
+// How long to wait for messages that the broker may have reordered.
+constexpr Duration kReordering = std::chrono::milliseconds(500);
 constexpr int kAsksMax = 4;
 constexpr Duration kIgnoredFor = std::chrono::minutes(10);
 constexpr Duration kShowAgain =
-    std::chrono::seconds(2);  // the push of a winning branch may be lost
+    std::chrono::seconds(2);  // retry interval, in case the gateway missed our winning branch
 constexpr std::size_t kIgnoredMax = 64;
-constexpr Duration kGapPatience = std::chrono::seconds(5);  // for another machine to fill a gap
+// How long to wait for the machine that wrote the other branch to fill a gap in the gateway's copy.
+constexpr Duration kGapPatience = std::chrono::seconds(5);
 
 // Returns the newest entry up to `seq` that is not missing, or 0.
 Seq newest_held(const IntervalSet& missing, Seq seq) {
@@ -41,7 +43,7 @@ void BranchRepair::begin(const Moment& now, const Uplink::Stray& stray) {
   ask(now, stray.item.head);
 }
 
-// ---- finding where the branches part ----
+// ---- finding the last entry that both branches share ----
 
 void BranchRepair::ask(const Moment& now, Seq seq) {
   if (!c_.link_up) return drop();
@@ -140,7 +142,7 @@ void BranchRepair::compare(const Moment& now) {
   while (job_->at > 0) {
     const bool shown = job_->theirs.covers(job_->at);
     const Seq held = newest_held(job_->said.missing, job_->at);
-    if (!shown && held < job_->at) {  // a missing entry is no difference
+    if (!shown && held < job_->at) {  // skip entries that the gateway lacks
       job_->at = held;
       job_->first.reset();
       job_->gap = true;
@@ -151,8 +153,8 @@ void BranchRepair::compare(const Moment& now) {
     if (meet()) break;
   }
   if (job_->gap && !job_->first && may_close(now)) {
-    // Postpone the repair; the log stays blocked from sending. The gateway's next Vector restarts
-    // the repair.
+    // Postpone the repair, and keep holding the log back. The repair restarts when the gateway next
+    // reports its copy of the log.
     job_.reset();
     control_.reset();
     return origin_.end_move();
@@ -202,7 +204,7 @@ void BranchRepair::skip_absent(const Moment& now) {
   compare(now);
 }
 
-// ---- moving entries and sealing the log ----
+// ---- moving our entries to a new log and closing the old one ----
 
 void BranchRepair::found(const Moment& now, Seq last, const Hash& hash) {
   const LogId& log = job_->said.log;
@@ -230,18 +232,19 @@ void BranchRepair::found(const Moment& now, Seq last, const Hash& hash) {
   look(now);
 }
 
-// Returns whether the fleet keeps our branch of the log instead of the gateway's. If a Seal ends
-// the log after the fork, the sealed branch wins. Otherwise ours wins only if other nodes may
-// already have it and its first differing entry has the smaller hash.
+// Returns whether the fleet keeps our branch of the log instead of the gateway's. If this node has
+// declared the log's last entry (a Seal) and that entry follows the fork, its branch wins.
+// Otherwise ours wins only if other nodes may already have it and its first differing entry has the
+// smaller hash.
 bool BranchRepair::ours_stays(const Job::Difference& first, Seq shared) const {
   const LogState& state = c_.table.find(job_->said.log)->state;
   if (state.sealed() && state.sealed()->last > shared) {
     const Hash* own = state.hash_after(state.sealed()->last);
     return own != nullptr && *own == state.sealed()->hash;
   }
-  // This data log uses stream definitions in track 0 that the repair will move to a new epoch. Move
-  // the readings too, unless a gateway has them. If they stayed, they would be interpreted with the
-  // other branch's definitions.
+  // The repair will move this log's stream definitions to a new log. Move the readings too, unless
+  // a gateway already has them. If they stayed, they would be decoded with the other branch's
+  // definitions.
   if (control_ && !uplink_.arrived_beyond(job_->said.log, shared)) return false;
   return uplink_.public_beyond(job_->said.log, shared) && first.own < first.theirs;
 }
@@ -254,8 +257,9 @@ void BranchRepair::look(const Moment& now) {
   read(job_->said.log, head);
 }
 
-// Starts repairing the next data log of an epoch whose track 0 has diverged. The data logs come
-// first, because their readings may use stream definitions that the repair removes from track 0.
+// Starts repairing the next log of readings that depends on a forked control track (the log of
+// stream definitions). Readings are repaired first, because repairing the control track may remove
+// their definitions.
 void BranchRepair::begin_data() {
   job_ = Job{};
   job_->gateway = control_->gateway;
@@ -269,7 +273,7 @@ void BranchRepair::finish(const Moment& now) {
   const bool sealed = c_.table.log(job_->said.log).state.sealed().has_value();
   if (!control_ && !sealed) origin_.end_logs(now, {job_->said});
   if (sealed)
-    ignore(now.mono + kIgnoredFor);  // the log has a Seal already, so there is nothing more to do
+    ignore(now.mono + kIgnoredFor);  // the log's end is already declared; nothing to repair
   next(now);
 }
 
@@ -284,7 +288,7 @@ void BranchRepair::next(const Moment& now) {
   job_.reset();
   if (!control_) {
     uplink_.settle_all();
-    return uplink_.inquire();  // other logs may have another branch, too
+    return uplink_.inquire();  // other logs may have forked, too
   }
   if (!control_->data.empty()) return begin_data();
   job_ = std::exchange(control_, std::nullopt);

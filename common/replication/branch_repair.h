@@ -30,7 +30,8 @@ class BranchRepair {
 
   // Starts a repair. Ignores the log if another repair is under way; gateways will report it again.
   void begin(const Moment& now, const Uplink::Stray& stray);
-  void on_segments(const Moment& now, const Segments& segments);  // answers to a Fetch
+  // Handles the gateway's answer to our request for its branch.
+  void on_segments(const Moment& now, const Segments& segments);
   // Handles the result of a storage read. Returns false if this object did not request the read.
   bool on_read_finished(const Moment& now, const ReadFinished& finished);
   // Moves the next segment once the previous move is durable. Call it after each step.
@@ -42,7 +43,7 @@ class BranchRepair {
  private:
   struct Job {
     NodeId gateway;
-    Vector::Item said;  // the gateway's Vector item for the log
+    Vector::Item said;  // what the gateway reported about its copy of the log
     Seq at = 0;         // the entry to compare next; all later ones differ
     EntryHashes own;    // hashes of our entries around `at`
     EntryHashes theirs;
@@ -51,19 +52,20 @@ class BranchRepair {
       Hash own{};
       Hash theirs{};
     };
-    std::optional<Difference> first;  // the lowest difference so far
+    std::optional<Difference> first;  // the earliest differing entry found so far
     bool proven = false;
-    bool found = false;  // the shared part ends at `at`, with the hash `shared`
+    bool found = false;  // the search is over: `at` is the last common entry, with hash `shared`
     Hash shared{};
-    std::uint64_t request = 0;  // the Fetch under way; 0: none
+    std::uint64_t request = 0;  // id of the pending Fetch request; 0: none
     Instant asked_at{};
     int asked = 0;
     bool denied = false;  // the Fetch ended without an answer
-    bool gap = false;     // the gateway lacks entries between `at` and the lowest difference
+    bool gap = false;     // the gateway lacks entries between `at` and the earliest difference
     std::optional<Token> reading;
-    std::vector<Vector::Item> data;  // for a track 0: the gateway's state of its data logs
+    // When repairing a control track: the gateway's reports on the logs that depend on it.
+    std::vector<Vector::Item> data;
     std::optional<Seq>
-        needs_beyond;  // move the log only if its newest segment needs track 0 beyond this
+        needs_beyond;  // move the log only if it depends on control entries after this one
   };
 
   Result<void> on_own(const Moment& now, const std::vector<StoredSegment>& segments);
@@ -89,9 +91,12 @@ class BranchRepair {
   Origin& origin_;
   Uplink& uplink_;
   std::optional<Job> job_;
-  std::optional<Job> control_;  // a track 0 that waits until its data logs have moved
-  std::map<std::pair<NodeId, LogId>, Instant> ignored_;  // claims that are ignored until then
-  std::map<LogId, Instant> gaps_;  // by log: when we first saw that its branches part within a gap
+  // The repair of a control track, suspended until the logs that depend on it are repaired.
+  std::optional<Job> control_;
+  // Until when to ignore a gateway's report that a log has forked.
+  std::map<std::pair<NodeId, LogId>, Instant> ignored_;
+  // For each log: since when we have waited for a gap around the fork to be filled.
+  std::map<LogId, Instant> gaps_;
 };
 
 }  // namespace dunlin::replication

@@ -11,7 +11,8 @@ bool CloneDetector::heard(Nonce nonce, std::uint64_t counter) {
   if (it != known_.end()) {
     turn = it + 1 != known_.end() && counter > it->counter;
     const Instance same{nonce, std::max(counter, it->counter)};
-    if (!turn && it + 1 != known_.end()) return false;  // a late message of a former instance
+    // Ignore a delayed message from an earlier run of the node.
+    if (!turn && it + 1 != known_.end()) return false;
     known_.erase(it);
     known_.push_back(same);
   } else {

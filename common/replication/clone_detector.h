@@ -25,7 +25,7 @@ class CloneDetector {
     Nonce nonce;
     std::uint64_t counter = 0;
   };
-  std::vector<Instance> known_;  // the present instance last
+  std::vector<Instance> known_;  // the known runs of the node; the current one is last
   int turns_ = 0;
 };
 

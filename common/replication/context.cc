@@ -6,10 +6,11 @@ namespace dunlin::replication {
 
 namespace {
 
-constexpr std::size_t kGapsMax = 256;  // of one log; a message has room for eight times as many
+constexpr std::size_t kGapsMax = 256;  // most gaps to report for one log
 
-// Returns a log's head and gaps for a Vector message that has `room` for more gaps. If not all gaps
-// fit, reports a lower head (possibly 0), because omitting a gap would claim entries that we lack.
+// Describes a log by its newest entry and its gaps, for a message with `room` for more gaps. If not
+// all gaps fit, reports an earlier entry (or 0) as the newest, because omitting a gap would claim
+// entries that we lack.
 Vector::Item describe(const LogId& log, const LogState& state, std::size_t& room) {
   Vector::Item item{log, state.head(), state.head_hash(), state.missing()};
   const std::size_t gaps_max = std::min(kGapsMax, room);
@@ -27,9 +28,9 @@ Vector::Item describe(const LogId& log, const LogState& state, std::size_t& room
 
 bool Context::receives(const LogId& log) const {
   if (log.node != self()) return true;
-  // A gateway writes table changes to a new log after each start, so fetching its old table logs
-  // cannot conflict with its writes. It also fetches track 0 of its former epochs, which agents
-  // need to verify those logs.
+  // A gateway may fetch its own table changes back from peers. That cannot conflict with its
+  // writes, because it writes to a new log after each start. It also fetches its old control
+  // tracks, which hold the key that agents need to verify those changes.
   if (role == Role::gateway)
     return log.track == kTablesTrack || (log.track == kControlTrack && log.epoch != epoch);
   if (log.track != kTablesTrack || log.epoch == epoch) return false;
@@ -43,8 +44,8 @@ Vector Context::vector_of(const NodeId& origin, const std::set<LogId>* only) {
   std::size_t room = 8 * kGapsMax;
   Vector vector{{}, only == nullptr};
   const auto add = [&](const LogId& log, const LogRecord& record) {
-    // Entries beyond the head are still being written. Mark the Vector as incomplete, so that the
-    // receiver does not mistake this head for the end of the log.
+    // Newer entries are still being written. Mark the report as incomplete, so that the receiver
+    // does not mistake the newest reported entry for the end of the log.
     if (record.writing().last().value_or(0) > record.state.head()) vector.whole = false;
     if (record.state.head() == 0) return;
     Vector::Item item = describe(log, record.state, room);
@@ -60,9 +61,9 @@ Vector Context::vector_of(const NodeId& origin, const std::set<LogId>* only) {
     }
     return vector;
   }
-  // List the logs of the origin's present epoch first, then those of former epochs as far as they
-  // fit. Omitting former epochs does not mark the Vector as incomplete, because their logs no
-  // longer grow.
+  // List the logs that the node currently writes, then its older logs (former epochs) as far as
+  // they fit. The report counts as complete even without the older logs, because they no longer
+  // grow.
   const auto node = table.nodes.find(origin);
   const std::optional<Epoch> present = origin == self()            ? std::optional(epoch)
                                        : node != table.nodes.end() ? node->second.present
@@ -71,8 +72,8 @@ Vector Context::vector_of(const NodeId& origin, const std::set<LogId>* only) {
   for (const bool former : {false, true}) {
     for (auto it = begin; it != end; ++it) {
       if ((present && it->first.epoch != *present) != former) continue;
-      if (former && vector.logs.size() ==
-                        kVectorLogsMax) {  // leave out an epoch that does not fit as a whole
+      if (former &&
+          vector.logs.size() == kVectorLogsMax) {  // list either all logs of an old epoch or none
         std::erase_if(vector.logs,
                       [&](const Vector::Item& item) { return item.log.epoch == it->first.epoch; });
         break;

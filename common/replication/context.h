@@ -16,7 +16,8 @@
 
 namespace dunlin::replication {
 
-inline constexpr std::uint64_t kGreetingSpread = 2'000'000;  // us; longest delay to greet a peer
+// The longest random delay before sending to a newly seen peer, in microseconds.
+inline constexpr std::uint64_t kGreetingSpread = 2'000'000;
 
 // State shared by the components of a Replica, which owns it.
 struct Context {
@@ -36,8 +37,8 @@ struct Context {
   std::uint64_t last_counter = 0;
   bool link_up = false;
   Clock clock = {};
-  std::optional<Vector::Storage> storage = {};  // of this node, as last measured
-  InputStats inputs = {};                       // of this node
+  std::optional<Vector::Storage> storage = {};  // this node's disk usage, as last measured
+  InputStats inputs = {};                       // statistics of this node's sensor inputs
   std::set<LogId> running_out = {};  // own logs that will soon delete their oldest entries
 
   const NodeId& self() const { return signer.node(); }
@@ -55,8 +56,8 @@ struct Context {
   void send(TopicClass topic, const NodeId& target, Lane lane, Message message) {
     send(topic, target, lane, Envelope{nonce, ++last_counter, std::move(message)});
   }
-  // Queues a message for sending: an inbox message in the recipient's cell, any other message in
-  // this node's first cell.
+  // Queues a message for sending. A direct message uses the topics of the recipient's cell (group
+  // of nodes); any other message uses those of this node's first cell.
   void send(TopicClass topic, const NodeId& target, Lane lane, const Envelope& envelope) {
     send_in(topic == TopicClass::inbox ? peers.inbox_cell(target) : 0, topic, target, lane,
             envelope);

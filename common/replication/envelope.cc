@@ -432,7 +432,7 @@ Result<LaterFields> read_later(CborReader& r, std::uint64_t items) {
 
 struct Layout {
   std::uint64_t code;
-  std::uint64_t items;  // at least; newer minor versions append items
+  std::uint64_t items;  // minimum number of items; newer minor versions append more
   Result<Message> (*read)(CborReader&);
 };
 constexpr Layout kLayouts[] = {

@@ -13,7 +13,7 @@ using Message = std::variant<Hello, Digest, Vector, Fetch, Segments, Ack, TimeQu
 // Trailing message fields from a newer minor protocol version, preserved as raw CBOR.
 struct LaterFields {
   std::uint64_t items = 0;
-  Bytes cbor;  // canonical
+  Bytes cbor;  // canonical CBOR
   bool operator==(const LaterFields&) const = default;
 };
 
@@ -28,7 +28,7 @@ struct Envelope {
   Nonce nonce;
   std::uint64_t counter = 0;
   Message message;
-  LaterFields later = {};  // of `message`, unless its type is unknown
+  LaterFields later = {};  // fields that a newer version appended to a known message
 };
 
 // Returns the bytes that an Ack's signature covers. They include the envelope's counter to prevent

@@ -9,14 +9,17 @@ namespace dunlin::replication {
 
 namespace {
 
-constexpr Duration kOfferGrace = std::chrono::milliseconds(500);  // time for a push to arrive
-constexpr Duration kFetchTimeout = std::chrono::seconds(3);       // without a message of the peer
-constexpr Duration kPatience = std::chrono::seconds(10);          // without new entries
+// Delay before fetching offered entries, which may already be on their way to us.
+constexpr Duration kOfferGrace = std::chrono::milliseconds(500);
+// A Fetch fails if the peer sends nothing for this long.
+constexpr Duration kFetchTimeout = std::chrono::seconds(3);
+// If a peer delivers no new entries for this long, other peers may be asked for them.
+constexpr Duration kPatience = std::chrono::seconds(10);
 constexpr Duration kFetchBackoffMax = std::chrono::seconds(300);
-constexpr std::size_t kWantIntervalsMax = 512;  // of one log in one Fetch
+constexpr std::size_t kWantIntervalsMax = 512;  // most ranges that one Fetch requests of a log
 
-// Returns at most `max` intervals: the newest ones, and the oldest one because it may soon be
-// deleted at the origin.
+// Returns at most `max` intervals: the newest ones, and the oldest one because the log's author may
+// soon delete it.
 IntervalSet newest(const IntervalSet& set, std::size_t max) {
   if (set.intervals().size() <= max) return set;
   IntervalSet out;
@@ -172,8 +175,8 @@ void Fetcher::add_offers(const Moment& now, FetchState& source, Fetch& fetch) {
   }
 }
 
-// Some received segments cannot be verified until more of their origin's track 0 arrives. Adds
-// those track-0 entries to the Fetch.
+// Some received segments wait for their author's key or stream definitions. Requests the missing
+// entries of the author's control track, which holds both.
 void Fetcher::add_controls(const Moment& now, const NodeId& peer, Fetch& fetch) const {
   for (const Waiting& waiting : waiting_) {
     if (waiting.origin != peer && waiting.from != peer) continue;
@@ -184,8 +187,8 @@ void Fetcher::add_controls(const Moment& now, const NodeId& peer, Fetch& fetch) 
                                    [&](const Fetch::Want& want) { return want.log == control; });
     if (asked || fetch.wants.size() == kFetchLogsMax) continue;
     const LogRecord* const known = c_.table.find(control);
-    // If we lack the origin's certificate, fetch track 0 from its start: peers attach the
-    // certificate only to the first entry.
+    // If we lack the author's certificate, fetch its control track from entry 1, because peers
+    // attach the certificate only to that entry.
     const bool whole = known == nullptr || !c_.members.knows(control.node);
     const Seq understood = whole ? 0 : known->state.complete();
     IntervalSet wanted;
@@ -237,7 +240,8 @@ void Fetcher::on_taken(const Moment& now, const NodeId& peer, std::uint64_t usel
 void Fetcher::on_written(const Moment& now, const NodeId& peer, std::uint64_t request,
                          std::uint64_t bytes, bool progressed) {
   const auto it = sessions_.find(peer);
-  if (it == sessions_.end() || it->second.request != request) return;  // the session is over
+  // Ignore a result that belongs to a Fetch that has already ended.
+  if (it == sessions_.end() || it->second.request != request) return;
   Session& session = it->second;
   DUNLIN_CHECK(session.unwritten > 0);
   session.unwritten -= 1;
@@ -257,7 +261,7 @@ void Fetcher::advance_session(const Moment& now, const NodeId& peer, Session& se
 void Fetcher::close_session(const Moment& now, const NodeId& peer, bool failed) {
   const Session session = std::move(sessions_.at(peer));
   sessions_.erase(peer);
-  DUNLIN_CHECK(state_of(peer) != nullptr);  // a session ends when its peer goes down
+  DUNLIN_CHECK(state_of(peer) != nullptr);  // a Fetch ends when its peer goes offline
   FetchState& source = *state_of(peer);
   if (session.progressed) {
     source.backoff = failed ? kBackoffFirst : Duration{};
@@ -295,7 +299,7 @@ std::optional<Instant> Fetcher::next_deadline() const {
   return next;
 }
 
-// ---- segments that wait for their track 0 ----
+// ---- segments that wait for their author's key or stream definitions ----
 
 void Fetcher::wait_for_control(const Moment& now, Waiting segment) {
   const NodeId origin = segment.origin, from = segment.from;

@@ -13,13 +13,15 @@ namespace dunlin::replication {
 
 // Options and resource limits that the Receiver and the Fetcher share.
 struct ReceiverOptions {
-  bool archives = true;  // a gateway: tells origins what arrived, and signs Acks
-  std::size_t writing_bytes_max = 8 * 1024 * 1024;  // received and not yet durable, in memory
-  std::size_t waiting_bytes_max = 1024 * 1024;      // received before the track 0 that they need
-  std::uint64_t chunk_bytes = 128 * 1024;           // of fetch credit; two chunks are in flight
-  std::size_t sessions_max = 16;                    // peers to fetch from at the same time
+  bool archives = true;  // true on gateways, which acknowledge entries to their authors
+  std::size_t writing_bytes_max = 8 * 1024 * 1024;  // memory for segments not yet on disk
+  // Memory for segments that arrived before their author's key or stream definitions.
+  std::size_t waiting_bytes_max = 1024 * 1024;
+  // Flow control grants a peer this many bytes at a time, and two grants may be outstanding.
+  std::uint64_t chunk_bytes = 128 * 1024;
+  std::size_t sessions_max = 16;  // peers to fetch from at the same time
   std::size_t logs_max = 100'000;
-  std::size_t pieces_max = 4096;  // of a log: LogState::pieces(), and its lost ranges
+  std::size_t pieces_max = 4096;  // most separate ranges of stored or lost entries in a log
   // Limits how many bytes of refused segments this node quarantines for each peer. Otherwise one
   // peer could wear out the flash and push other peers' segments out of the quarantine.
   std::int64_t quarantine_per_second = 16 * 1024;
@@ -31,7 +33,8 @@ struct ReceiverOptions {
 // as its segments are committed. Sessions that yield nothing cause exponential back-off.
 class Fetcher {
  public:
-  static constexpr Duration kGapGrace = std::chrono::milliseconds(50);  // reordering ends by then
+  // Delay before fetching a gap, in case the missing messages were only reordered.
+  static constexpr Duration kGapGrace = std::chrono::milliseconds(50);
   static constexpr Duration kBackoffFirst = std::chrono::seconds(1);
 
   // `wants` returns whether this node replicates a given log.
@@ -54,24 +57,24 @@ class Fetcher {
 
   // Returns whether `answer` belongs to the running Fetch from `peer`; if so, resets its timeout.
   bool on_answer(const Moment& now, const NodeId& peer, const Segments& answer);
-  // Call it after processing a peer's answer to a Fetch. `useless` is the number of received bytes
-  // that will not be stored; the peer may send that many bytes more.
+  // Call it after processing a peer's answer to a Fetch. `useless` counts the received bytes that
+  // will not be stored. Flow control gives them back to the peer's allowance.
   void on_taken(const Moment& now, const NodeId& peer, std::uint64_t useless, bool writes);
   // Call it when storage has finished writing fetched segments. `bytes` is 0 if the write failed.
   void on_written(const Moment& now, const NodeId& peer, std::uint64_t request, std::uint64_t bytes,
                   bool progressed);
 
-  // ---- segments that wait for their track 0 ----
+  // ---- segments that wait for their author's key or stream definitions ----
 
   struct Waiting {
     NodeId origin;
-    NodeId from;  // the peer that sent it, which may have track 0 as well
+    NodeId from;  // the sender, which may also have the entries that the segment waits for
     CellIndex cell = 0;
     std::uint64_t request = 0;
     std::shared_ptr<const Bytes> bytes;
   };
-  // Buffers a segment that depends on missing entries of its origin's track 0, and fetches those
-  // entries. A full buffer drops its oldest segment.
+  // Buffers a segment that depends on missing entries of its author's control track (key and stream
+  // definitions), and fetches those entries. A full buffer drops its oldest segment.
   void wait_for_control(const Moment& now, Waiting segment);
   std::deque<Waiting> take_waiting();
   void put_back(Waiting segment);
@@ -80,13 +83,13 @@ class Fetcher {
   std::optional<Instant> next_deadline() const;
 
  private:
-  static constexpr std::size_t kOffersMax = 4096;  // of a peer
+  static constexpr std::size_t kOffersMax = 4096;  // most offers to remember for one peer
   static constexpr std::size_t kOfferIntervalsMax = 64;
 
   struct Session {
     std::uint64_t request = 0;
-    std::uint64_t durable_bytes = 0;  // since the peer last got credit
-    std::size_t unwritten = 0;        // writes under way
+    std::uint64_t durable_bytes = 0;  // bytes committed since we last let the peer send more
+    std::size_t unwritten = 0;        // number of pending storage writes
     bool done = false;                // the peer has nothing more to send
     bool progressed = false;
     Instant heard_at;
@@ -110,10 +113,10 @@ class Fetcher {
   const ReceiverOptions options_;
   const std::function<bool(const LogId&)> wants_;
   std::set<std::pair<Instant, NodeId>> fetches_;  // `fetch_at` of all peers, earliest first
-  std::map<NodeId, Session> sessions_;            // at most options_.sessions_max
+  std::map<NodeId, Session> sessions_;            // the running Fetch of each peer
   std::set<NodeId> fetched_;
   std::deque<Waiting> waiting_;
-  std::size_t waiting_bytes_ = 0;  // of all in `waiting_`
+  std::size_t waiting_bytes_ = 0;  // total size of the segments in `waiting_`
 };
 
 }  // namespace dunlin::replication

@@ -61,8 +61,8 @@ void Forwarder::written(const std::vector<SegmentRecord>& segments) {
   forward(changes);
 }
 
-// Sends table changes to the subscribed agents for which this gateway is responsible (rank 0). An
-// agent fetches any change that it misses.
+// Sends table changes to the subscribed agents for which this gateway is responsible. An agent
+// fetches any change that it misses.
 void Forwarder::send_to_table_keepers(const std::vector<SegmentRecord>& segments, Lane lane) {
   const auto is_change = [](const SegmentRecord& s) { return s.info.log.track == kTablesTrack; };
   if (!c_.link_up || std::ranges::none_of(segments, is_change)) return;
@@ -89,7 +89,7 @@ void Forwarder::send_to_table_keepers(const std::vector<SegmentRecord>& segments
 void Forwarder::look_at_time(const Moment& now) {
   std::optional<Instant>& look_at = c_.timers[Timer::stall];
   if (!look_at) return;
-  const Duration passed = now.mono - *look_at + kLook;  // since the last call
+  const Duration passed = now.mono - *look_at + kLook;  // time since the last call
   if (passed > 2 * kLook) late_until_ = now.mono + passed;
   look_at = now.mono + kLook;
   if (forwarded_ + kLookWhile < now.mono) look_at.reset();
@@ -117,8 +117,8 @@ void Forwarder::forward(const std::vector<Waiting>& segments) {
     to = item.to;
     message.segments.push_back(item.bytes);
     bytes += item.bytes->size();
-    // Attach the origin's certificate to the first segment of its track 0, because the receiving
-    // gateway may not know the origin yet.
+    // Attach the author's certificate to the first segment of its control track, because the
+    // receiving gateway may not know the author yet.
     if (!item.begins || message.certificates.size() == kSegmentCertificatesMax) continue;
     const Bytes* certificate = c_.members.certificate_of(item.origin);
     if (certificate == nullptr || !shown.insert(item.origin).second) continue;
@@ -138,7 +138,8 @@ void Forwarder::heard(const NodeId& gateway, CellIndex cell, Segments& segments)
     if (same == waiting_.end()) {
       const LogRecord* log = c_.table.find(header->log);
       const bool writing = log != nullptr && log->writing().contains({header->first, header->last});
-      if (early_.size() == kEarlyMax) early_.clear();  // leftovers of failed writes
+      // Failed writes leave stale keys in the set, so clear it when it is full.
+      if (early_.size() == kEarlyMax) early_.clear();
       if (writing) early_.insert(key);
       return false;
     }
@@ -156,8 +157,8 @@ void Forwarder::on_link_down() {
   c_.timers[Timer::forward].reset();
 }
 
-// Recomputes our rank for each queued segment after a gateway went down, and forwards those for
-// which we now rank first.
+// Handles a gateway that went offline. Recomputes which gateway is responsible for each queued
+// segment, and forwards those that now fall to this one.
 void Forwarder::on_gateway_down(const Moment& now) {
   for (auto& [key, item] : waiting_) {
     const auto rank = static_cast<Duration::rep>(c_.peers.rank(item.origin, item.served));

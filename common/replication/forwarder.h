@@ -9,10 +9,10 @@
 
 namespace dunlin::replication {
 
-// Forwards a gateway's stored segments unchanged: to other gateways through the backbone, and into
-// cells where an agent follows the segments' origin.
+// Forwards a gateway's stored segments unchanged: to other gateways, and into each cell (group of
+// nodes) in which an agent subscribes to the segments' author.
 //
-// The gateways of a cell are ranked for each origin (Peers::rank), and the first one forwards at
+// The gateways of a cell are ranked for each author (Peers::rank), and the first one forwards at
 // once. The others wait one second per rank, and forward the segment only if no gateway has done so
 // by then. Their queue is bounded; AntiEntropy finds segments that no gateway forwarded.
 //
@@ -22,8 +22,8 @@ class Forwarder {
  public:
   explicit Forwarder(Context& context) : c_(context) {}
 
-  // Forwards newly committed segments that arrived in `cell`. Queues those for which another
-  // gateway ranks first.
+  // Forwards newly committed segments that arrived in `cell`. If another gateway is responsible for
+  // a segment, queues it in case that gateway fails.
   void stored(const Moment& now, const std::vector<SegmentRecord>& segments, CellIndex cell,
               Lane lane);
   // Sends this gateway's own table changes to the other gateways and to subscribed agents.
@@ -41,24 +41,26 @@ class Forwarder {
   static constexpr std::size_t kWaitingBytesMax = 4 * 1024 * 1024;
   static constexpr std::size_t kEarlyMax = 4096;
   static constexpr std::size_t kMessageBytes = 64 * 1024;
-  static constexpr Duration kTakeOver = std::chrono::seconds(1);    // per rank
-  static constexpr Duration kLook = std::chrono::seconds(1);        // period of look_at_time()
-  static constexpr Duration kLookWhile = std::chrono::seconds(30);  // after a segment
+  // How long to wait for each gateway that ranks before this one to forward a segment.
+  static constexpr Duration kTakeOver = std::chrono::seconds(1);
+  static constexpr Duration kLook = std::chrono::seconds(1);  // period of look_at_time()
+  // Keep checking for a suspension of this process for this long after the last segment.
+  static constexpr Duration kLookWhile = std::chrono::seconds(30);
 
   // Identifies a queued segment: target cell, log, first and last sequence number.
   using Key = std::tuple<CellIndex, LogId, Seq, Seq>;
   struct Waiting {
-    Instant until;  // then this gateway forwards it
+    Instant until;  // this gateway forwards the segment if no other has by this time
     NodeId origin;
-    bool begins = false;  // it is the first segment of a track 0
+    bool begins = false;  // the segment starts its author's control track
     std::shared_ptr<const Bytes> bytes;
     CellIndex to = 0;
-    CellIndex served = 0;  // the cell whose gateways take turns
+    CellIndex served = 0;  // the cell whose gateways share the job of forwarding this segment
     Lane lane = Lane::live;
   };
 
-  // Returns where to forward segments that arrived in `cell`. Each pair holds the target cell, and
-  // the cell whose gateways are ranked to decide which of them forwards.
+  // Returns where to forward segments that arrived in `cell` (a group of nodes). Each pair holds a
+  // destination cell, and the cell whose gateways share the job of forwarding to that destination.
   std::vector<std::pair<CellIndex, CellIndex>> goals(const LogId& log, CellIndex cell) const;
   void forward(const std::vector<Waiting>& segments);
   void send_to_table_keepers(const std::vector<SegmentRecord>& segments, Lane lane);
@@ -68,7 +70,7 @@ class Forwarder {
   std::size_t waiting_bytes_ = 0;
   std::set<Key> early_;  // segments that another gateway forwarded while we were storing them
   std::optional<Instant>
-      looked_;  // the last look_at_time(); nothing while this gateway forwards nothing
+      looked_;  // time of the last look_at_time(); empty while nothing is forwarded
   Instant forwarded_{};
   Instant late_until_{};
 };

@@ -11,8 +11,9 @@
 
 namespace dunlin::replication {
 
-// Selects logs for an agent to replicate: one track or all tracks of the nodes named `node`, in any
-// cell. Track 0 is always included, because it holds the node's key and stream definitions.
+// Selects logs for an agent to replicate: one or all tracks (parallel logs) of the nodes named
+// `node`. The control track is always included, because it holds the node's key and stream
+// definitions.
 struct Followed {
   std::string node;
   std::optional<Track> track = {};
@@ -37,14 +38,14 @@ inline bool covers(const std::vector<Followed>& follows, std::string_view node, 
 struct Interest {
   using Scope = InterestScope;
   Scope scope = Scope::own;
-  std::vector<Followed> follows = {};  // at most kFollowsMax, with one for the tables
-  bool tables = false;                 // also the tables tracks of all nodes
+  std::vector<Followed> follows = {};  // at most kFollowsMax; shared tables count as one
+  bool tables = false;                 // also replicate the table changes of all nodes
 
   // Returns whether the agent is a keeper, which means that it replicates logs of other nodes.
   // Replicating only the shared tables does not count.
   bool any() const { return scope != Scope::own || !follows.empty(); }
   bool keeps_cell() const { return scope != Scope::own; }
-  // Returns whether the selection can include nodes outside the agent's cell.
+  // Returns whether the selection can include nodes outside the agent's cell (its group of nodes).
   bool beyond_cell() const { return scope == Scope::fleet || !follows.empty(); }
 };
 

@@ -25,8 +25,8 @@ using CellIndex = std::uint32_t;
 inline constexpr CellIndex kEveryCell = 0xffffffff;
 
 enum class TopicClass : std::uint8_t { hello, gate, authority, gossip, live, bulk, inbox };
-// Returns the topic for a node's Hello. Nodes that store other nodes' logs publish on `gate`, to
-// which every node subscribes. Ordinary agents publish on `hello`, to which they do not subscribe.
+// Returns the topic on which a node announces itself. Nodes that store others' logs use `gate`,
+// which every node reads. Ordinary agents use `hello`, which other ordinary agents do not read.
 inline TopicClass presence_topic(bool keeps_others) {
   return keeps_others ? TopicClass::gate : TopicClass::hello;
 }
@@ -43,7 +43,7 @@ struct Append {
   Rows rows;
   bool since_boot = false;  // times count from the boot, because UTC is unknown
   Ticket ticket = 0;
-  Instant since = {};  // when the caller handed it over; 0: now
+  Instant since = {};  // when the caller submitted the readings; 0: now
 };
 // A change of the shared tables (common/doc/tables.md). The change contains running totals of
 // counter columns that were computed for `log`, so it must be appended to exactly that log.
@@ -51,16 +51,16 @@ struct Change {
   LogId log;
   UnknownOp op;
 };
-struct Flush {};  // makes entries of all pending readings now
+struct Flush {};  // turns all buffered readings into log entries now
 struct LinkUp {};
 struct LinkDown {};
 struct Received {
   TopicClass topic = TopicClass::gossip;
-  NodeId topic_node;  // the sender according to the broker; on `authority`, the owner of the log
+  NodeId topic_node;  // the sender named in the topic; on the authority's topic, the log's owner
   Bytes payload;
-  bool retained = false;  // the broker kept it; its age is unknown
+  bool retained = false;  // an MQTT retained message, whose age is unknown
   CellIndex cell = 0;
-  Prepared prepared = {};  // work on `payload` that was done ahead
+  Prepared prepared = {};  // results of decoding and verifying `payload` in advance
 };
 struct WriteFinished {
   Token token = 0;
@@ -77,9 +77,9 @@ struct OldestListed {
 struct StorageUsed {
   std::uint64_t bytes = 0;             // size of the database's contents
   std::uint64_t spare = 0;             // unused bytes within the database file
-  std::uint64_t disk_free = 0;         // on the file system, without what the WAL may still take
-  std::uint64_t written = 0;           // to disks, by this process
-  std::map<LogId, std::uint64_t> own;  // size of each own data log, also of former epochs
+  std::uint64_t disk_free = 0;         // free bytes on the file system, minus a reserve for the WAL
+  std::uint64_t written = 0;           // bytes that this process has written to disks
+  std::map<LogId, std::uint64_t> own;  // size of each data log that this node has written
 
   // Returns how many more bytes the database can store while `left` bytes of the file system stay
   // free. Includes the unused space inside the database file.
@@ -87,9 +87,9 @@ struct StorageUsed {
     return spare + (disk_free > left ? disk_free - left : 0);
   }
 };
-// Asks the replica to delete segments for retention; its own readings must be acked first. Track 0
-// and table logs are exempt from age and size limits. The reason `restated` applies to table
-// changes that a later snapshot in the same log has superseded.
+// Asks the replica to delete segments for retention. Its own readings must be acknowledged first.
+// Control tracks and table changes are exempt from age and size limits. The reason `restated` means
+// that a later snapshot in the same log has replaced these table changes.
 struct Retire {
   enum class Reason { age, bytes, disk, restated };
   std::vector<OldSegment> segments;
@@ -102,7 +102,7 @@ struct Reconsider {
 // A segment that an operator imports from a file. The replica answers with Imported.
 struct Import {
   std::shared_ptr<const Bytes> segment;
-  Bytes certificate;  // of the segment's node; may be empty if the gateway knows the node
+  Bytes certificate;  // the author's certificate; may be empty if the gateway has it
 };
 struct DeadlinePassed {};
 
@@ -116,7 +116,7 @@ using Input =
 // logs are atomic, and their answers arrive in commit order. After an error the replica assumes
 // that nothing was stored, although the commit may have succeeded.
 //
-// Writes of the live lane overtake queued writes of the bulk lane; each lane keeps its own order.
+// New data (the live lane) overtakes queued backlog (the bulk lane); each lane keeps its own order.
 // Queued writes may share a commit, unless Changes::stands_alone() is true.
 struct Write : Changes {
   Token token = 0;
@@ -138,7 +138,7 @@ struct ListOldest {
 };
 struct Send {
   TopicClass topic = TopicClass::gossip;
-  NodeId target;  // the reader of an inbox, else the node in the topic
+  NodeId target;  // the recipient of a direct message, else the node named in the topic
   Bytes payload;
   Lane lane = Lane::live;
   std::string_view message;  // name for the metrics
@@ -152,7 +152,7 @@ struct Durable {
 // Reports that the entry of a Change is on the disk.
 struct Changed {
   LogId log;
-  Seq seq = 0;  // 0: a new epoch began before the write, so the change was dropped
+  Seq seq = 0;  // 0: the change was dropped, because the node switched to a new log first
 };
 // Reports that the shared tables need updating, because replication or a rollback changed their
 // logs.
@@ -160,14 +160,14 @@ struct TablesBehind {};
 // Reports that this node has committed entries of another node's log.
 struct Replicated {
   LogId log;
-  Hlc hlc;  // of the newest one
+  Hlc hlc;  // logical timestamp of the newest entry
   Seq last = 0;
   std::uint64_t entries = 0;
   std::uint64_t readings = 0;
   UtcMicros earliest = 0;  // time of the earliest reading; 0 if unknown
 };
 struct Imported {
-  Result<bool> stored;  // false: the node had these entries
+  Result<bool> stored;  // false: the node already had these entries
 };
 // An event for the program's diagnostic log.
 struct Notice {
@@ -186,7 +186,7 @@ struct Notice {
     storage_failed,
     authority_log_too_long
   } kind;
-  NodeId node;  // the peer or origin that it concerns
+  NodeId node;  // the node that the event concerns
   std::string detail;
 };
 

@@ -6,16 +6,18 @@ namespace dunlin::replication {
 
 namespace {
 
-constexpr std::size_t kLogsOfFew = 256;  // a node with more logs may use only half of the table
+// A node with more logs than this may add logs only while the table is at most half full.
+constexpr std::size_t kLogsOfFew = 256;
 constexpr std::size_t kLogsPerNodeMax = 16'384;
-constexpr std::size_t kTurnedAwayMax = 16'384;  // nodes without any log that the table remembers
+// Remember a node whose logs were all refused only while fewer than this many nodes are known.
+constexpr std::size_t kTurnedAwayMax = 16'384;
 
 }  // namespace
 
 void HeadTimes::learned(Seq head, Instant now) {
   if (!marks_.empty() && head <= marks_.back().head) return;
   if (marks_.size() == kMarks) {
-    marks_.back().head = head;  // the older time applies to both heads
+    marks_.back().head = head;  // the new entries share the last timestamp
   } else {
     marks_.push_back({head, now});
   }

@@ -28,7 +28,7 @@ class HeadTimes {
     Seq head;
     Instant at;
   };
-  std::vector<Mark> marks_;  // ascending in both fields
+  std::vector<Mark> marks_;  // sorted by sequence number, and thus by time
 };
 
 // How long a peer's claim about a log's newest entry stays valid if that entry does not arrive.
@@ -41,7 +41,8 @@ class LogRecord {
 
   // Returns the newest entry that is known to exist.
   Seq known_head() const { return std::max(state.head(), claimed()); }
-  // Like known_head(), but ignores a head that a peer last claimed before `claimed_since`.
+  // Returns the newest entry that is known to exist, ignoring a peer's unverified claim that is
+  // older than `claimed_since`.
   Seq known_head(Instant claimed_since) const {
     return pending_ && pending_->claimed_at >= claimed_since ? known_head() : state.head();
   }
@@ -60,7 +61,7 @@ class LogRecord {
 
   // Records a peer's claim that the log's newest entry is `head`, replacing any previous claim.
   void claim(Seq head, Instant now);
-  void forget_claim(Instant before);  // if it was made before that time
+  void forget_claim(Instant before);  // forgets a peer's claim if it is older than `before`
   void begin_write(Interval entries, Instant now);
   void end_write(Interval entries, Instant now);
   void settle(Instant now);
@@ -69,7 +70,7 @@ class LogRecord {
   // Tracks entries that are missing or being written. Allocated on demand, because most logs are
   // complete.
   struct Pending {
-    Seq claimed = 0;  // the claimed head, if it is beyond the proven one
+    Seq claimed = 0;  // the newest entry according to a peer, if no signature proves it yet
     Instant claimed_at{};
     IntervalSet writing;
     Seq let_go_before = 0;
@@ -84,8 +85,8 @@ class LogRecord {
 struct NodeRecord {
   Bytes public_key;
   std::string name;
-  UtcMicros last_seen = 0;            // as storage has it; 0: unknown
-  std::optional<Epoch> present = {};  // the epoch in which the node writes, from its last Hello
+  UtcMicros last_seen = 0;                  // the last-seen time that is on disk; 0: unknown
+  std::optional<Epoch> present = {};        // the generation of logs that the node now writes
   std::optional<Instant> turned_away = {};  // since when new logs of the node are refused
 };
 
@@ -93,14 +94,14 @@ struct NodeRecord {
 struct LogTable {
   std::map<LogId, LogRecord> logs;
   std::map<NodeId, NodeRecord> nodes;
-  std::set<LogId> forked;  // logs with a second branch
+  std::set<LogId> forked;  // logs of which two conflicting versions exist
 
   // If `watched` is set, `touched` collects the logs that changed since AntiEntropy last read it.
   bool watched = false;
   std::set<LogId> touched;
-  void touch(const NodeId& node);  // marks all logs of the node
+  void touch(const NodeId& node);  // marks all logs of the node as changed
 
-  LogRecord& log(const LogId& id);  // for changes; creates the log if it is unknown
+  LogRecord& log(const LogId& id);  // returns a log for modification, creating it if needed
   const LogRecord* find(const LogId& id) const;
   // Checks that the table has room for the `named` logs of one node; returns `too_large` if not. A
   // node with many logs may add more only while the table is at most half full. Otherwise a device

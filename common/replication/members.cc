@@ -112,8 +112,8 @@ Result<void> Members::check(const LogId& log, Seq last) {
     return {};
   const auto revoked = revoked_.find(log.node);
   if (revoked == revoked_.end()) return check(log.node);
-  // The revocation names the last valid entry of each log. Entries up to that one are accepted
-  // without the node's certificate.
+  // The node is revoked, so it has no valid certificate. Still accept each log up to the last valid
+  // entry that the revocation names.
   const Revoke::End* end = revoked->second.revoke.end_of(log);
   if (end == nullptr || last > end->last)
     return refusal(Errc::revoked, log.node, " was revoked before these entries");

@@ -36,7 +36,8 @@ class Members {
   // Verifies a third node's certificate that a peer has passed on, which costs a signature check.
   // Returns the id of the certified node if that node was unknown before.
   Result<std::optional<NodeId>> introduce(const Bytes& certificate);
-  // These return whether an agent is authorised to replicate its cell, or the whole fleet.
+  // These return whether an agent is authorised to replicate its cell (group of nodes), or the
+  // whole fleet.
   bool may_keep_cell(const NodeId& node) const;
   bool may_keep_fleet(const NodeId& node) const;
   // Returns whether the node's certificate allows it to join `cell`.
@@ -74,7 +75,7 @@ class Members {
  private:
   struct Shown {
     Bytes certificate;
-    std::optional<Admitted> says = {};  // nothing: not examined yet
+    std::optional<Admitted> says = {};  // the certificate's contents; empty until verified
   };
   struct Revoked {
     Hlc at;

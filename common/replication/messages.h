@@ -21,7 +21,7 @@ namespace dunlin::replication {
 // message's number on the wire. The MQTT topic identifies the sender.
 
 inline constexpr std::uint64_t kProtocolVersion = 1;  // major version; other ones are refused
-inline constexpr std::uint64_t kProtocolMinor = 2;    // for information only
+inline constexpr std::uint64_t kProtocolMinor = 2;    // announced to peers, but never checked
 
 enum class NodeState : std::uint64_t { down = 0, up = 1 };
 enum class Lane : std::uint64_t { live = 0, bulk = 1 };
@@ -36,8 +36,8 @@ inline constexpr std::size_t kSegmentCertificatesMax = 64;
 inline constexpr std::size_t kFollowsMax = 16;
 inline constexpr std::size_t kInputStreamsMax = 32;
 
-// Capabilities with which an agent's Hello announces what it replicates: its cell, the whole fleet,
-// or selected nodes.
+// Capabilities with which an agent announces whose logs it replicates: those of its cell (group of
+// nodes), of the whole fleet, or of selected nodes.
 inline constexpr std::string_view kKeepsCell = "keeps_cell";
 inline constexpr std::string_view kKeepsFleet = "keeps_fleet";
 inline constexpr std::string_view kFollows = "follows";
@@ -61,11 +61,11 @@ struct Hello {
   std::uint64_t minor = kProtocolMinor;
   std::vector<std::string> capabilities;
   Nonce nonce;
-  std::uint64_t counter = 0;          // grows with each message of one instance
-  Hlc hlc;                            // the greatest stamp that the node gave or heard
+  std::uint64_t counter = 0;  // grows with each message until the node restarts
+  Hlc hlc;                    // the greatest logical timestamp that the node has issued or received
   std::optional<UtcMicros> utc = {};  // the sender's clock; nothing: it is not synchronised
-  Bytes certificate = {};             // signed by the fleet's authority; empty in an open fleet
-  Signature signature{};              // by the node's key over hello_statement()
+  Bytes certificate = {};  // signed by the fleet's authority; empty if the fleet has none
+  Signature signature{};   // the node's signature of hello_statement()
   bool operator==(const Hello&) const = default;
 };
 
@@ -77,7 +77,7 @@ struct Vector {
   struct Item {
     LogId log;
     Seq head = 0;
-    Hash hash{};  // of entry `head`
+    Hash hash{};  // hash of entry `head`
     IntervalSet missing;
     bool operator==(const Item&) const = default;
   };
@@ -85,7 +85,7 @@ struct Vector {
   struct Storage {
     std::uint64_t log_bytes = 0;  // size of the database
     std::uint64_t free_bytes = 0;
-    std::uint64_t written_bytes = 0;  // by the program since its start
+    std::uint64_t written_bytes = 0;  // bytes written to disk since the program started
     bool operator==(const Storage&) const = default;
   };
   // The health of the sender's sensor inputs. Added in protocol 1.1.
@@ -96,7 +96,7 @@ struct Vector {
     bool operator==(const Inputs&) const = default;
   };
   std::vector<Item> logs;
-  bool whole = true;  // lists all stored logs of the origin, except old epochs that do not fit
+  bool whole = true;  // lists all stored logs of the node, except old ones that do not fit
   std::optional<Storage> storage = {};
   std::optional<Inputs> inputs = {};
   bool operator==(const Vector&) const = default;
@@ -118,7 +118,7 @@ struct Digest {
   };
   struct Leaf {
     TriePath path;
-    bool last = false;  // this leaf is an answer and needs none
+    bool last = false;  // this list replies to the peer's list, so the peer must not reply
     std::vector<Log> logs;
     bool operator==(const Leaf&) const = default;
   };
@@ -138,7 +138,7 @@ struct Fetch {
     IntervalSet wanted;
     bool operator==(const Want&) const = default;
   };
-  std::uint64_t request = 0;  // random, not 0
+  std::uint64_t request = 0;  // random id of the request; never 0
   std::uint64_t credit = 0;
   std::vector<Want> wants;
   bool operator==(const Fetch&) const = default;
@@ -162,24 +162,24 @@ struct Segments {
 struct Ack {
   static constexpr std::uint64_t kCode = 6;
   NodeId origin;
-  Nonce nonce;  // of the origin's instance
+  Nonce nonce;  // identifies the current run of the author's process
   std::vector<Vector::Item> logs;
-  Signature signature{};  // by the sender's key over ack_statement()
+  Signature signature{};  // the sender's signature of ack_statement()
   bool operator==(const Ack&) const = default;
 };
 
 // Asks a gateway for the time.
 struct TimeQuery {
   static constexpr std::uint64_t kCode = 7;
-  std::uint64_t request = 0;  // random
+  std::uint64_t request = 0;  // random id of the request
   bool operator==(const TimeQuery&) const = default;
 };
 struct TimeReply {
   static constexpr std::uint64_t kCode = 8;
   NodeId asker;
   std::uint64_t request = 0;
-  UtcMicros utc = 0;      // when the gateway sent it
-  Signature signature{};  // by the sender's key over time_statement()
+  UtcMicros utc = 0;      // when the gateway sent this reply
+  Signature signature{};  // the sender's signature of time_statement()
   bool operator==(const TimeReply&) const = default;
 };
 
@@ -191,7 +191,7 @@ struct Follow {
   bool operator==(const Follow&) const = default;
 };
 
-struct UnknownMessage {  // from a newer minor version
+struct UnknownMessage {  // a message type that a newer minor version added
   std::uint64_t code = 0;
   Bytes cbor;  // the whole message, canonical
   bool operator==(const UnknownMessage&) const = default;

@@ -25,8 +25,8 @@ constexpr std::size_t kWriteBytes = 64 * 1024;
 constexpr Duration kLate = seconds(1);
 constexpr Duration kRetryFirst = seconds(1);
 constexpr Duration kRetryMax = seconds(30);
-// Once this node tracks this many logs of its own, it stops sealing old logs that only gateways
-// store, because each such Seal adds another log to track.
+// Declaring the end of an old log that only gateways store (a Seal) adds that log to this node's
+// state. The node stops doing so once it has this many logs of its own.
 constexpr std::ptrdiff_t kLogsNamedMax = 192;
 
 }  // namespace
@@ -104,8 +104,8 @@ Samples& Origin::pending_samples(OwnTrack& track, std::uint64_t stream, std::siz
 Result<void> Origin::append(const Moment& now, const Append& append) {
   Result<void> taken = take(now, append);
   if (!taken.ok() && taken.error().code != Errc::backpressure) {
-    // The refused readings will never be written. Mark their ticket as done, so that a flush does
-    // not wait for them.
+    // The refused readings will never be written. Mark this append as finished, so that a flush
+    // does not wait for it.
     last_ticket_ = std::max(last_ticket_, append.ticket);
     report_durable();
     c_.inputs.refused(append.rows.size());
@@ -123,7 +123,8 @@ Result<void> Origin::take(const Moment& now, const Append& append) {
   if (track.trimming) return {Errc::backpressure, "old readings are being deleted to make room"};
   if (unwritten_bytes_ > options_.unwritten_bytes_max) {
     if (write_failed_) return {Errc::storage_full, "readings cannot be written to the disk"};
-    flush(now);  // several tracks may fill the buffer, each below its own bounds
+    // Force a flush: several logs together can fill the buffer while none reaches its own limit.
+    flush(now);
     return {Errc::backpressure, "too many readings wait for the disk"};
   }
   auto known = streams_.find(append.schema.name);
@@ -223,7 +224,7 @@ void Origin::cut_pending(const Moment& now, OwnTrack& track) {
 void Origin::cut_entry(const Moment& now, OwnTrack& track, std::vector<Op> ops) {
   const Hlc hlc = c_.clock.next(now);
   const Result<ChainLink> link = track.cut.add({track.next_seq, hlc, std::move(ops)}, track.hash);
-  DUNLIN_CHECK(link.ok());  // pending_bytes is an upper bound
+  DUNLIN_CHECK(link.ok());  // the entry fits, because pending_bytes overestimates its size
   track.next_seq += 1;
   track.hash = link->after;
   unwritten_bytes_ += link->canonical_bytes;
@@ -246,8 +247,9 @@ Result<Origin::OwnWrite> Origin::build_write() {
     return {};
   };
   DUNLIN_TRY(build(control_, 0));
-  // Each segment states how many entries of track 0 a receiver needs first. Readings need all of
-  // them; table changes need only entry 1, which holds the public key.
+  // Each segment states how many entries of our control track a receiver needs first. Readings need
+  // all of them, for the stream definitions; table changes need only entry 1, which holds the
+  // public key.
   for (const OwnTrack& track : tracks_)
     DUNLIN_TRY(build(track, track.policy.track == kTablesTrack ? 1 : control_.next_seq - 1));
   return write;
@@ -271,7 +273,7 @@ bool Origin::has_work() const {
 }
 
 void Origin::start_write(const Moment& now) {
-  DUNLIN_CHECK(!relief_ || write_);  // a relief only exists to make room for `write_`
+  DUNLIN_CHECK(!relief_ || write_);  // `relief_` only frees disk space for a pending `write_`
   const bool waiting = !releases_.empty() || (write_ && !write_->releases.empty());
   if (write_ && write_failed_ && disk_full_ && !relief_ && waiting) return start_relief();
   if (write_ || write_failed_) return;
@@ -298,9 +300,10 @@ void Origin::start_write(const Moment& now) {
   emit(*write_);
 }
 
-// After a write failed on a full disk, commits the pending deletions separately to free space. This
-// commit includes the failed write's track-0 segments, because a new Lost entry must follow them.
-// It excludes rollbacks, which must be atomic with the moved entries in the failed write.
+// After a write failed on a full disk, commits the pending deletions separately to free space. The
+// entry that reports the deleted readings as lost goes into the control track. So this commit also
+// takes that track's earlier entries from the failed write. Rollbacks stay in the failed write,
+// because they must be atomic with the entries that it moves.
 void Origin::start_relief() {
   const auto is_control = [&](const SegmentRecord& s) { return s.info.log == control_.log; };
   OwnWrite relief;
@@ -313,7 +316,7 @@ void Origin::start_relief() {
                                                  : state.head_hash();
     Result<std::vector<SegmentRecord>> built =
         build_segments(control_.log, before, 0, control_.cut, c_.signer);
-    if (!built.ok()) return;  // the next attempt builds them again
+    if (!built.ok()) return;  // the next attempt builds the segments again
     std::move(built->begin(), built->end(), std::back_inserter(relief.segments));
     take_cut(control_, relief);
   }
@@ -363,7 +366,7 @@ bool Origin::on_write_finished(const Moment& now, const WriteFinished& finished)
   if (done.late) c_.stats.flush_late_max = std::max(c_.stats.flush_late_max, now.mono - *done.due);
   became_durable(done, *finished.outcomes);
   uplink_.push(now, done.segments);
-  if (relieved) return emit(*write_), true;  // there is room now
+  if (relieved) return emit(*write_), true;  // the deletions freed space, so retry the write
   disk_full_ = false;
   report_durable();
   start_write(now);
@@ -439,9 +442,9 @@ void Origin::begin_epoch(const Moment& now) {
   start_write(now);
 }
 
-// Begins a new epoch, in which every track starts a new log. Unwritten entries move to the new
-// logs; renumbering them is safe because no peer has seen them. Streams keep their ids, so moved
-// entries still refer to the right streams.
+// Begins a new epoch, which replaces each of this node's logs with a fresh one. Unwritten entries
+// move to the new logs; renumbering them is safe because no peer has seen them. Streams keep their
+// ids, so moved entries still refer to the right streams.
 void Origin::switch_epoch(const Moment& now) {
   epoch_wanted_ = false;
   c_.epoch = Epoch{c_.random.next()};
@@ -474,8 +477,8 @@ void Origin::switch_epoch(const Moment& now) {
   uplink_.confirm(now);
 }
 
-// Appends the operations of an old entry as a new entry of the present epoch. Omits Open and Define
-// operations, because switch_epoch() has already written those.
+// Copies the operations of an old entry into a new entry of the current log. Omits the node's key
+// (Open) and stream definitions (Define), because switch_epoch() has already written those.
 void Origin::cut_again(const Moment& now, OwnTrack& track, std::vector<Op> ops) {
   std::erase_if(ops, [](const Op& op) {
     return std::holds_alternative<Open>(op) || std::holds_alternative<Define>(op);
@@ -507,8 +510,8 @@ Result<void> Origin::move(const Moment& now, const StoredSegment& segment, Seq l
       if (change != nullptr && change->code == kChangeCode)
         op = moved_op(header.log.epoch, *change);
     }
-    // Do not copy Lost and Seal operations. end_logs() writes new ones after the entries have
-    // moved.
+    // Do not copy the records of lost entries (Lost) and closed logs (Seal). end_logs() writes new
+    // ones after the entries have moved.
     std::erase_if(entry.ops, [](const Op& op) {
       return std::holds_alternative<Lost>(op) || std::holds_alternative<Seal>(op);
     });
@@ -536,12 +539,12 @@ void Origin::roll_back(const Moment& now, const LogId& log, Seq last, const Hash
   start_write(now);
 }
 
-// Writes a Seal for each log, and declares the log's lost entries again. The earlier declaration
-// was in track 0 of a former epoch, which may no longer exist.
+// Declares where each old log ends (a Seal), and repeats which of its entries were lost. The
+// earlier report of those losses was in an old control track, which may no longer exist.
 void Origin::end_logs(const Moment& now, const std::vector<Vector::Item>& logs) {
   std::vector<Op> ops;
   for (const Vector::Item& item : logs) {
-    // Peers accept a limited number of logs per node, so leave room for future epochs.
+    // Peers accept a limited number of logs per node, so leave room for this node's future logs.
     const auto [begin, end] = c_.table.of(c_.self());
     if (c_.table.find(item.log) == nullptr && std::distance(begin, end) >= kLogsNamedMax) continue;
     LogState& state = c_.table.log(item.log).state;

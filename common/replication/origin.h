@@ -15,7 +15,7 @@ namespace dunlin::replication {
 // Which kinds of entries this node has written during the present boot.
 struct BootTime {
   bool timeless = false;  // readings without UTC
-  bool anchored = false;  // a TimeAnchor
+  bool anchored = false;  // a TimeAnchor, which maps time since boot to UTC
 };
 
 // Writes this node's own logs. Buffered readings are "cut" into an entry, which gets a sequence
@@ -25,8 +25,8 @@ class Origin {
  public:
   Origin(Context& context, Uplink& uplink, OriginOptions options);
 
-  // Resumes this node's logs from their stored state. A new epoch starts with an Open entry, which
-  // holds the node's key and name.
+  // Resumes this node's logs from their stored state. Without stored logs, starts with an Open
+  // entry, which holds the node's key and name.
   Result<void> start(const Moment& now, const std::vector<Define>& streams,
                      const std::vector<Lost>& lost, BootTime boot);
 
@@ -38,8 +38,8 @@ class Origin {
   Result<void> append(const Moment& now, const Append& append);
   void flush(const Moment& now);
   // Appends a table change as an entry and starts writing it. The replica outputs Changed when the
-  // entry is durable, or was dropped because a new epoch began. Until then, further calls return
-  // `backpressure`. An error changes nothing.
+  // entry is durable, or was dropped because the node switched to new logs. Until then, further
+  // calls return `backpressure`. An error changes nothing.
   Result<void> change(const Moment& now, const Change& change);
 
   // Handles the result of a storage write. Returns false if this object did not request the write.
@@ -51,19 +51,19 @@ class Origin {
   // Call it when the set of acked entries changes. Schedules writing that set to disk.
   void on_acks_changed(const Moment& now);
 
-  // Starts a new epoch with the next write. Unwritten entries move into the new epoch's logs.
+  // Switches to a fresh set of logs (a new epoch) with the next write. Unwritten entries move into
+  // the new logs.
   void begin_epoch(const Moment& now);
-  // Prepares to move entries from a diverged log into the present epoch. Returns false while
-  // earlier changes are not yet durable. Until end_move(), no entries of `log` are deleted to make
-  // room.
+  // Prepares to move entries from a diverged log into a current log. Returns false while earlier
+  // changes are not yet durable. Until end_move(), no entries of `log` are deleted to make room.
   bool begin_move(const LogId& log);
-  // Appends the segment's entries beyond `last` to the present epoch and removes them from their
-  // log. An error changes nothing.
+  // Moves the segment's entries after `last` from their diverged log to a current log. An error
+  // changes nothing.
   Result<void> move(const Moment& now, const StoredSegment& segment, Seq last);
-  // Truncates a log after entry `last` without moving any entries to the current epoch.
+  // Truncates a log after entry `last` without moving any entries to another log.
   void roll_back(const Moment& now, const LogId& log, Seq last, const Hash& hash);
   void end_move() { moving_log_.reset(); }
-  // Writes a Seal (an end marker) for each of these logs of earlier epochs, at the given head.
+  // Writes a Seal (an end marker) for each of these old logs, at the given last entry.
   void end_logs(const Moment& now, const std::vector<Vector::Item>& logs);
 
   // If readings of this boot lack UTC and UTC is now known, writes a TimeAnchor, which maps time
@@ -77,19 +77,19 @@ class Origin {
     TrackPolicy policy;
     LogId log;
     Seq next_seq = 1;
-    Hash hash{};                   // of the last cut entry
-    std::vector<Samples> pending;  // readings that are not cut yet
+    Hash hash{};                   // chain hash of the newest entry
+    std::vector<Samples> pending;  // buffered readings that are in no entry yet
     std::size_t pending_readings = 0;
-    std::size_t pending_bytes = 0;                  // upper bound of their canonical size
-    std::map<std::string, SourcePosition> reached;  // positions of the sources, as of `pending`
+    std::size_t pending_bytes = 0;                  // upper bound of the encoded size of `pending`
+    std::map<std::string, SourcePosition> reached;  // read positions of inputs after `pending`
     std::optional<Instant> flush_at;
     Chain cut;                       // entries that storage does not have yet
     Ticket pending_ticket = 0;       // first append in `pending`; 0: none
     Ticket cut_ticket = 0;           // first append in `cut`; 0: none
     std::optional<Instant> cut_due;  // when the first entry in `cut` should be written
-    bool trimming = false;           // storage was asked which entries could go
-    bool refusing = false;           // at a bound, and no entry may go
-    std::uint64_t thinned = 0;       // stretches that drop_alternate has kept in this round
+    bool trimming = false;           // waiting for storage to list entries to delete
+    bool refusing = false;           // storage is full and no entry may be deleted
+    std::uint64_t thinned = 0;       // ranges that drop_alternate has spared in this pass
   };
   // A storage write in progress. Only one runs at a time, so a failure cannot leave a gap in a log.
   // Entries created meanwhile go into the next write.
@@ -101,8 +101,8 @@ class Origin {
     std::vector<ReadSource> sources;
     std::optional<Epoch> epoch;
     std::size_t canonical_bytes = 0;
-    Ticket first_ticket = 0;     // 0: it has no appends
-    std::optional<Instant> due;  // when its first readings should have been written
+    Ticket first_ticket = 0;     // the first append in this write; 0: none
+    std::optional<Instant> due;  // the flush deadline of the write's oldest readings
     bool late = false;           // a notice has reported the delay
   };
   Result<void> take(const Moment& now, const Append& append);
@@ -128,7 +128,7 @@ class Origin {
     // that the track's overflow policy allows. `stretch`: the range that thin() has chosen.
     enum class Kind { acked, any, stretch };
     LogId log;
-    std::uint64_t bytes = 0;  // to delete
+    std::uint64_t bytes = 0;  // how many bytes to delete
     Kind kind = Kind::any;
   };
   std::uint64_t room_lacking(std::uint64_t left_free) const;
@@ -149,42 +149,42 @@ class Origin {
   Uplink& uplink_;
   OriginOptions options_;
   OwnTrack control_;
-  std::vector<OwnTrack> tracks_;   // the configured ones, and that of the tables
-  std::optional<Changed> change_;  // cut and not durable yet
+  std::vector<OwnTrack> tracks_;   // the configured tracks, and the track of table changes
+  std::optional<Changed> change_;  // a table change whose entry is not durable yet
   std::map<std::string, StreamMapping> streams_;
-  std::vector<Define> defines_;  // of this epoch
+  std::vector<Define> defines_;  // the stream definitions in the current logs
   std::uint64_t last_stream_id_ = 0;
   BootTime boot_;
-  std::size_t unwritten_bytes_ = 0;  // canonical size of all pending, cut and written entries
+  std::size_t unwritten_bytes_ = 0;  // encoded size of all readings that are not durable yet
   std::optional<OwnWrite> write_;
   // A write of deletions that makes room after `write_` found the disk full.
   std::optional<OwnWrite> relief_;
   Instant wrote_at_{};  // time of the last write
   std::map<std::string, SourcePosition>
-      reached_;                // positions of the sources, as of the cut entries
-  std::size_t cut_bytes_ = 0;  // canonical size of the cut entries
+      reached_;                // read positions of inputs after the newest entries
+  std::size_t cut_bytes_ = 0;  // encoded size of the entries that wait for a write
   bool write_failed_ = false;  // `write_` or `relief_` waits for retry_at_
-  bool disk_full_ = false;     // the reason of the failure
+  bool disk_full_ = false;     // the write failed because the disk was full
   Instant retry_at_{};
   Duration retry_after_{};
   bool epoch_wanted_ = false;
   // True on a gateway that started with an existing database, which might be a restored backup.
-  // Appending to the old logs could fork them, so the first table change begins a new epoch.
+  // Appending to the old logs could fork them, so the first table change starts new logs.
   bool perhaps_copied_ = false;
-  std::optional<Epoch> fresh_epoch_;  // for the next write
+  std::optional<Epoch> fresh_epoch_;  // a new epoch that the next write must store
   std::vector<Rollback> rollbacks_;
-  std::vector<SegmentRecord> kept_;  // entries before the end of a rollback, in a new segment
-  bool move_pending_ = false;        // an epoch or a rollback is not durable yet
-  std::optional<LogId> moving_log_;  // a log whose segments move, one after the other
+  std::vector<SegmentRecord> kept_;  // the remaining parts of segments that a rollback splits
+  bool move_pending_ = false;        // a switch to new logs or a rollback is not durable yet
+  std::optional<LogId> moving_log_;  // the diverged log whose entries are being moved
   std::vector<Release> releases_;
-  std::map<LogId, IntervalSet> leaving_;  // in releases_ or in a write under way
+  std::map<LogId, IntervalSet> leaving_;  // entries whose deletion is queued or being written
   std::optional<Instant> acks_due_;       // deadline for writing the acked entries to disk
   Ticket last_ticket_ = 0;
   Ticket durable_ticket_ = 0;
   StorageUsed used_;
   std::map<Token, Listing> listings_;
-  std::map<LogId, std::vector<LostRange>> lost_;  // declared for each own log
-  std::set<LogId> stuck_;                         // logs at a bound that may not delete any entry
+  std::map<LogId, std::vector<LostRange>> lost_;  // the entries that this node has declared lost
+  std::set<LogId> stuck_;  // logs at a size limit in which no entry may be deleted
 };
 
 }  // namespace dunlin::replication

@@ -18,9 +18,9 @@ struct TrackPolicy {
   std::string name = "samples";
   Track track = kSamplesTrack;
   std::uint32_t flush_readings = 1000;
-  std::uint32_t flush_bytes = 40 * 1024;  // canonical size
+  std::uint32_t flush_bytes = 40 * 1024;  // measured before compression
   Duration flush_interval = std::chrono::seconds(5);
-  std::uint64_t bytes_max = 0;  // of stored segments; 0: only the bound of the database counts
+  std::uint64_t bytes_max = 0;  // limit on stored bytes; 0: only the database's limit applies
   Overflow overflow = Overflow::drop_oldest;
 };
 // Returns the number of a named track: 1 for "samples", else a hash of the name. So the order of
@@ -28,14 +28,14 @@ struct TrackPolicy {
 Track track_of(std::string_view name);
 
 struct OriginOptions {
-  std::string name;  // of the node
+  std::string name;  // the node's name
   std::vector<TrackPolicy> tracks{TrackPolicy{}};
   std::map<std::string, std::string> stream_tracks;  // stream name -> track name
   std::uint64_t boot = 0;                            // counts boots, for readings without UTC
   std::string boot_id = {};                          // the kernel's id of this boot
   std::uint64_t storage_bytes_max = 0;               // 0: no bound
   std::uint64_t disk_free_min = 0;
-  std::size_t unwritten_bytes_max = 64 * 1024;  // canonical size
+  std::size_t unwritten_bytes_max = 64 * 1024;  // buffer size, measured before compression
 };
 
 }  // namespace dunlin::replication

@@ -9,13 +9,14 @@ namespace dunlin::replication {
 
 namespace {
 
-constexpr std::uint64_t kRoomWanted = 32 * 1024;  // for new entries on a disk that is nearly full
-constexpr std::uint64_t kReserveShare = 4;        // this part of min_free_bytes always stays free
-constexpr Duration kAckWriteDelay = std::chrono::seconds(10);  // spares the flash
-constexpr std::uint64_t kTrimShare = 32;    // this part of the bound is deleted at a time
-constexpr std::uint64_t kStretches = 16;    // parts of a log for drop_alternate
-constexpr std::uint64_t kNearShare = 8;     // a bound is near when this part of it is left
-constexpr std::size_t kLostRangesMax = 64;  // in one declaration
+constexpr std::uint64_t kRoomWanted = 32 * 1024;  // space to free on a nearly full disk
+constexpr std::uint64_t kReserveShare = 4;        // 1/4 of min_free_bytes always stays free
+// Delay before writing received Acks to disk, which reduces flash wear.
+constexpr Duration kAckWriteDelay = std::chrono::seconds(10);
+constexpr std::uint64_t kTrimShare = 32;    // delete 1/32 of a size limit at a time
+constexpr std::uint64_t kStretches = 16;    // drop_alternate divides a log into this many ranges
+constexpr std::uint64_t kNearShare = 8;     // storage is nearly full when 1/8 of its limit is left
+constexpr std::size_t kLostRangesMax = 64;  // most ranges in one report of lost entries
 
 bool is_near(std::uint64_t used, std::uint64_t bound) {
   return bound > 0 && used > bound - bound / kNearShare;
@@ -28,14 +29,14 @@ void Origin::on_acks_changed(const Moment& now) {
   if (!acks_due_) acks_due_ = now.mono + kAckWriteDelay;
 }
 
-// Ignores a measurement while a deletion is under way. The measurement may still count the deleted
-// entries, and we would then delete twice as much.
+// Ignores a measurement of disk usage while a deletion is under way. The measurement may still
+// count the deleted entries, and we would then delete twice as much.
 void Origin::on_storage_used(StorageUsed used) {
   if (std::any_of(leaving_.begin(), leaving_.end(),
                   [](const auto& log) { return !log.second.empty(); }))
     return;
   used_ = std::move(used);
-  stuck_.clear();  // look at each log once per measurement
+  stuck_.clear();  // retry the logs in which nothing could be deleted
   look_after_room();
 }
 
@@ -70,8 +71,8 @@ std::uint64_t Origin::held_by(const OwnTrack& track) const {
 void Origin::look_after_room() {
   const std::uint64_t needed = excess();
   std::vector<const OwnTrack*> crowded;
-  // The track that loses entries when the database as a whole is too large: the largest one,
-  // preferring tracks that still accept readings.
+  // Chooses which of this node's tracks (parallel logs) loses entries when the database is too
+  // large: the largest, preferring tracks that still accept readings.
   OwnTrack* giver = nullptr;
   std::uint64_t most = 0;
   for (OwnTrack& track : tracks_) {
@@ -119,7 +120,7 @@ std::optional<Seq> Origin::first_acked(const LogId& log) {
 }
 
 // Asks storage for the oldest segments of one of the track's logs; on_oldest_listed() deletes them.
-// Prefers a log with acked entries, then a log of an earlier epoch.
+// Prefers a log with acknowledged entries, then a log that this node no longer writes.
 void Origin::make_room(OwnTrack& track, std::uint64_t bytes, Listing::Kind kind) {
   if (track.trimming) return;
   std::optional<Listing> best;
@@ -127,9 +128,9 @@ void Origin::make_room(OwnTrack& track, std::uint64_t bytes, Listing::Kind kind)
   for (const auto& [log, held] : used_.own) {
     if (held == 0 || &owner_of(log) != &track || stuck_.contains(log) || log == moving_log_)
       continue;
-    // While a repair moves entries into the present epoch, delete from that epoch only if the disk
-    // is full. The repair moves the newest entries first, so deleting from the front of the new log
-    // would drop the newest readings.
+    // While the repair of a fork moves entries into the current logs, delete from those logs only
+    // if the disk is full. The repair moves the newest entries first, so deleting from the front of
+    // a log would drop the newest readings.
     if (moving_log_ && log.epoch == c_.epoch && !disk_full_) continue;
     const std::optional<Seq> acked = first_acked(log);
     if (!acked && kind == Listing::Kind::acked) continue;
@@ -154,8 +155,8 @@ void Origin::list(OwnTrack& track, const Listing& listing, Seq from) {
   c_.outputs.push_back(ListOldest{token, listing.log, listing.bytes, from});
 }
 
-// Returns the track whose limits apply to `log`: the first track if the log's own is no longer
-// configured.
+// Returns the configured track whose size limits apply to `log`. Falls back to the first track if
+// the log's track was removed from the configuration.
 const Origin::OwnTrack& Origin::owner_of(const LogId& log) const {
   const auto own = std::find_if(tracks_.begin(), tracks_.end(), [&](const OwnTrack& track) {
     return track.policy.track == log.track;
@@ -233,7 +234,8 @@ bool Origin::on_oldest_listed(const Moment& now, const OldestListed& listed) {
   bool freed = false;
   for (const OldSegment& old : *listed.segments) {
     const bool safe = acked.contains(old.release.interval);
-    if (!safe && !may_lose && kind == Listing::Kind::acked) continue;  // only a part of it is acked
+    // Skip a segment of which gateways have acknowledged only a part.
+    if (!safe && !may_lose && kind == Listing::Kind::acked) continue;
     if (!safe && !may_lose) break;
     freed = true;
     if (let_go(old) && !safe) dropped.push_back(old);

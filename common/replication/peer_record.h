@@ -21,11 +21,12 @@ struct FetchState {
   struct Offer {
     IntervalSet held;
     Seq head = 0;
-    Hash hash{};  // of entry `head`
+    Hash hash{};  // hash of entry `head`
   };
   std::optional<Instant> fetch_at = {};
   Duration backoff{};
-  std::pair<Epoch, Track> asked_last = {};  // the last of the peer's logs in the last Fetch
+  // The last log that the previous Fetch requested. The next Fetch continues after it.
+  std::pair<Epoch, Track> asked_last = {};
   std::map<LogId, Offer> offers = {};
 };
 
@@ -33,10 +34,10 @@ struct FetchState {
 struct DigestState {
   struct Difference {
     DigestPair ours, theirs;
-    int looks = 0;  // Digests since `ours` or `theirs` last changed
+    int looks = 0;  // comparisons since `ours` or `theirs` last changed
   };
-  TokenBucket budget;                                // bytes of Digests that the peer may still get
-  std::map<CellIndex, Difference> differences = {};  // the last one in each cell
+  TokenBucket budget;  // limits the bytes of Digest messages sent to the peer
+  std::map<CellIndex, Difference> differences = {};  // the last mismatch of root hashes, by cell
   std::set<CellIndex> walked = {};  // cells to compare again when the peer has sent new entries
 };
 
@@ -48,25 +49,25 @@ struct PeerRecord {
   std::string name = {};
   Nonce nonce{};
   std::uint64_t counter = 0;
-  Bytes public_key = {};  // of a gateway, to verify its Acks and the time that it tells
-  // `keeper` normally comes from the peer's Hello. A Digest from an agent sets it too, because only
-  // agents that replicate their cell send Digests.
+  Bytes public_key = {};  // a gateway's key, to verify its Acks and time replies
+  // A peer normally announces in its Hello that it stores other nodes' logs. A Digest (a request to
+  // compare logs) from an agent also sets `keeper`, because only such agents send one.
   bool keeper = false;  // an agent that keeps logs of other nodes
   bool keeps_cell = false, keeps_fleet = false;
 
   bool up = false;
   Instant last_heard{};
   UtcMicros last_heard_utc = 0;
-  std::vector<CellIndex> cells = {};  // in which it was heard, ascending; never empty
-  bool overdue = false;               // a gateway that did not forward in time; it now comes last
+  std::vector<CellIndex> cells = {};  // cells in which we heard the peer; sorted, never empty
+  bool overdue = false;  // this gateway failed to forward in time, so it now ranks last
 
   struct Time {
     bool synchronised = false;
-    Duration ahead{};  // its UTC minus our monotonic clock
+    Duration ahead{};  // the peer's UTC minus our monotonic clock
   };
   std::optional<Time> time = {};
   CloneDetector clones = {};
-  std::uint64_t last_ack = 0;  // counter of its latest Ack; starts again with each instance
+  std::uint64_t last_ack = 0;  // counter of the peer's latest Ack; resets when the peer restarts
 
   // The peer's last report about its disk and its inputs.
   struct Report {
@@ -78,7 +79,8 @@ struct PeerRecord {
 
   // The logs to which the peer has subscribed, and the cell into which to forward them.
   struct Subscription {
-    static constexpr std::int64_t kAnswerSeconds = 5;  // per answer to a Follow, after four
+    // After a burst of four, answer one subscription request every this many seconds.
+    static constexpr std::int64_t kAnswerSeconds = 5;
     CellIndex cell = 0;
     std::vector<Followed> follows = {};
     TokenBucket answers{1, 4 * kAnswerSeconds};

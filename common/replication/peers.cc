@@ -96,7 +96,8 @@ bool Peers::set_down(const NodeId& node) {
   PeerRecord* const peer = find(node);
   if (peer == nullptr) return false;
   peer->up = peer->overdue = false;
-  DUNLIN_CHECK(!peer->fetch || !peer->fetch->fetch_at);  // Fetcher::on_peer_down() comes first
+  // The caller must have called Fetcher::on_peer_down() first.
+  DUNLIN_CHECK(!peer->fetch || !peer->fetch->fetch_at);
   peer->fetch.reset();
   peer->digests.reset();
   for (std::set<NodeId>& replicas : replicas_) replicas.erase(node);
@@ -218,7 +219,7 @@ bool Peers::any_beyond(CellIndex cell) const {
 bool Peers::subscribe(Instant now, const NodeId& agent, CellIndex cell,
                       std::vector<Followed> follows) {
   PeerRecord& peer = peers_.at(agent);
-  DUNLIN_CHECK(peer.up);  // set_down() ends the subscription
+  DUNLIN_CHECK(peer.up);  // an offline peer has no subscription; see set_down()
   unsubscribe(agent, peer);
   if (!peer.subscription) peer.subscription = PeerRecord::Subscription{};
   PeerRecord::Subscription& its = *peer.subscription;

@@ -26,7 +26,7 @@ class Peers {
 
   // ---- presence ----
 
-  const PeerRecord* find(const NodeId& node) const;  // null: unknown
+  const PeerRecord* find(const NodeId& node) const;  // returns null for an unknown peer
   PeerRecord* find(const NodeId& node) {
     return const_cast<PeerRecord*>(std::as_const(*this).find(node));
   }
@@ -37,12 +37,12 @@ class Peers {
   void erase(const NodeId& node);
   // Copies a Hello into the peer's record. Does not change whether the peer is up.
   void update(PeerRecord& peer, const Hello& hello);
-  void set_up(const NodeId& node);  // a peer of the table
+  void set_up(const NodeId& node);  // the peer must be in the table
   // Marks a peer as down, ends its subscription and drops its FetchState and DigestState. Call
   // Fetcher::on_peer_down() first. Returns true if the peer was an online gateway.
   bool set_down(const NodeId& node);
 
-  bool is_gateway(const NodeId& node) const;  // up or not
+  bool is_gateway(const NodeId& node) const;  // also true for an offline gateway
   // Returns whether the peer is a gateway, or an authorised agent that replicates others' logs.
   bool keeps_others(const NodeId& node) const;
   // Returns whether the peer is an authorised replica of all logs in `cell`.
@@ -58,15 +58,17 @@ class Peers {
   const std::string& cell_name(CellIndex cell) const { return names_[cell]; }
   const std::optional<CellIndex>& backbone() const { return backbone_; }
 
-  void heard_in(const NodeId& node, CellIndex cell);  // a peer of the table
-  // Records the cell of a node that we know only from another peer's Digest.
+  void heard_in(const NodeId& node, CellIndex cell);  // the peer must be in the table
+  // Records the cell (group of nodes) of a node that we know only from another peer's list of logs.
   void place(const NodeId& node, CellIndex cell);
   bool in_cell(const NodeId& node, CellIndex cell) const;
   std::vector<NodeId> nodes_in(CellIndex cell) const;
-  // Returns the cell through which to send a direct message to the node. Prefers the backbone if
-  // the node has joined it. Returns our first cell for an unknown node.
+  // Returns the cell (group of nodes) whose topics carry a direct message to the node. Prefers the
+  // backbone, the gateways' cell, if the node has joined it. Returns our first cell for an unknown
+  // node.
   CellIndex inbox_cell(const NodeId& node) const;
-  // Returns the name of the node's first cell other than the backbone, or an empty string.
+  // Returns the name of the node's first cell (group of nodes), or an empty string. Skips the
+  // backbone, the cell that only links gateways.
   std::string_view home(const NodeId& node) const;
   bool has_cell(const NodeId& node) const { return !cells_of(node).empty(); }
 
@@ -76,14 +78,18 @@ class Peers {
 
   // Returns the other gateways that are up.
   const std::set<NodeId>& gateways() const { return gateways_; }
-  // Returns this gateway's rank among the cell's gateways for serving `origin`; 0 is the first.
+  // Returns this gateway's position in the order in which the cell's gateways take responsibility
+  // for the node `origin`. 0 means that this gateway is responsible.
   std::size_t rank(const NodeId& origin, CellIndex cell) const;
-  // Returns the gateway that ranks first for `origin`, or null if this gateway does.
+  // Returns the gateway that is responsible for the node `origin`, or null if this gateway is.
   const NodeId* first(const NodeId& origin, CellIndex cell) const;
-  bool any_serves(CellIndex cell) const;  // another gateway that is not overdue
-  // Returns whether any peer on the backbone needs the segments of `cell` forwarded to it.
+  // Returns whether another gateway serves the cell and forwards its segments in time.
+  bool any_serves(CellIndex cell) const;
+  // Returns whether any peer needs the segments of `cell` forwarded to the backbone, the topics
+  // that link the gateways.
   bool any_beyond(CellIndex cell) const;
-  // Records that an online agent subscribes to the backbone to replicate the whole fleet.
+  // Records that an online agent subscribes to the gateways' topics (the backbone) to replicate the
+  // whole fleet.
   void hears_backbone(const NodeId& agent) { backbone_agents_.insert(agent); }
 
   // ---- subscriptions ----
@@ -91,7 +97,7 @@ class Peers {
   // Replaces an agent's subscription. Returns false if the agent has exceeded its rate limit and
   // should get no reply.
   bool subscribe(Instant now, const NodeId& agent, CellIndex cell, std::vector<Followed> follows);
-  // Returns the cells that contain a subscriber to the given node name and track.
+  // Returns the cells (groups of nodes) in which an agent subscribes to this log of the named node.
   std::set<CellIndex> subscribed_cells(const std::string& name, Track track) const;
   // Returns the online agents that subscribe to the shared tables.
   std::set<NodeId> table_keepers() const;
@@ -109,12 +115,12 @@ class Peers {
   const Members& members_;
   std::optional<CellIndex> backbone_;
   std::map<NodeId, PeerRecord> peers_;
-  std::map<NodeId, std::vector<CellIndex>> placed_;  // nodes without a record
+  std::map<NodeId, std::vector<CellIndex>> placed_;  // the cells of nodes that have no PeerRecord
   // Indexes of the peers that are up.
   std::set<NodeId> gateways_;
   std::set<NodeId> backbone_agents_;
-  std::vector<std::set<NodeId>> replicas_;             // by cell
-  std::map<std::string, std::set<NodeId>> followers_;  // by the name of the followed node
+  std::vector<std::set<NodeId>> replicas_;             // the peers that replicate each cell
+  std::map<std::string, std::set<NodeId>> followers_;  // subscribers, by the name that they follow
   // The protocol version and capabilities from the latest Hello. Peers that announce the same
   // values share this object to save memory.
   std::shared_ptr<const NodeStatus::Protocol> speaks_;

@@ -35,8 +35,8 @@ Prepared::Prepared(ByteView envelope, const NodeId& sender, Bytes key, Verifier&
     cost_ += decoding_cost(segment.decoded);
     if (segment.decoded.ok()) {
       std::vector<Entry>().swap(segment.decoded->entries);
-      // Check only pushed segments. In an answer to a Fetch, the newest segment's signature also
-      // covers the older ones.
+      // Check the signatures of unrequested segments only. In an answer to a Fetch, the newest
+      // segment's signature also proves the older ones through the hash chain.
       if (message->request == 0 && header->log.node == sender && checks < kChecksMax) {
         checks += 1;
         const SegmentInfo& info = segment.decoded->info;

@@ -22,13 +22,14 @@ std::size_t decoding_cost(const Result<DecodedSegment>& decoded);
 class Prepared {
  public:
   struct Segment {
-    Result<DecodedSegment> decoded;              // its entries are removed
-    std::optional<Result<void>> signature = {};  // made with the sender's key
+    Result<DecodedSegment> decoded;              // without the entries, to save memory
+    std::optional<Result<void>> signature = {};  // result of the check with the sender's key
   };
 
-  Prepared() = default;  // without any result
+  Prepared() = default;  // holds no results
   // Decodes the segments in `envelope` up to the limit kDecodedMax, and checks signatures with the
-  // sender's `key`. Skips segments of track 0, whose decoded entries would have to stay in memory.
+  // sender's `key`. Skips segments of control tracks, whose decoded entries would have to stay in
+  // memory.
   Prepared(ByteView envelope, const NodeId& sender, Bytes key, Verifier& verifier);
 
   // Returns the result for a segment with exactly these bytes, or null.

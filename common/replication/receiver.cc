@@ -12,8 +12,9 @@ namespace {
 
 constexpr std::size_t kQuarantineLimitsMax = 1024;
 
-// Returns an upper bound for the memory that a segment takes until it is durable. A track-0 segment
-// also keeps its decoded entries, whose contents take up to 16 times their encoded size.
+// Returns an upper bound for the memory that a segment takes until it is durable. A segment of a
+// control track also keeps its decoded entries, whose contents take up to 16 times their encoded
+// size.
 std::size_t memory_of(const DecodedSegment& segment, std::size_t bytes) {
   const std::size_t sum = bytes + segment.info.streams.size() * sizeof(segment.info.streams[0]);
   if (segment.info.log.track != kControlTrack) return sum;
@@ -23,7 +24,7 @@ std::size_t memory_of(const DecodedSegment& segment, std::size_t bytes) {
   return sum + entries;
 }
 
-// Returns `log` and all logs to which Lost or Seal operations in `entries` refer.
+// Returns `log`, and every log that `entries` declare closed (Seal) or partly lost (Lost).
 std::set<LogId> named_by(const LogId& log, const std::vector<Entry>& entries) {
   std::set<LogId> named{log};
   if (log.track != kControlTrack) return named;
@@ -78,7 +79,7 @@ void Receiver::on_segments(const Moment& now, const NodeId& peer, CellIndex cell
   const bool writes = !batch.segments.empty();
   if (writes) write(std::move(batch));
   if (answer) fetcher_.on_taken(now, peer, useless, writes);
-  // An agent does not hear the authors of table changes, so it must ask the gateway to fill gaps.
+  // An agent receives table changes only through gateways, so it asks the gateway to fill gaps.
   if (segments.request != 0 || c_.role != Role::agent || !c_.peers.is_gateway(peer)) return;
   for (const auto& bytes : segments.segments) {
     const Result<SegmentHeader> header = parse_segment(*bytes);
@@ -103,7 +104,7 @@ void Receiver::on_import(const Moment& now, const Import& brought) {
 }
 
 // Adds a segment to `batch`. Ignores a duplicate, and returns an error for a refused segment. If
-// the segment depends on missing entries of its origin's track 0, the Fetcher buffers it.
+// the segment arrived before its author's key or stream definitions, the Fetcher buffers it.
 Result<void> Receiver::take(const Moment& now, const std::shared_ptr<const Bytes>& bytes,
                             std::uint64_t request, const Prepared& prepared, Batch& batch) {
   DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(*bytes));
@@ -117,13 +118,13 @@ Result<void> Receiver::take(const Moment& now, const std::shared_ptr<const Bytes
     return {};
   };
   // If a peer relays a segment of an unknown node, buffer the segment instead of refusing it. We
-  // then fetch the node's track 0, and the peer sends the node's certificate along.
+  // then fetch the node's control track, and the peer sends the node's certificate along.
   const PeerRecord* const from = c_.peers.find(batch.from);
   const bool brings_others = from != nullptr && from->up && c_.peers.keeps_others(batch.from);
   const bool own = id.node == c_.self();
   if (!own && brings_others && !c_.members.knows(id.node)) return wait();
   if (!own) DUNLIN_TRY(c_.members.check(id, header.last));
-  // Defer the segment until we have its author's key and the track-0 entries that it depends on.
+  // Defer the segment until we have its author's key and the stream definitions that it depends on.
   const LogRecord* const control = c_.table.find(id.control());
   const bool brings_key = header.first == 1 && id == id.control();
   const Seq understood = control == nullptr ? 0 : control->state.complete();
@@ -212,7 +213,8 @@ void Receiver::accept(const Moment& now, DecodedSegment decoded, const std::set<
   batch.segments.push_back({std::move(decoded.info), bytes, {}});
   if (id.track == kControlTrack) {
     batch.segments.back().control = std::move(decoded.entries);
-    batch.lane = Lane::live;  // control tracks are small, and live segments wait for them
+    // Write keys and stream definitions with priority: they are small, and new readings need them.
+    batch.lane = Lane::live;
   }
 }
 
@@ -223,8 +225,8 @@ bool Receiver::has_key(const NodeId& node) const {
   return known != c_.table.nodes.end() && !known->second.public_key.empty();
 }
 
-// Returns the public key of the segment's author. The first segment of a track 0 contains the key
-// itself, in its Open entry.
+// Returns the public key of the segment's author. The first segment of a node's control track
+// contains the key itself, in its Open entry.
 Result<const Bytes*> Receiver::key_of(const SegmentHeader& header,
                                       const DecodedSegment& decoded) const {
   const bool starts = header.log.track == kControlTrack && header.first == 1;
@@ -251,7 +253,8 @@ void Receiver::introduce(const Moment& now, const NodeId& peer, const Segments& 
     const Result<std::optional<NodeId>> met = c_.members.introduce(certificate);
     if (!met.ok()) c_.refuse(peer, met.error());
     if (!met.ok() || !*met || !has_key(**met)) continue;
-    // We stored this node's log before the fleet had its present authority. Add the certificate.
+    // We know this node from before the fleet had its current certificate authority, so we still
+    // need to store its certificate.
     const auto node = c_.table.nodes.find(**met);
     keep({node->first, node->second.public_key, node->second.name, certificate});
     retry_waiting(now, node->first);
@@ -264,8 +267,8 @@ void Receiver::keep(KnownNode member) {
   write(std::move(batch));
 }
 
-// Retries the buffered segments that were waiting for track 0 of `origin`. The work per call is
-// limited; the remaining segments are retried after the next commit.
+// Retries the buffered segments that were waiting for the key or stream definitions of the node
+// `origin`. The work per call is limited; the remaining segments are retried after the next commit.
 void Receiver::retry_waiting(const Moment& now, const NodeId& origin) {
   std::size_t decoded = 0;
   for (Fetcher::Waiting& item : fetcher_.take_waiting()) {
@@ -306,7 +309,7 @@ Result<void> Receiver::check_pieces(const LogRecord& log, const SegmentInfo& inf
   return {Errc::backpressure, "log " + info.log.to_string() + " has too many gaps"};
 }
 
-// Refuses a control segment that would give a log too many lost ranges.
+// Refuses a segment whose reports of lost entries would give a log too many separate lost ranges.
 Result<void> Receiver::check_lost(const LogId& id, const std::vector<Entry>& entries) const {
   if (id.track != kControlTrack) return {};
   std::map<LogId, IntervalSet> lost;
@@ -404,7 +407,7 @@ std::vector<SegmentRecord> Receiver::on_stored(const Moment& now, const Batch& b
   return news;
 }
 
-// Handles a failed write. No Ack is sent, so the origin retains the entries and we refetch them.
+// Handles a failed write. No Ack is sent, so the author retains the entries and we refetch them.
 void Receiver::on_failed(const Moment& now, const Batch& batch, const Error& error) {
   c_.notice(Notice::Kind::storage_failed, c_.self(), error.message());
   for (const SegmentRecord& segment : batch.segments)
@@ -428,7 +431,8 @@ void Receiver::on_branch(const SegmentInfo& info, const WriteOutcome& outcome) {
       info.log.to_string() + " has two different entries " + std::to_string(outcome.fork_seq));
 }
 
-// Records a committed segment in the LogTable, and applies its Open, Seal and Lost operations.
+// Records a committed segment in the LogTable, and applies its metadata: the node's key (Open),
+// closed logs (Seal) and lost entries (Lost).
 void Receiver::admit(const Moment& now, const SegmentRecord& segment) {
   const SegmentInfo& info = segment.info;
   c_.clock.heard(now, info.hlc_last);
@@ -459,20 +463,22 @@ void Receiver::admit(const Moment& now, const SegmentRecord& segment) {
   if (info.log.track == kTablesTrack) c_.outputs.push_back(TablesBehind{});
 }
 
-// ---- answers to origins ----
+// ---- replies to the authors of logs ----
 
-// Tells an origin that its segments are stored, and schedules the signed Ack. Skips an origin that
-// is offline, because the origin asks for an Ack when it reconnects.
+// Tells a node that its segments are stored, and schedules the signed Ack. Skips an offline node,
+// which asks for an Ack when it reconnects.
 void Receiver::acknowledge(const Moment& now, const NodeId& from, const NodeId& origin,
                            const Committed& durable) {
   const PeerRecord* const peer = c_.peers.find(origin);
   const bool in_reach = (peer != nullptr && peer->up) || from == origin;
   if (!options_.archives || !in_reach || c_.members.is_authority(origin)) return;
-  if (c_.peers.gateways().contains(origin)) {  // a table writer there may wait for our Ack
+  // Acknowledge another gateway's entries too: a program that wrote to its tables may be waiting.
+  if (c_.peers.gateways().contains(origin)) {
     if (std::ranges::count(durable.logs, kTablesTrack, &LogId::track) > 0) sign_soon(now, origin);
     return;
   }
-  // Every gateway of the origin's cell sends an Ack, but only the first in rank sends a Vector now.
+  // Every gateway that serves the author sends a signed Ack later. Only the responsible gateway
+  // also reports the arrival at once, in a Vector.
   if (c_.peers.rank(origin, c_.peers.inbox_cell(origin)) == 0) tell(origin, &durable.logs);
   sign_soon(now, origin, durable.bytes);
 }
@@ -488,7 +494,7 @@ void Receiver::sign_soon(const Moment& now, const NodeId& origin, std::size_t mo
 void Receiver::sign_acks(const Moment& now) {
   for (const NodeId& origin : ack_schedule_.take_due(now.mono)) {
     const PeerRecord* const peer = c_.peers.find(origin);
-    if (peer == nullptr || !peer->up) continue;  // the origin asks for its Ack when it returns
+    if (peer == nullptr || !peer->up) continue;  // an offline node asks for its Ack later
     Envelope envelope{c_.nonce, ++c_.last_counter, {}};
     Ack ack{origin, peer->nonce, c_.vector_of(origin).logs, {}};
     const Result<Signature> signature = c_.signer.sign(ack_statement(c_.self(), ack, envelope));
@@ -549,7 +555,7 @@ void Receiver::retired(const Retire& retire) {
 
 void Receiver::refuse(const Moment& now, const NodeId& peer,
                       const std::shared_ptr<const Bytes>& bytes, const Error& error) {
-  constexpr std::int64_t kRow = 2048;  // what an item takes besides its bytes
+  constexpr std::int64_t kRow = 2048;  // storage overhead of a quarantined segment
   c_.refuse(peer, error);
   if (error.code == Errc::backpressure) return;  // the segment will be fetched again
   if (quarantine_limit(peer).take(now.mono, kRow + static_cast<std::int64_t>(bytes->size())))
@@ -573,7 +579,7 @@ void Receiver::quarantine(const Moment& now, const NodeId& peer,
 }
 
 // A segment leaves the quarantine in the commit that stores it. It stays there if it is refused
-// again, or waits for its track 0.
+// again, or waits for its author's key or stream definitions.
 void Receiver::reconsider(const Moment& now, const std::vector<Quarantined>& refused) {
   for (const Quarantined& item : refused) {
     Batch batch;

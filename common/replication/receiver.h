@@ -42,7 +42,8 @@ class Receiver {
 
   // Sends `origin` a Vector that describes our copies of its logs, limited to `changed` if given.
   void tell(const NodeId& origin, const std::set<LogId>* changed = nullptr);
-  // Schedules an Ack for an origin. `more_bytes` is the size of its newly durable segments.
+  // Schedules an Ack for the author of a log. `more_bytes` is the size of its newly durable
+  // segments.
   void sign_soon(const Moment& now, const NodeId& origin, std::size_t more_bytes = 0);
   // Sends the Acks that are due.
   void sign_acks(const Moment& now);
@@ -51,20 +52,20 @@ class Receiver {
   // Received segments and related records that go to storage in one Write.
   struct Batch {
     Lane lane = Lane::live;
-    CellIndex cell = 0;         // in which the segments came
-    NodeId from;                // the peer that sent them
-    std::uint64_t request = 0;  // the Fetch that they answer; 0: none that is under way
+    CellIndex cell = 0;         // the cell in which the segments arrived
+    NodeId from;                // the peer that sent the segments
+    std::uint64_t request = 0;  // the pending Fetch that the segments answer; 0: none
     std::vector<SegmentRecord> segments;
-    bool imported = false;  // somebody waits for Imported
+    bool imported = false;  // the segments come from a file, so output Imported
     Retire retire;
     std::vector<KnownNode> members;
     std::vector<Quarantined> refused;
-    std::vector<std::int64_t> settled;  // ids in quarantine
-    std::size_t bytes = 0;              // of the segments
+    std::vector<std::int64_t> settled;  // ids of the segments to remove from quarantine
+    std::size_t bytes = 0;              // total size of the segments
     std::size_t memory = 0;             // bytes in memory until the segments are durable
     std::size_t decoded = 0;            // canonical bytes of all segments that were decoded
   };
-  // Segments of one origin that have become durable.
+  // Segments of one author that have become durable.
   struct Committed {
     std::size_t bytes = 0;
     std::set<LogId> logs;
@@ -107,11 +108,13 @@ class Receiver {
   Fetcher& fetcher_;
   Forwarder& forwarder_;
   AckSchedule ack_schedule_;
-  std::map<Token, Batch> writes_;                    // under way
-  std::size_t writing_bytes_ = 0;                    // Batch::memory of all `writes_`
-  std::map<std::pair<LogId, Seq>, Hash> arriving_;   // the hash before each segment in `writes_`
-  std::vector<KnownNode> unkept_;                    // certificates to retry with the next write
-  std::map<NodeId, TokenBucket> quarantine_limits_;  // beyond many peers, others share one bucket
+  std::map<Token, Batch> writes_;                   // pending storage writes
+  std::size_t writing_bytes_ = 0;                   // Batch::memory of all `writes_`
+  std::map<std::pair<LogId, Seq>, Hash> arriving_;  // the hash before each segment in `writes_`
+  std::vector<KnownNode> unkept_;                   // certificates to retry with the next write
+  // Limits the bytes quarantined for each peer. If there are too many peers, the rest share a
+  // limit.
+  std::map<NodeId, TokenBucket> quarantine_limits_;
 };
 
 }  // namespace dunlin::replication

@@ -48,12 +48,12 @@ Result<void> Replica::start(const Moment& now, ReplicaStart start) {
   for (auto& [node, certificate] : start.certificates)
     context_.members.start(node, std::move(certificate));
   for (const auto& [at, revoke] : start.revocations) context_.members.revoke(at, revoke);
-  (void)context_.members.take_revoked();  // a former start has reported them
+  (void)context_.members.take_revoked();  // an earlier run reported these revocations
   for (LogState& state : start.logs) {
     const LogId id = state.id();
     LogRecord& log = context_.table.log(id);
     log.state = std::move(state);
-    log.settle(now.mono);  // the age of a gap counts from this start
+    log.settle(now.mono);  // measure the age of existing gaps from now
   }
   context_.table.forked.insert(start.forked.begin(), start.forked.end());
   context_.clock.start(start.own_hlc);
@@ -124,16 +124,16 @@ std::optional<Output> Replica::poll() {
 // Passes results between the replica's components after each input. The order matters: each block
 // below uses the results of the blocks before it.
 void Replica::after_step(const Moment& now) {
-  // Expel revoked nodes first. That discards their Acks, and take_news() below must report the
-  // change.
+  // Expel revoked nodes first. That discards their acknowledgements, and take_news() below must see
+  // which entries are no longer acknowledged.
   for (const NodeId& node : context_.members.take_revoked()) expel(now, node);
 
   const Uplink::News news = uplink_.take_news();
   if (news.acks) origin_.on_acks_changed(now);
   if (!news.written.empty()) forwarder_.written(news.written);
 
-  // Start repairing diverged logs before writing due Seals, because a diverged log must not be
-  // sealed until it is repaired.
+  // Start repairs before closing old logs with a Seal, because a diverged log must not be closed
+  // until it is repaired.
   for (const Uplink::Stray& stray : news.strays) {
     seal_schedule_.forget(stray.item.log);
     branch_repair_.begin(now, stray);
@@ -148,9 +148,9 @@ void Replica::after_step(const Moment& now) {
   subscriber_.look(now);
   origin_.look_at_clock(now);
 
-  // Publish the Hello last. It lists only logs that this node may send, and a repair above may have
-  // just unblocked a log.
-  const bool names_heads = news.confirmed && context_.link_up;  // the last Hello named none
+  // Publish the Hello last, because it lists only logs that this node may send, and a repair above
+  // may have just unblocked one. Logs that have just matched a peer's copy also need a new Hello.
+  const bool names_heads = news.confirmed && context_.link_up;
   if (time_sync_.look(now) || names_heads) publish_hello(now);
 
   set_timers();
@@ -161,7 +161,7 @@ void Replica::after_step(const Moment& now) {
 // Fires the timers that are due. after_step() handles the others: seal, ask_time and announce.
 void Replica::on_deadline(const Moment& now) {
   const auto due = [&](Timer timer) { return context_.timers.due(timer, now.mono); };
-  forwarder_.look_at_time(now);  // at every deadline, not only for Timer::stall
+  forwarder_.look_at_time(now);  // check for a process suspension whenever any timer fires
   if (due(Timer::own_log)) origin_.on_deadline(now);
   if (due(Timer::push_timeout)) uplink_.on_push_timeout(now);
   if (due(Timer::probe)) uplink_.on_probe(now);
@@ -208,7 +208,7 @@ void Replica::write_last_seen(const Moment& now) {
   Write write;
   for (const auto& [node, peer] : context_.peers.all()) {
     const auto record = context_.table.nodes.find(node);
-    if (record == context_.table.nodes.end()) continue;  // storage does not know the node either
+    if (record == context_.table.nodes.end()) continue;  // skip nodes that storage does not know
     if (peer.last_heard_utc <= record->second.last_seen) continue;
     record->second.last_seen = peer.last_heard_utc;
     write.sightings.push_back({node, peer.last_heard_utc});

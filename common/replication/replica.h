@@ -22,14 +22,14 @@ struct ReplicaOptions {
   // The cells (groups of nodes that share MQTT topics) to join. An agent belongs to the first; a
   // gateway serves all. May include the backbone (kBackboneName), the cell that links gateways.
   std::vector<std::string> cells{"default"};
-  Interest interest = {};  // of an agent
+  Interest interest = {};  // for agents: which other nodes' logs to replicate
   OriginOptions origin;
   UplinkOptions uplink = {};
   ReceiverOptions receiver;
-  std::shared_ptr<Admission> admission = {};  // checks certificates; null in an open fleet
-  Bytes certificate = {};                     // of this node, in a fleet with an authority
+  std::shared_ptr<Admission> admission = {};  // checks certificates; null if the fleet has none
+  Bytes certificate = {};                     // this node's certificate, if the fleet uses them
   std::uint64_t seed = 1;
-  std::string version = {};  // of the program, which the Hello announces; may be empty
+  std::string version = {};  // the program's version, announced to peers; may be empty
 };
 
 // The persistent state from which a replica starts.
@@ -41,8 +41,9 @@ struct ReplicaStart {
   std::vector<Lost> own_lost;
   Hlc own_hlc;
   std::vector<TimeAnchor> own_anchors = {};
-  std::uint64_t own_timeless_boot = 0;  // boot of the latest own readings without UTC; 0: none
-  std::vector<LogId> forked = {};       // logs with a second branch
+  // Last boot in which we stored readings without UTC; 0: none.
+  std::uint64_t own_timeless_boot = 0;
+  std::vector<LogId> forked = {};  // logs of which two conflicting versions exist
   std::vector<std::pair<Hlc, Revoke>> revocations = {};
   std::map<NodeId, Bytes> certificates = {};
 };
@@ -69,7 +70,7 @@ class Replica {
   std::optional<Output> poll();
   std::optional<Instant> next_deadline() const { return context_.timers.next(); }
 
-  // Returns the MQTT will: this node's Hello with state down.
+  // Returns the MQTT last will: a Hello message that announces this node as offline.
   Bytes will() const { return will_; }
 
   const Stats& stats() const { return context_.stats; }
@@ -94,7 +95,8 @@ class Replica {
   TopicClass presence() const {
     return presence_topic(options_.role == Role::gateway || options_.interest.any());
   }
-  // Returns whether this node stores readings of nodes outside its cells.
+  // Returns whether this node stores readings of nodes outside the cells (groups of nodes) that it
+  // has joined.
   bool keeps_other_cells() const;
   // Returns up to `max` nodes in the order of their ids, beginning after the node `after`.
   std::vector<NodeStatus> status(const Moment& now, const NodeId* after = nullptr,

@@ -85,7 +85,7 @@ Result<void> Replica::dispatch(const Moment& now, const Received& received,
   if (const auto* segments = std::get_if<Segments>(&message))
     return on_segments(now, received, *segments, envelope.nonce);
   if (const auto* follow = std::get_if<Follow>(&message)) return on_follow(now, received, *follow);
-  context_.stats.unknown.messages += 1;  // from a newer minor version
+  context_.stats.unknown.messages += 1;  // a newer minor version added this message type
   return {};
 }
 
@@ -100,13 +100,15 @@ Result<void> Replica::on_vector(const Moment& now, const Received& received, con
   const Peers& peers = context_.peers;
   if (PeerRecord* const peer = context_.peers.find(sender); peer != nullptr && vector.storage)
     peer->report = {*vector.storage, vector.inputs.value_or(Vector::Inputs{}), now.mono};
-  // While no gateway is up, treat the Vector of an agent that replicates our logs like a gateway's.
+  // While no gateway is online, an agent that replicates our logs stands in for one. Use its report
+  // (Vector) to check our logs and to learn which entries arrived.
   const bool stands_in =
       peers.gateways().empty() && received.topic == TopicClass::inbox && peers.keeps_others(sender);
   if (peers.is_gateway(sender) || stands_in)
     return uplink_.on_vector(now, sender, vector), Result<void>{};
   if (!keeps_others()) return {};
-  // Reply to an agent's Vector with ours. A Vector sent to our inbox also requests an Ack.
+  // An agent has reported its newest entries, so reply with the entries that we store. If the agent
+  // addressed us directly, it also wants a signed Ack.
   answer_origin(sender);
   if (options_.role == Role::gateway && received.topic == TopicClass::inbox)
     receiver_.sign_soon(now, sender);
@@ -120,7 +122,8 @@ Result<void> Replica::on_vector(const Moment& now, const Received& received, con
 }
 
 // Reports to `node` which of its entries we store. A gateway always does. While no gateway is up,
-// each of the N agents that replicate the cell does so with probability 2/N.
+// each of the N agents that store the node's logs does so with probability 2/N, so that about two
+// reply.
 void Replica::answer_origin(const NodeId& node) {
   if (options_.role == Role::gateway) return receiver_.tell(node);
   if (!options_.interest.keeps_cell() || !context_.peers.gateways().empty()) return;
@@ -136,18 +139,19 @@ Result<void> Replica::on_digest(const Moment& now, const Received& received, con
     PeerRecord* const peer = context_.peers.find(sender);
     if (context_.peers.is_gateway(sender)) {
       meet(now, sender, received.cell);
-      // A gateway answers our Follow message with a Digest whose root hashes are zero.
+      // A Digest with zero root hashes is a gateway's answer to our subscription request (Follow).
       if (received.topic == TopicClass::inbox && digest.roots == DigestPair{})
         return offer(sender, subscriber_.on_answer(now, sender, digest)), Result<void>{};
     } else if (options_.role == Role::gateway && digest.roots == DigestPair{} &&
                digest.leaves.size() == 1 && digest.leaves[0].last) {
-      for (const Digest::Log& log : digest.leaves[0].logs) {  // an agent's offer()
+      // An agent lists logs that this gateway can fetch from it; see offer().
+      for (const Digest::Log& log : digest.leaves[0].logs) {
         if (is_kept_whole(log.item.log.track)) fetcher_.on_offer(now, sender, log);
       }
       return {};
     }
-    // An agent that sends a Digest replicates its cell. Record that, in case we missed the Hello in
-    // which the agent announced it.
+    // Only agents that store other nodes' logs send a Digest. Record that this agent does, in case
+    // we missed the Hello in which it said so.
     if (peer != nullptr && !context_.peers.keeps_others(sender) &&
         context_.members.may_keep_cell(sender)) {
       peer->keeper = peer->keeps_cell = true;
@@ -208,7 +212,8 @@ Result<void> Replica::on_segments(const Moment& now, const Received& received,
   if (options_.role == Role::gateway && received.topic != TopicClass::inbox &&
       context_.peers.is_gateway(received.topic_node)) {
     forwarder_.heard(received.topic_node, received.cell, fresh);
-    // Segments forwarded outside the backbone are meant for subscribed agents, not for gateways.
+    // Gateways forward segments to each other only on their own topics (the backbone). Segments
+    // forwarded elsewhere are meant for subscribed agents.
     if (received.cell != context_.peers.backbone()) return {};
   }
   if (options_.role == Role::agent) {
@@ -231,7 +236,7 @@ Result<void> Replica::on_follow(const Moment& now, const Received& received, con
   const bool only_tables = std::ranges::all_of(follow.follows, is_for_tables);
   if (peer == nullptr || !peer->up || !(only_tables || context_.peers.keeps_others(agent)))
     return {Errc::untrusted, "node " + agent.to_string() + " sent a Follow, but is not a keeper"};
-  std::vector<Followed> allowed = follow.follows;  // every member may have the tables
+  std::vector<Followed> allowed = follow.follows;  // every member may subscribe to the tables
   if (!context_.members.may_keep_fleet(agent))
     std::erase_if(allowed, [](const Followed& each) { return !is_for_tables(each); });
   if (context_.peers.subscribe(now.mono, agent, received.cell, std::move(allowed)))
@@ -239,7 +244,8 @@ Result<void> Replica::on_follow(const Moment& now, const Received& received, con
   return {};
 }
 
-// Answers a Follow by listing the stored logs that match it and that the agent may read.
+// Answers an agent's subscription request (Follow) by listing the stored logs that match it and
+// that the agent may read.
 void Replica::send_followed(const NodeId& agent, CellIndex cell,
                             const std::vector<Followed>& follows) {
   Digest::Leaf leaf{{}, true, {}};
@@ -289,11 +295,11 @@ bool Replica::wants(const LogId& log) const {
 // that gateways forward for other agents of the cell.
 bool Replica::takes(const Received& received, const LogId& log) const {
   if (received.cell == context_.peers.backbone() || subscriber_.follows(log)) return true;
-  // An agent with shared tables accepts track 0 of any node, because it needs the key in that track
-  // to verify the node's table changes.
+  // An agent with shared tables accepts the control track of any node, because it needs the key in
+  // that track to verify the node's table changes.
   if (options_.interest.tables && log.track == kControlTrack) return true;
   if (!options_.interest.keeps_cell()) return false;
-  if (received.topic_node == log.node) return true;  // the origin itself is in our cell
+  if (received.topic_node == log.node) return true;  // the log's author sent it to us directly
   // Accept segments that another replica sends directly to us even if no Fetch is running, because
   // answers may arrive late.
   return received.topic == TopicClass::inbox && context_.peers.keeps_others(received.topic_node);
@@ -305,7 +311,8 @@ bool Replica::may_have(const NodeId& requester, const LogId& log) const {
   const Peers& peers = context_.peers;
   if (log.node == self() && !uplink_.may_serve(log)) return false;
   if (peers.is_gateway(requester) || log.node == requester) return true;
-  // Every member may fetch table changes, and their author's track 0 to verify them.
+  // Every member may fetch table changes, and their author's control track, whose key verifies
+  // them.
   const LogRecord* const tables = context_.table.find({log.node, log.epoch, kTablesTrack});
   if (options_.role == Role::gateway && is_kept_whole(log.track) && tables != nullptr &&
       tables->state.head() > 0)

@@ -111,7 +111,8 @@ Result<void> Replica::on_hello(const Moment& now, const Received& received, cons
   const PeerRecord* const known = context_.peers.find(hello.node);
   const bool same_instance = known != nullptr && known->nonce == hello.nonce;
   const bool down = hello.state == NodeState::down;
-  if (down && known != nullptr && !same_instance) return {};  // the will of a former instance
+  // Ignore the MQTT last will of an earlier run of the peer.
+  if (down && known != nullptr && !same_instance) return {};
   DUNLIN_ASSIGN(PeerRecord* const peer, context_.peers.add(hello.node, received.cell));
   if (down && known == nullptr) context_.peers.update(*peer, hello);
   if (down) return on_will(now, hello, *peer), Result<void>{};
@@ -148,8 +149,8 @@ bool Replica::update_peer(const Moment& now, const Received& received, const Hel
   const bool fresh = !peer.up || !same_instance || !peer.speaks;
   if (!same_instance) peer.last_ack = 0;
   peers.update(peer, hello);
-  // An agent is in one cell at a time, so forget its former cell. Gateways and keepers may be in
-  // several cells.
+  // An ordinary agent is in one cell (group of nodes) at a time, so forget its former cell. Nodes
+  // that store others' logs may be in several.
   if (!peers.keeps_others(hello.node) || !same_instance) peer.cells.clear();
   peers.heard_in(hello.node, received.cell);
   peers.set_up(hello.node);
@@ -173,11 +174,11 @@ Result<void> Replica::greet(const Moment& now, const Received& received, const H
   if (fresh) {
     context_.notice(Notice::Kind::peer_up, hello.node, hello.name);
     if (gateway) time_sync_.on_gateway_up(now, !received.retained);
-    context_.table.touch(hello.node);  // its cell is known now
+    context_.table.touch(hello.node);  // the node's logs can now be assigned to its cell
   }
   const auto record = context_.table.nodes.find(hello.node);
   if (record != context_.table.nodes.end() && !hello.heads.empty())
-    record->second.present = hello.heads.front().epoch;  // a Hello names the present epoch first
+    record->second.present = hello.heads.front().epoch;  // a Hello lists the current logs first
   if (fresh) on_peer_up(now, hello.node, received.cell);
   subscriber_.met(hello.node, hello.name);
   // A gateway that lost its connection may have lost our subscription as well.
@@ -197,7 +198,9 @@ Result<void> Replica::greet(const Moment& now, const Received& received, const H
   if (gateway) {
     uplink_.push_newest(now);
   } else if (keeps) {
-    uplink_.say_soon(now);  // we ignored what a keeper said of our logs before its Hello
+    // Ask this agent again which of our entries it stores. We ignored its earlier reports, because
+    // we did not know that it replicates our logs.
+    uplink_.say_soon(now);
   }
   return result;
 }
@@ -214,7 +217,7 @@ const Bytes* Replica::key_of(const NodeId& node) const {
 // Marks a message's sender as up, even if the broker has published its MQTT last will.
 void Replica::heard(const Moment& now, const Received& received, Nonce instance) {
   const NodeId& node = received.topic_node;
-  if (node == self()) return;  // a broker without access rights lets others write in our name
+  if (node == self()) return;  // on a broker without ACLs, others can publish in our name
   PeerRecord* peer = context_.peers.find(node);
   if (peer == nullptr) {
     // The peer's Hello did not arrive. Brokers lose retained messages, and some clusters do not
@@ -258,8 +261,8 @@ void Replica::meet(const Moment& now, const NodeId& node, CellIndex cell) {
   if (!peers.is_replica(node, cell)) return;
   const bool gateway = peers.is_gateway(node);
   if (!gateway && cell == peers.backbone()) peers.hears_backbone(node);
-  // Gateways normally compare logs only on the backbone. They start doing so in a cell once an
-  // agent replicates that cell.
+  // Gateways normally compare logs only with each other. Once an agent replicates a cell (group of
+  // nodes), they also compare logs with that agent.
   if (options_.role == Role::gateway && !gateway && !anti_entropy_.keeps(cell)) {
     anti_entropy_.keep(cell);
     for (const auto& [other, its] : peers.all()) {
@@ -275,7 +278,7 @@ void Replica::expel(const Moment& now, const NodeId& node) {
   context_.notice(Notice::Kind::revoked, node, "the fleet's authority revoked the node");
   on_peer_down(now, node);
   uplink_.forget(node);
-  context_.table.touch(node);  // digests now leave out the node's revoked entries
+  context_.table.touch(node);  // recompute the hashes of its logs without the revoked entries
   const PeerRecord* const peer = context_.peers.find(node);
   const bool kept_others =
       context_.peers.is_gateway(node) ||

@@ -12,7 +12,8 @@ namespace {
 // segments may have to wait while one is sent.
 constexpr std::uint64_t kAnswerBytes = 16 * 1024;
 static_assert(kAnswerBytes + kSegmentBytesMax + 1024 <= kMessageBytesMax);
-constexpr std::uint64_t kOldestShare = 3;  // newest bytes sent per byte of the oldest entries
+// While old entries are about to be deleted, send one byte of them for this many of the newest.
+constexpr std::uint64_t kOldestShare = 3;
 constexpr std::int64_t kOwedMax = kSegmentBytesMax;
 }  // namespace
 
@@ -89,7 +90,7 @@ std::optional<Interval> Responder::share_of_oldest(Request& request) {
 
 IntervalSet& Responder::wanted_of(Request& request) {
   const auto want = std::ranges::find(request.wants, request.log, &Fetch::Want::log);
-  DUNLIN_CHECK(want != request.wants.end());  // new wants forget the read under way
+  DUNLIN_CHECK(want != request.wants.end());  // a new request cancels the pending read
   return want->wanted;
 }
 
@@ -128,7 +129,8 @@ void Responder::answer(const NodeId& requester, Request& request,
     }
     message.segments.push_back(std::make_shared<const Bytes>(segment.bytes));
   }
-  // Attach the author's certificate to the start of its track 0, in case the requester lacks it.
+  // Attach the author's certificate to the start of its control track, in case the requester lacks
+  // it.
   const Bytes* certificate = c_.members.certificate_of(request.log.node);
   const bool others = request.log.node != c_.self() && request.log.node != requester;
   if (certificate != nullptr && others && request.log.track == kControlTrack && lowest == 1)

@@ -8,8 +8,9 @@
 namespace dunlin::replication {
 
 // Answers Fetch requests with stored segments, newest first. A peer's new request replaces its
-// previous one. Track 0 is sent first, because the other tracks depend on it. If this node is about
-// to drop its oldest entries for lack of space, they get a quarter of the bytes sent.
+// previous one. A node's control track is sent first, because it holds the key and definitions for
+// the other logs. If this node is about to drop its oldest entries for lack of space, they get a
+// quarter of the bytes sent.
 class Responder {
  public:
   explicit Responder(Context& context) : c_(context) {}
@@ -27,17 +28,18 @@ class Responder {
   struct Request {
     std::uint64_t id = 0;
     std::uint64_t credit = 0;
-    std::vector<Fetch::Want> wants;  // not sent yet, in the order of service
+    std::vector<Fetch::Want> wants;  // entries still to send, in sending order
     std::optional<Token> reading;
-    LogId log;  // of the read under way
+    LogId log;  // the log that is being read
     Interval asked;
-    bool oldest = false;    // this read is for the share of the oldest
-    std::int64_t owed = 0;  // bytes that the oldest entries may still get
+    bool oldest = false;    // this read fetches old entries that will soon be deleted
+    std::int64_t owed = 0;  // bytes of such old entries that may be sent now
     Instant heard_at;
   };
 
   void serve(const NodeId& requester, Request& request);
-  static IntervalSet& wanted_of(Request& request);  // for the log of the read under way
+  // Returns the requested entries of the log that is being read.
+  static IntervalSet& wanted_of(Request& request);
   std::optional<Interval> share_of_oldest(Request& request);
   void answer(const NodeId& requester, Request& request, const std::vector<StoredSegment>& found);
 

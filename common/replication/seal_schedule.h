@@ -9,15 +9,15 @@
 
 namespace dunlin::replication {
 
-// Decides when this node writes a Seal, which declares the end of one of its logs of a former
-// epoch. The Seal is due a minute after a gateway last reported a new head, which leaves time to
+// Decides when this node writes a Seal, which declares the end of a log that it no longer writes.
+// The Seal is due a minute after a gateway last reported a new last entry, which leaves time to
 // resolve forks. The delay doubles after each Seal of the same log. This back-off slows down two
 // cloned machines that keep sealing each other's logs.
 class SealSchedule {
  public:
-  // Schedules a Seal at the head that a gateway reports for one of our logs of an earlier epoch.
+  // Schedules closing one of our old logs at the last entry that a gateway reports for it.
   void heard(const Moment& now, const Vector::Item& item);
-  // Cancels the planned Seal of a log, because a gateway has another branch of it.
+  // Cancels the planned Seal (end marker) of a log, because a gateway's copy conflicts with ours.
   void forget(const LogId& log);
   std::vector<Vector::Item> take_due(const Moment& now);
   std::optional<Instant> next_deadline() const;

@@ -20,32 +20,33 @@ struct Stats {
     auto operator<=>(const TrafficKey&) const = default;
   };
   std::map<TrafficKey, Traffic> traffic;
-  std::map<std::string_view, std::uint64_t> refused;           // messages and segments, by reason
-  std::map<std::string_view, std::uint64_t> quarantined;       // segments in quarantine, by reason
-  std::map<std::string_view, std::uint64_t> lost_entries;      // by overflow policy
-  std::map<std::string_view, std::uint64_t> retired_readings;  // of other nodes, by Retire::Reason
+  std::map<std::string_view, std::uint64_t> refused;  // refused messages and segments, by reason
+  std::map<std::string_view, std::uint64_t> quarantined;   // segments in quarantine, by reason
+  std::map<std::string_view, std::uint64_t> lost_entries;  // dropped entries, by overflow policy
+  // Other nodes' readings that retention deleted, by Retire::Reason.
+  std::map<std::string_view, std::uint64_t> retired_readings;
   std::uint64_t entries_appended = 0, readings_appended = 0;
-  std::map<std::string_view, std::uint64_t> readings_refused;  // for good, by reason
-  std::uint64_t flushes_late = 0;  // own writes that were a second later than flush_interval
-  Duration flush_late_max{};       // the longest delay of such a write
+  std::map<std::string_view, std::uint64_t> readings_refused;  // refused permanently, by reason
+  std::uint64_t flushes_late = 0;  // writes that overran flush_interval by a second
+  Duration flush_late_max{};       // the longest overrun of flush_interval
   std::uint64_t entries_received = 0, readings_received = 0;
-  std::uint64_t decoded_bytes = 0;        // canonical bytes of other nodes' segments
-  std::uint64_t duplicates = 0;           // segments that were here already
-  std::uint64_t signatures_verified = 0;  // of segments; a verified successor covers the others
+  std::uint64_t decoded_bytes = 0;        // uncompressed size of the received segments
+  std::uint64_t duplicates = 0;           // received segments that were already stored
+  std::uint64_t signatures_verified = 0;  // segments whose signature had to be checked
   std::uint64_t forks = 0;
-  std::uint64_t branches = 0;       // own logs of which a gateway had another branch
-  std::uint64_t epochs_begun = 0;   // because of such branches
-  std::uint64_t entries_moved = 0;  // into the present epoch
-  std::uint64_t clones = 0;         // of other nodes
+  std::uint64_t branches = 0;       // own logs that conflicted with a gateway's copy
+  std::uint64_t epochs_begun = 0;   // how often a fork made this node start new logs
+  std::uint64_t entries_moved = 0;  // entries moved from a forked log to a new one
+  std::uint64_t clones = 0;         // peers whose key was seen on two machines
   struct Unknown {
     std::uint64_t messages = 0;
-    std::uint64_t fields = 0;      // of known messages
-    std::uint64_t operations = 0;  // in accepted segments
+    std::uint64_t fields = 0;      // unknown fields in known messages
+    std::uint64_t operations = 0;  // unknown operations in accepted segments
   };
   Unknown unknown;                 // additions of newer minor versions, which are ignored
   std::uint64_t live_skipped = 0;  // segments that did not fit the send window
   std::uint64_t vectors_equal = 0, vectors_different = 0;
-  std::uint64_t suppressed = 0;  // Digests, and answers to them, that another node sent first
+  std::uint64_t suppressed = 0;  // Digests not sent because another node sent the same first
 };
 
 // Counts the readings that the log refused, and remembers the last reading of each stream.

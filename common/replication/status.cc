@@ -38,8 +38,8 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
   if (!state.lost().empty()) {
     IntervalSet lost = state.lost();
     lost.erase(state.held());
-    // An own entry is not lost if gateways acked it. Another node's entry is not lost if this node
-    // held it until retention deleted it.
+    // Some entries that were declared lost did arrive. Do not count our own entries that gateways
+    // acknowledged, nor other nodes' entries that we stored until retention deleted them.
     lost.erase(own ? state.acked() : state.released());
     status.lost_entries = lost.count();
     status.lost_readings = status.lost_entries > 0 ? state.lost_readings() : 0;
@@ -49,9 +49,9 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
 
 }  // namespace
 
-// A node belongs to one of our cells if we heard it there or its certificate allows that cell; the
-// certificate covers offline and revoked nodes. Logs of track 0 are ignored, because they hold no
-// readings.
+// A node belongs to one of our cells (groups of nodes) if we heard it there or its certificate
+// allows that cell; the certificate covers offline and revoked nodes. Control tracks are ignored,
+// because they hold no readings.
 bool Replica::keeps_other_cells() const {
   const auto is_ours = [&](const NodeId& node) {
     return !context_.peers.home(node).empty() ||
@@ -69,7 +69,8 @@ std::size_t Replica::gateways_holding(const LogId& log, Seq seq) const {
   const AckLedger& acks = uplink_.ledger();
   if (!acks.rolled_back(log, seq))
     return acks.holders(log, {seq, seq}) + (options_.role == Role::gateway ? 1 : 0);
-  // A repair has moved the entry into the present epoch, and we do not know its number there.
+  // The repair of a fork has moved the entry to a new log, and we do not know its new sequence
+  // number.
   const LogRecord* const present = context_.table.find({self(), epoch(), log.track});
   if (present == nullptr || present->state.head() == 0) return 0;
   return acks.holders(present->state.id(), {1, present->state.head()});

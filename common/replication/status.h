@@ -29,40 +29,40 @@ struct LogStatus {
   // Only for this node's logs: the number of acked entries, and of stored entries not yet acked.
   std::uint64_t acked_entries = 0;
   std::uint64_t unacked_entries = 0;
-  std::uint64_t lost_entries = 0;  // declared lost, and not here
+  std::uint64_t lost_entries = 0;  // entries declared lost that this node does not store
   std::uint64_t lost_readings = 0;
   std::optional<Instant> behind_since;  // since when this node knows of the oldest missing entry
   bool forked = false;
-  bool sealed = false;  // its node continues in another epoch
+  bool sealed = false;  // the author has closed this log and writes a new one
 };
 
-// `remote`: a node of another cell, known through other gateways.
+// `remote` means that this node does not hear the peer directly, but only through other gateways.
 enum class PeerState : std::uint8_t { up, stale, down, remote };
 
 struct NodeStatus {
   NodeId node;
   std::string name;
-  std::string cell = {};  // where it was heard; empty: nowhere since this start
+  std::string cell = {};  // the node's cell; empty if not heard since we started
   Role role = Role::agent;
   PeerState state = PeerState::down;
-  UtcMicros last_seen = 0;  // 0: unknown
+  UtcMicros last_seen = 0;  // when we last heard from the node; 0: unknown
   struct Protocol {
     std::uint64_t minor = 0;
     std::vector<std::string> capabilities;
     bool operator==(const Protocol&) const = default;
   };
-  std::shared_ptr<const Protocol> speaks = {};  // from its last Hello; null: none since this start
+  std::shared_ptr<const Protocol> speaks = {};  // the node's protocol version; null if unknown
   // Whether the node's clock is synchronised. Empty until the node sends a fresh Hello; a Hello
   // that the broker retained may be outdated.
   std::optional<bool> synchronised = {};
-  std::optional<Duration> skew = {};            // its clock minus ours, if both are synchronised
-  std::optional<Vector::Storage> storage = {};  // from its last Vector
-  Vector::Inputs inputs = {};                   // from its last Vector
+  std::optional<Duration> skew = {};  // the node's clock minus ours, if both are synchronised
+  std::optional<Vector::Storage> storage = {};  // disk usage, as the node last reported it
+  Vector::Inputs inputs = {};                   // sensor health, as the node last reported it
   UtcMicros certified_until = 0;                // expiry of its certificate; 0: unknown
   bool cloned = false;                          // two machines run with its key
-  bool revoked = false;                         // by the fleet's authority
+  bool revoked = false;                         // the fleet's authority has revoked the node
   std::optional<Instant> turned_away = {};      // since when new logs of the node are refused
-  bool authority = false;                       // the fleet's authority, which is no peer
+  bool authority = false;  // this is the fleet's certificate authority, not a peer
   std::vector<LogStatus> logs = {};
 };
 

@@ -14,8 +14,8 @@ struct StreamMapping {
   Define latest;
   bool defines = false;  // `latest` is a new version, which the log must define before the readings
   std::vector<std::size_t> positions;  // incoming field -> field of `latest`
-  std::vector<int> shifts;             // decimals that `latest` has in addition, per incoming field
-  bool identity = false;               // rows need no change
+  std::vector<int> shifts;  // for each incoming field: how many more decimals `latest` has
+  bool identity = false;    // rows need no change
 };
 
 // Matches the fields of incoming rows to the stream's stored schema `latest`, whose id is 0 for a

@@ -4,10 +4,11 @@ namespace dunlin::replication {
 
 namespace {
 
-constexpr Duration kFollowPeriod = std::chrono::seconds(30);  // doubles
+// Initial interval at which the subscription is renewed. The interval then doubles.
+constexpr Duration kFollowPeriod = std::chrono::seconds(30);
 constexpr Duration kFollowPeriodMax = std::chrono::seconds(300);
 
-constexpr std::size_t kAwaitedMax = 100'000;  // logs
+constexpr std::size_t kAwaitedMax = 100'000;  // most logs to track while catching up
 
 }  // namespace
 

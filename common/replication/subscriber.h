@@ -8,8 +8,9 @@
 
 namespace dunlin::replication {
 
-// The most logs that a gateway lists in one message when it answers a Follow. An agent with shared
-// tables recognises the end of the answer by a message with fewer logs.
+// The most logs that a gateway lists in one message when it answers a subscription request
+// (Follow). An agent with shared tables recognises the end of the answer by a message with fewer
+// logs.
 inline constexpr std::size_t kFollowAnswerLogs = 128;
 
 // Subscribes an agent to other nodes' logs by node name. It sends a Follow message to all gateways
@@ -25,11 +26,12 @@ class Subscriber {
   bool follows(const LogId& log) const;
   // Remembers the node's id if the agent subscribes to `name`.
   void met(const NodeId& node, std::string_view name);
-  // Sends a Follow soon, because a gateway is new or may have lost the subscription.
+  // Renews the subscription soon, because a gateway is new or may have lost it.
   void on_gateway_up(const Moment& now, const NodeId& gateway);
   void on_link_down();
-  // Handles a gateway's reply to our Follow. Returns the logs to offer back: table logs with
-  // entries that the gateway lacks (it may have lost its database), and the track 0 of each.
+  // Handles a gateway's reply to our subscription. Returns the logs that the gateway should fetch
+  // from us, for example after losing its database: table changes that it lacks, and their authors'
+  // control tracks.
   std::vector<LogId> on_answer(const Moment& now, const NodeId& gateway, const Digest& answer);
   // Renews the subscription if needed, and reports `caught_up` once all offered table changes have
   // arrived. Call it after each step.
@@ -50,18 +52,18 @@ class Subscriber {
   Fetcher& fetcher_;
   const Interest& interest_;
   std::set<NodeId> nodes_;  // nodes with a followed name, as far as known
-  // One of this agent's own table logs that a gateway offered before the agent could accept it
-  // (Context::receives). Once the agent can, it sends another Follow to get the offer again.
+  // A gateway offered this agent one of the agent's own old table logs, too early for the agent to
+  // accept it (see Context::receives). Once it can, the agent resubscribes to get the offer again.
   std::optional<LogId> unsettled_;
   // Tracks the table changes that a gateway has offered. When all of them have arrived, the agent
   // reports `caught_up`.
   struct CatchUp {
     std::map<LogId, IntervalSet> awaited;
-    bool answered = false;  // `awaited` is complete
+    bool answered = false;  // the gateway has listed all its logs in `awaited`
   };
-  std::map<NodeId, CatchUp> catch_ups_;  // by gateway
+  std::map<NodeId, CatchUp> catch_ups_;  // progress with each gateway
   // The log entries with table changes that each gateway has listed so far in its answer to our
-  // Follow. An answer may span several messages.
+  // subscription. An answer may span several messages.
   std::map<NodeId, std::map<LogId, IntervalSet>> listed_;
   Duration period_{};
 };

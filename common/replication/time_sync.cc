@@ -10,10 +10,11 @@ using std::chrono::seconds;
 
 constexpr Duration kLookFirst = seconds(2);
 constexpr Duration kLookMax = seconds(60);      // longest pause between attempts to learn the time
-constexpr Duration kExchangeMax = seconds(30);  // ignores later answers
-constexpr Duration kJump = seconds(1);  // a clock that changed by this much is worth a new Hello
+constexpr Duration kExchangeMax = seconds(30);  // a reply that takes longer is ignored
+constexpr Duration kJump = seconds(1);  // announce our time again if the clock jumps this much
 constexpr Duration kAnnounceSpacing = seconds(10);
-constexpr std::size_t kAnswersPerSecond = 100;  // in total; each node gets at most one
+// Limit for all nodes together; each gets at most one.
+constexpr std::size_t kAnswersPerSecond = 100;
 
 }  // namespace
 

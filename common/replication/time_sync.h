@@ -50,7 +50,7 @@ class TimeSync {
   Duration ask_after_{};
   std::optional<Announced> announced_;
   Instant answers_since_{};
-  std::set<NodeId> answered_;  // since answers_since_
+  std::set<NodeId> answered_;  // nodes that got a reply since answers_since_
 };
 
 }  // namespace dunlin::replication

@@ -12,21 +12,21 @@ namespace dunlin::replication {
 // Everything that a replica schedules for itself.
 enum class Timer : std::uint8_t {
   own_log,       // Origin: pending readings, a write or its retry
-  push_timeout,  // Uplink: a pushed segment leaves the send window although nobody confirmed it
-  probe,         // Uplink: the next Vector while entries have not arrived at a gateway
-  idle,          // Uplink: the next Vector in any case
+  push_timeout,  // Uplink: stop waiting for the confirmation of a sent segment
+  probe,         // Uplink: ask gateways again about entries that have not arrived
+  idle,          // Uplink: send the periodic report of this node's logs (a Vector)
   repair,        // BranchRepair: a gateway did not answer
-  ack,           // Receiver: the next signature for an origin
+  ack,           // Receiver: sign the next acknowledgement
   fetch,         // Fetcher: the next Fetch, or the timeout of one
-  follow,        // Subscriber: the next Follow
+  follow,        // Subscriber: renew the subscription
   forward,       // Forwarder: another gateway did not forward a segment in time
-  stall,         // Forwarder: the next check whether this gateway was held up
-  digest,        // AntiEntropy: the next Digest or answer
-  authority,     // AuthorityRelay: the next copy of the authority's log
-  last_seen,     // Replica: the next write of when peers were last heard
-  seal,          // SealSchedule: the next Seal of a former log
-  ask_time,      // TimeSync: the next question for the time
-  announce,      // TimeSync: the next Hello, because the clock changed or a gateway came
+  stall,         // Forwarder: check whether this process was suspended
+  digest,        // AntiEntropy: broadcast the root hashes, or answer a peer's
+  authority,     // AuthorityRelay: publish the authority's log
+  last_seen,     // Replica: store the peers' last-seen times
+  seal,          // SealSchedule: declare the end of an old log
+  ask_time,      // TimeSync: ask a gateway for the time
+  announce,      // TimeSync: announce our time after a clock change or to a new gateway
   count
 };
 

@@ -12,12 +12,15 @@ namespace {
 
 using std::chrono::seconds;
 
-constexpr Duration kPushTimeout = seconds(2);    // then a pushed segment leaves the window
-constexpr Duration kProbeFirst = seconds(2);     // first Vector while entries have not arrived
-constexpr Duration kVectorPeriod = seconds(30);  // while all is well; doubles
+// An unconfirmed segment stops counting against the send window after this time.
+constexpr Duration kPushTimeout = seconds(2);
+// Initial delay before asking gateways about entries that have not arrived.
+constexpr Duration kProbeFirst = seconds(2);
+// Initial interval between this node's periodic reports of its logs. The interval then doubles.
+constexpr Duration kVectorPeriod = seconds(30);
 constexpr Duration kVectorPeriodMax = seconds(300);
 constexpr std::size_t kPushMessageBytes = 64 * 1024;
-constexpr std::size_t kGatewaysAsked = 16;  // for missing Acks
+constexpr std::size_t kGatewaysAsked = 16;  // most gateways to ask for missing Acks
 
 // Returns the entries that the gateway reports holding.
 IntervalSet held_there(const Vector::Item& item, const LogState& state) {
@@ -69,8 +72,8 @@ void Uplink::push(const Moment& now, const std::vector<SegmentRecord>& segments)
     bytes = 0;
   };
   for (const SegmentRecord& segment : segments) {
-    // Skip segments of former epochs. A repair writes them when it shortens a log, and they contain
-    // only entries that peers already have.
+    // Skip segments of logs that this node no longer appends to. The repair of a fork writes them
+    // when it shortens a log, and peers already have their entries.
     if (segment.info.log.epoch != c_.epoch) continue;
     const std::size_t size = segment.bytes->size();
     if (pushed_bytes_ > 0 && pushed_bytes_ + size > options_.window_bytes) {
@@ -110,7 +113,7 @@ void Uplink::push_newest(const Moment& now) {
   pushed_bytes_ = 0;
   say_soon(now);
   if (!confirmed_) return;
-  // Track 0 comes first, because it is small and the other tracks need it.
+  // Send the control track first: it is small, and readings need its key and stream definitions.
   const auto [begin, end] = c_.table.of(c_.self());
   for (auto it = begin; it != end; ++it) {
     const Seq head = it->second.state.head();
@@ -158,11 +161,12 @@ void Uplink::push_bytes(const Moment& now, const LogId& log,
 
 // ---- Vectors and Acks of gateways ----
 
-// Checks whether the newest entry that a gateway reports matches our copy of the log. If the log is
-// sealed and we lack its last entries, compares with the end that the Seal records.
+// Checks whether the newest entry that a gateway reports matches our copy of the log. If we closed
+// the log and lack its last entries, compares with the hash in its end marker (Seal).
 BranchCheck::Branch Uplink::branch_of(const Moment& now, const Vector::Item& item) {
   const LogRecord* log = c_.table.find(item.log);
-  if (log == nullptr) return BranchCheck::Branch::another;  // of the present epoch
+  // The gateway has a current log of ours that this database never wrote, which is a fork.
+  if (log == nullptr) return BranchCheck::Branch::another;
   const LogState& state = log->state;
   // A log that this node fetches back from peers never needs a repair: the node no longer appends
   // to that log, and accepts the peers' entries.
@@ -186,8 +190,9 @@ void Uplink::on_vector(const Moment& now, const NodeId& gateway, const Vector& v
         head == 0 && item.log.epoch != c_.epoch ? BranchCheck::Branch::ours : branch_of(now, item);
     const bool control = item.log.track == kControlTrack;
     if (branch == BranchCheck::Branch::another && (vector.whole || !control)) {
-      // The log has diverged, so request a repair and stop serving the log. For track 0, also stop
-      // serving the epoch's data logs, because the repair may move their entries too.
+      // The log has diverged, so request a repair and stop serving the log. If it is a control
+      // track, also stop serving the data logs that depend on it, because the repair may move their
+      // entries too.
       news_.strays.push_back({gateway, item, {}});
       if (control) news_.strays.back().data = data_of(item.log.epoch, vector);
       held_back_.insert(item.log);
@@ -204,9 +209,9 @@ void Uplink::on_vector(const Moment& now, const NodeId& gateway, const Vector& v
   if (vector.whole) show_missing(vector);
 }
 
-// Pushes the newest segment of each log that was delivered earlier but is absent from a gateway's
-// Vector, so that a gateway that lost its database rediscovers the log. Sending our Vector instead
-// would not work: gateways ignore unknown logs in it, and their reply would trigger this again.
+// Lets a gateway that lost its database rediscover our logs. Pushes the newest segment of each log
+// that was delivered earlier but is missing from the gateway's report. Merely listing the logs
+// would not work, because gateways ignore unknown logs in an unsigned message.
 void Uplink::show_missing(const Vector& vector) {
   const auto [begin, end] = c_.table.of(c_.self());
   for (auto it = begin; it != end; ++it) {
@@ -238,7 +243,7 @@ void Uplink::on_ack(const Moment& now, const NodeId& gateway, const Ack& ack) {
     const BranchCheck::Branch branch = head == 0 ? BranchCheck::Branch::ours : branch_of(now, item);
     if (branch == BranchCheck::Branch::unknown) doubtful_acks_[gateway] = ack;
     if (branch != BranchCheck::Branch::ours) continue;
-    // If the gateway acknowledges a log of a former epoch up to our last entry, schedule a Seal
+    // Once the gateway has acknowledged all of a log that we no longer write, schedule a Seal
     // unless one exists. The Seal tells other nodes where the log ends.
     const bool sealed =
         log != nullptr && log->state.sealed() && log->state.sealed()->last >= item.head;
@@ -264,8 +269,8 @@ void Uplink::forget(const NodeId& gateway) {
   }
 }
 
-// Returns the item in a gateway's `vector` for each of our data logs in `epoch`. A log that the
-// gateway lacks gets head 0.
+// Returns what a gateway's `vector` reports for each of our data logs in `epoch`. A log that the
+// gateway lacks is reported as empty.
 std::vector<Vector::Item> Uplink::data_of(Epoch epoch, const Vector& vector) {
   std::vector<Vector::Item> items;
   const auto [begin, end] = c_.table.of(c_.self());
@@ -344,7 +349,7 @@ bool Uplink::behind() const {
   });
 }
 
-// Requests outstanding Acks by sending our Vector to the gateways' inboxes.
+// Requests outstanding Acks by sending each gateway a list of our logs (a Vector) directly.
 void Uplink::ask_for_acks() {
   if (!c_.link_up || !options_.pushes || !confirmed_) return;
   const bool all = std::all_of(arrived_.begin(), arrived_.end(), [&](const auto& item) {
@@ -356,7 +361,7 @@ void Uplink::ask_for_acks() {
   if (all) return;
   const Vector own = own_vector();
   std::size_t asked = 0;
-  for (const NodeId& gateway : c_.peers.gateways()) {  // all that are up
+  for (const NodeId& gateway : c_.peers.gateways()) {  // only online gateways
     if (!ledger_.counts(gateway)) continue;
     if (asked++ == kGatewaysAsked) break;
     c_.send(TopicClass::inbox, gateway, Lane::live, own);
@@ -365,10 +370,11 @@ void Uplink::ask_for_acks() {
 
 std::vector<Hello::Head> Uplink::own_heads() const {
   std::vector<Hello::Head> heads;
-  // After startup, announce no logs until they are confirmed: the database may be a stale copy.
+  // After startup, announce no logs until they have matched a peer's copy: the database may be a
+  // stale copy.
   if (!confirmed_ && !opened_) return heads;
   const auto [begin, end] = c_.table.of(c_.self());
-  for (const bool present : {true, false}) {  // the present epoch first, because room is limited
+  for (const bool present : {true, false}) {  // current logs first, because not all may fit
     for (auto it = begin; it != end && heads.size() < kHelloLogsMax; ++it) {
       const Seq head = it->second.state.head();
       if (head > 0 && (it->first.epoch == c_.epoch) == present && !held_back_.contains(it->first))
@@ -380,7 +386,8 @@ std::vector<Hello::Head> Uplink::own_heads() const {
 
 void Uplink::publish_vector(const Moment& now) {
   skipped_ = false;
-  // Until our logs are confirmed this Vector lists none, and only requests the gateways' Vectors.
+  // Until our logs have matched a peer's copy, this message lists none of them. It then only asks
+  // the gateways to report their copies.
   if (c_.link_up && options_.pushes) {
     Vector vector = own_vector();
     vector.storage = c_.storage;

@@ -13,7 +13,7 @@ namespace dunlin::replication {
 
 struct UplinkOptions {
   bool pushes = true;                     // false on gateways, which have nobody to push to
-  std::size_t window_bytes = 256 * 1024;  // pushed and not yet arrived
+  std::size_t window_bytes = 256 * 1024;  // limit on bytes sent but not yet confirmed
   ArchivePolicy archive;
 };
 
@@ -21,9 +21,9 @@ struct UplinkOptions {
 // Each durable segment is pushed once if the send window has room; gateways fetch skipped ones.
 //
 // The database may be a restored backup or a clone. So after a restart or reconnect, no entries are
-// sent until the logs are "confirmed" by a matching Vector from a gateway or, if none is up, from
-// an agent that replicates them. Starting a new epoch also confirms them, as does abandoning a
-// repair because the gateway cannot prove its branch.
+// sent until the logs are "confirmed": a gateway reports a matching copy. If no gateway is up, an
+// agent that replicates the logs may do so. The logs also count as confirmed when the node starts
+// fresh ones, or when a gateway cannot prove a conflict that it reported.
 class Uplink {
  public:
   Uplink(Context& context, UplinkOptions options);
@@ -35,38 +35,41 @@ class Uplink {
   void push(const Moment& now, const std::vector<SegmentRecord>& segments);
   // Schedules a Vector message, so that a new peer learns the newest entries of this node's logs.
   void say_soon(const Moment& now);
-  // Pushes what a new gateway should see first: track 0 and the newest segment of each track.
+  // Pushes what a new gateway should see first: the control track (key and stream definitions) and
+  // the newest segment of each other track.
   void push_newest(const Moment& now);
   // Handles the result of a storage read. Returns false if this object did not request the read.
   bool on_read_finished(const Moment& now, const ReadFinished& finished);
 
-  // Checks a gateway's Vector for diverged logs, and removes delivered segments from the send
+  // Checks a gateway's report on our logs for forks, and removes delivered segments from the send
   // window.
   void on_vector(const Moment& now, const NodeId& gateway, const Vector& vector);
   // Records a gateway's Ack. The caller must have verified its signature.
   void on_ack(const Moment& now, const NodeId& gateway, const Ack& ack);
-  // Discards a revoked gateway's pending Vectors, and its Acks received since startup.
+  // Discards a revoked gateway's pending reports on our logs, and its Acks received since startup.
   void forget(const NodeId& gateway);
 
   // A log of this node that has diverged from a gateway's copy.
   struct Stray {
     NodeId gateway;
-    Vector::Item item;               // the gateway's state of the log
-    std::vector<Vector::Item> data;  // for a track 0: the gateway's state of its data logs
+    Vector::Item item;  // the gateway's state of the log
+    // If the log is a control track: the gateway's reports on the logs that depend on it.
+    std::vector<Vector::Item> data;
   };
   struct News {
-    bool confirmed = false;  // this node's logs have just been confirmed
+    bool confirmed = false;  // this node has just been cleared to send its logs
     bool acks = false;       // the set of acked entries changed
     std::vector<Stray> strays;
-    // This node's logs of former epochs that a gateway has acknowledged and that still need a Seal.
+    // Logs that this node no longer writes, that a gateway has acknowledged, and that still need an
+    // end marker (a Seal).
     std::vector<Vector::Item> ended;
-    std::vector<SegmentRecord> written;  // own segments of a node that does not push: a gateway
+    std::vector<SegmentRecord> written;  // a gateway's own new segments, for the Forwarder to send
   };
   News take_news() { return std::exchange(news_, {}); }
 
   bool confirmed() const { return confirmed_; }
-  // Lets this node send its logs, and pushes the newest segments. Call it once the logs of the
-  // present epoch are taken to match the gateways' copies.
+  // Lets this node send its logs, and pushes the newest segments. Call it once the current logs are
+  // known or assumed to match the gateways' copies.
   void confirm(const Moment& now);
   // Stops sending this node's logs until the next confirm().
   void doubt() { confirmed_ = false; }
@@ -91,7 +94,7 @@ class Uplink {
   void show(const LogId& log, Interval interval, std::uint64_t bytes_max);
   // Pushes the first differing entry of a forked log, so that the gateway switches to our winning
   // branch. From now on this fork does not stop us from sending our logs, because the gateway may
-  // need our track 0 before it can switch.
+  // need our key and stream definitions before it can switch.
   void show_winner(const LogId& log, Seq first) {
     winning_.insert(log);
     show(log, {first, first}, 0);
@@ -130,20 +133,20 @@ class Uplink {
   BranchCheck branch_check_;
   bool confirmed_ = true;
   bool linked_ = false;  // there was a connection since this start
-  bool opened_ = false;  // our logs were new at startup, or a peer's Vector has matched them since
+  bool opened_ = false;  // our logs were new at startup, or have since matched a peer's copy
   News news_;
-  std::set<LogId> winning_;  // see show_winner()
+  std::set<LogId> winning_;  // forked logs in which our branch wins; see show_winner()
   std::set<LogId> held_back_;
-  std::map<NodeId, Vector> doubtful_;  // Vectors that wait for storage to tell the branches apart
+  std::map<NodeId, Vector> doubtful_;  // gateways' reports that wait for a hash from storage
   std::map<NodeId, Ack> doubtful_acks_;
-  std::map<LogId, IntervalSet> arrived_;  // at any gateway, from its last Vector
+  std::map<LogId, IntervalSet> arrived_;  // entries that a gateway last reported as stored
   AckLedger ledger_;
   std::deque<Pushed> pushed_;
   std::uint64_t pushed_bytes_ = 0;
   std::map<Token, LogId> reads_;
-  bool skipped_ = false;  // the window had no room for a segment since the last Vector
+  bool skipped_ = false;  // the send window was too full for a segment since our last Vector
   Duration probe_after_{};
-  Instant say_by_{};  // latest time for Timer::idle, because a Vector also reports the disk
+  Instant say_by_{};  // deadline for the next Vector, which keeps our reported disk usage fresh
   Duration idle_after_{};
 };
 

@@ -21,7 +21,7 @@ class AckWatch {
   // When the wait began: at the last acknowledgement, or at the first unacknowledged reading.
   std::optional<Instant> since_;
   std::uint64_t acked_ = 0;
-  Duration silence_{0};  // until the next warning
+  Duration silence_{0};  // interval until the next warning
   std::string warning_;
 };
 

@@ -34,7 +34,7 @@ class BrokerLink {
   std::uint64_t attempts_ = 0;  // failed attempts in a row
   std::string told_;            // the last logged reason
   std::optional<Instant> told_at_;
-  Duration silence_{0};  // until the same reason is logged again
+  Duration silence_{0};  // interval until the same reason is logged again
 };
 
 }  // namespace dunlin::runtime

@@ -52,7 +52,8 @@ void report_former_keys(const storage::LogStore::Contents& contents, const NodeI
   std::map<NodeId, std::uint64_t> waiting;
   for (const LogState& log : contents.logs) {
     if (log.id().node == self || log.id().track == kControlTrack) continue;
-    if (keeps_others && log.acked().empty()) continue;  // logs of others get no Acks
+    // Skip a log without acknowledgements: it may just be a copy of another device's log.
+    if (keeps_others && log.acked().empty()) continue;
     IntervalSet left = log.held();
     left.erase(log.acked());
     waiting[log.id().node] += left.count();
@@ -280,7 +281,7 @@ Result<std::unique_ptr<Transport>> connect(const DatabaseOptions& options, const
 }  // namespace
 
 struct Database::Impl {
-  FileDescriptor lock;  // released last
+  FileDescriptor lock;  // declared first, so that the lock is released last
   std::unique_ptr<Signer> key;
   std::unique_ptr<Verifier> verifier;
   std::string path;

@@ -24,14 +24,15 @@ using replication::Retire;
 using replication::Write;
 using std::chrono::steady_clock;
 
-constexpr auto kStopCheckpoint = std::chrono::milliseconds(250);  // to wait for readers
+// How long the checkpoint at shutdown waits for readers.
+constexpr auto kStopCheckpoint = std::chrono::milliseconds(250);
 constexpr auto kLookEvery = std::chrono::seconds(1);
-constexpr auto kLookIdle = std::chrono::seconds(10);  // while nothing is written
-constexpr std::uint64_t kRetireShare = 32;            // part of a bound to free at a time
-constexpr std::uint64_t kRoomLeast = 64 * 1024;       // with less room the disk stores nothing more
+constexpr auto kLookIdle = std::chrono::seconds(10);  // interval between disk checks while idle
+constexpr std::uint64_t kRetireShare = 32;       // delete at least 1/32 of a size limit at a time
+constexpr std::uint64_t kRoomLeast = 64 * 1024;  // with fewer free bytes, the disk counts as full
 constexpr std::uint64_t kRoomWanted =
     4 * 1024 * 1024;                     // room for new segments until old ones are deleted
-constexpr std::uint64_t kRoomShare = 8;  // a small database wants only 1/8 of its size as room
+constexpr std::uint64_t kRoomShare = 8;  // keep at most 1/8 of the database's size free
 // Segments younger than this are never deleted to free a full disk. The node rejects new segments
 // instead, and agents resend them later.
 constexpr Duration kYoung = std::chrono::hours(1);
@@ -40,9 +41,10 @@ constexpr int kAgeParts = 16;
 constexpr auto kReconsiderAgain = std::chrono::minutes(10);
 constexpr int kRestsPerStep = 40;
 constexpr Duration kRestMax = std::chrono::seconds(1);
-constexpr int kRestsOfSlowStep = 4;      // a slow step shows that others need the disk
-constexpr std::size_t kLogsDueMax = 64;  // with more due logs, compact even while busy
-constexpr auto kCompactAgain = std::chrono::seconds(60);  // after a failed step
+// Pause at least this many times as long as a compaction step took: a slow step means a busy disk.
+constexpr int kRestsOfSlowStep = 4;
+constexpr std::size_t kLogsDueMax = 64;  // if more logs await compaction, compact even while busy
+constexpr auto kCompactAgain = std::chrono::seconds(60);  // retry delay after compaction fails
 
 // Bytes that each background integrity check (scrub) verifies. It covers at least one segment.
 constexpr std::uint64_t kScrubBytes = 16 * 1024;
@@ -311,9 +313,9 @@ void Disk::write(std::vector<Write> batch) {
 // Closes and reopens the database, because cached pages cannot be trusted after a failed fsync.
 void Disk::reopen_after(const Error& error) {
   store_.reset();
-  check_place();  // or else we would create an empty file in its place
+  check_place();  // opening a deleted file would create an empty database
   if (error.code == Errc::corrupt) storage::LogStore::suspect(file_.path);
-  file_.fresh_epoch = epoch_;  // the replica continues this epoch, even without entries
+  file_.fresh_epoch = epoch_;  // the replica keeps writing the same logs, even if they are empty
   Result<storage::LogStore> store =
       storage::LogStore::open(file_, options_.node, verifier_, nullptr);
   if (!store.ok() && store.error().code == Errc::corrupt) {

@@ -22,8 +22,8 @@ namespace dunlin::runtime {
 
 // Disk usage of one database file (shard), or of all shards combined.
 struct Held {
-  std::uint64_t bytes = 0;                     // of the whole database
-  std::map<Track, std::uint64_t> tracks = {};  // of stored segments, by track
+  std::uint64_t bytes = 0;                     // used bytes, including indexes and metadata
+  std::map<Track, std::uint64_t> tracks = {};  // bytes of stored segments, by track
 };
 
 struct DiskOptions {
@@ -34,8 +34,8 @@ struct DiskOptions {
   // When the disk is full: if true, delete the earliest segments; if false, reject new ones.
   bool retires_for_room = false;
   // Retention limits. Sizes apply to all database files combined; each shrinks proportionally.
-  std::uint64_t retain_bytes = 0;                     // of the database; 0 = unbounded
-  std::map<Track, std::uint64_t> retain_track_bytes;  // of stored segments; absent = unbounded
+  std::uint64_t retain_bytes = 0;                     // size limit of the database; 0 = none
+  std::map<Track, std::uint64_t> retain_track_bytes;  // size limit of each track; absent = none
   std::map<Track, Duration> retain_age;               // by track; absent = keep for ever
   std::uint64_t look_bytes = 512 * 1024;  // bytes written between two checks of the space
 };
@@ -55,7 +55,7 @@ class Disk {
        Together together = {});
   ~Disk();
 
-  void submit(replication::Output request);  // Write, Read or ListOldest
+  void submit(replication::Output request);  // `request` is a Write, Read or ListOldest
   void stop();                               // finishes submitted requests first
 
   DiskState state() const;
@@ -83,14 +83,14 @@ class Disk {
   Verifier& verifier_;
   Reply reply_;
   Together together_;
-  Epoch epoch_;                      // epoch of the store
-  std::optional<Epoch> next_epoch_;  // epoch of a commit with unknown outcome
+  Epoch epoch_;                      // the generation of logs that this node writes
+  std::optional<Epoch> next_epoch_;  // set if a commit that starts new logs has an unknown outcome
   bool last_write_ok_ = true;
   RateLimit warnings_;
   std::uint64_t written_since_look_ = 0;
   std::chrono::steady_clock::time_point looked_at_{};
   std::chrono::steady_clock::time_point compact_at_{};
-  std::set<std::int64_t> reconsidered_;  // ids in the quarantine; cleared at `reconsider_at_`
+  std::set<std::int64_t> reconsidered_;  // quarantined segments already resubmitted
   std::chrono::steady_clock::time_point reconsider_at_{};
 
   mutable std::mutex mutex_;

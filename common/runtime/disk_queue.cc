@@ -10,7 +10,8 @@ using replication::Lane;
 using replication::Read;
 using replication::Write;
 
-constexpr std::size_t kBulkBytes = 256 * 1024;  // segments per round; a single Write may exceed it
+// Bytes of backlog to write per round. A single Write may exceed this limit.
+constexpr std::size_t kBulkBytes = 256 * 1024;
 
 std::size_t bytes_of(const DiskQueue::Request& request) {
   std::size_t bytes = 0;

@@ -22,7 +22,7 @@ class DiskQueue {
   bool empty() const { return live_.empty() && bulk_writes_.empty() && bulk_reads_.empty(); }
   std::deque<Request> next_round();
   std::size_t size() const { return live_.size() + bulk_writes_.size() + bulk_reads_.size(); }
-  std::size_t bytes() const { return bytes_; }  // of segments in waiting writes
+  std::size_t bytes() const { return bytes_; }  // total size of the segments in queued writes
   void clear() { *this = {}; }
 
  private:

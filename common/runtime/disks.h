@@ -22,10 +22,10 @@ class Disks {
   Disks(const DiskOptions& options, std::vector<storage::LogStore> stores,
         storage::Placement placement, Verifier& verifier, Disk::Reply reply);
 
-  void submit(replication::Output request);  // Write, Read or ListOldest
+  void submit(replication::Output request);  // `request` is a Write, Read or ListOldest
   void stop();                               // finishes submitted requests first
 
-  DiskState state() const;  // of all shards together
+  DiskState state() const;  // returns the combined state of all shards
 
  private:
   void write(replication::Write write);
@@ -35,15 +35,15 @@ class Disks {
 
   struct Answer {
     replication::Input input;
-    bool part = false;  // a part of a split Write; keeps the answer's place
+    bool part = false;  // placeholder for the reply to a Write that spans several shards
   };
 
   storage::Placement placement_;
   Disk::Reply reply_;
   std::mutex mutex_;
   std::map<replication::Token, SplitWrite> splits_;  // unfinished Writes, by token
-  std::vector<std::deque<Answer>> answers_;          // by shard: answers that wait for `splits_`
-  std::vector<Held> held_;                           // by shard, as last reported
+  std::vector<std::deque<Answer>> answers_;          // each shard's replies, held back by `splits_`
+  std::vector<Held> held_;                           // each shard's last reported disk usage
   std::vector<std::unique_ptr<Disk>> disks_;         // last member: destroyed first
 };
 

@@ -22,7 +22,7 @@ Result<HealthSocket> HealthSocket::listen(const std::string& data_dir) {
 void HealthSocket::answer(NodeView& node, const std::string& warning) const {
   const FileDescriptor asker = socket_.accept();
   if (asker.get() < 0) return;
-  const NodeReport report = node.report();  // answers only if the loop runs
+  const NodeReport report = node.report();  // blocks if the node's event loop hangs
   std::uint64_t refused = 0;
   for (const auto& [reason, readings] : report.stats.readings_refused) refused += readings;
   std::string answer{static_cast<char>(report.disk.writable),

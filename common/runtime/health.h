@@ -14,7 +14,7 @@ class HealthSocket {
   // Starts listening, replacing any stale socket. Returns `io` if the socket cannot be created.
   static Result<HealthSocket> listen(const std::string& data_dir);
 
-  int fd() const { return socket_.fd(); }  // readable when a process asks
+  int fd() const { return socket_.fd(); }  // readable when a client connects
   // Serves one client. Waits for the node's event loop, so that a hung node fails the check.
   // `warning` is included in the reply if the broker is connected.
   void answer(NodeView& node, const std::string& warning) const;
@@ -29,7 +29,7 @@ struct Health {
   bool store_writable = false;
   bool broker_connected = false;       // false is still healthy: a log works without a broker
   std::string broker_reason = {};      // why the broker is not connected, or else a warning
-  std::uint64_t readings_refused = 0;  // since the program started
+  std::uint64_t readings_refused = 0;  // readings refused since the program started
 };
 
 // Queries the health of the node that uses `data_dir`. Returns `closed` if it is not running, or

@@ -10,7 +10,8 @@ namespace {
 
 using Scope = replication::Interest::Scope;
 
-constexpr char kLeft = '*';  // marks an agent that left the backbone; follows the scope
+// This suffix of the stored scope marks an agent that used to replicate the whole fleet.
+constexpr char kLeft = '*';
 
 std::string text_of(Scope scope) {
   return std::to_string(static_cast<int>(scope));

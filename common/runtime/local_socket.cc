@@ -46,7 +46,8 @@ std::optional<gid_t> dunlin_group() {
 }  // namespace
 
 Result<LocalSocket> listen_for_commands(const std::string& data_dir) {
-  // A node that another service starts inherits that service's RUNTIME_DIRECTORY, and ignores it.
+  // A node that another systemd service starts inherits that service's RUNTIME_DIRECTORY. The node
+  // must not put its socket there.
   const char* const runtime = std::getenv("RUNTIME_DIRECTORY");
   const bool service = runtime != nullptr && std::strstr(runtime, "/run/dunlin") != nullptr;
   const std::string folder = service ? runtime : data_dir;

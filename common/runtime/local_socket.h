@@ -24,7 +24,7 @@ class LocalSocket {
   LocalSocket(LocalSocket&&) = default;
   ~LocalSocket();  // removes the socket
 
-  int fd() const { return listener_.get(); }  // readable when a process asks
+  int fd() const { return listener_.get(); }  // readable when a client connects
   // Accepts a client and returns a non-blocking socket, or -1 if the client has disconnected.
   FileDescriptor accept() const;
 

@@ -18,7 +18,7 @@ class Muted {
   explicit Muted(Duration time) : time_(time) {}
 
   struct Writer {
-    replication::CellIndex cell = 0;  // the cell in which the node writes
+    replication::CellIndex cell = 0;  // the cell on whose topics the sender publishes
     NodeId node;
     auto operator<=>(const Writer&) const = default;
   };
@@ -34,7 +34,7 @@ class Muted {
  private:
   const Duration time_;
   std::set<Writer> writers_;
-  Instant until_{};  // end of the mute, for all writers
+  Instant until_{};  // when all senders are unmuted
   // Dropped bytes per sender in the current 125 ms window.
   std::map<Writer, std::size_t> refused_;
   Instant counted_since_{};

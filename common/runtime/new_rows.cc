@@ -87,7 +87,7 @@ Result<Readings> stored_readings(const std::string& path, const NodeId& node,
 Result<Rows> new_rows(const std::string& path, const NodeId& node, const StreamSchema& schema,
                       const Rows& rows, const std::stop_token& stop) {
   if (rows.empty() || schema.name.find('\'') != std::string::npos)
-    return rows;  // append() refuses the name
+    return rows;  // append() will refuse a stream name that contains a quote
   std::vector<std::int64_t> times = rows.times();
   std::ranges::sort(times);
   DUNLIN_ASSIGN(Readings known, stored_readings(path, node, schema.name, times, stop));

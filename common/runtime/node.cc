@@ -15,9 +15,10 @@ namespace {
 using namespace replication;
 
 constexpr auto kIdleWait = std::chrono::seconds(60);
-constexpr std::size_t kNamedFiltersMax = 4096;        // above this, use wildcard subscriptions
-constexpr auto kStopFlush = std::chrono::seconds(3);  // a stop takes 5 s at most
-constexpr std::size_t kBulkUnsentBytes = 32 * 1024;   // the bulk lane waits while more is unsent
+constexpr std::size_t kNamedFiltersMax = 4096;        // with more topic filters, use wildcards
+constexpr auto kStopFlush = std::chrono::seconds(3);  // keeps the whole shutdown within 5 s
+// Backlog is sent only while the transport has at most this many unsent bytes.
+constexpr std::size_t kBulkUnsentBytes = 32 * 1024;
 constexpr Duration kUnsentLook = std::chrono::milliseconds(2);
 constexpr std::size_t kBulkReadsMax = 64;
 // For this long after a segment with new readings arrives, the loop spends at most half of its time
@@ -539,8 +540,8 @@ void Node::read_messages() {
 void Node::step(const Moment& now, Input input) {
   const auto* read = std::get_if<ReadFinished>(&input);
   if (read != nullptr && read->token == bulk_reading_) bulk_reading_.reset();
-  const bool frees =
-      !std::holds_alternative<Received>(input);  // messages do not free room for appends
+  // A received message never frees buffer space, so it cannot unblock a waiting append.
+  const bool frees = !std::holds_alternative<Received>(input);
   const Result<void> result = replica_.step(now, std::move(input));
   if (!result.ok()) log::error("step_failed", {{"error", result.error().message()}});
   carry_out(now);
@@ -591,7 +592,7 @@ void Node::carry_out(const Moment& now) {
                                   {"readings", replicated->readings},
                                   {"durable_us", now.utc}});
       }
-      // Control entries count too, because they can give a time to earlier readings.
+      // Also report entries without readings: they may supply the UTC time of earlier readings.
       if (on_readings_ && replicated->log.track != kTablesTrack)
         on_readings_(replicated->log.node, replicated->earliest);
       if (on_replicated_) on_replicated_(*replicated, Duration(now.utc - appended));
@@ -642,9 +643,9 @@ void Node::send(const Send& send) {
   }
 }
 
-// Clears this agent's stale retained presence message from the topics that gateways share (the
-// backbone). Runs on every connect, because the broker may have published an old MQTT last will
-// there, and the agent no longer subscribes to those topics.
+// An agent that used to replicate the whole fleet announced itself on the gateways' topics (the
+// backbone). Clears that retained message. Runs on every connect, because the broker may publish an
+// old MQTT last will there, and the agent would not notice.
 void Node::leave_backbone() {
   if (!options_.left_backbone) return;
   const std::string topic =

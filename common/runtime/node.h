@@ -26,7 +26,7 @@ namespace dunlin::runtime {
 struct NodeOptions {
   std::string fleet;
   bool broker_exposed = false;  // the link is unencrypted and leaves this machine
-  bool left_backbone = false;   // clear our old retained presence in the backbone
+  bool left_backbone = false;   // clear our old retained Hello from the gateways' topics
   replication::ReplicaOptions replica;
   DiskOptions disk;
   // Capacity of the incoming message queue. Requested backlog has a second queue of half this size.
@@ -140,10 +140,10 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   std::mutex mutex_;
   std::condition_variable wake_;
   Instant wakes_at_{};      // when the loop wakes by itself
-  std::deque<Task> tasks_;  // from threads of this machine
+  std::deque<Task> tasks_;  // work that other threads have queued for the event loop
   Mailbox mailbox_;         // messages from other nodes
-  Mailbox bulk_;            // answers to Fetch; handled one at a time, after all others
-  Muted muted_;             // writers that flood
+  Mailbox bulk_;            // requested backlog; handled one message at a time, after all others
+  Muted muted_;             // senders that are ignored for flooding
   Instant live_at_{};       // when the last live segments arrived
   bool closing_ = false;    // refuses new appends
   bool stopping_ = false;   // the loop ends after its tasks
@@ -165,7 +165,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   std::shared_ptr<std::promise<Result<bool>>> import_;  // the segment that is not durable yet
   OnEvent on_event_;
   ReadAhead ahead_;    // messages taken out of the mailbox
-  Instant bulk_at_{};  // the bulk lane rests until then
+  Instant bulk_at_{};  // backlog processing pauses until this time
   // Queued disk reads for backlog that peers requested. To avoid delaying live messages, they run
   // one at a time and only while the send queue is short. On overflow the oldest read is dropped,
   // and the peer retries.
@@ -173,11 +173,11 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   std::optional<replication::Token> bulk_reading_;  // the read in progress
   std::uint64_t refused_ = 0;                       // refused messages and segments
   std::uint64_t mutes_ = 0;
-  bool listens_narrowly_ = false;  // subscribed to named writers only
+  bool listens_narrowly_ = false;  // we subscribe to each peer instead of using wildcards
   bool listens_anew_ = false;      // the loop must renew its subscriptions
   OnReplicated on_replicated_;
   OnReadings on_readings_;
-  std::optional<UtcMicros> own_earliest_;  // of the own readings that are being written
+  std::optional<UtcMicros> own_earliest_;  // earliest time of our readings being written
   RateLimit notices_;
   std::thread thread_;
 };

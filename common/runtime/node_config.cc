@@ -105,8 +105,8 @@ void read_interest(config::Table& root, config::Table& node, const security::Mem
                  "needs a certificate for _core, but this node's is for \"" + member->cell + "\"");
 }
 
-// Version 0.1 counted a relative data_dir from the working directory. After an upgrade, a node must
-// not leave its data behind and start again with a new key.
+// Version 0.1 resolved a relative data_dir against the working directory, not the configuration
+// file. Check the old place, so that an upgraded node does not abandon its data and key.
 std::string read_data_dir(config::Table& node) {
   const std::string written = node.required_text("data_dir");
   if (written.empty()) return written;

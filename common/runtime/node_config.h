@@ -15,16 +15,16 @@ namespace dunlin::runtime {
 // Settings that agent and gateway share.
 struct NodeConfig {
   DatabaseOptions database;
-  std::optional<security::Bundle> bundle;  // to install in the data directory
-  std::string bundle_file;                 // where that bundle is
+  std::optional<security::Bundle> bundle;  // credentials to install in the data directory
+  std::string bundle_file;                 // path of the credentials bundle
   struct Files {
     std::string certificate, key, authority;
   };
-  Files member_files;                            // in the data directory; "" = no member of a fleet
-  std::string http_listen;                       // "" = no HTTP
-  bool http_exposed = false;                     // allows plain HTTP to other machines
-  std::vector<std::string> http_hosts;           // names of this machine that HTTP requests may use
-  std::string https_listen;                      // "" = no HTTPS; needs a certificate
+  Files member_files;                   // paths of the installed credentials; "" if there are none
+  std::string http_listen;              // "" = no HTTP
+  bool http_exposed = false;            // allows plain HTTP to other machines
+  std::vector<std::string> http_hosts;  // names of this machine that HTTP requests may use
+  std::string https_listen;             // "" = no HTTPS; needs a certificate
   std::string browser_certificate, browser_key;  // PEM files for HTTPS; "" = none
   std::string issuer;  // http://HOST:PORT that serves /v1/enrol; "" = none
   // Maps stream names to the fields whose latest values are exported at /metrics.

@@ -15,8 +15,8 @@ struct DiskState {
   std::uint64_t quarantined = 0;      // refused segments that are kept
   std::uint64_t database_bytes = 0;   // used bytes of the database
   std::uint64_t disk_free = 0;        // free bytes on the file system
-  std::uint64_t segments_merged = 0;  // merged into larger ones since the start
-  std::uint64_t bytes_written = 0;    // by this process to any disk; wears flash
+  std::uint64_t segments_merged = 0;  // segments merged by compaction since the start
+  std::uint64_t bytes_written = 0;    // bytes that this process has written to any disk
   std::uint64_t waiting = 0;          // waiting requests
   std::uint64_t waiting_bytes = 0;    // segment bytes in waiting requests
 };
@@ -34,7 +34,7 @@ struct NodeReport {
   replication::Stats stats;
   BrokerState broker;
   bool broker_exposed = false;         // the link is unencrypted and leaves this machine
-  std::uint64_t messages_dropped = 0;  // because the mailbox was full
+  std::uint64_t messages_dropped = 0;  // messages dropped because the mailbox was full
   std::uint64_t mutes = 0;             // how often a flooding sender was muted
   std::uint64_t messages_waiting = 0;
   std::uint64_t messages_waiting_bytes = 0;

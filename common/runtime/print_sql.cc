@@ -18,7 +18,7 @@ namespace {
 constexpr auto kQueryMax = std::chrono::minutes(1);
 // Limits for exports. A running query blocks checkpoints, so the database's WAL keeps growing.
 constexpr auto kExportMax = std::chrono::minutes(10);
-constexpr std::uint64_t kExportWalBytesMax = 8 * 1024 * 1024;  // twice its usual size
+constexpr std::uint64_t kExportWalBytesMax = 8 * 1024 * 1024;  // twice the WAL's usual size
 
 // Writes to stdout. Fails at `deadline`, or if a slow consumer holds the query open for so long
 // that the database's WAL grows too large.

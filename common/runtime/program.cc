@@ -92,7 +92,7 @@ sigset_t block_signals() {
   sigaddset(&set, SIGUSR2);
   pthread_sigmask(SIG_BLOCK, &set, nullptr);
   signal(SIGPIPE, SIG_IGN);
-  signal(SIGCHLD, SIG_DFL);  // if ignored, we could not see how child processes end
+  signal(SIGCHLD, SIG_DFL);  // if SIGCHLD were ignored, children's exit codes would be lost
   return set;
 }
 
@@ -196,7 +196,8 @@ void announce(Database& database, const NodeConfig& config, int http_port, int h
   if (!told.ok()) log::warn("service_manager", {{"error", told.error().message()}});
 }
 
-// Passes the socket of the command line to the program. Turns the waiting client away on failure.
+// Starts serving the local socket to which the `dunlin` command connects. If that fails,
+// disconnects the waiting client.
 bool hand_over(const LocalSocket& socket, const Duties& duties) {
   const Result<void> done =
       duties.answer_commands(FileDescriptor(::fcntl(socket.fd(), F_DUPFD_CLOEXEC, 0)));
@@ -238,7 +239,7 @@ void serve_until(const std::stop_token& stop, Database& database, const NodeConf
   const ServiceManager manager = ServiceManager::from_environment();
   if (const std::optional<Duration> interval = ServiceManager::watchdog_interval()) {
     chores.push_back({*interval / 2, [&] {
-                        (void)node.revoked({});  // answers only if the loop runs
+                        (void)node.revoked({});  // blocks if the node's event loop hangs
                         (void)manager.watchdog();
                       }});
   }

@@ -40,9 +40,9 @@ Result<std::string> describe_streams(const std::string& data_dir);
 
 // What a program does while its node runs.
 struct Duties {
-  int http_port = 0, https_port = 0;  // for the log; 0 = none
-  // Starts to answer on the listening socket of the command line. It is called when the first
-  // client connects, so that nodes without such clients need no memory for it.
+  int http_port = 0, https_port = 0;  // ports to log at startup; 0 = none
+  // Starts serving the local socket to which the `dunlin` command connects. Called when the first
+  // client connects, so that a node without such clients saves the memory.
   std::function<Result<void>(FileDescriptor listener)> answer_commands;
   std::function<void()> beat = {};  // called every ten seconds
 };

@@ -44,8 +44,8 @@ class ReadAhead {
   std::mutex mutex_;
   std::condition_variable work_;
   std::condition_variable done_;
-  std::deque<Job> jobs_[2];  // by lane; only the loop adds and takes, under the mutex
-  std::size_t ready_ = 0;    // cost of prepared messages that wait
+  std::deque<Job> jobs_[2];  // live and backlog queues; only the event loop adds and removes jobs
+  std::size_t ready_ = 0;    // uncompressed bytes of decoded messages still in the queue
   bool stopping_ = false;
   std::thread thread_;
 };

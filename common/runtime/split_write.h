@@ -28,7 +28,7 @@ class SplitWrite {
  private:
   replication::Token token_;
   std::map<std::size_t, replication::Write> parts_;
-  std::vector<std::size_t> shard_of_;  // by segment
+  std::vector<std::size_t> shard_of_;  // the shard of each segment
   std::size_t unfinished_;
   std::map<std::size_t, std::vector<WriteOutcome>> outcomes_;
   std::optional<Error> error_;

@@ -17,7 +17,7 @@ constexpr std::string_view kNames[] = {"hello", "gate", "authority", "gossip",
 
 constexpr char kAnyAuthority[] = "authority/+";
 
-// Returns the prefix of all topics of a cell.
+// Returns the prefix of all topics of a cell (group of nodes).
 std::string root_of(std::string_view fleet, std::string_view cell) {
   return std::string(kPrefix).append(fleet).append("/").append(cell).append("/");
 }

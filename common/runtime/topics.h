@@ -20,7 +20,7 @@ std::string topic_name(std::string_view fleet, std::string_view cell, replicatio
 std::vector<std::string> topic_names(std::string_view fleet, const std::vector<std::string>& cells,
                                      const replication::Send& send, const NodeId& self);
 // Returns the topic for the MQTT last will. A connection has only one will, so a gateway with
-// several cells uses the cell that it shares with the other gateways.
+// several cells (groups of nodes) uses the cell that it shares with the other gateways.
 std::string will_topic(std::string_view fleet, const std::vector<std::string>& cells,
                        replication::TopicClass presence, const NodeId& self);
 
@@ -28,7 +28,7 @@ struct ParsedTopic {
   std::string_view cell;
   replication::TopicClass topic;
   NodeId node;
-  NodeId reader = {};  // for an inbox only
+  NodeId reader = {};  // the recipient; set only for an inbox topic
 };
 // Inverse of topic_name(). Returns nothing if the topic is malformed or belongs to another fleet.
 std::optional<ParsedTopic> parse_topic(std::string_view fleet, std::string_view topic);

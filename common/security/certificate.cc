@@ -25,7 +25,7 @@ namespace dunlin::security {
 namespace {
 
 constexpr std::size_t kDerBytesMax = 4096;
-constexpr unsigned char kUri = 6, kDns = 2, kAddress = 7;  // kinds of general names
+constexpr unsigned char kUri = 6, kDns = 2, kAddress = 7;  // tags of X.509 GeneralName
 
 // Owns a C structure that needs init and free.
 template <typename T, void (*init)(T*), void (*free)(T*)>
@@ -253,7 +253,8 @@ Result<Certificate> sign(const Signing& what, Extend extend) {
   CertificateWriter writer;
   std::array<unsigned char, 16> serial{};
   random_bytes(serial);
-  serial[0] = static_cast<unsigned char>(1 + serial[0] % 127);  // positive, with full length
+  // Make the serial number positive, with no leading zero byte.
+  serial[0] = static_cast<unsigned char>(1 + serial[0] % 127);
   int code = set_serial(writer.get(), serial);
   const auto next = [&](int result) { code = code == 0 ? result : code; };
   mbedtls_x509write_crt_set_version(writer.get(), MBEDTLS_X509_CRT_VERSION_3);

@@ -17,13 +17,14 @@ namespace dunlin::security {
 // it as CN = node id and as the URI name dunlin://FLEET/CELL/ROLE/NAME.
 struct Member {
   std::string fleet;
-  std::string cell;  // of a gateway: its cells, separated by commas
+  std::string cell;  // the member's group of nodes; a gateway lists several, separated by commas
   std::string
       role;  // "agent", "keeper", "gateway", "reader"; for the fleet itself: "broker", "operator"
   std::string name;
   bool operator==(const Member&) const = default;
 
-  // Returns whether the member may run dunlin-agent. An operator's certificate needs a cell for it.
+  // Returns whether the member may run dunlin-agent. An operator may do so only if the certificate
+  // names a cell (group of nodes).
   bool is_agent() const {
     return role == "agent" || role == "keeper" || (role == "operator" && !cell.empty());
   }
@@ -53,7 +54,7 @@ class Certificate {
   const std::optional<Member>& member() const { return member_; }
   const std::vector<std::string>& hosts() const {
     return hosts_;
-  }  // names under which it serves TLS
+  }  // the host names under which the holder serves TLS
   const std::string& common_name() const { return common_name_; }
   const Validity& validity() const { return validity_; }
   bool is_authority() const { return is_authority_; }
@@ -100,7 +101,7 @@ class Authority {
   const std::string& fleet() const { return certificate_.common_name(); }
   NodeKey& key() { return *key_; }
 
-  // Replaces the certificate by one with the same key and name and a new validity; see succeeds().
+  // Renews the authority's own certificate: key and name stay, and the validity period changes.
   Result<void> renew(Validity validity);
 
   // Issues a certificate for the holder of `public_key`, who must have proved possession of the

@@ -20,7 +20,7 @@ namespace dunlin::security {
 namespace {
 
 constexpr std::size_t kPemBytesMax = 4096;
-constexpr std::size_t kPointBytes = 65;  // uncompressed; the last bytes of a public key
+constexpr std::size_t kPointBytes = 65;  // size of the uncompressed point that ends a public key
 
 struct Mpi {
   mbedtls_mpi n;
@@ -89,7 +89,7 @@ struct NodeKey::Impl {
     constexpr std::array<unsigned char, 7> kPrefix{0x30, 0x77, 0x02, 0x01, 0x01, 0x04, 0x20};
     std::array<unsigned char, 256> der{};
     const int size =
-        mbedtls_pk_write_key_der(&pk, der.data(), der.size());  // written to the buffer's end
+        mbedtls_pk_write_key_der(&pk, der.data(), der.size());  // fills the buffer from its end
     const auto* begin = der.data() + der.size() - std::max(size, 0);
     const bool known = size >= 39 && std::equal(kPrefix.begin(), kPrefix.end(), begin);
     const int failed = known ? mbedtls_mpi_read_binary(&secret.n, begin + kPrefix.size(), 32)
@@ -106,7 +106,7 @@ NodeKey::~NodeKey() = default;
 Result<void> NodeKey::derive() {
   unsigned char der[256];
   const int n =
-      mbedtls_pk_write_pubkey_der(&impl_->pk, der, sizeof der);  // written to the buffer's end
+      mbedtls_pk_write_pubkey_der(&impl_->pk, der, sizeof der);  // fills the buffer from its end
   if (n <= 0) return {Errc::io, "cannot encode the public key"};
   public_key_.assign(der + sizeof der - n, der + sizeof der);
   if (!is_public_key_form(public_key_)) return {Errc::malformed, "not a P-256 private key"};

@@ -51,7 +51,8 @@ Result<std::string> read_private_file(const std::string& path) {
   if (fd.get() < 0) return io_error("cannot open", path);
   struct stat info {};
   if (::fstat(fd.get(), &info) != 0) return io_error("cannot inspect", path);
-  // systemd lets a service read its credentials through an ACL, which shows as the group's bit.
+  // systemd grants a service access to its credentials through an ACL, which makes the file's mode
+  // look group-readable.
   const char* const credentials = std::getenv("CREDENTIALS_DIRECTORY");
   const bool of_systemd =
       credentials != nullptr && path.starts_with(std::string(credentials) + "/");
@@ -77,7 +78,7 @@ Result<void> write_private_file(const std::string& path, std::string_view text) 
 
 Result<void> create_private_file(const std::string& path, std::string_view text) {
   std::string fresh = path + ".XXXXXX";                          // unique for each caller
-  const FileDescriptor fd(::mkostemp(fresh.data(), O_CLOEXEC));  // 0600
+  const FileDescriptor fd(::mkostemp(fresh.data(), O_CLOEXEC));  // creates the file with mode 0600
   if (fd.get() < 0) return io_error("cannot create", fresh);
   Result<void> done = fill(fd, text, fresh);
   if (done.ok() && ::link(fresh.c_str(), path.c_str()) != 0)

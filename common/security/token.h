@@ -29,6 +29,7 @@ bool is_gateway_url(std::string_view text);  // https://HOST[:PORT]
 // Proves that the sender of a request has the token, without showing the secret: HMAC-SHA-256 of
 // the request's text. A gateway that forwards the request cannot replace the key in it.
 Hash prove(ByteView secret, std::string_view request);
-bool proves(const Hash& proof, ByteView secret, std::string_view request);  // in constant time
+// Checks a proof that the sender has the token. Compares in constant time.
+bool proves(const Hash& proof, ByteView secret, std::string_view request);
 
 }  // namespace dunlin::security

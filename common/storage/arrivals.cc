@@ -11,7 +11,7 @@ namespace dunlin::storage {
 namespace {
 
 constexpr const char* kKey = "arrivals";
-constexpr std::int64_t kPrecision = 8;  // ages are exact to 1/8
+constexpr std::int64_t kPrecision = 8;  // a segment's age is accurate to within 1/8
 
 }  // namespace
 

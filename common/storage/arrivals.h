@@ -33,7 +33,7 @@ class Arrivals {
   };
   void thin_out();
 
-  std::vector<Mark> marks_;  // ascending
+  std::vector<Mark> marks_;  // sorted by time, oldest first
   std::int64_t running_us_ = 0;
   std::int64_t written_us_ = 0;  // the running time when the marks were written
 };

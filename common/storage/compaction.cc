@@ -16,7 +16,7 @@ constexpr std::uint64_t kSmallEntries = kSegmentEntriesMax / 4;
 // The bytes that every segment spends on its header and signature.
 constexpr std::uint64_t kFixedBytes = 180;
 // Bounds for one merge, which limit the work and memory of a step.
-constexpr std::uint64_t kMergeBodyBytes = 32 * 1024;  // without header and signature
+constexpr std::uint64_t kMergeBodyBytes = 32 * 1024;  // excludes headers and signatures
 constexpr std::uint64_t kMergeInputBytes = 256 * 1024;
 
 std::uint64_t body_bytes(const StoredSpan& span) {
@@ -87,7 +87,7 @@ bool StoredSpan::small() const {
 MergeChoice choose_merge(std::span<const StoredSpan> spans, bool tail, std::size_t fan_in,
                          std::optional<Duration> span_max) {
   MergeChoice choice;
-  bool waiting = false;  // a run may still grow, so the next look starts at its first segment
+  bool waiting = false;  // true once the next scan must revisit segments that may merge later
   for (std::size_t at = 0; at < spans.size();) {
     if (!spans[at].small() || spans[at].on_its_way) {
       waiting = waiting || (spans[at].on_its_way && tail);
@@ -106,7 +106,7 @@ MergeChoice choose_merge(std::span<const StoredSpan> spans, bool tail, std::size
     const bool grows = at_end || follows();
     if (!waiting) choice.resume = spans[at].first;
     if (at_end && !tail && run.begin > 0)
-      return choice;  // look again when the whole run is in the window
+      return choice;  // more small segments may follow; the next scan starts at this run
     const std::size_t enough = grows ? fan_in : std::max<std::size_t>(2, fan_in / 8);
     for (const Group& group : groups_of(spans, run, grows)) {
       std::uint64_t body = 0;

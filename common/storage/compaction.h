@@ -35,13 +35,14 @@ struct StoredSpan {
   std::int64_t id = 0;  // grows in the order of arrival
   Seq first = 0;
   Seq last = 0;
-  std::uint64_t bytes = 0;  // encoded
+  std::uint64_t bytes = 0;  // encoded size
   std::uint64_t readings = 0;
   UtcMicros time_min = 0;
   UtcMicros time_max = -1;
   // Set only for this node's own logs. `acked`: gateways acknowledged the whole segment.
   // `on_its_way`: they acknowledged only a part of it, or later entries. Compaction skips
-  // `on_its_way` segments, because retention must classify a whole segment as delivered or lost.
+  // `on_its_way` segments, because retention counts a whole segment as either delivered or lost,
+  // and a merge could mix the two.
   bool acked = false;
   bool on_its_way = false;
 
@@ -92,7 +93,7 @@ class CompactionQueue {
     std::size_t fresh = 0;  // small segments stored since the last scan
   };
   std::size_t fan_in_;
-  std::map<LogId, Mark> marks_;  // of logs with new segments, or due ones
+  std::map<LogId, Mark> marks_;  // scan state of logs that have new segments or await compaction
   std::set<LogId> due_;
 };
 

@@ -31,7 +31,8 @@ class Compactor {
   // the data would stay until retention selects it again.
   void listed(const LogId& log, Seq last) {
     Listed& known = listed_[log];
-    const Seq before = commits_ < known.until_commit ? known.last : 0;  // of an earlier listing
+    // Segments that an earlier call excluded from merging stay excluded.
+    const Seq before = commits_ < known.until_commit ? known.last : 0;
     known = {std::max(last, before), commits_ + kListedCommits};
   }
 
@@ -43,7 +44,7 @@ class Compactor {
 
   struct Replacement {
     std::vector<StoredSpan> gone;
-    StoredSpan into;                      // replaced by `merged`; the segment that arrived last
+    StoredSpan into;  // the segment that arrived last, whose row will hold `merged`
     std::optional<SegmentRecord> merged;  // empty if other segments already contain all of `gone`
   };
   // Returns the next merge for `log`, whose id in the table `logs` is `row`. Returns nothing when

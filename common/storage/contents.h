@@ -20,16 +20,16 @@ struct Salvage {
 
 // The persistent state that a node loads at start-up.
 struct Contents {
-  Epoch epoch;  // the current epoch of this database
+  Epoch epoch;  // identifies the generation of logs that this node now writes
   std::vector<LogState> logs;
   std::vector<KnownNode> nodes;
-  std::vector<Define> own_streams;           // of this epoch
-  std::vector<Lost> own_lost;                // losses that this node declared, in any epoch
-  Hlc own_hlc;                               // the latest in this epoch
-  std::vector<TimeAnchor> own_anchors = {};  // of this epoch
+  std::vector<Define> own_streams;  // the stream definitions in this node's current logs
+  std::vector<Lost> own_lost;       // the entries that this node has ever declared lost
+  Hlc own_hlc;                      // the latest logical timestamp in this node's current logs
+  std::vector<TimeAnchor> own_anchors = {};  // the boot times in this node's current logs
   // The number of the latest boot in which this node stored readings without UTC times; 0 = none.
   std::uint64_t own_timeless_boot = 0;
-  std::vector<LogId> forked = {};  // logs of which we saw a second branch
+  std::vector<LogId> forked = {};  // logs of which we saw two conflicting versions
   std::vector<std::pair<Hlc, Revoke>> revocations = {};
 };
 

@@ -114,7 +114,8 @@ Result<std::optional<FeedSegment>> Feed::next(const FeedLog& log, const Interval
     segment.time_min = select.integer(3), segment.time_max = select.integer(4);
     if (!segment.fresh.empty()) {
       const ByteView body = select.blob(5);
-      body_.assign(body.begin(), body.end());  // frees the statement, which would hold up the WAL
+      // Copy the body so that the statement can be reset. An open statement blocks WAL checkpoints.
+      body_.assign(body.begin(), body.end());
       segment.body = body_;
     }
     select.reset();

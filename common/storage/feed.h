@@ -56,7 +56,7 @@ struct FeedLog {
 struct FeedSegment {
   Interval interval;
   IntervalSet fresh;           // the unprocessed entries
-  std::uint64_t readings = 0;  // of the whole segment
+  std::uint64_t readings = 0;  // number of readings in the whole segment
   // The UTC range of the segment's readings; time_max < time_min if none has a UTC time.
   UtcMicros time_min = 0, time_max = -1;
   ByteView body;  // valid until the next call of next()
@@ -65,7 +65,7 @@ struct FeedSegment {
   Result<std::vector<Entry>> entries() const;
 };
 
-// Not thread-safe.
+// Lists changed logs and reads their unprocessed segments. Not thread-safe.
 class Feed {
  public:
   explicit Feed(LogFiles& files) : files_(&files) {}
@@ -80,7 +80,7 @@ class Feed {
  private:
   LogFiles* files_;
   std::map<std::string, std::int64_t> newest_;  // the last segments.id of each schema
-  std::map<std::string, Statement> select_;     // by schema
+  std::map<std::string, Statement> select_;     // one query for each database file
   Bytes body_;
 };
 

@@ -7,7 +7,7 @@ namespace dunlin::storage {
 namespace {
 
 constexpr std::int64_t kBytesMax = 64 * 1024 * 1024;
-constexpr std::int64_t kForkRow = 2048;  // size of a row besides its segment
+constexpr std::int64_t kForkRow = 2048;  // storage overhead of a row in `forks`
 
 }  // namespace
 

@@ -12,7 +12,7 @@ namespace dunlin::storage {
 class Forks {
  public:
   struct Branch {
-    Seq seq = 0;   // the first entry with two hashes
+    Seq seq = 0;   // the first entry in which the branches differ
     Hash after{};  // hash of the last entry
     ByteView body;
   };

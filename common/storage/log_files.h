@@ -10,7 +10,7 @@ namespace dunlin::storage {
 // A read-only connection that presents all shard files as a single database.
 struct LogFiles {
   Connection db;
-  std::vector<std::string> schemas{"main"};  // of each file: `main`, `shard1` and so on
+  std::vector<std::string> schemas{"main"};  // each file's SQL schema: `main`, `shard1` and so on
 };
 
 // Opens the files for reading, while the daemon may write them. Errors and read-only media: see

@@ -53,7 +53,7 @@ Result<std::optional<Difference>> first_parting(Statement& farthest, std::int64_
   return std::optional<Difference>();
 }
 
-constexpr std::uint64_t kForksKeptPerLog = 16;  // further branches are neither stored nor reported
+constexpr std::uint64_t kForksKeptPerLog = 16;  // further forks of a log are not stored or reported
 
 }  // namespace
 
@@ -217,8 +217,8 @@ Result<void> LogStore::allocate() {
   return {Errc::storage_full, "the disk has no room for " + options_.path + " to grow"};
 }
 
-// Switches this node to a new epoch, whose logs start empty. First saves the hybrid logical clock
-// in `meta`, because a restart could not recover the clock from empty logs.
+// Switches this node to a fresh set of logs (a new epoch). First saves the hybrid logical clock in
+// `meta`, because a restart could not recover the clock from empty logs.
 Result<void> LogStore::begin_epoch(Epoch epoch) {
   DUNLIN_TRY(keep_own_hlc());
   epoch_ = epoch;
@@ -327,7 +327,7 @@ Result<std::optional<Difference>> LogStore::difference(const LogRow& row,
 }
 
 // Returns the final entry of a closed log. If the node was revoked, the revocation names that
-// entry. Otherwise the node may have closed the log itself with a Seal.
+// entry. Otherwise the node may have closed the log itself with an end marker (a Seal).
 Result<std::optional<LogState::Sealed>> LogStore::end_of(const LogRow& row) {
   const LogId& log = row.state.id();
   DUNLIN_ASSIGN(Statement select, db_.prepare("SELECT operation FROM revocations WHERE node = ?1"));
@@ -457,7 +457,7 @@ Result<void> LogStore::apply_definition(const LogId& log, Seq seq, const Op& op)
   }
   const auto* anchor = std::get_if<TimeAnchor>(&op);
   if (anchor == nullptr || anchor->monotonic_us < 0 || anchor->utc_us < 0)
-    return {};  // not a valid clock
+    return {};  // ignore an impossible time
   insert_anchor_.bind(1, ByteView(log.node.bytes)).bind(2, stored(log.epoch.value));
   insert_anchor_.bind(3, stored(anchor->boot)).bind(4, stored(seq));
   insert_anchor_.bind(5, std::string_view(anchor->boot_id)).bind(6, anchor->monotonic_us);
@@ -471,8 +471,8 @@ Result<void> LogStore::note_redefined() {
   return write_meta(db_, "redefined", std::to_string(times + 1));
 }
 
-// Rebuilds a node's rows in `streams` and `anchors` from the entries that remain in its control log
-// after a rollback.
+// Rebuilds a node's stream definitions (`streams`) and boot times (`anchors`) from the entries that
+// remain in its control track after a rollback.
 Result<void> LogStore::apply_definitions_again(const LogRow& row) {
   const LogId& log = row.state.id();
   DUNLIN_TRY(note_redefined());
@@ -549,8 +549,8 @@ Result<std::uint64_t> LogStore::compact_step() {
   if (due == nullptr) return std::uint64_t{0};
   LogRow row = rows_.at(*due);
   const LogId& log = row.state.id();
-  // Do not merge this node's logs of earlier epochs. They may still be rolled back to one of their
-  // segment boundaries, and merging would remove that boundary.
+  // Do not merge the logs that this node has stopped writing. The repair of a fork may still roll
+  // them back to one of their segment boundaries, and merging would remove that boundary.
   if (log.node == node_ && log.epoch != epoch_) return compactor_.pass(log), std::uint64_t{0};
   const bool own = log.node == node_ && log.track != kControlTrack;
   DUNLIN_ASSIGN(const std::optional<Compactor::Replacement> replacement,
@@ -634,7 +634,8 @@ Result<void> LogStore::pass(Duration running, Duration spacing) {
 
 Result<std::vector<OldSegment>> LogStore::collect_oldest(const LogRow& row, const Oldest& what) {
   constexpr std::size_t kOldestMax = 4096;
-  constexpr std::size_t kYoungMax = 16;  // young segments to skip, since a backlog arrives late
+  // Old entries may have arrived recently, so search past this many segments that are too young.
+  constexpr std::size_t kYoungMax = 16;
   std::vector<OldSegment> found;
   std::size_t young = 0;
   std::uint64_t total = 0;

@@ -26,8 +26,8 @@ class LogStore {
   struct Options {
     std::string path;
     std::size_t shard = 0;  // the number of this file (shard_files.h)
-    Epoch fresh_epoch;      // a random epoch for a new file
-    std::uint64_t page_bytes = 4096, cache_bytes = 512 * 1024;  // page size only for a new file
+    Epoch fresh_epoch;      // a random id for this node's logs, used if the file is new
+    std::uint64_t page_bytes = 4096, cache_bytes = 512 * 1024;  // page size affects only a new file
     std::uint64_t wal_bytes_max = 4 * 1024 * 1024;
     bool wal_in_place = false;  // keeps the WAL at full size, so commits change less metadata
     bool time_index = false;    // finds the newest readings of many devices quickly
@@ -67,7 +67,7 @@ class LogStore {
   // rollback would split a stored segment.
   //
   // "Forks" in common/doc/replication.md explains which side of a conflict wins. Rolling back a
-  // control log (track 0) undoes only its Define and TimeAnchor operations.
+  // control track undoes only its stream definitions and boot times.
   Result<std::vector<WriteOutcome>> commit(const Changes& changes);
 
   // Returns stored segments that hold entries of `wanted`, newest first, up to `bytes_max` bytes
@@ -102,7 +102,7 @@ class LogStore {
   // in the number of segments. Hashes, states and query results stay the same. An error changes
   // nothing. See Compactor for the rules.
   Result<std::uint64_t> compact_step();
-  std::size_t compactions_due() const { return compactor_.logs_due(); }  // number of logs
+  std::size_t compactions_due() const { return compactor_.logs_due(); }  // counts waiting logs
   Epoch epoch() const { return epoch_; }
   // Returns the committed state of a log; null for an unknown log. Valid until the next commit.
   const LogState* state(const LogId& log) const;
@@ -165,7 +165,7 @@ class LogStore {
   Result<std::vector<StoredSegment>> read_row(std::int64_t row, Interval wanted, std::uint64_t max);
   struct Oldest {  // arguments of collect_oldest()
     std::uint64_t bytes_min = ~std::uint64_t{0};
-    std::optional<std::int64_t> arrived_by = {};  // up to this segment id
+    std::optional<std::int64_t> arrived_by = {};  // consider only segments up to this id
     Seq from = 1, to = ~Seq{0};
   };
   Result<std::vector<OldSegment>> collect_oldest(const LogRow& row, const Oldest& what);
@@ -183,7 +183,7 @@ class LogStore {
   Epoch epoch_;
   std::map<LogId, LogRow> rows_;  // committed rows
   std::map<Track, std::uint64_t> track_bytes_;
-  Hlc own_hlc_;  // of the latest own entry in this epoch
+  Hlc own_hlc_;  // logical timestamp of this node's latest entry
   Arrivals arrivals_;
   std::int64_t last_segment_ = 0;  // the greatest segment id ever used
   std::int64_t scrubbed_ = 0;      // id of the segment that scrub() read last

@@ -9,9 +9,10 @@ namespace dunlin::storage {
 
 // Reads and writes the table `meta`, which holds settings of a database file by key
 // (common/doc/log_format.md).
-Result<std::string> read_meta(Connection& db, std::string_view key);  // "" if absent
+// read_meta() returns "" for an absent key.
+Result<std::string> read_meta(Connection& db, std::string_view key);
 Result<std::uint64_t> read_meta_number(Connection& db,
-                                       std::string_view key);  // 0 if absent
+                                       std::string_view key);  // returns 0 for an absent key
 Result<void> write_meta(Connection& db, std::string_view key, std::string_view value);
 
 }  // namespace dunlin::storage

@@ -28,7 +28,7 @@ constexpr int kChecksMax = 3;
 constexpr const char* kSuspect = ".suspect";
 constexpr const char* kRoom = ".room";
 constexpr std::uint64_t kWalIndexBytes = 64 * 1024;  // the -shm file and its directory entry
-constexpr std::uint64_t kFrameHeader = 24;           // of each page in a WAL
+constexpr std::uint64_t kFrameHeader = 24;           // bytes that a WAL adds to each page
 constexpr std::uint64_t kCommitPages = 16;           // a WAL may exceed its bound by one commit
 constexpr std::uint64_t kGrowShare = 4;  // a database file grows in steps of 1/4 of the WAL's bound
 
@@ -164,7 +164,7 @@ Result<void> LogStore::take_epoch(Epoch fresh_epoch) {
   DUNLIN_ASSIGN(const bool known, select.step());
   if (known) epoch_.value = static_cast<std::uint64_t>(select.integer(0));
   select.reset();
-  if (known && options_.shard > 0) return {};  // only the first shard has own logs
+  if (known && options_.shard > 0) return {};  // only the first shard stores this node's logs
   const bool used = known && std::any_of(rows_.begin(), rows_.end(), [&](const auto& row) {
                       return is_own(row.first) && row.second.state.head() > 0;
                     });

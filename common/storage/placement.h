@@ -10,9 +10,9 @@
 namespace dunlin::storage {
 
 // Determines which database file (shard) stores the logs of a node. All logs of a node share one
-// shard, because an entry of its control log may update its other logs in the same transaction. The
-// first shard has the logs of this node and of the fleet's authority. A node never moves to another
-// shard. A new node's shard is computed from its id.
+// shard, because an entry of its control track may update its other logs in the same transaction.
+// The first shard has the logs of this node and of the fleet's authority. A node never moves to
+// another shard. A new node's shard is computed from its id.
 class Placement {
  public:
   struct Options {

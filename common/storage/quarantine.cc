@@ -10,7 +10,7 @@ namespace dunlin::storage {
 namespace {
 
 constexpr std::int64_t kItemsMax = 1000, kQuarantineBytesMax = 16 * 1024 * 1024;
-constexpr std::int64_t kItemRow = 2048;  // size of an item besides its segment
+constexpr std::int64_t kItemRow = 2048;  // storage overhead of a quarantined segment
 
 NodeId node_of(ByteView blob) {
   NodeId node;

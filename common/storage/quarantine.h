@@ -17,21 +17,21 @@ namespace dunlin::storage {
 class Quarantine {
  public:
   struct Item {
-    std::int64_t id = 0;  // 0 = a losing branch of a log, kept as evidence
+    std::int64_t id = 0;  // 0 = the discarded branch of a forked log, kept as evidence
     NodeId peer;          // the peer that sent it, or the owner of the log
     std::string reason;   // to_string(Errc), or "fork"
     std::string detail;
     UtcMicros at = 0;  // when it last arrived; 0 = unknown
     std::uint64_t times = 1;
     std::uint64_t bytes = 0;
-    bool released = false;  // released, but not handled yet
+    bool released = false;  // an operator asked for a retry, which has not run yet
   };
 
   explicit Quarantine(Connection& db) : db_(db) {}
 
   Result<void> keep(const Quarantined& refused);
-  Result<std::vector<Item>> list();  // by id; branches last
-  Result<std::uint64_t> count();     // without branches
+  Result<std::vector<Item>> list();  // sorted by id; discarded branches of forks come last
+  Result<std::uint64_t> count();     // does not count discarded branches of forks
   // Marks a segment for revalidation; if that fails, it is quarantined again. Returns false for an
   // unknown id.
   Result<bool> release(std::int64_t id);

@@ -9,9 +9,10 @@ namespace dunlin::storage {
 
 namespace {
 
-constexpr int kStepsMax = 1000;  // of a program; also the bytes of a pattern
+constexpr int kStepsMax = 1000;  // limits a pattern's bytes and its compiled instructions
 constexpr int kGroupDepthMax = 50;
-constexpr std::uint64_t kWorkMax = 300'000'000;  // steps times bytes; SQLite cannot interrupt us
+// Limits instructions times text length, because SQLite's timeout cannot interrupt a match.
+constexpr std::uint64_t kWorkMax = 300'000'000;
 
 struct Step {
   enum class Kind { character, begin, end, jump, fork } kind = Kind::character;
@@ -112,7 +113,7 @@ class PatternParser {
     } else if (!eat("*")) {
       return once;
     }
-    eat("?");  // a lazy repetition matches the same texts
+    eat("?");  // ignore the lazy modifier, which does not change whether a text matches
     const int copies = most.value_or(*least + 1);
     if (copies * length(once) > kStepsMax) return mistake("repeats too much");
     Steps steps;

@@ -52,7 +52,7 @@ Result<std::optional<Release>> release_before(LogStore& store, const LogId& log,
     if (!header.ok()) return as_corrupt(header.error());
     if (header->first >= keep)
       return std::optional(Release{log, {1, keep - 1}, {}, header->before});
-    keep = header->first;  // another segment may overlap this one
+    keep = header->first;  // repeat: an overlapping segment may span the new boundary
   }
   return std::optional<Release>();
 }

@@ -38,7 +38,7 @@ Result<void> LogStore::scrub(std::uint64_t bytes_max) {
     const Result<DecodedSegment> decoded =
         header.ok() ? decode_segment(*header) : Result<DecodedSegment>(header.error());
     if (!decoded.ok() && decoded.error().code == Errc::unsupported)
-      continue;  // written by a newer version
+      continue;  // skip a segment that a newer version wrote
     const auto row = decoded.ok() ? rows_.find(decoded->info.log) : rows_.end();
     bool sound = row != rows_.end() && row->second.id == select.integer(1) &&
                  Interval{decoded->info.first, decoded->info.last} == interval;

@@ -11,7 +11,7 @@ namespace dunlin::storage {
 // `log-1.db`, `log-2.db` and so on hold logs of other nodes. Row ids encode the shard, so they stay
 // unique when all files are read as one.
 
-inline constexpr std::size_t kShardsMax = 8;  // SQLite attaches ten files to one connection
+inline constexpr std::size_t kShardsMax = 8;  // SQLite can attach only ten files to a connection
 
 // Returns the path of a shard. `database` is the path of the first one.
 std::string shard_file(const std::string& database, std::size_t shard);

@@ -10,9 +10,9 @@ namespace dunlin::storage {
 
 // A database of one or several files. Each LogStore may have its own thread.
 struct Shards {
-  std::vector<LogStore> stores;  // by shard number
+  std::vector<LogStore> stores;  // one store for each database file
   Placement placement;
-  LogStore::Contents contents;  // of all shards
+  LogStore::Contents contents;  // the combined contents of all shards
 
   // Opens or creates `spread` files, and opens any other existing shards. `options` describes shard
   // 0. The cache size is divided among the shards; the WAL limit applies to each. Errors as for

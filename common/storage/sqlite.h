@@ -19,7 +19,7 @@ Error sqlite_error(sqlite3* db, std::string_view what);
 
 // These two functions use SQLite's VFS layer, so they also work on the simulator's disks.
 bool database_exists(const std::string& path);          // an empty file does not count
-Result<void> delete_database(const std::string& path);  // with its WAL
+Result<void> delete_database(const std::string& path);  // also deletes the WAL
 
 class Statement {
  public:

@@ -8,7 +8,7 @@ namespace dunlin::table {
 
 namespace {
 
-constexpr std::uint64_t kItems = 5;  // of a change
+constexpr std::uint64_t kItems = 5;  // number of CBOR items in an encoded change
 
 // Returns the number of CBOR array items that encode one cell.
 std::uint64_t items_of_cell(const std::optional<LogId>& restates) {

@@ -14,9 +14,9 @@ namespace dunlin::table {
 struct Change {
   struct Cell {
     std::uint32_t column = 0;  // an index into Part::columns; cells are in this order
-    Value value;               // for a counter: the total that this log has added
-    UtcMicros time = 0;        // in a restatement only
-    std::int64_t added = 0;    // what this change adds to a counter; 0 in a restatement
+    Value value;               // for a counter column: the sum of all increments in this log
+    UtcMicros time = 0;        // when the value was written; set only in a snapshot (Restatement)
+    std::int64_t added = 0;    // what this change adds to a counter; 0 in a snapshot
     bool operator==(const Cell&) const = default;
   };
   struct Row {
@@ -28,7 +28,7 @@ struct Change {
     // Used only in a snapshot (Restatement): the row-level timestamp, which is separate from the
     // timestamps of the cells. 0 if a write from another log set it.
     UtcMicros time = 0;
-    std::vector<Cell> cells;  // none after a delete
+    std::vector<Cell> cells;  // the written values; empty for a delete
     bool operator==(const Row&) const = default;
   };
   struct Part {
@@ -43,8 +43,8 @@ struct Change {
     bool operator==(const Defined&) const = default;
   };
 
-  UtcMicros time = 0;             // of the write (stamp_of()); 0 only in a restatement
-  std::optional<LogId> restates;  // the log whose changes this restatement repeats
+  UtcMicros time = 0;             // time of the write; only a snapshot (Restatement) may have 0
+  std::optional<LogId> restates;  // in a snapshot: the log whose changes it repeats
   std::vector<Defined> definitions;
   std::vector<Part> parts;
   bool operator==(const Change&) const = default;

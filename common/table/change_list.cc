@@ -6,10 +6,10 @@ namespace {
 
 // Each record ("line") in dunlin_changes is numbered like a byte offset: the previous number plus
 // its own size. Subtracting two numbers thus gives the bytes between two records.
-constexpr std::int64_t kLineBytes = 64;  // size of a line without its rows
+constexpr std::int64_t kLineBytes = 64;  // size of a record without its row data
 constexpr std::int64_t kListBytesMax = 8 << 20;
 constexpr std::int64_t kTrimEach = 256 << 10;
-constexpr std::size_t kRowsBytesMax = 64 << 10;  // of one line
+constexpr std::size_t kRowsBytesMax = 64 << 10;  // limit on the row data in one record
 
 // Encodes a row as [name, value, name, value, ...]. Leaves `out` empty if `values` is null.
 void encode_row(const Table& table, const std::vector<Value>& key, const std::vector<Value>* values,
@@ -42,7 +42,7 @@ Result<void> ChangeList::begin(std::uint32_t mark, UtcMicros now) {
   DUNLIN_ASSIGN(newest_, db_->query_integer("SELECT max(number) FROM dunlin_changes"));
   DUNLIN_ASSIGN(insert_,
                 db_->prepare("INSERT INTO dunlin_changes VALUES(?1, ?2, ?3, ?4, ?5, ?6, ?7)"));
-  return insert("", {}, {}, 0, now);  // gives the first cursor a line to point to
+  return insert("", {}, {}, 0, now);  // gives the first cursor a record to point to
 }
 
 Result<void> ChangeList::add(const Table& table, const std::vector<Value>& key,

@@ -34,7 +34,7 @@ class ChangeList {
   std::uint32_t mark_ = 0;
   UtcMicros since_ = 0;
   std::int64_t newest_ = 0;
-  Bytes before_, after_;  // of the row that is being added
+  Bytes before_, after_;  // the encoded row before and after the current change
 };
 
 }  // namespace dunlin::table

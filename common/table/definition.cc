@@ -9,7 +9,7 @@ namespace dunlin::table {
 
 namespace {
 
-enum class Part : std::uint8_t { table, column, index };  // numbers on the wire
+enum class Part : std::uint8_t { table, column, index };  // the numbers are part of the wire format
 
 constexpr std::size_t kIdentifierBytesMax = 64;
 constexpr std::size_t kKeyColumnsMax = 16;
@@ -50,7 +50,8 @@ Result<void> check_name(std::string_view name) {
 Result<void> check_exact(const ColumnDefinition& column) {
   const Value& fallback = column.fallback;
   if (column.type == Type::any && fallback.kind == Value::Kind::real) {
-    // Rows from before ALTER TABLE would read a DEFAULT of 1.0 as the integer 1.
+    // Rows that existed before ALTER TABLE added the column would read a DEFAULT of 1.0 as the
+    // integer 1.
     return invalid(column.name + ": a DEFAULT with a decimal point needs the type REAL");
   }
   if (fallback.kind == Value::Kind::text &&

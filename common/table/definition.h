@@ -45,8 +45,8 @@ struct ColumnDefinition {
   std::string name;
   Type type = Type::any;
   Rule rule = Rule::latest;
-  bool required = false;  // NOT NULL
-  Value fallback;         // DEFAULT
+  bool required = false;  // the column is NOT NULL
+  Value fallback;         // the column's DEFAULT value
   bool operator==(const ColumnDefinition&) const = default;
 };
 

@@ -7,7 +7,7 @@ namespace dunlin::table {
 
 struct RowText {
   std::string table;
-  std::string key;     // empty for a definition
+  std::string key;     // the row's key; empty for a schema definition
   std::string change;  // such as "amount += 2, place = van", or "deleted"
 };
 

@@ -131,7 +131,7 @@ Result<IncomingRow> Folder::incoming(const Change& change, const Change::Row& ro
     const std::size_t column = target.columns[cell.column];
     if (!moved_from_ || table.columns[column].definition.rule != Rule::counter) {
       in.cells.push_back({column, &cell.value, restated ? cell.time : time, log_});
-    } else if (!restated) {  // a moved restatement only repeats the totals of moved changes
+    } else if (!restated) {  // counters ignore a snapshot that the repair of a fork has moved
       const MovedTotals ids = moved_totals(author_.log, *moved_from_);
       DUNLIN_ASSIGN(const std::uint32_t after, store_.number_of(ids.after));
       DUNLIN_ASSIGN(const std::uint32_t before, store_.number_of(ids.before));

@@ -14,7 +14,7 @@ class Folder {
   enum class Outcome {
     folded,
     refused,  // malformed, or against the rules; every node refuses it
-    waits,    // needs a definition that is not here yet, or a later version
+    waits,    // needs a schema definition that has not arrived, or a newer Dunlin
   };
 
   Folder(Store& store, const Author& author) : store_(store), author_(author) {}
@@ -24,10 +24,10 @@ class Folder {
   std::uint64_t rows() const { return rows_; }  // number of rows changed so far
   // Measures the work so far: the number of changes, definitions and rows examined, applied or not.
   std::uint64_t looked_at() const { return looked_at_; }
-  bool defined() const { return defined_; }  // whether a definition was new
+  bool defined() const { return defined_; }  // whether the schema has grown
 
  private:
-  struct Target {  // what a part of a change refers to
+  struct Target {  // the table and columns that a Change::Part refers to
     Table* table = nullptr;
     std::vector<std::size_t> columns;  // indexes into Table::columns
   };
@@ -49,12 +49,13 @@ class Folder {
 
   Store& store_;
   const Author& author_;
-  std::uint32_t log_ = 0;            // local number of the log whose writes are being folded
-  std::optional<Epoch> moved_from_;  // of the present change
-  std::deque<Value> totals_;         // for MovedTotals::before of the present row
+  std::uint32_t log_ = 0;            // local number of the log whose writes are being applied
+  std::optional<Epoch> moved_from_;  // set if the repair of a fork moved the current change
+  // Owns the values that the current row stores under MovedTotals::before.
+  std::deque<Value> totals_;
   std::uint64_t rows_ = 0, looked_at_ = 0;
   bool defined_ = false;
-  std::set<std::uint32_t> outdated_;  // tables that got a reset in the change list
+  std::set<std::uint32_t> outdated_;  // tables whose watchers were told to read them again
 };
 
 }  // namespace dunlin::table

@@ -53,7 +53,8 @@ const char* Guard::refuse(int action, std::string_view first, std::string_view s
       // SQLite asks to update sqlite_master when a statement uses json_each(), but writes nothing.
       // Allowing that is safe, because SQLite itself refuses real updates of that table.
       if (action == SQLITE_UPDATE && first == "sqlite_master") return nullptr;
-      if (first.starts_with("sqlite_")) return kOnlyRows;  // a schema change writes here first
+      // This also refuses schema changes, which begin with a write to sqlite_master.
+      if (first.starts_with("sqlite_")) return kOnlyRows;
       return internal || first == "conflicts" ? "this table is read-only" : nullptr;
     case SQLITE_PRAGMA:
       // SQLite's session extension, which records changed rows, runs these PRAGMAs internally.

@@ -36,7 +36,7 @@ class Guard {
 
   sqlite3_session* session_ = nullptr;
   const Duration time_max_;
-  Duration deadline_{};  // of a steady clock
+  Duration deadline_{};  // a time on the steady clock
   std::optional<Error> reason_;
 };
 

@@ -138,8 +138,8 @@ Result<void> LocalChange::check(const Row& row) const {
   }
   if (table.definition.rule != RowRule::gateways || self_.role != Role::agent) return {};
   // In this table gateways override agents, so reject an agent's write that would have no effect.
-  // Deletes and MAX or MIN columns are never overridden. A counter is overridden only if this same
-  // node wrote it earlier in the gateway role.
+  // Deletes and MAX or MIN columns are never overridden. A counter keeps a total for each log, so
+  // it is overridden only if this node wrote that total while it was a gateway.
   for (const CellState& cell : row.state.cells) {
     if (cell.stamp.time < kGatewayStamps) continue;
     const auto loses = [&](const Write& write) {

@@ -28,7 +28,7 @@ class LocalChange {
     int action = 0;  // SQLITE_INSERT, SQLITE_UPDATE or SQLITE_DELETE
     std::vector<Value> key;
     Bytes key_cbor;
-    std::vector<Write> writes;         // none for a delete
+    std::vector<Write> writes;         // the written columns; empty for a delete
     std::vector<Value> before, after;  // all columns; empty if there was no row
     RowState state;
   };

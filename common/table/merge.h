@@ -20,10 +20,10 @@ struct Stamp {
 };
 
 struct CellState {
-  std::uint32_t column = 0;  // a local number; 0 stands for the row itself
+  std::uint32_t column = 0;  // the column's number on this node; 0 stands for the row itself
   Stamp stamp;
-  UtcMicros seen = 0;      // RowState::latest() when the author wrote
-  std::int64_t total = 0;  // of a counter, which has one cell for each log
+  UtcMicros seen = 0;      // the row's newest timestamp that the author had seen
+  std::int64_t total = 0;  // for a counter column: the sum of one log's increments
   bool operator==(const CellState&) const = default;
 };
 
@@ -39,7 +39,7 @@ struct RowState {
   // the cell is absent, find() returns null and cell() adds it.
   CellState* find(std::uint32_t column, const std::uint32_t* log = nullptr);
   CellState& cell(std::uint32_t column, const std::uint32_t* log = nullptr);
-  std::int64_t sum(std::uint32_t column) const;  // of all totals; wraps around
+  std::int64_t sum(std::uint32_t column) const;  // adds up a counter's totals; wraps around
 };
 
 Bytes encode_row_state(const RowState& state);
@@ -62,7 +62,7 @@ struct MovedTotals {
 MovedTotals moved_totals(const LogId& log, Epoch from);
 
 struct MergeColumn {
-  std::uint32_t number = 0;  // in CellState::column
+  std::uint32_t number = 0;  // the number that CellState::column uses
   ColumnDefinition definition;
 };
 struct MergeRules {
@@ -76,14 +76,14 @@ struct IncomingCell {
   std::size_t column = 0;  // an index into MergeRules::columns
   const Value* value = nullptr;
   UtcMicros time = 0;
-  std::uint32_t log = 0;  // the row's log, or an id from MovedTotals
+  std::uint32_t log = 0;  // number of the log that wrote the value; see also MovedTotals
 };
 struct IncomingRow {
   std::uint32_t log = 0;
   std::uint64_t generation = 1;
   UtcMicros seen = 0;
-  bool restated = false;  // restated cells never count as conflicts
-  UtcMicros time = 0;     // stamp of the row itself; 0 if only cells are merged
+  bool restated = false;  // values repeated by a snapshot never count as conflicts
+  UtcMicros time = 0;     // timestamp of the row itself; 0 to merge only its values
   std::vector<IncomingCell> cells;
 };
 

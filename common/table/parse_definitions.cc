@@ -27,8 +27,8 @@ std::string lower(std::string_view text) {
 }
 
 struct Word {
-  std::string text;       // in lower case, without quotes
-  std::size_t begin = 0;  // in the SQL
+  std::string text;       // the word in lower case, without quotes
+  std::size_t begin = 0;  // offset in the SQL text
   std::size_t end = 0;
   int depth = 0;  // number of parentheses around the word
   bool quoted = false;

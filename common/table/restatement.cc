@@ -61,7 +61,7 @@ class Restatement::Builder {
   }
 
  private:
-  static constexpr std::size_t kNumberBytes = 9;  // a number takes at most this much
+  static constexpr std::size_t kNumberBytes = 9;  // largest encoded size of a number
   static constexpr std::size_t kHeadBytes = 96;   // leaves room for moved_op()
 
   bool fits_in(std::size_t bytes) const { return bytes_ + bytes <= kEntryOpsBytesMax - kHeadBytes; }

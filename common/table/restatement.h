@@ -32,7 +32,8 @@ class Restatement {
 
   Store& store_;
   const Author self_;
-  std::map<LogId, std::unique_ptr<Builder>> builders_;  // of the own log and its MovedTotals
+  // One builder for this node's log, and one for each of its synthetic log ids (MovedTotals).
+  std::map<LogId, std::unique_ptr<Builder>> builders_;
   std::deque<UnknownOp> ready_;
   std::uint32_t table_ = 0;  // with `key_`: the row that was read last
   Bytes key_;

@@ -268,7 +268,9 @@ struct Schema::Named {
     std::sort(all.begin(), all.end(), [](const Named& a, const Named& b) {
       return std::tie(*a.wanted, a.time, a.id) < std::tie(*b.wanted, b.time, b.id);
     });
-    for (const bool plain : {false, true}) {  // a name must be free before another one gets it
+    // Assign the suffixed names first, which frees the plain names for the definitions that win
+    // them.
+    for (const bool plain : {false, true}) {
       for (std::size_t i = 0; i < all.size(); ++i) {
         const bool first = i == 0 || *all[i - 1].wanted != *all[i].wanted;
         if (first != plain) continue;

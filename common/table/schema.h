@@ -12,7 +12,7 @@ namespace dunlin::table {
 // A replicated table in tables.db. In SQL, the key columns come first, followed by `columns`.
 struct Table {
   struct Column {
-    std::string name;  // in SQL; see Schema
+    std::string name;  // the name in SQL, which may have a suffix; see Schema
     DefinitionId id = 0;
     UtcMicros time = 0;
   };
@@ -20,7 +20,7 @@ struct Table {
   std::uint32_t number = 0;
   DefinitionId id = 0;
   UtcMicros time = 0;
-  std::string name;  // in SQL; see Schema
+  std::string name;  // the name in SQL, which may have a suffix; see Schema
   TableDefinition definition;
   std::vector<MergeColumn> columns;
   std::vector<Column> sql_columns;  // one for each of `columns`
@@ -28,7 +28,7 @@ struct Table {
 
   // Prepared on first use, and discarded when a column is added.
   storage::Statement select, replace, erase;
-  std::vector<storage::Statement> twins;  // one for each of `unique`
+  std::vector<storage::Statement> twins;  // finds duplicates in each index of `unique`
 
   // Returns the index of a column; nothing for an unknown one.
   std::optional<std::size_t> column(DefinitionId column) const;
@@ -60,7 +60,7 @@ class Schema {
 
  private:
   struct Named;
-  enum class Ddl : bool { skip, run };  // `skip` while loading
+  enum class Ddl : bool { skip, run };  // whether to run CREATE and ALTER; loading skips them
 
   Result<void> check(const Definition& definition);
   Result<void> make(const Definition& definition, DefinitionId id, UtcMicros time);

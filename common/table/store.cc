@@ -240,7 +240,7 @@ Result<std::vector<std::vector<Value>>> Store::twins(Table& table, std::size_t u
 }
 
 void Store::note(Event::Kind kind, const std::string& subject, const std::string& detail) {
-  constexpr std::size_t kDetailsMax = 100;  // of one transaction; later events have no detail
+  constexpr std::size_t kDetailsMax = 100;  // further events of a transaction carry no detail
   Event event{kind, subject, events_.size() < kDetailsMax ? detail : ""};
   if (std::find(events_.rbegin(), events_.rend(), event) == events_.rend())
     events_.push_back(std::move(event));

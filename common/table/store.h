@@ -13,7 +13,7 @@ namespace dunlin::table {
 
 // Records which entries of a log have been applied to the tables.
 struct LogCursor : storage::FeedCursor {
-  std::uint64_t bytes = 0;  // of the changes since the log's last restatement
+  std::uint64_t bytes = 0;  // size of the changes since the log's last snapshot (Restatement)
 };
 
 // Provides access to tables.db. The file holds the user tables and their metadata: schema, per-row
@@ -26,7 +26,7 @@ class Store {
   storage::Connection& db() { return db_; }
   Schema& schema() { return schema_; }
   ChangeList& changes() { return changes_; }
-  const std::vector<LogId>& logs() const { return logs_; }  // by local number
+  const std::vector<LogId>& logs() const { return logs_; }  // indexed by number_of()
   MergeRules rules(const Table& table) const { return {table.columns, logs_}; }
 
   // Reloads the cached schema and log ids. Call it after a rollback.
@@ -70,11 +70,11 @@ class Store {
   Schema schema_;
   ChangeList changes_;
   std::vector<Event> events_;
-  std::vector<LogId> logs_;  // by local number; 0 is no log
+  std::vector<LogId> logs_;  // indexed by number_of(); index 0 is unused
   std::map<LogId, std::uint32_t> numbers_;
   storage::Statement select_state_, upsert_state_, insert_conflict_, select_cursor_, update_cursor_;
 };
 
-std::string key_text(const std::vector<Value>& key);  // for people
+std::string key_text(const std::vector<Value>& key);  // formats a key for display
 
 }  // namespace dunlin::table

@@ -15,7 +15,7 @@ namespace dunlin::table {
 namespace {
 
 constexpr const char* kBuiltIn = "CREATE TABLE kv(key TEXT PRIMARY KEY, value)";
-constexpr std::uint64_t kFoldRowsMax = 1000;  // in one transaction: some 10 ms
+constexpr std::uint64_t kFoldRowsMax = 1000;  // rows to apply in one transaction, about 10 ms
 // Local statements cannot grow a table beyond this many columns.
 constexpr std::size_t kOwnColumnsMax = 500;
 
@@ -114,7 +114,7 @@ Result<void> Tables::check_complete() const {
 void Tables::roll_back() {
   if (!transaction_) return;
   transaction_.reset();
-  if (scope_ == Scope::restatement) restating_ = {};  // abandon the incomplete restatement
+  if (scope_ == Scope::restatement) restating_ = {};  // abandon the incomplete snapshot
   if (scope_ != Scope::structure) return;
   statements_.clear();
   (void)store_->reload();
@@ -192,7 +192,7 @@ Result<Change> Tables::apply_definitions(std::string_view sql, UtcMicros now) {
     for (const Definition& definition : definitions) {
       DUNLIN_TRY(check_own(schema, definition));
       DUNLIN_ASSIGN(const std::optional<UtcMicros> known, schema.time_of(id_of(definition)));
-      if (known) continue;  // keep the time that other nodes know
+      if (known) continue;  // keep an existing definition's creation time, which other nodes have
       DUNLIN_TRY(schema.add(definition, change.time));
       change.definitions.push_back({definition, change.time});
     }

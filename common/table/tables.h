@@ -30,11 +30,11 @@ struct Written {
 // (Restatement). Compaction starts when the bytes logged since the last one reach both thresholds.
 struct RestatePolicy {
   std::uint64_t bytes_min = 256 << 10;
-  std::uint64_t times = 2;  // as a multiple of the size of a new restatement
+  std::uint64_t times = 2;  // threshold as a multiple of the size of a new snapshot
 };
 
 struct Folded {
-  IntervalSet taken;          // the offered entries that are now folded
+  IntervalSet taken;          // the given entries that are now applied to the tables
   std::uint64_t rows = 0;     // number of changed rows
   std::uint64_t refused = 0;  // changes that are malformed, or that the author may not make
   // Number of entries deferred because they need a missing schema definition or a newer Dunlin.
@@ -112,10 +112,10 @@ class Tables {
   Result<Folded> fold(const Author& author, std::uint64_t rollbacks,
                       std::span<const Entry> entries);
 
-  // Runs one step of log compaction. The first steps measure a snapshot of this node's writes
-  // (Restatement); later steps write it if `policy` requires. Handle the result as for write().
-  // Call it after each write, and repeat while restating() is true. Calls of write() and fold() may
-  // be interleaved.
+  // Runs one step of log compaction. The first steps compute how large a snapshot of this node's
+  // writes (Restatement) would be. If `policy` finds the snapshot worthwhile, later steps write it
+  // to the log. Handle the result as for write(). Call it after each write, and repeat while
+  // restating() is true. Calls of write() and fold() may be interleaved.
   Result<Written> restate(const RestatePolicy& policy);
   bool restating() const { return restating_.pass != nullptr; }
 
@@ -158,12 +158,12 @@ class Tables {
   std::optional<std::size_t> op_bytes_;
   struct Restating {
     std::unique_ptr<Restatement> pass;
-    Seq first = 0;            // the first entry of the restatement; 0 while `pass` only measures
-    std::uint64_t bytes = 0;  // measured so far
-    std::uint64_t measure_at = 0;  // LogCursor::bytes at which to measure again
+    Seq first = 0;  // the snapshot's first log entry; 0 while its size is only being measured
+    std::uint64_t bytes = 0;       // the snapshot's size so far
+    std::uint64_t measure_at = 0;  // measure a snapshot again when LogCursor::bytes reaches this
   } restating_;
-  std::optional<Seq> missed_;  // an own entry whose commit failed
-  Scope scope_ = Scope::rows;  // of the transaction
+  std::optional<Seq> missed_;  // an entry in our log whose commit to the tables failed
+  Scope scope_ = Scope::rows;  // what the open transaction may modify
   // Cache of prepared user statements, keyed by SQL text.
   std::map<std::string, storage::Statement, std::less<>> statements_;
 };

@@ -19,7 +19,7 @@ struct Value {
 
   Kind kind = Kind::null;
   std::int64_t number = 0;  // an integer, or the bits of a real
-  std::string bytes;        // of text and blobs
+  std::string bytes;        // the content of a text or blob
 
   Value() = default;
   template <std::integral T>

@@ -9,7 +9,7 @@ namespace dunlin::table {
 
 namespace {
 
-constexpr std::size_t kStatementsMax = 100;  // kept between writes
+constexpr std::size_t kStatementsMax = 100;  // most prepared statements to cache
 
 struct DeleteSession {
   void operator()(sqlite3_session* session) const { sqlite3session_delete(session); }
@@ -85,7 +85,7 @@ Result<void> Tables::run(const Sql& sql) {
     if (known == statements_.end()) {
       if (statements_.size() >= kStatementsMax) statements_.clear();
       DUNLIN_ASSIGN(storage::Statement statement, store_->db().prepare(rest));
-      if (!statement.prepared()) break;  // a comment
+      if (!statement.prepared()) break;  // only an SQL comment was left
       known = statements_.emplace(std::string(rest), std::move(statement)).first;
     }
     sqlite3_stmt* raw = known->second.raw();

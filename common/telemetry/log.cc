@@ -22,7 +22,7 @@ namespace {
 constexpr std::array<std::string_view, 4> kLevels{"debug", "info", "warn", "error"};
 constexpr std::array<std::string_view, 2> kFormats{"logfmt", "json"};
 
-constexpr std::chrono::milliseconds kPatience(100);  // for a slow reader of the log
+constexpr std::chrono::milliseconds kPatience(100);  // how long to wait for a slow reader
 
 std::atomic<Format> current_format{Format::logfmt};
 std::atomic<int> output{STDERR_FILENO};
@@ -75,7 +75,7 @@ void append_quoted(std::string& out, std::string_view text) {
       std::snprintf(escape.data(), escape.size(), "\\u%04x", static_cast<unsigned>(c));
       out += escape.data();
     } else if (length == 2 && c == '\xc2' && static_cast<unsigned char>(text[1]) < 0xa0) {
-      std::array<char, 8> escape;  // C1 controls, which terminals obey, too
+      std::array<char, 8> escape;  // escape C1 control characters, which terminals also obey
       std::snprintf(escape.data(), escape.size(), "\\u%04x", static_cast<unsigned char>(text[1]));
       out += escape.data();
     } else {
@@ -211,7 +211,7 @@ void detail::write(Level line_level, std::string_view event, Fields fields) {
   if (lost > 0) {
     const std::string gap =
         format_line(current_format, utc_now(), Level::warn, "log_lines_lost", {{"lines", lost}});
-    line.insert(0, "\n" + gap + "\n");  // the last line may be incomplete
+    line.insert(0, "\n" + gap + "\n");  // start on a new line: the last write may have been cut off
   }
   lost = write_now(line, lost == 0 ? kPatience : std::chrono::milliseconds(0)) ? 0 : lost + 1;
   errno = caller_errno;

@@ -25,8 +25,8 @@ struct Snapshot {
     std::string state;  // "up", "stale", "down"
     std::uint64_t lag_entries = 0;
     Duration lag{0};
-    UtcMicros last_seen = 0;            // 0 = never
-    std::optional<Duration> skew = {};  // how far its clock is ahead of ours, if known
+    UtcMicros last_seen = 0;            // when we last heard from the node; 0 = never
+    std::optional<Duration> skew = {};  // how far the node's clock is ahead of ours, if known
     std::string name = {};
     std::uint64_t lost_entries = 0;  // as reported by the node itself
     UtcMicros certified_until = 0;   // 0 = no known certificate
@@ -61,7 +61,7 @@ struct Snapshot {
   // The newest value of a field of a device.
   struct Reading {
     std::string node;  // 32 hex digits
-    std::string name;  // of the node
+    std::string name;  // the node's name
     std::string stream;
     std::string field;
     double value = 0;
@@ -71,10 +71,10 @@ struct Snapshot {
   std::vector<Node> nodes;  // every known node except this one
   Duration oldest_gap_age{0};
 
-  std::vector<Total> entries;   // by direction: "appended", "received", "sent"
-  std::vector<Total> readings;  // by direction
+  std::vector<Total> entries;   // entries "appended", "received" and "sent"
+  std::vector<Total> readings;  // readings, counted like `entries`
   std::vector<MessageBytes> bytes;
-  std::vector<Total> gossip_rounds;  // by result
+  std::vector<Total> gossip_rounds;  // version vector comparisons: "equal", "different"
   std::uint64_t suppressed = 0;
   std::vector<Queue> queues;
 
@@ -84,33 +84,33 @@ struct Snapshot {
   std::uint64_t bytes_written = 0;
   std::uint64_t segments_merged = 0;
 
-  std::vector<Total> lost_entries;      // by policy
-  std::vector<Total> retired_readings;  // of other nodes, by reason
+  std::vector<Total> lost_entries;      // dropped entries, by overflow policy
+  std::vector<Total> retired_readings;  // other nodes' readings deleted by retention, by reason
   std::uint64_t flushes_late = 0;
   Duration flush_late_max{};
   std::uint64_t signatures_verified = 0;
-  std::vector<Total> quarantined;  // segments, by reason
+  std::vector<Total> quarantined;  // quarantined segments, by reason
   std::uint64_t quarantine_items = 0;
   std::uint64_t forks = 0;
   std::uint64_t clones = 0;
   std::uint64_t branches = 0;
   std::uint64_t epochs_begun = 0;
   std::uint64_t entries_moved = 0;
-  std::vector<Total> messages_refused;  // by reason
+  std::vector<Total> messages_refused;  // one total for each reason
   std::uint64_t mutes = 0;
-  std::vector<Total> http_refused;      // over HTTPS, by reason
-  std::vector<Total> unknown;           // by kind: "message", "field", "operation"
-  std::vector<Total> readings_refused;  // by reason
-  std::vector<Total> input_errors;      // by input
-  std::vector<Total> inputs_down;       // by input
+  std::vector<Total> http_refused;  // refused HTTPS requests, by reason
+  std::vector<Total> unknown;       // ignored protocol extensions: "message", "field", "operation"
+  std::vector<Total> readings_refused;  // one total for each reason
+  std::vector<Total> input_errors;      // one total for each type of input
+  std::vector<Total> inputs_down;       // one total for each type of input
 
-  std::vector<Reading> newest;         // of the fields that the configuration names
+  std::vector<Reading> newest;         // latest values of the configured fields
   std::vector<Total> newest_unlisted;  // values and fields that are not in `newest`, by reason
 
   UtcMicros certified_until = 0;  // 0 = no certificate
   Process process;
   bool broker_connected = false;
-  std::vector<Total> broker_failures;  // by reason
+  std::vector<Total> broker_failures;  // one total for each reason
   bool broker_exposed = false;
   bool http_exposed = false;
   bool store_writable = false;

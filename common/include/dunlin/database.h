@@ -29,9 +29,9 @@ struct TrackOptions {
   std::uint32_t flush_readings = 1000;                  // readings per entry
   std::uint32_t flush_bytes = 40 * 1024;                // bytes per entry
   std::chrono::microseconds flush_interval{5'000'000};  // time since the entry's first reading
-  std::uint64_t bytes_max = 0;                          // stored bytes; 0 = no bound of its own
-  std::chrono::microseconds age_max{0};                 // 0 = keep for ever
-  Overflow overflow = Overflow::drop_oldest;            // what happens at a bound
+  std::uint64_t bytes_max = 0;                // limit on the track's stored bytes; 0 = none
+  std::chrono::microseconds age_max{0};       // 0 = keep for ever
+  Overflow overflow = Overflow::drop_oldest;  // what happens when storage is full
 };
 
 // Makes an agent replicate the logs of the named node, even from another cell (group of agents).
@@ -54,7 +54,7 @@ struct DatabaseOptions {
   TransportOptions transport{};  // open() fills in url, client_id and seed
   std::uint64_t bytes_max = 64 * 1024 * 1024;  // size of the database; 0 = unbounded
   std::uint64_t disk_free_min = 16 * 1024 * 1024;
-  std::size_t shards = 1;  // for gateways: files that share the logs of other nodes, at most 8
+  std::size_t shards = 1;  // for gateways: number of database files, at most 8
   std::vector<TrackOptions> tracks{TrackOptions{}};
   std::map<std::string, std::string> stream_tracks{};  // stream -> track; "samples" by default
   // An agent may delete a reading once `archive_acks` of these gateways (node ids; empty = any)

@@ -13,8 +13,8 @@ namespace dunlin {
 // the names are stable.
 enum class Errc {
   invalid_argument,  // the caller passed arguments that make no sense
-  malformed,         // foreign bytes do not follow their format
-  truncated,         // foreign bytes end too early
+  malformed,         // external input does not follow its format
+  truncated,         // external input ends too early
   too_large,         // above a format limit or a configured bound
   unsupported,       // this build does not know the version, codec or feature
   bad_signature,     // the key did not make this signature

@@ -44,7 +44,7 @@ struct Cell {
   enum class Kind : std::uint8_t { missing = 0, integer = 1, real = 2, boolean = 3, text = 4 };
 
   Kind kind = Kind::missing;
-  std::int8_t decimals = 0;  // of an integer; see Rows::add_decimal()
+  std::int8_t decimals = 0;  // scale of an integer value; see Rows::add_decimal()
   std::uint32_t text_size = 0;
   union {
     std::int64_t integer = 0;  // int64 values and decimal mantissas
@@ -131,7 +131,7 @@ class Rows {
   std::vector<Cell> cells_;
   std::string text_;
   std::string source_;
-  std::vector<SourcePosition> reached_;  // by row
+  std::vector<SourcePosition> reached_;  // the source's read position after each row
 };
 
 inline void Rows::set_integer(std::size_t row, std::size_t field, std::int64_t value) {

@@ -48,9 +48,9 @@ class SharedTables {
   virtual Result<SqlResult> query(const std::string& sql, const SqlValues& values = {});
 
   struct Written {
-    std::size_t rows = 0;     // inserted, changed or deleted
+    std::size_t rows = 0;     // number of rows inserted, changed or deleted
     std::uint64_t entry = 0;  // sequence number in the node's log for tables; 0 if nothing changed
-    std::uint64_t epoch = 0;  // epoch of the log that has the entry
+    std::uint64_t epoch = 0;  // identifies which of the node's logs has the entry
   };
   // Runs statements in one transaction: either INSERT, UPDATE and DELETE, or CREATE TABLE, CREATE
   // INDEX and ALTER TABLE. Returns once the change is durable on this node.
@@ -89,7 +89,7 @@ class SharedTables {
   // Key and value together must not exceed 47 KiB. The value may be binary. The key is UTF-8
   // without control characters and does not end with '/'; otherwise returns `invalid_argument`.
   Result<Written> put(const std::string& key, const std::string& value);
-  // Does nothing if the key does not exist.
+  // Deletes a key. Does nothing if the key does not exist.
   Result<Written> del(const std::string& key);
   // Returns one page of up to 10,000 sorted keys that begin with `prefix`; fewer if the keys are
   // long. Pass the last key as `after` to get the next page. An empty page marks the end.

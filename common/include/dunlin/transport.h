@@ -51,7 +51,7 @@ struct TransportOptions {
   int protocol = 5;    // MQTT version: 5, or 4 for 3.1.1
   int qos_max = 1;     // highest QoS to use; set 0 if QoS 1 is slow on this broker
   std::chrono::seconds keep_alive{20};
-  std::size_t in_flight_bytes_max = 1 << 20;  // above it publish() returns `backpressure`
+  std::size_t in_flight_bytes_max = 1 << 20;  // publish() returns `backpressure` above this limit
   std::uint64_t seed = 0;                     // seed of the reconnect jitter
 };
 

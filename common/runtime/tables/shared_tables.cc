@@ -82,7 +82,8 @@ bool SharedTables::is_text(const std::string& value) {
 }
 
 Result<std::optional<std::string>> SharedTables::get(const std::string& key) {
-  // Users can also write `kv` with SQL. So hex() also reads numbers, and NULL means a missing key.
+  // Users can also store numbers and NULL in `kv` with SQL. hex() converts any value to bytes, and
+  // NULL counts as a missing key.
   const SqlValues values{key};
   DUNLIN_ASSIGN(
       const query::Table table,

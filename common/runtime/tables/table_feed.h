@@ -72,8 +72,8 @@ class TableFeed {
   std::unique_ptr<TableLogs> stored_;
   std::optional<storage::Feed> feed_;
   bool all_ = true;        // the next look() begins with a new Feed
-  bool building_ = false;  // tables.db was new, and logs are left to fold
-  std::string branches_;   // see read_branches()
+  bool building_ = false;  // tables.db is new, and not all logs are applied yet
+  std::string branches_;   // changes with each rollback or revocation; see read_branches()
   std::unique_ptr<table::Tables> tables_;
   std::map<LogId, Log> logs_;
   std::set<LogId> due_;

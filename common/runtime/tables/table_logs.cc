@@ -20,7 +20,8 @@ Result<std::optional<Author>> TableLogs::author_of(const LogId& log) {
   if (log.node == membership_->certificate.node()) {
     der = membership_->certificate.der();
   } else {
-    for (const std::string& schema : files.schemas) {  // the view over all shards has no index
+    // Query each database file separately, because the view over all files has no index.
+    for (const std::string& schema : files.schemas) {
       DUNLIN_ASSIGN(storage::Statement select,
                     files.db.prepare("SELECT certificate FROM " + schema +
                                      ".nodes WHERE node = ?1 AND length(certificate) > 0"));

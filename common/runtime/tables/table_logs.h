@@ -25,7 +25,7 @@ class TableLogs {
   storage::LogFiles files;
 
  private:
-  std::optional<security::Membership> membership_;  // nothing in an open fleet
+  std::optional<security::Membership> membership_;  // empty if the fleet uses no certificates
 };
 
 }  // namespace dunlin::runtime

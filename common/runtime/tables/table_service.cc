@@ -202,7 +202,7 @@ Result<TableService::Outcome> TableService::run_job(const Job& job, const std::s
     const Result<Seq> entry = append(*written->op, stop);
     if (entry.ok()) return Outcome{{written->rows, *entry, feed_->self().epoch.value}};
     if (entry.error().code != Errc::revoked) return entry.error();
-    DUNLIN_TRY(open_feed());  // a new epoch has begun, so make the write again in its log
+    DUNLIN_TRY(open_feed());  // the node has switched to a new log, so redo the write for that log
   }
 }
 

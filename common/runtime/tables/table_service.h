@@ -35,7 +35,7 @@ class TableService final : public SharedTables {
  private:
   struct Outcome {
     Written written;
-    SqlResult changes = {};  // of a dry run
+    SqlResult changes = {};  // what a dry run would change
   };
   struct Job {
     table::Sql sql;
@@ -60,15 +60,16 @@ class TableService final : public SharedTables {
   Result<Seq> append(const UnknownOp& op, const std::stop_token& stop);
 
   ChangeLog& log_;
-  std::optional<TableFeed> feed_;  // thread only; empty until opened, and after an error
-  bool wrote_ = false;  // for the thread: the own log has grown, so a restatement may be due
-  RateLimit warnings_;  // for the thread
+  std::optional<TableFeed> feed_;  // worker thread only; empty until opened and after an error
+  bool wrote_ = false;  // worker thread only: our log has grown, so it may need compacting
+  RateLimit warnings_;  // worker thread only
 
   std::mutex mutex_;
   std::condition_variable_any wake_;
   std::deque<std::shared_ptr<Job>> jobs_;  // guarded by mutex_
   bool changed_ = true;                    // guarded by mutex_: logs may have new changes
-  std::optional<Event> caught_up_;         // guarded by mutex_: waits until the changes are folded
+  // Held back until the received changes are applied to the tables. Guarded by mutex_.
+  std::optional<Event> caught_up_;
   EventThread events_;
   TableSocket socket_;
   std::jthread thread_;

@@ -63,7 +63,7 @@ Context make_context() {
 Result<FileDescriptor> connect_to(const addrinfo& address) {
   FileDescriptor fd(::socket(address.ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
   ::setsockopt(fd.get(), SOL_SOCKET, SO_SNDTIMEO, &kPatience,
-               sizeof kPatience);  // also limits connect()
+               sizeof kPatience);  // the send timeout also limits connect()
   ::setsockopt(fd.get(), SOL_SOCKET, SO_RCVTIMEO, &kPatience, sizeof kPatience);
   if (::connect(fd.get(), address.ai_addr, address.ai_addrlen) == 0) return fd;
   return {Errc::not_connected, errno == EINPROGRESS ? "no answer" : std::strerror(errno)};

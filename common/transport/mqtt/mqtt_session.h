@@ -85,7 +85,7 @@ class MqttSession final : private mqtt::callback {
 
   Result<void> open(const Will& will);
   Result<void> subscribe(const std::vector<Transport::Subscription>& subscriptions);
-  std::size_t filters_max() const;  // in one SUBSCRIBE
+  std::size_t filters_max() const;  // most topic filters in one SUBSCRIBE
   void send_subscribes(const std::vector<Transport::Subscription>& subscriptions);
   mqtt::connect_options connect_options(const Will& will) const;
   bool fits_socket(std::size_t in_flight, std::size_t size) const;
@@ -113,12 +113,13 @@ class MqttSession final : private mqtt::callback {
   InFlight in_flight_;
   std::size_t receive_maximum_ = 65'535;  // unacknowledged messages that the broker accepts
   bool connected_ = false;
-  std::vector<Transport::Subscription> subscribed_;  // sorted
+  std::vector<Transport::Subscription> subscribed_;  // the current subscriptions, sorted
   // MQTT 5 topic aliases: the first topics published get a number that later messages send instead.
   std::mutex publishing_;  // guards the aliases, so that none is sent before its topic
   std::map<std::string, std::uint16_t> aliases_;
   std::size_t aliases_max_ = 0;
-  std::unique_ptr<mqtt::async_client> client_;  // last: its destructor still calls the listeners
+  // Declared last, because its destructor still calls the listeners above.
+  std::unique_ptr<mqtt::async_client> client_;
 };
 
 }  // namespace dunlin

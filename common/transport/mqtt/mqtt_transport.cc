@@ -154,7 +154,7 @@ Error MqttTransport::hold_one_connection(const BrokerUrl& url, Duration& held) {
       {
         const std::unique_lock lock(session_mutex_);
         connected_ = &session;
-        session.listen(subscriptions_);  // they may have changed during connect()
+        session.listen(subscriptions_);  // the subscriptions may have changed during connect()
       }
       events_->on_connected();
       reason = session.wait_until_lost();
