@@ -47,7 +47,7 @@ int run(const runtime::NodeConfig& config, std::stop_token stop) {
                           }});
   }
   http->reset();
-  tables.reset();  // a write that is under way still becomes durable
+  tables.reset();  // stop the tables first, so that a running write can still reach the log
   (*database)->close();
   return 0;
 }
@@ -55,7 +55,8 @@ int run(const runtime::NodeConfig& config, std::stop_token stop) {
 }  // namespace
 
 int main(int argc, char** argv) {
-  // Without fixed limits, glibc lets each thread keep the memory of the largest answer it has made.
+  // Fix malloc's thresholds. Otherwise glibc raises them, and each thread keeps as much memory as
+  // its largest response needed.
   mallopt(M_MMAP_THRESHOLD, 256 * 1024);
   mallopt(M_TRIM_THRESHOLD, 256 * 1024);
   const runtime::Program program{"dunlin-gateway", Role::gateway,
