@@ -28,7 +28,7 @@ class Patience {
   bool lasts(Time now) const { return now < end_; }
 
  private:
-  Time end_ = Time::max();  // max(): the program is ready
+  Time end_ = Time::max();  // the deadline; max() while the program is ready
   Time last_{};
 };
 

@@ -44,7 +44,7 @@ constexpr const char* kUsage =
     "DUNLIN_SILENCE_MAX: seconds (60); DUNLIN_WATCHDOG: the device (/dev/watchdog);\n"
     "DUNLIN_NOTIFY: the socket (/run/dunlin/notify)\n";
 constexpr seconds kResetAfter{60};  // timeout of the watchdog, if the hardware supports it
-constexpr seconds kBackOffMax{60};  // between two starts
+constexpr seconds kBackOffMax{60};  // longest pause between restarts
 constexpr minutes kStartMax{10};    // a start may have to salvage a damaged log
 constexpr seconds kStopMax{30};
 constexpr int kConfigurationMistake = 2;
@@ -236,7 +236,7 @@ class Supervisor {
     if (ready_ && now - ready_at_ > kBackOffMax) back_off_ = seconds(1);
     if (mistake) back_off_ = kBackOffMax;
     if (mistake)
-      patience_.is_ready();  // a reset would not help
+      patience_.is_ready();  // rebooting would not fix the configuration
     else
       patience_.is_down(now);
     const bool well = WIFEXITED(status) && WEXITSTATUS(status) == 0;
