@@ -14,7 +14,7 @@ namespace {
 constexpr std::size_t kLiveAgents = 10;
 constexpr std::uint64_t kLivePerSecond = 10;
 constexpr std::uint64_t kHistory = 2'000'000;
-constexpr std::uint64_t kPrepareSeconds = 60;  // upper limit for the start and the history
+constexpr std::uint64_t kPrepareSeconds = 60;  // time limit for start-up and loading old readings
 constexpr const char* kLiveStream = "greenhouse_model";
 
 double clock_seconds() {

@@ -15,14 +15,14 @@ namespace dunlin::bench {
 
 // The resources that the agent in an image has used so far. Sizes are in bytes.
 struct Usage {
-  double uptime = 0;  // of the device, in seconds
+  double uptime = 0;  // the device's uptime, in seconds
   double pid = 0;
   double resident = 0;
   double private_clean = 0, private_dirty = 0;
   std::map<std::string, double> clean_of;  // private_clean by file, for files with at least 100 KiB
   double cpu = 0;                          // seconds of CPU time
   double wakeups = 0;                      // voluntary context switches of all threads
-  double written = 0;                      // by the whole device, as its kernel counts it
+  double written = 0;                      // bytes that the whole device has written to its disk
 };
 // Parses the usage reports that tests/bench/image/measure prints on the device's console. Skips
 // incomplete reports.
@@ -34,7 +34,7 @@ class Device {
   struct Options {
     std::string profile;
     std::string bundle;
-    std::string flush_interval = {};  // replaces that of the profile
+    std::string flush_interval = {};  // overrides the profile's flush interval
     std::string settings = {};        // appended to the agent's configuration
     bool inputs = true;               // keep the inputs of the image
     // Reports the agent's usage after `warm_up`, and again after another `window`.

@@ -22,13 +22,13 @@ using Clock = std::chrono::steady_clock;
 
 constexpr const char* kOneHertz = "[[input]]\ntype = \"model\"\nperiod = \"1s\"\n";
 constexpr double kHour = 3600, kDay = 24 * kHour, kYear = 365 * kDay;
-constexpr std::chrono::seconds kWarmUp{60};       // in real time
+constexpr std::chrono::seconds kWarmUp{60};       // measured in real time
 constexpr std::chrono::seconds kLongWarmUp{600};  // in the device's time, which runs fast
 // QEMU options that let hours pass in minutes: the device's clock counts executed instructions, and
 // jumps to the next timer when the processor is idle. A second has 500 million instructions, about
 // as on a small real processor.
 const std::vector<std::string> kAhead = {"--", "-icount", "shift=1,sleep=off", "-rtc", "clock=vm"};
-constexpr double kInstruction = 2e-9;  // seconds per instruction at this shift
+constexpr double kInstruction = 2e-9;  // virtual seconds per instruction
 
 // Model of a consumer SD card: capacity, rated erase cycles, and write amplification for small
 // writes.
@@ -50,7 +50,7 @@ constexpr const char *kFirstReading = "boot_to_first_replicated_reading", *kAnsw
 
 struct Window {
   Usage first, last;
-  double readings = 0;  // that the gateway received in the window
+  double readings = 0;  // readings that reached the gateway during the measurement
   double per_second(double Usage::*field) const { return (last.*field - first.*field) / seconds(); }
   double seconds() const { return last.uptime - first.uptime; }
 };
@@ -189,7 +189,7 @@ class Bench {
     return {};
   }
 
-  // ---- while it runs ----
+  // ---- resource usage of a running device ----
 
   // Returns how many of a device's sample entries the gateway has stored.
   std::uint64_t held(const std::string& name) const {

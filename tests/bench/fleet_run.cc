@@ -222,7 +222,8 @@ class FleetRun {
     for (const Loss& loss : losses_) {
       std::vector<Arrival> others = all;
       std::erase_if(others, [&](const Arrival& each) { return each.gateway == loss.gateway; });
-      // Losing the forwarding gateway affects only readings that travel between cells.
+      // Losing the forwarding gateway affects only readings that travel between cells (groups of
+      // agents).
       std::vector<Arrival> concerned = others;
       if (loss.gateway) std::erase_if(concerned, [](const Arrival& each) { return !each.beyond; });
       const Recovery took = recovery(concerned, loss.outage, limit);
@@ -252,7 +253,7 @@ class FleetRun {
   std::unique_ptr<test::BrokerNodes> nodes_;  // null if the fleet has a single mosquitto
   std::unique_ptr<test::Fleet> fleet_;
   std::vector<Loss> losses_;
-  std::int64_t readings_ = 0;  // made by all agents
+  std::int64_t readings_ = 0;  // readings made by all agents
   std::vector<Figure> figures_;
 };
 

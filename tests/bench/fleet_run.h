@@ -24,7 +24,7 @@ struct FleetOptions {
   std::size_t cells = 2;
   std::uint64_t seconds = 10;  // length of each phase: before, during and after a loss
   bool kill_broker = false;
-  bool tls = false;  // a fleet with an authority; only for `mosquitto`
+  bool tls = false;  // use TLS and certificates; only for `mosquitto`
 };
 
 // Measures failover in a local fleet under load. Injects these failures in order:

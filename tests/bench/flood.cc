@@ -19,7 +19,7 @@ namespace {
 using replication::TopicClass;
 using std::chrono::steady_clock;
 
-constexpr std::size_t kReadings = 200;  // in each segment
+constexpr std::size_t kReadings = 200;  // readings in each segment
 constexpr std::size_t kVariants = 64;   // different messages, sent in turn
 
 class Events final : public TransportEvents {

@@ -13,7 +13,7 @@ struct FloodOptions {
   std::uint16_t broker_port = 0;
   std::chrono::seconds duration{10};
   std::string gateway;  // node id; "" = flood no inbox
-  std::string bundle;   // the member's bundle in a fleet with an authority
+  std::string bundle;   // the attacker's credentials, if the fleet uses certificates
 };
 int flood_main(const FloodOptions& options);
 

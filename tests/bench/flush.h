@@ -13,7 +13,7 @@ namespace dunlin::bench {
 // an interval, so the benchmark never waits for the clock.
 enum class Shape {
   steady,  // greenhouse model, one reading a second
-  idle,    // the same times, with values that never change
+  idle,    // one reading a second, with values that never change
   burst,   // greenhouse model, 100 readings a second
 };
 
@@ -21,7 +21,7 @@ struct FlushOptions {
   Shape shape = Shape::steady;
   // Seconds of readings per flush. A flush is capped at 1000 readings, the limit for one entry.
   std::vector<std::uint64_t> intervals = {1, 2, 5, 10, 60, 300, 3600};
-  std::uint64_t flushes = 1024;  // for each interval
+  std::uint64_t flushes = 1024;  // flushes to measure for each flush interval
   bool tls = false;
 };
 

@@ -11,7 +11,7 @@ namespace {
 
 using nlohmann::json;
 
-constexpr double kStretch = 0.25;  // seconds
+constexpr double kStretch = 0.25;  // length of a window, in seconds
 
 // Maps a log and a segment's last sequence number to the Unix time when the segment became durable.
 using Durable = std::map<std::string, std::map<std::int64_t, double>>;

@@ -9,7 +9,7 @@ namespace dunlin::bench {
 
 struct QueryOptions {
   std::uint64_t readings = 2'000'000;  // each has three values; one reading a second
-  std::set<std::string> against;       // "sqlite" and "victoria-metrics"
+  std::set<std::string> against;       // systems to compare with: "sqlite", "victoria-metrics"
 };
 
 // Measures queries: the best time of five runs for each. Dunlin and SQLite answer inside this

@@ -22,7 +22,7 @@ struct ReplicateOptions {
   // long after it connects. It flushes each one at once, into a separate log.
   std::uint64_t live_seconds = 0;
   std::string data;  // a CSV file with a header; "" = the seeded series
-  std::string time;  // its time column or columns ("date time"); "" = use the current time
+  std::string time;  // the file's time column or columns ("date time"); "" = use the current time
   std::vector<std::string> columns;  // the columns to read; empty = all
   bool against_pipe = false;
   bool tls = false;      // a fleet with an authority, certificates and access rights

@@ -371,7 +371,8 @@ class DunlinRun {
   Result<std::vector<Latency>> latencies(const std::string& track,
                                          std::initializer_list<const char*> streams) const {
     const std::string log_end = "/" + std::to_string(replication::track_of(track).value);
-    std::map<std::int64_t, std::int64_t> durable_us;  // by the last entry of a replicated segment
+    // When each segment became durable, keyed by its last entry.
+    std::map<std::int64_t, std::int64_t> durable_us;
     std::ifstream file(folder_.file("gateway.log"));
     for (std::string line; std::getline(file, line);) {
       const json event = json::parse(line, nullptr, false);
@@ -471,7 +472,7 @@ class DunlinRun {
   Figures figures_;
   test::TempDir folder_;
   std::unique_ptr<test::Fleet> fleet_;
-  std::map<std::string, std::string> bundles_;  // by member name, as configuration lines
+  std::map<std::string, std::string> bundles_;  // each member's `bundle` setting, by name
   std::unique_ptr<ByteCounter> wire_;
   std::uint16_t http_port_ = 0;
   ChildProcess agent_;

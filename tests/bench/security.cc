@@ -25,7 +25,7 @@ namespace {
 using std::chrono::steady_clock;
 
 constexpr std::size_t kSegments = 64;
-constexpr std::size_t kSignedReadings = 100;  // in one segment, with one entry for each reading
+constexpr std::size_t kSignedReadings = 100;  // readings in one segment, each in its own entry
 constexpr auto kTime = std::chrono::seconds(3);
 
 // Calls `once` for some seconds and returns the calls per second. Stops at an error.

@@ -11,7 +11,7 @@ namespace dunlin::bench {
 struct ShardsOptions {
   std::vector<std::size_t> shards = {1, 2};
   std::size_t origins = 8;
-  std::size_t segments = 1500;  // from each origin
+  std::size_t segments = 1500;  // segments from each sending node
 };
 
 // Measures the write throughput of a gateway whose database is sharded over several files. The

@@ -40,7 +40,7 @@ using std::chrono::steady_clock;
 
 constexpr const char* kStock =
     "CREATE TABLE stock(id INTEGER PRIMARY KEY, amount INTEGER, place TEXT)";
-constexpr std::int64_t kRows = 100;  // of a large transaction
+constexpr std::int64_t kRows = 100;  // rows in a large transaction
 
 // Each statement below affects `rows` consecutive ids, starting at the parameter ?1.
 std::string insert_of(std::int64_t rows) {

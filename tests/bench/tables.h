@@ -9,10 +9,11 @@
 namespace dunlin::bench {
 
 struct TablesOptions {
-  std::set<std::string> parts;  // of "writes", "reads", "cell", "backlog", "growth"; empty = all
-  std::uint64_t updates = 1'000'000;  // for "growth"
+  // Any of "writes", "reads", "cell", "backlog", "growth"; empty = all.
+  std::set<std::string> parts;
+  std::uint64_t updates = 1'000'000;  // number of updates in the part "growth"
   std::uint32_t sync_delay_us = 0;    // added to each fdatasync of Dunlin and of SQLite
-  std::uint32_t cut_seconds = 0;      // above 0: this process becomes tests/bench/rivals/run
+  std::uint32_t cut_seconds = 0;      // if above 0, run tests/bench/rivals/run instead
 };
 
 // Measures the replicated tables. Ratios compare with a plain SQLite file in the same run.

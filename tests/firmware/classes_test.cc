@@ -77,7 +77,7 @@ TEST_P(EveryClass, ImageContainsTheBootFiles) {
     ASSERT_EQ(manifest.boot, "raspberrypi");
     for (const char* each : {"bootcode.bin", "start.elf", "fixup.dat", "start4.elf", "fixup4.dat"})
       text(each);
-    // The board's firmware has a separate configuration file for each slot.
+    // The board's firmware has a separate configuration file for each of the two boot slots (A/B).
     EXPECT_TRUE(has("config.txt", "\nos_prefix=a/\n"));
     EXPECT_TRUE(has("tryboot.txt", "\nos_prefix=b/\n"));
     for (const char* file : {"config.txt", "tryboot.txt"})

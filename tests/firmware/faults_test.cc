@@ -68,7 +68,7 @@ TEST_F(Faults, ADataPartitionBeyondRepairIsMadeAnew) {
   DUNLIN_ASSERT_OK(machine_->start());
   ASSERT_TRUE(goes_on(60));
   EXPECT_NE(machine_->console().find("beyond repair"), std::string::npos) << explain();
-  // The device begins a new epoch, and the gateway keeps the earlier readings.
+  // The device begins new logs, and the gateway keeps the earlier readings.
   EXPECT_EQ(epochs(), 2);
   EXPECT_GE(readings(), before + 60);
 }

@@ -26,9 +26,10 @@ class Firmware : public ::testing::Test {
   nlohmann::json device() const;
   std::int64_t readings() const { return gateway_->readings(device().value("node", "none")); }
   bool has_readings(std::int64_t count) const { return !device().is_null() && readings() >= count; }
-  std::vector<nlohmann::json> logs() const;  // of samples, as in /v1/nodes
-  // Waits until the gateway has all entries of the device, and returns the number of epochs. Fails
-  // the test if entries are missing or lost, or if a log has forked.
+  // The device's logs of readings, as /v1/nodes lists them.
+  std::vector<nlohmann::json> logs() const;
+  // Waits until the gateway has all entries of the device, and returns the number of its epochs
+  // (generations of logs). Fails the test if entries are missing or lost, or if a log has forked.
   std::int64_t epochs() const;
   std::string explain() const;
 

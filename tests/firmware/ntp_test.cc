@@ -1,4 +1,4 @@
-// Devices without a correct clock that reach only a time server.
+// Tests devices that have a wrong clock and can reach only a time server.
 #include <arpa/inet.h>
 #include <net/if.h>
 #include <poll.h>

@@ -35,7 +35,7 @@ class Slots : public Firmware {
     DUNLIN_ASSERT_OK(mtool({"mcopy", "-o"}, {folder_.write("slot.env", "slot=a\ntry=b\n"), "::"}));
   }
 
-  // Runs an mtools command on the boot slot.
+  // Runs an mtools command on the boot partition.
   Result<std::string> mtool(std::vector<std::string> command, std::vector<std::string> files) {
     const image::Extent boot = layout_.partitions[image::Layout::boot];
     command.insert(command.end(), {"-i", machine_->disk() + "@@" + std::to_string(boot.offset)});

@@ -9,7 +9,7 @@
 
 namespace dunlin::fuzz {
 
-// A remote node with two logs: two metadata entries (track 0) and eight entries of readings.
+// A remote node with two logs: a control track of two entries, and a log of readings with eight.
 struct ForeignNode {
   explicit ForeignNode(std::uint64_t number) : signer(simulation::light_key(number)) {
     StreamSchema schema{"air", {{"t", FieldType::int64, "", 0}}};

@@ -221,7 +221,7 @@ class Machine {
     const std::vector<LogId> logs = store_->logs();
     if (logs.empty()) return;
     const LogId& log = logs[below(logs.size())];
-    if (log.track == kControlTrack) return;  // track 0 is never pruned
+    if (log.track == kControlTrack) return;  // retention never deletes control entries
     input(Retire{*store_->oldest(log, below(1000))});
   }
 
@@ -559,11 +559,11 @@ class Machine {
   Ticket durable_ = 0;
   Token last_token_ = 0;
   std::uint64_t last_request_ = 0;
-  DigestPair last_roots_;  // of the last Digest that the replica sent
+  DigestPair last_roots_;  // the root hashes that the replica last sent
   // The ticket and the number of readings of each append since the last restart.
   std::vector<std::pair<Ticket, std::uint64_t>> appended_;
   std::uint64_t committed_before_ = 0;  // own durable readings at the last restart
-  std::size_t writing_bytes_ = 0;       // segments of other nodes that wait for storage
+  std::size_t writing_bytes_ = 0;       // size of received segments that wait for storage
 };
 
 }  // namespace

@@ -177,8 +177,8 @@ TEST(Cells, GatewayReportsLagPerCell) {
   EXPECT_EQ(gateway.metric("dunlin_lag_entries_max{cell=\"south\"}"), 0);
 }
 
-// The broker still retains the agent's Hello in its previous cell. The gateway must reply in the
-// new cell.
+// The agent has moved to another cell (group of nodes), but the broker still retains its Hello in
+// the old one. The gateway must reply in the new cell.
 TEST(Cells, AnAgentMovesFromOneToAnother) {
   DUNLIN_OPEN_FLEET(fleet);
   Member& gateway = fleet.add_gateway({.node_keys = kBothCells});

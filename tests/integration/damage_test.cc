@@ -1,5 +1,5 @@
 // Tests recovery from a damaged database. The node renames the file instead of overwriting it, and
-// salvages all readable segments under their original epoch.
+// salvages all readable segments into their original logs.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -139,7 +139,7 @@ class DamageTest : public testing::TestWithParam<Damage> {
   }
 };
 
-// The gateway has everything of the old epoch, so nothing is missing.
+// The gateway has everything from before the damage, so nothing is missing.
 TEST_P(DamageTest, AgentGoesOnInANewEpoch) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway();
@@ -164,7 +164,7 @@ TEST_P(DamageTest, AgentGoesOnInANewEpoch) {
   std::erase_if(after,
                 [&](const auto& row) { return std::get<std::string>(row[2]) != first_epoch; });
   EXPECT_TRUE(after == before);
-  // The agent's remaining readings of the old epoch are unchanged.
+  // The agent's remaining readings from before the damage are unchanged.
   std::set<std::int64_t> salvaged = held(a, a.node());
   EXPECT_EQ(salvaged.erase(3100), 1u);
   if (GetParam() == Damage::pages) {
@@ -208,10 +208,11 @@ TEST_P(DamageTest, UnrecoverableEntriesShowAsGaps) {
       << held(gateway, a.node()).size() << " of " << expected.size() << "\n"
       << gateway.log();
   if (GetParam() == Damage::header) {
-    EXPECT_EQ(expected.size(), 3100u);  // the header is the same in every file, so no entry is lost
+    // Salvage can rebuild a destroyed file header, so no entry is lost.
+    EXPECT_EQ(expected.size(), 3100u);
     EXPECT_EQ(gap_entries(gateway, a.node()), 0);
   } else if (GetParam() == Damage::pages) {
-    // The agent still reports the last entry of its old epoch.
+    // The agent still reports the last entry of its old log.
     const std::int64_t lost = 3100 - static_cast<std::int64_t>(expected.size());
     const auto lag_is = [&](std::int64_t gaps) {
       const json nodes = gateway.get_json("/v1/nodes")["nodes"];

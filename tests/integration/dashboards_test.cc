@@ -50,7 +50,8 @@ class Dashboards : public testing::Test {
     fleet_ = std::make_unique<test::Fleet>(*std::move(secured));
     for (const char* name : {"pump", "pond", "gone"})
       fleet_->add_agent(name, {.track_keys = "flush_interval = \"200ms\"\n"});
-    // A gateway learns clock differences only from nodes that connect after it.
+    // Start the gateway first, because it learns clock differences only from nodes that connect
+    // later.
     const std::vector<std::string> readings{"DUNLIN_HTTP__READINGS=numbers.*"};
     test::Member& first = fleet_->add_gateway({.name = "gate-1", .environment = readings});
     DUNLIN_ASSERT_OK(first.start());

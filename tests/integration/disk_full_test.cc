@@ -113,7 +113,8 @@ TEST_P(GatewayDiskFullTest, RefusesAndGoesOnWhenThereIsRoom) {
 
   disk.fill();
   std::int64_t said = 1000;
-  ASSERT_TRUE(test::eventually([&] {  // the WAL may take some more from its reserved space
+  // Keep sending: the WAL's preallocated space still accepts some writes on a full disk.
+  ASSERT_TRUE(test::eventually([&] {
     said += 1000;
     return a.say(bulky_numbers(said - 999, said)) && b.say(bulky_numbers(said - 999, said)) &&
            gateway.get("/readyz").status == 503;
@@ -273,7 +274,7 @@ TEST(AgentDiskFull, LowFreeSpaceDeletesNoHistory) {
   ASSERT_TRUE(a.say(bulky_numbers(1, said)));
   ASSERT_TRUE(test::eventually([&] { return a.readings() == said; }));
   const auto go_on = [&] {
-    for (int round = 0; round < 6; ++round) {  // each takes a flush interval
+    for (int round = 0; round < 6; ++round) {  // each round takes a flush interval
       said += 10;
       if (!a.say(bulky_numbers(said - 9, said)) || !test::eventually([&] {
             return a.sql_integer("SELECT max(n) FROM stream_numbers") == said;
@@ -285,7 +286,7 @@ TEST(AgentDiskFull, LowFreeSpaceDeletesNoHistory) {
   disk.fill_up_to(4 << 20);
   ASSERT_TRUE(go_on()) << a.log();
   EXPECT_EQ(a.readings(), said);
-  disk.fill();  // now the oldest readings go, but only as many as the new ones need
+  disk.fill();  // now the agent deletes just enough old readings to fit the new ones
   ASSERT_TRUE(go_on()) << a.log();
   EXPECT_GT(a.readings(), said - 15'000) << a.log();
 }
@@ -343,7 +344,7 @@ TEST(AgentBound, RefuseNewKeepsStoredReadings) {
   ASSERT_TRUE(test::eventually([&] { return a.readings() + refused == 1'000'000; }))
       << a.readings();
   EXPECT_EQ(a.metric("dunlin_lost_entries_total{policy=\"drop_oldest\"}"), 0);
-  EXPECT_LT(a.events("readings_refused").size(), 5u);  // reported, but not too often
+  EXPECT_LT(a.events("readings_refused").size(), 5u);  // the warnings are rate-limited
   const std::string told = std::to_string(refused) + " readings refused, broker not connected: ";
   EXPECT_NE(a.command({"healthcheck"}).text.find(told), std::string::npos);
 

@@ -70,7 +70,7 @@ TEST_F(Drivers, OneHangsOneFailsAndTheOthersGoOn) {
       << a.log();
   ASSERT_TRUE(test::eventually([&] { return a.events("input_hangs").size() == 1; })) << a.log();
   EXPECT_EQ(a.events("input_hangs")[0]["input"], "w1");
-  EXPECT_GE(a.events("input_failed").size(), 2u);  // with pauses in between
+  EXPECT_GE(a.events("input_failed").size(), 2u);  // the failing input was restarted
   for (const char* good : {"hwmon", "iio", "exec", "modbus"}) EXPECT_EQ(down(a, good), 0) << good;
   EXPECT_TRUE(go_on(a, 5)) << a.log();
   EXPECT_EQ(a.sql_integer("SELECT count(*) FROM stream_hwmon WHERE \"board.in1\" <> 5.012"), 0);

@@ -13,7 +13,7 @@ using nlohmann::json;
 using test::Member;
 using test::ThreeGateways;
 
-// Every gateway has each reading once, and no node began a new epoch.
+// Every gateway has each reading once, and no node had to start new logs.
 void expect_whole(test::Fleet& fleet, ThreeGateways& three) {
   EXPECT_EQ(three.each_once(), "");
   for (const auto& gateway : fleet.gateways()) {

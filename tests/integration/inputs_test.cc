@@ -67,7 +67,7 @@ TEST(Inputs, AMissingFileDisturbsNobodyElse) {
   DUNLIN_ASSERT_OK(fleet.start());
   ASSERT_TRUE(a.say("numbers n=1i\n"));
   ASSERT_TRUE(test::eventually([&] { return a.readings() == 1 && errors(a, "csv") > 0; }));
-  fleet.folder().write("later.csv", "n\n1\n2\n");  // the input looks for it again
+  fleet.folder().write("later.csv", "n\n1\n2\n");  // the input retries until the file exists
   EXPECT_TRUE(test::eventually([&] { return a.readings() == 3; })) << a.log();
 }
 

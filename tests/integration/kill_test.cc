@@ -94,7 +94,7 @@ TEST(Kill, ReadingsSurviveRandomKills) {
       } else {
         fleet.broker().kill();
       }
-      pause(random, 200);  // the others continue without it
+      pause(random, 200);  // the other programs keep running meanwhile
       if (victim == 4) {
         DUNLIN_ASSERT_OK(fleet.broker().restart());
       } else {

@@ -64,7 +64,7 @@ TEST_F(Membership, ANodeWithoutACertificateStaysOutside) {
       security::Authority::create(security::NodeKey::generate().value(), "mountain", always)
           .value();
   EXPECT_FALSE(gets_in(as(issue(foreign, "foreign", always), "foreign")));
-  // It refuses an expired certificate, too.
+  // The broker refuses an expired certificate, too.
   EXPECT_TRUE(gets_in(as(issue(ours, "good", always), "good")));
   EXPECT_FALSE(gets_in(as(issue(ours, "over", {0, 1'000'000}), "over")));
   EXPECT_FALSE(

@@ -201,7 +201,7 @@ TEST_P(MqttTransport, ListensToOtherTopicsFromNowOn) {
   for (int i = 0; i < 1000; ++i) named.push_back({"x/" + std::to_string(i), 1});
   a.transport().listen(named);
   EXPECT_TRUE(a.hears("x/7=kept retained"));
-  const auto says = [&](const std::string& topic) {  // as soon as there is room
+  const auto says = [&](const std::string& topic) {  // publishes once the send buffer has room
     return eventually([&] { return a.say(topic, "2", {.qos = 1}).ok(); });
   };
   for (int i = 0; i < 1000; ++i) ASSERT_TRUE(says("x/" + std::to_string(i)));
@@ -243,7 +243,7 @@ TEST_P(MqttTransport, TriesTheNextBrokerWhenOneIsLost) {
   ASSERT_TRUE(a.connects(2));
   ASSERT_TRUE(elsewhere.say("x", "1").ok());
   EXPECT_TRUE(a.hears("x=1"));
-  // After the last broker it tries the first one again.
+  // After the last broker the transport tries the first one again.
   ASSERT_TRUE(first->restart().ok());
   second->kill();
   EXPECT_TRUE(a.connects(3));
@@ -406,8 +406,8 @@ class RefusingBroker {
       while (recv(fd, packet, sizeof(packet), 0) > 0) {
         const int type = packet[0] >> 4;
         std::vector<std::uint8_t> connack{0x20, 2, 0, 0}, suback{0x90, 0, packet[2], packet[3]};
-        if (protocol_ == 5)
-          connack.push_back(0), connack[1] = 3, suback.push_back(0);  // properties
+        // MQTT 5 packets also have a list of properties, here empty.
+        if (protocol_ == 5) connack.push_back(0), connack[1] = 3, suback.push_back(0);
         suback.insert(suback.end(), codes_.begin(), codes_.end());
         suback[1] = static_cast<std::uint8_t>(suback.size() - 2);
         if (type == 1) send(fd, connack.data(), connack.size(), MSG_NOSIGNAL);
@@ -472,7 +472,7 @@ TEST(MqttTransportTls, TrustsItsAuthorityAndTheRightNameOnly) {
   EXPECT_TRUE(right.hears("x=secret"));
 
   options.client_id = "b";
-  options.url = broker->url("127.0.0.1");  // the certificate does not name it
+  options.url = broker->url("127.0.0.1");  // the certificate does not name this address
   Peer wrong_name;
   wrong_name.start(options, {});
   EXPECT_THAT(wrong_name.disconnects(), HasSubstr("certificate does not name 127.0.0.1"));

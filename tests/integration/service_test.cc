@@ -1,4 +1,4 @@
-// The programs as seen by a service manager and by a person at a shell.
+// Tests how the programs behave under a service manager and on the command line.
 #include <gtest/gtest.h>
 #include <signal.h>
 #include <sys/socket.h>
@@ -171,7 +171,7 @@ TEST(Service, StoppingFlushesWhatIsPending) {
   EXPECT_EQ(a.readings(), 3);
   EXPECT_FALSE(std::filesystem::exists(fleet.folder().file("a.sock")));
   a.process() = {};
-  DUNLIN_ASSERT_OK(a.start());  // and SIGINT, like Ctrl-C
+  DUNLIN_ASSERT_OK(a.start());  // now test SIGINT (Ctrl-C)
   a.process().kill(SIGINT);
   EXPECT_EQ(a.process().wait(std::chrono::seconds(20)), 0);
   // A missing broker does not delay the stop.

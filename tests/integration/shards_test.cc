@@ -70,7 +70,7 @@ TEST(Shards, KillsAndNewShardCountsLoseAndDoubleNothing) {
   };
   for (int round = 0; round < 4; ++round) {
     say(400);
-    gateway.kill();  // while it writes
+    gateway.kill();  // kill the gateway while it writes
     say(100);
     DUNLIN_ASSERT_OK(gateway.start());
   }

@@ -246,7 +246,8 @@ TEST(SharedTables, LogsShrinkAndAReflashedAgentGetsItsOwnRowsBack) {
     DUNLIN_ASSERT_OK(van->write("REPLACE INTO kv VALUES('photo', randomblob(30000))"));
   for (const Member* const member : {&tables.van, &tables.south, &tables.north}) {
     EXPECT_TRUE(after_replication([&] {
-      (void)van->write("REPLACE INTO kv VALUES('tick', random())");  // stores the Acks, too
+      // A write also stores received Acks.
+      (void)van->write("REPLACE INTO kv VALUES('tick', random())");
       return member->sql_integer(
                  "SELECT min(first) FROM segments JOIN logs l ON l.id = log WHERE track = 2 "
                  "AND node = x'" +

@@ -108,7 +108,7 @@ void Audit::check_acked(const Party& by, const Acked& acked) {
 
 void Audit::check_release(const Party& by, const Release& release) {
   if (by.gateway || release.log.node != by.id) return;
-  IntervalSet rest;  // neither declared lost nor signed for by enough gateways
+  IntervalSet rest;  // entries neither declared lost nor acknowledged by enough gateways
   rest.insert(release.interval);
   rest.erase(lost_[release.log]);
   const std::map<std::size_t, Word>& words = words_[release.log];
@@ -142,7 +142,8 @@ void Audit::opened(const Party& by, const SimStore::Contents& contents) {
     set.insert(state.released());
   }
   for (const auto& [log, set] : before) {
-    if (log.track == kTablesTrack) continue;  // a rollback makes restated entries missing again
+    // Skip table logs: after a rollback, entries that a snapshot had replaced count as missing.
+    if (log.track == kTablesTrack) continue;
     if (!covers(node.committed[log], set))
       problem_(by.name + " lost what it had committed of " + log.to_string());
   }

@@ -53,12 +53,13 @@ class Audit {
 
  private:
   struct Node {
-    std::map<LogId, IntervalSet> committed;  // held, lost or released
+    // Entries stored, declared lost or deleted by retention.
+    std::map<LogId, IntervalSet> committed;
     std::map<std::string, std::uint64_t, std::less<>> sent;
     std::uint64_t entries = 0;
   };
-  struct Word {       // what a gateway signed for an origin
-    IntervalSet now;  // without claims about a database that is gone
+  struct Word {       // the entries of one log that a gateway has acknowledged
+    IntervalSet now;  // omits Acks from before the gateway lost its database
     IntervalSet ever;
   };
   void check_acked(const Party& by, const Acked& acked);
@@ -68,9 +69,10 @@ class Audit {
   Problem problem_;
   std::size_t acks_needed_;
   std::map<std::size_t, Node> nodes_;
-  std::map<LogId, std::map<std::size_t, Word>> words_;           // of each log, by gateway
-  std::map<LogId, std::map<Seq, Hash>> hashes_, public_hashes_;  // at the ends of segments
-  std::map<LogId, IntervalSet> lost_;                            // as declared
+  std::map<LogId, std::map<std::size_t, Word>> words_;  // acknowledged entries, by log and gateway
+  // The hash of each segment's last entry.
+  std::map<LogId, std::map<Seq, Hash>> hashes_, public_hashes_;
+  std::map<LogId, IntervalSet> lost_;  // entries that their authors declared lost
   std::set<LogId> forked_, public_forks_;
 };
 

@@ -23,7 +23,7 @@ class Reader {
   Reader(const std::map<std::uint64_t, Reading>& appended, Holdings& out)
       : appended_(appended), out_(out) {}
 
-  // Read track 0 of an epoch first, because it defines the streams of the readings.
+  // Read a node's control track before its readings, because that track defines their streams.
   void read(SimStore& store, const LogState& state) {
     log_ = state.id();
     out_.logs[log_].state = state;
@@ -286,9 +286,9 @@ Problems check_convergence(Cluster& cluster, Expectations expected) {
 }
 
 Problems check_budgets(Cluster& cluster) {
-  constexpr double kPerEntry = 8;    // its push, repetitions, and a Fetch
-  constexpr double kPerHour = 150;   // one Vector in 30 s while an entry has no Ack
-  constexpr double kPerMishap = 30;  // Hellos, probes, and what was missed
+  constexpr double kPerEntry = 8;    // messages to push, repeat and fetch an entry
+  constexpr double kPerHour = 150;   // an agent asks for missing Acks every 30 s
+  constexpr double kPerMishap = 30;  // messages to reconnect and catch up after a fault
   const double hours = cluster.node_hours() / static_cast<double>(cluster.size());
   const double fixed = kPerMishap * (2 + static_cast<double>(cluster.mishaps())) + kPerHour * hours;
   Problems problems;

@@ -15,15 +15,15 @@ struct Holdings {
   struct Log {
     LogState state;
     std::map<Seq, Hash> entries;
-    std::map<Seq, std::uint64_t> readings;  // of each entry
+    std::map<Seq, std::uint64_t> readings;  // number of readings in each entry
   };
   struct Found {
     LogId log;
     Seq seq = 0;
-    std::string mistake;  // how it differs from the appended reading
+    std::string mistake;  // how the stored reading differs from the appended one
   };
   std::map<LogId, Log> logs;
-  std::map<std::uint64_t, Found> readings;  // by id
+  std::map<std::uint64_t, Found> readings;  // keyed by the reading's id
   Problems problems;  // doubled entries, broken chains and undecodable segments
 };
 Holdings read_holdings(SimNode& node, const std::map<std::uint64_t, Reading>& appended);

@@ -21,20 +21,21 @@ struct ClusterOptions {
   // cell.
   std::size_t cell_size = 0;
   std::size_t gateways_per_cell = 0;  // assigned in turn; 0 = every gateway serves every cell
-  std::function<replication::Interest(std::size_t agent)> interest = {};  // of agents 0, 1 ...
+  // Returns which logs the agent with this index replicates.
+  std::function<replication::Interest(std::size_t agent)> interest = {};
   Faults link{.loss = 0,
               .duplicate = 0,
               .delay_min = std::chrono::milliseconds(1),
               .delay_max = std::chrono::milliseconds(20)};
   DiskModel agent_disk;
   DiskModel gateway_disk;
-  replication::OriginOptions origin;       // of agents
-  replication::UplinkOptions uplink = {};  // of agents
-  replication::ReceiverOptions receiver;   // of gateways
-  bool light = false;                      // light stores and keys, for large fleets and long runs
-  bool real_stores = false;                // in spite of `light`; tables need them
-  bool clocks = false;                     // clocks that drift and jump, or start in 1970
-  Duration space_every{0};                 // how often agents measure their free space; 0 = never
+  replication::OriginOptions origin;       // applies to agents
+  replication::UplinkOptions uplink = {};  // applies to agents
+  replication::ReceiverOptions receiver;   // applies to gateways
+  bool light = false;          // use in-memory stores and fake signatures, for large or long runs
+  bool real_stores = false;    // use SQLite even with `light`; shared tables need it
+  bool clocks = false;         // clocks that drift and jump, or start in 1970
+  Duration space_every{0};     // how often agents measure their free space; 0 = never
   double crash_after_ack = 0;  // chance that a gateway crashes right after sending a Vector
   std::function<void(const std::string& line)> trace = {};
 };
@@ -46,7 +47,8 @@ class Cluster final : private SimObserver {
   explicit Cluster(ClusterOptions options);
   ~Cluster() override;
 
-  static constexpr std::size_t kGateway = 0;  // the first; other gateways follow, then agents
+  // Index of the first gateway; agents follow the gateways.
+  static constexpr std::size_t kGateway = 0;
   std::size_t size() const { return nodes_.size(); }
   std::size_t gateways() const { return options_.gateways; }
   std::size_t first_agent() const { return options_.gateways; }
@@ -113,8 +115,8 @@ class Cluster final : private SimObserver {
   std::uint64_t sent(std::size_t node, const std::string& name) const {
     return audit_.sent_messages(node, name);
   }
-  std::uint64_t transcript() const { return transcript_; }  // a hash
-  std::uint64_t mishaps() const { return mishaps_; }        // caused by chaos
+  std::uint64_t transcript() const { return transcript_; }  // a hash of the replicas' outputs
+  std::uint64_t mishaps() const { return mishaps_; }        // number of injected faults
   const std::vector<std::string>& problems() const { return problems_; }
   void on_problem(std::string what) override;
 
@@ -152,7 +154,7 @@ class Cluster final : private SimObserver {
   Instant now_{};
   std::uint64_t tasks_made_ = 0;
   std::priority_queue<Task, std::vector<Task>, std::greater<>> tasks_;
-  std::set<std::pair<Instant, std::size_t>> wakes_;  // of nodes
+  std::set<std::pair<Instant, std::size_t>> wakes_;  // when each node must run next
   std::vector<std::optional<Instant>> wake_of_;
   std::vector<std::size_t> touched_;
   std::set<std::size_t> gone_;

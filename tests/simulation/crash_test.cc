@@ -63,7 +63,7 @@ TEST(Crash, DisksThatFail) {
   });
 }
 
-// An agent loses its database again and again. Each time it begins a new epoch, and the fleet
+// An agent loses its database again and again. Each time it begins new logs, and the fleet
 // continues.
 TEST(Crash, ReflashedAgentsOpenNewEpochs) {
   for_seeds(4, [](std::uint64_t seed) {

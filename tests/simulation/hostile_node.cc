@@ -193,7 +193,7 @@ void HostileNode::acknowledge() {
   Envelope signed_in = envelope({});
   if (!as_itself) signed_in.nonce = gateway.instance(), signed_in.counter += 1ULL << 40;
   ack.signature = key_->sign(ack_statement(sender, ack, signed_in)).value();
-  if (as_itself && is_gateway())  // its claims count as long as it is a gateway
+  if (as_itself && is_gateway())  // an attacker that is a gateway can sign valid Acks
     for (const Vector::Item& item : ack.logs) cluster_.audit().claimed(cluster_.size(), item);
   signed_in.message = std::move(ack);
   publish({TopicClass::inbox, sender, whom.id()}, encode_envelope(signed_in));

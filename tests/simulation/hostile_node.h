@@ -55,7 +55,7 @@ class HostileNode {
   Random random_;
   std::unique_ptr<Signer> key_;
   std::unique_ptr<Signer> stranger_;  // the key of a stranger without a certificate
-  Bytes certificate_;                 // from the first node
+  Bytes certificate_;                 // the attacker's certificate
   Nonce nonce_{1};
   std::uint64_t counter_ = 0;
   std::vector<Bytes> heard_;

@@ -34,7 +34,7 @@ Signature keyed_hash(ByteView public_key, ByteView message) {
 
 // Pad keys and certificates to their real sizes, because tests measure message sizes.
 constexpr std::size_t kPublicKeyBytes = 91;
-constexpr std::size_t kFiller = 390;  // of a certificate
+constexpr std::size_t kFiller = 390;  // padding bytes in a certificate
 
 class LightKey final : public Signer {
  public:

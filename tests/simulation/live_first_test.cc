@@ -84,7 +84,8 @@ TEST(LiveFirst, ASlowGatewaySlowsTheBacklogAlone) {
     options.origin.tracks.front().flush_readings = 400;
     options.gateway_disk = {
         .delay_min = milliseconds(200), .delay_max = milliseconds(200), .per_mebibyte = seconds(4)};
-    constexpr Duration kRound = milliseconds(200 + 4000 / 4 + 100);  // 256 KiB of the bulk lane
+    // The time that the disk needs for one commit with 256 KiB of backlog.
+    constexpr Duration kRound = milliseconds(200 + 4000 / 4 + 100);
     Cluster cluster(options);
     cluster.run_for(seconds(2));
     cluster.crash(Cluster::kGateway);
@@ -145,7 +146,7 @@ TEST(LiveFirst, ReservedShareSavesTheOldestEntries) {
   const std::uint64_t before = lost();
   cluster.start(Cluster::kGateway);
   ASSERT_TRUE(cluster.run_until([&] { return converged(cluster); }, minutes(10)));
-  EXPECT_LT(lost() - before, 10u);  // 42 without a share
+  EXPECT_LT(lost() - before, 10u);  // sending only the newest entries would lose 42
   EXPECT_THAT(settle(cluster, {.losses = true, .crashes = false, .settles_within = minutes(1)}),
               IsEmpty());
 }

@@ -97,7 +97,7 @@ int search(double minutes, std::uint64_t from) {
   std::uint64_t seed = from;
   for (; std::chrono::steady_clock::now() < end && violations < kViolationsMax; ++seed) {
     count(run_random({.seed = seed}), "run", seed);
-    if (seed % 4 != 0) continue;  // and each written scenario in turn
+    if (seed % 4 != 0) continue;  // every fourth seed also runs a hand-written scenario
     const std::uint64_t turn = seed / 4;
     const Scenario& written = scenarios()[turn % scenarios().size()];
     count(written.run({.seed = turn}), "scenario " + written.name, turn);

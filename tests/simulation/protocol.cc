@@ -128,13 +128,13 @@ std::string protocol_transcript(std::string_view name) {
   const auto append = [&] {
     print("the agent appends a reading");
     const std::int64_t value = 215;
-    cluster.node(kAgent).run(cluster.now());  // sets its clock
+    cluster.node(kAgent).run(cluster.now());  // advances the agent's clock
     cluster.node(kAgent).sample({"room", {{"temperature", FieldType::decimal, "Cel", 1}}},
                                 {&value, 1});
     cluster.run_for(seconds(10));
   };
 
-  cluster.run_for(seconds(10));  // both have met
+  cluster.run_for(seconds(10));  // lets agent and gateway discover each other
   begin();
   append();
   append();

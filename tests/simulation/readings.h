@@ -60,7 +60,7 @@ class Sensors {
 class Ledger {
  public:
   void appended(replication::Ticket ticket, Sensors::Batch batch);
-  void durable(replication::Ticket ticket);  // also covers all earlier tickets
+  void durable(replication::Ticket ticket);  // also covers all earlier appends
   void crashed();                            // readings that were not durable may or may not exist
   void reflashed();                          // any earlier reading may or may not exist
   // Marks readings that must survive, because this node or the machine that it was cloned from
@@ -68,7 +68,8 @@ class Ledger {
   void promise(const std::set<std::uint64_t>& ids);
 
   const std::map<std::uint64_t, Reading>& readings() const { return readings_; }
-  const std::set<std::uint64_t>& promised() const { return promised_; }  // durable, ids
+  // Returns the ids of the readings that were reported as durable.
+  const std::set<std::uint64_t>& promised() const { return promised_; }
 
  private:
   std::map<std::uint64_t, Reading> readings_;

@@ -54,7 +54,7 @@ TEST(Replication, ConvergesOnALossyBus) {
         options.link.duplicate = 0.1;
         options.link.delay_max = milliseconds(300);
         Cluster cluster(options);
-        cluster.run_for(seconds(2));  // all nodes have met, because a real broker loses no Hello
+        cluster.run_for(seconds(2));  // let the nodes discover each other before messages get lost
         options.link.loss = 0.1;
         cluster.bus().set_faults(options.link);
         cluster.append_randomly(milliseconds(100), 20, seconds(40));
@@ -87,7 +87,7 @@ TEST(Replication, ManyStreamsInOneEntry) {
   Cluster cluster(options);
   cluster.run_for(seconds(2));
   SimNode& agent = cluster.node(1);
-  constexpr std::uint64_t kLarge = 1ULL << 60;  // its encoding takes all nine bytes
+  constexpr std::uint64_t kLarge = 1ULL << 60;  // this number takes nine bytes in CBOR
   for (std::uint64_t n = 0; n < 2500; ++n) {
     Sensors::Batch batch;
     Reading reading{"s" + std::to_string(n % 1200), (std::int64_t{1} << 60) + 1, true, {}};
@@ -142,7 +142,7 @@ TEST(Replication, IdleFleetIsQuiet) {
     cluster.run_for(seconds(20));
     cluster.heal();
     ASSERT_THAT(settle(cluster, {}), IsEmpty());
-    cluster.run_for(minutes(2));  // the last Acks
+    cluster.run_for(minutes(2));  // lets the last Acks arrive
 
     std::uint64_t vectors = 0, bytes = 0, others = 0;
     std::vector<Instant> last(cluster.size(), cluster.now());
@@ -161,7 +161,7 @@ TEST(Replication, IdleFleetIsQuiet) {
     const std::uint64_t agents = cluster.size() - 1;
     EXPECT_LE(vectors, 2 * 27 * agents);
     EXPECT_GE(vectors, 2 * 20 * agents);
-    EXPECT_LE(others, 30 * agents);  // Fetches of entries from before the reflash
+    EXPECT_LE(others, 30 * agents);  // gateways keep asking for entries that a reflash destroyed
     EXPECT_LE(bytes, 2 * 40 * 600 * agents);
     for (const int n : too_soon) EXPECT_LE(n, 1);
     EXPECT_THAT(cluster.problems(), IsEmpty());

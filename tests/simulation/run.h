@@ -33,7 +33,7 @@ struct Scenario {
   std::string about;
   RunResult (*run)(const RunOptions& options);
 };
-const std::vector<Scenario>& scenarios();  // by name
+const std::vector<Scenario>& scenarios();  // returns all scenarios, sorted by name
 
 // Registers a scenario. Use it in the scenario's file, at namespace scope.
 struct Register {

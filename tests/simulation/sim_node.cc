@@ -18,7 +18,8 @@ constexpr UtcMicros kSimulationStart = 1'750'000'000'000'000;
 constexpr std::string_view kFleet = "sim";
 constexpr int kDeadlinesAtOnceMax = 200;
 constexpr std::uint64_t kAmpleSpace = 1ULL << 40;
-constexpr std::uint64_t kOperationsOfACommit = 40;  // approximate size on the disk
+// Roughly how many disk operations a commit takes.
+constexpr std::uint64_t kOperationsOfACommit = 40;
 
 // Size of an MQTT 5 PUBLISH packet. Assumes that only agents use topic aliases: gateways exceed the
 // broker's alias limit, and brokers send full topics.

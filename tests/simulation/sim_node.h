@@ -22,19 +22,19 @@ namespace dunlin::simulation {
 struct DiskModel {
   Duration delay_min{200};
   Duration delay_max{3000};
-  Duration per_mebibyte{0};  // of segments
-  double write_fails = 0;    // nothing is stored
-  double write_unsure = 0;   // stored, but reported as an I/O error
+  Duration per_mebibyte{0};  // time to write a MiB of segments
+  double write_fails = 0;    // probability that a write fails and stores nothing
+  double write_unsure = 0;   // probability that a write succeeds but reports an error
   double read_fails = 0;
-  SimDisk::Faults faults = {};  // faults below SQLite; a light store has none
+  SimDisk::Faults faults = {};  // faults below SQLite; the in-memory store has none
 };
 
 // A device's clock. True time starts in June 2025.
 struct ClockModel {
-  bool battery = true;                              // false: starts in 1970 at each boot ...
-  std::optional<Duration> synchronises_after = {};  // ... until it learns the time
-  Duration offset{0};                               // error while it counts as synchronised
-  std::int64_t drift_ppm = 0;                       // drift since boot
+  bool battery = true;                              // false: the clock starts in 1970 at each boot
+  std::optional<Duration> synchronises_after = {};  // when a clock without a battery gets set
+  Duration offset{0};          // the clock's error while it counts as synchronised
+  std::int64_t drift_ppm = 0;  // drift since boot
 };
 
 struct SimNodeOptions {
@@ -44,10 +44,10 @@ struct SimNodeOptions {
   DiskModel disk;
   ClockModel clock;
   std::uint64_t seed = 0;
-  bool light = false;             // a light store and light keys
-  bool real_store = false;        // in spite of `light`
+  bool light = false;             // use an in-memory store and fake signatures
+  bool real_store = false;        // use SQLite even with `light`
   Duration space_every{0};        // how often to send StorageUsed; 0 = never
-  std::size_t outputs_max = 400;  // of one step
+  std::size_t outputs_max = 400;  // most outputs that one step may produce
 };
 
 // Tells the cluster about events of a node.
@@ -58,7 +58,7 @@ class SimObserver {
   virtual void on_committed(std::size_t node, const replication::Write& write,
                             std::span<const WriteOutcome> outcomes) = 0;
   virtual void on_opened(std::size_t node, const SimStore::Contents& contents) = 0;
-  virtual void on_touched(std::size_t node) = 0;  // its next deadline may have changed
+  virtual void on_touched(std::size_t node) = 0;  // the node's next deadline may have changed
   virtual void on_problem(std::string what) = 0;
 };
 
@@ -76,7 +76,7 @@ class SimNode final : private TransportEvents {
   enum class Death { process, power };
   void crash(Death death = Death::process);
   std::function<void()> on_crash = [] {};  // closes other files on the node's disk
-  // Crashes the node and deletes its database. The next start begins a new epoch.
+  // Crashes the node and deletes its database. The next start begins new logs.
   void reflash();
   // These functions back up and restore the database of a stopped node.
   std::any backup();
@@ -106,7 +106,7 @@ class SimNode final : private TransportEvents {
   void set_disk(DiskModel disk);
   Ledger& ledger() { return ledger_; }
   Signer& key() { return *key_; }
-  Nonce instance() const { return instance_; }  // of the present start
+  Nonce instance() const { return instance_; }  // identifies the node's current run
   Moment moment() const;                        // the time on the node's own clocks
   const NodeId& id() const { return key_->node(); }
   std::string client_id() const { return options_.name; }
@@ -167,13 +167,13 @@ class SimNode final : private TransportEvents {
   std::unique_ptr<replication::Replica> replica_;
   std::unique_ptr<MemoryTransport> transport_;
   runtime::DiskQueue requests_;
-  std::deque<Request> job_;  // requests of the present round
+  std::deque<Request> job_;  // the requests that the disk is working on
   Instant job_done_{};
   Instant space_at_{};
   // Counts the readings that this node has committed to its own logs. If a crash hid the success of
   // a commit, the next start adds that commit's readings.
   std::size_t committed_readings_ = 0;
-  std::map<LogId, IntervalSet> counted_;  // the entries of these readings
+  std::map<LogId, IntervalSet> counted_;  // the entries whose readings were counted
   std::uint64_t merged_ = 0;
   Wire sent_, received_;
   std::chrono::nanoseconds busy_{0};

@@ -10,7 +10,7 @@ namespace dunlin::simulation {
 std::string stamp(Instant at);
 // Formats a replica's output as human-readable text.
 std::string describe(const replication::Output& output);
-// Folds one output of a replica into a running, order-dependent hash.
+// Adds one output of a replica to a running, order-dependent hash.
 std::uint64_t mix(std::uint64_t hash, const replication::Output& output);
 
 }  // namespace dunlin::simulation

@@ -15,8 +15,8 @@ class BrokerNodes {
  public:
   virtual ~BrokerNodes() = default;
 
-  virtual std::vector<std::string> urls() const = 0;  // of each node
-  virtual void kill(std::size_t node) = 0;            // SIGKILL, as a crash
+  virtual std::vector<std::string> urls() const = 0;  // one URL for each node
+  virtual void kill(std::size_t node) = 0;            // sends SIGKILL, to simulate a crash
   // Restarts a killed node. Returns once the other nodes are connected to it again.
   virtual Result<void> restart(std::size_t node) = 0;
   virtual std::string log(std::size_t node) const = 0;

@@ -29,7 +29,7 @@ class Member {
     bool of_operator = false;             // an agent with the operator's rights
     std::vector<std::string> cells = {};  // an agent uses the first; empty = "default"
     std::string broker_url = {};
-    std::vector<std::string> more_urls = {};    // of the same broker
+    std::vector<std::string> more_urls = {};    // other addresses of the same broker
     std::string node_keys = {};                 // additional lines of [node]
     std::string broker_keys = {};               // additional lines of [broker]
     std::string storage_keys = {};              // additional lines of [storage]
@@ -47,7 +47,7 @@ class Member {
   void configure(const std::function<void(Options&)>& change);
   // Makes the running program load its configuration; waits until it logs its start.
   Result<void> reload();
-  void kill();                // SIGKILL, as a crash
+  void kill();                // sends SIGKILL, to simulate a crash
   std::optional<int> stop();  // sends SIGTERM and returns the exit code
 
   std::uint16_t http_port() const { return http_port_; }
@@ -135,7 +135,8 @@ class Fleet {
 
   Mosquitto& broker() { return *broker_; }
   const TempDir& folder() const { return folder_; }
-  // Makes a certificate for a new member and returns its bundle; "" in an open fleet.
+  // Makes a certificate for a new member and returns its bundle; "" if the fleet uses no
+  // certificates.
   Result<std::string> admit(const Member::Options& member);
   // Adds a member without starting it. Sets the options `broker_url` and `gateway`. A gateway's
   // name defaults to "gateway".
@@ -159,10 +160,10 @@ class Fleet {
   Member make(Member::Options options);
   static std::string behind(const Member& gateway,
                             const std::vector<std::unique_ptr<Member>>& agents);
-  std::vector<Member*> running() const;  // gateways
+  std::vector<Member*> running() const;  // returns the running gateways
 
   TempDir folder_;
-  std::unique_ptr<TempDir> authority_;  // null in an open fleet
+  std::unique_ptr<TempDir> authority_;  // null if the fleet uses no certificates
   std::unique_ptr<Mosquitto> broker_;
   std::vector<std::string> urls_;
   std::vector<std::unique_ptr<Member>> gateways_;

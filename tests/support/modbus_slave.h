@@ -54,7 +54,7 @@ class ModbusSlaves {
     reply(slave, last_.at(slave));
   }
   void hang_up() { hang_up_ = true; }  // closes the connection at the next request
-  void hang_up_on(int slave) {         // closes it at each request to this slave
+  void hang_up_on(int slave) {         // closes the connection at each request to this slave
     const std::lock_guard lock(mutex_);
     hang_up_on_ = slave;
   }
@@ -154,7 +154,7 @@ class ModbusSlaves {
   mutable std::mutex mutex_;
   std::map<int, bool> silent_;
   std::map<int, std::size_t> requests_;
-  std::map<int, std::vector<std::uint8_t>> last_;  // by slave
+  std::map<int, std::vector<std::uint8_t>> last_;  // the last request to each slave
   int hang_up_on_ = -1;
   std::atomic<bool> stopping_ = false, hang_up_ = false;
   std::thread thread_;

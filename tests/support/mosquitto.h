@@ -22,10 +22,10 @@ class Mosquitto {
   struct Options {
     std::string username = {};  // "" = anonymous
     std::string password = {};
-    std::string ca_file = {};  // TLS; needs the next two, too
+    std::string ca_file = {};  // enables TLS, together with the certificate and key below
     std::string cert_file = {};
     std::string key_file = {};
-    bool require_client_certificate = false;  // signed by ca_file
+    bool require_client_certificate = false;  // clients need a certificate signed by ca_file
     std::size_t packet_bytes_max = 0;         // 0 = no limit
     std::string more_configuration = {};      // lines added to the file
     std::string file = {};                    // replaces all options above by this file
@@ -39,9 +39,9 @@ class Mosquitto {
 
   std::uint16_t port() const { return port_; }
   std::string url(std::string_view host = "127.0.0.1") const;
-  std::string log() const;  // what it has printed so far
+  std::string log() const;  // returns the broker's output so far
 
-  void kill();             // SIGKILL, as a crash
+  void kill();             // sends SIGKILL, to simulate a crash
   void stop();             // SIGTERM
   void reload();           // SIGHUP: reloads its access rights
   Result<void> restart();  // after kill() or stop(), on the same port

@@ -70,14 +70,14 @@ class Peer : public SegmentMaker {
     return wrap(std::move(message));
   }
 
-  Nonce nonce{4711};  // another value means another instance
-  Hlc hlc;            // clock value of its Hello
+  Nonce nonce{4711};  // change it to simulate a restart
+  Hlc hlc;            // the logical timestamp that the peer's Hello carries
   std::optional<UtcMicros> utc;
   std::uint64_t minor = 0;
   std::vector<std::string> capabilities;
   std::string name = "peer";
-  Bytes certificate;               // in a fleet with an authority
-  replication::LaterFields later;  // in every message, like a node of a newer minor version
+  Bytes certificate;               // empty if the fleet uses no certificates
+  replication::LaterFields later;  // extra fields for every message, as a newer version might send
 
  private:
   static std::vector<replication::Vector::Item> in_order(

@@ -54,7 +54,7 @@ class SpawnSettings {
     posix_spawn_file_actions_adddup2(&actions, 1, 2);
     sigset_t defaults;
     sigemptyset(&defaults);
-    sigaddset(&defaults, SIGPIPE);  // Paho ignores it in our process
+    sigaddset(&defaults, SIGPIPE);  // the child must not inherit that Paho ignores SIGPIPE
     posix_spawnattr_setsigdefault(&attributes, &defaults);
     posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGDEF);
   }

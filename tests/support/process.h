@@ -28,7 +28,7 @@ class ChildProcess {
     std::vector<std::string> args = {};  // without the program's name
     std::vector<std::string> env = {};   // NAME=value, on top of our own environment
     std::string output_file = {};        // stdout and stderr, appended; "" = /dev/null
-    bool stdin_pipe = false;             // else /dev/null
+    bool stdin_pipe = false;             // if false, stdin is /dev/null
   };
 
   static Result<ChildProcess> start(const Options& options);

@@ -18,7 +18,7 @@ class Prometheus {
  public:
   struct Options {
     std::vector<std::uint16_t> targets = {};  // ports of 127.0.0.1
-    std::vector<std::string> rules = {};      // files
+    std::vector<std::string> rules = {};      // paths of rule files
   };
   // Returns once Prometheus is ready. Returns `not_found` when it is not installed.
   static Result<std::unique_ptr<Prometheus>> start(const Options& options);
@@ -28,7 +28,7 @@ class Prometheus {
   nlohmann::json get(const std::string& path) const;
   // Returns the current series of a query, each with its labels ("metric") and value ("value").
   nlohmann::json query(const std::string& promql) const;
-  std::string log() const;  // what it has printed so far
+  std::string log() const;  // returns the output of Prometheus so far
 
  private:
   Prometheus() = default;

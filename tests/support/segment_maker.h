@@ -30,7 +30,7 @@ class SegmentMaker {
   const NodeId& node() const { return key_->node(); }
   LogId log(Track track = kSamplesTrack) const { return {node(), samples_.log.epoch, track}; }
 
-  // These functions build segments of the control log (track 0): its initial Open entry, a stream
+  // These functions build segments of the control track: its initial Open entry, a stream
   // definition, or arbitrary operations.
   SegmentRecord open(const std::string& name = "node") {
     return control({Open{key_->public_key(), name}});
@@ -41,14 +41,13 @@ class SegmentMaker {
   }
   SegmentRecord control(std::vector<Op> ops) { return make(control_, {std::move(ops)}); }
 
-  // Makes the next entry of the tables track. The default operation is a placeholder.
+  // Makes the next entry of the log of table changes. The default operation is a placeholder.
   SegmentRecord change(UnknownOp op = {4, {0x82, 0x04, 0x00}}) {
     return make(changes_, {{std::move(op)}}, 1);
   }
 
   // Builds a segment with the next `entries` sample entries, one second apart. Each holds one
-  // reading with incompressible noise. The segment depends on all control entries (track 0) built
-  // so far.
+  // reading with incompressible noise. The segment depends on all control entries built so far.
   SegmentRecord samples(std::size_t entries = 1, std::size_t noise_bytes = 8) {
     std::vector<std::vector<Op>> ops;
     for (std::size_t i = 0; i < entries; ++i) {
@@ -63,8 +62,8 @@ class SegmentMaker {
     }
     return make(samples_, std::move(ops));
   }
-  // Makes the next 20 entries of the samples track, whose few hundred bytes decode to more than 800
-  // KB.
+  // Makes the next 20 entries of the log of readings, whose few hundred bytes decode to more than
+  // 800 KB.
   SegmentRecord packed() {
     constexpr std::size_t kFields = 40;
     const Hash before = samples_.hash;

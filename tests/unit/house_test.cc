@@ -254,7 +254,7 @@ TEST(House, FilesStayShort) {
 }
 
 struct Function {
-  std::size_t first;  // index of its first line
+  std::size_t first;  // index of the function's first line
   std::size_t lines;
 };
 

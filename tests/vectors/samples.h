@@ -90,7 +90,7 @@ inline UnknownOp later_anchor() {
   return {TimeAnchor::kCode, *from_hex("870803616201020363736174")};
 }  // [8, 3, "b", 1, 2, 3, "sat"]
 
-// The first entries of a device's metadata log (track 0).
+// The first entries of a device's control track, which holds its key and stream definitions.
 inline std::vector<Entry> control_entries() {
   const Hlc start = Hlc::of(1'760'000'000'000, 0);
   return {{1, start, {Open{test_key()->public_key(), "greenhouse-7"}}},

@@ -19,8 +19,8 @@ class LinkEvents {
   virtual void on_lost() = 0;
 };
 
-// One connection of the pipe to a broker on 127.0.0.1. Make a new link after every loss, because
-// Paho connects much faster than it reconnects.
+// One connection of the benchmark's baseline (the "pipe") to a broker on 127.0.0.1. Make a new link
+// after every loss, because Paho connects much faster than it reconnects.
 //
 // It uses MQTT 3.1.1, because mosquitto limits an MQTT 5 client to 20 messages in flight. The
 // socket has no Nagle delay, and its send buffer is larger than any window. Otherwise Paho sleeps

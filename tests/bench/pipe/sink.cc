@@ -18,7 +18,8 @@ namespace {
 
 using SteadyTime = std::chrono::steady_clock::time_point;
 
-constexpr std::size_t kWaitingMessagesMax = 2000;  // more than the source has unconfirmed
+// Exceeds the source's limit on unconfirmed messages.
+constexpr std::size_t kWaitingMessagesMax = 2000;
 constexpr std::chrono::milliseconds kReconnectPause{50};
 
 // Passes messages from Paho's thread to ours. Drops messages when it is full; the source sends them

@@ -7,13 +7,14 @@
 
 namespace dunlin::bench {
 
-// Options of the receiving process of the pipe. source.h explains the protocol.
+// Options of the receiving process of the benchmark's baseline (the "pipe"). source.h explains the
+// protocol.
 struct PipeSinkOptions {
   std::string database;              // created if missing
-  std::uint16_t broker_port = 1883;  // on 127.0.0.1
+  std::uint16_t broker_port = 1883;  // the broker runs on 127.0.0.1
   std::string topic = "pipe";
   std::int64_t readings = 0;  // the sink ends when the reading with this id is durable
-  int confirm_every = 10;     // messages per confirmation while more are waiting; else each one
+  int confirm_every = 10;     // under load, confirm once for this many messages
   std::chrono::seconds time_limit{600};
   std::FILE* out = stdout;
 };

@@ -62,20 +62,22 @@ class Source final : private LinkEvents {
   agent::Greenhouse greenhouse_{{.seed = options_.seed}};
   Rows rows_{kUnits.size()};
   std::vector<Reading> readings_;
-  ReadingTable outbox_;       // for the main thread
-  ReadingTable reader_;       // the same file, for the publisher
-  std::int64_t cursor_ = 0;   // as stored in the database
+  ReadingTable outbox_;       // the main thread's database connection
+  ReadingTable reader_;       // the publisher's connection to the same file
+  std::int64_t cursor_ = 0;   // the last confirmed id that the database stores
   std::int64_t last_id_ = 0;  // the last id to append
   std::int64_t messages_ = 0, resent_ = 0;
 
-  std::mutex mutex_;                                            // protects everything below
-  std::condition_variable changed_;                             // wakes the publisher
-  std::condition_variable main_;                                // wakes the main thread
-  std::int64_t committed_ = 0, published_ = 0, confirmed_ = 0;  // ids
+  std::mutex mutex_;                 // protects everything below
+  std::condition_variable changed_;  // wakes the publisher
+  std::condition_variable main_;     // wakes the main thread
+  // The last id that reached each stage.
+  std::int64_t committed_ = 0, published_ = 0, confirmed_ = 0;
   std::size_t in_flight_ = 0;
   bool connected_ = false, lost_ = false, stopping_ = false;
   std::optional<Error> failure_;
-  std::deque<std::int64_t> clocks_us_;  // trickle: append times of the readings after `confirmed_`
+  // In trickle mode: when each unconfirmed reading was appended.
+  std::deque<std::int64_t> clocks_us_;
 };
 
 Result<void> Source::run() {

@@ -25,15 +25,15 @@ struct PipeSourceOptions {
   };
 
   std::string database;              // created if missing; new readings continue after its last id
-  std::uint16_t broker_port = 1883;  // on 127.0.0.1
+  std::uint16_t broker_port = 1883;  // the broker runs on 127.0.0.1
   std::string topic = "pipe";        // messages are on <topic>/data, confirmations on <topic>/ack
   Mode mode = Mode::online;
-  std::int64_t readings = 0;          // to append in this run
-  std::size_t rows_per_commit = 100;  // trickle: always 1
+  std::int64_t readings = 0;          // number of readings to append in this run
+  std::size_t rows_per_commit = 100;  // always 1 in trickle mode
   std::size_t readings_per_message = 100;
   std::size_t window = 100;           // messages that the broker has not acknowledged
   std::size_t unconfirmed_max = 400;  // messages that the sink has not confirmed
-  std::uint64_t seed = 1;             // of the greenhouse series
+  std::uint64_t seed = 1;             // seed of the simulated readings
   std::chrono::milliseconds trickle_period{100};
   std::chrono::seconds time_limit{600};
   std::FILE* out = stdout;

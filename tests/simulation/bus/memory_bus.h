@@ -69,7 +69,7 @@ class MemoryBus {
   struct Counters {
     std::uint64_t published = 0;  // accepted by publish()
     std::uint64_t delivered = 0;  // on_message calls
-    std::uint64_t lost = 0;       // through faults, partitions, broken links and expiry
+    std::uint64_t lost = 0;       // messages lost to faults, partitions, broken links and expiry
     std::uint64_t duplicated = 0;
   };
   Counters counters() const;
@@ -89,7 +89,7 @@ class MemoryBus {
     std::vector<Transport::Subscription> subscriptions;
     Will will;
     std::optional<Faults> faults;
-    std::size_t in_flight_bytes = 0;  // on their way to the broker
+    std::size_t in_flight_bytes = 0;  // bytes on their way to the broker
     std::uint64_t session = 0;        // counts starts and breaks; events of older sessions are void
     bool connected = false;
     bool partitioned = false;
@@ -99,7 +99,7 @@ class MemoryBus {
     Instant due;
     std::uint64_t order;
     Kind kind;
-    Client* client;  // whose link the event crosses; clients are never removed
+    Client* client;  // the client whose link the event crosses; clients are never removed
     std::uint64_t session;
     std::shared_ptr<const Message> message;
     bool retained;
@@ -119,7 +119,7 @@ class MemoryBus {
   Result<void> publish(const TransportOptions& sender, const TransportEvents* events,
                        const std::string& topic, ByteView payload, PublishOptions options);
 
-  Client& client(const std::string& client_id);  // creates an unknown client
+  Client& client(const std::string& client_id);  // creates the client if it is unknown
   void subscribe(Client& client, std::vector<Transport::Subscription> subscriptions);
   void push(Event event);
   void push_connect(Client& client);

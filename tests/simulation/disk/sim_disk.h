@@ -26,7 +26,7 @@ struct SimFile {
   Bytes content;                // what programs read: the page cache
   Bytes medium;                 // what certainly survives a power failure
   std::vector<Change> pending;  // changes that turn `medium` into `content`
-  bool named = false;           // its directory entry is on the medium
+  bool named = false;           // the file's directory entry is durable
   bool doubtful = false;        // a sync failed, and nothing new was synced after it
   bool dead = false;
 
@@ -62,7 +62,7 @@ class SimDisk {
     double read_fails = 0;   // a read may fail once; the next one succeeds
     double write_fails = 0;  // also applies to truncations
     double sync_fails = 0;
-    std::uint64_t bytes_max = ~std::uint64_t{0};  // of all files; larger writes are refused
+    std::uint64_t bytes_max = ~std::uint64_t{0};  // limit for all files together
   };
   struct Counters {
     std::uint64_t bytes_written = 0;
@@ -116,7 +116,7 @@ class SimDisk {
     Bytes medium;
   };
   bool in_doubt() const;
-  bool changes(double fails);  // counts a change of the disk; false: it fails
+  bool changes(double fails);  // counts a modifying operation; returns false if it must fail
   void survive(SimFile& file);
   void replace_all();
 
@@ -124,7 +124,7 @@ class SimDisk {
   Random random_;
   Faults faults_;
   Counters counters_;
-  std::map<std::string, std::shared_ptr<SimFile>> files_;  // by path
+  std::map<std::string, std::shared_ptr<SimFile>> files_;  // keyed by path
   std::vector<Removed> removed_;                           // deleted, but still on the medium
   std::optional<std::uint64_t> operations_left_;
   std::uint64_t good_reads_ = 0;

@@ -104,7 +104,7 @@ TEST(SimDisk, KilledProcessesLoseNothing) {
     EXPECT_EQ(counter.last(), number);
     for (int i = 0; i < 10; ++i) ASSERT_TRUE(counter.count(++number).ok());
     disk.kill();
-    EXPECT_FALSE(counter.count(number + 1).ok());  // its handles are void now
+    EXPECT_FALSE(counter.count(number + 1).ok());  // the program's file handles are invalid now
   }
 }
 
@@ -136,11 +136,12 @@ TEST(SimDisk, DataOfAFailedSyncMayBeLost) {
     disk.set_faults({.sync_fails = 1});
     EXPECT_FALSE(disk.sync(*file));
     disk.set_faults({});
-    EXPECT_TRUE(disk.sync(*file));  // the file believes that nothing is left to sync
+    EXPECT_TRUE(disk.sync(*file));  // succeeds without writing the lost data
     EXPECT_EQ(file->content, bytes);
     (file->medium == bytes ? kept : gone) += 1;
     disk.cut_power();
-    EXPECT_EQ(disk.find(path)->content, bytes);  // no power failure changes this state
+    // After a failed sync, the simulated disk loses nothing in a power failure.
+    EXPECT_EQ(disk.find(path)->content, bytes);
     const auto again = disk.find(path);
     ASSERT_EQ(disk.write(*again, 0, bytes), SimDisk::Written::done);
     EXPECT_TRUE(disk.sync(*again));

@@ -41,7 +41,8 @@ int read(sqlite3_file* base, void* out, int amount, sqlite3_int64 offset) {
   const auto from = std::min(static_cast<std::size_t>(offset), content.size());
   const auto size = static_cast<std::size_t>(amount);
   const std::size_t there = std::min(size, content.size() - from);
-  if (there != 0) std::memcpy(out, content.data() + from, there);  // null while it is empty
+  // data() is null for an empty file.
+  if (there != 0) std::memcpy(out, content.data() + from, there);
   if (there == size) return SQLITE_OK;
   std::memset(static_cast<char*>(out) + there, 0, size - there);
   return SQLITE_IOERR_SHORT_READ;
@@ -209,7 +210,7 @@ constexpr sqlite3_io_methods kMethods{
 // ---- the file system ----
 
 int open(sqlite3_vfs*, const char* name, sqlite3_file* base, int flags, int* flags_out) {
-  auto& h = *new (static_cast<void*>(base)) Handle{};  // SQLite does not initialise it
+  auto& h = *new (static_cast<void*>(base)) Handle{};  // SQLite passes uninitialised memory
   SimDisk* disk = name == nullptr ? nullptr : SimDisk::of_path(name);
   std::shared_ptr<SimFile> file;
   if (name == nullptr) {
@@ -254,7 +255,7 @@ int randomness(sqlite3_vfs*, int size, char* out) {
 }
 
 int sleep(sqlite3_vfs*, int micros) {
-  return micros;  // no other thread could release the lock meanwhile
+  return micros;  // do not sleep: the simulation has only one thread
 }
 
 int current_time(sqlite3_vfs*, sqlite3_int64* millis) {

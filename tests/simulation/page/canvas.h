@@ -32,7 +32,7 @@ class Canvas {
   std::string out_;
 };
 
-std::string px(double value);  // one decimal
+std::string px(double value);  // formats a coordinate with one decimal
 // Returns 1, 2 or 5 times a power of ten, so that `span` has at most `steps_max` steps.
 double step_of(double span, int steps_max);
 

@@ -10,7 +10,7 @@ namespace dunlin::page {
 // `style` adds CSS.
 std::string page_of(std::string_view title, std::string_view body, std::string_view style = "");
 
-std::string escape(std::string_view text);  // for use in HTML
+std::string escape(std::string_view text);  // escapes text for HTML
 // Returns a script element with this id that holds JSON, for programs that read the page.
 std::string embedded(std::string_view id, std::string json);
 

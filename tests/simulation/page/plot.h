@@ -34,7 +34,7 @@ struct Plot {
   std::vector<double> at = {};  // positions on the axis, ascending
   std::vector<Line> lines = {};
   std::function<std::string(double)> text;  // formats a value
-  std::vector<double> ticks = {};           // of a logarithmic scale; empty: a linear scale
+  std::vector<double> ticks = {};           // ticks of a logarithmic scale; empty: a linear scale
   std::optional<double> top = {};           // end of a linear scale; nothing: fits the values
   bool stacked = false;                     // draws stacked areas
   struct Band {

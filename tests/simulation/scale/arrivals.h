@@ -23,9 +23,9 @@ class Arrivals {
   void arrived(Instant now, const replication::Replicated& replicated);
 
   std::uint64_t segments() const { return segments_.size(); }
-  std::uint64_t readings() const { return readings_; }  // segments that were cut
-  std::uint64_t at_one() const { return at_one_; }      // those that are on at least one gateway
-  std::uint64_t at_all() const { return at_all_; }      // those that are on all gateways
+  std::uint64_t readings() const { return readings_; }  // segments that were created
+  std::uint64_t at_one() const { return at_one_; }      // segments on at least one gateway
+  std::uint64_t at_all() const { return at_all_; }      // segments on all gateways
   // Marks all segments created so far. marked_missing() counts those that some gateway still lacks.
   void mark();
   std::size_t marked_missing() const { return marked_missing_; }
@@ -47,7 +47,7 @@ class Arrivals {
     std::size_t segment;
   };
 
-  std::vector<Segment> segments_;  // in the order of their cuts
+  std::vector<Segment> segments_;  // in the order of their creation
   std::map<LogId, std::vector<End>> logs_;
   std::uint64_t readings_ = 0, at_one_ = 0, at_all_ = 0;
   std::size_t marked_ = 0, marked_missing_ = 0;

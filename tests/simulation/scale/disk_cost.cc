@@ -11,7 +11,7 @@ namespace dunlin::simulation {
 
 namespace {
 
-constexpr std::size_t kSegments = 64;  // of one commit
+constexpr std::size_t kSegments = 64;  // segments in one commit
 constexpr int kLooks = 16;             // merging ends after this many idle steps in a row
 
 void merge_all(SimStore& store) {

@@ -12,9 +12,9 @@ constexpr double kGatewayProcess = 20e6;
 // The most memory that a gateway's queues take: received messages, pending disk writes, and
 // segments that wait for their stream definitions.
 constexpr double kGatewayQueues = (16 + 8 + 1) * 1024.0 * 1024.0;
-constexpr double kHeaders = 104;  // of TCP and IP, for a packet with timestamps and its ACK
+constexpr double kHeaders = 104;  // bytes of TCP/IP headers for a packet and its ACK
 constexpr double kHoursAYear = 24 * 365.25;
-constexpr double kSegmentSeconds = 1.0 / 8100;  // to read and verify a segment with libcrypto
+constexpr double kSegmentSeconds = 1.0 / 8100;  // time to decode and verify a segment
 
 double wire_bytes(const FleetTraffic& traffic) {
   return traffic.bytes_up + traffic.bytes_down +

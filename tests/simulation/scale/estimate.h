@@ -11,12 +11,12 @@ struct Needs {
   double disk_bytes_a_year = 0;
   double outage_bytes = 0;    // disk space for the readings until the gateways are back
   double link_bits = 0;       // per second, in both directions, with TCP and IP
-  double link_bits_peak = 0;  // in the busiest interval
+  double link_bits_peak = 0;  // bits per second in the busiest interval
   double link_bytes_a_month = 0;
-  double cores = 0;  // in use under steady load
+  double cores = 0;  // CPU cores in use under steady load
 };
 struct Estimate {
-  Needs agent, gateway;  // of each machine
+  Needs agent, gateway;  // requirements of one machine of each kind
 };
 Estimate estimate(const FleetRun& run);
 

@@ -20,7 +20,7 @@ struct FleetPlan {
   std::size_t gateways = 1;
   std::size_t cell_size = 200;
   std::size_t gateways_per_cell = 0;  // 0: each gateway serves all cells
-  double loss = 0;  // share of messages that each crossing of a link loses, except retained ones
+  double loss = 0;  // probability that a link loses a message that is not retained
   Duration outage{0};
   Duration steady{std::chrono::hours(1)};
   Duration sample{std::chrono::minutes(1)};  // time between two readings
@@ -40,7 +40,7 @@ struct FleetPoint {
          at_all = 0;  // shares of all readings so far that are on one gateway, and on all
   // Seconds from making an entry until a gateway has stored it, for this interval's entries.
   Spread lag;
-  FleetTraffic agent, gateway;  // of an average node, in this interval
+  FleetTraffic agent, gateway;  // traffic of an average node in this interval
   double agent_bytes = 0, agent_bytes_max = 0,
          gateway_bytes_max = 0;  // memory of the replicas at the end of the interval
 };
@@ -55,9 +55,9 @@ struct FleetMessages {
 
 struct FleetStretch {
   double from = 0, to = 0;      // hours
-  FleetTraffic agent, gateway;  // per hour, of an average node
+  FleetTraffic agent, gateway;  // hourly traffic of an average node
   std::vector<FleetMessages> agent_messages, gateway_messages;
-  Spread lag;  // for entries cut in this phase
+  Spread lag;  // latency of the entries created in this phase
 };
 
 struct FleetRun {
@@ -67,13 +67,13 @@ struct FleetRun {
   // Statistics for each phase: before the outage, during it, while the gateways catch up, and
   // afterwards. Without an outage, only `before` is filled.
   FleetStretch before, away, catching_up, after;
-  double converged_after = 0;  // seconds after the return
+  double converged_after = 0;  // seconds from the end of the outage until convergence
   std::uint64_t readings = 0, segments = 0;
   Spread agent_memory_peak, gateway_memory_peak;  // memory of the replicas, in bytes
-  double disk_bytes_per_reading = 0;              // disk of one device, in a real store
-  double gateway_cpu_us_per_reading = 0;          // time of the replica in the whole run
+  double disk_bytes_per_reading = 0;              // measured for one device with a real store
+  double gateway_cpu_us_per_reading = 0;          // the replica's CPU time, averaged over the run
   double gateway_signatures_per_reading = 0;
-  double core_seconds = 0, rss_bytes = 0;  // time of the simulation
+  double core_seconds = 0, rss_bytes = 0;  // resources that the simulation itself used
 };
 FleetRun run_fleet(const FleetPlan& plan);
 

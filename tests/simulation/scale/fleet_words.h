@@ -15,7 +15,7 @@ struct Table {
   std::vector<std::vector<std::string>> rows;
 };
 std::string title_of(const FleetPlan& plan);
-std::string about(const FleetRun& run);  // sentences
+std::string about(const FleetRun& run);  // describes the run in sentences
 std::vector<Table> tables_of(const FleetRun& run);
 std::vector<std::string> notes_of(const FleetRun& run);  // how the run was measured
 

@@ -11,7 +11,7 @@ struct GatewayCost {
   // Heap memory per log, measured with the maximum number of online peers.
   double bytes_per_idle_log = 0;
   double status_seconds = 0;       // time to describe all nodes
-  double status_part_seconds = 0;  // the longest part, which blocks the loop
+  double status_part_seconds = 0;  // time for the slowest page of the report
   double first_status_part_seconds = 0;
   // CPU time to receive and store a reading, when fifty nodes send segments of ten readings.
   double cpu_us_per_reading = 0;

@@ -16,9 +16,9 @@ using std::chrono::minutes;
 using std::chrono::seconds;
 
 constexpr std::size_t kOrigins = 4;
-constexpr Duration kComesToRest = minutes(20);  // until Digests are as rare as possible
+constexpr Duration kComesToRest = minutes(20);  // time for the gossip interval to reach its maximum
 constexpr Duration kSpreadsWithin = minutes(30);
-constexpr Duration kPushTakes = seconds(1);  // more than a commit and two crossings of a link take
+constexpr Duration kPushTakes = seconds(1);  // upper bound for committing and delivering an entry
 
 constexpr Duration kMeetWithin = minutes(10);
 
@@ -78,7 +78,7 @@ class Gossip {
       cluster_.run_for(minutes(1));
     }
     for (std::size_t i = 0; i < plan_.entries; ++i) {
-      // Waits for a random part of a period.
+      // Add a random delay, so that the measurement starts anywhere in the gossip interval.
       cluster_.run_for(kComesToRest + seconds(cluster_.random().below(300)));
       spread(i % origins(), true, out_.handed);
     }
@@ -129,10 +129,10 @@ class Gossip {
     Instant cut;
     LogId log{};
     Seq seq = 0;
-    std::vector<bool> there;  // entries of each node
+    std::vector<bool> there;  // for each node: whether it has the entry
     std::size_t count = 0;
     double rounds = 0;
-    Instant begun;  // the first of them
+    Instant begun;  // when the first gossip round began
   };
 
   void watch(std::size_t node, const Output& output) {
@@ -168,7 +168,8 @@ class Gossip {
     cluster_.bus().set_faults(cluster_.node(node).client_id(), faults);
   }
 
-  // Makes the origin publish an entry that only `heir` receives, or nobody if there is no heir.
+  // Makes an agent publish an entry that only the node `heir` receives. Without `heir`, no node
+  // receives it.
   void say(std::size_t origin, std::optional<std::size_t> heir) {
     for (std::size_t i = 0; i < cluster_.size(); ++i)
       set_loss(i, heir && (i == origin || i == *heir) ? 0 : 1);

@@ -33,15 +33,15 @@ struct GossipSpread {
 
 // Cost of the initial synchronisation, when all nodes connect at once with only their own logs.
 struct GossipMeeting {
-  double digests = 0, messages = 0;  // sent by an average keeper
-  double seconds = 0;                // until all nodes have everything
+  double digests = 0, messages = 0;  // sent by an average agent
+  double seconds = 0;                // time until all nodes have all logs
 };
 
 struct GossipRun {
   std::size_t keepers = 0;
   std::optional<GossipMeeting> meeting;
   GossipSpread said, handed;
-  FleetTraffic idle;  // of an average keeper, in an idle hour
+  FleetTraffic idle;  // traffic of an average agent in an idle hour
   std::vector<std::string> problems;
   double core_seconds = 0;
 };

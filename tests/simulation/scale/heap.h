@@ -26,7 +26,7 @@ class HeapOwner {
   std::uint32_t before_;
 };
 
-std::size_t heap_bytes(std::size_t owner);  // at present
+std::size_t heap_bytes(std::size_t owner);  // returns the owner's current usage
 std::size_t heap_peak(std::size_t owner);   // greatest value since forget_heap_peaks()
 void forget_heap_peaks();
 

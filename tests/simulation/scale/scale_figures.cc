@@ -12,7 +12,7 @@ namespace dunlin::simulation {
 
 namespace {
 
-constexpr double kFlat = 1.1;  // compared with the smallest size
+constexpr double kFlat = 1.1;  // a figure may be this multiple of that of the smallest fleet
 
 void print(const char* figure, double value, const char* unit, const char* side, std::size_t size,
            std::optional<double> bound = {}) {

@@ -1,6 +1,6 @@
 // Somebody copies an agent's database and key to a second machine, and both machines continue. At
-// least one of them begins a new epoch. A gateway reports the clone. Every gateway has each reading
-// of both machines once.
+// least one of them begins new logs. A gateway reports the clone. Every gateway has each reading of
+// both machines once.
 #include "tests/simulation/run.h"
 
 namespace dunlin::simulation {

@@ -17,9 +17,10 @@ RunResult hostile_gateway(const RunOptions& options) {
   Cluster cluster(fleet);
   HostileNode gateway(cluster, Role::gateway, options.seed);
   cluster.append_randomly(milliseconds(200), 20, minutes(3));
-  gateway.act_for(3000, milliseconds(50));  // longer than agents wait with a Seal
+  // Attack for longer than agents wait before they close an old log.
+  gateway.act_for(3000, milliseconds(50));
   cluster.run_for(seconds(160));
-  for (int n = 0; n < 20; ++n)  // the broker would retain it
+  for (int n = 0; n < 20; ++n)  // repeat the revocation, in place of a retained message
     cluster.after(seconds(n), [&] { revoke(cluster, gateway.id()); });
   gateway.act_for(200, milliseconds(50));
   cluster.run_for(seconds(30));

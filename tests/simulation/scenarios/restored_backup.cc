@@ -1,5 +1,5 @@
 // Agents are restored from old backups, some repeatedly, and continue, often offline. Each one
-// begins a new epoch. Every reading that a gateway acknowledged, or that became durable after the
+// begins new logs. Every reading that a gateway acknowledged, or that became durable after the
 // restore, must be on the gateways exactly once.
 #include "tests/simulation/run.h"
 

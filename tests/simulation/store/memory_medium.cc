@@ -22,7 +22,7 @@ struct Segment {
 
 struct Log {
   LogState state;
-  std::map<std::pair<Seq, Seq>, Segment> segments;  // by first and last
+  std::map<std::pair<Seq, Seq>, Segment> segments;  // keyed by first and last entry
   std::uint64_t bytes = 0;
   std::map<std::pair<Seq, Hash>, int> forks;
 };

@@ -25,10 +25,10 @@ class SimStore {
   // The in-memory store does not support tables.
   virtual Result<std::vector<OldSegment>> restated(Role) { return std::vector<OldSegment>(); }
   virtual std::string data_dir() const { return {}; }
-  virtual Result<std::uint64_t> compact_step() = 0;  // a light store has nothing to merge
+  virtual Result<std::uint64_t> compact_step() = 0;  // the in-memory store has nothing to merge
   virtual std::vector<LogId> logs() const = 0;
   virtual std::uint64_t log_bytes(const LogId& log) const = 0;
-  virtual Result<std::uint64_t> used_bytes() = 0;  // a light store counts only its segments
+  virtual Result<std::uint64_t> used_bytes() = 0;  // the in-memory store counts only its segments
   virtual Result<std::uint64_t> fork_count() = 0;
 };
 
@@ -51,9 +51,10 @@ class Medium {
   virtual std::uint64_t bytes_written() const = 0;
 };
 
-std::unique_ptr<Medium> make_disk_medium(std::uint64_t seed,
-                                         std::optional<NodeId> authority = {});  // the real store
+// Creates a medium for the real SQLite store on a simulated disk.
+std::unique_ptr<Medium> make_disk_medium(std::uint64_t seed, std::optional<NodeId> authority = {});
+// Creates a medium for the in-memory store.
 std::unique_ptr<Medium> make_memory_medium(std::uint64_t seed,
-                                           std::optional<NodeId> authority = {});  // the light one
+                                           std::optional<NodeId> authority = {});
 
 }  // namespace dunlin::simulation

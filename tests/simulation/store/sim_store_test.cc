@@ -121,7 +121,7 @@ class Segments {
   Random random_;
   std::vector<std::unique_ptr<Signer>> keys_;
   std::vector<LogId> logs_;
-  std::size_t drawn_ = 4;  // of the logs
+  std::size_t drawn_ = 4;  // how many of `logs_` the generator chooses from
   std::map<std::pair<LogId, std::uint64_t>, Chain> chains_;
 };
 

@@ -113,7 +113,7 @@ void SimTables::check_feed() {
   runtime::ChangeReader reader(node().store()->data_dir());
   auto read = reader.read("counts", cursor_);
   if (!read.ok() && read.error().code == Errc::compacted) read = reader.read("counts", "");
-  if (!read.ok()) return;  // the definition has not arrived
+  if (!read.ok()) return;  // the table's definition has not arrived yet
   cursor_ = read->cursor;
   const auto rows = json::parse(query("SELECT json_group_object(id, n) FROM counts"))
                         .get<std::map<std::string, std::int64_t>>();

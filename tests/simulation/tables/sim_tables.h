@@ -40,8 +40,8 @@ class SimTables {
   Cluster& cluster_;
   const std::size_t index_;
   std::optional<runtime::TableFeed> feed_;
-  std::function<void()> acknowledged_;  // of the operation on its way to the log
-  std::optional<Seq> entry_;            // the log's answer for that operation
+  std::function<void()> acknowledged_;  // called when the pending write is durable
+  std::optional<Seq> entry_;            // the entry that the log assigned to the pending write
   bool wrote_ = false;
   bool behind_ = true, scheduled_ = false;
   std::string cursor_;

@@ -24,7 +24,7 @@ ClusterOptions table_fleet_options(const RunOptions& run) {
 }  // namespace
 
 TableFleet::TableFleet(const RunOptions& options) : cluster_(table_fleet_options(options)) {
-  log::set_level(log::Level::error);  // tables are built again on purpose
+  log::set_level(log::Level::error);  // hides warnings about the expected table rebuilds
   cluster_.watch([this](std::size_t node, const auto& output) { tables(node).on_output(output); });
   // Set one node's clock to 2099. Clocks in the past are covered by the agents that boot in 1970.
   if (options.seed % 2 == 0) cluster_.node(3).jump_clock(std::chrono::days(74 * 365));

@@ -118,7 +118,7 @@ TEST_F(SamplerTest, ReportsHangingAndFailedInputsWhileOthersContinue) {
     return sampler.counts().down ==
            std::map<std::string, std::uint64_t>{{"host", 0}, {"serial", 1}, {"w1", 1}};
   }));
-  sampler.look_after();  // it is reported only once
+  sampler.look_after();  // the hang is reported only once
   EXPECT_THAT(sampler.counts().errors, ElementsAre(Pair("serial", Ge(1U)), Pair("w1", 1U)));
   const int before = good_->appended;
   EXPECT_TRUE(test::eventually([&] { return good_->appended > before + 3; }));

@@ -57,7 +57,7 @@ TEST_F(FleetTest, IsOpenedAsItWasMade) {
 TEST_F(FleetTest, AnInterruptedCreationCanBeRepeated) {
   const Fleet::Plan plan{"mountain", {"b"}};
   create();
-  std::filesystem::remove(path_ + "/authority.key");  // the last file
+  std::filesystem::remove(path_ + "/authority.key");  // create() writes this file last
   {
     Fleet fleet = Fleet::create(path_, plan, kNow).value();
     EXPECT_TRUE(fleet.add({"mountain", "north", "agent", "pond"}, kNow, 10).ok());
@@ -327,7 +327,7 @@ TEST_F(FleetTest, ARevocationTakes125Bytes) {
   AuthorityLog log =
       AuthorityLog::create(folder_.file("authority.db"), *key, kNow, "mountain").value();
   constexpr std::size_t kRevoked = 100;
-  std::vector<Revoke::End> ends(2);  // control and samples
+  std::vector<Revoke::End> ends(2);  // a typical node has two logs
   for (std::size_t n = 0; n < kRevoked; ++n) {
     NodeId node;
     security::random_bytes(node.bytes);

@@ -76,7 +76,7 @@ TEST_F(ExecInputTest, ReadsALongRunningProgramAtOnce) {
   ASSERT_TRUE(test::eventually([&] { return !content("self").empty(); }));
   EXPECT_TRUE(run.stop().ok());
   EXPECT_TRUE(is_gone("self"));
-  EXPECT_TRUE(is_gone("child"));  // with its whole process group
+  EXPECT_TRUE(is_gone("child"));  // the whole process group was killed
 }
 
 TEST_F(ExecInputTest, ALongRunningProgramMustNotExit) {
@@ -89,7 +89,7 @@ TEST_F(ExecInputTest, ReportsFailuresAndStopsAfterTheThird) {
   test::InputRun run(sink_, input("echo 7; echo 'no such\tbus' >&2; exit 3",
                                   "interval = \"1ms\"\nformat = \"number\"\n"));
   EXPECT_THAT(run.wait().error().message(), HasSubstr("sensor: exit code 3"));
-  EXPECT_EQ(sink_.rows(), 3u);  // its output is still used
+  EXPECT_EQ(sink_.rows(), 3u);  // the program's output is still used
   const std::string said = errors();
   EXPECT_THAT(said, HasSubstr("\"no such?bus\""));
   EXPECT_THAT(said, HasSubstr("exit code 3"));
@@ -158,7 +158,7 @@ std::string said_by(const std::vector<std::string>& command) {
 }
 
 TEST(ChildProgram, GetsNoDescriptor) {
-  const FileDescriptor leak(::dup(STDERR_FILENO));  // open on exec
+  const FileDescriptor leak(::dup(STDERR_FILENO));  // lacks close-on-exec
   ASSERT_EQ(::fcntl(leak.get(), F_GETFD) & FD_CLOEXEC, 0);
   // `ls` itself opens descriptor 3 to read the folder.
   EXPECT_EQ(said_by({"ls", "/proc/self/fd"}), "0\n1\n2\n3\n");
@@ -205,7 +205,7 @@ TEST(ChildProgram, DestructorLeavesNoProcess) {
     pid = std::stoi(said);
     ASSERT_EQ(::kill(pid, 0), 0);
   }
-  EXPECT_NE(::kill(pid, 0), 0);  // not even as a zombie
+  EXPECT_NE(::kill(pid, 0), 0);  // the process is gone, and left no zombie
 }
 
 }  // namespace

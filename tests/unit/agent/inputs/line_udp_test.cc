@@ -84,7 +84,7 @@ TEST_F(LineUdpTest, CountsDatagramsThatTheKernelDrops) {
   test::InputRun run(sink_, input("buffer_bytes = \"4KiB\"\n"));
   wait_for_listener();
   send("a x=1 1600000001");
-  waiting.wait(false);  // the log has no room
+  waiting.wait(false);  // blocks, as if the log had no room
   constexpr std::size_t kSent = 200;
   for (std::size_t i = 1; i < kSent; ++i) send("a x=1 1600000001");
   open = true;
@@ -143,7 +143,7 @@ TEST(LineUdpKeys, AreChecked) {
   EXPECT_EQ(mistakes(listen + "socket = \"/tmp/a.sock\"\n"), 1u);
   EXPECT_EQ(mistakes(listen + "buffer_bytes = 4095\n"), 1u);
   EXPECT_EQ(mistakes(listen + "buffer_bytes = \"65MiB\"\n"), 1u);
-  EXPECT_EQ(mistakes(listen + "clients = 3\n"), 1u);  // this key belongs to the socket
+  EXPECT_EQ(mistakes(listen + "clients = 3\n"), 1u);  // `clients` is only for Unix sockets
 }
 
 }  // namespace

@@ -82,7 +82,8 @@ ModbusRegister at(int address, Type type = Type::u16, int slave = 1,
 TEST(ModbusRequests, AdjacentRegistersShareARequest) {
   EXPECT_EQ(planned({at(12), at(10, Type::u32), at(14), at(13), at(16)}),
             "1/3:10+5[1,0,3,2,] 1/3:16+1[4,] ");
-  EXPECT_EQ(planned({at(10, Type::u32), at(11), at(10)}), "1/3:10+2[0,2,1,] ");  // overlapping
+  // Overlapping registers share one request.
+  EXPECT_EQ(planned({at(10, Type::u32), at(11), at(10)}), "1/3:10+2[0,2,1,] ");
   EXPECT_EQ(planned({at(1), at(2, Type::u16, 2), at(2, Type::u16, 1, ModbusTable::input)}),
             "1/2:2+1[2,] 1/3:1+1[0,] 2/3:2+1[1,] ");
   EXPECT_EQ(planned({}), "");

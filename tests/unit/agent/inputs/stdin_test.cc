@@ -51,7 +51,8 @@ TEST_F(LinesInputTest, LineProtocol) {
   test::InputRun run(sink_,
                      make_lines_input(LineProtocolFormat{TimeUnit::seconds}, out_.get(), "in"));
   send("m,t=a f=1 1600000001\nm,t=b f=2 1600000002\n");
-  ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 2; }));  // does not wait for the end
+  // Readings arrive before the input ends.
+  ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 2; }));
   in_.reset();
   ASSERT_TRUE(run.wait().ok());
   EXPECT_THAT(sink_.lines(),
@@ -67,7 +68,7 @@ TEST_F(LinesInputTest, NumbersOfOneField) {
   ASSERT_TRUE(run.wait().ok());
   EXPECT_THAT(sink_.lines(),
               ElementsAre("well 1700000000000000 level=150", "well 1700000000000000 level=-25",
-                          "well 1700000000000000",  // missing
+                          "well 1700000000000000",  // the value is missing
                           "well 1700000000000000 level=2000"));
   ASSERT_EQ(sink_.reports().size(), 1u);
   EXPECT_EQ(sink_.reports()[0].where, "in:5");

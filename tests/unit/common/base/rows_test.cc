@@ -60,7 +60,7 @@ TEST(Rows, EqualityComparesRealsBitForBitAndTextByContent) {
   Rows other = sample();
   other.set_text(0, 1, "second");
   EXPECT_FALSE(other == sample());
-  other.set_text(0, 1, "first");  // at another place in the arena
+  other.set_text(0, 1, "first");  // stores the text at another offset
   EXPECT_EQ(other, sample());
   other.set_time(0, 11);
   EXPECT_FALSE(other == sample());

@@ -50,7 +50,7 @@ double random_real(Random& random) {
       1,
       0x800fffffffffffff,
       0x0010000000000000,  // around the smallest normal number
-      0x7fefffffffffffff,  // the largest
+      0x7fefffffffffffff,  // the largest double
   };
   switch (random.below(4)) {
     case 0:
@@ -104,10 +104,10 @@ Samples random_samples(Random& random) {
     }
     switch (random.below(6)) {
       case 0:
-        break;  // a duplicate
+        break;  // a repeated timestamp
       case 1:
         time -= 5000;
-        break;  // a late one
+        break;  // a late reading
       default:
         time += 1000;
         break;
@@ -231,15 +231,15 @@ TEST(Columns, WritesTheDocumentedBytes) {
   }
   entries[1].ops.push_back(UnknownOp{99, {0x81, 0x18, 0x63}});
   const Bytes expected = Pieces()
-                             .hex("01 05 00 02")                // one shape: stream 5, two fields
-                             .hex("01 02 04")                   // operations: 1 and 2
-                             .hex("01 02 02 00")                // of shape 0, of shape 0, raw
-                             .hex("00 06 811863")               // the raw one: three bytes
-                             .hex("00 04")                      // two rows each
+                             .hex("01 05 00 02")   // one row layout: stream 5, two fields
+                             .hex("01 02 04")      // the entries have 1 and 2 operations
+                             .hex("01 02 02 00")   // layouts: 0, 0 and raw CBOR
+                             .hex("00 06 811863")  // the raw operation, three bytes
+                             .hex("00 04")         // two rows in each batch of readings
                              .hex("02 e807 80897a 02 ce0f 02")  // times: 1 s, then 1, 999, 1 ms
                              .hex("00 00")                      // bases are the first rows' times
                              .hex("00 02 01 50 52 50 52")       // integers: 40, 41, 40, 41
-                             .hex("00 08")                      // all true
+                             .hex("00 08")                      // the second field is always true
                              .hex("01 00 01 00 06")             // clocks: 1 ms early, counter 3
                              .bytes;
   EXPECT_EQ(to_hex(encode_columns(entries).bytes), to_hex(expected));
@@ -382,19 +382,24 @@ TEST(Columns, HostileConstantsAreTooLarge) {
 TEST(Columns, RefusesWhatNobodyWrites) {
   const auto tail = [](Pieces p) { return p.hex("00").constant(5).constant(0).bytes; };
   const auto code = [&](Pieces p) { return code_of(decode_columns(tail(std::move(p)), 1, 1)); };
-  const auto rows = [](std::int64_t count) {  // a one-field op up to its tags
+  const auto rows = [](std::int64_t count) {  // builds a one-field payload up to its type tags
     return one_op(1).constant(count).constant(0).constant(0);
   };
   ASSERT_TRUE(decode_columns(tail(rows(2).constant(1).constant(9)), 1, 1).ok());
 
-  EXPECT_EQ(code(Pieces().number(1).number(1).hex("02").number(1)), Errc::malformed);    // flag
-  EXPECT_EQ(code(Pieces().number(1).number(1).hex("00").number(257)), Errc::malformed);  // fields
-  EXPECT_EQ(code(Pieces().number(900)), Errc::truncated);                                // shapes
-  EXPECT_EQ(code(one_op(0).constant(1).constant(0).constant(0)), Errc::malformed);       // no cells
-  EXPECT_EQ(code(one_op(1).constant(-1)), Errc::malformed);                      // row count
-  EXPECT_EQ(code(rows(2).constant(6)), Errc::malformed);                         // tag
-  EXPECT_EQ(code(Pieces().number(0).constant(1).constant(1)), Errc::malformed);  // shape 1 of 0
-  EXPECT_EQ(code(Pieces().number(0).constant(-1)), Errc::malformed);             // operations
+  // The row layout has an invalid flag.
+  EXPECT_EQ(code(Pieces().number(1).number(1).hex("02").number(1)), Errc::malformed);
+  // The stream has too many fields.
+  EXPECT_EQ(code(Pieces().number(1).number(1).hex("00").number(257)), Errc::malformed);
+  EXPECT_EQ(code(Pieces().number(900)), Errc::truncated);  // 900 row layouts are missing
+  // The rows have no fields.
+  EXPECT_EQ(code(one_op(0).constant(1).constant(0).constant(0)), Errc::malformed);
+  EXPECT_EQ(code(one_op(1).constant(-1)), Errc::malformed);  // negative row count
+  EXPECT_EQ(code(rows(2).constant(6)), Errc::malformed);     // unknown type tag
+  // An operation refers to a row layout that does not exist.
+  EXPECT_EQ(code(Pieces().number(0).constant(1).constant(1)), Errc::malformed);
+  // The number of operations is negative.
+  EXPECT_EQ(code(Pieces().number(0).constant(-1)), Errc::malformed);
   // The decoder refuses a shape (a declared row layout) that no operation uses, and shapes that are
   // not listed in the order of their first use.
   EXPECT_EQ(code(Pieces().number(1).hex("010001").constant(0)), Errc::malformed);
@@ -432,7 +437,7 @@ TEST(Columns, RefusesInvalidClocks) {
     return decode_columns(one_op(1).constant(0).constant(0).hex(clock).bytes, 1, 1);
   };
   ASSERT_TRUE(with("0000000000").ok());
-  EXPECT_EQ(code_of(with("0200000000")), Errc::malformed);                // mode
+  EXPECT_EQ(code_of(with("0200000000")), Errc::malformed);                // unknown mode
   EXPECT_EQ(code_of(with("0000010000")), Errc::malformed);                // -1 ms
   EXPECT_EQ(code_of(with("000080808080808080010000")), Errc::malformed);  // 2^48 ms
   EXPECT_EQ(code_of(with("0000000080800800")), Errc::malformed);          // counter 65536

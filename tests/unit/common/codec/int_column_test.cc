@@ -115,13 +115,13 @@ TEST(IntColumn, RoundTripsRandomColumns) {
 TEST(IntColumn, AcceptsEveryModeForTheSameValues) {
   const Ints values = {10, 20, 30};
   const char* const columns[] = {
-      "0114283c",    // plain
+      "0114283c",    // each value as a varint
       "020a140202",  // steps of 1 * 10
       "0201141414",  // steps of 10 * 1
       "030a140200",  // the first step, and no change of it
-      "040a140224",  // distances 0, 1, 2 in two bits
+      "040a140224",  // offsets 0, 1, 2 from the minimum, in two bits each
       "050a14020a",  // steps in two bits
-      "060a140200",  // no change of the step, in no bits
+      "060a140200",  // a constant step, which needs no bits
   };
   for (const char* const hex : columns) {
     const auto bytes = from_hex(hex);
@@ -150,13 +150,13 @@ TEST(IntColumn, RefusesWhatNobodyWrites) {
   } cases[] = {
       {"", 1, Errc::truncated},
       {"07", 1, Errc::malformed},                      // no such mode
-      {"008000", 1, Errc::malformed},                  // needless byte
-      {"0080808080808080808002", 1, Errc::malformed},  // 65 bits
+      {"008000", 1, Errc::malformed},                  // a varint with a needless byte
+      {"0080808080808080808002", 1, Errc::malformed},  // a varint of 65 bits
       {"00808080808080808080808000", 1, Errc::malformed},
       {"020002", 1, Errc::malformed},                    // scale 0
       {"028180808080808080800102", 1, Errc::malformed},  // scale above 2^63
-      {"04010039", 1, Errc::malformed},                  // 57 bits
-      {"04010003ff", 2, Errc::malformed},                // padding
+      {"04010039", 1, Errc::malformed},                  // packed values of 57 bits are too wide
+      {"04010003ff", 2, Errc::malformed},                // non-zero padding bits
       {"0401000301", 3, Errc::truncated},
   };
   for (const auto& c : cases) {

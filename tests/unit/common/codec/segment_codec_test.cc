@@ -265,9 +265,9 @@ TEST(SegmentCodec, MergesNothingAboveTheLimits) {
   EXPECT_EQ(code_of(kSegmentEntriesMax, 1), std::nullopt);
   EXPECT_EQ(code_of(kSegmentEntriesMax + 1, 1), Errc::too_large);
   EXPECT_EQ(code_of(2, 30'000), std::nullopt);
-  EXPECT_EQ(code_of(3, 30'000), Errc::too_large);  // encoded
+  EXPECT_EQ(code_of(3, 30'000), Errc::too_large);  // too large when encoded
   EXPECT_EQ(code_of(1000, 900), std::nullopt);
-  EXPECT_EQ(code_of(1200, 900), Errc::too_large);  // decoded
+  EXPECT_EQ(code_of(1200, 900), Errc::too_large);  // too large when decoded
 }
 
 TEST(SegmentCodec, RefusesEntriesAboveTheLimit) {

@@ -434,7 +434,7 @@ TEST_F(HttpServer, StopEndsOpenConnectionsAndThePort) {
   stopped.wait();
   EXPECT_TRUE(half.is_closed());
   EXPECT_FALSE(Client(port_).connected());
-  server_->stop();  // again
+  server_->stop();  // a second stop() is harmless
 }
 
 TEST_F(HttpServer, StopsRightAfterTheStart) {

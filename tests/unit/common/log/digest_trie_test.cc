@@ -58,7 +58,7 @@ DigestTrie trie_of(const TrieRows& rows) {
   return trie;
 }
 
-// ---- The definition of the document, computed for a set of logs without a trie. ----
+// ---- A reference implementation of the specified hashes, without a trie. ----
 
 struct Place {
   // The digest of each log, ordered by trie key and then by log id.
@@ -234,7 +234,7 @@ RC_GTEST_PROP(DigestTrie, IsAFunctionOfItsLogsAlone, ()) {
   DigestTrie trie;
   TrieRows rows;
   const auto step = [&] {
-    if (test::one_in(3) && !rows.empty()) {  // several in a row, so that nodes also disappear
+    if (test::one_in(3) && !rows.empty()) {  // remove several logs, so that trie nodes disappear
       for (std::uint64_t n = test::below(40); n > 0 && !rows.empty(); --n) {
         const LogId log = test::one_in(8) ? any_known_log() : rows.begin()->first;
         trie.erase(log), rows.erase(log);
@@ -309,8 +309,8 @@ TEST(DigestTrie, IsAValue) {
   EXPECT_EQ(one.size(), 99U);
 }
 
-// ---- The walk: two replicas take turns. Each sends the hashes of its children, or lists a few
-// logs. ----
+// ---- Comparing tries: two replicas take turns. Each sends the hashes of its children, or lists a
+// few logs. ----
 
 constexpr std::size_t kListedMax = 8;
 constexpr std::size_t kEnvelopeBytes = 60, kRowBytes = 60, kPathBytes = 10;

@@ -229,7 +229,7 @@ TEST_F(QueryTest, RowsAndBytesAreLimited) {
 
 TEST_F(QueryTest, MemoryIsLimited) {
   Reader reader = open();
-  EXPECT_TRUE(reader.query("SELECT hex(zeroblob(65536))").ok());  // a segment
+  EXPECT_TRUE(reader.query("SELECT hex(zeroblob(65536))").ok());  // as large as a segment
   EXPECT_EQ(code_of(reader.query("SELECT hex(zeroblob(200000))")), Errc::invalid_argument);
   EXPECT_EQ(code_of(reader.query("SELECT 1 --" + std::string(17'000, ' '))),
             Errc::invalid_argument);

@@ -293,8 +293,8 @@ TEST_F(SamplesTableTest, OverlappingSegmentsAreReadOnce) {
   origin.define(1, 1, {"s", {kTemperature}});
   for (int i = 1; i <= 12; ++i) origin.append({integers(1, {{kStart + i * kSecond, {i * 100}}})});
   origin.store(3, 5);
-  origin.store(1, 6);   // holds the first one
-  origin.store(5, 10);  // overlaps
+  origin.store(1, 6);   // contains the first segment
+  origin.store(5, 10);  // overlaps the previous segment
   origin.store(11, 12);
   const Lines all = lines("SELECT seq FROM stream_s");
   EXPECT_EQ(all, (Lines{"1", "2", "3", "4", "5", "6", "7", "8", "9", "10", "11", "12"}));
@@ -341,7 +341,7 @@ TEST_F(SamplesTableTest, ReadingsBeyondARevocationDoNotCount) {
   revoke(authority, {{Epoch{1}, kSamplesTrack, 3, {}}});
   EXPECT_EQ(lines(sums), (Lines{"6.0,3", "15.0,5"}));
   EXPECT_EQ(lines("SELECT count(*) FROM stream_s WHERE seq > 3"), Lines{"2"});
-  revoke(authority, {{Epoch{2}, kSamplesTrack, 3, {}}});  // the latest Revoke
+  revoke(authority, {{Epoch{2}, kSamplesTrack, 3, {}}});  // only the latest revocation counts
   EXPECT_EQ(lines(sums), Lines{"15.0,5"});
   EXPECT_EQ(store_->load()->revocations.size(), 1u);
 }

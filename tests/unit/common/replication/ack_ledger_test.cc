@@ -49,7 +49,8 @@ TEST(AckLedger, AGatewayThatLostItsDatabaseTakesItsAckBack) {
   AckLedger ledger({{}, 1});
   EXPECT_EQ(ledger.heard(kLog, node(1), set_of(1, 10)), set_of(1, 10));
   EXPECT_EQ(ledger.heard(kLog, node(1), set_of(8, 12)), set_of(8, 12));
-  EXPECT_EQ(ledger.heard(kLog, node(2), set_of(1, 5)).count(), 10u);  // another gateway has them
+  // The entries that the two gateways acknowledge add up.
+  EXPECT_EQ(ledger.heard(kLog, node(2), set_of(1, 5)).count(), 10u);
 }
 
 TEST(AckLedger, FormerAcksCountUntilAGatewayReportsSomethingElse) {
@@ -94,7 +95,7 @@ TEST(AckLedger, EntriesOfAForgottenGatewayStayAcked) {
   for (std::uint8_t n = 1; n < 20; ++n) (void)ledger.heard(kLog, node(n), set_of(1, 5));
   EXPECT_EQ(ledger.heard(other, node(30), set_of(1, 10)), set_of(1, 10));
   EXPECT_EQ(ledger.heard(other, node(31), set_of(3, 4)).count(),
-            10u);  // the other gateway has them
+            10u);  // the other gateway has these entries
 }
 
 TEST(AckSchedule, ManyCommitsShareAnAck) {

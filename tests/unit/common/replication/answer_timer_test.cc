@@ -18,7 +18,7 @@ TEST(AnswerTimer, TheLogarithmIsRight) {
   const auto expect_log = [](std::uint64_t x) {
     const double exact = std::log2(static_cast<double>(x) / kPlaces);
     const double made = static_cast<double>(log2_fixed(x)) / kPlaces;
-    EXPECT_LE(made, exact + 1e-9) << x;  // it rounds down
+    EXPECT_LE(made, exact + 1e-9) << x;  // log2_fixed() rounds down
     EXPECT_NEAR(made, exact, 0x1p-15) << x;
   };
   for (std::uint64_t whole = 1; whole <= 100'000; whole = whole * 3 / 2 + 1)
@@ -48,7 +48,7 @@ TEST(AnswerTimer, UsesThe95thPercentileOfTheEchoes) {
   timer.echoed(1s);
   for (int i = 0; i < 31; ++i) timer.echoed(20ms);
   EXPECT_EQ(timer.span(), 20 * 20ms);
-  timer.echoed(30ms);  // replaces the late echo
+  timer.echoed(30ms);  // pushes a slow round trip out of the history
   EXPECT_EQ(timer.span(), 20 * 20ms);
   timer.echoed(30ms);
   EXPECT_EQ(timer.span(), 20 * 30ms);

@@ -10,7 +10,7 @@ namespace {
 
 using namespace test;
 
-constexpr Duration kAnswered = 20ms;  // gateways answer in a tenth of 200 ms
+constexpr Duration kAnswered = 20ms;  // a gateway's longest delay before it answers
 
 class AntiEntropyTest : public GatewayTest {
  protected:
@@ -112,7 +112,7 @@ TEST_F(AntiEntropyTest, AChangeIsPublishedWithinAShortPeriod) {
 
 TEST_F(AntiEntropyTest, ALoneGatewayPublishesNothing) {
   start_linked();
-  meet(other_, {kNorth});  // in our cell and not in the backbone
+  meet(other_, {kNorth});  // the peer joins our cell, but not the gateways' shared topics
   EXPECT_FALSE(next_said(1h).has_value());
   meet(other_, {kCore});
   EXPECT_TRUE(next_said(2s).has_value());
@@ -185,7 +185,7 @@ TEST_F(AntiEntropyTest, ComparesLessOftenWhenNobodyHasTheEntries) {
   EXPECT_GE(last, 299s);
   hear_live(agent, {agent.samples()});
   serve();
-  (void)pause(news);  // this Digest was due already
+  (void)pause(news);  // this Digest was scheduled before the new entry arrived
   EXPECT_LE(pause(news), 46s) << "something came";
 }
 
@@ -214,7 +214,7 @@ TEST_F(AntiEntropyTest, StaysSilentWhenAnotherGatewayHasAnswered) {
   pass(5s);
   EXPECT_TRUE(said().empty());
   say(other_, other_digest());
-  answer.roots = ours;  // the answer has the same roots as our gateway
+  answer.roots = ours;  // the answer has the same root hashes as our gateway
   say(third_, answer);
   pass(5s);
   EXPECT_TRUE(said().empty());
@@ -238,10 +238,10 @@ TEST_F(AntiEntropyTest, OnlyTheAskingGatewayWalks) {
   pass(11s);
   say(other_, answer);
   EXPECT_TRUE(told(other_).empty());
-  say(third_, {ours, {}, {}});  // a stranger
+  say(third_, {ours, {}, {}});  // our root hashes, but from an unknown gateway
   say(other_, answer);
   EXPECT_TRUE(told(other_).empty());
-  say(other_, {ours, {}, {}});  // the peer publishes our roots first
+  say(other_, {ours, {}, {}});  // the peer publishes our root hashes first
   say(other_, answer);
   EXPECT_EQ(told(other_).size(), 1u);
 }
@@ -425,7 +425,7 @@ TEST_F(AntiEntropyTest, AnAgentTakesNoPart) {
 
 TEST_F(AntiEntropyTest, PublishesNothingWithoutAConnection) {
   start_among({&other_});
-  say(other_, other_digest());  // differing roots make an answer due
+  say(other_, other_digest());  // different root hashes make the gateway schedule an answer
   ASSERT_TRUE(step(LinkDown{}).ok());
   EXPECT_FALSE(next_said(1h).has_value());
   ASSERT_TRUE(step(LinkUp{}).ok());

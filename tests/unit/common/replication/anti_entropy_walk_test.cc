@@ -156,7 +156,7 @@ TEST_F(AntiEntropyWalkTest, FindsDifferencesOverABadNetwork) {
   }));
 }
 
-// ---- what it costs ----
+// ---- the traffic of a comparison ----
 
 TEST_F(AntiEntropyWalkTest, TheIdleDigestIsSmallHoweverManyLogsThereAre) {
   std::vector<std::size_t> sizes;
@@ -165,7 +165,7 @@ TEST_F(AntiEntropyWalkTest, TheIdleDigestIsSmallHoweverManyLogsThereAre) {
     Gateway& one = net.add({"north", "_core"}, numbered_logs(logs));
     Gateway& two = net.add({"south", "_core"}, numbered_logs(logs));
     net.link(one), net.link(two);
-    net.pass(5min);  // they have exchanged their own logs
+    net.pass(5min);  // the gateways exchange their own logs
     net.sent.clear();
     net.pass(1h);
     std::size_t most = 0, count = 0;
@@ -188,8 +188,7 @@ TEST_F(AntiEntropyWalkTest, TheIdleDigestIsSmallHoweverManyLogsThereAre) {
 }
 
 TEST_F(AntiEntropyWalkTest, AWalkNeedsOneMessagePerLevel) {
-  constexpr std::uint64_t kLogs =
-      100'000 - 6;  // in addition to those of the gateways and of the agent
+  constexpr std::uint64_t kLogs = 100'000 - 6;  // the gateways and the agent have six more logs
   add_two(kLogs);
   Peer north = agent(1);
   const std::vector<SegmentRecord> both{north.open(), north.samples(3)};
@@ -221,7 +220,7 @@ TEST_F(AntiEntropyWalkTest, AWalkNeedsOneMessagePerLevel) {
   std::cout << "found among " << kLogs + 6 << " logs with " << messages << " messages of " << bytes
             << " bytes\n";
   EXPECT_LE(bytes, 1536u);
-  EXPECT_LE(messages, 7u);  // the Digest, a place for each of five levels, and the logs
+  EXPECT_LE(messages, 7u);  // the root hashes, five trie levels, and the list of logs
   EXPECT_TRUE(settles(1000s));
 }
 
@@ -235,7 +234,7 @@ TEST_F(AntiEntropyWalkTest, OneOfManyGatewaysPublishesInAPeriod) {
   EXPECT_LE(digests({}).size(), 20u);
 }
 
-// ---- what could go on for ever ----
+// ---- differences that no comparison can resolve ----
 
 // One gateway deleted entries 1 to 5 before the other joined, so no node can supply them.
 TEST_F(AntiEntropyWalkTest, EntriesThatNobodyHasCauseLittleTraffic) {

@@ -171,19 +171,19 @@ TEST_F(BranchRepairTest, EntriesOfAnOldCopyMoveToANewEpoch) {
   EXPECT_EQ(stored(log).head(), 3u);
   EXPECT_EQ(stored(own()).held(), set_of(1, 3));
   sign(there_);
-  pass(60s);  // waits for the Seal of the unchanged track 0
+  pass(60s);  // the agent closes its old control track after a minute
   serve();
   EXPECT_EQ(seals(old), (std::map<Track, Seq>{{kControlTrack, 2}, {kSamplesTrack, 5}}));
   EXPECT_EQ(replica_->stats().entries_moved, 3u);
   EXPECT_EQ(replica_->stats().branches, 1u);
-  // The agent never sent its conflicting entry 4 under the old epoch.
+  // The agent never sent its conflicting entry 4 as part of the old log.
   for (const auto& message : sent<Segments>()) {
     for (const auto& bytes : message.segments) {
       const SegmentHeader header = parse_segment(*bytes).value();
       EXPECT_TRUE(header.log.epoch != old || header.last <= 3) << header.first;
     }
   }
-  // A second report changes nothing, and new readings go into the new epoch.
+  // A second report of the fork changes nothing, and new readings go into the new log.
   say(there_);
   be_the_gateway();
   start(agent_options());
@@ -328,8 +328,8 @@ TEST_F(BranchRepairTest, ACrashDuringTheRepairLosesNothing) {
 
 TEST_F(BranchRepairTest, DataMovesWithTheTrackZeroItNeeds) {
   live_first_life(1);
-  // After the backup, the agent defines another stream. The gateway gets the definition (track 0),
-  // but not the stream's readings.
+  // After the backup, the agent defines another stream. The gateway gets the definition, but not
+  // the stream's readings.
   Append other{{"other", {{"x", FieldType::int64, "", 0}}}, Rows(1), false, next_ticket()};
   other.rows.begin_row(now_.utc);
   other.rows.add_integer(1);
@@ -478,7 +478,7 @@ TEST_F(BranchRepairTest, FormerEpochsAreSealedOnce) {
 }
 
 // A malicious gateway may report logs that the agent never wrote. Sealing (closing) them all would
-// flood the agent's metadata log and exhaust its log quota on peers.
+// flood the agent's control track and exhaust its log quota on peers.
 TEST_F(BranchRepairTest, OnlySomeUnknownEpochsAreSealed) {
   start(agent_options());
   serve();
@@ -592,7 +592,7 @@ TEST_F(BranchRepairTest, AnAckBeyondASealDoesNotCount) {
   ASSERT_TRUE(step(std::move(extra)).ok());
   ASSERT_TRUE(step(Flush{}).ok());
   serve();
-  go_back(3, 3);  // the gateway has one more entry of track 0
+  go_back(3, 3);  // the gateway has one more control entry
   const LogId log = own();
   link();
   say(there_);

@@ -46,7 +46,8 @@ Hello sample_hello(NodeState state, const LaterFields& later = {}) {
   hello.hlc = Hlc::of(1'767'225'600'123, 4);
   if (state == NodeState::up) hello.utc = 1'767'225'600'120'000;
   hello.minor = later.items > 0 ? 3 : 0;
-  if (state == NodeState::up) hello.certificate = *from_hex("3003020101");  // any bytes
+  // The content is arbitrary.
+  if (state == NodeState::up) hello.certificate = *from_hex("3003020101");
   hello.signature = *key->sign(hello_statement(hello, later));
   return hello;
 }
@@ -341,11 +342,11 @@ TEST(Envelope, UnknownMessagesAreKeptWhole) {
   const auto unknown = [](std::string_view hex) {
     return enveloped([&](CborWriter& w) { w.raw(*from_hex(hex)); });
   };
-  EXPECT_EQ(refusal(unknown("80")), Errc::malformed);  // no code
+  EXPECT_EQ(refusal(unknown("80")), Errc::malformed);  // The message lacks its type code.
   EXPECT_EQ(refusal(unknown("8161"
                             "78")),
             Errc::malformed);                                  // a text as code
-  EXPECT_EQ(refusal(unknown("821864a0")), Errc::malformed);    // a map
+  EXPECT_EQ(refusal(unknown("821864a0")), Errc::malformed);    // CBOR maps are not allowed
   EXPECT_EQ(refusal(unknown("8218641800")), Errc::malformed);  // not in its shortest form
   EXPECT_EQ(refusal(unknown("8218640000")), Errc::malformed);  // one byte too many
   EXPECT_EQ(refusal(unknown("821864")), Errc::truncated);
@@ -366,7 +367,7 @@ TEST(Envelope, LaterFieldsAreWellFormedAndAtTheEnd) {
   EXPECT_EQ(envelope->later, (LaterFields{2, {0xf6, 0x0a}}));
   EXPECT_EQ(refusal(query(1, "", "")), Errc::malformed);        // too few items
   EXPECT_EQ(refusal(query(3, "f6", "01")), Errc::malformed);    // a known item has another type
-  EXPECT_EQ(refusal(query(3, "01", "a0")), Errc::malformed);    // a map
+  EXPECT_EQ(refusal(query(3, "01", "a0")), Errc::malformed);    // CBOR maps are not allowed
   EXPECT_EQ(refusal(query(3, "01", "1800")), Errc::malformed);  // not in its shortest form
   EXPECT_EQ(refusal(query(3, "01", "f6f6")), Errc::malformed);  // more items than announced
   EXPECT_EQ(refusal(query(4, "01", "f6")), Errc::truncated);    // fewer items than announced

@@ -14,7 +14,7 @@ class OffersTest : public GatewayTest {
     start_linked();
     meet(first_, {kCore});
     meet(second_, {kCore});
-    pass(10s);  // until the first Digests are over
+    pass(10s);  // lets the initial log comparisons finish
     serve();
     outputs_.clear();
   }
@@ -219,7 +219,7 @@ TEST_F(OffersTest, ThatBringSomethingLeadToAnotherFetch) {
 }
 
 TEST_F(OffersTest, OfOrdinaryAgentsAreIgnored) {
-  close_fleet();  // its certificate does not allow it to keep other logs
+  close_fleet();  // with certificates, an agent needs permission to store others' logs
   start_between();
   Peer agent, far;
   meet_agent(agent);
@@ -298,7 +298,7 @@ TEST_F(OffersTest, TheOriginIsAskedWhenAPeerBringsNothing) {
   serve();
   pass(1s);
   EXPECT_TRUE(sent_in<Fetch>(kNorth).empty());
-  pass(5s);  // it is silent
+  pass(5s);  // the peer does not answer
   const std::vector<Sent> fetches = sent_in<Fetch>(kNorth);
   ASSERT_EQ(fetches.size(), 1u);
   EXPECT_EQ(fetches[0].send.target, agent.node());
@@ -327,7 +327,7 @@ TEST_F(OffersTest, APeerWithoutNewEntriesDoesNotHoldUpOthers) {
   EXPECT_TRUE(turned);
 }
 
-// ---- nodes that were never met ----
+// ---- nodes that are known only through other gateways ----
 
 TEST_F(OffersTest, SegmentsOfAnUnknownNodeWaitForItsCertificate) {
   close_fleet();

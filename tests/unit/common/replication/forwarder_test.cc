@@ -42,7 +42,7 @@ class ForwarderTest : public GatewayTest {
     for (const Segments& message : forwarded()) count += message.segments.size();
     return count;
   }
-  // Returns an agent whose segments the other gateway of our cell forwards first.
+  // Returns an agent whose segments the other gateway, not ours, is responsible for forwarding.
   Peer of_near() {
     Peer agent = of_rank(1, {near_.node()});
     hear_forwarded(near_, {meet_agent(agent)});

@@ -49,7 +49,7 @@ class GatewayTest : public ReplicaTest {
     for (const CellIndex cell : cells) greet(gateway, Role::gateway, {}, cell);
     serve();
   }
-  // Introduces `agent` in the cell "north" and stores its first metadata entry. Returns that
+  // Introduces `agent` in the cell "north" and stores its first control entry. Returns that
   // segment.
   SegmentRecord meet_agent(Peer& agent) {
     admit(agent, false);

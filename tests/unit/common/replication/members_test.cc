@@ -85,7 +85,7 @@ class MembersTest : public ReplicaTest {
 TEST_F(MembersTest, NeedACertificate) {
   start_gateway();
   EXPECT_EQ(let_in(peer_), 0u);
-  EXPECT_GE(untrusted(), 2u);  // for the Hello and for the segments
+  EXPECT_GE(untrusted(), 2u);  // the Hello and the segments were refused
   EXPECT_TRUE(store_->logs().size() == 1);
   EXPECT_TRUE(take<Send>().empty()) << "nobody answers a stranger";
 
@@ -151,7 +151,7 @@ TEST_F(MembersTest, SignAcksOnlyAsGateways) {
     serve();
     EXPECT_EQ(stored(own()).acked().contains(1), as_gateway);
   }
-  EXPECT_GE(untrusted(), 2u);  // for the Hello and for the Vector
+  EXPECT_GE(untrusted(), 2u);  // the Hello and the Vector were refused
 }
 
 TEST_F(MembersTest, AreRevokedByTheAuthority) {
@@ -408,7 +408,7 @@ TEST_F(MembersTest, GetTheAuthoritysLogFromGateways) {
   const std::vector<std::vector<SegmentRecord>> lacking{{open}, {revoke}, {open, other}, {}};
   for (const auto& segments : lacking) {
     hear_authority(authority, segments);
-    hear_authority(authority, {open, revoke});  // another cell may have the full log
+    hear_authority(authority, {open, revoke});  // a complete copy must not cancel the republishing
     pass(10s);
     serve();
     EXPECT_TRUE(publishes_authority());
@@ -522,14 +522,14 @@ TEST_F(MembersTest, AreExaminedOnce) {
   EXPECT_FALSE(members.admit(hello).value());
   EXPECT_TRUE(members.check(peer_.node()).ok());
   EXPECT_EQ(admission->times, 1);
-  hello.certificate = {2};  // renewed
+  hello.certificate = {2};  // a renewed certificate
   EXPECT_FALSE(members.admit(hello).value()) << "it says the same";
   EXPECT_EQ(admission->times, 2);
   hello.name = "another";  // with the same certificate
   EXPECT_EQ(members.admit(hello).error().code, Errc::untrusted);
 }
 
-// ---- introduced by others ----
+// ---- certificates that other peers pass on ----
 
 class IntroducedTest : public testing::Test {
  protected:

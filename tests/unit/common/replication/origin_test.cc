@@ -9,7 +9,7 @@ using namespace test;
 
 class OriginTest : public ReplicaTest {
  protected:
-  // Starts an agent, stores its metadata log (track 0) and connects it to a gateway.
+  // Starts an agent, stores its first control entries and connects it to a gateway.
   void start_linked(ReplicaOptions options = agent_options()) {
     start(std::move(options));
     serve();
@@ -69,11 +69,11 @@ TEST_F(OriginTest, NothingIsPushedBeforeItIsDurable) {
 
 TEST_F(OriginTest, DurableNamesOnlyWrittenAppends) {
   start_linked();
-  append_entry();  // ticket 2
+  append_entry();  // append 2
   const auto first = take<Write>();
-  append_entry();  // ticket 3 waits for the write under way
+  append_entry();  // append 3 waits for the running write
   EXPECT_TRUE(take<Write>().empty());
-  ASSERT_TRUE(append().ok());  // ticket 4 is not cut yet
+  ASSERT_TRUE(append().ok());  // append 4 is still buffered
   ASSERT_EQ(first.size(), 1u);
   finish(first[0]);
   pass(5ms);
@@ -93,7 +93,7 @@ TEST_F(OriginTest, AFailedWriteIsRepeatedWithoutLoss) {
   Duration wait = 1s;
   for (int tries = 0; tries < 4; ++tries, wait *= 2) {
     fail(writes[0]);
-    append_entry();  // it is accepted and waits
+    append_entry();  // the append is accepted and queued
     pass(wait - 10ms);
     EXPECT_TRUE(take<Write>().empty()) << tries;
     pass(10ms);
@@ -263,7 +263,7 @@ TEST_F(OriginTest, DropOldestDeclaresLostEntries) {
   Seq gone = 0;
   for (int round = 0; round < 2; ++round) {
     const std::uint64_t bytes = store_->log_bytes(own());
-    report_space(1'000'001, bytes);  // about three percent of the bound must go
+    report_space(1'000'001, bytes);  // the agent must delete about 3% of its limit
     const auto lists = take<ListOldest>();
     ASSERT_EQ(lists.size(), 1u);
     ASSERT_TRUE(step(OldestListed{lists[0].token, store_->oldest(lists[0].log, 12'000)}).ok());
@@ -300,7 +300,7 @@ TEST_F(OriginTest, AckedEntriesGoFirstWithinALog) {
   EXPECT_TRUE(stored(own()).lost().empty());
 }
 
-// The largest track has no acked entries, but another one has.
+// The largest log has no acknowledged entries to delete, but a smaller log has some.
 TEST_F(OriginTest, AckedEntriesGoFirstAmongTracks) {
   ReplicaOptions options = agent_options();
   options.origin.storage_bytes_max = 1'000'000;
@@ -335,7 +335,7 @@ TEST_F(OriginTest, AckedEntriesGoFirstAmongTracks) {
   EXPECT_TRUE(stored(own()).lost().empty());
 }
 
-// When other programs fill the disk, the origin deletes acked entries. Unacked entries may use a
+// When other programs fill the disk, the agent deletes acked entries. Unacked entries may use a
 // part of the free-space reserve.
 TEST_F(OriginTest, OtherProgramsOnAFullDiskCostOnlyAckedEntries) {
   constexpr std::uint64_t kReserve = 16 << 20;
@@ -355,7 +355,7 @@ TEST_F(OriginTest, OtherProgramsOnAFullDiskCostOnlyAckedEntries) {
   report(kReserve - 5'000'000);
   EXPECT_EQ(stored(own()).held(), set_of(21, 101));
   EXPECT_TRUE(stored(own()).lost().empty());
-  report(kReserve / 8);  // the origin now drops entries to fit its own writes
+  report(kReserve / 8);  // the agent now drops entries to fit its own writes
   EXPECT_GT(stored(own()).lost().count(), 8u);
   EXPECT_LT(stored(own()).lost().count(), 40u);
 }
@@ -648,11 +648,11 @@ TEST_F(OriginTest, ThePolicyMayNeedSeveralAcks) {
   IntervalSet both = set_of(1, 1);
   both.insert({3, 4});
   EXPECT_EQ(acked(), both);
-  acknowledge(gateway_, own(), 6, set_of(1, 3));  // it lost its database and fetches again
+  acknowledge(gateway_, own(), 6, set_of(1, 3));  // the gateway lost its database
   EXPECT_EQ(acked(), set_of(4, 6));
 }
 
-// This database is an older copy, so its later entries may differ.
+// The agent's database is an old backup, so its new entries may conflict with the gateway's.
 TEST_F(OriginTest, AGatewayWithLaterEntriesAcksNothing) {
   start_linked();
   store_entry();

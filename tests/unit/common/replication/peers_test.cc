@@ -100,7 +100,7 @@ TEST(Peers, AForgottenPeerHasNoCell) {
   EXPECT_THAT(peers.nodes_in(kCore), ElementsAre(two));
 }
 
-// ---- the turns of gateways ----
+// ---- which gateway is responsible for a node ----
 
 NodeId some_node(Random& random) {
   NodeId id;

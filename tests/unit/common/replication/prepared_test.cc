@@ -21,7 +21,8 @@ class CountingVerifier final : public Verifier {
   std::unique_ptr<Verifier> verifier_ = security::make_mbedtls_verifier();
 };
 
-// Tests a gateway that has stored the first two metadata entries (track 0) of a peer.
+// Tests a gateway that has stored the first two control entries (key and stream definition) of a
+// peer.
 class PreparedTest : public ReplicaTest {
  protected:
   void SetUp() override {

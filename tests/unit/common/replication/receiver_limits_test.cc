@@ -128,7 +128,7 @@ TEST_F(ReceiverLimitsTest, TheDecodedSizeOfAMessageIsBounded) {
   serve();
   EXPECT_EQ(stored(peer_.log()).head(), 60u);
   EXPECT_TRUE(replica_->stats().quarantined.empty());
-  hear_live(peer_, {segments.begin() + 3, segments.begin() + 5});  // again
+  hear_live(peer_, {segments.begin() + 3, segments.begin() + 5});  // resend the skipped segments
   serve();
   EXPECT_EQ(stored(peer_.log()).head(), 100u);
 }
@@ -153,8 +153,8 @@ TEST_F(ReceiverLimitsTest, WaitingSegmentsAreDecodedStepByStep) {
   EXPECT_EQ(stored(peer_.log()).held(), set_of(1, 200));
 }
 
-// Metadata entries (track 0) wait for storage in decoded form, which is much larger than their
-// encoding.
+// Control entries, such as stream definitions, wait for storage in decoded form, which is much
+// larger than their encoding.
 TEST_F(ReceiverLimitsTest, TheMemoryOfWritesIsBounded) {
   start_linked();
   meet();
@@ -190,8 +190,8 @@ TEST_F(ReceiverLimitsTest, BadSegmentsGoIntoQuarantine) {
   Peer stranger;
   SegmentRecord noise = good;
   noise.bytes = std::make_shared<const Bytes>(Bytes(100, 0xff));
-  hear_live(peer_, {altered(good, 1)});   // in the signature
-  hear_live(peer_, {altered(good, 80)});  // in the readings
+  hear_live(peer_, {altered(good, 1)});   // corrupts the signature
+  hear_live(peer_, {altered(good, 80)});  // corrupts the readings
   hear_live(peer_, {noise});
   EXPECT_EQ(refusals(), 3u);
   std::vector<Quarantined> kept;
@@ -271,7 +271,7 @@ TEST_F(ReceiverLimitsTest, ANodeWithManyLogsLeavesRoomForOthers) {
   }
   const std::size_t taken = known(peer_.node())->logs.size();
   EXPECT_GT(taken, 256u);
-  EXPECT_LT(taken, 300u);  // half of the table, with the gateway's own logs
+  EXPECT_LT(taken, 300u);  // one node may fill only about half of the log table
   EXPECT_EQ(replica_->stats().refused.at("too_large"), 400 - taken);
   Peer other;
   greet(other, Role::agent);
@@ -303,8 +303,8 @@ TEST_F(ReceiverLimitsTest, TheLogsOfANodeAreBounded) {
   EXPECT_EQ(store_->load()->logs.size(), 202u);  // with the gateway's own log
 }
 
-// A node may seal (close) logs of epochs that the gateway has never seen, because the gateway may
-// have been away during those epochs.
+// A node may seal (close) logs that the gateway has never seen, because the gateway may have been
+// away while the node wrote them.
 TEST_F(ReceiverLimitsTest, ManyEpochsMayBeSealedAtOnce) {
   start_linked();
   meet();
@@ -347,7 +347,7 @@ TEST_F(ReceiverLimitsTest, LostRangesOfALogAreBounded) {
     serve();
   };
   lost(1, 10);
-  lost(1, 10);  // repeats a range
+  lost(1, 10);  // reports the same range again
   EXPECT_EQ(refusals(), 0u);
   lost(31, 5);
   EXPECT_EQ(replica_->stats().refused.at("too_large"), 1u);

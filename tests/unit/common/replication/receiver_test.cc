@@ -164,12 +164,13 @@ TEST_F(ReceiverTest, AGapIsFetchedAfterItsGrace) {
   EXPECT_EQ(wanted(fetches[0], peer_.log()), set_of(3, 5));
   EXPECT_GT(fetches[0].credit, 0u);
   pass(100ms);
-  EXPECT_TRUE(sent<Fetch>().empty());  // one session at a time
+  EXPECT_TRUE(sent<Fetch>().empty());  // only one Fetch runs at a time
   hear_answer(peer_, {second}, fetches[0].request, true);
   serve();
   EXPECT_EQ(status(peer_.log()).missing_entries, 0u);
   EXPECT_EQ(status(peer_.log()).complete, 9u);
-  EXPECT_EQ(replica_->stats().signatures_verified, 3u);  // the third segment vouches for the second
+  // The second segment needs no signature check, because the hash chain links it to the third.
+  EXPECT_EQ(replica_->stats().signatures_verified, 3u);
   pass(10s);
   EXPECT_TRUE(sent<Fetch>().empty());
 }
@@ -240,7 +241,7 @@ TEST_F(ReceiverTest, AnotherBranchIsNotVouchedFor) {
   (void)twin.open();
   SegmentRecord forged = twin.samples(3, 50);
   Bytes bytes = *forged.bytes;
-  bytes.back() ^= 1;  // in its signature
+  bytes.back() ^= 1;  // corrupts the signature
   forged.bytes = std::make_shared<const Bytes>(std::move(bytes));
   hear_live(peer_, {second, forged});
   EXPECT_EQ(replica_->stats().refused.at("bad_signature"), 1u);
@@ -284,7 +285,7 @@ TEST_F(ReceiverTest, AWrongClaimExpires) {
     }
   }
   EXPECT_GT(asked, 2u);
-  EXPECT_LT(asked, 30u);  // less and less often
+  EXPECT_LT(asked, 30u);  // the retries back off
   EXPECT_EQ(status(peer_.log()).missing_entries, 0u);
   EXPECT_EQ(status(peer_.log()).head, 0u);
   pass(60min);
@@ -310,10 +311,10 @@ TEST_F(ReceiverTest, DuplicatesChangeNothing) {
   const SegmentRecord segment = peer_.samples(3);
   hear_live(peer_, {segment});
   const auto writes = take<Write>();
-  hear_live(peer_, {segment});  // it is being written
+  hear_live(peer_, {segment});  // a duplicate while the segment is being written
   EXPECT_TRUE(take<Write>().empty());
   for (const Write& write : writes) finish(write);
-  hear_live(peer_, {segment});  // it is stored
+  hear_live(peer_, {segment});  // a duplicate after the segment is stored
   EXPECT_TRUE(take<Write>().empty());
   EXPECT_EQ(replica_->stats().duplicates, 2u);
   EXPECT_EQ(replica_->stats().entries_received, 4u);
@@ -417,7 +418,7 @@ TEST_F(ReceiverTest, ANewPeerGetsAVector) {
   hear_live(peer_, {peer_.samples()});
   serve();
   vectors = sent<Vector>();
-  ASSERT_EQ(vectors.size(), 1u);  // for the logs that changed
+  ASSERT_EQ(vectors.size(), 1u);  // the Vector lists only the log that changed
   EXPECT_FALSE(vectors[0].whole);
   ASSERT_EQ(vectors[0].logs.size(), 1u);
   EXPECT_EQ(vectors[0].logs[0].log, peer_.log());

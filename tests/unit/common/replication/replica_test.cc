@@ -152,18 +152,18 @@ TEST_F(PresenceTest, TheLastSeenTimeIsStored) {
   pass(3min);
   EXPECT_TRUE(take<Write>().empty());
   pass(2min);
-  serve();  // then it is killed
+  serve();  // the gateway is killed after this write
   hear(TopicClass::gossip, peer_.node(), peer_.wrap(Vector{}));
   start_linked();
   EXPECT_EQ(known(peer_.node())->last_seen, first);
   EXPECT_EQ(state(peer_), PeerState::remote);
-  hear(TopicClass::hello, peer_.node(), peer_.hello(NodeState::down));  // from long ago
+  hear(TopicClass::hello, peer_.node(), peer_.hello(NodeState::down));  // an old last will
   EXPECT_EQ(known(peer_.node())->last_seen, first);
 
   hear(TopicClass::hello, peer_.node(), peer_.hello());
   const UtcMicros last = now_.utc;
   ASSERT_TRUE(step(Flush{}).ok());
-  serve();  // then it stops
+  serve();  // the gateway stops after this write
   start_linked();
   EXPECT_EQ(known(peer_.node())->last_seen, last);
 
@@ -438,7 +438,7 @@ TEST_F(PeerTableTest, IsBounded) {
   start_linked();
   greet(peer_, Role::agent);
   for (std::size_t i = 0; i < kPeers + 1000; ++i) greet_number(i, NodeState::up);
-  EXPECT_EQ(replica_->status(now_).size(), kPeers + 1);  // and the gateway itself
+  EXPECT_EQ(replica_->status(now_).size(), kPeers + 1);  // the peers and the gateway itself
   EXPECT_EQ(replica_->stats().refused.at("too_large"), 1001u);
   EXPECT_EQ(state(peer_), PeerState::up);
 }

@@ -11,7 +11,7 @@ using Carried = std::vector<std::pair<Track, Interval>>;
 constexpr std::uint64_t kAmple = 1 << 20;
 constexpr std::uint64_t kBound = 1 << 30;  // size limit of the database, in bytes
 
-// Tests an agent with two metadata entries and five segments of readings, about 4000 bytes each.
+// Tests an agent with two control entries and five segments of readings, about 4000 bytes each.
 class ResponderTest : public ReplicaTest {
  protected:
   ResponderTest() {

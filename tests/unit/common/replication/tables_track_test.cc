@@ -121,7 +121,7 @@ TEST(TablesOfGateways, ReachTheOthersAtOnce) {
   net.pass(1s);
   for (const Seq seq : {1u, 2u}) {
     net.step(north, change_of(*north.replica));
-    net.pass(seq == 1 ? 1s : 20ms);  // change 1 waits for the writer's track 0
+    net.pass(seq == 1 ? 1s : 20ms);  // change 1 must wait for its author's key
     const LogId log{north.node(), north.replica->epoch(), kTablesTrack};
     EXPECT_EQ(GatewayNet::held(south, log).head(), seq);
   }
@@ -134,7 +134,8 @@ TEST(TablesOfGateways, KeepChangesAfterABackupWasRestored) {
   auto& north = net.add({"north", std::string(kBackboneName)});
   auto& south = net.add({"south", std::string(kBackboneName)});
   const auto present = [&] { return LogId{north.node(), north.replica->epoch(), kTablesTrack}; };
-  const auto change = [&] {  // repeats a change that a new epoch has dropped, like TableService
+  // Retries a change that was dropped when the node switched to new logs, as TableService does.
+  const auto change = [&] {
     for (LogId log{}; log != present();) {
       log = present();
       net.step(north, change_of(*north.replica));

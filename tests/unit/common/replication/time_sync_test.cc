@@ -13,7 +13,7 @@ class TimeSyncTest : public ReplicaTest {
  protected:
   void start_agent(bool synchronised) {
     now_.synchronised = synchronised;
-    if (!synchronised) now_.utc = 86'400'000'000;  // 1970
+    if (!synchronised) now_.utc = 86'400'000'000;  // the clock shows 1970
     ReplicaOptions options = agent_options();
     options.origin.boot = 3;
     options.origin.boot_id = "kernel";
@@ -29,7 +29,7 @@ class TimeSyncTest : public ReplicaTest {
     ASSERT_TRUE(step(std::move(append)).ok());
     ASSERT_TRUE(step(Flush{}).ok());
   }
-  // Stores all writes and returns the TimeAnchors in them.
+  // Stores all writes and returns the TimeAnchors in them. An anchor maps a boot's uptime to UTC.
   std::vector<TimeAnchor> anchors() {
     std::vector<TimeAnchor> found;
     for (int i = 0; i < 3; ++i) {
@@ -75,7 +75,7 @@ TEST_F(TimeSyncTest, TheUncertaintyIsHalfOfTheDelay) {
   const std::int64_t monotonic = now_.mono.time_since_epoch().count();
   EXPECT_EQ(anchors(),
             (std::vector<TimeAnchor>{{3, "kernel", monotonic, kUtc + 150'000, 150'000}}));
-  append_since_boot();  // this boot has an anchor
+  append_since_boot();  // the UTC time of this boot is already logged
   EXPECT_TRUE(anchors().empty());
   answer(asked[0], kUtc + 1'000'000'000);  // a repeated answer
   const auto utc = greeting().utc;
@@ -100,7 +100,7 @@ TEST_F(TimeSyncTest, AGatewayOfANewerMinorVersionTellsTheTime) {
   EXPECT_EQ(replica_->stats().refused.at("bad_signature"), 1u);
   hear(TopicClass::inbox, gateway_.node(), reply);
   EXPECT_EQ(greeting().utc, kUtc);
-  EXPECT_EQ(replica_->stats().unknown.fields, 4u);  // in its Hello and in its TimeReply
+  EXPECT_EQ(replica_->stats().unknown.fields, 4u);  // from the Hello and the TimeReply
 }
 
 TEST_F(TimeSyncTest, OnlyTheAskedGatewayCounts) {
@@ -122,7 +122,7 @@ TEST_F(TimeSyncTest, OnlyTheAskedGatewayCounts) {
   hear(TopicClass::inbox, gateway_.node(), gateway_.wrap(forged));
   answer(asked[0], kEarliestPlausibleUtc - 1);
   EXPECT_TRUE(anchors().empty());
-  EXPECT_EQ(refusals(), 3u);  // from the agent, forged, and from a wrong clock
+  EXPECT_EQ(refusals(), 3u);  // an agent's reply, a forged one, and one from a wrong clock
   answer(asked[0], kUtc);
   EXPECT_EQ(anchors().size(), 1u);
 }
@@ -185,7 +185,7 @@ TEST_F(TimeSyncTest, WithoutReadingsOfTheBootThereIsNoAnchor) {
   start_agent(true);
   append_entry();
   EXPECT_TRUE(anchors().empty());
-  append_since_boot();  // for example before the clock was set
+  append_since_boot();  // a reading with only an uptime, as if the clock had not been set
   EXPECT_EQ(anchors().size(), 1u);
 }
 
@@ -203,7 +203,7 @@ TEST_F(TimeSyncTest, ARestartInTheSameBootContinues) {
   now_.synchronised = false;
   start(options);
   append_since_boot();
-  EXPECT_TRUE(anchors().empty());  // this boot already has an anchor
+  EXPECT_TRUE(anchors().empty());  // the UTC time of this boot is already logged
   ASSERT_TRUE(step(LinkUp{}).ok());
   EXPECT_NEAR(static_cast<double>(sent<Hello>().at(0).utc.value_or(0)),
               static_cast<double>(now_.utc), 1e6);  // the anchor has the right time
@@ -273,7 +273,7 @@ TEST_F(TimeSyncTest, TheSkewComesFromTheLastFreshHello) {
   old.utc = now_.utc - 5'000'000;
   EXPECT_TRUE(step(Received{TopicClass::hello, old.node(), old.hello(), true}).ok());
   EXPECT_EQ(known(old.node())->synchronised,
-            std::nullopt);  // the broker retained it, so its age is unknown
+            std::nullopt);  // a retained Hello has an unknown age
   EXPECT_EQ(known(old.node())->skew, std::nullopt);
 }
 

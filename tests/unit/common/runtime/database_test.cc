@@ -66,7 +66,7 @@ TEST_F(DatabaseTest, NothingIsLostOrDoubledOverRestarts) {
     node = (*database)->node_id();
     for (int i = 0; i < 5; ++i)
       ASSERT_TRUE((*database)->append(kAir, air(round * 500 + i * 100, 100)).ok());
-    (*database)->close();  // flushes
+    (*database)->close();  // close() flushes the readings
   }
   const query::Table table = query(
       "SELECT count(*), count(DISTINCT temperature), count(DISTINCT epoch), max(seq) FROM "
@@ -85,7 +85,7 @@ TEST_F(DatabaseTest, ANewOrFinerFieldMakesANewVersion) {
   Rows rows(3);
   rows.begin_row(5), rows.add_integer(2100), rows.add_text("x"), rows.add_integer(60);
   ASSERT_TRUE((*database)->append(more, std::move(rows)).ok());
-  ASSERT_TRUE((*database)->append(kAir, air(10, 1)).ok());  // the older form still fits
+  ASSERT_TRUE((*database)->append(kAir, air(10, 1)).ok());  // the older schema still works
 
   // Values with fewer decimal places than the schema are scaled up. Values with more create a new
   // schema version, so nothing is rounded.

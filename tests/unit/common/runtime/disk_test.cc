@@ -101,7 +101,8 @@ class DiskTest : public testing::Test {
       replies_.take(std::move(input));
       if (busy_) disk_->submit(Read{0, maker_.log(), {1, 1}, 1});
     });
-    if (held) replies_.wait_until_standing();  // blocks in its first report of free space
+    // The disk thread blocks in its first report of free space.
+    if (held) replies_.wait_until_standing();
   }
   void TearDown() override {
     busy_ = false;
@@ -278,7 +279,8 @@ TEST_F(DiskTest, RetiresWhatArrivedFirstOnADiskThatIsNearlyFull) {
   ASSERT_TRUE(eventually([&] { return !replies_.of<StorageUsed>().empty(); }));
   disk_.reset();
   EXPECT_TRUE(replies_.of<Retire>().empty());  // all segments are younger than an hour
-  tamper("INSERT OR REPLACE INTO meta VALUES('arrivals', '1 1000 7200000000 1000')");  // two hours
+  // Make the stored segments two hours old.
+  tamper("INSERT OR REPLACE INTO meta VALUES('arrivals', '1 1000 7200000000 1000')");
   start(options);
   ASSERT_TRUE(eventually([&] { return !replies_.of<Retire>().empty(); }));
   const Retire retire = replies_.of<Retire>().front();

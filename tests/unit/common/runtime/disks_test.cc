@@ -90,7 +90,7 @@ class DisksTest : public testing::Test {
   test::TempDir folder_;
   std::string path_ = folder_.file("log.db");
   SegmentMaker self_;
-  std::vector<SegmentMaker> makers_;  // by shard
+  std::vector<SegmentMaker> makers_;  // one for each shard
   std::unique_ptr<Verifier> verifier_ = security::make_mbedtls_verifier();
   std::mutex mutex_;
   std::vector<Input> inputs_;

@@ -86,7 +86,7 @@ TEST_F(MailboxTest, RefusedMessagesCostMore) {
   EXPECT_TRUE(push(2, 'c'));
   now_ += 1900ms;
   EXPECT_FALSE(push(1, 'b'));
-  now_ += 200ms;  // the debt is no more than a full bucket
+  now_ += 200ms;  // the rate limiter's debt is capped, so this wait repays it
   EXPECT_TRUE(push(1, 'b'));
 }
 

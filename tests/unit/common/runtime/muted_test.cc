@@ -60,7 +60,7 @@ TEST_F(MutedTest, AllAreHeardAgainTogether) {
   EXPECT_TRUE(muted_.writers().empty());
   EXPECT_FALSE(muted_.lift(begin + 1h));
   now_ = begin + 1min;
-  EXPECT_GT(refused_until_muted(writer(1), 20us), 0);  // then it is judged again
+  EXPECT_GT(refused_until_muted(writer(1), 20us), 0);  // the sender can be muted again
   EXPECT_GT(*muted_.deadline(), begin + 2min);
 }
 

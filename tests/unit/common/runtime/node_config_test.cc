@@ -83,7 +83,8 @@ TEST(NodeConfig, TheArchiveSaysWhoseAcksCount) {
   EXPECT_THAT(two.mistakes, IsEmpty());
   EXPECT_EQ(two.options.archive_gateways.size(), 2u);
   EXPECT_EQ(two.options.archive_acks, 2u);
-  EXPECT_THAT(ReadConfig("[archive]\nacks = 16\n").mistakes, IsEmpty());  // any gateways count
+  // Without a list of gateways, Acks from any gateway count.
+  EXPECT_THAT(ReadConfig("[archive]\nacks = 16\n").mistakes, IsEmpty());
 }
 
 TEST(NodeConfig, NamesTheMistakesOfAnArchive) {

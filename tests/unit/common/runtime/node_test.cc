@@ -188,7 +188,7 @@ class NodeTest : public testing::Test {
 
 TEST_F(NodeTest, FlushedReadingsAreOnTheDisk) {
   start();
-  EXPECT_TRUE(node_->flush(20s).ok());  // nothing yet
+  EXPECT_TRUE(node_->flush(20s).ok());  // succeeds with nothing to flush
   ASSERT_TRUE(append(1, 10).ok());
   ASSERT_TRUE(append(11, 20).ok());
   ASSERT_TRUE(node_->flush(20s).ok());
@@ -549,7 +549,7 @@ TEST_F(NodeTest, TheBacklogWaitsWhileMuchIsUnsent) {
   wire_->deliver("cell/gate/" + gateway.node().to_string(), gateway.hello());
   wire_->deliver(inbox_from(gateway),
                  gateway.wrap(replication::Fetch{9, 1 << 20, {{log, wanted}}}));
-  for (std::int64_t n = 11; n <= 40; n += 10) {  // by then the disk would have answered
+  for (std::int64_t n = 11; n <= 40; n += 10) {  // these writes give a backlog read time to finish
     ASSERT_TRUE(append(n, n + 9).ok());
     ASSERT_TRUE(node_->flush(20s).ok());
   }

@@ -84,7 +84,7 @@ TEST_F(ReadAheadTest, TheThreadBeginsWithTheLastAndNoOrderChanges) {
   verifier.await();
   for (int i = 0; i < 2; ++i) ahead.add(Lane::live, message(), key());
   verifier.let_one_through();
-  verifier.await(2);  // it prepares the last live message
+  verifier.await(2);  // the thread decodes the last live message
   EXPECT_FALSE(prepared(ahead.take(Lane::live), 2));
   const bool first = prepared(ahead.take(Lane::bulk), 0);
   EXPECT_NE(first, prepared(ahead.take(Lane::bulk), 1));

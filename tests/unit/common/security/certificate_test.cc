@@ -81,7 +81,7 @@ TEST_F(CertificateTest, AnAuthorityGetsMoreTime) {
           ->certificate();
   EXPECT_FALSE(succeeds(renamed, former));
   Bytes forged = newer.der();
-  forged.back() ^= 1;  // of its signature
+  forged.back() ^= 1;  // corrupts the signature
   const auto read = Certificate::from_der(forged);
   EXPECT_FALSE(read.ok() && succeeds(*read, former));
   EXPECT_FALSE(read.ok() && is_signed_by_itself(*read));
@@ -142,7 +142,8 @@ TEST_F(CertificateTest, HasAValidityPeriod) {
   EXPECT_EQ(fault(issue(*device, {kNow - 2 * kDay, kNow - kDay})), Errc::expired);
   EXPECT_EQ(fault(issue(*device, {kNow + kDay, kNow + 2 * kDay})), Errc::expired);
   EXPECT_EQ(fault(issue(*device, {kNow - 2 * kDay, kNow - kDay}), std::nullopt), Errc::closed);
-  EXPECT_EQ(fault(issue(*device, kYears), 5 * kSecond), Errc::closed);  // in 1970
+  // The certificate is also valid for a clock that shows 1970.
+  EXPECT_EQ(fault(issue(*device, kYears), 5 * kSecond), Errc::closed);
   const Certificate today = issue(*device, {kNow, kNow + kDay});
   EXPECT_EQ(fault(today, kNow), Errc::closed);
   EXPECT_EQ(fault(today, kNow - 1), Errc::expired);
@@ -195,7 +196,7 @@ TEST_F(CertificateTest, ARequestProvesItsKey) {
     std::string broken = pem;
     broken[i] = broken[i] == 'A' ? 'B' : 'A';
     const auto read = read_request(broken);
-    if (read.ok()) {  // a bit after the last significant byte
+    if (read.ok()) {  // the change hit only Base64 padding bits
       EXPECT_EQ(read->public_key, request.public_key) << i;
       EXPECT_EQ(read->name, request.name) << i;
     } else {

@@ -246,7 +246,7 @@ TEST_F(Verifiers, AcceptOneFormOfAPublicKey) {
       *from_hex("3059" + algorithm +
                 "034200"
                 "04" +
-                y + x),  // not on the curve
+                y + x),  // a point that is not on the curve
       *from_hex("3059" + algorithm +
                 "034200"
                 "04" +
@@ -254,17 +254,17 @@ TEST_F(Verifiers, AcceptOneFormOfAPublicKey) {
       *from_hex("3059" + algorithm +
                 "034200"
                 "04" +
-                std::string(128, 'f')),  // beyond the prime
+                std::string(128, 'f')),  // coordinates above the field's prime
       *from_hex("308159" + algorithm +
                 "034200"
                 "04" +
-                x + y),  // a long length: BER
+                x + y),  // a length in BER's long form
       *from_hex("3059301306072a8648ce3d020106082a8648ce3d030107034201"
                 "04" +
-                x + y),  // unused bits
+                x + y),  // a BIT STRING with unused bits
       *from_hex("3056301006072a8648ce3d020106052b8104000a034200"
                 "04" +
-                x + y),  // secp256k1
+                x + y),  // the wrong curve, secp256k1
       *from_hex("04" + x + y),
       pem_bytes,
       Bytes(good.begin(), good.end() - 1),

@@ -171,7 +171,7 @@ TEST(CompactionQueue, ALogIsDueWhenSmallOnesWereStored) {
   queue.looked(log, 9000, true);
   EXPECT_EQ(queue.next(), nullptr);
   EXPECT_EQ(queue.from(log), 9000U);
-  for (int n = 0; n < 4; ++n) queue.stored(log, 8000, 250);  // backfill
+  for (int n = 0; n < 4; ++n) queue.stored(log, 8000, 250);  // older entries arrive late
   EXPECT_NE(queue.next(), nullptr);
   EXPECT_EQ(queue.from(log), 8000 - kSegmentEntriesMax);
 }

@@ -132,8 +132,7 @@ TEST_F(CompactorTest, NothingChangesButTheCuts) {
     if (n % 9 == 0) {
       Samples samples = integers(2, {{n, {n}}});
       if (n % 2 == 0) samples.boot = 7;
-      origin.append(
-          {std::move(samples), dunlin::test::later_anchor()});  // of a newer minor version
+      origin.append({std::move(samples), dunlin::test::later_anchor()});
     } else {
       append(origin, 1 + random_.below(3));
     }

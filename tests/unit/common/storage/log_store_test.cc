@@ -67,8 +67,7 @@ class LogStoreTest : public testing::Test {
             .ok());
     return build_segments(control, chain_start(control), 0, entries, *key_).value().front();
   }
-  // Builds a metadata segment (track 0) that defines the stream that chain() uses, followed by
-  // `more`.
+  // Builds a control segment that defines the stream that chain() uses, followed by `more`.
   SegmentRecord control_segment(std::vector<Op> more = {}) const {
     const LogId control = log(kControlTrack);
     Chain entries;
@@ -143,7 +142,8 @@ TEST_F(LogStoreTest, ABitThatGotLostIsFoundAndCostsItsSegmentAlone) {
     commit_one(store, control_segment());
     for (const Seq first : std::vector<Seq>{1, 4, 7})
       commit_one(store, segment(entries, first, first + 2));
-    for (int round = 0; round < 5; ++round) EXPECT_TRUE(store.scrub(1).ok());  // one at a time
+    // Each call checks one segment.
+    for (int round = 0; round < 5; ++round) EXPECT_TRUE(store.scrub(1).ok());
     Bytes body = *segment(entries, 4, 6).bytes;
     body[body.size() / 2] ^= 4;
     Connection db = Connection::open(path(), SQLITE_OPEN_READWRITE).value();
@@ -315,7 +315,8 @@ TEST_F(LogStoreTest, ASealOverrulesTheHash) {
   ASSERT_TRUE(late.commit({.segments = {control, segment(winner, 1, 10)}}).ok());
   EXPECT_EQ(commit_one(late, segment(loser, 1, 10)).kind, WriteOutcome::Kind::won);
   EXPECT_EQ(state_of(late, log()), state_of(early, log()));
-  // A Seal fixes the log's hash at entry 9. It does not decide a fork that begins at entry 10.
+  // A Seal (end marker) fixes the log's hash at entry 9. It does not decide a fork that begins at
+  // entry 10.
   const auto [first, second] = branches(12, 10);
   LogStore behind = open_at(folder_.file("behind.db"));
   const SegmentRecord seal =
@@ -376,7 +377,7 @@ TEST_F(LogStoreTest, EveryNodeKeepsTheSameBranch) {
     (void)commit_one(gap, segment(other, 9, 10));  // entries 6 to 8 got lost on the way
     (void)commit_one(whole, segment(other, 1, 10));
     for (LogStore* store : {&gap, &whole}) (void)commit_one(*store, segment(filler, 6, 12));
-    (void)commit_one(gap, segment(other, 6, 8));  // fetched
+    (void)commit_one(gap, segment(other, 6, 8));  // the gap is filled later
     (void)commit_one(gap, segment(other, 9, 10));
     (void)commit_one(gap, segment(filler, 6, 12));
     EXPECT_EQ(state_of(gap, log()).head_hash(), state_of(whole, log()).head_hash());
@@ -578,7 +579,7 @@ TEST_F(LogStoreTest, RolledBackEntriesAreGoneAndCanBeStoredAgain) {
   EXPECT_EQ(state_of(store, log()).missing_count(), 0U);
 }
 
-// The store switches to a new epoch only if the commit succeeds.
+// The store switches to a new epoch (a fresh set of logs) only if the commit succeeds.
 TEST_F(LogStoreTest, AnEpochBeginsWithACommit) {
   const LogId next{own_->node(), Epoch{78}, kControlTrack};
   const auto make = [&](const LogId& id, std::string_view name) {
@@ -622,7 +623,7 @@ TEST_F(LogStoreTest, TheClockOutlivesItsEpoch) {
   EXPECT_EQ(store.load()->own_hlc, Hlc::of(1234, 5));
 }
 
-// Rolling back metadata entries also removes their definitions from queries.
+// Rolling back control entries also removes their definitions from queries.
 TEST_F(LogStoreTest, ControlThatIsRolledBackDefinesNothing) {
   const LogId control = log(kControlTrack);
   std::vector<SegmentRecord> segments{open_segment()};

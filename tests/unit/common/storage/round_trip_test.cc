@@ -1,4 +1,5 @@
-// Stores random metadata entries (track 0). The store must reopen and read them all back.
+// Stores random control entries, such as stream definitions. The store must reopen and read them
+// all back.
 #include "common/log/chain.h"
 #include "common/query/query.h"
 #include "common/storage/log_store.h"
@@ -9,7 +10,7 @@
 namespace dunlin::storage {
 namespace {
 
-// Builds a metadata segment with nonsensical values, as a hostile node might.
+// Builds a control segment with nonsensical values, as a hostile node might.
 std::optional<SegmentRecord> any_control(Signer& signer, Epoch epoch) {
   const LogId log{signer.node(), epoch, kControlTrack};
   Chain chain;
@@ -20,7 +21,8 @@ std::optional<SegmentRecord> any_control(Signer& signer, Epoch epoch) {
     if (seq == 1) entry.ops.push_back(Open{signer.public_key(), test::any_text()});
     for (std::uint64_t n = test::below(4); n > 0; --n) {
       Op op = test::any_op();
-      // Sometimes give a Seal the largest 64-bit entry number, which the decoder accepts.
+      // Sometimes give a Seal (a log's end marker) the largest 64-bit entry number, which the
+      // decoder accepts.
       if (auto* seal = std::get_if<Seal>(&op); seal && test::one_in(4)) seal->last = ~Seq{0};
       if (!std::holds_alternative<Open>(op)) entry.ops.push_back(std::move(op));
     }

@@ -154,7 +154,7 @@ TEST_F(ShardsTest, ADamagedFileIsSalvagedAloneAndKeepsItsNumber) {
     Shards shards = open(2).value();
     makers = fill_every_shard(shards);
   }
-  {  // its last page
+  {  // damage the last page of the second shard
     Connection db = Connection::open(folder_.file("log-1.db"), SQLITE_OPEN_READONLY).value();
     const std::int64_t pages = db.query_integer("PRAGMA page_count").value();
     std::filesystem::resize_file(folder_.file("log-1.db"),

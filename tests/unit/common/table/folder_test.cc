@@ -72,7 +72,7 @@ TEST_F(FolderTest, TheLastStampStaysInItsRow) {
   versions.parts[0].rows[0].seen = 2 * kGatewayStamps - 2;
   EXPECT_EQ(spread(versions), 0U);
 
-  a_.write("UPDATE kv SET value = 2");  // both rows
+  a_.write("UPDATE kv SET value = 2");  // updates both rows
   a_.write("UPDATE kv SET value = 3 WHERE key = 'own'");
   for (const std::string table : {"kv", "plan"}) {
     const std::string reason = a_.refusal("UPDATE " + table + " SET value = 4");
@@ -98,7 +98,8 @@ TEST_F(FolderTest, RefusedChangesCountAsWorkAndLeaveNoLog) {
   EXPECT_TRUE(folded.more);
   EXPECT_LT(folded.next, entries.size());
   EXPECT_EQ(folded.refused, folded.next);
-  EXPECT_EQ(a_.query("SELECT count(*) FROM dunlin_logs"), "2\n");  // a_'s log and the author's
+  // Only the logs of a_ and of the change's author are registered.
+  EXPECT_EQ(a_.query("SELECT count(*) FROM dunlin_logs"), "2\n");
 }
 
 TEST_F(FolderTest, ConflictsHaveTheBeginningOfLongValues) {

@@ -96,7 +96,7 @@ struct Pair {
     ModelOp row = model.rows[key];
     const bool exists = row.generation % 2 == 1;
     const int what = exists ? draw(8) : -1;
-    const bool erase = exists && what < 2;  // wins by its generation
+    const bool erase = exists && what < 2;  // a delete wins whatever its timestamp
     const ModelStamp stamp{std::max(now + replica.clock, erase ? 0 : model.latest(key) + 1),
                            number};
     ModelOp op{key, row.generation, {}};
@@ -197,7 +197,7 @@ void run(std::uint64_t seed) {
     }
     if (testing::Test::HasFatalFailure()) return;
   }
-  add();  // reads only what the logs still hold
+  add();  // a late node reads only what the logs still hold
   for (const auto& reader : pairs) {
     for (const auto& writer : pairs) {
       if (reader != writer) reader->pull(*writer, random, true);

@@ -74,7 +74,7 @@ TEST_F(TablesTest, AnUpdateNeverBringsADeletedRowBack) {
 }
 
 TEST_F(TablesTest, AWriteBeatsWhatItsAuthorHadSeenWhateverTheClocks) {
-  b_.clock = 2'000'000'000'000'000;  // far ahead
+  b_.clock = 2'000'000'000'000'000;  // a clock that is decades ahead
   b_.write("INSERT INTO stock(item, place) VALUES('bolt', 'future')");
   exchange();
   a_.write("UPDATE stock SET place = 'now'");
@@ -287,7 +287,7 @@ TEST_F(TablesTest, AFailedCommitLosesNoIncrement) {
   EXPECT_EQ(a_.tables().define(kStock, kNow).error().code, Errc::backpressure);
   EXPECT_EQ(a_.tables().restate({}).error().code, Errc::backpressure);
   b_.write("INSERT INTO kv VALUES('x', 1)");
-  a_.pull(b_);  // another log does not help
+  a_.pull(b_);  // applying another node's log does not unblock writes
   EXPECT_EQ(a_.tables().write(add, kNow + 6).error().code, Errc::backpressure);
   EXPECT_EQ(a_.pull(a_).rows, 1U);
   a_.write(add, kNow + 7);
@@ -422,7 +422,7 @@ TEST_F(TablesTest, ARestatementNeedsNoEarlierEntries) {
   exchange();
   const std::string before = stock(a_);
   a_.restate();
-  EXPECT_GT(a_.log().size(), 1U);  // 200 KB
+  EXPECT_GT(a_.log().size(), 1U);  // 200 KB need several entries
   EXPECT_LT(a_.log().size(), 10U);
   Replica late(9);
   for (Replica* each : {&b_, &a_, &b_}) late.pull(*each);
@@ -494,7 +494,7 @@ TEST_F(TablesTest, AHostileChangeIsRefusedWhole) {
   bad[2].parts[0].rows[1].key = {Value::real(1)};
   bad[3].parts[0].rows[1].generation = 0;
   bad[4].parts[0].rows[1].generation = 2;
-  bad[5].restates = gateway_.self().log;  // the log of somebody else
+  bad[5].restates = gateway_.self().log;  // a snapshot of another node's log
   bad[6].time = kGatewayStamps;
   std::vector<Entry> entries;
   for (const Change& change : bad)
@@ -531,7 +531,7 @@ TEST_F(TablesTest, NoChangeStopsAFold) {
   EXPECT_GT(waiting, 0U);
   EXPECT_GT(refused, 0U);
   EXPECT_NE(b_.query("SELECT count(*) FROM stock"), "0\n");
-  b_.open();  // everything reads back
+  b_.open();  // the stored tables still load
   exchange();
 }
 

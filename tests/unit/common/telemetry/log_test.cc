@@ -72,8 +72,8 @@ TEST(Log, InvalidUtf8BecomesTheReplacementCharacter) {
   EXPECT_EQ(json_text("a\xff"
                       "b"),
             "a" + r + "b");
-  EXPECT_EQ(json_text("\xc0\xaf"), r + r);                  // overlong
-  EXPECT_EQ(json_text("\xe0\x80\x80"), r + r + r);          // overlong
+  EXPECT_EQ(json_text("\xc0\xaf"), r + r);                  // an overlong encoding
+  EXPECT_EQ(json_text("\xe0\x80\x80"), r + r + r);          // an overlong encoding
   EXPECT_EQ(json_text("\xed\xa0\x80"), r + r + r);          // surrogate
   EXPECT_EQ(json_text("\xf4\x90\x80\x80"), r + r + r + r);  // above U+10FFFF
   EXPECT_EQ(json_text("\xe2\x82"), r + r);                  // cut off

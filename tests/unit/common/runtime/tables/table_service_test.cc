@@ -167,7 +167,7 @@ TEST_F(TableServiceTest, WritesWaitUntilTheTablesAreBuilt) {
     ASSERT_TRUE((*tables)->commit(segments.size() - 1).ok());
   };
   add((*tables)->define("CREATE TABLE stock(item INTEGER PRIMARY KEY, n INTEGER)", 1));
-  for (std::int64_t item = 0; item < 5000; item += 1000)  // too many rows to fold in one step
+  for (std::int64_t item = 0; item < 5000; item += 1000)  // too many rows to apply in one step
     add((*tables)->write(table::Sql{"INSERT INTO stock WITH RECURSIVE r(i) AS (SELECT ?1 UNION ALL"
                                     " SELECT i + 1 FROM r WHERE i < ?1 + 999) SELECT i, 0 FROM r",
                                     {item}},
