@@ -1,4 +1,8 @@
+#include <sys/stat.h>
+#include <unistd.h>
+
 #include <cstdio>
+#include <filesystem>
 #include <memory>
 
 #include "cli/commands/commands.h"
@@ -93,6 +97,19 @@ Result<int> revoke(const DeviceOptions& asked) {
   return published.error();
 }
 
+// Gives a file to the user who called sudo if it lies in that user's folder, so that scp can read
+// it.
+void give_to_caller(const std::string& path) {
+  const char* const caller = std::getenv("SUDO_UID");
+  struct stat folder {};
+  if (caller == nullptr ||
+      ::stat(std::filesystem::absolute(path).parent_path().c_str(), &folder) != 0 ||
+      std::to_string(folder.st_uid) != caller)
+    return;
+  if (::lchown(path.c_str(), folder.st_uid, folder.st_gid) != 0)
+    std::fprintf(stderr, "Cannot give %s to you; use sudo to copy it.\n", path.c_str());
+}
+
 Result<int> add(const DeviceOptions& asked) {
   std::optional<security::Wifi> wifi;
   if (!asked.wifi_network.empty()) {
@@ -105,6 +122,7 @@ Result<int> add(const DeviceOptions& asked) {
   bundle.wifi = std::move(wifi);
   const std::string path = asked.out.empty() ? asked.name + ".bundle" : asked.out;
   DUNLIN_TRY(security::write_private_file(path, write_bundle(bundle)));
+  give_to_caller(path);
   std::printf(
       "%s %s\nbundle: %s\na broker on another machine needs the new broker/acl and a SIGHUP\n",
       asked.role.c_str(), bundle.membership.certificate.node().to_string().c_str(), path.c_str());
