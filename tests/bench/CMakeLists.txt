@@ -5,5 +5,5 @@ dunlin_program(dunlin-bench
           replicate_pipe.cc security.cc shards.cc tables.cc
   DEPS dunlin_bench_pipe dunlin_test_fleet dunlin_test_machine dunlin::inputs dunlin::runtime dunlin::shared_tables
        nlohmann_json::nlohmann_json OpenSSL::SSL)
-target_compile_definitions(dunlin-bench PRIVATE DUNLIN_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
+target_compile_definitions(dunlin-bench PRIVATE SQLITE_ENABLE_SESSION DUNLIN_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
 add_dependencies(dunlin-bench dunlin dunlin-agent dunlin-gateway)

@@ -176,6 +176,44 @@ Result<void> measure_writes(Figures& out) {
   return {};
 }
 
+// Measures plain SQLite while its session extension records the changed rows. Dunlin records its
+// writes in the same way, so it cannot be faster than this figure.
+Result<void> measure_recording(Figures& out) {
+  const test::TempDir one, other;
+  DUNLIN_ASSIGN(storage::Connection recorded, open_plain(one));
+  DUNLIN_ASSIGN(storage::Connection plain, open_plain(other));
+  for (const bool inserts : {true, false}) {
+    const std::string sql = inserts ? insert_of(kRows) : update_of(kRows);
+    DUNLIN_ASSIGN(storage::Statement with, recorded.prepare(sql));
+    DUNLIN_ASSIGN(storage::Statement without, plain.prepare(sql));
+    const auto record = [&](std::int64_t n) -> Result<void> {
+      DUNLIN_TRY(recorded.execute("BEGIN"));
+      sqlite3_session* session = nullptr;
+      if (sqlite3session_create(recorded.raw(), "main", &session) != SQLITE_OK)
+        return {Errc::io, "cannot create a session"};
+      const std::shared_ptr<sqlite3_session> owner(session, sqlite3session_delete);
+      sqlite3session_attach(session, nullptr);
+      DUNLIN_TRY(with.bind(1, n * kRows).run());
+      int size = 0;
+      void* changes = nullptr;
+      sqlite3session_changeset(session, &size, &changes);
+      sqlite3_free(changes);
+      if (size == 0) return {Errc::io, "the session recorded nothing"};
+      return recorded.execute("COMMIT");
+    };
+    DUNLIN_ASSIGN(const double ratio, speed(100, record, [&](std::int64_t n) {
+                    return without.bind(1, n * kRows).run();
+                  }));
+    out.push_back({.figure = "recording_by_sqlite",
+                   .value = ratio,
+                   .unit = "1",
+                   .system = "session/sqlite",
+                   .mode = inserts ? "insert" : "update",
+                   .batch = kRows});
+  }
+  return {};
+}
+
 // Runs a query and fetches every column of every row, as an application would.
 Result<void> read_all(storage::Connection& db, const std::string& sql) {
   DUNLIN_ASSIGN(storage::Statement statement, db.prepare(sql));
@@ -420,6 +458,7 @@ Result<Figures> run_tables(const TablesOptions& options) {
     return options.parts.empty() || options.parts.contains(part);
   };
   if (wanted("writes")) DUNLIN_TRY(measure_writes(out));
+  if (wanted("writes")) DUNLIN_TRY(measure_recording(out));
   if (wanted("reads")) DUNLIN_TRY(measure_reads(out));
   if (wanted("cell")) DUNLIN_TRY(measure_cell(out));
   if (wanted("backlog")) DUNLIN_TRY(measure_backlog(out));
