@@ -22,8 +22,9 @@ namespace {
 struct Wanted {
   std::string file, stream;
   bool dry_run = false, yes = false;
-  std::map<std::string, std::string> keys;  // keys of the csv input as TOML values
-  std::string columns;                      // the lines of [input.columns]
+  // The settings of the csv input that reads the file. Each value is already formatted as TOML.
+  std::map<std::string, std::string> keys;
+  std::string columns;  // TOML lines that map the file's columns to fields
 };
 
 std::string toml_text(std::string_view text) {

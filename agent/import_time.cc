@@ -88,8 +88,8 @@ Result<std::string> format_of(const std::vector<std::string>& times) {
                                       "\" or \"" + best[1] + "\""};
 }
 
-// Finds the time column of a CSV file. If `usual` is set, only well-known column names match.
-// Otherwise a name that contains a word such as "time" or "date" matches, too.
+// Finds the time column of a CSV file by its name. If `usual` is set, the whole name must be a
+// well-known one. Otherwise it is enough that the name contains a word such as "time" or "date".
 Result<TimeColumn> find_column(const std::string& path, bool usual) {
   std::ifstream file(path, std::ios::binary);
   if (!file) return Error{Errc::not_found, "cannot open " + path};

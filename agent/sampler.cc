@@ -17,11 +17,14 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-constexpr std::size_t kPlacesMax = 64;  // per input: sources with their own rate limit for warnings
+// An input limits its warnings separately for up to this many sources, such as files.
+constexpr std::size_t kPlacesMax = 64;
 constexpr auto kRestartFirst = std::chrono::seconds(1);
 constexpr auto kRestartMax = std::chrono::seconds(300);
-constexpr auto kStoredWithin = std::chrono::seconds(5);  // timeout of the flush in position()
-constexpr auto kRanWell = std::chrono::minutes(1);       // a run this long resets the back-off
+// Before an input resumes a file, it waits this long for its earlier readings to reach the disk.
+constexpr auto kStoredWithin = std::chrono::seconds(5);
+// An input that ran this long before it failed restarts with the shortest delay again.
+constexpr auto kRanWell = std::chrono::minutes(1);
 
 std::int64_t seconds_since(Clock::time_point since) {
   return std::chrono::duration_cast<std::chrono::seconds>(Clock::now() - since).count();
@@ -76,7 +79,8 @@ class Sampler::Runner final : public InputSink {
 
   const std::string type_;
   const std::unique_ptr<Input> input_;
-  Database& database_;  // must not be used once cut_off_ is set
+  // Do not use the database after the agent has abandoned this input as hanging (cut_off_).
+  Database& database_;
   const std::shared_ptr<Books> books_;
   RateLimit warnings_{std::chrono::minutes(1), kPlacesMax};
   std::stop_source stop_;

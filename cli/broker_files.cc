@@ -71,8 +71,8 @@ std::string broker_rights(const std::string& fleet, const NodeId& authority,
         out += "topic write " + name.substr(0, name.rfind('/')) + "/+\n";
       };
       own(replication::presence_topic(gateway || keeper));
-      // An agent that may store other nodes' logs (a keeper) can also run as an ordinary agent, so
-      // it needs the ordinary agents' topic too.
+      // A keeper is an agent whose certificate lets it store other nodes' logs. It may also run as
+      // an ordinary agent, and then announces itself on the `hello` topic.
       if (keeper) own(TopicClass::hello);
       own(TopicClass::live);
       own(TopicClass::gossip);
@@ -85,8 +85,8 @@ std::string broker_rights(const std::string& fleet, const NodeId& authority,
         const std::string nobodys = NodeId{}.to_string();
         out += "topic write " + any.replace(any.find(nobodys), nobodys.size(), "+") + "\n";
       } else {
-        // List each inbox topic that the agent may write. With a wildcard, it could fill the broker
-        // with retained messages for nodes that do not exist.
+        // Name each recipient to whose inbox topic the agent may write. With a wildcard, a hostile
+        // agent could fill the broker with retained messages for nodes that do not exist.
         for (const NodeId& each : fetching[cell]) out += "topic write " + inbox(each) + "\n";
       }
       if (!gateway) continue;

@@ -124,8 +124,9 @@ Result<Fleet> Fleet::create(const std::string& folder, const Plan& plan, UtcMicr
     if (failed) return {Errc::io, "cannot create " + root + each + ": " + failed.message()};
   }
   DUNLIN_ASSIGN(FileDescriptor lock, lock_folder(root));
+  // Another process has just created the fleet, or it has members but keeps its key elsewhere.
   if (fs::exists(key_path(root)) || !fs::is_empty(root + "/members", failed) || failed)
-    return exists;  // the fleet was created meanwhile, or its key is kept elsewhere
+    return exists;
   // The key is written last, so a log without a key is left from an interrupted attempt. No node
   // has a copy of that log, so we can delete it.
   for (const char* each : {"", "-wal", "-shm"}) {

@@ -50,11 +50,11 @@ class Fleet {
   const security::Addresses& addresses() const { return addresses_; }
   const std::string& folder() const { return folder_; }
 
-  // Checks that `node` can become this member. Returns `exists` when another node has the same cell
-  // and name, `invalid_argument` when the member's data are invalid.
+  // Checks that `node` may join the fleet as `member`. Returns `exists` when another node in the
+  // same cell (group of nodes) has that name, and `invalid_argument` when `member` is invalid.
   Result<void> check_free(const security::Member& member, const NodeId& node);
-  // Checks that a token can be made for this member, whose node id is not known yet. A name becomes
-  // free when the certificate of its owner has expired.
+  // Checks that an enrolment token may be made for `member`, whose node id is not known yet. The
+  // token may reuse the name of a node whose certificate has expired.
   Result<void> check_inviting(const security::Member& member, UtcMicros now);
   // Issues a certificate for the holder of a key, who must have proved possession of it. The broker
   // accepts the member after its next reload. A gateway's certificate is valid from 1970, so that

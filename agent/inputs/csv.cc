@@ -91,11 +91,12 @@ class Replay {
   enum class Pass {
     resume,  // skip the rows that the log already stores
     afresh,  // start at the first row
-    rest,    // like `resume`, but skip a file of which the log has no rows
+    rest,    // finish a rotated file, but only if the log already stores its first rows
   };
 
-  // Reads a file to its end, or until another file replaces it. Returns false and stores no rows if
-  // the read position saved in the log turns out not to belong to this file.
+  // Reads a file to its end, or until another file replaces it. The log records how far an earlier
+  // run has read. If that position turns out to belong to another file, this function stores no
+  // rows and returns false.
   Result<bool> read_file(const std::string& path, Pass pass) {
     const bool follows = options_.follow && pass != Pass::rest;
     const FileDescriptor file(open(path.c_str(), O_RDONLY | O_CLOEXEC));

@@ -54,9 +54,11 @@ class CsvReader {
   CsvRow row_;
   std::string utf8_, time_text_, number_;
   std::int64_t lines_ = 0;
-  std::size_t headless_ = 0;        // rows in which we looked for the header
-  std::vector<std::string> names_;  // the cells of the widest candidate for the header
-  std::size_t width_ = 0;           // number of cells in a row
+  std::size_t headless_ = 0;  // rows that were tried as the header but lacked a column
+  // Of all rows that were tried as the header, the one with the most cells. If no header is found,
+  // the error names a configured column that this row lacks.
+  std::vector<std::string> names_;
+  std::size_t width_ = 0;  // number of cells in a row
   std::vector<std::size_t> time_cells_;
   std::vector<Column> columns_;
   bool below_header_ = false, has_units_ = false;

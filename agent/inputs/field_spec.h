@@ -13,7 +13,7 @@ namespace dunlin::agent {
 // contain colons.
 struct FieldSpec {
   Field field;
-  bool inferred = false;  // the text has no type, so the driver guesses it
+  bool inferred = false;  // the user gave no type, so the driver guesses it from the values
 };
 Result<FieldSpec> parse_field_spec(std::string_view text);
 

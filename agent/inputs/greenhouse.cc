@@ -7,7 +7,8 @@ namespace dunlin::agent {
 
 namespace {
 
-constexpr std::uint64_t kUpdateReadings = 64;  // readings between updates of weather and battery
+// The model recomputes the weather and the battery once in this many readings.
+constexpr std::uint64_t kUpdateReadings = 64;
 constexpr std::int64_t kOne = 65536;
 
 // Returns the height of the sun from 0 to 65536: half a sine from 6:00 to 18:00. Uses Bhaskara's
@@ -73,7 +74,8 @@ void Greenhouse::update() {
 void Greenhouse::next(std::size_t n, Rows& out) {
   for (std::size_t i = 0; i < n; ++i, ++count_) {
     if (count_ % kUpdateReadings == 0) update();
-    // One random number feeds all noise. Counting bits gives a bell-shaped distribution.
+    // All simulated sensors take their noise from different bits of one random number. The number
+    // of set bits in a group has a bell-shaped distribution, like real noise.
     const std::uint64_t bits = random_.next();
     const int noise_4 = std::popcount(bits & 0xf) - 2;
     const int noise_2 = std::popcount(bits >> 4 & 0x3) - 1;

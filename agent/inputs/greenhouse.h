@@ -33,7 +33,8 @@ class Greenhouse {
   void next(std::size_t n, Rows& out);
 
  private:
-  // A value that moves linearly between two updates, in 1/65536 of its last digit.
+  // A simulated value that approaches its target in equal steps, one for each reading. It is scaled
+  // by 65536, so that a step can be smaller than the sensor's resolution.
   struct Line {
     std::int64_t value = 0;
     std::int64_t step = 0;
@@ -46,11 +47,12 @@ class Greenhouse {
   Options options_;
   Random random_;
   std::uint64_t count_ = 0;
-  std::int64_t cloud_ = 45'000;       // share of light that passes; 65536 = all
-  std::int64_t weather_ = 0;          // the weather's effect on temperature, in 0.01 Cel
-  std::int64_t moisture_ = 0;         // offset of the humidity, in 0.1 %
-  std::int64_t warmth_ = 1600 << 16;  // delayed temperature, 0.01 Cel / 65536
-  std::int64_t charge_ = 4150 << 16;  // battery voltage, in mV / 65536
+  std::int64_t cloud_ = 45'000;  // share of light that passes; 65536 = all
+  std::int64_t weather_ = 0;     // the weather's effect on temperature, in 0.01 Cel
+  std::int64_t moisture_ = 0;    // offset of the humidity, in 0.1 %
+  // The temperature, which follows sun and weather with a delay. 65536 stands for 0.01 Cel.
+  std::int64_t warmth_ = 1600 << 16;
+  std::int64_t charge_ = 4150 << 16;  // battery voltage; 65536 stands for 1 mV
   Line temperature_, humidity_, light_;
 };
 

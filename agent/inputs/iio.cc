@@ -12,8 +12,8 @@ namespace dunlin::agent {
 
 namespace {
 
-// A channel type. Divide the kernel's value (Documentation/ABI/testing/sysfs-bus-iio) by 10^shift
-// to get our unit.
+// A kind of measurement, such as temperature. Dividing the kernel's value by 10^shift converts it
+// to the unit that we store. Documentation/ABI/testing/sysfs-bus-iio lists the kernel's units.
 struct Channel {
   std::string_view type;
   Quantity quantity;

@@ -205,8 +205,8 @@ struct JsonReader::Access {
     return {};
   }
 
-  // Adds the values of a document or array element to `to`. For an element, `to` already has the
-  // values of the enclosing document.
+  // Adds the values of `json` to the reading `to`. If `json` is one element of an array of
+  // readings, `to` already holds the values that the enclosing document gives to all elements.
   Result<void> read_one(const Json& json, Reading to) {
     const Json* values = &json;
     if (wrapped && json.is_object() && json.contains("fields") && json["fields"].is_object()) {

@@ -39,7 +39,7 @@ class JsonReader {
     Key key;
     FieldSpec spec;
   };
-  struct Access;  // the part that needs the JSON library
+  struct Access;  // keeps the JSON library out of this header
   static Key key_from(std::string text);
 
   std::vector<Mapping> mappings_;

@@ -26,7 +26,7 @@ struct JsonLinesFormat {
   std::string stream;  // stream for lines that do not name one
 };
 struct SenmlFormat {
-  std::string stream;  // stream for records without a name
+  std::string stream;  // the stream for SenML records that do not name one
 };
 struct CsvLinesFormat {
   CsvFormat csv;
@@ -59,7 +59,7 @@ class LineIntake {
   void finish(const std::string& place);
 
  private:
-  // Each of these functions fills readings_.
+  // These functions parse one line and put its readings into readings_.
   Result<void> parse(std::string_view line);
   Result<void> parse_json(std::string_view line);
   Result<void> parse_row(std::string_view line, const std::string& stream);
@@ -70,7 +70,8 @@ class LineIntake {
   SelfDefiningStreams streams_;
   std::vector<Reading> readings_;  // readings parsed from the last line
   JsonLines document_;
-  std::optional<Error> dropped_;  // why earlier lines of a document were dropped
+  // The error to report when a new JSON document begins before the previous one is complete.
+  std::optional<Error> dropped_;
   CsvReader rows_;
   Reading row_;
 };

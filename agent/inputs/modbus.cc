@@ -65,7 +65,7 @@ class ModbusInput final : public Input {
  public:
   struct Options {
     std::string stream;
-    std::optional<HostPort> tcp;  // if empty, the input uses the serial line
+    std::optional<HostPort> tcp;  // the Modbus TCP server; if empty, the input uses `serial`
     SerialPort serial;
     std::chrono::microseconds interval, timeout;
     std::vector<ModbusRegister> registers;

@@ -9,7 +9,9 @@
 
 namespace dunlin::agent {
 
-enum class ModbusTable { coil, discrete, input, holding };  // coil and discrete hold bits
+// The four address spaces of a Modbus device. `coil` and `discrete` hold single bits, and the other
+// two hold 16-bit registers.
+enum class ModbusTable { coil, discrete, input, holding };
 
 // One value of a slave, as configured by an [[input.register]].
 struct ModbusRegister {
@@ -30,9 +32,9 @@ struct ModbusRegister {
   std::size_t words() const;  // number of registers; 1 for a bit
 };
 
-// Converts `words`, one for each of the value's registers, and stores the value in the only row of
-// `rows`. Not-a-number becomes missing. Returns `too_large` when the field's type cannot hold the
-// value.
+// Decodes one value from the contents of its Modbus registers, `words`. Stores it in column `field`
+// of `rows`, which must have one row. NaN becomes a missing value. Returns `too_large` when the
+// field's type cannot hold the value.
 Result<void> set_value(const ModbusRegister& reg, std::span<const std::uint16_t> words, Rows& rows,
                        std::size_t field);
 

@@ -30,7 +30,8 @@ class ModelInput final : public Input {
     const auto pace = std::chrono::microseconds(std::max<std::int64_t>(
         1, static_cast<std::int64_t>(static_cast<double>(options_.greenhouse.period_us) /
                                      options_.speed)));
-    // hand_one() returns `closed` after the last reading, which ends run_every() with success.
+    // Generate one reading per tick. After the last reading, hand_one() returns `closed`, which
+    // run_every() treats as a normal end.
     return run_every(pace, stop, [&] { return hand_one(sink); });
   }
 

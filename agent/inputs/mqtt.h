@@ -25,7 +25,9 @@ class StreamTemplate {
  private:
   static constexpr int kLiteral = -2, kTopic = -1;
   struct Part {
-    int level;  // level of the topic, or one of the constants above
+    // Selects the level of the topic that goes into the stream's name. kTopic selects the whole
+    // topic, and kLiteral the text in `literal`.
+    int level;
     std::string literal;
   };
   std::vector<Part> parts_;

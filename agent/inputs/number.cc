@@ -45,7 +45,8 @@ std::optional<DecimalNumber> parse_decimal(std::string_view text) {
   std::size_t at = 0;
   const bool negative = text.starts_with('-');
   if (negative || text.starts_with('+')) ++at;
-  std::int64_t mantissa = 0;  // negative, because the smallest int64 has no positive counterpart
+  // Collect the digits as a negative number, because an int64 can hold -2^63 but not +2^63.
+  std::int64_t mantissa = 0;
   int decimals = 0;
   bool digits = false, point = false;
   for (; at < text.size(); ++at) {

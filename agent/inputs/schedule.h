@@ -36,7 +36,8 @@ class SensorWait {
 // Turns the error `closed`, which only means that the agent is stopping, into success.
 Result<void> unless_closed(Result<void> result);
 
-// These functions read keys that many drivers share. They record invalid settings in `table`.
+// These functions read the settings `stream` and `interval`, which many inputs have. They report
+// invalid values through table.mistake().
 std::string stream_key(config::Table& table, const std::string& fallback);
 std::chrono::microseconds interval_key(config::Table& table, std::chrono::microseconds fallback);
 

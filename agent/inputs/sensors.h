@@ -45,7 +45,7 @@ class Sensors {
   void add_attribute(const std::string& name, const std::string& path, const Quantity& quantity);
   void report(const std::string& where, const Error& error) { sink_.report(where, error); }
 
-  // Returns the devices in `names` for which device_name() was not called.
+  // Returns the devices that the user named in the configuration but that this scan has not found.
   const SensorNames& missing() const { return missing_; }
   bool stopped() const { return stop_.stop_requested(); }
   Reading& reading() { return reading_; }

@@ -46,7 +46,7 @@ Result<std::size_t> SelfDefiningStreams::place(const Stream& stream, const Named
                                                std::size_t expected, std::vector<Field>& added) {
   const std::string& name = value.field.name;
   const std::vector<Field>& fields = stream.schema.fields;
-  // Most readings have the same fields in the same order as the one before.
+  // Try the expected position first, because most readings list their fields in the same order.
   if (expected < fields.size() && fields[expected].name == name) return expected;
   if (const auto found = stream.index.find(name); found != stream.index.end()) return found->second;
   const auto twin =

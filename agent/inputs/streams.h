@@ -68,9 +68,11 @@ class SelfDefiningStreams {
   std::string source_;
   bool repeated_ = false;
   std::unordered_map<std::string, Stream> streams_;
-  std::vector<Stream*> pending_;          // streams with rows, by first arrival
-  std::vector<std::size_t> positions_;    // positions of the current reading's values
-  std::vector<const NamedValue*> slots_;  // values of the current reading by position
+  std::vector<Stream*> pending_;  // streams with rows, by first arrival
+  // For each value of the current reading, the index of its field in the stream.
+  std::vector<std::size_t> positions_;
+  // For each field of the stream, its value in the current reading.
+  std::vector<const NamedValue*> slots_;
 };
 
 // Appends one batch. If the sink refuses, reports the error at `where` and drops the batch. The

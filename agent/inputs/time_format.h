@@ -12,9 +12,9 @@
 
 namespace dunlin::agent {
 
-// The unit of a numeric timestamp, as a power of ten of microseconds. With `by_size` the magnitude
-// determines the unit: seconds below 10^11, milliseconds below 10^14, microseconds below 10^17,
-// else nanoseconds.
+// The unit of a numeric timestamp. An enumerator with the value n stands for 10^n microseconds.
+// `by_size` guesses the unit from the timestamp: seconds below 10^11, milliseconds below 10^14,
+// microseconds below 10^17, else nanoseconds.
 enum class TimeUnit : int { nanos = -3, micros = 0, millis = 3, seconds = 6, by_size = 100 };
 
 // Converts a Unix timestamp to microseconds, rounded down. Returns `malformed` beyond the year

@@ -14,8 +14,8 @@ namespace {
 
 constexpr std::int64_t kSwitchedOn = 85'000;  // a sensor reports 85 degrees after a reset
 constexpr std::int64_t kStarved = 127'937;    // a sensor reports this if it lacked power
-constexpr std::string_view kAfterReset =
-    "0c";  // seventh byte after a reset; a conversion changes it
+// The seventh byte of a sensor's memory has this value from a reset until the first measurement.
+constexpr std::string_view kAfterReset = "0c";
 
 const Error kNotMeasured{Errc::not_connected,
                          "the sensor was reset and has not measured; check its power supply"};

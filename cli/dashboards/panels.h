@@ -22,7 +22,7 @@ struct Matcher {
   bool differs = false;
 };
 
-// Combines all values that have equal labels in `by`.
+// Aggregates the series that agree in the labels `by`, like "max by (node)" in PromQL.
 struct Step {
   enum class Op : std::uint8_t { sum, max, min, median } op;
   std::vector<std::string> by;
@@ -34,7 +34,7 @@ struct Series {
   double quantile = 0;
   std::vector<Matcher> where = {};
   std::vector<Step> combine = {};
-  bool named = false;               // adds the name of `node` from dunlin_node_info
+  bool named = false;               // label each series with its node's name, besides the id
   std::size_t top = 0;              // show only the N greatest series; 0 = all
   std::optional<double> none = {};  // value to show if the query returns no data
   std::string name = {};            // legend; "{label}" stands for that label's value
@@ -49,7 +49,7 @@ struct Panel {
     bytes,
     bytes_per_second,
     share,
-    measured  // what a sensor measured, in its own unit
+    measured  // the panel shows readings, whose unit depends on the sensor
   } unit;
   std::string title;
   std::string about;
@@ -65,8 +65,8 @@ struct Row {
   std::vector<Panel> panels;
 };
 
-// A drop-down list of a dashboard. The list shows the label `text`, and queries use the label
-// `value`.
+// A drop-down list of a dashboard. `text` and `value` name two Prometheus labels. The user sees the
+// first, such as a node's name, and queries get the second, such as its id.
 struct Choice {
   std::string name;
   std::string title;

@@ -72,8 +72,9 @@ Result<void> BootSlot::write_uefi(Stage& stage) const {
                         arguments(kSlot) + "\n");
 }
 
-// The firmware reads all files of a slot from the folder that os_prefix names. For a single boot, a
-// special reboot makes it read tryboot.txt instead of config.txt.
+// Writes the boot files of a Raspberry Pi. The setting os_prefix in config.txt selects the folder
+// with the kernel, a/ or b/. To try an update once, a special reboot makes the firmware read
+// tryboot.txt instead of config.txt.
 Result<void> BootSlot::write_raspberrypi(Stage& stage) const {
   // Copy only the standard Raspberry Pi firmware, not its debug, camera or low-memory variants.
   for (const char* each : {"bootcode.bin", "start.elf", "fixup.dat", "start4.elf", "fixup4.dat"})

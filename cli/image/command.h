@@ -10,7 +10,7 @@ namespace dunlin::image {
 // An external program with its arguments. No shell is involved.
 struct Command {
   std::vector<std::string> argv;      // program from PATH, /usr/sbin or /sbin, and arguments
-  std::vector<std::string> env = {};  // NAME=value, on top of our own
+  std::vector<std::string> env = {};  // NAME=value pairs, added to the inherited environment
   std::string stdin_text = {};
 };
 

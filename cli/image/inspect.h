@@ -15,7 +15,7 @@ namespace dunlin::image {
 struct Inspected {
   Layout layout;
   struct Slot {
-    std::string name;  // "a", "b"
+    std::string name;  // which of the two root partitions: "a" or "b"
     Manifest manifest;
     std::vector<std::string> differs;  // parts that differ from the manifest
   };

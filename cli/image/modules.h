@@ -30,7 +30,8 @@ class Modules {
 
   struct Module {
     std::string file;
-    std::vector<std::string> needs;  // names of required modules; the last is loaded first
+    // The modules that this one depends on. They must be loaded in reverse order.
+    std::vector<std::string> needs;
   };
   std::map<std::string, Module> modules_;
   std::set<std::string> builtin_;

@@ -23,7 +23,7 @@ struct Recipe {
   std::vector<std::string> files;  // files and folders to copy; the last component may contain `*`
   std::vector<std::string> applets;        // busybox commands to install
   std::vector<std::string> early_modules;  // kernel modules needed to find the disk
-  std::vector<std::string> modules;        // kernel modules, loaded for present hardware
+  std::vector<std::string> modules;        // kernel modules that load if their hardware is present
   std::vector<std::string> arguments;      // the kernel's command line
   // The settings below apply only when the image runs in QEMU.
   std::string firmware;                // path of the firmware file on the host

@@ -11,7 +11,8 @@ struct Watcher {
   SharedTables& tables;
   const std::string table;
   std::string cursor;
-  const std::shared_ptr<void> place;  // the stream counts as open while this pointer lives
+  // While this pointer lives, the client counts towards the limit on open change streams.
+  const std::shared_ptr<void> place;
 
   // Returns the next events as text. If the client's cursor is too old, the stream starts over.
   Result<std::string> next() {

@@ -13,7 +13,8 @@ using std::chrono::steady_clock;
 
 constexpr auto kEventSpacing = 200ms;
 constexpr auto kStatusSpacing = 500ms;
-// After computing the fleet's status, pause this many times as long as the computation took.
+// Limits the CPU time spent on the fleet's status. If computing the status took 100 ms, the next
+// computation waits kStatusRests * 100 ms.
 constexpr int kStatusRests = 20;
 constexpr std::size_t kEventBytesMax = 128 << 10;  // size of the buffer for slow clients
 constexpr std::size_t kNamedNodesMax = 200;        // most nodes that one event about readings lists

@@ -47,12 +47,13 @@ class EventStream {
   std::condition_variable_any changed_;
   std::size_t clients_ = 0;
   bool stopped_ = false;
-  std::map<NodeId, UtcMicros> readings_;  // the earliest new reading of each node
+  // For each node, the earliest time among the readings that clients have not been told about.
+  std::map<NodeId, UtcMicros> readings_;
   std::set<std::string> tables_;
   std::shared_ptr<const FleetStatus> status_;  // null while no client is connected
   std::deque<std::string> events_;
   std::size_t event_bytes_ = 0;
-  std::uint64_t last_event_ = 0;  // the number of events_.back()
+  std::uint64_t last_event_ = 0;  // sequence number of the newest event
   std::jthread thread_;
 };
 

@@ -54,7 +54,8 @@ json most_urgent(std::vector<NodeProblem> all) {
 
 FleetStatus::FleetStatus(const runtime::NodeReport& report, const std::optional<NodeId>& only)
     : time_(report.now.utc) {
-  // Nodes that this gateway does not serve can reach it only while another gateway is online.
+  // Other gateways forward the readings of nodes that this gateway does not serve itself. Such
+  // nodes therefore count as offline unless another gateway is online.
   const bool relayed = std::ranges::any_of(report.nodes, [&](const NodeStatus& node) {
     return node.role == Role::gateway && node.state == PeerState::up && node.node != report.self;
   });
@@ -105,7 +106,7 @@ std::string FleetStatus::to_json() const {
 
 std::optional<std::string> FleetStatus::changes_since(const FleetStatus& before) const {
   const auto id = [](std::string_view row) { return row.substr(0, row.find(',')); };
-  // A node has disappeared since the previous status.
+  // A list of changed nodes cannot say that a node has disappeared. Send the whole status then.
   if (!std::ranges::includes(rows_, before.rows_, {}, id, id)) return to_json();
   std::vector<std::string> changed;
   std::ranges::set_difference(rows_, before.rows_, std::back_inserter(changed));

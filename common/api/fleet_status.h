@@ -25,8 +25,8 @@ class FleetStatus {
   std::string json_with(const std::vector<std::string>& rows, bool complete) const;
 
   UtcMicros time_;
-  std::string summary_;            // a JSON object with everything but the time and the nodes
-  std::vector<std::string> rows_;  // JSON arrays that begin with the node's id, in ascending order
+  std::string summary_;            // the status as a JSON object, without its time and node list
+  std::vector<std::string> rows_;  // one JSON array for each node, sorted by node id
 };
 
 }  // namespace dunlin::api

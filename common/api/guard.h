@@ -26,7 +26,8 @@ class Guard {
   // These functions return the error response, or nothing if the request is allowed.
   std::optional<http::Response> https_refusal(const http::Request& request);
   std::optional<http::Response> http_refusal(const http::Request& request);
-  // Checks the right to write. The request must have passed one of the two functions above.
+  // Returns an error response if the client may not write. Check its right to read first, with
+  // http_refusal() or https_refusal().
   std::optional<http::Response> write_refusal(const http::Request& request);
 
   // Adds the endpoints for signing in and out. The guard must outlive the server.

@@ -97,7 +97,7 @@ class Serving final : public HttpApi {
   Guard guard_;
   telemetry::Metrics metrics_;
   EventStream events_{node_, [this] { wake_streams(); }};
-  std::atomic<bool> started_ = false;  // true once https_ has its final value
+  std::atomic<bool> started_ = false;  // the servers have started, so other threads may use https_
   ReadingEndpoints readings_{guard_, options_};
   http::Server http_{{.guard = std::bind_front(&Guard::http_refusal, &guard_)}};
   http::Server local_;  // needs no guard: the Unix socket's permissions control access

@@ -24,7 +24,7 @@ struct InputCounts {
 struct PostedReadings {
   StreamSchema schema;
   Rows rows;
-  bool timed = false;       // false: the rows still need the present time
+  bool timed = false;       // false: the client sent no timestamps, so use the current time
   bool skip_known = false;  // do not store readings that the log has already
 };
 
@@ -34,9 +34,11 @@ struct HttpApiOptions {
   std::string version;
   std::string revision;
   std::function<InputCounts()> input_counts;  // supplies the inputs' error counts; may be empty
-  log::Level log_level = log::Level::info;    // the agent's HTTP module has its own logger
+  // The agent loads its HTTP code as a module with a separate logger, which needs these settings.
+  log::Level log_level = log::Level::info;
   log::Format log_format = log::Format::logfmt;
-  bool http_exposed = false;                 // `listen` is open to other machines; logs a warning
+  // Set if other machines can reach the plain HTTP port. The node then logs a warning.
+  bool http_exposed = false;
   std::vector<std::string> http_hosts = {};  // names of this machine that HTTP clients may use
   std::string https_listen = {};             // HTTPS for members of the fleet; "" = none
   http::TlsFiles tls = {};                   // certificate and key files for HTTPS

@@ -11,7 +11,8 @@ using replication::NodeStatus;
 using enum Problem::Severity;
 using Problems = std::vector<Problem>;
 
-// The alerts in docker/prometheus/rules use the same four limits.
+// A node has a problem when it crosses one of these limits. Keep them equal to those of the alerts
+// in docker/prometheus/rules.
 constexpr Duration kLagMax = std::chrono::minutes(10);
 constexpr Duration kSkewMax = std::chrono::seconds(5);
 constexpr Duration kRenewAhead = std::chrono::days(21);

@@ -78,7 +78,8 @@ Result<query::Reader::Span> range_of(query::Reader& reader, const http::Request&
   if (to) {
     DUNLIN_ASSIGN(range.last, time_of(reader, *to));
   }
-  constexpr std::int64_t kFarthest = std::int64_t{1} << 61;  // 73,000 years from 1970
+  // Refuse times more than 73,000 years from 1970, so that their differences cannot overflow.
+  constexpr std::int64_t kFarthest = std::int64_t{1} << 61;
   if (std::max(std::abs(range.first), std::abs(range.last)) > kFarthest)
     return {Errc::invalid_argument, "from or to is too far from 1970"};
   return range;
@@ -258,7 +259,8 @@ http::Response Queries::series(const http::Request& request) {
     std::vector<Value> values{stream, request.parameter("fields").value_or("*"), length};
     std::string fill;
     if (const auto wanted = request.parameter("fill")) fill = ", ?", values.emplace_back(*wanted);
-    // The first bucket may begin before the range.
+    // series() selects time buckets by their start. Begin one bucket early, to include the bucket
+    // in which the requested range begins.
     DUNLIN_ASSIGN(const std::int64_t micros, query::bucket_length(length));
     values.emplace_back(range.first - micros);
     values.emplace_back(range.last);

@@ -23,8 +23,8 @@ class Readings::Collection {
   }
   void leave_out(const std::string& reason, std::uint64_t values) { left_out_[reason] += values; }
 
-  // Adds the result of the SQL function latest() for one stream. Leaves out texts, stale values and
-  // all values after the stream's first kShownMax.
+  // Adds one stream's newest values to the /metrics page, at most kShownMax of them. `part` is a
+  // result of the SQL function latest(). Leaves out texts and stale values.
   void add(const std::string& stream, const Table& part) {
     for (const std::vector<Value>& row : part.rows) {
       const auto* integer = std::get_if<std::int64_t>(&row[4]);

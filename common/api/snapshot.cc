@@ -50,7 +50,8 @@ Lag lag_of(const NodeStatus& node, const Moment& now) {
     lag.entries += log.missing_entries;
     lag.age = std::max(lag.age, lag_of(log, now));
   }
-  // We refuse this node's new logs, so we cannot count its missing entries. Report at least one.
+  // While we refuse to store a node's new logs, we do not know how many of its entries we lack.
+  // Report at least one, so that the node does not look up to date.
   if (node.turned_away) {
     lag.entries = std::max<std::uint64_t>(lag.entries, 1);
     lag.age = std::max(lag.age, now.mono - *node.turned_away);

@@ -11,8 +11,9 @@ namespace dunlin {
 StopEvent::StopEvent(const std::stop_token& stop)
     : fd_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)), callback_(stop, [fd = fd_.get()] {
         const std::uint64_t one = 1;
-        if (write(fd, &one, sizeof one) < 0)
-          return;  // fails only without an eventfd; then poll() uses the timeout
+        // The write fails only if the eventfd could not be created. The waiting thread then notices
+        // the stop request when its poll() times out.
+        if (write(fd, &one, sizeof one) < 0) return;
       }) {}
 
 }  // namespace dunlin

@@ -65,7 +65,9 @@ void CborWriter::raw(ByteView item) {
 
 struct CborReader::Item {
   Type type = Type::end;
-  std::uint64_t value = 0;    // integer (magnitude), array (items), float (bits) or bool
+  // Depending on the type, holds an integer's magnitude, an array's length, a float's bits or a
+  // bool.
+  std::uint64_t value = 0;
   std::size_t head_size = 0;  // bytes that libcbor read
   const std::uint8_t* data = nullptr;
   std::size_t size = 0;  // length of a string

@@ -53,7 +53,9 @@ class CborReader {
 
   std::size_t offset() const { return offset_; }
   bool at_end() const { return offset_ == input_.size(); }
-  Type peek() const;  // `end` at the end, or where no known item starts
+  // Returns the type of the next item without consuming it. Returns Type::end if the input is
+  // exhausted or the type is not supported.
+  Type peek() const;
 
   Result<std::uint64_t> array();  // number of items; at most the number of remaining bytes
   Result<void> array_of(std::uint64_t items);

@@ -19,7 +19,7 @@ enum class RealMode : std::uint8_t { xored = 0, dictionary = 1 };
 // The shape of a Samples operation: its stream, kind of timestamp and number of fields. A segment
 // stores all readings of the same shape in one set of columns.
 struct ColumnShape {
-  std::uint64_t stream = 0;  // Define::id
+  std::uint64_t stream = 0;  // id of the stream's definition
   bool has_boot = false;
   std::uint64_t fields = 0;
   auto operator<=>(const ColumnShape&) const = default;
@@ -49,8 +49,9 @@ class ColumnReader {
   // One operation of a log entry. operations() returns them in log order.
   struct Operation {
     std::size_t entry = 0;  // index of the operation's entry within the segment
-    std::size_t shape = 0;  // index into shapes(); kRaw for other operations than Samples
-    ByteView raw = {};      // canonical CBOR of a raw operation
+    // For an operation with readings, this is an index into shapes(). For all others it is kRaw.
+    std::size_t shape = 0;
+    ByteView raw = {};  // the operation as CBOR, unless it holds readings
   };
   static constexpr std::size_t kRaw = ~std::size_t{0};
 
@@ -60,7 +61,9 @@ class ColumnReader {
     IntColumn counts;      // number of readings in each operation
     std::size_t rows = 0;  // total number of readings
     IntColumn times;       // timestamp of each reading
-    IntColumn bases;       // each operation's base time, relative to its first reading
+    // For each operation, holds the difference between Samples::base and the time of its first
+    // reading.
+    IntColumn bases;
   };
 
   ColumnReader(ByteView payload, std::size_t entries) : in_(payload), entries_(entries) {}

@@ -58,8 +58,8 @@ std::int64_t hlc_anchor(const Entry& entry) {
   return 0;
 }
 
-// Predicts Samples::base as the time of the first row. The column stores only the difference from
-// this prediction, which is usually 0.
+// Predicts the base time from which an operation counts its readings' times. The prediction is the
+// time of the first reading. Only the error of the prediction is stored, and it is usually 0.
 std::int64_t base_anchor(const Samples& op) {
   return op.rows.empty() ? 0 : op.rows.time(0);
 }
@@ -73,7 +73,9 @@ struct RealIndex {
   explicit RealIndex(std::span<const std::int64_t> bits) {
     const std::size_t slots = std::bit_ceil(bits.size() * 2);
     const int shift = 64 - std::countr_zero(slots);
-    std::vector<std::uint32_t> table(slots);  // hash table of index + 1, with linear probing
+    // This hash table finds a value in `distinct` by linear probing. A slot holds the value's index
+    // plus 1, so that 0 can mean "empty".
+    std::vector<std::uint32_t> table(slots);
     indices.reserve(bits.size());
     for (const std::int64_t value : bits) {
       auto slot = static_cast<std::size_t>(to_unsigned(value) * 0x9e3779b97f4a7c15ULL >> shift);

@@ -37,7 +37,9 @@ class ExactDivisor {
  public:
   explicit ExactDivisor(std::uint64_t divisor)
       : shift_(std::countr_zero(divisor)), inverse_(divisor >> shift_), limit_(~0ULL / divisor) {
-    const std::uint64_t odd = inverse_;  // starts correct to 3 bits; each Newton step doubles that
+    // Compute the inverse by Newton's method. An odd number is its own inverse in the lowest 3
+    // bits, and each iteration doubles the number of correct bits.
+    const std::uint64_t odd = inverse_;
     for (int i = 0; i < 5; ++i) inverse_ *= 2 - odd * inverse_;
   }
   bool divides(std::uint64_t value) const { return std::rotr(value * inverse_, shift_) <= limit_; }
@@ -66,7 +68,7 @@ std::uint64_t common_scale(Values values) {
   return scale;
 }
 
-// ---- Residuals: the number that each mode stores in place of value i ----
+// ---- Each encoding stores a residual, such as a difference, in place of each value ----
 
 struct Plain {
   static constexpr std::size_t kFirst = 0;
@@ -156,7 +158,7 @@ std::uint8_t* put_packed(std::uint8_t* to, const Residual& residual, std::size_t
   return to;
 }
 
-// ---- Reading. `out` first receives the residuals, which are then summed up in place. ----
+// ---- Reading: decode the stored differences into `out`, then add them up in place ----
 
 // Reads one varint; ten bytes must be readable. Returns null if the varint is invalid.
 const std::uint8_t* get_varint(const std::uint8_t* at, std::int64_t& value) {
@@ -278,8 +280,9 @@ IntPlan plan_ints(Values values) {
   size_of(IntMode::plain) = 1 + plain.varints;
   size_of(IntMode::delta) = head1 + steps.varints;
   size_of(IntMode::delta2) = head2 + steps2.varints;
-  // The `packed` mode stores (value - minimum) / scale. Skip it if the values span a huge range:
-  // the scale comes from deltas that may then have overflowed, so the division could be inexact.
+  // The `packed` encoding divides each (value - minimum) by a common divisor, which was computed
+  // from the differences between values. If the values span a huge range, those differences may
+  // have overflowed and the divisor may be wrong. Do not use `packed` in that case.
   if (to_unsigned(*high) - to_unsigned(*low) < kScaleMax) {
     const Cost distances = cost_of(Distance{values, scale, *low}, count);
     if (distances.packable)
@@ -398,7 +401,8 @@ Result<void> skip_ints(PayloadReader& in, std::size_t count) {
   DUNLIN_ASSIGN(const std::uint8_t code, in.byte());
   const auto mode = static_cast<IntMode>(code);
   std::size_t heads = 0;  // number of leading values that the column's header stores
-  std::size_t varints = mode >= IntMode::delta ? 1 : 0;  // these modes store a scale as a varint
+  // Count the varints to skip. All encodings from `delta` on store a common divisor as one varint.
+  std::size_t varints = mode >= IntMode::delta ? 1 : 0;
   switch (mode) {
     case IntMode::constant:
       heads = count, varints += 1;

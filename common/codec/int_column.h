@@ -24,7 +24,7 @@ enum class IntMode : std::uint8_t {
 
 struct IntPlan {
   IntMode mode = IntMode::constant;
-  std::uint64_t scale = 1;             // common divisor of all steps; at most 2^63
+  std::uint64_t scale = 1;             // divides every difference between values; at most 2^63
   std::int64_t minimum = 0;            // smallest value, for `packed`
   std::array<std::size_t, 7> sizes{};  // bytes of the encoded column in each mode
 

@@ -71,8 +71,8 @@ struct DecodedSegment {
 };
 Result<DecodedSegment> decode_segment(const SegmentHeader& header);
 
-// The chain hashes hash(first - 1) ... hash(last) of a segment. Used to find the entry at which two
-// versions of a log diverge.
+// The hash of each entry of a segment, preceded by the hash of the entry before the segment. Used
+// to find the entry at which two versions of a log diverge.
 struct EntryHashes {
   Seq before = 0;  // the sequence number just before the segment
   std::vector<Hash> hashes;

@@ -15,7 +15,8 @@ inline constexpr std::uint64_t kChangeCode = 4, kRestatedCode = 5, kMovedCode = 
 // Builds the end marker of a restatement: a snapshot of table changes that supersedes all earlier
 // entries of its log. The snapshot starts at entry `first`.
 UnknownOp restated_op(Seq first);
-// If `entry` ends a snapshot (see restated_op), returns the snapshot's range of entries.
+// A snapshot of table changes spans several entries. If `entry` is the end marker of such a
+// snapshot, returns the snapshot's range of entries.
 std::optional<Interval> restatement_of(const Entry& entry);
 
 // Wraps a table change together with `from`, the epoch (generation of the node's logs) in which it
@@ -23,7 +24,8 @@ std::optional<Interval> restatement_of(const Entry& entry);
 UnknownOp moved_op(Epoch from, const UnknownOp& change);
 
 struct ChangeBytes {
-  ByteView cbor;  // points into the operation; empty if a wrapper is malformed
+  // The encoded change, as a view into the operation. Empty if the operation is malformed.
+  ByteView cbor;
   std::optional<Epoch> moved_from = {};
 };
 // Extracts the encoded table change from `op`; returns nullopt if `op` is not a table change.

@@ -34,7 +34,7 @@ std::vector<std::string> drop_ins(const std::filesystem::path& path) {
       entry.increment(error);
     }
     std::sort(out.begin() + first, out.end());
-    if (path.stem() == "conf") break;  // both folders are the same
+    if (path.stem() == "conf") break;  // for conf.toml, NAME.d is conf.d again
   }
   return out;
 }

@@ -42,13 +42,14 @@ class Table {
   std::uint64_t size(std::string_view key, std::uint64_t fallback);  // "64MiB", "10kB", 4096
   std::string choice(std::string_view key, std::string fallback,
                      const std::vector<std::string>& allowed);
-  std::vector<std::string> texts(
-      std::string_view key);  // an environment override separates them by commas
+  // Reads an array of texts. In an environment variable, commas separate the texts.
+  std::vector<std::string> texts(std::string_view key);
   std::vector<std::string> text_or_texts(std::string_view key);  // also accepts a single text
-  bool has(std::string_view key) const;                          // also marks the key as known
+  // Returns whether the key is present. Afterwards the key is no longer reported as unknown.
+  bool has(std::string_view key) const;
 
   Table table(std::string_view key);                // empty when absent
-  std::vector<Table> tables(std::string_view key);  // [[key]]
+  std::vector<Table> tables(std::string_view key);  // reads an array of tables, written [[key]]
   // Returns the key-value pairs of a free-form table, such as a column mapping, in file order.
   std::vector<std::pair<std::string, std::string>> text_pairs();
 

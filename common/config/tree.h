@@ -24,9 +24,10 @@ struct Tree {
   std::int64_t integer = 0;
   double real = 0;
   bool boolean = false;
-  bool from_environment = false;   // a text that converts to the requested type
-  bool optional = false;           // not a mistake if the program does not ask for it
-  bool opened = false;             // the program reads this table key by key
+  // The value is the text of an environment variable. It is converted when the program reads it.
+  bool from_environment = false;
+  bool optional = false;           // never report this key as unknown
+  bool opened = false;             // the program has read this table, so report its unknown keys
   std::vector<Member> members;     // a table's members, in file order
   std::vector<Tree> items;         // an array's items
   std::vector<std::string> known;  // keys that the program asked for

@@ -48,7 +48,7 @@ Result<bool> Connection::shake_hands(TlsContext& context) {
   if (code == 1) return true;
   if (waits_for_tls(code)) return false;
   const Error fault = handshake_fault(tls_.get());
-  tls_.reset();  // the TLS shutdown cannot be sent
+  tls_.reset();  // after a failed handshake, we must not send a TLS shutdown message
   return fault;
 }
 

@@ -143,7 +143,8 @@ void Exchange::handle(const Router& router) {
   }
   if (whole_) return answer(router.dispatch(request), !reader_.keeps_alive());
   enter(Phase::request, patience(options_.body_timeout));
-  // This write cannot block: the client has read all earlier output, and one line fits the socket.
+  // Ask a client that awaits "100 Continue" to send its body. One write is enough, because the
+  // socket's buffer is empty and the line is short.
   if (reader_.awaits_continue()) (void)connection_.write("HTTP/1.1 100 Continue\r\n\r\n");
 }
 

@@ -65,8 +65,8 @@ class Exchange {
 
   const ServerOptions& options_;
   Connection connection_;
-  const std::string address_;  // see address_of_peer()
-  Bytes certificate_;          // see Request::client_certificate
+  const std::string address_;  // the client's IP address, from address_of_peer()
+  Bytes certificate_;          // the client's certificate as DER; empty if it has none
   Phase phase_ = Phase::request;
   Clock::time_point since_, deadline_;
   std::string input_;  // unparsed input
@@ -77,8 +77,9 @@ class Exchange {
   std::string output_;
   std::size_t written_ = 0;  // bytes of `output_` already sent
   bool last_ = false;        // the connection ends after this answer
-  std::function<std::optional<std::string>(bool idle)> more_;  // see Response::more
-  bool awake_ = false;                                         // more_ may have a new part
+  // Supplies the next part of a streaming response; see Response::more.
+  std::function<std::optional<std::string>(bool idle)> more_;
+  bool awake_ = false;  // the streaming response may have a new part to send
 };
 
 }  // namespace dunlin::http

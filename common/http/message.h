@@ -16,11 +16,11 @@ namespace dunlin::http {
 struct Request {
   std::string method;                             // "GET" also for a HEAD request
   std::string path;                               // decoded, without the query
-  std::multimap<std::string, std::string> query;  // decoded
+  std::multimap<std::string, std::string> query;  // the URL's parameters, percent-decoded
   std::map<std::string, std::string> headers;     // lower-case names; the first duplicate wins
   std::string body;
   Bytes client_certificate;    // DER, verified; empty if the client showed none
-  std::string client_address;  // see address_of_peer()
+  std::string client_address;  // the IP address as bytes, from address_of_peer()
   bool tls = false;
 
   // Returns the first value of a query parameter.

@@ -213,7 +213,8 @@ struct Server::Impl {
   std::atomic<bool> stopping{false}, streams_awake{false};
   std::vector<std::thread> threads;
   FileDescriptor listener, wake;
-  // For the serving thread only. While a handler runs, the client belongs to the handler's thread.
+  // Only the thread that polls the sockets uses this list. It leaves a client alone while another
+  // thread runs that client's handler.
   std::list<Client> clients;
   Clock::time_point accept_again{};
   RateLimit failures;

@@ -19,12 +19,14 @@ namespace dunlin::http {
 struct ServerOptions {
   std::size_t threads = 4;  // number of threads that run handlers, 1 to 8
   std::size_t body_bytes_max = 1 << 20;
-  std::chrono::milliseconds head_timeout{5'000};    // from the first byte to the end of the head
+  // Time limit for the request line and the headers, counted from their first byte.
+  std::chrono::milliseconds head_timeout{5'000};
   std::chrono::milliseconds body_timeout{10'000};   // time limit for the whole body
   std::chrono::milliseconds write_timeout{10'000};  // time limit for sending the response
   std::chrono::milliseconds idle_timeout{5'000};    // time limit for a request to begin
-  std::chrono::milliseconds stream_idle_timeout{15'000};  // see Response::more
-  std::shared_ptr<TlsContext> tls = {};                   // for HTTPS; null: plain HTTP
+  // After this long without output, a streaming response may send a keep-alive (Response::more).
+  std::chrono::milliseconds stream_idle_timeout{15'000};
+  std::shared_ptr<TlsContext> tls = {};  // for HTTPS; null: plain HTTP
   // Called when a request's head is complete, before the body is read. Returns the answer to a
   // refused request, or nothing. Runs on the same threads as handlers.
   std::function<std::optional<Response>(const Request&)> guard = {};

@@ -81,7 +81,8 @@ Result<void> TlsContext::read() {
   return {};
 }
 
-// The fleet's certificate has priority, because devices trust no other one.
+// Chooses the server's certificate by the host name that the client asks for. If both the fleet's
+// certificate and the one for browsers have that name, uses the fleet's: devices trust no other.
 int TlsContext::choose_certificate(SSL* session, int*, void* context) {
   TlsContext& self = *static_cast<TlsContext*>(context);
   const char* const host = SSL_get_servername(session, TLSEXT_NAMETYPE_host_name);
@@ -106,7 +107,8 @@ TlsSession TlsContext::session(int fd) {
     }
     context = current_;
   }
-  TlsSession session(SSL_new(context.get()));  // also keeps the context alive
+  // OpenSSL keeps the context alive as long as the session, even if we reload the certificates.
+  TlsSession session(SSL_new(context.get()));
   if (session == nullptr || SSL_set_fd(session.get(), fd) != 1) return nullptr;
   SSL_set_accept_state(session.get());
   return session;

@@ -16,7 +16,7 @@ namespace dunlin::http {
 class Waiting {
  public:
   struct Job {
-    std::string address;  // see address_of_peer()
+    std::string address;  // the client's IP address, from address_of_peer()
     std::function<void()> run;
   };
 

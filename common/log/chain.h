@@ -13,8 +13,8 @@ namespace dunlin {
 Hash chain_start(const LogId& log);
 Hash chain_next(const Hash& previous, const Hash& entry_digest);
 
-// Returns the bytes that a segment's signature signs:
-// "dunlin/1 head" || log || last (8, big endian) || hash(last).
+// Returns the bytes that a node signs for a segment: the text "dunlin/1 head", the log id, the
+// sequence number of the segment's last entry (8 bytes, big endian) and that entry's hash.
 Bytes head_statement(const LogId& log, Seq last, const Hash& hash);
 
 }  // namespace dunlin

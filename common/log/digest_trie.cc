@@ -17,8 +17,7 @@ std::array<std::uint8_t, Size> start_of(const Hash& hash) {
   return start;
 }
 
-// Hashes the concatenated `head` (or `missing`) hashes of several DigestPairs. Returns zeros if the
-// input is all zeros.
+// Combines several hashes, concatenated in `row`, into one. Returns zeros if all of them are zero.
 Digest16 hash_row(std::string_view label, ByteView row) {
   if (std::all_of(row.begin(), row.end(), [](std::uint8_t byte) { return byte == 0; })) return {};
   return start_of<16>(sha256({as_bytes(label), row}));
@@ -214,8 +213,8 @@ std::optional<DigestTrie::ChildHashes> DigestTrie::children(const TriePath& path
   ChildHashes hashes;
   for (unsigned i = 0; i < 16; ++i) {
     const auto* leaf = std::get_if<Items>(&node.below);
-    // A leaf has no child nodes. Group its logs by child path and hash each group as if it were a
-    // leaf.
+    // The caller wants 16 child hashes, but a leaf of the trie has no children. So hash the logs
+    // that each child would hold if the leaf were split.
     const DigestPair digest = leaf != nullptr ? hash_of(under(*leaf, path.child(i)))
                                               : hash_of(std::get<std::vector<Node>>(node.below)[i]);
     hashes[i] = child_hash(digest);

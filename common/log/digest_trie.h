@@ -49,8 +49,10 @@ DigestPair log_digest(const LogId& log, Seq head, const Hash& head_hash,
 // logs, the trie uses about 130 bytes per log (performance.md).
 class DigestTrie {
  public:
-  // The short hash of a child: the first 8 bytes of SHA-256("dunlin/1 digest child" || head ||
-  // missing). Zero if the child has no logs.
+  // Summarises one child of a trie node in 8 bytes, for comparison with a peer. The value is the
+  // start of SHA-256("dunlin/1 digest child"
+  //
+  //  the child's DigestPair), or zero if the child has no logs.
   using ChildHash = std::array<std::uint8_t, 8>;
   using ChildHashes = std::array<ChildHash, 16>;
 

@@ -57,7 +57,7 @@ struct Define {
 // `base`.
 struct Samples {
   static constexpr std::uint64_t kCode = 3;
-  std::uint64_t stream = 0;  // Define::id
+  std::uint64_t stream = 0;  // id of the stream's definition
   std::optional<std::uint64_t>
       boot;               // if set, times are microseconds since this boot and UTC is unknown
   std::int64_t base = 0;  // microseconds; writers use the time of the first row
@@ -70,8 +70,8 @@ struct Samples {
 struct LostRange {
   Seq first = 0;
   Seq last = 0;
-  Hash before{};               // hash(first - 1)
-  Hash after{};                // hash(last)
+  Hash before{};               // hash of the entry before the first
+  Hash after{};                // hash of the last entry
   std::uint64_t readings = 0;  // readings in the dropped entries
   bool operator==(const LostRange&) const = default;
 };

@@ -6,14 +6,14 @@
 namespace dunlin {
 
 // Limits of the data format, the same on every node. Input that exceeds them is rejected.
-inline constexpr std::size_t kEntryBytesMax = 48 * 1024;  // canonical CBOR of one entry
+inline constexpr std::size_t kEntryBytesMax = 48 * 1024;  // size of one entry in CBOR
 inline constexpr std::size_t kEntryOpsBytesMax =
     kEntryBytesMax - 1024;                                  // size limit for an entry's operations
-inline constexpr std::size_t kSegmentBytesMax = 64 * 1024;  // an encoded segment
+inline constexpr std::size_t kSegmentBytesMax = 64 * 1024;  // size of an encoded segment
 inline constexpr std::size_t kSegmentDecodedBytesMax =
     1024 * 1024;  // uncompressed size of a segment's entries
 inline constexpr std::size_t kSegmentEntriesMax = 4096;
-inline constexpr std::size_t kMessageBytesMax = 128 * 1024;  // an envelope on the wire
+inline constexpr std::size_t kMessageBytesMax = 128 * 1024;  // size of an encoded message
 // The log of the fleet's certificate authority must fit into one message. The log's limit leaves
 // headroom, because other nodes may split the same entries into more segments.
 inline constexpr std::size_t kAuthorityMessageBytesMax = 120 * 1024;

@@ -24,14 +24,14 @@ class LogState {
   struct Run {
     Seq first = 0;
     Seq last = 0;
-    Hash before{};  // hash(first - 1)
-    Hash after{};   // hash(last)
+    Hash before{};  // hash of the entry before the first
+    Hash after{};   // hash of the last entry
     bool operator==(const Run&) const = default;
   };
 
   struct Sealed {
     Seq last;
-    Hash hash;  // hash(last)
+    Hash hash;  // hash of the last entry
     bool operator==(const Sealed&) const = default;
   };
 
@@ -65,8 +65,8 @@ class LogState {
   // Measures fragmentation: the number of contiguous ranges of stored or deleted entries. The size
   // of this object, in memory and on disk, grows with that number.
   std::size_t pieces() const;
-  // Returns whether `interval` touches a range of stored or deleted entries, so that storing it
-  // would not increase pieces().
+  // Returns whether `interval` touches a range of stored or deleted entries. If so, storing the
+  // interval does not fragment the log further.
   bool joins(Interval interval) const;
 
   Fit fit(const SegmentInfo& segment) const;
@@ -79,22 +79,22 @@ class LogState {
   const Hash* hash_before(Seq first) const;
   // Returns the last range of stored entries that ends before `seq`; null if there is none.
   const Run* last_run_before(Seq seq) const;
-  // Returns hash(last) if a range of stored entries ends at `last`; else null.
+  // Returns the hash of entry `last` if a range of stored entries ends there; else null.
   const Hash* hash_after(Seq last) const;
 
   // Adds the entries of a segment. fit() must have returned `fresh` or `overlaps`. After
   // `overlaps`, the caller must first check that the overlapping entries have equal hashes.
   void admit(const SegmentInfo& segment);
-  // Records that retention deleted the entries of an interval. `before` is hash(first - 1), `after`
-  // is hash(last).
+  // Records that retention deleted the entries of an interval. `before` is the hash of the entry
+  // that precedes the interval, and `after` is the hash of the interval's last entry.
   void release(Interval interval, const Hash& before, const Hash& after);
   // Replaces the set of entries that gateways have acknowledged.
   void acknowledge(IntervalSet durable) { acked_ = std::move(durable); }
   // Records the ranges that the log's author reported as lost. Idempotent and order-independent.
   void declare_lost(const std::vector<LostRange>& ranges);
-  // Forgets all entries after `last`, whose chain hash is `hash`. Does not change sealed().
-  // lost_readings() may be too high afterwards, unless no lost entry remains. In a log of table
-  // changes, entries that retention deleted count as missing again.
+  // Truncates the log after entry `last`, whose hash is `hash`. A closed log stays closed. The
+  // count of lost readings is reset only if no lost entry remains, so it may be too high
+  // afterwards. In a log of table changes, entries that retention deleted count as missing again.
   void roll_back(Seq last, const Hash& hash);
   // Marks the log as closed at entry `last`. If called repeatedly, the greatest `last` wins.
   void seal(Seq last, const Hash& hash);

@@ -20,14 +20,16 @@ struct SegmentHeader {
   LogId log;
   Seq first = 0;
   Seq last = 0;
-  Hash before{};  // hash(first - 1)
-  // A reader needs the author's control track (key and stream definitions) up to this entry. 0 in
-  // segments of the control track itself.
+  Hash before{};  // hash of the entry before the first
+  // The author publishes its key and stream definitions in a separate log, the control track. A
+  // reader of this segment first needs that log up to this entry. The value is 0 in segments of the
+  // control track itself.
   Seq needs = 0;
   PayloadCodec codec = PayloadCodec::columns;
   std::uint64_t payload_size = 0;  // size after decompression
   ByteView payload;                // points into the encoded segment
-  Signature signature{};           // signs head_statement(log, last, hash(last))
+  // The author's signature over the log id and the last entry's sequence number and hash.
+  Signature signature{};
 };
 
 // The time range of readings taken during one boot while UTC was unknown, in microseconds since
@@ -38,8 +40,8 @@ struct BootSpan {
   std::int64_t high = 0;
   bool operator==(const BootSpan&) const = default;
 };
-// The maximum number of BootSpans per segment. A segment that would need more records none and gets
-// an unbounded time range instead.
+// Readings without UTC get one time range for each boot. If a segment spans more boots than this
+// limit, it records no such ranges and is assumed to cover all times.
 inline constexpr std::size_t kBootSpansMax = 64;
 
 // Describes a segment that was verified, or written by us, so that storage and replication need not
@@ -49,15 +51,16 @@ struct SegmentInfo {
   Seq first = 0;
   Seq last = 0;
   Hash before{};
-  Hash after{};  // hash(last)
+  Hash after{};  // hash of the last entry
   Seq needs = 0;
   Hlc hlc_last;  // logical timestamp of the last entry
   std::uint64_t readings = 0;
-  std::vector<std::uint64_t> streams;  // Define::id of all Samples inside, ascending
+  std::vector<std::uint64_t> streams;  // ids of the streams in the segment, ascending
   UtcMicros time_min = 0;  // range of the readings' UTC times; max < min if there are none
   UtcMicros time_max = -1;
   std::vector<BootSpan> boots = {};  // time ranges of the readings without UTC, by boot
-  // In a log of table changes: the entries of the last snapshot that ends in this segment.
+  // If a snapshot of table changes ends in this segment, holds the snapshot's range of entries. If
+  // several end here, the last one counts.
   std::optional<Interval> restatement = {};
 
   Interval interval() const { return {first, last}; }

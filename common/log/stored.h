@@ -34,8 +34,8 @@ struct Sighting {
 struct Release {
   LogId log;
   Interval interval;
-  Hash before{};  // hash(first - 1)
-  Hash after{};   // hash(last)
+  Hash before{};  // hash of the entry before the first
+  Hash after{};   // hash of the last entry
 };
 
 // The entries that gateways have acknowledged in one of this node's logs.
@@ -49,7 +49,7 @@ struct Acked {
 struct Rollback {
   LogId log;
   Seq last = 0;
-  Hash hash{};  // hash(last); chain_start(log) for 0
+  Hash hash{};  // hash of the last entry to keep; chain_start(log) if none is kept
 };
 
 // A rejected segment, stored for an operator to inspect.
@@ -107,8 +107,10 @@ struct WriteOutcome {
   // now ends with this segment, and the replaced entries from `fork_seq` on move to the table
   // `forks`.
   enum class Kind { stored, duplicate, fork, won } kind = Kind::stored;
-  Seq fork_seq = 0;    // the first entry in which the branches differ
-  bool known = false;  // the fork was recorded before, or the log has too many recorded forks
+  Seq fork_seq = 0;  // the first entry in which the branches differ
+  // Set if this fork needs no report: it was recorded before, or the log has too many recorded
+  // forks.
+  bool known = false;
 };
 
 struct StoredSegment {

@@ -34,7 +34,7 @@ class TriePath {
   }
 
   unsigned depth() const { return depth_; }
-  // Returns the nibbles as a number, as in of().
+  // Returns the path as a number: the path 1, a, 2 gives 0x1a2.
   std::uint64_t nibbles() const { return depth_ == 0 ? 0 : bits_ >> unused(depth_); }
 
   // Returns the path of a child. Requires depth() < kDepthMax and nibble < 16.

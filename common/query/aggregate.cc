@@ -102,7 +102,7 @@ void Totals::add_number(double value) {
 
 void Totals::add_integers(const std::int64_t* values, std::size_t size, std::uint8_t decimals) {
   std::int64_t low = values[0], high = values[0];
-  std::uint64_t total = 0;  // this sum may wrap around
+  std::uint64_t total = 0;  // unsigned, so that an overflow is harmless; it is checked below
   for (std::size_t i = 0; i < size; ++i) {
     low = std::min(low, values[i]);
     high = std::max(high, values[i]);
@@ -112,7 +112,7 @@ void Totals::add_integers(const std::int64_t* values, std::size_t size, std::uin
   min = std::min(min, decimal_value(low, decimals));
   max = std::max(max, decimal_value(high, decimals));
   const auto limit = std::numeric_limits<std::int64_t>::max() / static_cast<std::int64_t>(size);
-  if (low >= -limit && high <= limit) {  // the total did not wrap
+  if (low >= -limit && high <= limit) {  // such small values cannot have overflowed `total`
     sum.add(static_cast<std::int64_t>(total), decimals);
   } else {
     for (std::size_t i = 0; i < size; ++i) sum.add(values[i], decimals);

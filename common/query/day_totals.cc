@@ -11,8 +11,8 @@ namespace dunlin::query {
 namespace {
 
 enum DayFlags : std::uint8_t {
-  kReals = 1,       // minimum, maximum and sum are doubles, not multiples of a power of ten
-  kFewNumbers = 2,  // some values are not numbers, so an extra column counts the numbers
+  kReals = 1,       // minimum, maximum and sum are stored as doubles instead of scaled integers
+  kFewNumbers = 2,  // the field also has non-numeric values, so numbers are counted separately
 };
 
 struct DayColumns {

@@ -21,7 +21,7 @@ enum LatestColumn : int {
   kLatestField,
   kLatestValue,
   kLatestStream,
-  kLatestStreamArgument,  // the arguments, as hidden columns
+  kLatestStreamArgument,  // SQLite passes a function's arguments as hidden columns
   kLatestFieldsArgument,
 };
 
@@ -33,7 +33,7 @@ struct LatestQuery {
 
 struct LatestLine {
   UtcMicros time = 0;
-  const Catalog::Log* log = nullptr;  // supplies the columns `node` and `name`
+  const Catalog::Log* log = nullptr;  // identifies the device that took the reading
   std::string_view field;             // points into the catalog
   Value value;
   const Catalog::Stream* stream = nullptr;
@@ -215,7 +215,7 @@ struct LatestFunction {
         return std::visit(out, line.value);
       case kLatestStream:
         return out(line.stream->name);
-      default:  // the arguments, which SQLite does not check again
+      default:  // the hidden columns that stand for the function's arguments stay NULL
         return;
     }
   }

@@ -26,7 +26,7 @@ namespace {
 // The query timeout cannot interrupt a single SQLite operation, such as a text search that takes
 // quadratic time. So we limit the size of values and statements. This also limits the memory that
 // one row needs.
-constexpr int kValueBytesMax = 256 * 1024;  // any text or blob in a query
+constexpr int kValueBytesMax = 256 * 1024;  // size limit for a text or blob in a query
 constexpr std::size_t kStatementBytesMax = 16 * 1024;
 // Process-wide heap limit for SQLite, which has no per-connection limit. Normal use needs a few
 // MiB, but a short WITH statement can expand to terabytes while it is being compiled.
@@ -52,7 +52,7 @@ struct Access {
   // False while a user's statement is prepared or runs. The authorizer stays installed and reads
   // this flag, because replacing an authorizer would expire our own prepared statements.
   bool trusted = true;
-  bool beyond_tables = false;  // the user's statement reads more than the replicated tables
+  bool beyond_tables = false;  // the user's statement reads something other than shared tables
 };
 
 // Authorizes one action of a statement.
@@ -194,10 +194,12 @@ struct Reader::Impl {
   // Member order matters: the connection must close after the statements below are destroyed, and
   // before the members above, which its virtual tables use.
   storage::Connection db;
-  std::map<std::string, std::string> tables;  // each stream table's name and declaration
+  // Maps the name of each `stream_<name>` table to the SQL that declares its columns.
+  std::map<std::string, std::string> tables;
   std::vector<std::int64_t> data_versions;
-  // A fingerprint that tells when to reload the catalog: the row counts of `streams`, `logs` and
-  // `anchors`, the counter `redefined` in `meta`, and a hash of all node names.
+  // When any of these numbers changes, the catalog of streams must be reloaded. They count the
+  // stream definitions, logs, known boot times, and revocations or rollbacks. The last number is a
+  // hash of all node names.
   using Counts = std::array<std::int64_t, 5>;
   Counts counts{-1};
   std::vector<storage::Statement> select_data_version;
@@ -363,7 +365,8 @@ Result<void> Reader::Impl::update_tables() {
 
 // Begins a read transaction, reloading the catalog until it matches the transaction's snapshot.
 Result<void> Reader::Impl::begin_current() {
-  constexpr int kAttempts = 8;  // while nodes join, streams may appear faster than we load them
+  // Limit the attempts. While many nodes join, each reload may already be out of date when it ends.
+  constexpr int kAttempts = 8;
   for (int attempt = 0; attempt < kAttempts; ++attempt) {
     DUNLIN_TRY(db.execute("BEGIN"));
     const Result<bool> current = catalog_is_current();
@@ -423,8 +426,9 @@ Result<Table> Reader::Impl::run(const std::string& sql, std::span<const Value> p
                                 const QueryLimits& limits, const TakeRows& take) {
   constexpr std::size_t kCachedMax = 16;
   constexpr int kCachedBytesMax = 16 << 10;  // size limit for one cached statement
-  // SQLite does not tell the authorizer about a table that is only joined with USING or NATURAL. So
-  // assume that such a statement reads more than the replicated tables.
+  // Only statements that read nothing but shared tables may be cached. SQLite's authorizer callback
+  // tells us which tables a statement reads, but can miss those joined with USING or NATURAL. So
+  // never cache a statement that contains one of these words.
   access.beyond_tables = sqlite3_strlike("%using%", sql.c_str(), 0) == 0 ||
                          sqlite3_strlike("%natural%", sql.c_str(), 0) == 0;
   DUNLIN_ASSIGN(UserStatement statement, prepare_one(db.raw(), sql));

@@ -12,7 +12,8 @@ namespace dunlin::query {
 
 namespace {
 
-// Column numbers of the table `samples`. A `stream_<name>` table lacks kStream and starts at kNode.
+// Column numbers of the table `samples`. A `stream_<name>` table has no column `stream`, so its
+// columns begin with `node`.
 enum Key : int { kStream, kNode, kName, kEpoch, kSeq, kRow, kTime, kField, kValue };
 
 // Returns the SQL declarations of the fixed columns that start every stream table.
@@ -46,15 +47,16 @@ struct ReadingsCursor : sqlite3_vtab_cursor {
   const ReadingsTable& table() const { return *static_cast<const ReadingsTable*>(pVtab); }
   SegmentScan scan;
   TimeScan by_time;
-  bool ordered = false;  // readings come from `by_time` instead of `scan`
+  bool ordered = false;  // return the readings in time order, using `by_time`
   bool at_end = true;
   // Rows outside of this range cannot match.
   std::int64_t time_min = ScanFilter::kLowest, time_max = ScanFilter::kHighest;
   bool timed = false;
   ReadingPlace reading;
-  std::size_t quick_end = 0;  // the readings before this index match and need no further check
+  // Fast path: the current batch's readings before this index are known to match the query.
+  std::size_t quick_end = 0;
   std::size_t field = 0;
-  std::size_t fields = 0;  // result rows for each reading
+  std::size_t fields = 0;  // number of result rows that the current reading yields
 };
 
 int fail(sqlite3_vtab* vtab, const Error& error) {
@@ -102,8 +104,10 @@ int disconnect(sqlite3_vtab* vtab) {
   return SQLITE_OK;
 }
 
-// ---- Planning. SQLite's idxStr holds a bit mask of the used columns, then two characters per
-// constraint: column and operator. idxNum holds the LineOrder. ----
+// ---- Query planning ----
+// SQLite hands our plan to the scan as a number and a text. The number (idxNum) is the order of the
+// rows. The text (idxStr) is a bit mask of the columns that the statement reads, followed by two
+// characters for each WHERE constraint: its column and its operator.
 
 enum LineOrder : int { kByLog, kNewestFirst, kOldestFirst };
 
@@ -180,7 +184,8 @@ int best_index(sqlite3_vtab* vtab, sqlite3_index_info* info) {
 
 // Returns which columns of the stream a statement reads.
 std::vector<bool> columns_of(const ReadingsTable& table, std::uint64_t used) {
-  const int first = kField - kNode - (table.names ? 0 : 1);  // the first field of a stream's table
+  // In a `stream_<name>` table, the fields follow the fixed columns and begin at this index.
+  const int first = kField - kNode - (table.names ? 0 : 1);
   std::vector<bool> wanted(Catalog::kColumnsMax, used >> 63 != 0);
   for (int column = first; column < 63; ++column)
     wanted[static_cast<std::size_t>(column - first)] = (used >> column & 1) != 0;

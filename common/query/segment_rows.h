@@ -13,7 +13,8 @@ namespace dunlin::query {
 // Which readings and fields of a segment a query needs.
 struct WantedFields {
   std::optional<std::string> stream;  // the stream to read; if absent, all streams
-  std::vector<bool> columns;          // by index in Catalog::Stream::columns; empty: all of them
+  // Has one flag for each of the stream's columns, true to decode it. If empty, all are decoded.
+  std::vector<bool> columns;
   bool times = true;
   bool operator==(const WantedFields&) const = default;
 };
@@ -64,7 +65,9 @@ class SegmentRows {
   // The readings of one version of a stream.
   struct Columns {
     const Catalog::Shape* shape = nullptr;
-    IntColumn times;  // UTC in microseconds, or since a boot; empty if nobody wants them
+    // Timestamps in microseconds, either UTC or since the device booted. Empty if the query needs
+    // no times.
+    IntColumn times;
     std::vector<FieldColumn> fields;
   };
   // A batch of readings appended together (one Samples operation): rows [begin, end) of `columns`.
@@ -73,7 +76,9 @@ class SegmentRows {
     std::size_t begin = 0, end = 0;
     Seq seq = 0;
     std::optional<UtcMicros> started;  // added to the times to get UTC; empty if UTC is unknown
-    std::uint64_t row = 0;  // position of the first reading among those of its stream in the entry
+    // The SQL column `row` of the batch's first reading. That column numbers a stream's readings
+    // within one log entry.
+    std::uint64_t row = 0;
     std::uint64_t cells = 0;  // number of values in the segment before this batch
 
     // Returns the UTC of a reading in microseconds; nothing if it is unknown.

@@ -46,9 +46,9 @@ Result<SegmentScan::Statements*> SegmentScan::statements_of(std::size_t shard) {
   Statements& both = at->second;
   if (!fresh) return &both;
   const std::string schema = storage::schema_of(shard) + ".";
-  // Selects a log's segments by sequence number and time. Segments have a maximum length, so the
-  // search can put a lower bound on `first`. For readings stamped only with the device's uptime,
-  // `anchored_spans` supplies the UTC range.
+  // Selects the segments of a log that overlap a range of entries and a range of time. A segment
+  // has a limited number of entries, so the search can skip those that begin far before the range.
+  // If a segment's times count from the device's boot, `anchored_spans` supplies its UTC range.
   DUNLIN_ASSIGN(both.segments,
                 db_->prepare("SELECT id, first, last, streams FROM " + schema +
                              "segments s"

@@ -17,17 +17,18 @@ struct ScanFilter {
   static constexpr std::int64_t kLowest = std::numeric_limits<std::int64_t>::min();
   static constexpr std::int64_t kHighest = std::numeric_limits<std::int64_t>::max();
 
-  WantedFields wanted;              // streams and fields
-  std::optional<std::string> node;  // compared with the text in Catalog::Log
+  WantedFields wanted;
+  std::optional<std::string> node;  // read only the node with this id, in hex
   std::optional<std::string> name;
   std::optional<std::string> epoch;
   std::int64_t seq_min = kLowest;
   std::int64_t seq_max = kHighest;
-  bool timed = false;    // skips readings without known UTC; set it with a time range
+  bool timed = false;    // skips readings whose UTC time is unknown; required for a time range
   bool untimed = false;  // skips readings with known UTC
   std::int64_t time_min = kLowest;
   std::int64_t time_max = kHighest;
-  const std::map<std::int64_t, const IntervalSet*>* taken = nullptr;  // entries to skip, by logs.id
+  // The entries that the scan must skip, keyed by their log's row id.
+  const std::map<std::int64_t, const IntervalSet*>* taken = nullptr;
 };
 
 // The ids that a log assigned to the schema versions of one stream, in ascending order.
@@ -91,12 +92,13 @@ class SegmentScan {
   std::size_t next_log_ = 0;
   const Catalog::Log* log_ = nullptr;
   const IntervalSet* taken_ = nullptr;  // entries of log_ to skip
-  StreamIds wanted_ids_;                // log_'s ids for the stream that the filter selects, if any
-  Seq seen_ = 0;                        // the highest entry of log_ so far
+  StreamIds wanted_ids_;                // the ids of the requested stream in the current log
+  Seq seen_ = 0;                        // highest sequence number scanned in the current log
 
   std::int64_t segment_id_ = -1;  // the decoded segment; kept across start()
   SegmentRows rows_;
-  Seq take_from_ = 0;  // first entry to read; an earlier segment had those before
+  // Skip the entries before this one, because an overlapping segment has already supplied them.
+  Seq take_from_ = 0;
   std::size_t next_part_ = 0;
 };
 

@@ -234,7 +234,7 @@ class Series {
   const SeriesQuery& query_;
   const Catalog::Stream* stream_ = nullptr;
   std::vector<std::size_t> columns_;  // the columns that the query asks for
-  std::int64_t low_ = 0, high_ = 0;   // the range of the readings that are read now
+  std::int64_t low_ = 0, high_ = 0;   // the time range of the current scan
   // The entries that the hourly summaries already cover, by logs.id.
   std::map<std::int64_t, const IntervalSet*> summarised_;
   std::map<Key, Bucket> buckets_;

@@ -24,7 +24,7 @@ enum SeriesColumn : int {
   kSum,
   kFirst,
   kLast,
-  kStreamArgument,  // the function's arguments are hidden columns
+  kStreamArgument,  // SQLite passes a function's arguments as hidden columns
   kFieldsArgument,
   kBucketArgument,
   kFillArgument,
@@ -129,7 +129,7 @@ struct SeriesFunction {
         return std::visit(out, values.first);
       case kLast:
         return std::visit(out, values.last);
-      default:  // the arguments, which SQLite does not check again
+      default:  // the hidden columns that stand for the function's arguments stay NULL
         return;
     }
   }

@@ -28,7 +28,7 @@ class SummaryReader {
 
   struct Log {
     std::int64_t id = 0;
-    IntervalSet taken;  // the entries in the summaries
+    IntervalSet taken;  // the log entries whose readings are already summarised
   };
   // Looks up which entries of `log` are summarised. Returns null if none are, or if a rollback has
   // made the summaries stale. `rollbacks` comes from read_rollbacks(). The result is valid until

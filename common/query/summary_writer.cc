@@ -12,7 +12,8 @@ namespace dunlin::query {
 
 namespace {
 
-constexpr std::size_t kDaysInMemoryMax = 1024;  // these days take about 2 MB
+// The writer buffers at most this many daily summaries, about 2 MB, before it stores them.
+constexpr std::size_t kDaysInMemoryMax = 1024;
 constexpr std::int64_t kSummaryShare = 20;  // summaries may take 1/20 of the log database's size
 constexpr std::int64_t kNoDay = std::numeric_limits<std::int64_t>::min();
 
@@ -70,7 +71,7 @@ Result<void> SummaryWriter::update(const std::stop_token& stop) {
   const Result<void> updated = add_changed_logs(stop);
   if (updated.ok() && !stop.stop_requested()) return {};
   feed_.reset();    // the next call looks at all logs again
-  fields_.clear();  // a rollback may have removed the newest field ids
+  fields_.clear();  // cached field ids may come from a transaction that was rolled back
   days_.clear();
   // Find out whether the damage is in summaries.db or in the log database.
   if (!updated.ok() && updated.error().code == Errc::corrupt) {
@@ -82,8 +83,9 @@ Result<void> SummaryWriter::update(const std::stop_token& stop) {
   return updated;
 }
 
-// Opens the log database if necessary. Feed reports only new segments, so it is restarted after
-// metadata changes that may affect older ones (see definitions()).
+// Opens the log database if necessary. Normally the writer looks only at new segments. It looks at
+// all segments again when their meaning may have changed, for example because a missing stream
+// definition has arrived.
 Result<void> SummaryWriter::open_log() {
   if (!files_) {
     DUNLIN_ASSIGN(storage::LogFiles files, storage::open_log_files(database_));
@@ -114,7 +116,7 @@ Result<void> SummaryWriter::add_changed_logs(const std::stop_token& stop) {
   for (const Catalog::Log& log : catalog->logs()) known[log.id] = &log;
   for (const storage::FeedLog& log : changed) {
     if (stop.stop_requested()) return {};
-    const auto found = known.find(log.id);  // control tracks have no readings
+    const auto found = known.find(log.id);  // `known` omits logs that hold no readings
     if (found != known.end()) DUNLIN_TRY(add_log(log, *found->second, stop));
   }
   return {};

@@ -37,20 +37,21 @@ class SummaryWriter {
   };
   struct Addition {
     DayTotals hours;
-    Seq last = 0;  // the last entry with a reading of that day
+    Seq last = 0;  // the last log entry that contributed to these totals
   };
   struct Cursor {
     std::int64_t id = 0;
     storage::FeedCursor feed;
-    // State for rebuilding after a log rollback. `redone` lists the days that were cleared.
-    // `before` lists the valid entries that were already summarised; they are re-added only to
-    // those days.
+    // When entries of a log become invalid, the summaries of their days are deleted and computed
+    // again. `redone` lists these days. `before` lists the valid entries that had been summarised.
+    // Their readings are added only to the days in `redone`, so that none counts twice.
     IntervalSet before = {};
     std::set<Day> redone = {};
   };
   // Log entries that cannot be summarised until their stream definition or boot time arrives.
   struct Waiting {
-    std::size_t known = 0;  // number of streams and boots that were known at the last attempt
+    // How many stream definitions and boot times were known when these entries were last tried.
+    std::size_t known = 0;
     IntervalSet entries = {};
   };
 
@@ -81,10 +82,12 @@ class SummaryWriter {
   // Heap-allocated so that the reference in `feed_` survives a move of this object.
   std::unique_ptr<storage::LogFiles> files_;
   std::optional<storage::Feed> feed_;
-  std::string definitions_;  // result of definitions() at the last pass
+  // Detects whether stream definitions or other metadata have changed; see definitions().
+  std::string definitions_;
   storage::Statement select_log_, upsert_log_, select_field_, insert_field_, select_day_,
       upsert_day_;
-  std::map<std::pair<std::string, std::string>, std::int64_t> fields_;  // ids by stream and name
+  // Caches the id that each field has in summaries.db, keyed by stream name and field name.
+  std::map<std::pair<std::string, std::string>, std::int64_t> fields_;
   std::int64_t begins_ = 0;                  // first day that has summaries
   std::map<std::int64_t, Waiting> waiting_;  // keyed by the log's row id
   SegmentRows rows_;

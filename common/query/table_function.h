@@ -62,7 +62,8 @@ class FunctionTable {
  public:
   static const sqlite3_module* module() {
     static const sqlite3_module functions = [] {
-      sqlite3_module all{};  // without xCreate: a table-valued function
+      // Leave xCreate null, so that SQL can call the function without a CREATE VIRTUAL TABLE.
+      sqlite3_module all{};
       all.xConnect = connect;
       all.xBestIndex = [](sqlite3_vtab* vtab, sqlite3_index_info* info) {
         return plan_call(vtab, info, Function::kShape);

@@ -25,7 +25,8 @@ Result<void> TimeScan::start(const Catalog& catalog, ScanFilter filter, Order or
   place_ = {};
   first_phase_ = true;
   in_part_ = false;
-  // For each database file: whether the UTC time of any boot is known for one of its logs.
+  // The database files to scan. The value is true if a selected log in that file has a known boot
+  // time, which lets us convert its times since boot to UTC.
   std::map<std::size_t, bool> shards;
   for (const Catalog::Log& log : catalog.logs()) {
     if (filter_.node && *filter_.node != log.node) continue;
@@ -66,8 +67,9 @@ Result<void> TimeScan::add_sources(std::size_t shard, bool anchored) {
     DUNLIN_ASSIGN(source.segments, db_->prepare(sql));
     source.segments.bind(1, filter_.time_min).bind(2, filter_.time_max);
   }
-  // Never narrow the query for times since boot to the wanted logs (list_logs()). SQLite computes
-  // and sorts its whole result up front, so replacing the query midway would save nothing.
+  // The last query lists the segments whose times count from a boot. Do not let list_logs() replace
+  // it with a more selective query. SQLite has done all its work before it returns the first row,
+  // so that would save nothing.
   sources_.back().patience = ScanFilter::kHighest;
   // Times since boot cannot be converted unless the UTC time of some boot is known.
   if (!anchored) sources_.pop_back();
@@ -81,13 +83,13 @@ Result<void> TimeScan::add_sources(std::size_t shard, bool anchored) {
   return {};
 }
 
-// Optimises a scan that keeps skipping segments of irrelevant logs, by switching to a query on the
-// requested logs only. Switches only if those logs have no more segments than were skipped so far.
-// The new query may repeat segments; seen_ filters those out.
+// Speeds up a scan that wants few logs but keeps meeting segments of other logs. Replaces its SQL
+// query with one that names the wanted logs. That pays off only once the scan has skipped at least
+// as many segments as those logs have. Segments that the new query repeats are ignored.
 Result<void> TimeScan::list_logs(Source& source) {
   constexpr std::size_t kLogsMax = 10'000;  // limits the length of the SQL statement
   const std::string schema = storage::schema_of(source.shard) + ".";
-  std::string ids = "0";  // starts the list with an id that no log has
+  std::string ids = "0";  // no log has the id 0; it lets us put a comma before each real id
   std::size_t count = 0;
   for (const auto& [id, log] : logs_) {
     if (storage::shard_of_id(id) == source.shard && ++count <= kLogsMax)

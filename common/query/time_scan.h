@@ -45,8 +45,9 @@ class TimeScan {
     storage::Statement segments;
     std::size_t shard = 0;
     bool more = true;
-    bool waiting = false;                     // the current segment is not opened yet
-    std::int64_t key = ScanFilter::kHighest;  // upper bound on the remaining Reading keys
+    bool waiting = false;  // the query has returned a segment that is not decoded yet
+    // No reading in the segments that are still to come has a greater sort key than this.
+    std::int64_t key = ScanFilter::kHighest;
     // `passed` counts the segments skipped because the filter excludes their log. When it reaches
     // `patience`, the scan tries to switch to a query over the wanted logs only (list_logs()).
     std::uint64_t passed = 0, patience = 256;
@@ -65,7 +66,7 @@ class TimeScan {
     const Catalog::Log* log = nullptr;
     std::int64_t segment = 0;
     SegmentRows rows;
-    std::vector<Reading> readings = {};  // ascending by key; the last one comes next
+    std::vector<Reading> readings = {};  // the unread readings, sorted so that back() is next
   };
 
   Result<void> add_sources(std::size_t shard, bool anchored);

@@ -21,8 +21,9 @@ IntervalSet AckLedger::heard(const LogId& log, const NodeId& gateway, IntervalSe
   return acked(reports);
 }
 
-// Forgets a gateway to bound memory. Entries that reached their quorum through this gateway still
-// count as acknowledged, until a later Ack for their log omits them.
+// Forgets a gateway's acknowledgements to bound memory. Some entries may then have too few
+// acknowledgements on record. They still count as acknowledged, until a later Ack for their log
+// omits them.
 void AckLedger::retire(NodeId gateway) {
   std::erase(known_, gateway);
   for (auto& [log, reports] : reports_) {
@@ -73,8 +74,9 @@ void AckLedger::roll_back(const LogId& log, Seq last) {
 }
 
 IntervalSet in_at_least(std::size_t count, const std::vector<const IntervalSet*>& sets) {
-  std::vector<std::pair<Seq, int>>
-      ends;  // sequence numbers where the number of sets changes by 1 or -1
+  // Collect the boundaries of all intervals: +1 where an interval begins, and -1 just after its
+  // end.
+  std::vector<std::pair<Seq, int>> ends;
   for (const IntervalSet* set : sets) {
     for (const Interval& interval : set->intervals()) {
       ends.emplace_back(interval.first, 1);
@@ -84,7 +86,7 @@ IntervalSet in_at_least(std::size_t count, const std::vector<const IntervalSet*>
   std::sort(ends.begin(), ends.end());
   IntervalSet found;
   std::size_t in = 0;
-  Seq from = 0;  // start of the open interval; 0: none is open
+  Seq from = 0;  // start of the result interval that is being built; 0 if there is none
   for (auto end = ends.begin(); end != ends.end();) {
     const Seq at = end->first;
     for (; end != ends.end() && end->first == at; ++end) end->second > 0 ? ++in : --in;

@@ -20,7 +20,7 @@ class AnswerTimer {
   void echoed(Duration after);
   // Returns a random delay. `nodes` is the number of nodes that could answer, including this one.
   Duration draw(Random& random, std::size_t nodes, bool gateway) const;
-  Duration span() const;  // returns c of the formula in the class comment
+  Duration span() const;  // returns the longest delay that draw() can choose
 
  private:
   std::array<Duration, 32> echoes_{};  // ring buffer of the latest echo times

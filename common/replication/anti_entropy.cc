@@ -8,20 +8,25 @@ namespace {
 
 using std::chrono::seconds;
 
-// Interval between broadcasts of our root hashes. It doubles while no log changes.
+// Interval at which this node broadcasts hashes of its logs, so that peers can detect differences.
+// The interval doubles while no log changes.
 constexpr Duration kDigestPeriod = seconds(30);
 constexpr Duration kDigestPeriodMax = seconds(300);
-// After broadcasting its root hashes, this node follows up replies for this long.
+// After broadcasting the hashes of its logs, this node reacts to broadcast replies for this long.
 constexpr Duration kAsked = seconds(10);
 // Limits on Digest traffic: the size of a message, and the byte rate to each peer.
 constexpr std::size_t kMessageBytes = 16 * 1024;
 constexpr std::int64_t kBytesPerSecond = 16 * 1024 / 30;
 constexpr std::int64_t kBurst = 64 * 1024;
-// After this many comparisons without progress, Digests are sent at growing intervals again.
+// A node compares logs more often while a peer's copies differ from its own. It slows down again
+// after this many comparisons without progress.
 constexpr int kLooksMax = 8;
-// A Digest lists a subtree's logs if there are at most this many, and else its child hashes.
+// To compare a subtree of the hash trie with a peer, a node lists the subtree's logs if there are
+// at most this many. Otherwise it sends the hashes of the subtree's children.
 constexpr std::size_t kListedMax = 8;
-constexpr std::size_t kCountedMax = 64;     // replaces kListedMax if the peer has listed its logs
+// When a peer has listed its logs in a subtree of the hash trie, we reply with a list if we have at
+// most this many logs there. Otherwise we reply with hashes.
+constexpr std::size_t kCountedMax = 64;
 constexpr std::size_t kListedGapsMax = 64;  // most gaps that a message lists for one log
 
 std::size_t size_of(const Digest& digest) {
@@ -52,7 +57,8 @@ void AntiEntropy::keep(CellIndex cell) {
 // Returns whether the peers in `cell` (a group of nodes) compare this log. In an ordinary cell they
 // compare its agents' logs. In the backbone, which links the gateways, they compare all logs.
 bool AntiEntropy::belongs(CellIndex cell, const LogId& log) const {
-  // AuthorityRelay distributes the authority's log instead.
+  // Never compare the log of the certificate authority, because AuthorityRelay distributes that
+  // log.
   if (c_.members.is_authority(log.node)) return false;
   if (cell == c_.peers.backbone() || only_cell_) return true;
   if (log.node == c_.self()) return role_ == Role::agent;
@@ -189,7 +195,8 @@ Result<void> AntiEntropy::on_digest(const Moment& now, const Received& received,
   const bool to_all = received.topic == TopicClass::gossip;
   if (digest.roots == roots) {
     c_.stats.vectors_equal += 1;
-    leave_answer(scope);  // the peer sent our root hashes, so we need not send them
+    // The peer's hashes equal ours, so cancel our pending reply, which would only repeat them.
+    leave_answer(scope);
     if (!to_all || !bare) return {};
     if (roots.missing == Digest16{}) {
       rest(now, scope, roots == scope.said);
@@ -217,8 +224,9 @@ Result<void> AntiEntropy::on_digest(const Moment& now, const Received& received,
           now.mono + timer_.draw(c_.random, replicas.size() + 1, role_ == Role::gateway);
     return {};
   }
-  // A broadcast reply reaches every replica. Continue the comparison only if the reply concerns us:
-  // we, or a replica with the same logs, recently broadcast our root hashes.
+  // Every replica hears a broadcast reply, but only those that asked should continue the
+  // comparison. We count as having asked if we, or a replica with identical logs, recently
+  // broadcast the hashes of these logs.
   if (to_all && (!scope.asked_at || *scope.asked_at + kAsked < now.mono)) return {};
   settle(received.cell, digest);
   if (!bare) state_of(peer).walked.insert(received.cell);
@@ -247,8 +255,8 @@ void AntiEntropy::walk(const Moment& now, Scope& scope, const NodeId& peer, cons
   }
 }
 
-// A peer's Digest for `cell` (a group of nodes) lists logs of that cell's nodes. Records this
-// membership for nodes whose cell we do not know, if their certificate allows it.
+// Learns which nodes belong to `cell` (a group of nodes) from the logs that a peer lists for that
+// cell. Assigns a node only if its cell is still unknown and its certificate allows this one.
 void AntiEntropy::settle(CellIndex cell, const Digest& theirs) {
   if (only_cell_ || cell == c_.peers.backbone()) return;
   for (const Digest::Leaf& leaf : theirs.leaves) {

@@ -13,7 +13,7 @@ using std::chrono::seconds;
 constexpr Duration kPublishDelay = seconds(5);   // minimum wait before publishing the log
 constexpr Duration kPublishSpread = seconds(5);  // random extra wait, to spread gateways out
 
-// The entry ranges and end hashes that a message reports for a log.
+// Describes the broker's copy of a log: which entries it has, and the last hash of each segment.
 struct Extent {
   IntervalSet entries;
   std::set<Hash> ends;
@@ -91,7 +91,8 @@ bool AuthorityRelay::on_read_finished(const ReadFinished& finished) {
     read_.push_back(std::make_shared<const Bytes>(it->bytes));
   std::size_t bytes = 0;
   for (const auto& segment : read_) bytes += segment->size();
-  // Storage returns segments newest first up to a size limit, so check that it reached entry 1.
+  // Check that we read the whole log. Storage returns the newest segments first and stops at a size
+  // limit, so the oldest ones may be absent.
   const bool whole = !segments.empty() && segments.back().interval.first == 1;
   if (whole && bytes <= kAuthorityMessageBytesMax) {
     if (!reads_.empty()) return true;

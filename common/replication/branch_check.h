@@ -24,8 +24,8 @@ class BranchCheck {
   // deleted the entry. Returns `unknown` while the local hash has yet to be read from storage.
   Branch of(const Moment& now, const LogId& log, Seq head, const Hash& hash);
 
-  // Caches the hash of a new segment's last entry. This saves of() a storage read when a gateway
-  // later reports that entry as its newest.
+  // Caches the hash of a new segment's last entry. When a gateway later reports that entry as its
+  // newest, we can compare hashes without reading from storage.
   void written(const SegmentInfo& segment);
   void rolled_back(const LogId& log) { ends_.erase(log); }
   // Handles the storage read that of() started to look up a hash. Returns whether the read

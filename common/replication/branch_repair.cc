@@ -14,10 +14,12 @@ constexpr Duration kAnswerTimeout = std::chrono::seconds(3);
 constexpr Duration kReordering = std::chrono::milliseconds(500);
 constexpr int kAsksMax = 4;
 constexpr Duration kIgnoredFor = std::chrono::minutes(10);
-constexpr Duration kShowAgain =
-    std::chrono::seconds(2);  // retry interval, in case the gateway missed our winning branch
+// If our version of a forked log wins, we send it to the gateway. We send it again if the gateway
+// still reports the other version after this time.
+constexpr Duration kShowAgain = std::chrono::seconds(2);
 constexpr std::size_t kIgnoredMax = 64;
-// How long to wait for the machine that wrote the other branch to fill a gap in the gateway's copy.
+// A gap in the gateway's copy of a log can hide where the log forked. The repair waits this long
+// for the missing entries to reach the gateway.
 constexpr Duration kGapPatience = std::chrono::seconds(5);
 
 // Returns the newest entry up to `seq` that is not missing, or 0.
@@ -162,13 +164,13 @@ void BranchRepair::compare(const Moment& now) {
   found(now, job_->at, job_->at == 0 ? chain_start(job_->said.log) : job_->own.at(job_->at));
 }
 
-// Returns whether to postpone the repair because the fork lies in a gap of the gateway's copy. The
-// machine that wrote the other branch gets kGapPatience to fill the gap. Entries in the gap may be
-// common to both branches, and moving those to a new log would duplicate them.
+// Returns whether to postpone the repair because the log forked somewhere within a gap of the
+// gateway's copy. Repairing now would move our entries in that range to a new log, and duplicate
+// any that both branches share. So we wait up to kGapPatience for the gap to be filled.
 bool BranchRepair::may_close(const Moment& now) {
   if (gaps_.size() >= kIgnoredMax) gaps_.clear();
   Instant& met = gaps_.try_emplace(job_->said.log, now.mono).first->second;
-  // If the wait for this log began long ago, it was for an earlier gap. Start a new wait.
+  // A wait that began long ago belongs to an earlier gap in this log, so restart the timer.
   if (met + kIgnoredFor <= now.mono) met = now.mono;
   return now.mono < met + kGapPatience;
 }
@@ -242,9 +244,9 @@ bool BranchRepair::ours_stays(const Job::Difference& first, Seq shared) const {
     const Hash* own = state.hash_after(state.sealed()->last);
     return own != nullptr && *own == state.sealed()->hash;
   }
-  // The repair will move this log's stream definitions to a new log. Move the readings too, unless
-  // a gateway already has them. If they stayed, they would be decoded with the other branch's
-  // definitions.
+  // If the log with our stream definitions has forked too, those definitions will move to a new
+  // log. Our readings must follow, or they would be decoded with the other branch's definitions. So
+  // give up our branch of the readings, unless a gateway already has it.
   if (control_ && !uplink_.arrived_beyond(job_->said.log, shared)) return false;
   return uplink_.public_beyond(job_->said.log, shared) && first.own < first.theirs;
 }

@@ -44,8 +44,10 @@ class BranchRepair {
   struct Job {
     NodeId gateway;
     Vector::Item said;  // what the gateway reported about its copy of the log
-    Seq at = 0;         // the entry to compare next; all later ones differ
-    EntryHashes own;    // hashes of our entries around `at`
+    // The entry to compare next with the gateway's copy. The search goes backwards, so all later
+    // entries are known to differ.
+    Seq at = 0;
+    EntryHashes own;  // hashes of our entries around `at`
     EntryHashes theirs;
     struct Difference {
       Seq seq = 0;
@@ -54,18 +56,24 @@ class BranchRepair {
     };
     std::optional<Difference> first;  // the earliest differing entry found so far
     bool proven = false;
-    bool found = false;  // the search is over: `at` is the last common entry, with hash `shared`
+    // True once the search has found the last entry that both copies share. `at` is then that
+    // entry, and `shared` is its hash.
+    bool found = false;
     Hash shared{};
     std::uint64_t request = 0;  // id of the pending Fetch request; 0: none
     Instant asked_at{};
     int asked = 0;
     bool denied = false;  // the Fetch ended without an answer
-    bool gap = false;     // the gateway lacks entries between `at` and the earliest difference
+    // True if the gateway lacks entries just before the earliest known difference, so that the log
+    // may have forked earlier.
+    bool gap = false;
     std::optional<Token> reading;
-    // When repairing a control track: the gateway's reports on the logs that depend on it.
+    // If the forked log holds stream definitions (a control track), this lists the gateway's copies
+    // of the logs that depend on those definitions.
     std::vector<Vector::Item> data;
-    std::optional<Seq>
-        needs_beyond;  // move the log only if it depends on control entries after this one
+    // Set if the log with our stream definitions has forked after this entry. A log of readings is
+    // then repaired only if it depends on later definitions.
+    std::optional<Seq> needs_beyond;
   };
 
   Result<void> on_own(const Moment& now, const std::vector<StoredSegment>& segments);
@@ -91,7 +99,8 @@ class BranchRepair {
   Origin& origin_;
   Uplink& uplink_;
   std::optional<Job> job_;
-  // The repair of a control track, suspended until the logs that depend on it are repaired.
+  // The repair of the log that holds our stream definitions (the control track). It waits here
+  // until the logs that use those definitions are repaired.
   std::optional<Job> control_;
   // Until when to ignore a gateway's report that a log has forked.
   std::map<std::pair<NodeId, LogId>, Instant> ignored_;

@@ -8,9 +8,9 @@ namespace {
 
 constexpr std::size_t kGapsMax = 256;  // most gaps to report for one log
 
-// Describes a log by its newest entry and its gaps, for a message with `room` for more gaps. If not
-// all gaps fit, reports an earlier entry (or 0) as the newest, because omitting a gap would claim
-// entries that we lack.
+// Describes a log to a peer by its newest entry and its gaps. `room` is the number of gaps that
+// still fit into the message. If there are more, describes only the older part of the log, because
+// the peer would assume that we store the entries of any omitted gap.
 Vector::Item describe(const LogId& log, const LogState& state, std::size_t& room) {
   Vector::Item item{log, state.head(), state.head_hash(), state.missing()};
   const std::size_t gaps_max = std::min(kGapsMax, room);

@@ -51,8 +51,8 @@ Result<std::string> read_name(CborReader& r) {
   return std::string(text);
 }
 
-// Begins the CBOR array of a message and writes its code. The array's length includes the known
-// fields and the LaterFields; the caller appends both.
+// Writes the start of a message: the CBOR array header and the message's type code. The caller
+// appends the fields, including those that a newer protocol version added (`later`).
 void begin_message(CborWriter& w, std::uint64_t items, const LaterFields& later,
                    std::uint64_t code) {
   w.array(items + later.items), w.uint(code);

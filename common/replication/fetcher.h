@@ -17,7 +17,7 @@ struct ReceiverOptions {
   std::size_t writing_bytes_max = 8 * 1024 * 1024;  // memory for segments not yet on disk
   // Memory for segments that arrived before their author's key or stream definitions.
   std::size_t waiting_bytes_max = 1024 * 1024;
-  // Flow control grants a peer this many bytes at a time, and two grants may be outstanding.
+  // We allow a peer to send this many bytes at a time. At most twice this amount is in flight.
   std::uint64_t chunk_bytes = 128 * 1024;
   std::size_t sessions_max = 16;  // peers to fetch from at the same time
   std::size_t logs_max = 100'000;
@@ -43,8 +43,8 @@ class Fetcher {
 
   void on_peer_up(const Moment& now, const NodeId& peer);
   void on_peer_down(const NodeId& peer);
-  // Schedules a Fetch from a peer after `delay`, or after the back-off if that is longer. `news`
-  // resets the back-off.
+  // Schedules a Fetch from a peer after `delay`, or after the back-off if that is longer. Set
+  // `news` to reset the back-off.
   void schedule(const Moment& now, const NodeId& peer, Duration delay, bool news);
   // Records which entries of a log the peer offers, and schedules a Fetch for those that we lack.
   void on_offer(const Moment& now, const NodeId& peer, const Digest::Log& offered);
@@ -57,8 +57,8 @@ class Fetcher {
 
   // Returns whether `answer` belongs to the running Fetch from `peer`; if so, resets its timeout.
   bool on_answer(const Moment& now, const NodeId& peer, const Segments& answer);
-  // Call it after processing a peer's answer to a Fetch. `useless` counts the received bytes that
-  // will not be stored. Flow control gives them back to the peer's allowance.
+  // Call it after processing a peer's answer to a Fetch. `useless` is the number of received bytes
+  // that will not be stored. The peer may send that many bytes in addition.
   void on_taken(const Moment& now, const NodeId& peer, std::uint64_t useless, bool writes);
   // Call it when storage has finished writing fetched segments. `bytes` is 0 if the write failed.
   void on_written(const Moment& now, const NodeId& peer, std::uint64_t request, std::uint64_t bytes,

@@ -138,7 +138,8 @@ void Forwarder::heard(const NodeId& gateway, CellIndex cell, Segments& segments)
     if (same == waiting_.end()) {
       const LogRecord* log = c_.table.find(header->log);
       const bool writing = log != nullptr && log->writing().contains({header->first, header->last});
-      // Failed writes leave stale keys in the set, so clear it when it is full.
+      // Remember not to forward a segment that we are still storing. If storing fails, the segment
+      // stays in this set, so clear the set when it is full.
       if (early_.size() == kEarlyMax) early_.clear();
       if (writing) early_.insert(key);
       return false;

@@ -28,8 +28,9 @@ class Forwarder {
               Lane lane);
   // Sends this gateway's own table changes to the other gateways and to subscribed agents.
   void written(const std::vector<SegmentRecord>& segments);
-  // Cancels our queued forwarding of segments that another gateway has forwarded in `cell`. Also
-  // removes the cancelled ones from `segments`, because we have already stored them.
+  // Handles segments that another gateway has forwarded in `cell`. If we had queued one of them for
+  // forwarding, drops it from our queue. Also removes it from `segments`, because we already store
+  // it.
   void heard(const NodeId& gateway, CellIndex cell, Segments& segments);
   void on_gateway_down(const Moment& now);
   void on_link_down();
@@ -43,8 +44,10 @@ class Forwarder {
   static constexpr std::size_t kMessageBytes = 64 * 1024;
   // How long to wait for each gateway that ranks before this one to forward a segment.
   static constexpr Duration kTakeOver = std::chrono::seconds(1);
-  static constexpr Duration kLook = std::chrono::seconds(1);  // period of look_at_time()
-  // Keep checking for a suspension of this process for this long after the last segment.
+  // How often the gateway checks whether its process was suspended.
+  static constexpr Duration kLook = std::chrono::seconds(1);
+  // The gateway stops checking whether its process was suspended when it has had no segment to
+  // forward for this long.
   static constexpr Duration kLookWhile = std::chrono::seconds(30);
 
   // Identifies a queued segment: target cell, log, first and last sequence number.
@@ -52,15 +55,17 @@ class Forwarder {
   struct Waiting {
     Instant until;  // this gateway forwards the segment if no other has by this time
     NodeId origin;
-    bool begins = false;  // the segment starts its author's control track
+    // True for the segment with the author's key, which is forwarded with the author's certificate.
+    bool begins = false;
     std::shared_ptr<const Bytes> bytes;
     CellIndex to = 0;
     CellIndex served = 0;  // the cell whose gateways share the job of forwarding this segment
     Lane lane = Lane::live;
   };
 
-  // Returns where to forward segments that arrived in `cell` (a group of nodes). Each pair holds a
-  // destination cell, and the cell whose gateways share the job of forwarding to that destination.
+  // Returns where to forward segments that arrived in `cell` (a group of nodes), as pairs of cells.
+  // The segments go to the first cell of a pair, and one of the second cell's gateways must send
+  // them.
   std::vector<std::pair<CellIndex, CellIndex>> goals(const LogId& log, CellIndex cell) const;
   void forward(const std::vector<Waiting>& segments);
   void send_to_table_keepers(const std::vector<SegmentRecord>& segments, Lane lane);
@@ -69,8 +74,9 @@ class Forwarder {
   std::map<Key, Waiting> waiting_;
   std::size_t waiting_bytes_ = 0;
   std::set<Key> early_;  // segments that another gateway forwarded while we were storing them
-  std::optional<Instant>
-      looked_;  // time of the last look_at_time(); empty while nothing is forwarded
+  // When the gateway last checked whether its process was suspended. Empty while it forwards
+  // nothing.
+  std::optional<Instant> looked_;
   Instant forwarded_{};
   Instant late_until_{};
 };

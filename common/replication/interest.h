@@ -38,8 +38,10 @@ inline bool covers(const std::vector<Followed>& follows, std::string_view node, 
 struct Interest {
   using Scope = InterestScope;
   Scope scope = Scope::own;
-  std::vector<Followed> follows = {};  // at most kFollowsMax; shared tables count as one
-  bool tables = false;                 // also replicate the table changes of all nodes
+  // The agent's subscriptions to other nodes. At most kFollowsMax are allowed, or one fewer if the
+  // agent also replicates the shared tables.
+  std::vector<Followed> follows = {};
+  bool tables = false;  // also replicate the table changes of all nodes
 
   // Returns whether the agent is a keeper, which means that it replicates logs of other nodes.
   // Replicating only the shared tables does not count.

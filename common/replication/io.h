@@ -45,8 +45,8 @@ struct Append {
   Ticket ticket = 0;
   Instant since = {};  // when the caller submitted the readings; 0: now
 };
-// A change of the shared tables (common/doc/tables.md). The change contains running totals of
-// counter columns that were computed for `log`, so it must be appended to exactly that log.
+// A change of the shared tables (common/doc/tables.md). It must be appended to `log` and no other,
+// because for each counter column it contains the sum of all increments in that log.
 struct Change {
   LogId log;
   UnknownOp op;
@@ -56,7 +56,8 @@ struct LinkUp {};
 struct LinkDown {};
 struct Received {
   TopicClass topic = TopicClass::gossip;
-  NodeId topic_node;  // the sender named in the topic; on the authority's topic, the log's owner
+  // The node that the MQTT topic names: the sender, or the authority if a gateway relays its log.
+  NodeId topic_node;
   Bytes payload;
   bool retained = false;  // an MQTT retained message, whose age is unknown
   CellIndex cell = 0;
@@ -134,7 +135,7 @@ struct ListOldest {
   Token token = 0;
   LogId log;
   std::uint64_t bytes_min = 0;
-  Seq from = 1;  // list the segment with this entry and later ones
+  Seq from = 1;  // skip segments that end before this entry
 };
 struct Send {
   TopicClass topic = TopicClass::gossip;
@@ -144,8 +145,8 @@ struct Send {
   std::string_view message;  // name for the metrics
   CellIndex cell = kEveryCell;
 };
-// Reports that every append up to this ticket is either on disk or was refused by step(). An append
-// that got `backpressure` does not advance the ticket, because the caller retries it.
+// Reports that all appends up to the one numbered `ticket` are on disk or were refused for good. An
+// append that got `backpressure` does not count as finished, because the caller retries it.
 struct Durable {
   Ticket ticket = 0;
 };

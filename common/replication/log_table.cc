@@ -6,10 +6,12 @@ namespace dunlin::replication {
 
 namespace {
 
-// A node with more logs than this may add logs only while the table is at most half full.
+// Keeps one node from using up our limit on the number of logs. A node with more logs than this may
+// add another only while half of that limit is still free.
 constexpr std::size_t kLogsOfFew = 256;
 constexpr std::size_t kLogsPerNodeMax = 16'384;
-// Remember a node whose logs were all refused only while fewer than this many nodes are known.
+// We record each node whose logs we refuse for lack of room. To bound memory, we add no such
+// records once we know this many nodes.
 constexpr std::size_t kTurnedAwayMax = 16'384;
 
 }  // namespace
@@ -17,7 +19,8 @@ constexpr std::size_t kTurnedAwayMax = 16'384;
 void HeadTimes::learned(Seq head, Instant now) {
   if (!marks_.empty() && head <= marks_.back().head) return;
   if (marks_.size() == kMarks) {
-    marks_.back().head = head;  // the new entries share the last timestamp
+    // The list of timestamps is full, so treat the new entries as known since the latest timestamp.
+    marks_.back().head = head;
   } else {
     marks_.push_back({head, now});
   }

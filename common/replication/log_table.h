@@ -96,7 +96,8 @@ struct LogTable {
   std::map<NodeId, NodeRecord> nodes;
   std::set<LogId> forked;  // logs of which two conflicting versions exist
 
-  // If `watched` is set, `touched` collects the logs that changed since AntiEntropy last read it.
+  // While `watched` is true, each log that changes is added to `touched`. AntiEntropy empties that
+  // set when it recomputes the hashes of those logs.
   bool watched = false;
   std::set<LogId> touched;
   void touch(const NodeId& node);  // marks all logs of the node as changed

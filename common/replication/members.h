@@ -67,9 +67,9 @@ class Members {
   std::optional<Revoke::End> end_of(const LogId& log) const;
   // Checks whether the fleet accepts a log's entries up to `last`, regardless of their sender.
   Result<void> check(const LogId& log, Seq last);
-  // Checks a segment whose origin may be revoked, in which case its signature is not trusted. Such
-  // a segment must end with the hash that the revocation names, or be `vouched`: the next segment
-  // of the log is verified and continues its hash chain.
+  // Checks a segment in case its author was revoked. A revoked node's signature proves nothing, so
+  // the segment must end with the hash that the revocation names. Alternatively, the caller sets
+  // `vouched` if an already verified segment continues this one's hash chain.
   Result<void> check(const SegmentInfo& info, bool vouched) const;
 
  private:

@@ -14,8 +14,9 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-// Used to estimate an upper bound of an entry's uncompressed size while rows are added.
-constexpr std::size_t kSamplesOverhead = 32;  // per stream in an entry, without its rows
+// Upper bound of the bytes that each stream adds to an entry, apart from its readings. Used to
+// estimate the size of an entry while readings are added.
+constexpr std::size_t kSamplesOverhead = 32;
 
 // The minimum time between writes, so that under load many entries share a signature and a commit.
 // A write starts earlier when kWriteBytes of entries are waiting.
@@ -25,8 +26,9 @@ constexpr std::size_t kWriteBytes = 64 * 1024;
 constexpr Duration kLate = seconds(1);
 constexpr Duration kRetryFirst = seconds(1);
 constexpr Duration kRetryMax = seconds(30);
-// Declaring the end of an old log that only gateways store (a Seal) adds that log to this node's
-// state. The node stops doing so once it has this many logs of its own.
+// Gateways may store old logs of this node that its database no longer knows. Closing such a log (a
+// Seal) adds it to the node's own logs, so the node does that only while it has fewer than this
+// many.
 constexpr std::ptrdiff_t kLogsNamedMax = 192;
 
 }  // namespace
@@ -273,7 +275,9 @@ bool Origin::has_work() const {
 }
 
 void Origin::start_write(const Moment& now) {
-  DUNLIN_CHECK(!relief_ || write_);  // `relief_` only frees disk space for a pending `write_`
+  // A write that frees disk space (`relief_`) exists only while a failed write waits for that
+  // space.
+  DUNLIN_CHECK(!relief_ || write_);
   const bool waiting = !releases_.empty() || (write_ && !write_->releases.empty());
   if (write_ && write_failed_ && disk_full_ && !relief_ && waiting) return start_relief();
   if (write_ || write_failed_) return;
@@ -300,10 +304,11 @@ void Origin::start_write(const Moment& now) {
   emit(*write_);
 }
 
-// After a write failed on a full disk, commits the pending deletions separately to free space. The
-// entry that reports the deleted readings as lost goes into the control track. So this commit also
-// takes that track's earlier entries from the failed write. Rollbacks stay in the failed write,
-// because they must be atomic with the entries that it moves.
+// Frees space after a write failed on a full disk, by committing the pending deletions on their
+// own. Deleted readings must be reported as lost, in a new entry of the control track (our log of
+// metadata). To leave no gap before that entry, this commit also takes over the failed write's
+// entries for that log. Rollbacks stay in the failed write, which stores the entries that they
+// remove in a new log.
 void Origin::start_relief() {
   const auto is_control = [&](const SegmentRecord& s) { return s.info.log == control_.log; };
   OwnWrite relief;
@@ -341,8 +346,9 @@ void Origin::emit(const OwnWrite& write) {
   for (const SegmentRecord& segment : write.segments) uplink_.written(segment.info);
   if (acks_due_) {
     const auto [begin, end] = c_.table.of(c_.self());
-    for (auto it = begin; it != end;
-         ++it) {  // write an empty set as well, because a gateway may have taken back its Acks
+    // Store each log's set of acknowledged entries even if it is empty, because a gateway may have
+    // withdrawn its acknowledgements.
+    for (auto it = begin; it != end; ++it) {
       const LogState& state = it->second.state;
       if (state.head() > 0) out.acks.push_back({it->first, state.acked()});
     }

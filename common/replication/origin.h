@@ -80,16 +80,19 @@ class Origin {
     Hash hash{};                   // chain hash of the newest entry
     std::vector<Samples> pending;  // buffered readings that are in no entry yet
     std::size_t pending_readings = 0;
-    std::size_t pending_bytes = 0;                  // upper bound of the encoded size of `pending`
-    std::map<std::string, SourcePosition> reached;  // read positions of inputs after `pending`
+    std::size_t pending_bytes = 0;  // upper bound of the encoded size of `pending`
+    // How far each input source was read to get the buffered readings.
+    std::map<std::string, SourcePosition> reached;
     std::optional<Instant> flush_at;
     Chain cut;                       // entries that storage does not have yet
-    Ticket pending_ticket = 0;       // first append in `pending`; 0: none
-    Ticket cut_ticket = 0;           // first append in `cut`; 0: none
-    std::optional<Instant> cut_due;  // when the first entry in `cut` should be written
+    Ticket pending_ticket = 0;       // the oldest append that is in no entry yet; 0: none
+    Ticket cut_ticket = 0;           // the oldest append in the unwritten entries; 0: none
+    std::optional<Instant> cut_due;  // when the oldest unwritten entry should be written
     bool trimming = false;           // waiting for storage to list entries to delete
     bool refusing = false;           // storage is full and no entry may be deleted
-    std::uint64_t thinned = 0;       // ranges that drop_alternate has spared in this pass
+    // The overflow policy drop_alternate keeps and deletes ranges of entries in turn. This counts
+    // the ranges that it has kept since it last started at the oldest entry.
+    std::uint64_t thinned = 0;
   };
   // A storage write in progress. Only one runs at a time, so a failure cannot leave a gap in a log.
   // Entries created meanwhile go into the next write.
@@ -125,7 +128,7 @@ class Origin {
   // A pending request for storage to list segments that could be deleted.
   struct Listing {
     // Selects the entries to delete. `acked`: only entries that enough gateways store. `any`: all
-    // that the track's overflow policy allows. `stretch`: the range that thin() has chosen.
+    // that the overflow policy allows. `stretch`: the next range of the policy drop_alternate.
     enum class Kind { acked, any, stretch };
     LogId log;
     std::uint64_t bytes = 0;  // how many bytes to delete
@@ -160,10 +163,10 @@ class Origin {
   // A write of deletions that makes room after `write_` found the disk full.
   std::optional<OwnWrite> relief_;
   Instant wrote_at_{};  // time of the last write
-  std::map<std::string, SourcePosition>
-      reached_;                // read positions of inputs after the newest entries
+  // How far each input source was read to get the readings that are in entries by now.
+  std::map<std::string, SourcePosition> reached_;
   std::size_t cut_bytes_ = 0;  // encoded size of the entries that wait for a write
-  bool write_failed_ = false;  // `write_` or `relief_` waits for retry_at_
+  bool write_failed_ = false;  // a write has failed and waits for its retry
   bool disk_full_ = false;     // the write failed because the disk was full
   Instant retry_at_{};
   Duration retry_after_{};
@@ -173,7 +176,8 @@ class Origin {
   bool perhaps_copied_ = false;
   std::optional<Epoch> fresh_epoch_;  // a new epoch that the next write must store
   std::vector<Rollback> rollbacks_;
-  std::vector<SegmentRecord> kept_;  // the remaining parts of segments that a rollback splits
+  // When a rollback cuts through a segment, the part before the cut waits here to be stored again.
+  std::vector<SegmentRecord> kept_;
   bool move_pending_ = false;        // a switch to new logs or a rollback is not durable yet
   std::optional<LogId> moving_log_;  // the diverged log whose entries are being moved
   std::vector<Release> releases_;

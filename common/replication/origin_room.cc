@@ -10,11 +10,15 @@ namespace dunlin::replication {
 namespace {
 
 constexpr std::uint64_t kRoomWanted = 32 * 1024;  // space to free on a nearly full disk
-constexpr std::uint64_t kReserveShare = 4;        // 1/4 of min_free_bytes always stays free
+// The node deletes even unacknowledged entries to keep a quarter of min_free_bytes free on the
+// disk.
+constexpr std::uint64_t kReserveShare = 4;
 // Delay before writing received Acks to disk, which reduces flash wear.
 constexpr Duration kAckWriteDelay = std::chrono::seconds(10);
-constexpr std::uint64_t kTrimShare = 32;    // delete 1/32 of a size limit at a time
-constexpr std::uint64_t kStretches = 16;    // drop_alternate divides a log into this many ranges
+constexpr std::uint64_t kTrimShare = 32;  // delete 1/32 of a size limit at a time
+// The overflow policy drop_alternate keeps and deletes ranges of entries in turn. Each range is
+// 1/16 of the log.
+constexpr std::uint64_t kStretches = 16;
 constexpr std::uint64_t kNearShare = 8;     // storage is nearly full when 1/8 of its limit is left
 constexpr std::size_t kLostRangesMax = 64;  // most ranges in one report of lost entries
 
@@ -128,9 +132,9 @@ void Origin::make_room(OwnTrack& track, std::uint64_t bytes, Listing::Kind kind)
   for (const auto& [log, held] : used_.own) {
     if (held == 0 || &owner_of(log) != &track || stuck_.contains(log) || log == moving_log_)
       continue;
-    // While the repair of a fork moves entries into the current logs, delete from those logs only
-    // if the disk is full. The repair moves the newest entries first, so deleting from the front of
-    // a log would drop the newest readings.
+    // The repair of a fork moves entries into the current logs, newest first. Deleting from the
+    // front of those logs would therefore drop the newest readings. So spare them during a repair,
+    // unless the disk is full.
     if (moving_log_ && log.epoch == c_.epoch && !disk_full_) continue;
     const std::optional<Seq> acked = first_acked(log);
     if (!acked && kind == Listing::Kind::acked) continue;
@@ -207,7 +211,8 @@ void Origin::thin(OwnTrack& track, const LogId& log, std::uint64_t bytes) {
     if (from <= interval.last) break;
     before -= interval.size();
   }
-  // Ask for only three quarters of the range's bytes, because storage rounds up to whole segments.
+  // Ask storage for only three quarters of the bytes that we want to delete, because it rounds up
+  // to whole segments.
   bytes = std::max(bytes, used_.own[log] / kStretches * 3 / 4);
   list(track, {log, bytes, Listing::Kind::stretch}, from);
 }

@@ -34,7 +34,7 @@ struct FetchState {
 struct DigestState {
   struct Difference {
     DigestPair ours, theirs;
-    int looks = 0;  // comparisons since `ours` or `theirs` last changed
+    int looks = 0;  // number of comparisons since the logs last changed on either side
   };
   TokenBucket budget;  // limits the bytes of Digest messages sent to the peer
   std::map<CellIndex, Difference> differences = {};  // the last mismatch of root hashes, by cell
@@ -50,9 +50,9 @@ struct PeerRecord {
   Nonce nonce{};
   std::uint64_t counter = 0;
   Bytes public_key = {};  // a gateway's key, to verify its Acks and time replies
-  // A peer normally announces in its Hello that it stores other nodes' logs. A Digest (a request to
-  // compare logs) from an agent also sets `keeper`, because only such agents send one.
-  bool keeper = false;  // an agent that keeps logs of other nodes
+  // True for an agent that stores other nodes' logs. We learn this from the agent's Hello, or when
+  // it asks to compare logs (a Digest), which only such agents do.
+  bool keeper = false;
   bool keeps_cell = false, keeps_fleet = false;
 
   bool up = false;
@@ -87,9 +87,10 @@ struct PeerRecord {
   };
   std::optional<Subscription> subscription = {};
 
-  // Used only on nodes that replicate other nodes' logs. Peers::set_down() resets both.
+  // The state of fetching from this peer and of comparing logs with it. Only nodes that replicate
+  // other nodes' logs have this state, and they drop it when the peer goes offline.
   std::unique_ptr<FetchState> fetch = {};
-  std::unique_ptr<DigestState> digests = {};  // null unless the peer is in Peers::replicas()
+  std::unique_ptr<DigestState> digests = {};  // null unless we compare logs with the peer
 };
 
 }  // namespace dunlin::replication

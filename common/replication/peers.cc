@@ -235,7 +235,8 @@ void Peers::unsubscribe(const NodeId& agent, PeerRecord& peer) {
   if (!peer.subscription) return;
   for (const Followed& each : std::exchange(peer.subscription->follows, {})) {
     const auto named = followers_.find(each.node);
-    if (named == followers_.end()) continue;  // the agent named this node twice
+    // If the subscription lists a node twice, an earlier iteration may have removed it already.
+    if (named == followers_.end()) continue;
     named->second.erase(agent);
     if (named->second.empty()) followers_.erase(named);
   }

@@ -42,7 +42,8 @@ class Peers {
   // Fetcher::on_peer_down() first. Returns true if the peer was an online gateway.
   bool set_down(const NodeId& node);
 
-  bool is_gateway(const NodeId& node) const;  // also true for an offline gateway
+  // Returns whether the node is a gateway, online or offline.
+  bool is_gateway(const NodeId& node) const;
   // Returns whether the peer is a gateway, or an authorised agent that replicates others' logs.
   bool keeps_others(const NodeId& node) const;
   // Returns whether the peer is an authorised replica of all logs in `cell`.

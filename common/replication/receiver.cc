@@ -477,8 +477,9 @@ void Receiver::acknowledge(const Moment& now, const NodeId& from, const NodeId& 
     if (std::ranges::count(durable.logs, kTablesTrack, &LogId::track) > 0) sign_soon(now, origin);
     return;
   }
-  // Every gateway that serves the author sends a signed Ack later. Only the responsible gateway
-  // also reports the arrival at once, in a Vector.
+  // Each gateway that serves the log's author will send it a signed Ack later. To confirm the
+  // arrival sooner, the one gateway that is responsible for the author sends an unsigned report (a
+  // Vector) now.
   if (c_.peers.rank(origin, c_.peers.inbox_cell(origin)) == 0) tell(origin, &durable.logs);
   sign_soon(now, origin, durable.bytes);
 }

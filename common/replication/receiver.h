@@ -63,7 +63,7 @@ class Receiver {
     std::vector<std::int64_t> settled;  // ids of the segments to remove from quarantine
     std::size_t bytes = 0;              // total size of the segments
     std::size_t memory = 0;             // bytes in memory until the segments are durable
-    std::size_t decoded = 0;            // canonical bytes of all segments that were decoded
+    std::size_t decoded = 0;            // uncompressed size of all segments that were decoded
   };
   // Segments of one author that have become durable.
   struct Committed {
@@ -108,10 +108,11 @@ class Receiver {
   Fetcher& fetcher_;
   Forwarder& forwarder_;
   AckSchedule ack_schedule_;
-  std::map<Token, Batch> writes_;                   // pending storage writes
-  std::size_t writing_bytes_ = 0;                   // Batch::memory of all `writes_`
-  std::map<std::pair<LogId, Seq>, Hash> arriving_;  // the hash before each segment in `writes_`
-  std::vector<KnownNode> unkept_;                   // certificates to retry with the next write
+  std::map<Token, Batch> writes_;  // pending storage writes
+  std::size_t writing_bytes_ = 0;  // memory that the pending writes take
+  // For each segment that is being written, holds the hash of the entry just before that segment.
+  std::map<std::pair<LogId, Seq>, Hash> arriving_;
+  std::vector<KnownNode> unkept_;  // certificates to retry with the next write
   // Limits the bytes quarantined for each peer. If there are too many peers, the rest share a
   // limit.
   std::map<NodeId, TokenBucket> quarantine_limits_;

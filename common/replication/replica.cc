@@ -124,8 +124,8 @@ std::optional<Output> Replica::poll() {
 // Passes results between the replica's components after each input. The order matters: each block
 // below uses the results of the blocks before it.
 void Replica::after_step(const Moment& now) {
-  // Expel revoked nodes first. That discards their acknowledgements, and take_news() below must see
-  // which entries are no longer acknowledged.
+  // Remove revoked nodes first. A revoked gateway's acknowledgements no longer count, and the code
+  // below must see which of our entries have become unacknowledged.
   for (const NodeId& node : context_.members.take_revoked()) expel(now, node);
 
   const Uplink::News news = uplink_.take_news();
@@ -141,15 +141,16 @@ void Replica::after_step(const Moment& now) {
   for (const Vector::Item& item : news.ended) seal_schedule_.heard(now, item);
   origin_.end_logs(now, seal_schedule_.take_due(now));
 
-  // The next four calls are independent of each other. Any Uplink::News that they produce is
-  // handled after the next step.
+  // Let these components continue their pending work, in any order. If that work has results for
+  // the code above, they are handled after the replica's next input.
   branch_repair_.look(now);
   anti_entropy_.look(now);
   subscriber_.look(now);
   origin_.look_at_clock(now);
 
-  // Publish the Hello last, because it lists only logs that this node may send, and a repair above
-  // may have just unblocked one. Logs that have just matched a peer's copy also need a new Hello.
+  // Publish a new Hello if peers need our time, or if we may now announce our logs because they
+  // matched a peer's copy. Do this last, so that the Hello also lists a log whose repair has just
+  // finished.
   const bool names_heads = news.confirmed && context_.link_up;
   if (time_sync_.look(now) || names_heads) publish_hello(now);
 
@@ -158,7 +159,8 @@ void Replica::after_step(const Moment& now) {
 
 // ---- timers ----
 
-// Fires the timers that are due. after_step() handles the others: seal, ask_time and announce.
+// Fires the timers that are due. The timers for closing old logs and for time synchronisation are
+// handled in after_step() instead.
 void Replica::on_deadline(const Moment& now) {
   const auto due = [&](Timer timer) { return context_.timers.due(timer, now.mono); };
   forwarder_.look_at_time(now);  // check for a process suspension whenever any timer fires

@@ -139,12 +139,13 @@ Result<void> Replica::on_digest(const Moment& now, const Received& received, con
     PeerRecord* const peer = context_.peers.find(sender);
     if (context_.peers.is_gateway(sender)) {
       meet(now, sender, received.cell);
-      // A Digest with zero root hashes is a gateway's answer to our subscription request (Follow).
+      // A gateway answers our subscription with a list of logs. It sends the list as a Digest
+      // message whose hashes are zero, which tells it apart from a request to compare logs.
       if (received.topic == TopicClass::inbox && digest.roots == DigestPair{})
         return offer(sender, subscriber_.on_answer(now, sender, digest)), Result<void>{};
     } else if (options_.role == Role::gateway && digest.roots == DigestPair{} &&
                digest.leaves.size() == 1 && digest.leaves[0].last) {
-      // An agent lists logs that this gateway can fetch from it; see offer().
+      // The agent offers logs that this gateway lacks, for example after losing its database.
       for (const Digest::Log& log : digest.leaves[0].logs) {
         if (is_kept_whole(log.item.log.track)) fetcher_.on_offer(now, sender, log);
       }

@@ -12,7 +12,8 @@ namespace {
 // segments may have to wait while one is sent.
 constexpr std::uint64_t kAnswerBytes = 16 * 1024;
 static_assert(kAnswerBytes + kSegmentBytesMax + 1024 <= kMessageBytesMax);
-// While old entries are about to be deleted, send one byte of them for this many of the newest.
+// Answers normally send the newest entries first. If the oldest entries will soon be deleted, we
+// send one byte of those for every three bytes of the newest.
 constexpr std::uint64_t kOldestShare = 3;
 constexpr std::int64_t kOwedMax = kSegmentBytesMax;
 }  // namespace
@@ -37,7 +38,7 @@ Result<void> Responder::on_fetch(const Moment& now, const NodeId& requester, con
     std::stable_sort(request.wants.begin(), request.wants.end(), [](const auto& a, const auto& b) {
       return (a.log.track == kControlTrack) > (b.log.track == kControlTrack);
     });
-    request.reading.reset();  // ignores the answer to a read for the former request
+    request.reading.reset();  // ignore the result of a storage read for the previous request
   } else if (request.id != fetch.request) {
     // This request is over or was forgotten. `done` makes the requester send a new one.
     c_.send(TopicClass::inbox, requester, Lane::bulk,
@@ -73,8 +74,8 @@ void Responder::serve(const NodeId& requester, Request& request) {
 }
 
 // Returns the oldest requested entry of a log that will soon drop old entries, so that the entry is
-// sent before it is lost. Returns nothing once such entries have used up their share of the sent
-// bytes (kOldestShare).
+// sent before it is lost. Such entries get a quarter of the bytes that we send; returns nothing
+// while that share is used up.
 std::optional<Interval> Responder::share_of_oldest(Request& request) {
   if (request.owed <= 0 || request.wants.front().log.track == kControlTrack) return std::nullopt;
   for (const Fetch::Want& want : request.wants) {

@@ -32,8 +32,9 @@ class Responder {
     std::optional<Token> reading;
     LogId log;  // the log that is being read
     Interval asked;
-    bool oldest = false;    // this read fetches old entries that will soon be deleted
-    std::int64_t owed = 0;  // bytes of such old entries that may be sent now
+    bool oldest = false;  // this read fetches old entries that will soon be deleted
+    // How many bytes of soon-to-be-deleted entries may now be sent ahead of the newest entries.
+    std::int64_t owed = 0;
     Instant heard_at;
   };
 

@@ -38,8 +38,9 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
   if (!state.lost().empty()) {
     IntervalSet lost = state.lost();
     lost.erase(state.held());
-    // Some entries that were declared lost did arrive. Do not count our own entries that gateways
-    // acknowledged, nor other nodes' entries that we stored until retention deleted them.
+    // An entry that its author declared lost may have arrived all the same. It does not count as
+    // lost if gateways acknowledged it (our own logs), or if we stored it until retention deleted
+    // it (other logs).
     lost.erase(own ? state.acked() : state.released());
     status.lost_entries = lost.count();
     status.lost_readings = status.lost_entries > 0 ? state.lost_readings() : 0;
@@ -49,9 +50,9 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
 
 }  // namespace
 
-// A node belongs to one of our cells (groups of nodes) if we heard it there or its certificate
-// allows that cell; the certificate covers offline and revoked nodes. Control tracks are ignored,
-// because they hold no readings.
+// Looks for stored data of a node outside our cells (groups of nodes). A node is inside if we heard
+// it in one of our cells. We do not hear offline or revoked nodes, so a certificate for one of our
+// cells also counts. Logs of metadata (control tracks) are ignored.
 bool Replica::keeps_other_cells() const {
   const auto is_ours = [&](const NodeId& node) {
     return !context_.peers.home(node).empty() ||
@@ -70,7 +71,7 @@ std::size_t Replica::gateways_holding(const LogId& log, Seq seq) const {
   if (!acks.rolled_back(log, seq))
     return acks.holders(log, {seq, seq}) + (options_.role == Role::gateway ? 1 : 0);
   // The repair of a fork has moved the entry to a new log, and we do not know its new sequence
-  // number.
+  // number. So count the gateways that have acknowledged all of the new log.
   const LogRecord* const present = context_.table.find({self(), epoch(), log.track});
   if (present == nullptr || present->state.head() == 0) return 0;
   return acks.holders(present->state.id(), {1, present->state.head()});

@@ -12,7 +12,7 @@ namespace dunlin::replication {
 
 namespace {
 
-constexpr std::size_t kRowOverhead = 12;  // array head and time offset
+constexpr std::size_t kRowOverhead = 12;  // a row's CBOR array header and its time
 
 std::size_t cell_bytes(const Cell& cell) {
   switch (cell.kind) {

@@ -13,9 +13,12 @@ struct StreamMapping {
   StreamSchema incoming;
   Define latest;
   bool defines = false;  // `latest` is a new version, which the log must define before the readings
-  std::vector<std::size_t> positions;  // incoming field -> field of `latest`
-  std::vector<int> shifts;  // for each incoming field: how many more decimals `latest` has
-  bool identity = false;    // rows need no change
+  // For each incoming field, holds its index in the stream's latest schema.
+  std::vector<std::size_t> positions;
+  // For each incoming field, holds how many more decimal places it has in the stream's latest
+  // schema.
+  std::vector<int> shifts;
+  bool identity = false;  // the incoming rows can be stored without conversion
 };
 
 // Matches the fields of incoming rows to the stream's stored schema `latest`, whose id is 0 for a

@@ -21,8 +21,8 @@ class Subscriber {
   Subscriber(Context& context, Fetcher& fetcher, const Interest& interest)
       : c_(context), fetcher_(fetcher), interest_(interest) {}
 
-  // Returns whether the agent follows this log. If the node's name is unknown, decides by node id
-  // and track.
+  // Returns whether the agent subscribes to this log. Subscriptions go by node name; if we lack the
+  // author's name, checks whether its id is known to match a subscription.
   bool follows(const LogId& log) const;
   // Remembers the node's id if the agent subscribes to `name`.
   void met(const NodeId& node, std::string_view name);
@@ -52,8 +52,9 @@ class Subscriber {
   Fetcher& fetcher_;
   const Interest& interest_;
   std::set<NodeId> nodes_;  // nodes with a followed name, as far as known
-  // A gateway offered this agent one of the agent's own old table logs, too early for the agent to
-  // accept it (see Context::receives). Once it can, the agent resubscribes to get the offer again.
+  // One of this agent's own logs of table changes that a gateway has offered to send back. The
+  // agent cannot accept the log before it has closed it. Once it has, it subscribes again to get a
+  // new offer.
   std::optional<LogId> unsettled_;
   // Tracks the table changes that a gateway has offered. When all of them have arrived, the agent
   // reports `caught_up`.

@@ -13,7 +13,8 @@ constexpr Duration kLookMax = seconds(60);      // longest pause between attempt
 constexpr Duration kExchangeMax = seconds(30);  // a reply that takes longer is ignored
 constexpr Duration kJump = seconds(1);  // announce our time again if the clock jumps this much
 constexpr Duration kAnnounceSpacing = seconds(10);
-// Limit for all nodes together; each gets at most one.
+// This node answers at most this many time queries a second, and at most one a second from each
+// peer.
 constexpr std::size_t kAnswersPerSecond = 100;
 
 }  // namespace

@@ -72,8 +72,8 @@ void Uplink::push(const Moment& now, const std::vector<SegmentRecord>& segments)
     bytes = 0;
   };
   for (const SegmentRecord& segment : segments) {
-    // Skip segments of logs that this node no longer appends to. The repair of a fork writes them
-    // when it shortens a log, and peers already have their entries.
+    // Skip segments of logs that this node no longer appends to. Such a segment is what remains
+    // when the repair of a fork truncates an old log, so peers already have its entries.
     if (segment.info.log.epoch != c_.epoch) continue;
     const std::size_t size = segment.bytes->size();
     if (pushed_bytes_ > 0 && pushed_bytes_ + size > options_.window_bytes) {
@@ -161,15 +161,16 @@ void Uplink::push_bytes(const Moment& now, const LogId& log,
 
 // ---- Vectors and Acks of gateways ----
 
-// Checks whether the newest entry that a gateway reports matches our copy of the log. If we closed
-// the log and lack its last entries, compares with the hash in its end marker (Seal).
+// Checks whether the newest entry that a gateway reports matches our copy of the log. We may have
+// closed the log at an entry that we do not store. In that case, uses the hash that we recorded
+// when we closed it (in the Seal).
 BranchCheck::Branch Uplink::branch_of(const Moment& now, const Vector::Item& item) {
   const LogRecord* log = c_.table.find(item.log);
-  // The gateway has a current log of ours that this database never wrote, which is a fork.
+  // The gateway has a log in our name that this database never wrote, so treat the log as forked.
   if (log == nullptr) return BranchCheck::Branch::another;
   const LogState& state = log->state;
-  // A log that this node fetches back from peers never needs a repair: the node no longer appends
-  // to that log, and accepts the peers' entries.
+  // This node restores some of its old logs from peers. Such a log needs no repair if the copies
+  // differ, because the node no longer appends to it and accepts the peers' entries.
   if (c_.receives(item.log)) return BranchCheck::Branch::ours;
   const std::optional<LogState::Sealed>& sealed = state.sealed();
   if (!sealed || sealed->last < state.head() || item.head <= state.head())
@@ -386,8 +387,8 @@ std::vector<Hello::Head> Uplink::own_heads() const {
 
 void Uplink::publish_vector(const Moment& now) {
   skipped_ = false;
-  // Until our logs have matched a peer's copy, this message lists none of them. It then only asks
-  // the gateways to report their copies.
+  // Report our logs to the gateways. Until the logs have matched a peer's copy, the report lists
+  // none of them, and only prompts the gateways to describe their copies.
   if (c_.link_up && options_.pushes) {
     Vector vector = own_vector();
     vector.storage = c_.storage;

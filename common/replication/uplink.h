@@ -53,7 +53,8 @@ class Uplink {
   struct Stray {
     NodeId gateway;
     Vector::Item item;  // the gateway's state of the log
-    // If the log is a control track: the gateway's reports on the logs that depend on it.
+    // If the forked log holds stream definitions (a control track), this lists the gateway's copies
+    // of the logs that depend on those definitions.
     std::vector<Vector::Item> data;
   };
   struct News {
@@ -92,9 +93,9 @@ class Uplink {
   bool arrived_beyond(const LogId& log, Seq last) const;
   // Pushes the newest segments of the interval again, up to `bytes_max`.
   void show(const LogId& log, Interval interval, std::uint64_t bytes_max);
-  // Pushes the first differing entry of a forked log, so that the gateway switches to our winning
-  // branch. From now on this fork does not stop us from sending our logs, because the gateway may
-  // need our key and stream definitions before it can switch.
+  // Makes the gateway switch to our version of a forked log, by pushing the first entry that
+  // differs. Also stops holding our logs back for this fork, because the gateway may need our key
+  // and stream definitions before it can switch.
   void show_winner(const LogId& log, Seq first) {
     winning_.insert(log);
     show(log, {first, first}, 0);
@@ -144,7 +145,9 @@ class Uplink {
   std::deque<Pushed> pushed_;
   std::uint64_t pushed_bytes_ = 0;
   std::map<Token, LogId> reads_;
-  bool skipped_ = false;  // the send window was too full for a segment since our last Vector
+  // True if a segment went unsent because too many bytes were in flight, and we have not told the
+  // gateways of it yet.
+  bool skipped_ = false;
   Duration probe_after_{};
   Instant say_by_{};  // deadline for the next Vector, which keeps our reported disk usage fresh
   Duration idle_after_{};

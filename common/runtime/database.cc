@@ -41,8 +41,8 @@ constexpr std::uint64_t kAgentWalBytesMax = 256 * 1024;
 constexpr std::uint64_t kWalShare = 8;
 // Bytes that may be written between two checks of disk usage.
 constexpr std::uint64_t kUnseenBytes = 512 * 1024;
-// A merged segment spans at most age_max / kAgeShare. Retention deletes whole segments, so a
-// reading may outlive age_max by that long.
+// Compaction merges segments only while the result spans at most 1/8 of the retention period.
+// Retention deletes whole segments, so a reading may be kept that much too long.
 constexpr int kAgeShare = 8;
 
 // Warns about undelivered entries that this device wrote with a previous key. A new key means a new

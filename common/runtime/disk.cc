@@ -30,9 +30,11 @@ constexpr auto kLookEvery = std::chrono::seconds(1);
 constexpr auto kLookIdle = std::chrono::seconds(10);  // interval between disk checks while idle
 constexpr std::uint64_t kRetireShare = 32;       // delete at least 1/32 of a size limit at a time
 constexpr std::uint64_t kRoomLeast = 64 * 1024;  // with fewer free bytes, the disk counts as full
-constexpr std::uint64_t kRoomWanted =
-    4 * 1024 * 1024;                     // room for new segments until old ones are deleted
-constexpr std::uint64_t kRoomShare = 8;  // keep at most 1/8 of the database's size free
+// A node that may delete old segments to free the disk starts to do so below this much free space.
+// New segments then still fit while the deletion runs.
+constexpr std::uint64_t kRoomWanted = 4 * 1024 * 1024;
+// For a small database, the free space to maintain is only 1/8 of the database's size.
+constexpr std::uint64_t kRoomShare = 8;
 // Segments younger than this are never deleted to free a full disk. The node rejects new segments
 // instead, and agents resend them later.
 constexpr Duration kYoung = std::chrono::hours(1);
@@ -315,7 +317,9 @@ void Disk::reopen_after(const Error& error) {
   store_.reset();
   check_place();  // opening a deleted file would create an empty database
   if (error.code == Errc::corrupt) storage::LogStore::suspect(file_.path);
-  file_.fresh_epoch = epoch_;  // the replica keeps writing the same logs, even if they are empty
+  // Keep the ids of this node's logs even if the file is still empty, because the running replica
+  // continues to use them.
+  file_.fresh_epoch = epoch_;
   Result<storage::LogStore> store =
       storage::LogStore::open(file_, options_.node, verifier_, nullptr);
   if (!store.ok() && store.error().code == Errc::corrupt) {
@@ -335,7 +339,7 @@ void Disk::reopen_after(const Error& error) {
   }
   if (store->epoch() == next_epoch_) epoch_ = store->epoch();
   if (store->epoch() != epoch_) {
-    // The file was replaced: the replica in memory would write into the wrong log.
+    // Another database has taken this file's place. Stop, or we would append to the wrong logs.
     detail::fail_check(__FILE__, __LINE__, "the database was replaced while running; restart");
   }
   log::warn("database_reopened", {{"after", error.message()}});

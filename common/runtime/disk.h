@@ -23,7 +23,7 @@ namespace dunlin::runtime {
 // Disk usage of one database file (shard), or of all shards combined.
 struct Held {
   std::uint64_t bytes = 0;                     // used bytes, including indexes and metadata
-  std::map<Track, std::uint64_t> tracks = {};  // bytes of stored segments, by track
+  std::map<Track, std::uint64_t> tracks = {};  // total size of the segments of each track
 };
 
 struct DiskOptions {
@@ -36,7 +36,8 @@ struct DiskOptions {
   // Retention limits. Sizes apply to all database files combined; each shrinks proportionally.
   std::uint64_t retain_bytes = 0;                     // size limit of the database; 0 = none
   std::map<Track, std::uint64_t> retain_track_bytes;  // size limit of each track; absent = none
-  std::map<Track, Duration> retain_age;               // by track; absent = keep for ever
+  // How long each track's segments are kept. A track that is not listed has no age limit.
+  std::map<Track, Duration> retain_age;
   std::uint64_t look_bytes = 512 * 1024;  // bytes written between two checks of the space
 };
 
@@ -46,7 +47,7 @@ struct DiskOptions {
 // by at most one step: a few milliseconds plus a commit.
 class Disk {
  public:
-  // The Reply and Together callbacks run on the disk thread.
+  // Receives the result of a request. This callback and the next one run on the disk thread.
   using Reply = std::function<void(replication::Input)>;
   // Receives the disk usage of this database file and returns the total for all files.
   using Together = std::function<Held(const Held&)>;
@@ -83,8 +84,10 @@ class Disk {
   Verifier& verifier_;
   Reply reply_;
   Together together_;
-  Epoch epoch_;                      // the generation of logs that this node writes
-  std::optional<Epoch> next_epoch_;  // set if a commit that starts new logs has an unknown outcome
+  Epoch epoch_;  // identifies the logs to which this node currently appends
+  // The epoch of the new logs that this node last tried to start. Even a failed commit may have
+  // reached the disk, so a reopened database may have this epoch instead of epoch_.
+  std::optional<Epoch> next_epoch_;
   bool last_write_ok_ = true;
   RateLimit warnings_;
   std::uint64_t written_since_look_ = 0;

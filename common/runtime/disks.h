@@ -35,16 +35,17 @@ class Disks {
 
   struct Answer {
     replication::Input input;
-    bool part = false;  // placeholder for the reply to a Write that spans several shards
+    bool part = false;  // stands in for the reply to a write to several database files
   };
 
   storage::Placement placement_;
   Disk::Reply reply_;
   std::mutex mutex_;
   std::map<replication::Token, SplitWrite> splits_;  // unfinished Writes, by token
-  std::vector<std::deque<Answer>> answers_;          // each shard's replies, held back by `splits_`
-  std::vector<Held> held_;                           // each shard's last reported disk usage
-  std::vector<std::unique_ptr<Disk>> disks_;         // last member: destroyed first
+  // For each database file, the replies that wait until an earlier write to several files is done.
+  std::vector<std::deque<Answer>> answers_;
+  std::vector<Held> held_;                    // each shard's last reported disk usage
+  std::vector<std::unique_ptr<Disk>> disks_;  // last member: destroyed first
 };
 
 }  // namespace dunlin::runtime

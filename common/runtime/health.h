@@ -27,7 +27,7 @@ class HealthSocket {
 
 struct Health {
   bool store_writable = false;
-  bool broker_connected = false;       // false is still healthy: a log works without a broker
+  bool broker_connected = false;       // a node without a broker still counts as healthy
   std::string broker_reason = {};      // why the broker is not connected, or else a warning
   std::uint64_t readings_refused = 0;  // readings refused since the program started
 };

@@ -10,7 +10,8 @@ namespace {
 
 using Scope = replication::Interest::Scope;
 
-// This suffix of the stored scope marks an agent that used to replicate the whole fleet.
+// In the saved replication settings, this character marks an agent that used to replicate the whole
+// fleet.
 constexpr char kLeft = '*';
 
 std::string text_of(Scope scope) {

@@ -7,9 +7,9 @@
 
 namespace dunlin::runtime {
 
-// Serialises an agent's cell (its group within the fleet) and interest (whose logs it replicates),
-// so that the next startup can detect a change. `former` is the result from the previous startup,
-// or ""; it is needed to compute the flag that has_left_backbone() reads.
+// Returns a text that records an agent's cell (group of nodes) and whose logs it replicates. The
+// agent saves the text to detect a change at its next startup. `former` is the text saved before,
+// or "". The new text inherits from it whether the agent once replicated the whole fleet.
 std::string text_of(const replication::Interest& interest, const std::string& cell,
                     const std::string& former);
 // Given a result of text_of(), returns whether the agent used to replicate the whole fleet but no

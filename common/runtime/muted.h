@@ -25,8 +25,9 @@ class Muted {
 
   // Records a message that the mailbox dropped. Returns true if its sender is muted as a result.
   bool refused(const Writer& writer, std::size_t bytes, Instant now);
-  // Unmutes all senders and returns true once the mute has expired. All mutes end together so that
-  // the wildcard subscriptions return; without them the node cannot discover new peers.
+  // Unmutes all senders and returns true once the mute has expired. A node discovers new peers
+  // through wildcard subscriptions, which it must give up to mute a sender. Ending all mutes
+  // together ensures that it gets these subscriptions back.
   bool lift(Instant now);
   std::optional<Instant> deadline() const;
   const std::set<Writer>& writers() const { return writers_; }

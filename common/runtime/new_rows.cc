@@ -55,7 +55,7 @@ Result<Readings> stored_readings(const std::string& path, const NodeId& node,
                                  const std::stop_token& stop) {
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(path));
   Readings found;
-  std::vector<query::Value> place;  // epoch, seq and row of the current reading
+  std::vector<query::Value> place;  // identifies the reading whose fields are being collected
   std::pair<std::int64_t, Values> reading;
   const auto end_reading = [&] {
     if (!place.empty()) ++found[std::exchange(reading, {})];
@@ -87,7 +87,7 @@ Result<Readings> stored_readings(const std::string& path, const NodeId& node,
 Result<Rows> new_rows(const std::string& path, const NodeId& node, const StreamSchema& schema,
                       const Rows& rows, const std::stop_token& stop) {
   if (rows.empty() || schema.name.find('\'') != std::string::npos)
-    return rows;  // append() will refuse a stream name that contains a quote
+    return rows;  // do not put such a stream name into SQL; append() will refuse it anyway
   std::vector<std::int64_t> times = rows.times();
   std::ranges::sort(times);
   DUNLIN_ASSIGN(Readings known, stored_readings(path, node, schema.name, times, stop));

@@ -15,8 +15,11 @@ namespace {
 using namespace replication;
 
 constexpr auto kIdleWait = std::chrono::seconds(60);
-constexpr std::size_t kNamedFiltersMax = 4096;        // with more topic filters, use wildcards
-constexpr auto kStopFlush = std::chrono::seconds(3);  // keeps the whole shutdown within 5 s
+// To ignore a peer that floods it, a node subscribes to each other peer separately. It does so only
+// if that takes at most this many subscriptions.
+constexpr std::size_t kNamedFiltersMax = 4096;
+// Time limit for the last flush, chosen so that the whole shutdown takes at most 5 s.
+constexpr auto kStopFlush = std::chrono::seconds(3);
 // Backlog is sent only while the transport has at most this many unsent bytes.
 constexpr std::size_t kBulkUnsentBytes = 32 * 1024;
 constexpr Duration kUnsentLook = std::chrono::milliseconds(2);
@@ -24,8 +27,8 @@ constexpr std::size_t kBulkReadsMax = 64;
 // For this long after a segment with new readings arrives, the loop spends at most half of its time
 // on backlog (bulk) messages.
 constexpr Duration kLiveComes = std::chrono::milliseconds(200);
-// Number of backlog messages that ReadAhead decodes in advance. While live readings arrive, it gets
-// only one, so that the backlog does not delay them.
+// A background thread decodes up to this many messages with backlog in advance. While new readings
+// are arriving, the limit is one message, so that the backlog does not delay them.
 constexpr std::size_t kBulkAhead = 4;
 // The event loop processes messages for this long before it checks for completed disk requests.
 constexpr Duration kReadingTime = std::chrono::milliseconds(2);
@@ -133,7 +136,7 @@ void Node::stop() {
   }
   {
     const std::lock_guard lock(mutex_);
-    closing_ = true;  // flush() below then covers every accepted append
+    closing_ = true;  // refuse new appends, so that the flush below misses none
   }
   (void)flush(kStopFlush);
   if (transport_ != nullptr) transport_->stop(false);  // the MQTT will tells peers that we left
@@ -252,7 +255,8 @@ LogId Node::tables_log() {
 }
 
 Result<Seq> Node::change(const LogId& log, UnknownOp op, const std::stop_token& stop) {
-  // Refuse the change now if the disk is full, because an appended entry cannot be removed.
+  // Check for a full disk before appending the table change. Once the change is in the log, we can
+  // no longer withdraw it and report a failure.
   if (!disks_->state().writable)
     return {Errc::storage_full, "the disk has no room for changes of the tables"};
   auto result = std::make_shared<std::promise<Result<Seq>>>();
@@ -296,7 +300,7 @@ void Node::on_event(OnEvent callback) {
 }
 
 void Node::on_replicated(OnReplicated callback) {
-  // Block until the swap is done, so that the previous callback cannot run after we return.
+  // Wait until the event loop has replaced the callback, so that the old one cannot run afterwards.
   (void)ask([&](const Moment&) { return on_replicated_ = std::move(callback), true; });
 }
 
@@ -317,7 +321,7 @@ void Node::tell_of_connection() {
   if (on_connection_) on_connection_();
 }
 
-// Fails closed: returns true once the event loop has stopped.
+// Once the event loop has stopped, we cannot check. To be safe, every node then counts as revoked.
 bool Node::revoked(const NodeId& who) {
   return ask([&](const Moment&) { return replica_.revoked(who); }).value_or(true);
 }
@@ -404,7 +408,8 @@ void Node::on_message(std::string_view topic, ByteView payload, bool retained) {
     const Instant current = now().mono;
     const bool taken = (bulk ? bulk_ : mailbox_).push(parsed->node, size, current, task);
     if (!taken) {
-      messages_dropped_ += 1;  // the bus may lose messages; anti-entropy repairs the log
+      // Dropping a message is safe: nodes compare their logs later and fetch the missing entries.
+      messages_dropped_ += 1;
       const Muted::Writer writer{static_cast<CellIndex>(cell - cells.begin()), parsed->node};
       if (!muted_.refused(writer, size, current)) return;
       tasks_.push_back(
@@ -416,9 +421,9 @@ void Node::on_message(std::string_view topic, ByteView payload, bool retained) {
   wake_.notify_one();
 }
 
-// Queues a message in ReadAhead. Passing the sender's key enables background decoding and
-// verification. The key is omitted where that work might be wasted: for topics without segments,
-// and for messages forwarded between gateways.
+// Queues a received message. A background thread decodes and verifies it in advance, but only if we
+// supply the sender's key. We supply none where that work might be wasted: for topics without
+// segments, and for messages forwarded between gateways.
 void Node::read_ahead(Lane lane, Received message) {
   const bool pushed = message.topic == TopicClass::live || message.topic == TopicClass::bulk;
   const bool handed_on = pushed && options_.replica.cells[message.cell] == kBackboneName;
@@ -540,7 +545,8 @@ void Node::read_messages() {
 void Node::step(const Moment& now, Input input) {
   const auto* read = std::get_if<ReadFinished>(&input);
   if (read != nullptr && read->token == bulk_reading_) bulk_reading_.reset();
-  // A received message never frees buffer space, so it cannot unblock a waiting append.
+  // Appends that wait for buffer space are retried after each input that may free some. A message
+  // from another node never does.
   const bool frees = !std::holds_alternative<Received>(input);
   const Result<void> result = replica_.step(now, std::move(input));
   if (!result.ok()) log::error("step_failed", {{"error", result.error().message()}});
@@ -643,9 +649,9 @@ void Node::send(const Send& send) {
   }
 }
 
-// An agent that used to replicate the whole fleet announced itself on the gateways' topics (the
-// backbone). Clears that retained message. Runs on every connect, because the broker may publish an
-// old MQTT last will there, and the agent would not notice.
+// An agent that replicates the whole fleet announces itself to the gateways with a retained MQTT
+// message. This function clears that message after the agent has given up that role. It runs on
+// every connect, because the last will of an old connection may have created the message again.
 void Node::leave_backbone() {
   if (!options_.left_backbone) return;
   const std::string topic =

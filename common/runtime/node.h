@@ -26,7 +26,8 @@ namespace dunlin::runtime {
 struct NodeOptions {
   std::string fleet;
   bool broker_exposed = false;  // the link is unencrypted and leaves this machine
-  bool left_backbone = false;   // clear our old retained Hello from the gateways' topics
+  // This agent no longer replicates the whole fleet, and must withdraw its old announcement.
+  bool left_backbone = false;
   replication::ReplicaOptions replica;
   DiskOptions disk;
   // Capacity of the incoming message queue. Requested backlog has a second queue of half this size.
@@ -110,7 +111,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   auto ask(Question question) -> std::optional<decltype(question(Moment{}))>;
   NodeReport report_after(const Moment& now, const NodeId* after);
   bool work_waits() const;                   // requires mutex_
-  Instant next_wake(Instant current) const;  // requires turn_ and mutex_
+  Instant next_wake(Instant current) const;  // the caller must lock turn_ and mutex_
   void wait_for_work(std::unique_lock<std::mutex>& lock);
   void run();
   void tell_of_connection();
@@ -161,8 +162,10 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   // The following members belong to the event loop.
   std::deque<Parked> parked_;  // appends that wait for room, in order
   bool flush_wanted_ = false;
-  std::shared_ptr<std::promise<Result<Seq>>> change_;   // the change that is not durable yet
-  std::shared_ptr<std::promise<Result<bool>>> import_;  // the segment that is not durable yet
+  // These promises answer the callers who wait for a table change or an imported segment to be
+  // durable.
+  std::shared_ptr<std::promise<Result<Seq>>> change_;
+  std::shared_ptr<std::promise<Result<bool>>> import_;
   OnEvent on_event_;
   ReadAhead ahead_;    // messages taken out of the mailbox
   Instant bulk_at_{};  // backlog processing pauses until this time
@@ -173,11 +176,12 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   std::optional<replication::Token> bulk_reading_;  // the read in progress
   std::uint64_t refused_ = 0;                       // refused messages and segments
   std::uint64_t mutes_ = 0;
-  bool listens_narrowly_ = false;  // we subscribe to each peer instead of using wildcards
+  bool listens_narrowly_ = false;  // to mute a peer, we subscribe to the others one by one
   bool listens_anew_ = false;      // the loop must renew its subscriptions
   OnReplicated on_replicated_;
   OnReadings on_readings_;
-  std::optional<UtcMicros> own_earliest_;  // earliest time of our readings being written
+  // The earliest timestamp among this node's readings that are on their way to the disk.
+  std::optional<UtcMicros> own_earliest_;
   RateLimit notices_;
   std::thread thread_;
 };

@@ -87,7 +87,8 @@ void read_interest(config::Table& root, config::Table& node, const security::Mem
                  : name == "cell" ? InterestScope::cell
                                   : InterestScope::own;
   out.tables = root.has("tables");
-  (void)root.table("tables");  // the section has no keys
+  // Mark the section [tables] as read. It has no settings: its presence enables shared tables.
+  (void)root.table("tables");
   const std::size_t follows_max = replication::kFollowsMax - (out.tables ? 1 : 0);
   for (config::Table& table : root.tables("follow")) {
     if (member != nullptr && !keeper)

@@ -12,7 +12,7 @@ namespace dunlin::runtime {
 // The last reported state of the storage.
 struct DiskState {
   bool writable = true;               // the last write succeeded, and the disk has room
-  std::uint64_t quarantined = 0;      // refused segments that are kept
+  std::uint64_t quarantined = 0;      // number of refused segments kept for inspection
   std::uint64_t database_bytes = 0;   // used bytes of the database
   std::uint64_t disk_free = 0;        // free bytes on the file system
   std::uint64_t segments_merged = 0;  // segments merged by compaction since the start

@@ -19,8 +19,9 @@ std::string topic_name(std::string_view fleet, std::string_view cell, replicatio
 // Returns the topics on which `self` publishes `send`: one for each cell that it is addressed to.
 std::vector<std::string> topic_names(std::string_view fleet, const std::vector<std::string>& cells,
                                      const replication::Send& send, const NodeId& self);
-// Returns the topic for the MQTT last will. A connection has only one will, so a gateway with
-// several cells (groups of nodes) uses the cell that it shares with the other gateways.
+// Returns the topic of the MQTT last will, which tells peers that this node is gone. A connection
+// has only one will. So a gateway that serves several cells (groups of nodes) puts the will on a
+// topic that the other gateways read.
 std::string will_topic(std::string_view fleet, const std::vector<std::string>& cells,
                        replication::TopicClass presence, const NodeId& self);
 

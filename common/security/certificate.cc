@@ -284,7 +284,7 @@ std::string pem_of(const char* kind, ByteView der) {
   DUNLIN_CHECK(mbedtls_pem_write_buffer(begin.c_str(), end.c_str(), der.data(), der.size(),
                                         reinterpret_cast<unsigned char*>(out.data()), out.size(),
                                         &size) == 0);
-  out.resize(size - 1);  // removes the final zero
+  out.resize(size - 1);  // drop the terminating NUL character
   return out;
 }
 

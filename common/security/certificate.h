@@ -18,8 +18,8 @@ namespace dunlin::security {
 struct Member {
   std::string fleet;
   std::string cell;  // the member's group of nodes; a gateway lists several, separated by commas
-  std::string
-      role;  // "agent", "keeper", "gateway", "reader"; for the fleet itself: "broker", "operator"
+  // One of "agent", "keeper", "gateway", "reader", "broker" and "operator".
+  std::string role;
   std::string name;
   bool operator==(const Member&) const = default;
 

@@ -20,7 +20,8 @@ namespace dunlin::security {
 namespace {
 
 constexpr std::size_t kPemBytesMax = 4096;
-constexpr std::size_t kPointBytes = 65;  // size of the uncompressed point that ends a public key
+// An encoded public key ends with its uncompressed curve point, which has this size.
+constexpr std::size_t kPointBytes = 65;
 
 struct Mpi {
   mbedtls_mpi n;
@@ -50,7 +51,8 @@ struct Point {
   Point& operator=(const Point&) = delete;
 };
 
-// Returns whether s > order / 2, which a low-s signature never has.
+// Returns whether the number s of an ECDSA signature (r, s) exceeds half the curve's order. Dunlin
+// accepts only signatures in which it does not ("low-s").
 bool is_high(const mbedtls_mpi& s, const Curve& curve) {
   Mpi half;
   DUNLIN_CHECK(mbedtls_mpi_copy(&half.n, &curve.group.N) == 0);
@@ -83,8 +85,8 @@ struct NodeKey::Impl {
   ~Impl() { mbedtls_pk_free(&pk); }
   Impl(const Impl&) = delete;
   Impl& operator=(const Impl&) = delete;
-  // Extracts the private scalar from the DER form (RFC 5915): a SEQUENCE that begins with version 1
-  // and the 32 bytes.
+  // Extracts the private key's secret number from its DER encoding (RFC 5915), where the 32 bytes
+  // follow a fixed prefix.
   Result<void> read_secret() {
     constexpr std::array<unsigned char, 7> kPrefix{0x30, 0x77, 0x02, 0x01, 0x01, 0x04, 0x20};
     std::array<unsigned char, 256> der{};

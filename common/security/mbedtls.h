@@ -20,8 +20,8 @@ inline int fill_random(void*, unsigned char* out, std::size_t size) {
 // The functions below hide differences between Mbed TLS 2 and 3.
 
 inline int parse_private_key(mbedtls_pk_context* key, const std::string& pem) {
-  const auto* text =
-      reinterpret_cast<const unsigned char*>(pem.c_str());  // includes the final zero
+  // Mbed TLS expects the length of a PEM text to include the terminating NUL character.
+  const auto* text = reinterpret_cast<const unsigned char*>(pem.c_str());
 #if MBEDTLS_VERSION_MAJOR >= 3
   return mbedtls_pk_parse_key(key, text, pem.size() + 1, nullptr, 0, fill_random, nullptr);
 #else

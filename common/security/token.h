@@ -12,7 +12,7 @@ namespace dunlin::security {
 // `https://HOST[:PORT]#AUTHORITY.ID.SECRET`, with the three parts in hex: 16, 8 and 16 bytes.
 struct Token {
   std::string gateway;  // https://HOST[:PORT] to ask for a certificate
-  NodeId authority;     // the fleet's authority, to check the gateway with
+  NodeId authority;     // id of the fleet's authority, by which the device verifies the gateway
   std::string id;       // 16 hex digits; not secret
   Bytes secret;         // 16 bytes
 };

@@ -11,7 +11,7 @@ namespace dunlin::storage {
 namespace {
 
 constexpr const char* kKey = "arrivals";
-constexpr std::int64_t kPrecision = 8;  // a segment's age is accurate to within 1/8
+constexpr std::int64_t kPrecision = 8;  // a segment's age is accurate to within 12.5%
 
 }  // namespace
 
@@ -45,8 +45,8 @@ Result<void> Arrivals::pass(Connection& db, Duration running, std::int64_t newes
   return write_meta(db, kKey, text);
 }
 
-// Thins out old marks (arrival-time samples). Removes a mark if the time between its two neighbours
-// is at most 1/kPrecision of the newer neighbour's age.
+// Drops recorded arrival times, so that fewer remain the older they are. A record can go if its two
+// neighbours are close enough together to give any segment's age to within 12.5%.
 void Arrivals::thin_out() {
   for (std::size_t i = marks_.size() - 1; i-- > 1;) {
     const std::int64_t gap = marks_[i + 1].running_us - marks_[i - 1].running_us;

@@ -16,8 +16,9 @@ struct Difference {
   Hash coming{};
 };
 
-// Returns the first entry whose hash differs between the stored segment and `coming`. Also compares
-// the hash before their first shared entry. Returns `corrupt` when the segment cannot be decoded.
+// Returns the first entry whose hash differs between a stored and an incoming segment. The
+// comparison starts one entry before they overlap. Returns `corrupt` if the stored one cannot be
+// decoded.
 Result<std::optional<Difference>> first_difference(ByteView stored, const EntryHashes& coming);
 
 // Builds the segment that replaces `stored` when the incoming segment `coming` wins a fork. The

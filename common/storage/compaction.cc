@@ -61,8 +61,8 @@ std::size_t fitting(std::span<const StoredSpan> group, std::optional<Duration> s
 }
 
 // Divides consecutive segments into groups to merge, oldest first. If more segments may follow
-// (`grows`), a group ends at each segment whose weight() exceeds that of all newer ones together.
-// This avoids rewriting a large segment for a small addition.
+// (`grows`), a segment that is larger than all newer ones together is not grouped with them. This
+// avoids rewriting a large segment for a small addition.
 std::vector<Group> groups_of(std::span<const StoredSpan> spans, Group run, bool grows) {
   if (!grows) return {run};
   std::vector<Group> groups;
@@ -87,7 +87,9 @@ bool StoredSpan::small() const {
 MergeChoice choose_merge(std::span<const StoredSpan> spans, bool tail, std::size_t fan_in,
                          std::optional<Duration> span_max) {
   MergeChoice choice;
-  bool waiting = false;  // true once the next scan must revisit segments that may merge later
+  // Becomes true at the first segments that cannot be merged yet but may be later. The next scan
+  // must resume at those segments.
+  bool waiting = false;
   for (std::size_t at = 0; at < spans.size();) {
     if (!spans[at].small() || spans[at].on_its_way) {
       waiting = waiting || (spans[at].on_its_way && tail);
@@ -105,8 +107,9 @@ MergeChoice choose_merge(std::span<const StoredSpan> spans, bool tail, std::size
     const bool at_end = run.end == spans.size();
     const bool grows = at_end || follows();
     if (!waiting) choice.resume = spans[at].first;
-    if (at_end && !tail && run.begin > 0)
-      return choice;  // more small segments may follow; the next scan starts at this run
+    // These small segments may continue beyond the scanned part of the log, so leave them to the
+    // next scan.
+    if (at_end && !tail && run.begin > 0) return choice;
     const std::size_t enough = grows ? fan_in : std::max<std::size_t>(2, fan_in / 8);
     for (const Group& group : groups_of(spans, run, grows)) {
       std::uint64_t body = 0;
@@ -127,7 +130,7 @@ MergeChoice choose_merge(std::span<const StoredSpan> spans, bool tail, std::size
 
 std::vector<std::size_t> contained(std::span<const StoredSpan> spans) {
   std::vector<std::size_t> found;
-  Seq reached = 0;  // the highest entry of earlier segments
+  Seq reached = 0;  // the highest sequence number in the segments examined so far
   for (std::size_t i = 0; i < spans.size(); ++i) {
     const bool by_next = i + 1 < spans.size() && spans[i + 1].first == spans[i].first;
     if (spans[i].last <= reached || by_next) found.push_back(i);
@@ -147,8 +150,8 @@ void CompactionQueue::add(const LogId& log, std::uint64_t segments, std::uint64_
 
 void CompactionQueue::stored(const LogId& log, Seq first, std::uint64_t bytes) {
   Mark& mark = marks_.try_emplace(log, Mark{.from = first}).first->second;
-  // Move the compactor's start back by one maximum segment length, so that it also sees the segment
-  // just before the new one.
+  // If the new segment lies before the start of the next compaction scan, move that start back. Go
+  // far enough to include the preceding segment, which may merge with the new one.
   if (first < mark.from) mark.from = first > kSegmentEntriesMax ? first - kSegmentEntriesMax : 1;
   if (bytes < kSmallBytes && ++mark.fresh >= fan_in_) due_.insert(log);
 }

@@ -39,10 +39,10 @@ struct StoredSpan {
   std::uint64_t readings = 0;
   UtcMicros time_min = 0;
   UtcMicros time_max = -1;
-  // Set only for this node's own logs. `acked`: gateways acknowledged the whole segment.
-  // `on_its_way`: they acknowledged only a part of it, or later entries. Compaction skips
-  // `on_its_way` segments, because retention counts a whole segment as either delivered or lost,
-  // and a merge could mix the two.
+  // These flags apply only to this node's own logs. `acked` means that gateways acknowledged the
+  // whole segment. `on_its_way` means that they acknowledged only a part of it, or later entries.
+  // Such a segment is not merged yet: a deleted segment counts as wholly delivered or wholly lost,
+  // so it should not mix acknowledged and unacknowledged entries.
   bool acked = false;
   bool on_its_way = false;
 
@@ -53,13 +53,15 @@ struct StoredSpan {
 
 // Which segments to merge next, and where to resume scanning afterwards.
 struct MergeChoice {
-  std::size_t begin = 0;  // merge [begin, end); equal = merge nothing
+  // Merge the segments with the indices [begin, end). The range is empty if there is nothing to
+  // merge.
+  std::size_t begin = 0;
   std::size_t end = 0;
   Seq resume = 0;  // sequence number at which the next scan starts
 };
 
-// Chooses what to merge among consecutive segments of a log. `spans` are ordered by (first, last),
-// and none contains another. `tail`: the last one is the end of the log. Pure and O(n).
+// Chooses which of a log's consecutive segments to merge, in O(n). `spans` must be sorted by
+// (first, last), and none may contain another. Set `tail` if they reach the end of the log.
 MergeChoice choose_merge(std::span<const StoredSpan> spans, bool tail, std::size_t fan_in,
                          std::optional<Duration> span_max);
 

@@ -44,8 +44,11 @@ class Compactor {
 
   struct Replacement {
     std::vector<StoredSpan> gone;
-    StoredSpan into;  // the segment that arrived last, whose row will hold `merged`
-    std::optional<SegmentRecord> merged;  // empty if other segments already contain all of `gone`
+    // The replaced segment that arrived last. The merged segment reuses its database row.
+    StoredSpan into;
+    // The new segment. Empty if none is needed, because other segments contain all the removed
+    // entries.
+    std::optional<SegmentRecord> merged;
   };
   // Returns the next merge for `log`, whose id in the table `logs` is `row`. Returns nothing when
   // this pass over the log is finished. Skips damaged segments. `acked` holds the acknowledged

@@ -11,7 +11,7 @@ namespace dunlin::storage {
 
 namespace {
 
-// Returns the key in the table `meta` that stores a log's Rollbacks::times and Rollbacks::kept.
+// Returns the key under which the table `meta` records how often and how far a log was rolled back.
 std::string rollbacks_key(std::int64_t log) {
   return "rollbacks " + std::to_string(log);
 }

@@ -47,7 +47,7 @@ struct Rollbacks {
 };
 
 struct FeedLog {
-  std::int64_t id = 0;  // logs.id
+  std::int64_t id = 0;  // the log's row id in the table `logs`
   LogId log;
   Rollbacks rollbacks = {};
 };
@@ -79,7 +79,7 @@ class Feed {
 
  private:
   LogFiles* files_;
-  std::map<std::string, std::int64_t> newest_;  // the last segments.id of each schema
+  std::map<std::string, std::int64_t> newest_;  // the highest segment id seen in each file
   std::map<std::string, Statement> select_;     // one query for each database file
   Bytes body_;
 };

@@ -37,8 +37,9 @@ Seq earliest_with(Seq seq) {
   return seq > kSegmentEntriesMax ? seq - kSegmentEntriesMax : 1;
 }
 
-// Returns the first difference between stored and incoming entries within `shared`. The query
-// `farthest` finds the segment that contains a given entry and extends farthest past it.
+// Returns the first entry that differs between the stored log and an incoming segment, within the
+// range `shared` that both have. `farthest` is the query that reads the stored segment with a given
+// entry; of several, it picks the one that ends last.
 Result<std::optional<Difference>> first_parting(Statement& farthest, std::int64_t row,
                                                 Interval shared, const EntryHashes& coming) {
   for (Seq next = shared.first; next <= shared.last;) {
@@ -97,7 +98,8 @@ Result<void> LogStore::prepare() {
   DUNLIN_TRY(
       prepare_into(insert_boot_span_,
                    "INSERT INTO boot_spans(segment, boot, low, high) VALUES(?1, ?2, ?3, ?4)"));
-  // Segments have a maximum length, so these queries need to scan only a bounded range of `first`.
+  // These queries find the segments that contain given entries. Segments have a maximum length, so
+  // the queries scan only those that start shortly before these entries.
   DUNLIN_TRY(prepare_into(select_earliest_,
                           "SELECT body FROM segments WHERE log = ?1 AND first BETWEEN ?2 AND ?3"
                           " AND last >= ?3 ORDER BY first LIMIT 1"));
@@ -348,8 +350,9 @@ Result<bool> LogStore::wins(const LogRow& row, const SegmentRecord& segment,
     DUNLIN_ASSIGN(const std::optional<Hash> coming, hash_in(*segment.bytes, end->last));
     if (coming == end->hash) return true;
   }
-  // The branch with the lower hash at the first differing entry wins. If we do not hold that entry
-  // of our branch, the incoming branch wins for now; later segments may reverse that.
+  // Of two branches of a forked log, the one with the lower hash at the first differing entry wins.
+  // If we do not store our version of that entry, the incoming branch wins until later segments
+  // decide otherwise.
   DUNLIN_ASSIGN(const std::vector<StoredSegment> parts,
                 read_row(row.id, {parting.seq, parting.seq}, 0));
   return parts.empty() || parting.coming < parting.stored;
@@ -634,7 +637,8 @@ Result<void> LogStore::pass(Duration running, Duration spacing) {
 
 Result<std::vector<OldSegment>> LogStore::collect_oldest(const LogRow& row, const Oldest& what) {
   constexpr std::size_t kOldestMax = 4096;
-  // Old entries may have arrived recently, so search past this many segments that are too young.
+  // Segments arrive out of order, so one that arrived too recently to delete may precede others
+  // that are due. The search gives up after skipping this many recent segments.
   constexpr std::size_t kYoungMax = 16;
   std::vector<OldSegment> found;
   std::size_t young = 0;
@@ -678,8 +682,9 @@ Result<std::vector<OldSegment>> LogStore::collect_oldest(const LogRow& row, cons
 
 Result<std::vector<OldSegment>> LogStore::first_arrived(std::uint64_t bytes_min,
                                                         std::optional<Track> track, Duration age) {
-  // Sum up the earliest-arrived segments' bytes per log. Then select that many bytes from the start
-  // of each log, because retention must delete a log's oldest entries first.
+  // The segments that arrived first determine how many bytes each log must give up. Those bytes are
+  // then taken from the start of the log, because retention must delete a log's oldest entries
+  // first.
   std::map<std::int64_t, std::uint64_t> shares;
   select_first_arrived_.bind(1, track ? stored(track->value) : -1);
   std::uint64_t total = 0;

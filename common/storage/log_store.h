@@ -29,8 +29,8 @@ class LogStore {
     Epoch fresh_epoch;      // a random id for this node's logs, used if the file is new
     std::uint64_t page_bytes = 4096, cache_bytes = 512 * 1024;  // page size affects only a new file
     std::uint64_t wal_bytes_max = 4 * 1024 * 1024;
-    bool wal_in_place = false;  // keeps the WAL at full size, so commits change less metadata
-    bool time_index = false;    // finds the newest readings of many devices quickly
+    bool wal_in_place = false;  // preallocate the WAL, so that commits need not grow the file
+    bool time_index = false;    // add an index that finds the newest readings quickly
     CompactionPolicy compaction = {};
     std::optional<NodeId> authority = {};  // the only node that may revoke others
   };
@@ -102,7 +102,8 @@ class LogStore {
   // in the number of segments. Hashes, states and query results stay the same. An error changes
   // nothing. See Compactor for the rules.
   Result<std::uint64_t> compact_step();
-  std::size_t compactions_due() const { return compactor_.logs_due(); }  // counts waiting logs
+  // Returns the number of logs that wait for compaction.
+  std::size_t compactions_due() const { return compactor_.logs_due(); }
   Epoch epoch() const { return epoch_; }
   // Returns the committed state of a log; null for an unknown log. Valid until the next commit.
   const LogState* state(const LogId& log) const;

@@ -30,7 +30,8 @@ constexpr const char* kRoom = ".room";
 constexpr std::uint64_t kWalIndexBytes = 64 * 1024;  // the -shm file and its directory entry
 constexpr std::uint64_t kFrameHeader = 24;           // bytes that a WAL adds to each page
 constexpr std::uint64_t kCommitPages = 16;           // a WAL may exceed its bound by one commit
-constexpr std::uint64_t kGrowShare = 4;  // a database file grows in steps of 1/4 of the WAL's bound
+// The database file grows in steps of a quarter of the WAL's size limit.
+constexpr std::uint64_t kGrowShare = 4;
 
 bool has_room_for_copy(const std::string& path) {
   std::error_code error;

@@ -16,8 +16,10 @@ constexpr std::uint64_t kWorkMax = 300'000'000;
 
 struct Step {
   enum class Kind { character, begin, end, jump, fork } kind = Kind::character;
-  int offset = 0;              // where `jump` goes; `fork` also goes to the next step
-  std::u32string ranges = {};  // pairs of a first and a last character
+  // The distance to the target instruction of a `jump` or `fork`. A `fork` continues both at the
+  // target and at the next instruction.
+  int offset = 0;
+  std::u32string ranges = {};  // the character ranges to match: "az09" means [a-z0-9]
   bool negated = false;
 
   bool takes(char32_t c) const {
@@ -173,7 +175,9 @@ class PatternParser {
 };
 
 bool matches(const Steps& steps, std::string_view text) {
-  std::vector<std::size_t> visited(steps.size(), 0);  // the last round in which a step ran
+  // Records the text position at which each instruction last ran, so that none runs twice for one
+  // character.
+  std::vector<std::size_t> visited(steps.size(), 0);
   std::vector<int> due, next;
   for (std::size_t round = 1;; ++round, due.swap(next)) {
     const bool at_end = text.empty();

@@ -174,7 +174,8 @@ class Salvager {
     std::sort(doubtful_.begin(), doubtful_.end(), [](const Doubtful& a, const Doubtful& b) {
       return a.log != b.log ? a.log < b.log : a.last > b.last;
     });
-    std::map<std::pair<LogId, Seq>, Hash> vouched;  // the hash before each segment accepted here
+    // For each recovered segment, holds the hash with which the preceding segment must end.
+    std::map<std::pair<LogId, Seq>, Hash> vouched;
     for (const Doubtful& item : doubtful_) {
       const LogState* state = fresh_.state(item.log);
       const Hash* verified = state == nullptr ? nullptr : state->hash_before(item.last + 1);

@@ -150,7 +150,7 @@ Result<std::int64_t> Connection::query_integer(std::string_view sql) {
   DUNLIN_ASSIGN(const bool row, statement.step());
   if (!row) return {Errc::not_found, "no row from " + std::string(sql)};
   const std::int64_t value = statement.integer(0);
-  DUNLIN_TRY(statement.step());  // a PRAGMA may fail after its row
+  DUNLIN_TRY(statement.step());  // a PRAGMA may still fail after it has returned its result
   return value;
 }
 

@@ -26,9 +26,9 @@ Result<void> may_write(const TableDefinition& table, const Author& author, const
 
 UtcMicros stamp_of(const TableDefinition& table, Role role, UtcMicros time,
                    const Change::Row& row) {
-  // A row's generation counts its inserts and deletes, so an even number means deleted. The higher
-  // generation always wins, so a delete need not exceed the row's earlier timestamps (`seen`). This
-  // lets a delete reset a row whose timestamps have reached the maximum.
+  // A delete (an even `generation`) beats the row's earlier writes whatever their timestamps are.
+  // So its timestamp need not exceed theirs, and deleting resets a row whose timestamps have
+  // reached the maximum.
   const UtcMicros seen = row.generation % 2 == 0 ? 0 : row.seen;
   if (table.rule == RowRule::versions) return std::min(seen + 1, 2 * kGatewayStamps - 1);
   const UtcMicros own = std::min(std::max(time, seen % kGatewayStamps + 1), kGatewayStamps - 1);

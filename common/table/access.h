@@ -14,8 +14,9 @@ struct Author {
   bool may_define = true;  // whether the node may define tables, columns and indexes
 };
 
-// Returns `untrusted` if the author may not write this row. `node` made the original write. It
-// differs from the author only if the author's snapshot (Restatement) repeats another node's write.
+// Returns `untrusted` if the author of a change may not write this row. `node` is the node that
+// first made the write. That is the author, unless the change is a snapshot that repeats another
+// node's write.
 Result<void> may_write(const TableDefinition& table, const Author& author, const NodeId& node,
                        const std::vector<Value>& key);
 

@@ -18,7 +18,8 @@ std::uint64_t items_of_cell(const std::optional<LogId>& restates) {
 void encode_row(CborWriter& w, const Change& change, const Change::Row& row) {
   w.array(2 + row.key.size() + row.cells.size() * items_of_cell(change.restates));
   w.uint(row.generation);
-  // Encode `seen` relative to the change's time, which takes fewer bytes.
+  // Encode the row's previous timestamp (`seen`) relative to the change's time, which takes fewer
+  // bytes.
   w.integer(change.restates ? row.time : change.time - row.seen);
   for (const Value& key : row.key) encode_value(w, key);
   for (const Change::Cell& cell : row.cells) {

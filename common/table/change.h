@@ -13,7 +13,7 @@ namespace dunlin::table {
 // (common/doc/tables.md).
 struct Change {
   struct Cell {
-    std::uint32_t column = 0;  // an index into Part::columns; cells are in this order
+    std::uint32_t column = 0;  // an index into Part::columns, by which a row's cells are sorted
     Value value;               // for a counter column: the sum of all increments in this log
     UtcMicros time = 0;        // when the value was written; set only in a snapshot (Restatement)
     std::int64_t added = 0;    // what this change adds to a counter; 0 in a snapshot
@@ -25,8 +25,8 @@ struct Change {
     // The newest timestamp that the author saw in the row before this change (RowState::latest()).
     // Merging uses it to detect concurrent writes. 0 in a snapshot (Restatement).
     UtcMicros seen = 0;
-    // Used only in a snapshot (Restatement): the row-level timestamp, which is separate from the
-    // timestamps of the cells. 0 if a write from another log set it.
+    // A row has a timestamp of its own, apart from those of its values. A snapshot (Restatement)
+    // repeats it here if the snapshot's log set it. Otherwise this is 0.
     UtcMicros time = 0;
     std::vector<Cell> cells;  // the written values; empty for a delete
     bool operator==(const Row&) const = default;

@@ -4,8 +4,9 @@ namespace dunlin::table {
 
 namespace {
 
-// Each record ("line") in dunlin_changes is numbered like a byte offset: the previous number plus
-// its own size. Subtracting two numbers thus gives the bytes between two records.
+// Records in the table dunlin_changes are numbered like byte offsets: a record of 100 bytes that
+// follows number 500 gets number 600. Subtracting two numbers thus gives the bytes between two
+// records.
 constexpr std::int64_t kLineBytes = 64;  // size of a record without its row data
 constexpr std::int64_t kListBytesMax = 8 << 20;
 constexpr std::int64_t kTrimEach = 256 << 10;
@@ -42,7 +43,8 @@ Result<void> ChangeList::begin(std::uint32_t mark, UtcMicros now) {
   DUNLIN_ASSIGN(newest_, db_->query_integer("SELECT max(number) FROM dunlin_changes"));
   DUNLIN_ASSIGN(insert_,
                 db_->prepare("INSERT INTO dunlin_changes VALUES(?1, ?2, ?3, ?4, ?5, ?6, ?7)"));
-  return insert("", {}, {}, 0, now);  // gives the first cursor a record to point to
+  // Add an empty record, so that a reader has a position to start from before any row changes.
+  return insert("", {}, {}, 0, now);
 }
 
 Result<void> ChangeList::add(const Table& table, const std::vector<Value>& key,

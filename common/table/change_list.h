@@ -13,8 +13,8 @@ class ChangeList {
   // Starts recording. `mark` is a random session id that is stored with each record. It lets
   // readers detect record numbers that were reused after a power failure.
   Result<void> begin(std::uint32_t mark, UtcMicros now);
-  // Returns whether a change made at `time` is at least as recent as the creation of tables.db. A
-  // new node also receives older changes; for those, call add_reset() instead of add().
+  // Returns whether a change made at `time` should be reported to watchers row by row, with add().
+  // That is false for changes from before tables.db was created; call add_reset() for those.
   bool is_news(UtcMicros time) const { return time >= since_; }
 
   // Records a row change. `before` is null for an insert, and `after` for a delete. `log`

@@ -24,7 +24,8 @@ bool is_digit(char c) {
   return c >= '0' && c <= '9';
 }
 
-// Returns whether a name ends like the id suffix that Schema appends when two names collide.
+// Returns whether a name ends in an underscore and 16 hex digits. Such endings are reserved for
+// telling apart two definitions with the same name.
 bool ends_like_an_id(std::string_view name) {
   if (name.size() < kIdDigits + 2 || name[name.size() - kIdDigits - 1] != '_') return false;
   return std::all_of(name.end() - kIdDigits, name.end(),

@@ -131,7 +131,9 @@ Result<IncomingRow> Folder::incoming(const Change& change, const Change::Row& ro
     const std::size_t column = target.columns[cell.column];
     if (!moved_from_ || table.columns[column].definition.rule != Rule::counter) {
       in.cells.push_back({column, &cell.value, restated ? cell.time : time, log_});
-    } else if (!restated) {  // counters ignore a snapshot that the repair of a fork has moved
+    } else if (!restated) {
+      // The repair of a fork has moved this counter change to a new log. Count its increment,
+      // unless the change is part of a snapshot, which only repeats earlier totals.
       const MovedTotals ids = moved_totals(author_.log, *moved_from_);
       DUNLIN_ASSIGN(const std::uint32_t after, store_.number_of(ids.after));
       DUNLIN_ASSIGN(const std::uint32_t before, store_.number_of(ids.before));

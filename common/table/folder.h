@@ -51,7 +51,8 @@ class Folder {
   const Author& author_;
   std::uint32_t log_ = 0;            // local number of the log whose writes are being applied
   std::optional<Epoch> moved_from_;  // set if the repair of a fork moved the current change
-  // Owns the values that the current row stores under MovedTotals::before.
+  // Keeps computed counter totals alive while the current row is merged, because merge_row() gets
+  // only pointers to them.
   std::deque<Value> totals_;
   std::uint64_t rows_ = 0, looked_at_ = 0;
   bool defined_ = false;

@@ -21,7 +21,8 @@ constexpr const char* kLastStamp =
     "another node wrote this row with the last possible time; delete it, and insert it again in"
     " another write";
 
-// Fills Part::columns with the columns that were written, and makes each cell index into it.
+// Lists in `part` only those columns of the table that were written, and renumbers each value's
+// column to its position in that list.
 void name_columns_of(Change::Part& part, const Table& table) {
   std::vector<std::uint32_t> place(table.columns.size(), 0);
   for (const Change::Row& row : part.rows) {
@@ -137,9 +138,9 @@ Result<void> LocalChange::check(const Row& row) const {
     return refused(Errc::invalid_argument, table, row.key, "text must be UTF-8");
   }
   if (table.definition.rule != RowRule::gateways || self_.role != Role::agent) return {};
-  // In this table gateways override agents, so reject an agent's write that would have no effect.
-  // Deletes and MAX or MIN columns are never overridden. A counter keeps a total for each log, so
-  // it is overridden only if this node wrote that total while it was a gateway.
+  // In this table a gateway's write beats an agent's. Refuse an agent's write to a value that a
+  // gateway has set, because it would have no effect. Deletes and MAX or MIN columns are exempt. So
+  // are counters, unless this very node last added to the counter while it was a gateway.
   for (const CellState& cell : row.state.cells) {
     if (cell.stamp.time < kGatewayStamps) continue;
     const auto loses = [&](const Write& write) {

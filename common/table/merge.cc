@@ -9,7 +9,8 @@ namespace dunlin::table {
 
 namespace {
 
-// Flags in the top bits of LogId::track that mark the synthetic log ids of MovedTotals (merge.h).
+// When the repair of a fork moves counter changes, their totals are stored under two synthetic log
+// ids (see MovedTotals). These bits in LogId::track tell those ids apart from real ones.
 constexpr std::uint64_t kMovedAfter = 2ULL << 62, kMovedBefore = 3ULL << 62;
 
 // Returns whether an incoming cell value wins over the stored one.

@@ -32,8 +32,8 @@ struct RowState {
   std::vector<CellState> cells;  // ordered by column, then by log
 
   bool exists() const { return generation % 2 == 1; }
-  // Returns an upper bound on the timestamps of the row's cells, or 0 if it has no cells. The bound
-  // includes the priority offset kGatewayStamps if any cell's timestamp does.
+  // Returns the time of the latest write to the row, or 0 if there is none. If any write has the
+  // offset that lets gateways beat agents (kGatewayStamps), the result has that offset too.
   UtcMicros latest() const;
   // Both look up the cell of a column. A counter has one cell per log, so it also needs `log`. If
   // the cell is absent, find() returns null and cell() adds it.
@@ -52,10 +52,9 @@ inline std::int64_t counter_difference(std::int64_t a, std::int64_t b) {
 
 // Two synthetic log ids that prevent double counting after a log has forked into two branches.
 //
-// A counter column is the sum of one running total per log. After a fork, a node moves the changes
-// of the discarded branch to a new log, but their totals still include pre-fork increments. So the
-// counter adds only a difference: the total after the moved changes (stored under `after`) minus
-// the total before them (stored under `before`).
+// A counter column is the sum of one running total per log. Suppose that a log's total is 10 at the
+// fork, and the discarded branch raises it to 13. That branch moves to a new log, which must add
+// only 3. So the counter stores 13 under the id `after`, and -10 under the id `before`.
 struct MovedTotals {
   LogId after, before;
 };
@@ -76,7 +75,7 @@ struct IncomingCell {
   std::size_t column = 0;  // an index into MergeRules::columns
   const Value* value = nullptr;
   UtcMicros time = 0;
-  std::uint32_t log = 0;  // number of the log that wrote the value; see also MovedTotals
+  std::uint32_t log = 0;  // this node's number for the log that wrote the value
 };
 struct IncomingRow {
   std::uint32_t log = 0;

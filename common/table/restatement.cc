@@ -25,7 +25,8 @@ class Restatement::Builder {
     change_.definitions.push_back({std::move(definition), time});
   }
 
-  // Begins a row. `time` is the row-level timestamp, or 0 if a write from another log set it.
+  // Begins a row of the snapshot. `time` is the timestamp of the row itself, as opposed to its
+  // values. Pass 0 if another log than the snapshot's set that timestamp.
   void add_row(const Table& table, std::vector<Value> key, std::size_t key_size,
                std::uint64_t generation, UtcMicros time) {
     // Start a new operation for each table. Write permissions differ by table, and a receiver
@@ -62,7 +63,9 @@ class Restatement::Builder {
 
  private:
   static constexpr std::size_t kNumberBytes = 9;  // largest encoded size of a number
-  static constexpr std::size_t kHeadBytes = 96;   // leaves room for moved_op()
+  // Bytes reserved for an operation's header, which grows if the repair of a fork moves the
+  // operation.
+  static constexpr std::size_t kHeadBytes = 96;
 
   bool fits_in(std::size_t bytes) const { return bytes_ + bytes <= kEntryOpsBytesMax - kHeadBytes; }
 
@@ -88,7 +91,7 @@ class Restatement::Builder {
   const Table* table_ = nullptr;
   Change::Row row_;
   std::size_t row_bytes_ = 0, bytes_ = 0, rows_ = 0;
-  bool open_ = false;  // the row is in change_
+  bool open_ = false;  // the current row was already added to the change that is being built
 };
 
 Restatement::Restatement(Store& store, const Author& self) : store_(store), self_(self) {}

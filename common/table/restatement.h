@@ -32,10 +32,12 @@ class Restatement {
 
   Store& store_;
   const Author self_;
-  // One builder for this node's log, and one for each of its synthetic log ids (MovedTotals).
+  // Builds the snapshot separately for each log id: this node's log, and the ids under which it
+  // stores counter totals after the repair of a fork (MovedTotals).
   std::map<LogId, std::unique_ptr<Builder>> builders_;
   std::deque<UnknownOp> ready_;
-  std::uint32_t table_ = 0;  // with `key_`: the row that was read last
+  // The table and key of the row that was read last. The scan continues after that row.
+  std::uint32_t table_ = 0;
   Bytes key_;
   bool begun_ = false, read_all_ = false;
 };

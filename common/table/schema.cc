@@ -15,9 +15,9 @@ using storage::stored;
 
 namespace {
 
-// Maximum number of columns per table, below SQLite's limit of 2,000. Schemas could diverge at this
-// limit, because nodes receive columns in different orders. A much lower limit on adding columns
-// locally (kOwnColumnsMax in tables.cc) makes that unlikely.
+// Maximum number of columns per table, below SQLite's limit of 2,000. Nodes receive new columns in
+// different orders, so at this limit they could each refuse different ones. That is unlikely,
+// because local statements stop adding columns at a much lower limit (kOwnColumnsMax in tables.cc).
 constexpr std::size_t kColumnsMax = 1900;
 
 std::string hex_id(DefinitionId id) {
@@ -268,8 +268,9 @@ struct Schema::Named {
     std::sort(all.begin(), all.end(), [](const Named& a, const Named& b) {
       return std::tie(*a.wanted, a.time, a.id) < std::tie(*b.wanted, b.time, b.id);
     });
-    // Assign the suffixed names first, which frees the plain names for the definitions that win
-    // them.
+    // If several definitions want the same name, the earliest gets it and the others get NAME_ID.
+    // Rename those others first, because one of them may still hold the name that the earliest
+    // needs.
     for (const bool plain : {false, true}) {
       for (std::size_t i = 0; i < all.size(); ++i) {
         const bool first = i == 0 || *all[i - 1].wanted != *all[i].wanted;

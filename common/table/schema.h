@@ -12,7 +12,7 @@ namespace dunlin::table {
 // A replicated table in tables.db. In SQL, the key columns come first, followed by `columns`.
 struct Table {
   struct Column {
-    std::string name;  // the name in SQL, which may have a suffix; see Schema
+    std::string name;  // the name in SQL; has the id appended if the name was taken
     DefinitionId id = 0;
     UtcMicros time = 0;
   };
@@ -20,20 +20,22 @@ struct Table {
   std::uint32_t number = 0;
   DefinitionId id = 0;
   UtcMicros time = 0;
-  std::string name;  // the name in SQL, which may have a suffix; see Schema
+  std::string name;  // the name in SQL; has the id appended if the name was taken
   TableDefinition definition;
   std::vector<MergeColumn> columns;
   std::vector<Column> sql_columns;  // one for each of `columns`
   std::vector<IndexDefinition> unique;
 
-  // Prepared on first use, and discarded when a column is added.
+  // These SQL statements are prepared on first use, and discarded when a column is added.
   storage::Statement select, replace, erase;
-  std::vector<storage::Statement> twins;  // finds duplicates in each index of `unique`
+  // For each UNIQUE index, holds a query that finds rows with the same indexed values.
+  std::vector<storage::Statement> twins;
 
   // Returns the index of a column; nothing for an unknown one.
   std::optional<std::size_t> column(DefinitionId column) const;
   std::optional<std::size_t> column(std::string_view sql_name) const;
-  std::string key_condition() const;  // "k" = ?1 AND ...
+  // Returns the SQL condition that selects a row by its key, such as `"a" = ?1 AND "b" = ?2`.
+  std::string key_condition() const;
   void forget_statements();
 };
 

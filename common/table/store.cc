@@ -240,7 +240,8 @@ Result<std::vector<std::vector<Value>>> Store::twins(Table& table, std::size_t u
 }
 
 void Store::note(Event::Kind kind, const std::string& subject, const std::string& detail) {
-  constexpr std::size_t kDetailsMax = 100;  // further events of a transaction carry no detail
+  // Only this many events of a transaction keep their `detail` text.
+  constexpr std::size_t kDetailsMax = 100;
   Event event{kind, subject, events_.size() < kDetailsMax ? detail : ""};
   if (std::find(events_.rbegin(), events_.rend(), event) == events_.rend())
     events_.push_back(std::move(event));

@@ -192,7 +192,9 @@ Result<Change> Tables::apply_definitions(std::string_view sql, UtcMicros now) {
     for (const Definition& definition : definitions) {
       DUNLIN_TRY(check_own(schema, definition));
       DUNLIN_ASSIGN(const std::optional<UtcMicros> known, schema.time_of(id_of(definition)));
-      if (known) continue;  // keep an existing definition's creation time, which other nodes have
+      // Skip a definition that exists already, so that its creation time stays the same on all
+      // nodes.
+      if (known) continue;
       DUNLIN_TRY(schema.add(definition, change.time));
       change.definitions.push_back({definition, change.time});
     }
@@ -271,8 +273,9 @@ Result<void> Tables::fold_entries(const Author& author, std::span<const Entry> e
     }
     ++folded.next;
     if (const auto restatement = restatement_of(entry); restatement && !taken.contains(entry.seq)) {
-      // This entry completes a snapshot (restatement), which marks all earlier entries as applied.
-      // So skip it until the snapshot's other entries have been applied.
+      // This entry ends a snapshot that replaces all earlier entries of the log, so they can all
+      // count as applied. That holds only once the whole snapshot is applied; until then, skip this
+      // entry.
       if (taken.first_absent(restatement->first) < entry.seq) continue;
       taken.insert({1, entry.seq});
       cursor.bytes = 0;

@@ -30,7 +30,8 @@ struct Written {
 // (Restatement). Compaction starts when the bytes logged since the last one reach both thresholds.
 struct RestatePolicy {
   std::uint64_t bytes_min = 256 << 10;
-  std::uint64_t times = 2;  // threshold as a multiple of the size of a new snapshot
+  // The logged changes must be this many times as large as the snapshot that would replace them.
+  std::uint64_t times = 2;
 };
 
 struct Folded {
@@ -159,8 +160,10 @@ class Tables {
   struct Restating {
     std::unique_ptr<Restatement> pass;
     Seq first = 0;  // the snapshot's first log entry; 0 while its size is only being measured
-    std::uint64_t bytes = 0;       // the snapshot's size so far
-    std::uint64_t measure_at = 0;  // measure a snapshot again when LogCursor::bytes reaches this
+    std::uint64_t bytes = 0;  // the snapshot's size so far
+    // Check again whether a snapshot is worthwhile when this many bytes of changes have been logged
+    // since the last snapshot.
+    std::uint64_t measure_at = 0;
   } restating_;
   std::optional<Seq> missed_;  // an entry in our log whose commit to the tables failed
   Scope scope_ = Scope::rows;  // what the open transaction may modify

@@ -79,7 +79,7 @@ Result<Change> Tables::record(std::span<const Sql> statements, UtcMicros now) {
 
 // Executes each statement of `sql` in order.
 Result<void> Tables::run(const Sql& sql) {
-  std::size_t used = 0;  // a statement may need only the first values
+  std::size_t used = 0;  // the greatest number of parameters in any statement so far
   for (std::string_view rest = without_blanks(sql.text); !rest.empty();) {
     auto known = statements_.find(rest);
     if (known == statements_.end()) {

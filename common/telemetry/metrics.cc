@@ -164,7 +164,7 @@ std::vector<const Snapshot::Node*> choose_listed(const std::vector<Snapshot::Nod
 void add_nodes(Page& page, const std::vector<Snapshot::Node>& nodes, std::size_t nodes_max) {
   const std::vector<const Snapshot::Node*> listed = choose_listed(nodes, nodes_max);
   using Node = Snapshot::Node;
-  // A node without a known value has no series.
+  // Adds a metric with one series for each node. Omits nodes for which `value_of` returns nothing.
   const auto add = [&](MetricType type, const char* name, const char* help, auto value_of) {
     auto family = page.family(type, name, help);
     for (const Node* node : listed) {

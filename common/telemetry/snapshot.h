@@ -28,15 +28,15 @@ struct Snapshot {
     UtcMicros last_seen = 0;            // when we last heard from the node; 0 = never
     std::optional<Duration> skew = {};  // how far the node's clock is ahead of ours, if known
     std::string name = {};
-    std::uint64_t lost_entries = 0;  // as reported by the node itself
+    std::uint64_t lost_entries = 0;  // entries that the node says it has dropped
     UtcMicros certified_until = 0;   // 0 = no known certificate
     struct Storage {
       std::uint64_t log_bytes = 0;
       std::uint64_t free_bytes = 0;
       std::uint64_t written_bytes = 0;
     };
-    std::optional<Storage> storage = {};     // as last reported by the node
-    std::uint64_t readings_refused = 0;      // as last reported by the node
+    std::optional<Storage> storage = {};     // the disk usage that the node last reported
+    std::uint64_t readings_refused = 0;      // the count that the node last reported
     std::vector<Total> streams_silent = {};  // by stream: seconds since its last reading
   };
   // Resources of this process, as reported by the kernel.
@@ -71,10 +71,11 @@ struct Snapshot {
   std::vector<Node> nodes;  // every known node except this one
   Duration oldest_gap_age{0};
 
-  std::vector<Total> entries;   // entries "appended", "received" and "sent"
-  std::vector<Total> readings;  // readings, counted like `entries`
+  std::vector<Total> entries;   // numbers of log entries "appended", "received" and "sent"
+  std::vector<Total> readings;  // numbers of readings "appended", "received" and "sent"
   std::vector<MessageBytes> bytes;
-  std::vector<Total> gossip_rounds;  // version vector comparisons: "equal", "different"
+  // How often this node compared its logs with a peer's, by outcome: "equal" or "different".
+  std::vector<Total> gossip_rounds;
   std::uint64_t suppressed = 0;
   std::vector<Queue> queues;
 
@@ -96,21 +97,22 @@ struct Snapshot {
   std::uint64_t branches = 0;
   std::uint64_t epochs_begun = 0;
   std::uint64_t entries_moved = 0;
-  std::vector<Total> messages_refused;  // one total for each reason
+  std::vector<Total> messages_refused;  // refused messages, counted by reason
   std::uint64_t mutes = 0;
   std::vector<Total> http_refused;  // refused HTTPS requests, by reason
   std::vector<Total> unknown;       // ignored protocol extensions: "message", "field", "operation"
-  std::vector<Total> readings_refused;  // one total for each reason
-  std::vector<Total> input_errors;      // one total for each type of input
-  std::vector<Total> inputs_down;       // one total for each type of input
+  std::vector<Total> readings_refused;  // refused readings, counted by reason
+  std::vector<Total> input_errors;      // malformed lines and files, counted by type of input
+  std::vector<Total> inputs_down;       // failed or hanging inputs, counted by type
 
-  std::vector<Reading> newest;         // latest values of the configured fields
-  std::vector<Total> newest_unlisted;  // values and fields that are not in `newest`, by reason
+  std::vector<Reading> newest;  // latest values of the configured fields
+  // How many configured values or fields the /metrics page leaves out, by reason.
+  std::vector<Total> newest_unlisted;
 
   UtcMicros certified_until = 0;  // 0 = no certificate
   Process process;
   bool broker_connected = false;
-  std::vector<Total> broker_failures;  // one total for each reason
+  std::vector<Total> broker_failures;  // failed or lost broker connections, counted by reason
   bool broker_exposed = false;
   bool http_exposed = false;
   bool store_writable = false;

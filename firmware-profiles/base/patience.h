@@ -11,7 +11,8 @@ class Patience {
  public:
   using Time = std::chrono::steady_clock::time_point;
   static constexpr std::chrono::minutes kGiveUp{30};
-  static constexpr std::chrono::hours kMost{6};  // enough to salvage a large log on a slow card
+  // The longest wait is enough to recover a large, damaged database on a slow SD card.
+  static constexpr std::chrono::hours kMost{6};
 
   explicit Patience(Time now) { is_down(now); }
   // Starts the time limit. Further calls before is_ready() change nothing.

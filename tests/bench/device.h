@@ -19,10 +19,11 @@ struct Usage {
   double pid = 0;
   double resident = 0;
   double private_clean = 0, private_dirty = 0;
-  std::map<std::string, double> clean_of;  // private_clean by file, for files with at least 100 KiB
-  double cpu = 0;                          // seconds of CPU time
-  double wakeups = 0;                      // voluntary context switches of all threads
-  double written = 0;                      // bytes that the whole device has written to its disk
+  // The private, unmodified memory of each mapped file that has at least 100 KiB of it.
+  std::map<std::string, double> clean_of;
+  double cpu = 0;      // seconds of CPU time
+  double wakeups = 0;  // voluntary context switches of all threads
+  double written = 0;  // bytes that the whole device has written to its disk
 };
 // Parses the usage reports that tests/bench/image/measure prints on the device's console. Skips
 // incomplete reports.

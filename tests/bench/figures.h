@@ -15,7 +15,8 @@ struct Figure {
   std::string mode = {};
   std::uint64_t batch = 0;
   std::string dataset = {};
-  std::string side = {};  // "agent" or "gateway", if both have this figure
+  // The measured program, "agent" or "gateway", if the figure exists for both.
+  std::string side = {};
   std::optional<double> bound = {};
   bool higher_is_better = false;
   std::string profile = {};  // the device class

@@ -22,8 +22,9 @@ using Clock = std::chrono::steady_clock;
 
 constexpr const char* kOneHertz = "[[input]]\ntype = \"model\"\nperiod = \"1s\"\n";
 constexpr double kHour = 3600, kDay = 24 * kHour, kYear = 365 * kDay;
-constexpr std::chrono::seconds kWarmUp{60};       // measured in real time
-constexpr std::chrono::seconds kLongWarmUp{600};  // in the device's time, which runs fast
+constexpr std::chrono::seconds kWarmUp{60};  // measured in real time
+// The warm-up before a long measurement, on the emulated device's accelerated clock.
+constexpr std::chrono::seconds kLongWarmUp{600};
 // QEMU options that let hours pass in minutes: the device's clock counts executed instructions, and
 // jumps to the next timer when the processor is idle. A second has 500 million instructions, about
 // as on a small real processor.

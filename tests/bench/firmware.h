@@ -11,10 +11,11 @@ namespace dunlin::bench {
 struct FirmwareOptions {
   std::string profile;  // a device class that QEMU can emulate
   std::vector<std::string> parts{"sizes", "boot", "live", "writes"};
-  int boots = 3;                      // boots to measure for each kind of image
-  std::chrono::seconds live{120};     // real time in which CPU time and wake-ups are counted
-  std::chrono::seconds window{3600};  // device time in which writes are counted; it runs fast
-  std::uint64_t readings = 100'000;   // readings in the log while memory is measured
+  int boots = 3;                   // boots to measure for each kind of image
+  std::chrono::seconds live{120};  // real time in which CPU time and wake-ups are counted
+  // How long to count disk writes, on the emulated device's accelerated clock.
+  std::chrono::seconds window{3600};
+  std::uint64_t readings = 100'000;  // readings in the log while memory is measured
 };
 
 // Measures the images of a device class in QEMU, with a broker and a gateway on this machine.

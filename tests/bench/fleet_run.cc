@@ -26,7 +26,8 @@ constexpr std::uint64_t kStartSeconds = 10;  // upper limit for the start of the
 constexpr auto kTimeLimit = std::chrono::minutes(5);
 constexpr std::size_t kNodes = 3;
 constexpr double kForwarderBound = 5;  // seconds
-constexpr double kLateMs = 250;        // a busy machine alone seldom delays a reading by more
+// A reading never counts as late below this latency, which a busy machine alone can cause.
+constexpr double kLateMs = 250;
 constexpr const char* kStream = "greenhouse_model";
 
 double now_seconds() {
@@ -222,8 +223,8 @@ class FleetRun {
     for (const Loss& loss : losses_) {
       std::vector<Arrival> others = all;
       std::erase_if(others, [&](const Arrival& each) { return each.gateway == loss.gateway; });
-      // Losing the forwarding gateway affects only readings that travel between cells (groups of
-      // agents).
+      // If the failed node is the gateway that forwards between cells (groups of agents), evaluate
+      // only the readings that travel between cells. The failure does not affect the others.
       std::vector<Arrival> concerned = others;
       if (loss.gateway) std::erase_if(concerned, [](const Arrival& each) { return !each.beyond; });
       const Recovery took = recovery(concerned, loss.outage, limit);

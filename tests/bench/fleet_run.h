@@ -22,7 +22,7 @@ struct FleetOptions {
   // Each other gateway serves one cell.
   std::size_t gateways = 3;
   std::size_t cells = 2;
-  std::uint64_t seconds = 10;  // length of each phase: before, during and after a loss
+  std::uint64_t seconds = 10;  // length of each phase: before, during and after a failure
   bool kill_broker = false;
   bool tls = false;  // use TLS and certificates; only for `mosquitto`
 };

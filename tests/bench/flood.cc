@@ -20,7 +20,7 @@ using replication::TopicClass;
 using std::chrono::steady_clock;
 
 constexpr std::size_t kReadings = 200;  // readings in each segment
-constexpr std::size_t kVariants = 64;   // different messages, sent in turn
+constexpr std::size_t kVariants = 64;   // the flood cycles through this many messages
 
 class Events final : public TransportEvents {
  public:

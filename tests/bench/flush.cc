@@ -24,7 +24,8 @@ namespace {
 using agent::Greenhouse;
 using std::chrono::milliseconds;
 
-constexpr std::uint64_t kFresh = 48;  // the newest flushes, which compaction does not merge yet
+// We measure the size of unmerged segments after this many flushes, before compaction merges them.
+constexpr std::uint64_t kFresh = 48;
 constexpr milliseconds kSettled{1500};
 
 // Makes the readings of a greenhouse as JSON lines.

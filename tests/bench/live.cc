@@ -11,7 +11,8 @@ namespace {
 
 using nlohmann::json;
 
-constexpr double kStretch = 0.25;  // length of a window, in seconds
+// To find the end of an outage, we group readings into windows of this many seconds.
+constexpr double kStretch = 0.25;
 
 // Maps a log and a segment's last sequence number to the Unix time when the segment became durable.
 using Durable = std::map<std::string, std::map<std::int64_t, double>>;

@@ -12,7 +12,8 @@ namespace dunlin::bench {
 struct Arrival {
   double appended = 0;  // seconds since 1970
   double durable = 0;
-  bool beyond = false;  // the gateway does not serve the agent's cell
+  // True if the reading comes from a cell (group of agents) that this gateway does not serve.
+  bool beyond = false;
   std::size_t gateway;  // index in Fleet::gateways()
   double milliseconds() const { return (durable - appended) * 1e3; }
 };
@@ -27,8 +28,8 @@ struct Outage {
   double ended = 0;  // end of the evaluation
 };
 struct Recovery {
-  double live = 0;      // seconds from the loss until live latency stays normal
-  double complete = 0;  // seconds from the loss until all earlier readings have arrived
+  double live = 0;      // seconds from the failure until new readings arrive on time again
+  double complete = 0;  // seconds from the failure until all earlier readings have arrived
 };
 // Returns how long replication took to recover from an outage. Groups the readings into windows of
 // 250 ms. A window counts as normal if at most 5% of its readings took over `limit` milliseconds.

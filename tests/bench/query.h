@@ -8,8 +8,9 @@
 namespace dunlin::bench {
 
 struct QueryOptions {
-  std::uint64_t readings = 2'000'000;  // each has three values; one reading a second
-  std::set<std::string> against;       // systems to compare with: "sqlite", "victoria-metrics"
+  // The number of readings to query. They are a second apart and have three values each.
+  std::uint64_t readings = 2'000'000;
+  std::set<std::string> against;  // systems to compare with: "sqlite", "victoria-metrics"
 };
 
 // Measures queries: the best time of five runs for each. Dunlin and SQLite answer inside this

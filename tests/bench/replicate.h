@@ -17,11 +17,11 @@ std::string to_string(Mode mode);
 struct ReplicateOptions {
   std::uint64_t readings = 2'000'000;
   Mode mode = Mode::online;
-  std::uint64_t batch = 100;  // readings per entry; trickle flushes each reading
+  std::uint64_t batch = 100;  // readings per log entry; always 1 in the mode `trickle`
   // In the modes `backlog` and `hostile`, the agent also makes 200 live readings a second for this
   // long after it connects. It flushes each one at once, into a separate log.
   std::uint64_t live_seconds = 0;
-  std::string data;  // a CSV file with a header; "" = the seeded series
+  std::string data;  // a CSV file with a header; "" = use simulated readings
   std::string time;  // the file's time column or columns ("date time"); "" = use the current time
   std::vector<std::string> columns;  // the columns to read; empty = all
   bool against_pipe = false;

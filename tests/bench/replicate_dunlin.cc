@@ -326,7 +326,7 @@ class DunlinRun {
       return {Errc::timeout, "the gateway does not get the live readings"};
     DUNLIN_ASSIGN(const std::vector<Latency> all, latencies("live", kLiveStreams));
     std::vector<double> calm = between(all, connected + kDunlinSettled, begun);
-    // This period includes the first moments of the flood.
+    // The latency under attack also counts the first moments of the flood.
     std::vector<double> meanwhile = between(all, begun, ended);
     if (meanwhile.empty() || calm.empty()) return {Errc::not_found, "too few live readings"};
     std::ifstream file(folder_.file("flood.log"));

@@ -6,8 +6,9 @@
 namespace dunlin::test {
 namespace {
 
-constexpr std::uint64_t kMinFree = 8 << 20;  // the min_free of the device class
-constexpr std::uint64_t kWal = 256 << 10;    // the size to which the agent lets the WAL grow
+// Bytes that the agent leaves free on this device class.
+constexpr std::uint64_t kMinFree = 8 << 20;
+constexpr std::uint64_t kWal = 256 << 10;  // the size to which the agent lets the WAL grow
 constexpr std::int64_t kBurst = 400'000;
 
 class FullDisk : public Firmware {

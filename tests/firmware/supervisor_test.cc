@@ -26,7 +26,8 @@ TEST(Patience, WaitsForHoursWhileTheAgentReportsProgress) {
     ASSERT_TRUE(patience.lasts(now)) << (now - start) / 1min;
     patience.gets_on(now + 1min);
   }
-  patience.is_down(now);  // a crash in between does not extend the time
+  // A crash of the agent does not extend the supervisor's deadline.
+  patience.is_down(now);
   EXPECT_FALSE(patience.lasts(now + 1min));
   patience.gets_on(start + 9h);
   EXPECT_TRUE(patience.lasts(start + 6h - 1s));

@@ -25,7 +25,8 @@ Read read(const std::string& text, std::size_t piece) {
     DUNLIN_CHECK(out.reader.request().body.size() <= kBodyBytesMax);
     if (out.state == RequestReader::State::complete || out.state == RequestReader::State::refused)
       return out;
-    if (out.state != before) continue;  // the head is complete, and `left` may have a body
+    // The request's headers have just ended. Parse again, as the buffer may already hold the body.
+    if (out.state != before) continue;
     if (at == text.size()) return out;
     out.left += text.substr(at, piece);
     at = std::min(text.size(), at + piece);

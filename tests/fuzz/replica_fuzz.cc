@@ -23,9 +23,10 @@ using namespace replication;
 constexpr Epoch kOwnEpoch{1};
 constexpr std::size_t kWritingBytesMax = 4096;
 constexpr std::size_t kWaitingBytesMax = 2048;
-constexpr int kOutputsMax = 2000;  // limit for one operation
+constexpr int kOutputsMax = 2000;  // most outputs that the replica may produce for one operation
 constexpr int kDeadlinesAtOnceMax = 200;
-constexpr int kPatience = 400;  // rounds until all appended readings must be durable
+// Once the storage works again, all readings must become durable within this many rounds.
+constexpr int kPatience = 400;
 
 ReplicaOptions options(Role role) {
   ReplicaOptions options;
@@ -168,7 +169,7 @@ class Machine {
       }
       if (luck == 0) return input(WriteFinished{write->token, failure});
       std::vector<WriteOutcome> outcomes = commit(*write);
-      // Reports a failure, although the data was stored.
+      // Tell the replica that the write failed, although the data was stored.
       if (luck == 1) return input(WriteFinished{write->token, failure});
       input(WriteFinished{write->token, std::move(outcomes)});
     } else if (const auto* read = std::get_if<Read>(&request)) {
@@ -504,8 +505,8 @@ class Machine {
     }
   }
 
-  // Checks that a Digest message claims no entries that the replica lacks. The fuzzer's logs have
-  // so few gaps that the message always lists every gap.
+  // Checks that the replica does not advertise entries that it lacks. A Digest message lists only a
+  // limited number of gaps, but the fuzzer's logs stay below that limit.
   void check(const Digest::Log& log) {
     IntervalSet claimed;
     if (log.floor <= log.item.head) claimed.insert({log.floor, log.item.head});
@@ -560,10 +561,11 @@ class Machine {
   Token last_token_ = 0;
   std::uint64_t last_request_ = 0;
   DigestPair last_roots_;  // the root hashes that the replica last sent
-  // The ticket and the number of readings of each append since the last restart.
+  // The id (ticket) and the number of readings of each append since the last restart.
   std::vector<std::pair<Ticket, std::uint64_t>> appended_;
-  std::uint64_t committed_before_ = 0;  // own durable readings at the last restart
-  std::size_t writing_bytes_ = 0;       // size of received segments that wait for storage
+  // How many of the replica's own readings were durable at the last restart.
+  std::uint64_t committed_before_ = 0;
+  std::size_t writing_bytes_ = 0;  // size of received segments that wait for storage
 };
 
 }  // namespace

@@ -35,7 +35,8 @@ void take(ByteView input) {
   if (const auto spec = agent::parse_field_spec(first); spec.ok()) {
     agent::NamedValue value;
     value.field = spec->field;
-    (void)agent::read_value(topic, value);  // may return an error, but still sets `value`
+    // Ignore a parse error, because read_value() sets `value` even then.
+    (void)agent::read_value(topic, value);
     DUNLIN_CHECK(value.cell.kind != Cell::Kind::text || value.text == topic);
   }
 }

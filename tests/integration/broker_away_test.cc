@@ -44,8 +44,8 @@ TEST(BrokerAway, LongerThanAnyBufferThenNewestFirst) {
   EXPECT_LT(agent.peak_rss(), kAgentBytesMax);
 
   DUNLIN_ASSERT_OK(fleet.broker().restart());
-  // The gateway gets the newest readings first. Some come a little later than older ones, because
-  // they waited for the definition of their stream.
+  // The gateway gets the newest readings first. The order is not strict, because a reading may have
+  // to wait for the definition of its stream.
   const std::string middle = std::to_string(head / 2);
   const std::string held =
       "SELECT ifnull(max(last), 0), min(first), sum((last - first + 1) * (first > " + middle +

@@ -90,7 +90,8 @@ TEST_F(ConvergeTest, EveryReadingArrivesOnceAsItWas) {
   Member& c = fleet.add_agent("c", recording);
   DUNLIN_ASSERT_OK(fleet.start());
   for (Member* agent : {&a, &b, &c}) ASSERT_TRUE(agent->say(mixed_lines(agent == &b ? 2 : 1)));
-  ASSERT_TRUE(a.say("air,room=kitchen temperature=5.5" + at(99)));  // in an entry of its own
+  // Send one more reading separately, to give it a log entry of its own.
+  ASSERT_TRUE(a.say("air,room=kitchen temperature=5.5" + at(99)));
   ASSERT_TRUE(test::eventually([&] {
     return a.readings() == 59 && b.readings() == 58 && c.readings() == 62;
   })) << a.readings()

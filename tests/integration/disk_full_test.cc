@@ -164,7 +164,7 @@ TEST(GatewayDiskFull, TheReadingsThatArrivedFirstMakeRoom) {
            });
   };
   for (int n = 0; n < 10; ++n) ASSERT_TRUE(say(10'000)) << gateway.log();
-  // Pretends that the gateway has run for two hours.
+  // Edit the stored arrival times, so that the gateway's segments seem to be two hours old.
   ASSERT_EQ(gateway.stop(), 0);
   {
     auto database = storage::Connection::open(mount + "/data/log.db", SQLITE_OPEN_READWRITE);
@@ -274,7 +274,7 @@ TEST(AgentDiskFull, LowFreeSpaceDeletesNoHistory) {
   ASSERT_TRUE(a.say(bulky_numbers(1, said)));
   ASSERT_TRUE(test::eventually([&] { return a.readings() == said; }));
   const auto go_on = [&] {
-    for (int round = 0; round < 6; ++round) {  // each round takes a flush interval
+    for (int round = 0; round < 6; ++round) {  // each round waits for the agent's next flush
       said += 10;
       if (!a.say(bulky_numbers(said - 9, said)) || !test::eventually([&] {
             return a.sql_integer("SELECT max(n) FROM stream_numbers") == said;

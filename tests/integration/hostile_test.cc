@@ -108,7 +108,7 @@ TEST(Hostile, NonsenseOnEveryTopicDisturbsNobody) {
   Bytes truncated = good;
   truncated.resize(truncated.size() / 2);
   Bytes other_version = good;
-  other_version[1] = 9;  // the first item of the envelope's array
+  other_version[1] = 9;  // this byte holds the protocol version
   Bytes signature = forger.segment();
   signature.back() ^= 1;
   Bytes body = forger.segment();

@@ -99,7 +99,7 @@ TEST(Interests, KeepTheWholeFleet) {
   DUNLIN_ASSERT_OK(cells.change("cell", ""));
   EXPECT_TRUE(cells.displays(0, 0));
   EXPECT_EQ(cells.display.readings(), 5) << "its own stay";
-  // New readings reach the gateway of that cell, but not the display.
+  // The pump's new readings still reach the gateways, but no longer the agent "display".
   ASSERT_TRUE(cells.say(cells.pump, 50) && cells.say(cells.display, 5));
   EXPECT_EQ(fleet.converge(), "");
   EXPECT_TRUE(cells.displays(0, 0));

@@ -85,7 +85,7 @@ TEST(Kill, ReadingsSurviveRandomKills) {
     for (const auto& agent : fleet.agents()) talkers.push_back(std::make_unique<Talker>(*agent));
     for (int round = 0; round < kRounds; ++round) {
       SCOPED_TRACE("round " + std::to_string(round) + " of seed " + std::to_string(kSeed));
-      pause(random, 400);  // at a random moment after the restart
+      pause(random, 400);  // kill the next program at a random moment
       const auto victim = random() % 5;
       if (victim < 3) {
         kill_agent(*fleet.agents()[victim]);
@@ -156,7 +156,8 @@ TEST(Kill, FlushedReadingsSurvive) {
          .args = {folder.file("data"), noted, std::to_string((round + 1) * 1'000'000)}});
     ASSERT_TRUE(child.ok());
     ASSERT_TRUE(test::eventually([&] { return numbers(acknowledged) > before + 3; }));
-    pause(random, 100);  // at a random moment between an append and its acknowledgement
+    // Kill the program at a random moment between an append and its acknowledgement.
+    pause(random, 100);
     child->kill(SIGKILL);
     ASSERT_TRUE(child->wait(std::chrono::seconds(10)).has_value());
     numbers(acknowledged);

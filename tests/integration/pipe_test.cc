@@ -115,7 +115,7 @@ TEST_F(PipeTest, BacklogIsAppendedBeforeConnecting) {
   DUNLIN_START_MOSQUITTO(broker);
   PipeSourceOptions source;
   source.mode = Mode::backlog;
-  source.readings = 5030;  // the last message is a short one
+  source.readings = 5030;  // chosen so that the last message is only partly filled
   run(broker->port(), source);
   expect_equal_tables(5030);
   EXPECT_GE(source_lines_.values("connected", "clock_us").at(0),

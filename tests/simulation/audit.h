@@ -23,7 +23,8 @@ class Audit {
   Audit(Problem problem, std::size_t acks_needed)
       : problem_(std::move(problem)), acks_needed_(acks_needed) {}
 
-  struct Party {  // the node that acts
+  // Identifies the node whose message or commit is being checked.
+  struct Party {
     std::size_t index = 0;
     std::string name;
     NodeId id;

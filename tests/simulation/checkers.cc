@@ -286,9 +286,10 @@ Problems check_convergence(Cluster& cluster, Expectations expected) {
 }
 
 Problems check_budgets(Cluster& cluster) {
-  constexpr double kPerEntry = 8;    // messages to push, repeat and fetch an entry
-  constexpr double kPerHour = 150;   // an agent asks for missing Acks every 30 s
-  constexpr double kPerMishap = 30;  // messages to reconnect and catch up after a fault
+  constexpr double kPerEntry = 8;  // messages allowed for sending, resending and fetching one entry
+  constexpr double kPerHour = 150;  // an agent asks for missing Acks every 30 s
+  // Messages allowed for reconnecting and catching up after a fault.
+  constexpr double kPerMishap = 30;
   const double hours = cluster.node_hours() / static_cast<double>(cluster.size());
   const double fixed = kPerMishap * (2 + static_cast<double>(cluster.mishaps())) + kPerHour * hours;
   Problems problems;

@@ -20,7 +20,8 @@ struct ClusterOptions {
   // Agents per cell. The cells are named "cell-1", "cell-2" and so on. 0 puts all agents in one
   // cell.
   std::size_t cell_size = 0;
-  std::size_t gateways_per_cell = 0;  // assigned in turn; 0 = every gateway serves every cell
+  // How many gateways serve each cell, assigned round-robin. With 0, all gateways serve all cells.
+  std::size_t gateways_per_cell = 0;
   // Returns which logs the agent with this index replicates.
   std::function<replication::Interest(std::size_t agent)> interest = {};
   Faults link{.loss = 0,
@@ -32,11 +33,12 @@ struct ClusterOptions {
   replication::OriginOptions origin;       // applies to agents
   replication::UplinkOptions uplink = {};  // applies to agents
   replication::ReceiverOptions receiver;   // applies to gateways
-  bool light = false;          // use in-memory stores and fake signatures, for large or long runs
-  bool real_stores = false;    // use SQLite even with `light`; shared tables need it
-  bool clocks = false;         // clocks that drift and jump, or start in 1970
-  Duration space_every{0};     // how often agents measure their free space; 0 = never
-  double crash_after_ack = 0;  // chance that a gateway crashes right after sending a Vector
+  bool light = false;        // use in-memory stores and fake signatures, for large or long runs
+  bool real_stores = false;  // use SQLite even with `light`; shared tables need it
+  bool clocks = false;       // clocks that drift and jump, or start in 1970
+  Duration space_every{0};   // how often agents measure their free space; 0 = never
+  // The probability that a gateway crashes right after it reports which entries it has stored.
+  double crash_after_ack = 0;
   std::function<void(const std::string& line)> trace = {};
 };
 

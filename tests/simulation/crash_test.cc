@@ -112,8 +112,9 @@ TEST(Crash, GatewayThatMissesEveryHello) {
   });
 }
 
-// Two clones of an agent share a client id, so each one disconnects the other. For some seeds the
-// copy's version of the log wins, but the message that carries it to the gateway is lost.
+// Two clones of an agent write conflicting versions of one log. They share an MQTT client id, so
+// they keep disconnecting each other. With some seeds, this loses the message that carries the
+// winning version to the gateway.
 TEST(Clones, DeliverTheirReadingsAfterALostPushOfTheWinningBranch) {
   using namespace std::chrono_literals;
   for_seeds(6, [](std::uint64_t seed) {

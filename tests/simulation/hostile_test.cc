@@ -86,7 +86,7 @@ class Intruder {
     bytes = heard_[random_.below(heard_.size())];
     switch (random_.below(4)) {
       case 0:
-        return bytes;  // repeats it, or sends it on another topic
+        return bytes;  // replay an overheard message unchanged
       case 1:
         return Bytes(bytes.begin(),
                      bytes.begin() + static_cast<std::ptrdiff_t>(random_.below(bytes.size())));

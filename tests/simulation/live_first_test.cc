@@ -146,7 +146,8 @@ TEST(LiveFirst, ReservedShareSavesTheOldestEntries) {
   const std::uint64_t before = lost();
   cluster.start(Cluster::kGateway);
   ASSERT_TRUE(cluster.run_until([&] { return converged(cluster); }, minutes(10)));
-  EXPECT_LT(lost() - before, 10u);  // sending only the newest entries would lose 42
+  // An agent that sent strictly newest-first would lose 42 entries here.
+  EXPECT_LT(lost() - before, 10u);
   EXPECT_THAT(settle(cluster, {.losses = true, .crashes = false, .settles_within = minutes(1)}),
               IsEmpty());
 }

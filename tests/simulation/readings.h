@@ -60,9 +60,12 @@ class Sensors {
 class Ledger {
  public:
   void appended(replication::Ticket ticket, Sensors::Batch batch);
-  void durable(replication::Ticket ticket);  // also covers all earlier appends
-  void crashed();                            // readings that were not durable may or may not exist
-  void reflashed();                          // any earlier reading may or may not exist
+  // Records that this append and all earlier ones are durable.
+  void durable(replication::Ticket ticket);
+  // Records a crash, which may have lost the readings that were not durable yet.
+  void crashed();
+  // Records the loss of the node's database, which may have lost any earlier reading.
+  void reflashed();
   // Marks readings that must survive, because this node or the machine that it was cloned from
   // reported them as durable.
   void promise(const std::set<std::uint64_t>& ids);

@@ -45,8 +45,8 @@ struct SimNodeOptions {
   ClockModel clock;
   std::uint64_t seed = 0;
   bool light = false;             // use an in-memory store and fake signatures
-  bool real_store = false;        // use SQLite even with `light`
-  Duration space_every{0};        // how often to send StorageUsed; 0 = never
+  bool real_store = false;        // use SQLite even if the option `light` is set
+  Duration space_every{0};        // how often the replica learns its disk usage; 0 = never
   std::size_t outputs_max = 400;  // most outputs that one step may produce
 };
 

@@ -140,9 +140,9 @@ TEST(StorageBound, RefusesNewUntilThereIsRoom) {
   });
 }
 
-// A gateway has every second entry, so the entries that the agent loses form too many ranges for
-// one loss report. The test uses the in-memory store, because the real one would merge the
-// segments.
+// A gateway has acknowledged every second entry. When the agent drops the others, they form more
+// separate ranges than one loss report can list. The test uses the in-memory store, because the
+// real one would merge the segments.
 TEST(StorageBound, DeclaresFragmentedLosses) {
   ClusterOptions options;
   options.agents = 1;

@@ -21,7 +21,8 @@ class FakeNode final : public runtime::NodeView {
   void on_replicated(OnReplicated) override {}
   void on_readings(OnReadings) override {}
 
-  std::mutex mutex;  // hold it to change `told` while another thread may ask for a report
+  // Lock this mutex to change the fake report while another thread may read it.
+  std::mutex mutex;
   runtime::NodeReport told;
   std::set<NodeId> out;  // revoked members
   bool others = false;

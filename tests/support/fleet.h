@@ -150,8 +150,8 @@ class Fleet {
   // Describes entries that a running gateway still lacks according to its /v1/nodes. Returns "" if
   // all gateways have caught up.
   std::string behind() const;
-  // Waits until behind() is "" and the readings of each agent equal those on each running gateway,
-  // row by row. Returns "" on success.
+  // Waits until every running gateway has caught up and holds exactly the readings of each agent.
+  // Returns "" on success.
   std::string converge(std::chrono::seconds deadline = std::chrono::seconds(60)) const;
   // Returns "" when both members hold the same readings of the agent.
   static std::string difference(const Member& agent, const Member& gateway);

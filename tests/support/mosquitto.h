@@ -28,8 +28,8 @@ class Mosquitto {
     bool require_client_certificate = false;  // clients need a certificate signed by ca_file
     std::size_t packet_bytes_max = 0;         // 0 = no limit
     std::string more_configuration = {};      // lines added to the file
-    std::string file = {};                    // replaces all options above by this file
-    std::uint16_t port = 0;                   // the port in that file
+    std::string file = {};                    // a mosquitto.conf that replaces all options above
+    std::uint16_t port = 0;                   // the port that the given mosquitto.conf listens on
   };
 
   // Returns once the broker accepts connections. Returns `not_found` when mosquitto is not
@@ -42,9 +42,9 @@ class Mosquitto {
   std::string log() const;  // returns the broker's output so far
 
   void kill();             // sends SIGKILL, to simulate a crash
-  void stop();             // SIGTERM
-  void reload();           // SIGHUP: reloads its access rights
-  Result<void> restart();  // after kill() or stop(), on the same port
+  void stop();             // sends SIGTERM
+  void reload();           // sends SIGHUP, so that the broker reloads its access rights
+  Result<void> restart();  // starts a killed or stopped broker again on the same port
 
  private:
   Mosquitto(std::uint16_t port, bool tls) : port_(port), tls_(tls) {}

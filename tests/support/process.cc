@@ -54,7 +54,8 @@ class SpawnSettings {
     posix_spawn_file_actions_adddup2(&actions, 1, 2);
     sigset_t defaults;
     sigemptyset(&defaults);
-    sigaddset(&defaults, SIGPIPE);  // the child must not inherit that Paho ignores SIGPIPE
+    // The MQTT library (Paho) makes this process ignore SIGPIPE. Restore the default in the child.
+    sigaddset(&defaults, SIGPIPE);
     posix_spawnattr_setsigdefault(&attributes, &defaults);
     posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGDEF);
   }

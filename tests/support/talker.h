@@ -22,7 +22,7 @@ class Talker {
               lines += "numbers n=" + number + "i,half=" + number + ".5\n";
             }
             agent.say(lines, std::chrono::seconds(0));
-            std::this_thread::sleep_for(turn);  // sets the pace; waits for no event
+            std::this_thread::sleep_for(turn);  // this sleep only limits the rate of readings
           }
         }) {}
 

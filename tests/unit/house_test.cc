@@ -19,7 +19,7 @@ namespace fs = std::filesystem;
 
 struct Source {
   std::string path;    // from the repository root
-  std::string folder;  // "common/log", "agent", "public" for common/include
+  std::string folder;  // such as "common/log" or "agent"; common/include is called "public"
   std::vector<std::string> lines;
 };
 
@@ -243,7 +243,7 @@ TEST(House, TheBansSeeWhatTheyBan) {
 // ---- sizes ----
 
 TEST(House, FilesStayShort) {
-  constexpr std::size_t kHeaderLinesMax = 200;  // 150 is the aim
+  constexpr std::size_t kHeaderLinesMax = 200;  // a hard limit; headers should aim for 150 lines
   constexpr std::size_t kSourceLinesMax = 800;
   for (const Source& source : sources()) {
     const bool header = source.path.ends_with(".h");

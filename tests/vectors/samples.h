@@ -62,7 +62,8 @@ inline Samples corner_samples() {
   constexpr auto kMin = std::numeric_limits<std::int64_t>::min();
   constexpr auto kMax = std::numeric_limits<std::int64_t>::max();
   Samples samples{.stream = 7, .boot = 3, .base = kMax, .rows = Rows(2)};
-  samples.rows.begin_row(kMin);  // the offset wraps to 1
+  // The distance from the base time to this row's time overflows and wraps around to 1.
+  samples.rows.begin_row(kMin);
   samples.rows.add_integer(kMin), samples.rows.add_integer(kMax);
   samples.rows.begin_row(0);
   samples.rows.add_real(-0.0), samples.rows.add_real(std::numeric_limits<double>::infinity());
@@ -81,14 +82,16 @@ inline Lost sample_lost() {
            {12, 12, hash_of_byte(0x33), hash_of_byte(0x44), 0}}};
 }
 
+// An operation with the unknown code 4. Its CBOR bytes mean [4, 42, null, "1"].
 inline UnknownOp sample_unknown() {
   return {4, *from_hex("8404182af66131")};
-}  // [4, 42, null, "1"]
+}
 
 // A TimeAnchor of a newer minor version, which has one more field.
 inline UnknownOp later_anchor() {
+  // These CBOR bytes mean [8, 3, "b", 1, 2, 3, "sat"].
   return {TimeAnchor::kCode, *from_hex("870803616201020363736174")};
-}  // [8, 3, "b", 1, 2, 3, "sat"]
+}
 
 // The first entries of a device's control track, which holds its key and stream definitions.
 inline std::vector<Entry> control_entries() {

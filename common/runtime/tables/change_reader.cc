@@ -54,8 +54,8 @@ Result<Json> row_of(ByteView cbor) {
   return row;
 }
 
-// Returns the cursor of a row of dunlin_changes: its row number, a hyphen, and the random id of the
-// program run that wrote the row.
+// Returns the cursor with which a client resumes after this change. It has the form "N-ID". N is
+// the row number in dunlin_changes, and ID is the random id of the program run that wrote the row.
 std::string cursor_of(const storage::Statement& line) {
   return std::to_string(line.integer(0)) + "-" + std::to_string(line.integer(1));
 }

@@ -82,8 +82,8 @@ bool SharedTables::is_text(const std::string& value) {
 }
 
 Result<std::optional<std::string>> SharedTables::get(const std::string& key) {
-  // Users can also store numbers and NULL in `kv` with SQL. hex() converts any value to bytes, and
-  // NULL counts as a missing key.
+  // With SQL, users can store any type in the table `kv`. Read the value through hex(), which works
+  // for text, blobs and numbers alike. Treat a NULL value like a missing key.
   const SqlValues values{key};
   DUNLIN_ASSIGN(
       const query::Table table,

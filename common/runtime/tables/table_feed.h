@@ -22,10 +22,10 @@ class TableFeed {
  public:
   struct Options {
     std::string data_dir;
-    LogId self;  // the node's log for its next changes
+    LogId self;  // the log to which this node appends its own table changes
     std::function<UtcMicros()> now = utc_now;
     std::function<std::uint64_t()> random = security::random_u64;
-    OnEvent on_event = {};  // see table::Tables::on_event()
+    OnEvent on_event = {};  // receives the tables' events; see table::Tables::on_event()
   };
   static Result<TableFeed> open(Options options);
 
@@ -52,7 +52,7 @@ class TableFeed {
     storage::FeedLog feed;
     table::Author author;
     IntervalSet seen;    // entries that need not be read again
-    bool waits = false;  // some seen entries wait for definitions
+    bool waits = false;  // some entries need a table definition that has not arrived
   };
   // The entries of one segment. Applying them to the tables may take several calls of step().
   struct Batch {
@@ -71,9 +71,10 @@ class TableFeed {
   Options options_;
   std::unique_ptr<TableLogs> stored_;
   std::optional<storage::Feed> feed_;
-  bool all_ = true;        // the next look() begins with a new Feed
+  bool all_ = true;        // the next look() checks all logs, not only the changed ones
   bool building_ = false;  // tables.db is new, and not all logs are applied yet
-  std::string branches_;   // changes with each rollback or revocation; see read_branches()
+  // A fingerprint that changes whenever a log is rolled back or a node is revoked.
+  std::string branches_;
   std::unique_ptr<table::Tables> tables_;
   std::map<LogId, Log> logs_;
   std::set<LogId> due_;

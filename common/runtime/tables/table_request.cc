@@ -13,7 +13,8 @@ namespace dunlin::runtime {
 
 namespace {
 
-constexpr timeval kAnswerTimeout{30, 0};  // longer than SharedTables::write() takes
+// The client waits longer than the node's own time limit for a write, so that it learns the result.
+constexpr timeval kAnswerTimeout{30, 0};
 constexpr const char* kTooLong = "the request is longer than 128 KiB; split it";
 
 struct WriteValue {

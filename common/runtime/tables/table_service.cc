@@ -145,7 +145,7 @@ Result<bool> TableService::fold() {
 Result<void> TableService::open_feed() {
   const LogId self = log_.tables_log();
   if (self == LogId{}) return {Errc::closed, "the node has stopped"};
-  feed_.reset();  // closes tables.db first
+  feed_.reset();  // close tables.db before opening it again
   const auto on_event = [this](const Event& event) {
     const auto repeated = event.kind == Event::Kind::refused
                               ? warnings_.pass(event.subject, steady_now())

@@ -179,8 +179,8 @@ Result<void> MqttSession::subscribe(const std::vector<Transport::Subscription>& 
   return wait_for_answers("subscribing");
 }
 
-// With MQTT 3.1.1, Paho reads as many codes from the answer as we sent filters, however short the
-// answer is. So send one filter at a time.
+// Returns how many topic filters one SUBSCRIBE may carry. With MQTT 3.1.1, Paho expects a result
+// code for each filter, and reads past the end of a shorter answer. So we send only one filter.
 std::size_t MqttSession::filters_max() const {
   return options_.protocol == 5 ? kFiltersMax : 1;
 }

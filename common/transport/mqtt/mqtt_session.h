@@ -68,8 +68,9 @@ class MqttSession final : private mqtt::callback {
    private:
     MqttSession& session_;
   };
-  // Counts messages that Paho has not completed. Each token's context encodes its message as 2 *
-  // bytes, plus 1 if the message needs an acknowledgement.
+  // Counts the messages that Paho is still sending. Paho passes one number (the token's context)
+  // back when a message is done. We set it to twice the message's size, plus 1 if the broker must
+  // acknowledge the message.
   class InFlight final : public mqtt::iaction_listener {
    public:
     void on_success(const mqtt::token& token) override;
@@ -115,7 +116,7 @@ class MqttSession final : private mqtt::callback {
   bool connected_ = false;
   std::vector<Transport::Subscription> subscribed_;  // the current subscriptions, sorted
   // MQTT 5 topic aliases: the first topics published get a number that later messages send instead.
-  std::mutex publishing_;  // guards the aliases, so that none is sent before its topic
+  std::mutex publishing_;  // ensures that no message uses an alias before the broker knows it
   std::map<std::string, std::uint16_t> aliases_;
   std::size_t aliases_max_ = 0;
   // Declared last, because its destructor still calls the listeners above.

@@ -69,7 +69,7 @@ class MqttTransport final : public Transport {
   std::shared_mutex session_mutex_;
   std::vector<Subscription> subscriptions_;
   MqttSession* session_ = nullptr;    // connecting or connected; owned by run()
-  MqttSession* connected_ = nullptr;  // the same session once publish() may use it
+  MqttSession* connected_ = nullptr;  // equals session_ while connected, else null
   std::thread thread_;
 };
 

@@ -43,8 +43,9 @@ std::vector<TcpSocket> tcp_sockets_to(std::uint16_t peer_port) {
   std::vector<TcpSocket> sockets;
   const std::unique_ptr<DIR, int (*)(DIR*)> folder(opendir("/proc/self/fd"), closedir);
   if (!folder) return sockets;
-  while (const dirent* entry =
-             readdir(folder.get())) {  // "." and ".." become 0, which is no socket of ours
+  // Each file name is a descriptor's number. atoi() turns "." and ".." into 0 (standard input),
+  // which is not a connection to the broker.
+  while (const dirent* entry = readdir(folder.get())) {
     const TcpSocket socket = describe(std::atoi(entry->d_name));
     if (socket.peer_port == peer_port) sockets.push_back(socket);
   }
@@ -67,7 +68,7 @@ std::optional<SendBuffer> send_buffer(const TcpSocket& socket) {
   std::uint32_t memory[SK_MEMINFO_VARS] = {};
   socklen_t size = sizeof(memory);
   if (getsockopt(socket.fd, SOL_SOCKET, SO_MEMINFO, memory, &size) != 0) return std::nullopt;
-  // Under QEMU's user-mode emulation, getsockopt() succeeds but fills only the first element.
+  // Under QEMU's user-mode emulation, getsockopt() succeeds but returns too few of the counters.
   if (size <= SK_MEMINFO_WMEM_QUEUED * sizeof(memory[0])) return std::nullopt;
   return SendBuffer{memory[SK_MEMINFO_WMEM_QUEUED], memory[SK_MEMINFO_SNDBUF]};
 }

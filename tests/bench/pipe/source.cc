@@ -71,7 +71,7 @@ class Source final : private LinkEvents {
   std::mutex mutex_;                 // protects everything below
   std::condition_variable changed_;  // wakes the publisher
   std::condition_variable main_;     // wakes the main thread
-  // The last id that reached each stage.
+  // The ids of the last readings that were stored locally, published, and confirmed by the sink.
   std::int64_t committed_ = 0, published_ = 0, confirmed_ = 0;
   std::size_t in_flight_ = 0;
   bool connected_ = false, lost_ = false, stopping_ = false;

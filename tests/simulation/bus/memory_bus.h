@@ -90,7 +90,9 @@ class MemoryBus {
     Will will;
     std::optional<Faults> faults;
     std::size_t in_flight_bytes = 0;  // bytes on their way to the broker
-    std::uint64_t session = 0;        // counts starts and breaks; events of older sessions are void
+    // Incremented when the client starts or its connection breaks. The bus ignores queued events
+    // that carry an older number.
+    std::uint64_t session = 0;
     bool connected = false;
     bool partitioned = false;
   };
@@ -103,7 +105,8 @@ class MemoryBus {
     std::uint64_t session;
     std::shared_ptr<const Message> message;
     bool retained;
-    std::size_t counted_bytes;  // up: bytes to subtract from the sender's in_flight_bytes
+    // When a message reaches the broker, its sender has this many fewer bytes in flight.
+    std::size_t counted_bytes;
   };
   struct Later {
     bool operator()(const Event& a, const Event& b) const {

@@ -131,7 +131,8 @@ bool SimDisk::sync(SimFile& file) {
   }
   file.pending.clear();
   file.named = true;
-  removed_.clear();  // one journal covers all entries of the folder
+  // A sync also makes earlier file deletions durable, because all files share one journal.
+  removed_.clear();
   return true;
 }
 

@@ -135,7 +135,8 @@ int sector_size(sqlite3_file*) {
   return 4096;
 }
 int characteristics(sqlite3_file*) {
-  return SQLITE_IOCAP_POWERSAFE_OVERWRITE;  // SQLite assumes this on every Unix disk
+  // Promise that a power failure damages no bytes outside a write, as SQLite assumes on Unix.
+  return SQLITE_IOCAP_POWERSAFE_OVERWRITE;
 }
 
 // ---- the WAL's index ----

@@ -28,15 +28,16 @@ struct Frame {
 struct Plot {
   struct Line {
     std::string name;
-    std::vector<std::optional<double>> values;  // one for each of `at`
+    std::vector<std::optional<double>> values;  // one value for each position on the time axis
   };
   Frame frame;
   std::vector<double> at = {};  // positions on the axis, ascending
   std::vector<Line> lines = {};
   std::function<std::string(double)> text;  // formats a value
   std::vector<double> ticks = {};           // ticks of a logarithmic scale; empty: a linear scale
-  std::optional<double> top = {};           // end of a linear scale; nothing: fits the values
-  bool stacked = false;                     // draws stacked areas
+  // The upper end of a linear scale. If it is unset, the scale fits the values.
+  std::optional<double> top = {};
+  bool stacked = false;  // draws stacked areas
   struct Band {
     double from = 0, to = 0;
     std::string name;
@@ -49,9 +50,10 @@ std::string draw(const Plot& plot);
 struct HeatMap {
   Frame frame;
   std::vector<double> at = {};
-  std::vector<double> bounds = {};              // upper bounds, ascending; the last may be infinite
-  std::vector<std::vector<double>> cells = {};  // for each of `at`, a count for each of `bounds`
-  std::function<std::string(double)> text;      // formats a bound
+  std::vector<double> bounds = {};  // upper bounds, ascending; the last may be infinite
+  // cells[i][j] is the count at time i in histogram bucket j.
+  std::vector<std::vector<double>> cells = {};
+  std::function<std::string(double)> text;  // formats a bound
 };
 std::string draw(const HeatMap& map);
 

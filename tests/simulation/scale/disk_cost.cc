@@ -12,7 +12,8 @@ namespace dunlin::simulation {
 namespace {
 
 constexpr std::size_t kSegments = 64;  // segments in one commit
-constexpr int kLooks = 16;             // merging ends after this many idle steps in a row
+// Compaction counts as finished after this many steps in a row that merge nothing.
+constexpr int kLooks = 16;
 
 void merge_all(SimStore& store) {
   for (int in_vain = 0; in_vain < kLooks;)

@@ -25,7 +25,9 @@ struct FleetPlan {
   Duration steady{std::chrono::hours(1)};
   Duration sample{std::chrono::minutes(1)};  // time between two readings
   Duration flush{std::chrono::minutes(10)};  // time between two entries; each entry is a segment
-  Duration interval{0};  // time between two of FleetRun::points; 0: some 150 points in all
+  // How often the run records its statistics. With 0, it records them about 150 times in all, but
+  // at most once a minute.
+  Duration interval{0};
   std::uint64_t seed = 1;
 };
 
@@ -36,8 +38,8 @@ struct FleetTraffic {  // counted as PUBLISH packets of MQTT 5
 // One interval of a run.
 struct FleetPoint {
   double hour = 0;  // end of the interval
-  double at_one = 0,
-         at_all = 0;  // shares of all readings so far that are on one gateway, and on all
+  // The fractions of all readings so far that have reached at least one gateway, and all gateways.
+  double at_one = 0, at_all = 0;
   // Seconds from making an entry until a gateway has stored it, for this interval's entries.
   Spread lag;
   FleetTraffic agent, gateway;  // traffic of an average node in this interval
@@ -50,11 +52,11 @@ struct FleetMessages {
   bool received = false;
   bool bulk = false;
   std::string message;
-  double count = 0, payload_bytes = 0;  // per hour, of an average node
+  double count = 0, payload_bytes = 0;  // messages and bytes per hour for an average node
 };
 
 struct FleetStretch {
-  double from = 0, to = 0;      // hours
+  double from = 0, to = 0;      // start and end of the phase, in hours
   FleetTraffic agent, gateway;  // hourly traffic of an average node
   std::vector<FleetMessages> agent_messages, gateway_messages;
   Spread lag;  // latency of the entries created in this phase

@@ -25,7 +25,7 @@ constexpr std::uint64_t kOtherGateway = 1'000'000;
 constexpr CellIndex kBackbone = 1;
 constexpr std::size_t kPeersMax = 16'000;  // nodes that are up
 constexpr std::size_t kSegmentsAnArrival = 20'000;
-constexpr std::size_t kReadings = 10;  // readings of a segment
+constexpr std::size_t kReadings = 10;  // readings in each segment
 constexpr Duration kPace = std::chrono::milliseconds(5);
 
 double core_seconds() {

@@ -18,7 +18,7 @@ namespace dunlin::simulation {
 // the first digest broadcast in a gossip period, or a version vector broadcast by the author.
 struct GossipPlan {
   std::size_t keepers = 10;
-  std::size_t entries = 10;  // entries of each kind
+  std::size_t entries = 10;  // how many entries to measure in each of the two cases
   Duration idle{std::chrono::minutes(30)};
   // Whether to also measure the initial exchange of logs. Its cost is quadratic in `keepers`.
   bool meeting = true;

@@ -12,7 +12,8 @@ namespace dunlin::simulation {
 
 namespace {
 
-constexpr double kFlat = 1.1;  // a figure may be this multiple of that of the smallest fleet
+// A cost that should not grow with the fleet may be at most 10% above that of the smallest fleet.
+constexpr double kFlat = 1.1;
 
 void print(const char* figure, double value, const char* unit, const char* side, std::size_t size,
            std::optional<double> bound = {}) {

@@ -17,11 +17,12 @@ RunResult hostile_gateway(const RunOptions& options) {
   Cluster cluster(fleet);
   HostileNode gateway(cluster, Role::gateway, options.seed);
   cluster.append_randomly(milliseconds(200), 20, minutes(3));
-  // Attack for longer than agents wait before they close an old log.
+  // An agent waits a while before it closes an old log that a gateway has reported. Keep attacking
+  // for longer than that wait.
   gateway.act_for(3000, milliseconds(50));
   cluster.run_for(seconds(160));
-  for (int n = 0; n < 20; ++n)  // repeat the revocation, in place of a retained message
-    cluster.after(seconds(n), [&] { revoke(cluster, gateway.id()); });
+  // Send the revocation repeatedly. This stands in for a message that the broker retains.
+  for (int n = 0; n < 20; ++n) cluster.after(seconds(n), [&] { revoke(cluster, gateway.id()); });
   gateway.act_for(200, milliseconds(50));
   cluster.run_for(seconds(30));
   Problems problems = settle(cluster, {.forks = true, .settles_within = minutes(2)});

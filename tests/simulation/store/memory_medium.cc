@@ -237,8 +237,8 @@ Result<std::optional<Difference>> MemoryStore::difference(const Log& log,
   const SegmentInfo& info = record.info;
   DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(*record.bytes));
   DUNLIN_ASSIGN(const EntryHashes hashes, entry_hashes(header));
-  // Compare only the entries that the log still holds, using as few stored segments as possible.
-  // Other segments may be left over from deleted entries.
+  // Compare the new segment with the stored entries that it overlaps, reading as few segments as
+  // possible. Skip deleted entries, although a stored segment may still contain them.
   for (const LogState::Run& run : log.state.runs()) {
     const Seq last = std::min(run.last, info.last);
     for (Seq next = std::max(run.first, info.first); next <= last;) {

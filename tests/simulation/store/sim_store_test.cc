@@ -386,7 +386,8 @@ TEST(SimStore, RealStoreKeepsCommitsOnAFailingDisk) {
   for_seeds(30, [](std::uint64_t seed) { Survivor(seed).live(300); });
 }
 
-// The store's protection against a failed fsync needs a WAL.
+// The store survives a failed fsync only in SQLite's WAL mode, so it must never open in another
+// mode.
 TEST(SimStore, RealStoreOpensOnlyWithAWal) {
   int opened = 0;
   for (std::uint64_t seed = 1; seed <= 100; ++seed) {
@@ -398,7 +399,8 @@ TEST(SimStore, RealStoreOpensOnlyWithAWal) {
     if (!store.ok()) continue;
     opened += 1;
     const Bytes file = disk.image().at("log.db");
-    EXPECT_EQ(file.at(18), 2) << "seed " << seed;  // format versions for writing and reading
+    // Bytes 18 and 19 of an SQLite file are 2 in WAL mode.
+    EXPECT_EQ(file.at(18), 2) << "seed " << seed;
     EXPECT_EQ(file.at(19), 2) << "seed " << seed;
   }
   EXPECT_GT(opened, 10);

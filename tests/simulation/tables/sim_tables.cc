@@ -30,8 +30,8 @@ bool SimTables::work() {
   if (!node().up() || node().store() == nullptr) return false;
   const Result<void> done = step();
   if (done.ok()) return !acknowledged_;
-  // Backpressure is no failure: a change by this node may need a table definition that has not yet
-  // arrived from another node.
+  // The error `backpressure` only means "try again later". One of this node's changes may be
+  // waiting for a table definition from another node.
   if (done.error().code == Errc::backpressure) return false;
   cluster_.on_problem(node().client_id() + "'s tables: " + done.error().message());
   feed_.reset();

@@ -45,7 +45,8 @@ class SimTables {
   bool wrote_ = false;
   bool behind_ = true, scheduled_ = false;
   std::string cursor_;
-  std::map<std::string, std::int64_t> watched_;  // counts.n by key, according to the events
+  // The counters of the table `counts` by key, as rebuilt from its change events.
+  std::map<std::string, std::int64_t> watched_;
 };
 
 }  // namespace dunlin::simulation

@@ -164,7 +164,8 @@ void TableFleet::check(const std::string& when) {
     }
     cluster_.run_for(std::chrono::minutes(15));
   }
-  // Checks that a counter is within its range, then narrows the range to the value found.
+  // Checks that a counter includes all acknowledged writes and at most all attempted ones. Later
+  // checks start from the value found.
   const auto expect = [&](const std::string& sql, Range& range) {
     const std::int64_t value = std::strtoll(tables(0).query(sql).c_str(), nullptr, 10);
     if (value < range.acknowledged || value > range.begun)

@@ -46,7 +46,7 @@ class TableFleet {
   std::map<std::string, Range> counts_;
   Range maximum_;
   std::uint64_t items_ = 0;
-  std::string deleted_ = "-1";  // keys of `items`, with commas
+  std::string deleted_ = "-1";  // comma-separated keys of the rows deleted from the table `items`
 };
 
 }  // namespace dunlin::simulation

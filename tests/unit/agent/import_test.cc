@@ -91,9 +91,11 @@ TEST_F(ImportTest, TypesOfStreamsAreShownAndWidened) {
   EXPECT_EQ(type(), "decimal(2)Cel");
   EXPECT_EQ(stream_types(config_, {"air", "v"}), 1);
   EXPECT_EQ(stream_types(config_, {"air", "v", "float"}), 1);
-  EXPECT_EQ(stream_types(config_, {"air", "v", "decimal(2):Cel"}), 0);  // the same type
-  EXPECT_EQ(stream_types(config_, {"air", "v", "int64"}), 1);           // types can only grow
-  EXPECT_EQ(stream_types(config_, {"air", "w", "int64"}), 1);           // an unknown field
+  // Setting the type that a field already has succeeds.
+  EXPECT_EQ(stream_types(config_, {"air", "v", "decimal(2):Cel"}), 0);
+  // A field cannot go back to a narrower type.
+  EXPECT_EQ(stream_types(config_, {"air", "v", "int64"}), 1);
+  EXPECT_EQ(stream_types(config_, {"air", "w", "int64"}), 1);  // the field does not exist
   EXPECT_EQ(type(), "decimal(2)Cel");
   EXPECT_EQ(stream_types(config_, {}), 0);
 }

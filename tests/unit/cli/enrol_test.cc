@@ -145,7 +145,7 @@ TEST_F(EnrolTest, TheAuthorityVouchesForItsCertificate) {
   Authority authority = own();
   serve(authority);
   Bytes der = authority.certificate().der();
-  der.back() ^= 1;  // changes its signature
+  der.back() ^= 1;  // corrupts the certificate's signature
   root_ = Certificate::from_der(der)->to_pem();
   EXPECT_EQ(enrol(invite(), data_dir_, now_).error().code, Errc::untrusted);
   EXPECT_EQ(asked_, 0);

@@ -89,7 +89,7 @@ TEST_F(ExecInputTest, ReportsFailuresAndStopsAfterTheThird) {
   test::InputRun run(sink_, input("echo 7; echo 'no such\tbus' >&2; exit 3",
                                   "interval = \"1ms\"\nformat = \"number\"\n"));
   EXPECT_THAT(run.wait().error().message(), HasSubstr("sensor: exit code 3"));
-  EXPECT_EQ(sink_.rows(), 3u);  // the program's output is still used
+  EXPECT_EQ(sink_.rows(), 3u);  // the output of the failed runs is stored anyway
   const std::string said = errors();
   EXPECT_THAT(said, HasSubstr("\"no such?bus\""));
   EXPECT_THAT(said, HasSubstr("exit code 3"));
@@ -125,7 +125,7 @@ TEST_F(ExecInputTest, KillsLeftoverChildProcesses) {
   test::InputRun run(sink_, input("sleep 100 & echo $! > " + file("child") + "; echo 1",
                                   "interval = \"1h\"\nformat = \"number\"\n"));
   ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 1; })) << errors();
-  EXPECT_TRUE(is_gone("child"));  // while the input continues
+  EXPECT_TRUE(is_gone("child"));  // the child is killed although the input still runs
   EXPECT_TRUE(run.stop().ok());
 }
 

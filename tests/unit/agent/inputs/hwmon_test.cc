@@ -80,7 +80,8 @@ TEST_F(HwmonInputTest, NamesFollowTheDevice) {
 
 TEST_F(HwmonInputTest, ReportsAFailedSensorAndReadsTheOthers) {
   sys_.write("class/hwmon/hwmon0", {{"name", "a"}, {"in1_input", "oops"}, {"in2_input", "2"}});
-  std::filesystem::create_directories(sys_.path("class/hwmon/hwmon0/in3_input"));  // EISDIR
+  // Put a directory in place of a sensor's file, so that reading the sensor fails.
+  std::filesystem::create_directories(sys_.path("class/hwmon/hwmon0/in3_input"));
   EXPECT_EQ(first_line("kinds = [\"in\"]\n"), "hwmon 1700000000000000 a.in2=2");
   ASSERT_GE(sink_.reports().size(), 2u);
   EXPECT_THAT(sink_.reports()[0].where, HasSubstr("in1_input"));

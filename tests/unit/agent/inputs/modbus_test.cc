@@ -102,7 +102,8 @@ TEST_F(ModbusInputTest, ALateAnswerIsNotMatchedToAnotherRequest) {
   slaves->silence(1, true);
   test::InputRun run(sink_, input("port = \"" + slaves->path() + "\"\n",
                                   reg("a", 0) + reg("b", 50) + reg("c", 0, "slave = 2\n"), "1s"));
-  // In the first round the driver asks this slave for `a`. It skips the slave in the second round.
+  // Slave 1 does not answer the first poll, so the driver skips it in the second. Its late answer
+  // must not disturb the third poll.
   ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 2; })) << said();
   slaves->answer_late(1);
   ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 3; })) << said();

@@ -54,7 +54,8 @@ TEST_F(SerialInputTest, SkipsAPartialFirstLine) {
       [&] { return ::ioctl(other.get(), FIONREAD, &waiting) == 0 && waiting == 4; }));
   test::InputRun run(sink_, input("baud = 19200\nformat = \"number\"\n"));
   ASSERT_TRUE(test::eventually([&] { return line_.speed() == B19200; }));
-  ASSERT_TRUE(line_.say("5\n23\n"));  // "5" could be the end of "21.5"
+  // The driver must skip the first line, which may be incomplete: "5" could be the end of "21.5".
+  ASSERT_TRUE(line_.say("5\n23\n"));
   ASSERT_TRUE(test::eventually([&] { return sink_.rows() >= 1; }));
   EXPECT_TRUE(run.stop().ok());
   EXPECT_THAT(sink_.lines(), ElementsAre("serial 1700000000000000 value=23"));

@@ -51,7 +51,7 @@ TEST_F(SelfDefiningStreamsTest, FieldsKeepTheirPlace) {
   ASSERT_TRUE(streams_.flush(sink_).ok());
   EXPECT_THAT(sink_.lines(), ElementsAre("a 1 x=1 y=2", "a 2 y=3", "a 3 x=5 y=4 z=true"));
   const auto batches = sink_.batches();
-  ASSERT_THAT(batches, SizeIs(2));  // the new field begins a new version
+  ASSERT_THAT(batches, SizeIs(2));  // the new field starts a new version of the schema
   EXPECT_THAT(batches[0].schema.fields, SizeIs(2));
   EXPECT_THAT(batches[1].schema.fields, SizeIs(3));
 }

@@ -53,7 +53,8 @@ class W1InputTest : public ::testing::Test {
 TEST_F(W1InputTest, SensorsByNameOrId) {
   const std::string bus = "bus/w1/devices/";
   sys_.write(bus + "28-00000a/w1_slave", kGood);
-  sys_.write(bus + "28-00000a/temperature", "99000\n");  // ignored in favour of w1_slave
+  // If a sensor has both files, the driver reads `w1_slave` and ignores `temperature`.
+  sys_.write(bus + "28-00000a/temperature", "99000\n");
   sys_.write(bus + "10-00000b/temperature", "19500\n");
   sys_.write(bus + "28-00000c/w1_slave", kBadChecksum);
   sys_.write(bus + "28-00000d/temperature", "85000\n");

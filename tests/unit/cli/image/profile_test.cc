@@ -199,7 +199,7 @@ TEST(Profile, AnUnknownClassIsToldWhichThereAre) {
 // list of input types. That copy must be complete.
 TEST(Profile, EveryTypeOfInputMayBeNamed) {
   for (const std::string& type : agent::input_types()) {
-    if (type == "nothing") continue;  // registry_test.cc adds this type
+    if (type == "nothing") continue;  // a fake input type that registry_test.cc registers
     const Profiles profiles(with("\"csv\"", "\"" + type + "\", \"nonsense\""));
     EXPECT_THAT(profiles.mistakes(), Not(HasSubstr("the type \"" + type + "\""))) << type;
     EXPECT_THAT(profiles.mistakes(), HasSubstr("the type \"nonsense\""));

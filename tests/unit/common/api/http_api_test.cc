@@ -160,7 +160,8 @@ TEST_F(HttpApiTest, BoundsTheStreams) {
   std::vector<std::future<int>> streams;
   for (int i = 0; i < 32; ++i) {
     streams.push_back(std::async(std::launch::async, [&] {
-      int got = 0;  // retries, because status() below may briefly take a stream slot
+      // Retry: the server limits open streams, and the test's main thread may briefly hold one.
+      int got = 0;
       test::eventually([&] {
         const auto reply = test::http_follow(port(), "/v1/changes?table=stock", "7", "8}");
         return reply.ok() && (got = reply->status) == 200;

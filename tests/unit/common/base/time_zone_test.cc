@@ -12,7 +12,8 @@ constexpr std::int64_t kSummer = 1'720'000'000;  // 2024-07-03T09:46:40Z
 constexpr std::int64_t kWinter = 1'704'103'200;  // 2024-01-01T10:00:00Z
 
 std::int64_t offset(const TimeZone& zone, std::int64_t utc) {
-  return utc - zone.to_utc(utc);  // exact unless the offset changes near this time
+  // The computed UTC offset is exact except close to a clock change.
+  return utc - zone.to_utc(utc);
 }
 
 TEST(TimeZone, FixedOffsetsCountEast) {

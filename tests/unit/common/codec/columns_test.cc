@@ -231,16 +231,20 @@ TEST(Columns, WritesTheDocumentedBytes) {
   }
   entries[1].ops.push_back(UnknownOp{99, {0x81, 0x18, 0x63}});
   const Bytes expected = Pieces()
-                             .hex("01 05 00 02")   // one row layout: stream 5, two fields
-                             .hex("01 02 04")      // the entries have 1 and 2 operations
-                             .hex("01 02 02 00")   // layouts: 0, 0 and raw CBOR
-                             .hex("00 06 811863")  // the raw operation, three bytes
+                             .hex("01 05 00 02")  // one row layout: stream 5, two fields
+                             .hex("01 02 04")     // the entries have 1 and 2 operations
+                             // Two operations use the row layout; the third is plain CBOR.
+                             .hex("01 02 02 00")
+                             .hex("00 06 811863")  // the three bytes of the CBOR operation
                              .hex("00 04")         // two rows in each batch of readings
-                             .hex("02 e807 80897a 02 ce0f 02")  // times: 1 s, then 1, 999, 1 ms
-                             .hex("00 00")                      // bases are the first rows' times
-                             .hex("00 02 01 50 52 50 52")       // integers: 40, 41, 40, 41
-                             .hex("00 08")                      // the second field is always true
-                             .hex("01 00 01 00 06")             // clocks: 1 ms early, counter 3
+                             // The first row is at 1 s; the others follow after 1, 999 and 1 ms.
+                             .hex("02 e807 80897a 02 ce0f 02")
+                             .hex("00 00")  // each batch's base time is that of its first row
+                             .hex("00 02 01 50 52 50 52")  // the first field is 40, 41, 40, 41
+                             .hex("00 08")                 // the second field is always true
+                             // Each entry's logical timestamp lies 1 ms before its last row, with a
+                             // tie-breaking counter of 3.
+                             .hex("01 00 01 00 06")
                              .bytes;
   EXPECT_EQ(to_hex(encode_columns(entries).bytes), to_hex(expected));
 }
@@ -382,7 +386,8 @@ TEST(Columns, HostileConstantsAreTooLarge) {
 TEST(Columns, RefusesWhatNobodyWrites) {
   const auto tail = [](Pieces p) { return p.hex("00").constant(5).constant(0).bytes; };
   const auto code = [&](Pieces p) { return code_of(decode_columns(tail(std::move(p)), 1, 1)); };
-  const auto rows = [](std::int64_t count) {  // builds a one-field payload up to its type tags
+  // Builds the start of a payload with `count` rows of one field. The caller adds types and values.
+  const auto rows = [](std::int64_t count) {
     return one_op(1).constant(count).constant(0).constant(0);
   };
   ASSERT_TRUE(decode_columns(tail(rows(2).constant(1).constant(9)), 1, 1).ok());
@@ -391,7 +396,8 @@ TEST(Columns, RefusesWhatNobodyWrites) {
   EXPECT_EQ(code(Pieces().number(1).number(1).hex("02").number(1)), Errc::malformed);
   // The stream has too many fields.
   EXPECT_EQ(code(Pieces().number(1).number(1).hex("00").number(257)), Errc::malformed);
-  EXPECT_EQ(code(Pieces().number(900)), Errc::truncated);  // 900 row layouts are missing
+  // The payload announces 900 row layouts but contains none.
+  EXPECT_EQ(code(Pieces().number(900)), Errc::truncated);
   // The rows have no fields.
   EXPECT_EQ(code(one_op(0).constant(1).constant(0).constant(0)), Errc::malformed);
   EXPECT_EQ(code(one_op(1).constant(-1)), Errc::malformed);  // negative row count
@@ -437,10 +443,14 @@ TEST(Columns, RefusesInvalidClocks) {
     return decode_columns(one_op(1).constant(0).constant(0).hex(clock).bytes, 1, 1);
   };
   ASSERT_TRUE(with("0000000000").ok());
-  EXPECT_EQ(code_of(with("0200000000")), Errc::malformed);                // unknown mode
-  EXPECT_EQ(code_of(with("0000010000")), Errc::malformed);                // -1 ms
-  EXPECT_EQ(code_of(with("000080808080808080010000")), Errc::malformed);  // 2^48 ms
-  EXPECT_EQ(code_of(with("0000000080800800")), Errc::malformed);          // counter 65536
+  // The entry's timestamp uses an unknown encoding.
+  EXPECT_EQ(code_of(with("0200000000")), Errc::malformed);
+  // The timestamp is negative (-1 ms).
+  EXPECT_EQ(code_of(with("0000010000")), Errc::malformed);
+  // The timestamp's milliseconds do not fit into their 48 bits.
+  EXPECT_EQ(code_of(with("000080808080808080010000")), Errc::malformed);
+  // The counter that orders entries within one millisecond does not fit into its 16 bits.
+  EXPECT_EQ(code_of(with("0000000080800800")), Errc::malformed);
 }
 
 TEST(Columns, GreenhouseReadingsStaySmall) {

@@ -140,7 +140,8 @@ TEST(EntryCodec, UnknownOperationsAreKeptWhole) {
     const Bytes bytes = *from_hex(digits);
     const Result<Op> op = decode_op(bytes);
     const std::string_view text(digits);
-    if (text == "8205a0" || text == "81186fff") {  // a map; a byte too many
+    // Two inputs are invalid: one contains a CBOR map, and the other has a trailing byte.
+    if (text == "8205a0" || text == "81186fff") {
       EXPECT_EQ(op.error().code, Errc::malformed) << digits;
       continue;
     }

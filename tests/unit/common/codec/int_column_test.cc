@@ -84,7 +84,8 @@ TEST(IntColumn, WritesTheDocumentedBytes) {
   EXPECT_EQ(to_hex(encoded({7, 7, 7})), "000e");
   EXPECT_EQ(to_hex(encoded({0, 300})), "0100d804");
   EXPECT_EQ(to_hex(encoded({1000, 3000, 6000, 10000})), "02e807d00f040608");
-  EXPECT_EQ(to_hex(encoded({1, 0, 1, 1, 0, 1, 0, 0})), "040100012d");  // one bit each
+  // These values are packed into one bit each.
+  EXPECT_EQ(to_hex(encoded({1, 0, 1, 1, 0, 1, 0, 0})), "040100012d");
   EXPECT_EQ(to_hex(encoded({1000, 2000, 3000, 4000})), "04e807d00f02e4");
   EXPECT_EQ(to_hex(encoded({9000, 19000, 29000, 39000, 49000, 59000, 69000})),
             "06904ed08c010200");  // all steps are equal, so they need no bits
@@ -96,8 +97,8 @@ TEST(IntColumn, RoundTripsExtremes) {
   expect_same_column({kLeast, kGreatest});
   expect_same_column({kGreatest, kLeast, kGreatest, 0, -1, 1});
   expect_same_column({0, kLeast, 0, kLeast});
-  expect_same_column(
-      {kLeast, kGreatest - 2, kLeast, kGreatest - 2});  // steps wrap and share a factor
+  // The differences between these values overflow 64 bits and have a common divisor.
+  expect_same_column({kLeast, kGreatest - 2, kLeast, kGreatest - 2});
   Ints powers;
   for (int bit = 0; bit < 63; ++bit) powers.push_back(std::int64_t{1} << bit);
   expect_same_column(powers);
@@ -116,12 +117,12 @@ TEST(IntColumn, AcceptsEveryModeForTheSameValues) {
   const Ints values = {10, 20, 30};
   const char* const columns[] = {
       "0114283c",    // each value as a varint
-      "020a140202",  // steps of 1 * 10
-      "0201141414",  // steps of 10 * 1
-      "030a140200",  // the first step, and no change of it
+      "020a140202",  // differences between values, stored as 1 with a scale factor of 10
+      "0201141414",  // differences between values, stored as 10 with a scale factor of 1
+      "030a140200",  // the first difference between values, then the change in that difference (0)
       "040a140224",  // offsets 0, 1, 2 from the minimum, in two bits each
-      "050a14020a",  // steps in two bits
-      "060a140200",  // a constant step, which needs no bits
+      "050a14020a",  // differences between values, packed into two bits each
+      "060a140200",  // changes in the difference between values; all are 0 and take no bits
   };
   for (const char* const hex : columns) {
     const auto bytes = from_hex(hex);
@@ -149,12 +150,12 @@ TEST(IntColumn, RefusesWhatNobodyWrites) {
     Errc code;
   } cases[] = {
       {"", 1, Errc::truncated},
-      {"07", 1, Errc::malformed},                      // no such mode
+      {"07", 1, Errc::malformed},                      // invalid: an unknown encoding
       {"008000", 1, Errc::malformed},                  // a varint with a needless byte
       {"0080808080808080808002", 1, Errc::malformed},  // a varint of 65 bits
       {"00808080808080808080808000", 1, Errc::malformed},
-      {"020002", 1, Errc::malformed},                    // scale 0
-      {"028180808080808080800102", 1, Errc::malformed},  // scale above 2^63
+      {"020002", 1, Errc::malformed},                    // invalid: a scale factor of 0
+      {"028180808080808080800102", 1, Errc::malformed},  // invalid: a scale factor above 2^63
       {"04010039", 1, Errc::malformed},                  // packed values of 57 bits are too wide
       {"04010003ff", 2, Errc::malformed},                // non-zero padding bits
       {"0401000301", 3, Errc::truncated},

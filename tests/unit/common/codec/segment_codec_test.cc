@@ -163,8 +163,8 @@ TEST(SegmentCodec, RefusesTruncationsAndTrailingBytes) {
   }
 }
 
-// Flipping a bit must invalidate a segment or leave its entries unchanged. The latter is possible
-// because the signature covers neither the `needs` hint nor the choice of encoding.
+// Flipping a bit must invalidate a segment or leave its entries unchanged. Some flips are harmless,
+// because the signature covers the entries, but not their encoding or the header field `needs`.
 TEST(SegmentCodec, NoFlippedBitChangesWhatWasSigned) {
   const auto verifier = security::make_openssl_verifier();
   for (const SegmentCase& c : segment_cases()) {
@@ -231,8 +231,8 @@ TEST(SegmentCodec, MergesUnderTheSignatureOfTheLastEntry) {
   const auto key = test::test_key();
   const Chain entries = chained(log, test::many_entries());
   const std::size_t n = entries.entries.size();
-  const SegmentRecord last =
-      built(log, 2, test::many_entries()).front();  // has the signature of the final entry
+  // Build a segment only to obtain the signature of the final entry.
+  const SegmentRecord last = built(log, 2, test::many_entries()).front();
   const Signature signature = parse_segment(*last.bytes)->signature;
   const Result<SegmentRecord> merged =
       build_signed_segment(log, chain_start(log), 2, entries, signature);
@@ -352,7 +352,8 @@ TEST(SegmentCodec, AcceptsExactlyOneZstdFrame) {
   EXPECT_EQ(outcome(frame, header.payload_size + 1).error().code, Errc::malformed);
   EXPECT_EQ(outcome(frame, header.payload_size - 1).error().code, Errc::malformed);
   EXPECT_EQ(outcome({}, header.payload_size).error().code, Errc::malformed);
-  Bytes skippable = frame;  // a frame that decoders skip, with four hidden bytes
+  // Hide four bytes after the payload, in a frame that zstd decoders normally skip.
+  Bytes skippable = frame;
   const Bytes extra = *from_hex("502a4d180400000064617461");
   skippable.insert(skippable.end(), extra.begin(), extra.end());
   EXPECT_EQ(outcome(skippable, header.payload_size).error().code, Errc::malformed);

@@ -100,7 +100,7 @@ class Trickle {
     feeder_ = std::thread([this] {
       while (!open_.empty() && !done_) {
         for (const pollfd& each : open_) (void)::send(each.fd, "y", 1, MSG_NOSIGNAL);
-        ::poll(open_.data(), open_.size(), 5);  // the clients' pace; waits for no event
+        ::poll(open_.data(), open_.size(), 5);  // pause up to 5 ms between bytes
         std::erase_if(open_, [](const pollfd& each) { return each.revents != 0; });
       }
     });

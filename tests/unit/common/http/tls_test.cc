@@ -184,13 +184,14 @@ TEST_F(TlsTest, AByteOfAHandshakeNowAndThenHoldsNobodyUp) {
   for (int i = 0; i < 6; ++i) sockets.push_back(connected());
   std::atomic<bool> done{false};
   std::thread feeder([&] {
-    const std::string hello("\x16\x03\x01\x3f\xff\x01\x00\x3f\xfb\x03\x03", 11);  // claims 16 KiB
+    // The start of a TLS ClientHello that announces a length of 16 KiB.
+    const std::string hello("\x16\x03\x01\x3f\xff\x01\x00\x3f\xfb\x03\x03", 11);
     std::vector<pollfd> open;
     for (const int fd : sockets) open.push_back({fd, POLLIN, 0});
     for (std::size_t at = 0; !open.empty() && !done; ++at) {
       const char byte = at < hello.size() ? hello[at] : 'y';
       for (const pollfd& each : open) (void)::send(each.fd, &byte, 1, MSG_NOSIGNAL);
-      ::poll(open.data(), open.size(), 5);  // the clients' pace; waits for no event
+      ::poll(open.data(), open.size(), 5);  // pause up to 5 ms between bytes
       std::erase_if(open, [](const pollfd& each) { return each.revents != 0; });
     }
   });

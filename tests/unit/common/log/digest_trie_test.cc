@@ -318,12 +318,13 @@ constexpr std::size_t kEnvelopeBytes = 60, kRowBytes = 60, kPathBytes = 10;
 struct Replica {
   TrieRows rows;
   DigestTrie trie;
-  std::set<LogId> differing;  // what this replica learned
+  std::set<LogId> differing;  // the logs that this replica found to differ from its peer's
 };
 
 struct Part {
   TriePath path;
-  std::optional<ChildHashes> children;  // if empty, `rows` lists the logs under `path`
+  // The hashes of a trie node's children. If they are absent, the message lists the node's logs.
+  std::optional<ChildHashes> children;
   TrieRows rows;
 };
 struct Message {

@@ -53,7 +53,7 @@ TEST(DayTotalsTest, EveryDayComesBack) {
                             : totals({mantissa() / 4, mantissa() / 4}, 2);
       if (random.below(10) == 0) hour.count += 1 + random.below(3);  // text values are only counted
     }
-    if (round % 5 == 0) day[3] = {.count = 7};  // only texts
+    if (round % 5 == 0) day[3] = {.count = 7};  // an hour in which all values are text
     const Bytes bytes = encode_day(day);
     const Result<DayTotals> back = decode_day(bytes);
     ASSERT_TRUE(back.ok()) << back.error().message();
@@ -65,10 +65,14 @@ TEST(DayTotalsTest, EveryDayComesBack) {
 
 TEST(DayTotalsTest, RefusesForeignBytes) {
   EXPECT_FALSE(decode_day({}).ok());
-  EXPECT_FALSE(decode_day(*from_hex("01040100040014001e0032")).ok());        // an unknown flag
-  EXPECT_FALSE(decode_day(*from_hex("01001300040014001e0032")).ok());        // 19 decimals
-  EXPECT_FALSE(decode_day(*from_hex("80808008000100040014001e0032")).ok());  // an hour 24
-  EXPECT_FALSE(decode_day(*from_hex("01000100040014001e003200")).ok());      // bytes after the end
+  // An unknown flag is invalid.
+  EXPECT_FALSE(decode_day(*from_hex("01040100040014001e0032")).ok());
+  // A value cannot have 19 decimal places.
+  EXPECT_FALSE(decode_day(*from_hex("01001300040014001e0032")).ok());
+  // Hour 24 is invalid, because the hours of a day are 0 to 23.
+  EXPECT_FALSE(decode_day(*from_hex("80808008000100040014001e0032")).ok());
+  // Trailing bytes are invalid.
+  EXPECT_FALSE(decode_day(*from_hex("01000100040014001e003200")).ok());
 }
 
 }  // namespace

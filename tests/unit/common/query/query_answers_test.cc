@@ -173,7 +173,8 @@ class QueryAnswers : public FleetTest, public testing::WithParamInterface<int> {
   static constexpr double kNull = -12345.678;
   Random random_{static_cast<std::uint64_t>(GetParam())};
   std::unique_ptr<storage::Connection> plain_;
-  std::unique_ptr<SummaryWriter> summaries_;  // covers only some readings
+  // The test updates the summaries only now and then, so some readings are not summarised yet.
+  std::unique_ptr<SummaryWriter> summaries_;
   std::unique_ptr<Reader> reader_;
   std::uint64_t decoded_ = 0;
   std::uint64_t untimed_ = 0;  // entries whose readings have no known UTC

@@ -246,7 +246,8 @@ TEST_F(BootTimeTest, RangesOfTimeFindWhatWasCorrectedAndPruneTheRest) {
 TEST_F(BootTimeTest, TheFirstAnchorOfABootCountsInWhateverOrderTheyCome) {
   origin_.append({since_boot(3, {{5 * kSecond, {100}}})});
   origin_.flush();
-  origin_.append(kControlTrack, {anchor(3, 0, -1)});  // without a valid time
+  // The first mapping from uptime to UTC has an invalid time and must be ignored.
+  origin_.append(kControlTrack, {anchor(3, 0, -1)});
   origin_.append(kControlTrack, {anchor(3, 0, kStart)});
   origin_.append(kControlTrack, {anchor(3, 0, kStart + 1000 * kSecond)});
   origin_.store(kControlTrack, 5, 5);
@@ -298,7 +299,7 @@ TEST_F(SamplesTableTest, OverlappingSegmentsAreReadOnce) {
   origin.store(11, 12);
   const Lines all = lines("SELECT seq FROM stream_s");
   EXPECT_EQ(all, (Lines{"1", "2", "3", "4", "5", "6", "7", "8", "9", "10", "11", "12"}));
-  EXPECT_EQ(decoded_, 3U);  // 3..5 is covered by 1..6
+  EXPECT_EQ(decoded_, 3U);  // the query skips segment 3..5, because segment 1..6 contains it
   EXPECT_EQ(lines("SELECT seq FROM stream_s WHERE seq BETWEEN 5 AND 7"), (Lines{"5", "6", "7"}));
   EXPECT_EQ(lines("SELECT seq FROM stream_s WHERE seq > 6 AND seq < 11"),
             (Lines{"7", "8", "9", "10"}));

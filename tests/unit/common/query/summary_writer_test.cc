@@ -134,7 +134,8 @@ TEST_F(Summaries, GiveUpTheOldestDaysFirst) {
   EXPECT_GT(decoded_, 0);
   const std::uint64_t decoded = decoded_;
   update();
-  origin_.append({integers(1, {{kDayMicros, {10}}})});  // late, from before the first summary
+  // A late reading arrives that is older than the oldest remaining summary.
+  origin_.append({integers(1, {{kDayMicros, {10}}})});
   origin_.flush();
   update();
   EXPECT_EQ(days(), "1:25:1 " + all.substr(all.find(' ') + 1));

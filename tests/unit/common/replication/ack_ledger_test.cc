@@ -84,7 +84,8 @@ TEST(AckLedger, TheLatestGatewaysCount) {
     ASSERT_TRUE(ledger.counts(node(n)));
     EXPECT_EQ(ledger.heard(kLog, node(n), set_of(1, n + Seq{1})), set_of(1, n + Seq{1}));
   }
-  EXPECT_TRUE(ledger.forget(node(0)).empty());  // node 0 sent no Ack since the start
+  // The ledger has already dropped gateway 0, which has been silent the longest.
+  EXPECT_TRUE(ledger.forget(node(0)).empty());
   EXPECT_EQ(ledger.forget(node(39)).size(), 1u);
 }
 

@@ -12,7 +12,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr double kPlaces = 65536;  // the numbers have 16 binary places
+constexpr double kPlaces = 65536;  // scale of fixed-point numbers with 16 fractional bits
 
 TEST(AnswerTimer, TheLogarithmIsRight) {
   const auto expect_log = [](std::uint64_t x) {
@@ -120,8 +120,8 @@ TEST(AnswerTimer, FewAnswerWhereManyCould) {
   }
 }
 
-// Gateways draw their random answer delay from only a tenth of the full range. With few gateways,
-// the first answer still suppresses some of the others.
+// A node answers a broadcast after a random delay, unless it hears another answer first. Gateways
+// use only the first tenth of the range of delays, which must still prevent some duplicate answers.
 TEST(AnswerTimer, NotAllOfAFewGatewaysAnswer) {
   for (const auto& [nodes, most] : {std::pair(2u, 1.9), {3u, 2.6}, {5u, 3.7}}) {
     const Answers answers = simulate(nodes, 100ms, true);

@@ -112,7 +112,8 @@ TEST_F(AntiEntropyTest, AChangeIsPublishedWithinAShortPeriod) {
 
 TEST_F(AntiEntropyTest, ALoneGatewayPublishesNothing) {
   start_linked();
-  meet(other_, {kNorth});  // the peer joins our cell, but not the gateways' shared topics
+  // Gateways compare logs on topics that they all share. This peer has not joined those yet.
+  meet(other_, {kNorth});
   EXPECT_FALSE(next_said(1h).has_value());
   meet(other_, {kCore});
   EXPECT_TRUE(next_said(2s).has_value());
@@ -224,8 +225,8 @@ TEST_F(AntiEntropyTest, StaysSilentWhenAnotherGatewayHasAnswered) {
   EXPECT_EQ(replica_->stats().suppressed, 2u);
 }
 
-// All gateways hear the answers to a broadcast Digest. Only the Digest's sender goes on to compare
-// hash tries, once with each peer that answered.
+// A gateway broadcasts the hashes of its logs (a Digest), and all gateways hear the answers. Only
+// the first gateway goes on to search for the differing logs, once with each peer that answered.
 TEST_F(AntiEntropyTest, OnlyTheAskingGatewayWalks) {
   start_among({&other_});
   const Digest answer{{Digest16{3}, Digest16{}}, {}, {{TriePath{}, false, {}}}};
@@ -238,10 +239,12 @@ TEST_F(AntiEntropyTest, OnlyTheAskingGatewayWalks) {
   pass(11s);
   say(other_, answer);
   EXPECT_TRUE(told(other_).empty());
-  say(third_, {ours, {}, {}});  // our root hashes, but from an unknown gateway
+  // An unknown gateway broadcasts the same hashes as ours, which must have no effect.
+  say(third_, {ours, {}, {}});
   say(other_, answer);
   EXPECT_TRUE(told(other_).empty());
-  say(other_, {ours, {}, {}});  // the peer publishes our root hashes first
+  // A known peer broadcasts the same hashes as ours, which counts as our own broadcast.
+  say(other_, {ours, {}, {}});
   say(other_, answer);
   EXPECT_EQ(told(other_).size(), 1u);
 }

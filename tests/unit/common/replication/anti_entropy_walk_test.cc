@@ -124,8 +124,8 @@ TEST_F(AntiEntropyWalkTest, ManyDifferencesNeedSeveralMessages) {
       return net_.held(*one_, each.log()).head() == 1 && net_.held(*two_, each.log()).head() == 1;
     });
   };
-  // The differences do not fit into one message. A comparison that finds some starts the next one
-  // at once, so two minutes suffice.
+  // The differing logs do not fit into one message, so the gateways must compare several times. Two
+  // minutes suffice, because a comparison that finds differences starts the next one at once.
   EXPECT_TRUE(net_.pass_until(2min, all_there));
   std::size_t bytes = 0;
   for (const GatewayNet::Message* message : digests({})) {
@@ -188,7 +188,8 @@ TEST_F(AntiEntropyWalkTest, TheIdleDigestIsSmallHoweverManyLogsThereAre) {
 }
 
 TEST_F(AntiEntropyWalkTest, AWalkNeedsOneMessagePerLevel) {
-  constexpr std::uint64_t kLogs = 100'000 - 6;  // the gateways and the agent have six more logs
+  // Together with the six logs of the gateways and the agent, there are 100,000 logs.
+  constexpr std::uint64_t kLogs = 100'000 - 6;
   add_two(kLogs);
   Peer north = agent(1);
   const std::vector<SegmentRecord> both{north.open(), north.samples(3)};
@@ -220,7 +221,8 @@ TEST_F(AntiEntropyWalkTest, AWalkNeedsOneMessagePerLevel) {
   std::cout << "found among " << kLogs + 6 << " logs with " << messages << " messages of " << bytes
             << " bytes\n";
   EXPECT_LE(bytes, 1536u);
-  EXPECT_LE(messages, 7u);  // the root hashes, five trie levels, and the list of logs
+  // Allow one message for the root hashes, one for each of five trie levels, and one to list logs.
+  EXPECT_LE(messages, 7u);
   EXPECT_TRUE(settles(1000s));
 }
 

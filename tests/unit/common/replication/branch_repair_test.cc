@@ -171,7 +171,7 @@ TEST_F(BranchRepairTest, EntriesOfAnOldCopyMoveToANewEpoch) {
   EXPECT_EQ(stored(log).head(), 3u);
   EXPECT_EQ(stored(own()).held(), set_of(1, 3));
   sign(there_);
-  pass(60s);  // the agent closes its old control track after a minute
+  pass(60s);  // the agent closes its old log of stream definitions after a minute
   serve();
   EXPECT_EQ(seals(old), (std::map<Track, Seq>{{kControlTrack, 2}, {kSamplesTrack, 5}}));
   EXPECT_EQ(replica_->stats().entries_moved, 3u);
@@ -547,8 +547,8 @@ TEST_F(BranchRepairTest, ASealedLogIsExaminedOnce) {
   store_entry();
   store_entry();
   const LogId log = own();
-  const std::vector<Vector::Item> other{there_[0],
-                                        item(log, 5)};  // the same branch at another gateway
+  // A second gateway will report the same conflicting version of the log.
+  const std::vector<Vector::Item> other{there_[0], item(log, 5)};
   link();
   say(there_);
   be_the_gateway();

@@ -268,7 +268,8 @@ TEST(Envelope, HelloStatementIsALabelAndTheUnsignedHello) {
   const std::string_view label = "dunlin/1 hello";
   ASSERT_GT(statement.size(), label.size());
   EXPECT_EQ(as_text(ByteView(statement).first(label.size())), label);
-  EXPECT_EQ(statement[label.size()], 0x8e);  // 14 items: all but the signature
+  // The signed bytes hold a CBOR array of 14 items: all fields of the Hello but its signature.
+  EXPECT_EQ(statement[label.size()], 0x8e);
   const Bytes longer = hello_statement(sample_hello(NodeState::down), kLater);
   EXPECT_EQ(longer[label.size()], 0x90);
   EXPECT_EQ(to_hex(ByteView(longer).last(kLater.cbor.size())), to_hex(kLater.cbor));
@@ -343,9 +344,10 @@ TEST(Envelope, UnknownMessagesAreKeptWhole) {
     return enveloped([&](CborWriter& w) { w.raw(*from_hex(hex)); });
   };
   EXPECT_EQ(refusal(unknown("80")), Errc::malformed);  // The message lacks its type code.
+  // The message's type code is a text instead of a number.
   EXPECT_EQ(refusal(unknown("8161"
                             "78")),
-            Errc::malformed);                                  // a text as code
+            Errc::malformed);
   EXPECT_EQ(refusal(unknown("821864a0")), Errc::malformed);    // CBOR maps are not allowed
   EXPECT_EQ(refusal(unknown("8218641800")), Errc::malformed);  // not in its shortest form
   EXPECT_EQ(refusal(unknown("8218640000")), Errc::malformed);  // one byte too many

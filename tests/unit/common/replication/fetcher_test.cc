@@ -98,7 +98,7 @@ TEST_F(OffersTest, LeaveOutTheirGaps) {
   EXPECT_EQ(wanted(fetches[0].fetch, far.log()), expected);
 }
 
-// The fleet is older than this gateway, and nobody has the first entries any more.
+// This gateway joins the fleet late, when all other nodes have deleted a log's first entries.
 TEST_F(OffersTest, EntriesThatGatewaysDeletedAreNoGap) {
   start_between();
   Peer far;

@@ -156,8 +156,8 @@ TEST_F(FollowedGatewayTest, OnlyOneGatewayOfTheCellForwards) {
   hear_live(pump_, {said}, kSouth);
   serve();
   EXPECT_EQ(handed_on(), first ? 1u : 0u);
-  // A segment that the other gateway forwarded in time is not forwarded again, and does not count
-  // as a duplicate.
+  // The other gateway forwards the segment before our gateway's timeout. Our gateway must neither
+  // forward it again nor count the copy as a duplicate.
   hear_live(other, {said}, kNorth);
   pass(5s);
   EXPECT_EQ(handed_on(), 0u);
@@ -236,7 +236,8 @@ TEST_F(FollowingAgentTest, FetchesTheLogsInTheAnswer) {
   EXPECT_EQ(stored(pump_.log()).head(), 3u);
 }
 
-// Gateways also forward segments of other nodes into this cell.
+// An agent also hears segments that a gateway forwards for its neighbours. It must store only the
+// logs that it subscribed to.
 TEST_F(FollowingAgentTest, TakesOnlyLogsThatItFollows) {
   tell({{pump_.log(kControlTrack), 1}});
   hear_live(gateway_, {pump_.open("pump"), pump_.samples(2), pond_.open("pond")});

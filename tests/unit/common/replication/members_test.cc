@@ -203,8 +203,8 @@ TEST_F(MembersTest, AreRevokedByTheAuthority) {
   EXPECT_EQ(refused("revoked"), 1u);
 }
 
-// Access control depends on whether a gateway stores readings from other cells. Offline and revoked
-// nodes must not be mistaken for nodes of another cell.
+// A gateway that stores logs of other cells (groups of nodes) demands wider rights from its HTTP
+// clients. So it must not mistake its own offline or revoked nodes for nodes of another cell.
 TEST_F(MembersTest, BelongToTheirCellEvenWhenOffOrRevoked) {
   peer_.certificate = certificate(authority_, peer_.key(), false, "peer");
   start_gateway();
@@ -408,7 +408,8 @@ TEST_F(MembersTest, GetTheAuthoritysLogFromGateways) {
   const std::vector<std::vector<SegmentRecord>> lacking{{open}, {revoke}, {open, other}, {}};
   for (const auto& segments : lacking) {
     hear_authority(authority, segments);
-    hear_authority(authority, {open, revoke});  // a complete copy must not cancel the republishing
+    // After a bad copy of the authority's log, the gateway republishes even if a good copy follows.
+    hear_authority(authority, {open, revoke});
     pass(10s);
     serve();
     EXPECT_TRUE(publishes_authority());
@@ -525,7 +526,7 @@ TEST_F(MembersTest, AreExaminedOnce) {
   hello.certificate = {2};  // a renewed certificate
   EXPECT_FALSE(members.admit(hello).value()) << "it says the same";
   EXPECT_EQ(admission->times, 2);
-  hello.name = "another";  // with the same certificate
+  hello.name = "another";  // the node claims a name that is not in its certificate
   EXPECT_EQ(members.admit(hello).error().code, Errc::untrusted);
 }
 

@@ -69,11 +69,11 @@ TEST_F(OriginTest, NothingIsPushedBeforeItIsDurable) {
 
 TEST_F(OriginTest, DurableNamesOnlyWrittenAppends) {
   start_linked();
-  append_entry();  // append 2
+  append_entry();  // the second append starts a write
   const auto first = take<Write>();
-  append_entry();  // append 3 waits for the running write
+  append_entry();  // the third append waits for that write to finish
   EXPECT_TRUE(take<Write>().empty());
-  ASSERT_TRUE(append().ok());  // append 4 is still buffered
+  ASSERT_TRUE(append().ok());  // the fourth append stays in the buffer
   ASSERT_EQ(first.size(), 1u);
   finish(first[0]);
   pass(5ms);
@@ -324,7 +324,8 @@ TEST_F(OriginTest, AckedEntriesGoFirstAmongTracks) {
   for (int i = 0; i < 9; ++i) store_entry(4000);
   const LogId small = own(track_of("other"));
   acknowledge(gateway_, small, 4);
-  for (int look = 0; look < 2; ++look) {  // the first round finds an entry of the larger track
+  // Report a full database twice, because the first report frees an entry of the larger log.
+  for (int look = 0; look < 2; ++look) {
     StorageUsed used{.bytes = 1'000'001, .spare = 1 << 20, .disk_free = 1ULL << 40};
     used.own = {{own(), store_->log_bytes(own())}, {small, store_->log_bytes(small)}};
     ASSERT_TRUE(step(std::move(used)).ok());
@@ -351,11 +352,12 @@ TEST_F(OriginTest, OtherProgramsOnAFullDiskCostOnlyAckedEntries) {
     serve();
   };
   report(kReserve - 5'000'000);
-  EXPECT_EQ(stored(own()).held(), set_of(21, 101));  // gateways have the other entries
+  EXPECT_EQ(stored(own()).held(), set_of(21, 101));  // the agent deleted only acknowledged entries
   report(kReserve - 5'000'000);
   EXPECT_EQ(stored(own()).held(), set_of(21, 101));
   EXPECT_TRUE(stored(own()).lost().empty());
-  report(kReserve / 8);  // the agent now drops entries to fit its own writes
+  // With so little free space, the agent also drops entries that no gateway has acknowledged.
+  report(kReserve / 8);
   EXPECT_GT(stored(own()).lost().count(), 8u);
   EXPECT_LT(stored(own()).lost().count(), 40u);
 }
@@ -545,8 +547,8 @@ TEST_F(OriginTest, AGatewayCanTakeBackItsAck) {
   EXPECT_EQ(stored(own()).acked(), set_of(3, 4));
 }
 
-// A gateway that lost its database learns of a log only from a signed segment, not from a version
-// vector. So the agent sends one segment of each log.
+// A gateway that lost its database accepts a log again only when it gets a signed segment of that
+// log. So the agent sends one segment of each log.
 TEST_F(OriginTest, AGatewayThatLostItsDatabaseSeesEveryLog) {
   start_linked();
   store_entry();
@@ -659,7 +661,8 @@ TEST_F(OriginTest, AGatewayWithLaterEntriesAcksNothing) {
   acknowledge(gateway_, own(), 9);
   store_entry();
   EXPECT_EQ(stored(own()).acked(), set_of(1, 1));
-  EXPECT_EQ(sent<Fetch>().size(), 1u);  // the gateway must prove its claim
+  // The gateway claims entries that the agent lacks, so the agent requests them as proof.
+  EXPECT_EQ(sent<Fetch>().size(), 1u);
 }
 
 // The agent reports a late flush once, without waiting for the stalled write to finish.

@@ -112,7 +112,8 @@ TEST_F(PreparedTest, ChecksOnlySignaturesOfPushedOwnSegments) {
 
 TEST_F(PreparedTest, DecodesNoMoreOfAMessageThanAReplica) {
   std::vector<SegmentRecord> many;
-  for (int i = 0; i < 8; ++i) many.push_back(peer_.packed());  // some 800 KB each
+  // Each segment decodes to about 800 KB.
+  for (int i = 0; i < 8; ++i) many.push_back(peer_.packed());
   const Prepared some = prepared(peer_.segments(many));
   EXPECT_EQ(some.find(many.back().bytes), nullptr);
   const std::uint64_t before = replica_->stats().decoded_bytes;

@@ -247,7 +247,7 @@ TEST_F(ReceiverLimitsTest, AChangedSegmentIsRefused) {
 }
 
 TEST_F(ReceiverLimitsTest, ALogWithoutRoomDoesNotKeepOthersFromBeingFetched) {
-  start_linked({.logs_max = 5});  // three own logs and two of the peer
+  start_linked({.logs_max = 5});  // room for the gateway's three logs and two logs of the peer
   meet();
   hear_live(peer_, {peer_.samples()});
   serve();
@@ -300,7 +300,7 @@ TEST_F(ReceiverLimitsTest, TheLogsOfANodeAreBounded) {
   EXPECT_EQ(known(peer_.node())->logs.size(), 201u);
   hear_live(peer_, {segments[2]});
   serve();
-  EXPECT_EQ(store_->load()->logs.size(), 202u);  // with the gateway's own log
+  EXPECT_EQ(store_->load()->logs.size(), 202u);  // the peer's 201 logs and the gateway's own
 }
 
 // A node may seal (close) logs that the gateway has never seen, because the gateway may have been
@@ -323,12 +323,14 @@ TEST_F(ReceiverLimitsTest, ALogWithTooManyGapsTakesOnlyJoiningSegments) {
   meet();
   std::vector<SegmentRecord> all;
   for (int i = 0; i < 10; ++i) all.push_back(peer_.samples());
-  hear_live(peer_, {all[1], all[3], all[5], all[7]});  // entries 2, 4, 6 and 8
+  // Entries 2, 4, 6 and 8 would form four separate ranges, but the limit is three.
+  hear_live(peer_, {all[1], all[3], all[5], all[7]});
   EXPECT_EQ(replica_->stats().refused.at("backpressure"), 1u);
   EXPECT_TRUE(replica_->stats().quarantined.empty());
   serve();
   EXPECT_EQ(stored(peer_.log()).runs().size(), 3u);
-  hear_live(peer_, {all[9], all[6], all[2]});  // all[9] would open another gap
+  // Entries 7 and 3 adjoin stored entries. Entry 10 would open another gap and is refused.
+  hear_live(peer_, {all[9], all[6], all[2]});
   serve();
   EXPECT_EQ(replica_->stats().refused.at("backpressure"), 2u);
   EXPECT_EQ(stored(peer_.log()).runs().size(), 2u);

@@ -221,7 +221,8 @@ TEST_F(ReceiverTest, OneSignatureVouchesForABacklog) {
   ASSERT_EQ(fetches.size(), 1u);
   const std::uint64_t before = replica_->stats().signatures_verified;
   hear_answer(peer_, {fourth, third}, fetches[0].request);
-  hear_answer(peer_, {second}, fetches[0].request);  // while the first one is being written
+  // This answer arrives while the gateway is still writing the previous answer to disk.
+  hear_answer(peer_, {second}, fetches[0].request);
   EXPECT_EQ(replica_->stats().signatures_verified, before + 1);
   serve();
   hear_answer(peer_, {first}, fetches[0].request, true);
@@ -418,7 +419,7 @@ TEST_F(ReceiverTest, ANewPeerGetsAVector) {
   hear_live(peer_, {peer_.samples()});
   serve();
   vectors = sent<Vector>();
-  ASSERT_EQ(vectors.size(), 1u);  // the Vector lists only the log that changed
+  ASSERT_EQ(vectors.size(), 1u);  // the gateway reports only the log that changed
   EXPECT_FALSE(vectors[0].whole);
   ASSERT_EQ(vectors[0].logs.size(), 1u);
   EXPECT_EQ(vectors[0].logs[0].log, peer_.log());

@@ -371,10 +371,11 @@ TEST_F(PresenceTest, ANodeOfANewerMinorVersionIsUnderstood) {
   EXPECT_EQ(own->capabilities, (std::vector<std::string>{"columns", "zstd"}));
 
   peer_.minor = 3;
-  peer_.later = {2, {0x18, 0x2a, 0x81, 0xf6}};  // 42, [null]
+  // The peer adds two fields that this version does not know: 42 and [null], in CBOR.
+  peer_.later = {2, {0x18, 0x2a, 0x81, 0xf6}};
   const Bytes hello = peer_.hello();
   Bytes altered = hello;
-  altered[altered.size() - 3] ^= 1;  // changes 42 to 43
+  altered[altered.size() - 3] ^= 1;  // tampering with an unknown field must break the signature
   hear(TopicClass::hello, peer_.node(), altered);
   EXPECT_EQ(replica_->stats().refused.at("bad_signature"), 1u);
   Envelope shortened = decode_envelope(hello).value();
@@ -417,7 +418,8 @@ class Credulous final : public Verifier {
 
 class PeerTableTest : public PresenceTest {
  protected:
-  static constexpr std::size_t kPeers = 16'384;  // as in replication.md
+  // The most peers that a node tracks, as documented in replication.md.
+  static constexpr std::size_t kPeers = 16'384;
 
   PeerTableTest() { verifier_ = std::make_unique<Credulous>(); }
   NodeId greet_number(std::size_t number, NodeState state) {

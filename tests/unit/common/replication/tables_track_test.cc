@@ -121,7 +121,8 @@ TEST(TablesOfGateways, ReachTheOthersAtOnce) {
   net.pass(1s);
   for (const Seq seq : {1u, 2u}) {
     net.step(north, change_of(*north.replica));
-    net.pass(seq == 1 ? 1s : 20ms);  // change 1 must wait for its author's key
+    // The first change takes longer, because the receiver must first obtain the author's key.
+    net.pass(seq == 1 ? 1s : 20ms);
     const LogId log{north.node(), north.replica->epoch(), kTablesTrack};
     EXPECT_EQ(GatewayNet::held(south, log).head(), seq);
   }
@@ -238,7 +239,8 @@ TEST_F(KeepingTablesTest, FetchesTheTrackZeroOfTheWriter) {
   const auto follows = sent<Follow>();
   ASSERT_THAT(follows, SizeIs(1));
   EXPECT_THAT(follows[0].follows, ElementsAre(Followed{"*", kTablesTrack}));
-  // The agent must not fetch yet: a pending Fetch would delay the one for the first table change.
+  // The agent must not request anything yet. An open request would delay the next one, which
+  // fetches the author's key when the first table change arrives.
   EXPECT_THAT(sent<Fetch>(), IsEmpty());
   const SegmentRecord open = writer_.open();
   hear(TopicClass::inbox, gateway_.node(),

@@ -100,7 +100,8 @@ TEST_F(TimeSyncTest, AGatewayOfANewerMinorVersionTellsTheTime) {
   EXPECT_EQ(replica_->stats().refused.at("bad_signature"), 1u);
   hear(TopicClass::inbox, gateway_.node(), reply);
   EXPECT_EQ(greeting().utc, kUtc);
-  EXPECT_EQ(replica_->stats().unknown.fields, 4u);  // from the Hello and the TimeReply
+  // The agent counts the unknown fields of both the gateway's Hello and its TimeReply.
+  EXPECT_EQ(replica_->stats().unknown.fields, 4u);
 }
 
 TEST_F(TimeSyncTest, OnlyTheAskedGatewayCounts) {
@@ -122,7 +123,8 @@ TEST_F(TimeSyncTest, OnlyTheAskedGatewayCounts) {
   hear(TopicClass::inbox, gateway_.node(), gateway_.wrap(forged));
   answer(asked[0], kEarliestPlausibleUtc - 1);
   EXPECT_TRUE(anchors().empty());
-  EXPECT_EQ(refusals(), 3u);  // an agent's reply, a forged one, and one from a wrong clock
+  // Three time replies were refused: one from an agent, a forged one, and one from a wrong clock.
+  EXPECT_EQ(refusals(), 3u);
   answer(asked[0], kUtc);
   EXPECT_EQ(anchors().size(), 1u);
 }
@@ -285,7 +287,7 @@ TEST_F(TimeSyncTest, PublishesHelloAfterAJumpAndForANewGateway) {
   pass(1min);
   EXPECT_TRUE(sent<Hello>().empty());
   now_.utc -= 3'600'000'000;
-  pass(5min);  // the replica notices the jump by its next Vector
+  pass(5min);  // the replica notices the clock jump by its next periodic message
   const auto after = sent<Hello>();
   ASSERT_EQ(after.size(), 1u);
   EXPECT_LE(std::abs(*after[0].utc - now_.utc), 301'000'000);

@@ -35,7 +35,7 @@ TEST_F(AckWatchTest, TellsAtGrowingIntervalsThatNobodyAcknowledges) {
   EXPECT_EQ(watch_.warning(), "");
   look_for(1, 0, 9);
   EXPECT_NE(watch_.warning().find("for 5 minutes"), std::string::npos);
-  look_for(55, 0, 9);  // after 5, 10, 20 and 40 minutes
+  look_for(55, 0, 9);  // the warning is logged after 5, 10, 20 and 40 minutes
   EXPECT_EQ(log_.said("not_acknowledged"), 4);
   look_for(1, 3, 9);
   EXPECT_EQ(watch_.warning(), "");

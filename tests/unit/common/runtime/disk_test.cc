@@ -121,7 +121,7 @@ class DiskTest : public testing::Test {
   // decodes the segment to compare the two.
   SegmentRecord unreadable(SegmentRecord record) const {
     record.bytes = std::make_shared<const Bytes>(Bytes{1, 2, 3});
-    record.info.last += 1;  // it overlaps a stored segment
+    record.info.last += 1;
     return record;
   }
   void tamper(const std::string& sql) {
@@ -171,7 +171,8 @@ TEST_F(DiskTest, WritesThatWaitShareOneCommit) {
   for (const Token token : tokens) {
     const auto outcomes = finished(token);
     ASSERT_TRUE(outcomes.ok()) << outcomes.error().message();
-    EXPECT_EQ(outcomes->size(), token == tokens.front() ? 1u : 2u);  // each has its own commit
+    // The writes share one commit, but each gets the results of only its own segments.
+    EXPECT_EQ(outcomes->size(), token == tokens.front() ? 1u : 2u);
   }
   EXPECT_EQ(commits(), before + 1);
   const auto answered = replies_.of<WriteFinished>();
@@ -470,7 +471,7 @@ TEST_F(DiskTest, RetiresByBytesWhatArrivedFirst) {
   EXPECT_TRUE(replies_.of<Retire>().empty());
   for (int i = 0; i < 10; ++i) ASSERT_TRUE(finished(write({maker_.samples(10, 3000)})).ok());
   EXPECT_TRUE(eventually([&] { return !replies_.of<Retire>().empty(); }));
-  // Retention's first deletion request includes the log that arrived first.
+  // Retention deletes in order of arrival, so it must begin with the entry that arrived first.
   const std::vector<OldSegment> first = replies_.of<Retire>().front().segments;
   EXPECT_TRUE(std::any_of(first.begin(), first.end(), [&](const OldSegment& old) {
     return old.release.log == other.log() && old.release.interval.first == 1;

@@ -86,7 +86,8 @@ TEST_F(MailboxTest, RefusedMessagesCostMore) {
   EXPECT_TRUE(push(2, 'c'));
   now_ += 1900ms;
   EXPECT_FALSE(push(1, 'b'));
-  now_ += 200ms;  // the rate limiter's debt is capped, so this wait repays it
+  // A sender is blocked for about two seconds at most, however far it exceeded its rate limit.
+  now_ += 200ms;
   EXPECT_TRUE(push(1, 'b'));
 }
 

@@ -35,7 +35,8 @@ TEST_F(MutedTest, ManyMessagesOrManyBytesAreAFlood) {
 }
 
 TEST_F(MutedTest, OccasionalRefusalsDoNotMuteAWriter) {
-  EXPECT_EQ(refused_until_muted(writer(1), 250us), 0);  // 4000 a second
+  // A sender with 4000 refused messages a second stays below the limit.
+  EXPECT_EQ(refused_until_muted(writer(1), 250us), 0);
   EXPECT_EQ(refused_until_muted(writer(1), 10ms, 512 << 10), 0);
   EXPECT_EQ(muted_.deadline(), std::nullopt);
 }

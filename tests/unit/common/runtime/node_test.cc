@@ -531,7 +531,7 @@ TEST_F(NodeTest, TheBacklogGoesOnWhileLiveMessagesKeepComing) {
   wire_->deliver(inbox, peer.segments({peer.samples()}, 9));
   EXPECT_TRUE(eventually([&] { return stored.load(); }));
   stored = true;
-  node_->stop();  // the node uses variables of this test
+  node_->stop();  // stop now, because a callback refers to local variables
 }
 
 // The node holds back its backlog while the transport has many unsent bytes, so that live messages
@@ -549,7 +549,8 @@ TEST_F(NodeTest, TheBacklogWaitsWhileMuchIsUnsent) {
   wire_->deliver("cell/gate/" + gateway.node().to_string(), gateway.hello());
   wire_->deliver(inbox_from(gateway),
                  gateway.wrap(replication::Fetch{9, 1 << 20, {{log, wanted}}}));
-  for (std::int64_t n = 11; n <= 40; n += 10) {  // these writes give a backlog read time to finish
+  // Write a few more entries, to give the node time to read the requested old entry from disk.
+  for (std::int64_t n = 11; n <= 40; n += 10) {
     ASSERT_TRUE(append(n, n + 9).ok());
     ASSERT_TRUE(node_->flush(20s).ok());
   }
@@ -574,7 +575,7 @@ TEST_F(NodeTest, TellsOfEachConnectionAndItsHandshake) {
   EXPECT_EQ(told, 12);
   wire_->events().on_handshake();
   EXPECT_EQ(told, 22);
-  node_->stop();  // the node uses variables of this test
+  node_->stop();  // stop now, because a callback refers to local variables
 }
 
 TEST_F(NodeTest, IsPresentInEveryCell) {
@@ -666,7 +667,7 @@ TEST_F(NodeTest, AReplacedCallbackIsNeverCalledAgain) {
   std::thread replacing([&] {
     node_->on_replicated(
         [&](const replication::Replicated& r, Duration) { readings += r.readings; });
-    EXPECT_TRUE(left);  // the new callback waited for the former one
+    EXPECT_TRUE(left);  // replacing a callback waits until the old one has returned
   });
   held = false;
   replacing.join();

@@ -131,7 +131,7 @@ TEST_F(ReadAheadTest, StopsWhileMessagesWait) {
   verifier.await();
   EXPECT_EQ(ahead->size(Lane::bulk), 50u);
   verifier.hold(false);
-  ahead.reset();  // while the thread prepares one message and others wait
+  ahead.reset();  // destroy the object while its thread is busy and messages are queued
 }
 
 }  // namespace

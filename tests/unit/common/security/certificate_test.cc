@@ -8,7 +8,7 @@ namespace {
 constexpr UtcMicros kSecond = 1'000'000;
 constexpr UtcMicros kDay = 86'400 * kSecond;
 constexpr UtcMicros kNow = 1'800'000'000 * kSecond;
-constexpr Validity kYears{0, kNow + 3650 * kDay};  // from 1970 on
+constexpr Validity kYears{0, kNow + 3650 * kDay};  // valid from 1970 until ten years from now
 
 std::unique_ptr<NodeKey> key() {
   return NodeKey::generate().value();
@@ -129,7 +129,8 @@ TEST_F(CertificateTest, AdmitsAgentsAndGateways) {
   for (const std::string role : {"reader", "broker", "authority", "Gateway", ""})
     EXPECT_EQ(examine(authority_, role).error().code, Errc::untrusted) << role;
   EXPECT_FALSE(examine(authority_, "operator").value().gateway) << "the operator's agent";
-  member_.cell.clear();  // as in operator.crt of the fleet's folder
+  // The operator's own certificate (operator.crt) names no cell, so it cannot admit a node.
+  member_.cell.clear();
   EXPECT_EQ(examine(authority_, "operator").error().code, Errc::untrusted);
   Authority foreign = Authority::create(key(), "mountain", kYears).value();
   EXPECT_EQ(examine(foreign, "agent").error().code, Errc::untrusted);

@@ -240,8 +240,10 @@ TEST_F(Verifiers, AcceptOneFormOfAPublicKey) {
 
   std::vector<Bytes> bad = {
       {},
-      *from_hex("3039" + algorithm + "032200" + (odd ? "03" : "02") + x),      // compressed
-      *from_hex("3059" + algorithm + "034200" + (odd ? "07" : "06") + x + y),  // hybrid
+      // The curve point is in compressed form.
+      *from_hex("3039" + algorithm + "032200" + (odd ? "03" : "02") + x),
+      // The curve point is in the "hybrid" form of ANSI X9.62.
+      *from_hex("3059" + algorithm + "034200" + (odd ? "07" : "06") + x + y),
       *from_hex("3019" + algorithm + "03020000"),  // the point at infinity
       *from_hex("3059" + algorithm +
                 "034200"
@@ -281,7 +283,8 @@ TEST_F(Verifiers, AcceptOneFormOfAPublicKey) {
 
 TEST_F(Verifiers, RefuseEveryFlippedBitOfAPublicKey) {
   test::for_each_flip(key_->public_key(), [&](const Bytes& flipped, std::size_t) {
-    expect_refused(flipped, Errc::malformed, sample_);  // then the point is not on the curve
+    // A flipped bit in a coordinate moves the key's point off the curve.
+    expect_refused(flipped, Errc::malformed, sample_);
   });
 }
 

@@ -78,7 +78,7 @@ TEST(ChooseMerge, OwnOnesMergeByWhetherAGatewayHoldsThem) {
   spans.all[40].on_its_way = true;
   const MergeChoice waits = choose(spans);
   EXPECT_EQ(range(waits), (Range{0, 0}));
-  EXPECT_EQ(waits.resume, 1U);  // the next scan starts at this run again
+  EXPECT_EQ(waits.resume, 1U);  // the next compaction step looks at these segments again
   spans.all[40].acked = true, spans.all[40].on_its_way = false;
   EXPECT_EQ(range(choose(spans)), (Range{0, 70}));
   for (StoredSpan& span : spans.all) span.acked = false;
@@ -111,7 +111,8 @@ TEST(ChooseMerge, ARunThatTheWindowCutsIsSeenAsAWhole) {
   EXPECT_EQ(cut.begin, cut.end);
   EXPECT_EQ(cut.resume, 501U);
   EXPECT_EQ(range(choose(Spans().add(100), false)), (Range{0, 100}));
-  EXPECT_GT(choose(Spans().add(10), false).resume, 1U);  // the scan still advances
+  // Compaction must move on through the log even if it saw too few segments to merge.
+  EXPECT_GT(choose(Spans().add(10), false).resume, 1U);
 }
 
 // Appends and merges in turn, like a store. Few segments remain, and each reading was rewritten

@@ -53,7 +53,7 @@ TEST_F(FeedTest, GoesOnAfterCompactionAndARestart) {
   for (int i = 0; i < 40; ++i) append(1);
   while (*store_->compact_step() > 0) {
   }
-  feed_ = Feed(files_);  // as after a restart
+  feed_ = Feed(files_);  // a new feed simulates a restart
   EXPECT_EQ(take().substr(0, 6), "41 42 ");
   EXPECT_EQ(cursor_.taken.intervals(), (std::vector<Interval>{{1, 80}}));
 }

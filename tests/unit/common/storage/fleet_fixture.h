@@ -88,7 +88,7 @@ class Origin {
  private:
   struct Log {
     Chain chain;
-    std::vector<Hash> hashes;  // hashes[n] = hash(n)
+    std::vector<Hash> hashes;  // hashes[n] is the log's hash after entry n
     Seq stored = 0;
   };
   LogStore& store_;

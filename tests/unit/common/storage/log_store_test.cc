@@ -315,8 +315,8 @@ TEST_F(LogStoreTest, ASealOverrulesTheHash) {
   ASSERT_TRUE(late.commit({.segments = {control, segment(winner, 1, 10)}}).ok());
   EXPECT_EQ(commit_one(late, segment(loser, 1, 10)).kind, WriteOutcome::Kind::won);
   EXPECT_EQ(state_of(late, log()), state_of(early, log()));
-  // A Seal (end marker) fixes the log's hash at entry 9. It does not decide a fork that begins at
-  // entry 10.
+  // The author has closed the log at entry 9 with a Seal, which names that entry's hash. The two
+  // versions of the log differ only from entry 10 on, so the Seal does not decide between them.
   const auto [first, second] = branches(12, 10);
   LogStore behind = open_at(folder_.file("behind.db"));
   const SegmentRecord seal =
@@ -357,8 +357,8 @@ TEST_F(LogStoreTest, ABranchThatDoesNotJoinDoesNotWin) {
   LogStore before = open_at(folder_.file("before.db"));
   ASSERT_TRUE(before.commit({.segments = {segment(loser, 1, 10)}}).ok());
   EXPECT_EQ(commit_one(before, segment(winner, 9, 10)).kind, WriteOutcome::Kind::fork);
-  // This store holds no entries before the new segment, so the hash chain cannot mismatch there.
-  // The new branch wins.
+  // A winning version of a forked log must link to the stored entries before it. This store has no
+  // such entries, so it accepts the winning version.
   LogStore apart = open_at(folder_.file("apart.db"));
   ASSERT_TRUE(apart.commit({.segments = {segment(loser, 8, 10)}}).ok());
   EXPECT_EQ(commit_one(apart, segment(winner, 6, 10)).kind, WriteOutcome::Kind::won);

@@ -242,7 +242,7 @@ TEST_F(OpenTest, AVectorThatDoesNotReadBackIsDamage) {
   std::optional<LogStore::Salvage> salvage;
   auto store = open(&salvage);
   ASSERT_TRUE(store.ok()) << store.error().message();
-  EXPECT_EQ(held_in(*store), 2u);  // computed again from the segments
+  EXPECT_EQ(held_in(*store), 2u);  // salvage rebuilt the log's state from the stored segments
   EXPECT_EQ(store->load()->epoch, Epoch{99});
 }
 

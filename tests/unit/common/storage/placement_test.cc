@@ -40,7 +40,8 @@ TEST_F(PlacementTest, AStoredNodeStaysInItsShard) {
   std::vector<Placement::Found> found;
   for (int i = 0; i < 100; ++i) {
     found.emplace_back(node_of(random_), static_cast<std::uint8_t>(i % 4));
-    found.push_back(found.back());  // each node is found twice: by key and by log
+    // List each node twice, because start-up finds both its stored key and its log.
+    found.push_back(found.back());
   }
   for (const std::size_t spread : {1u, 2u, 3u, 8u}) {
     const Placement placement = place(spread, found);

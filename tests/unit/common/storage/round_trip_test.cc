@@ -31,7 +31,7 @@ std::optional<SegmentRecord> any_control(Signer& signer, Epoch epoch) {
   const auto built = build_segments(log, chain_start(log), 0, chain, signer);
   RC_ASSERT((built.ok() && built->size() == 1U));
   const Result<DecodedSegment> decoded = decode_segment(*parse_segment(*built->front().bytes));
-  if (!decoded.ok()) return std::nullopt;  // no store would accept it
+  if (!decoded.ok()) return std::nullopt;  // skip segments that cannot be decoded
   return SegmentRecord{decoded->info, built->front().bytes, decoded->entries};
 }
 

@@ -190,7 +190,8 @@ TEST_F(SalvageTest, TheNewestPagesHideNoOthers) {
 TEST_F(SalvageTest, AFileThatEndsInTheMiddleGivesItsFirstHalf) {
   close();
   fs::resize_file(path_, pages() / 2 * kPage);
-  EXPECT_GE(salvaged(), 860u);  // this area also has the definitions and indexes
+  // Expect less than half of the entries, because definitions and indexes also take up pages.
+  EXPECT_GE(salvaged(), 860u);
 }
 
 TEST_F(SalvageTest, ALostHeaderIsReplacedInACopy) {

@@ -234,7 +234,7 @@ TEST_F(ShardsTest, AnOpenReaderSeesWhatAnyFileGets) {
     const auto table = reader.query("SELECT count(DISTINCT node) FROM stream_stream1");
     ASSERT_TRUE(table.ok()) << table.error().message();
     EXPECT_EQ(std::get<std::int64_t>(table->rows[0][0]), ++nodes);
-    // This statement names no column, and must still see the new node.
+    // A join that selects no column must also see the readings of the newly added node.
     const auto joined = reader.query(
         "SELECT count(*) FROM stream_stream1 a JOIN stream_stream1 b USING (node, seq)");
     EXPECT_EQ(std::get<std::int64_t>(joined->rows[0][0]), 6 * nodes);

@@ -98,7 +98,8 @@ TEST_F(FolderTest, RefusedChangesCountAsWorkAndLeaveNoLog) {
   EXPECT_TRUE(folded.more);
   EXPECT_LT(folded.next, entries.size());
   EXPECT_EQ(folded.refused, folded.next);
-  // Only the logs of a_ and of the change's author are registered.
+  // The refused change adds no logs: the replica knows only its own and that of the change's
+  // author.
   EXPECT_EQ(a_.query("SELECT count(*) FROM dunlin_logs"), "2\n");
 }
 
@@ -111,7 +112,8 @@ TEST_F(FolderTest, ConflictsHaveTheBeginningOfLongValues) {
   EXPECT_EQ(a_.query("SELECT length(lost), length(kept) FROM conflicts"), "1027|1024\n");
 }
 
-// The ids of two of these columns have the same first 32 bits.
+// Three nodes define the column `size` differently. The default values are chosen so that two of
+// the definitions get ids with the same first 32 bits. They must still become separate columns.
 TEST_F(FolderTest, DefinitionsOfOneNameKeepApart) {
   Replica c(3);
   a_.define("ALTER TABLE kv ADD COLUMN size TEXT", kNow + 10);

@@ -185,7 +185,7 @@ void run(std::uint64_t seed) {
     Pair& pair = *pairs[random() % pairs.size()];
     const std::uint64_t what = random() % 100;
     if (what < 60) {
-      pair.write(random, kNow + time / 8);  // often at the same time as others
+      pair.write(random, kNow + time / 8);  // the division gives several writes the same timestamp
     } else if (what < 95) {
       Pair& other = *pairs[random() % pairs.size()];
       if (&other != &pair) pair.pull(other, random, false);

@@ -69,7 +69,7 @@ class Replica {
     do {
       keep(tables_->restate({.bytes_min = 0, .times = 0}));
     } while (tables_->restating());
-    log_.pop_back();  // drops the end marker, which only the store needs
+    log_.pop_back();  // drop the snapshot's end marker, which only a real store needs
   }
 
   // Returns the rows of a query as "a|b", each with a line break.
@@ -99,7 +99,8 @@ class Replica {
 
 // Lets every replica read all logs.
 inline void exchange(const std::vector<Replica*>& replicas) {
-  for (int round = 0; round < 2; ++round) {  // definitions may come last
+  // Read twice, because a change may need a table definition from a log that is read later.
+  for (int round = 0; round < 2; ++round) {
     for (Replica* reader : replicas) {
       for (Replica* writer : replicas) reader->pull(*writer);
     }

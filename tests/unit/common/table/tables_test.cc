@@ -54,7 +54,8 @@ TEST_F(TablesTest, CountersAddUpAndExtremesStay) {
   b_.write("UPDATE stock SET amount = amount - 1, checked = 15, lowest = 1.25");
   exchange();
   expect_all("SELECT * FROM stock", "bolt|7|20|1.25|shelf\n");
-  a_.write("UPDATE stock SET checked = 12, lowest = 7");  // no new extremes
+  // These columns keep their maximum and their minimum, so this update changes nothing.
+  a_.write("UPDATE stock SET checked = 12, lowest = 7");
   EXPECT_EQ(a_.log().size(), 3U);
   EXPECT_EQ(stock(a_), "bolt|7|20|1.25|shelf\n");
 }
@@ -104,7 +105,8 @@ TEST_F(TablesTest, ANewcomerSeesNoConflictsInOldLogs) {
   exchange();
   a_.write("UPDATE stock SET place = 'three'", kNow + 20);
   Replica late(9);
-  for (Replica* each : {&b_, &a_, &b_, &gateway_}) late.pull(*each);  // the last log first
+  // The new node reads the logs in another order than the updates were made.
+  for (Replica* each : {&b_, &a_, &b_, &gateway_}) late.pull(*each);
   EXPECT_EQ(late.query("SELECT place FROM stock"), "three\n");
   EXPECT_EQ(late.query("SELECT count(*) FROM conflicts"), "0\n");
 }
@@ -131,7 +133,8 @@ TEST_F(TablesTest, VersionsDecideWholeRows) {
   exchange();
   a_.write("UPDATE config SET low = 2");
   a_.write("UPDATE config SET low = 3");
-  b_.write("UPDATE config SET high = 8", kNow + 1'000'000);  // later, but a lower version
+  // This update is the latest, but it loses, because the other node has updated the row more often.
+  b_.write("UPDATE config SET high = 8", kNow + 1'000'000);
   exchange();
   expect_all("SELECT * FROM config", "limits|3|9\n");
 }
@@ -244,7 +247,8 @@ TEST_F(TablesTest, TheEarlierOfTwoDefinitionsHoldsTheName) {
 TEST_F(TablesTest, DefiningATableAgainKeepsItsTime) {
   a_.define("CREATE TABLE notes(id INTEGER PRIMARY KEY)", kNow + 20);
   b_.pull(a_);
-  b_.define("CREATE TABLE notes(id INTEGER PRIMARY KEY, text)", kNow + 5);  // adds a column only
+  // Creating a known table again only adds the new column. The table keeps its creation time.
+  b_.define("CREATE TABLE notes(id INTEGER PRIMARY KEY, text)", kNow + 5);
   gateway_.define("CREATE TABLE notes(id TEXT PRIMARY KEY)", kNow + 10);
   exchange();
   expect_all("SELECT type FROM pragma_table_info('notes')", "TEXT\n");
@@ -287,7 +291,8 @@ TEST_F(TablesTest, AFailedCommitLosesNoIncrement) {
   EXPECT_EQ(a_.tables().define(kStock, kNow).error().code, Errc::backpressure);
   EXPECT_EQ(a_.tables().restate({}).error().code, Errc::backpressure);
   b_.write("INSERT INTO kv VALUES('x', 1)");
-  a_.pull(b_);  // applying another node's log does not unblock writes
+  // Writes stay blocked until the node has applied its own log. Another node's log does not help.
+  a_.pull(b_);
   EXPECT_EQ(a_.tables().write(add, kNow + 6).error().code, Errc::backpressure);
   EXPECT_EQ(a_.pull(a_).rows, 1U);
   a_.write(add, kNow + 7);
@@ -363,7 +368,7 @@ TEST_F(TablesTest, ADeleteWithoutWhereIsRecorded) {
   a_.write("INSERT INTO stock(item) VALUES('bolt'), ('nut')");
   a_.write("DELETE FROM stock");
   a_.write("INSERT INTO stock(item) VALUES('bolt')");
-  a_.write("DELETE FROM stock");  // the statement was prepared before
+  a_.write("DELETE FROM stock");  // the second DELETE reuses the prepared statement
   exchange();
   expect_all("SELECT * FROM stock", "");
 }
@@ -378,7 +383,8 @@ TEST_F(TablesTest, ReplacingARowIsAnUpdate) {
   a_.write(
       "INSERT INTO stock(item, amount) VALUES('bolt', 1)"
       " ON CONFLICT(item) DO UPDATE SET amount = amount + 1");
-  a_.write("UPDATE stock SET item = 'nut'");  // a delete and an insert
+  // A change of the primary key replicates as a delete and an insert.
+  a_.write("UPDATE stock SET item = 'nut'");
   exchange();
   expect_all("SELECT item, amount, place FROM stock", "nut|8|roof\n");
 }
@@ -461,7 +467,7 @@ TEST_F(TablesTest, ARestatementHasTheDefinitionsOfOthers) {
   exchange();
   a_.restate();
   Replica late(9);
-  late.pull(a_);  // the log of b is gone
+  late.pull(a_);  // the new node never reads the log of the node that first defined the table
   EXPECT_EQ(late.query("SELECT * FROM notes"), "1|a\n");
 }
 

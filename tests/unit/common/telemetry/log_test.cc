@@ -74,9 +74,9 @@ TEST(Log, InvalidUtf8BecomesTheReplacementCharacter) {
             "a" + r + "b");
   EXPECT_EQ(json_text("\xc0\xaf"), r + r);                  // an overlong encoding
   EXPECT_EQ(json_text("\xe0\x80\x80"), r + r + r);          // an overlong encoding
-  EXPECT_EQ(json_text("\xed\xa0\x80"), r + r + r);          // surrogate
+  EXPECT_EQ(json_text("\xed\xa0\x80"), r + r + r);          // a UTF-16 surrogate is invalid
   EXPECT_EQ(json_text("\xf4\x90\x80\x80"), r + r + r + r);  // above U+10FFFF
-  EXPECT_EQ(json_text("\xe2\x82"), r + r);                  // cut off
+  EXPECT_EQ(json_text("\xe2\x82"), r + r);                  // a truncated character
   EXPECT_EQ(json_text("\xe2\x82\xac \xf0\x9f\x90\xa6"), "\xe2\x82\xac \xf0\x9f\x90\xa6");
   std::string every;
   for (int c = 0; c < 256; ++c) every += static_cast<char>(c);
@@ -167,7 +167,8 @@ TEST(Log, LinesOfManyThreadsNeverMix) {
     writers.emplace_back([t] {
       const std::string filler(2'000, static_cast<char>('a' + t));
       for (int i = 0; i < 100; ++i) {
-        log::info("line", {{"a", filler}, {"b", filler}, {"c", filler}});  // above PIPE_BUF
+        // The line is longer than PIPE_BUF, so the kernel need not write it atomically.
+        log::info("line", {{"a", filler}, {"b", filler}, {"c", filler}});
       }
     });
   }
