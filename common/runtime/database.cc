@@ -278,6 +278,13 @@ Result<std::unique_ptr<Transport>> connect(const DatabaseOptions& options, const
   return make_transport(std::move(transport));
 }
 
+Result<void> check_cells(const StreamSchema& schema, const Rows& rows) {
+  if (rows.complete() && rows.fields() == schema.fields.size()) return {};
+  return {Errc::invalid_argument, "each row of the stream " + schema.name + " needs " +
+                                      std::to_string(schema.fields.size()) +
+                                      " cells; call add_missing() for a field without a value"};
+}
+
 }  // namespace
 
 struct Database::Impl {
@@ -343,16 +350,19 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
 }
 
 Result<void> Database::append(const StreamSchema& schema, Rows rows, std::stop_token stop) {
+  DUNLIN_TRY(check_cells(schema, rows));
   return impl_->node->append(schema, std::move(rows), false, std::move(stop));
 }
 
 Result<void> Database::append_since_boot(const StreamSchema& schema, Rows rows,
                                          std::stop_token stop) {
+  DUNLIN_TRY(check_cells(schema, rows));
   return impl_->node->append(schema, std::move(rows), true, std::move(stop));
 }
 
 Result<std::size_t> Database::append_new(const StreamSchema& schema, Rows rows,
                                          std::stop_token stop) {
+  DUNLIN_TRY(check_cells(schema, rows));
   DUNLIN_ASSIGN(Rows fresh, runtime::new_rows(impl_->path, impl_->key->node(), schema, rows, stop));
   const std::size_t count = fresh.size();
   if (count > 0) DUNLIN_TRY(append(schema, std::move(fresh), std::move(stop)));

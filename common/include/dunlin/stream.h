@@ -75,12 +75,14 @@ class Rows {
   std::size_t fields() const { return fields_; }
   std::size_t size() const { return times_.size(); }
   bool empty() const { return times_.empty(); }
-  void clear() { times_.clear(), cells_.clear(), text_.clear(), reached_.clear(); }
+  void clear() { times_.clear(), cells_.clear(), text_.clear(), reached_.clear(), ragged_ = false; }
+  // Returns whether each row has exactly one cell for each field.
+  bool complete() const { return !ragged_ && cells_.size() == times_.size() * fields_; }
   void reserve(std::size_t rows) { times_.reserve(rows), cells_.reserve(rows * fields_); }
 
   // Starts a row. The time is in microseconds since 1970 UTC, or since boot on a device without
   // UTC.
-  void begin_row(std::int64_t time_us) { times_.push_back(time_us); }
+  void begin_row(std::int64_t time_us) { ragged_ = !complete(), times_.push_back(time_us); }
   void add_missing() { cells_.emplace_back(); }
   void add_integer(std::int64_t value);
   // Adds a decimal. `decimals` is relative to Field::decimals and may be negative: in a field with
@@ -127,6 +129,7 @@ class Rows {
 
  private:
   std::size_t fields_ = 0;
+  bool ragged_ = false;  // a row before the last one has too few or too many cells
   std::vector<std::int64_t> times_;
   std::vector<Cell> cells_;
   std::string text_;

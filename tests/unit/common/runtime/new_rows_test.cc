@@ -39,5 +39,21 @@ TEST(NewRows, AreLeftOutByTimeAndValuesWhateverTheirTypes) {
   database->close();
 }
 
+TEST(NewRows, NeedOneCellForEachField) {
+  const test::TempDir folder;
+  const auto database = Database::open({.name = "test", .data_dir = folder.file("data")}).value();
+  const StreamSchema air{"air", {{"a"}, {"b"}}};
+  for (const std::vector<int>& widths : {std::vector{2, 1}, {3}, {1, 3}}) {
+    Rows rows(2);
+    for (const int width : widths) {
+      rows.begin_row(1000);
+      for (int cell = 0; cell < width; ++cell) rows.add_real(1);
+    }
+    EXPECT_FALSE(database->append(air, rows).ok());
+    EXPECT_FALSE(database->append_since_boot(air, rows).ok());
+    EXPECT_FALSE(database->append_new(air, rows).ok());
+  }
+}
+
 }  // namespace
 }  // namespace dunlin::runtime
