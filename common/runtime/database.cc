@@ -381,6 +381,26 @@ Result<SqlResult> Database::query(const std::string& sql, const SqlValues& value
 Result<void> Database::flush(std::chrono::milliseconds timeout) {
   return impl_->node->flush(timeout);
 }
+
+Result<void> Database::wait_for_gateway(std::chrono::milliseconds timeout) {
+  const auto deadline = std::chrono::steady_clock::now() + timeout;
+  DUNLIN_TRY(flush(timeout));
+  while (true) {
+    const runtime::NodeReport report = impl_->node->report();
+    const auto self =
+        std::ranges::find(report.nodes, impl_->key->node(), &replication::NodeStatus::node);
+    if (self == report.nodes.end()) return {Errc::closed, "the database is closed"};
+    const auto delivered = [](const auto& log) { return log.unacked_entries == 0; };
+    if (self->role == Role::gateway || std::ranges::all_of(self->logs, delivered)) return {};
+    if (std::chrono::steady_clock::now() >= deadline)
+      return {Errc::timeout,
+              report.broker.connected
+                  ? "no gateway has all readings yet; check that one serves this fleet and cell"
+                  : "no gateway has all readings yet; check broker_url and the broker"};
+    std::this_thread::sleep_for(std::chrono::milliseconds(20));
+  }
+}
+
 std::string Database::node_id() const {
   return impl_->key->node().to_string();
 }

@@ -100,6 +100,10 @@ class Database {
   // Makes all appended readings durable on this device. Returns `timeout` if it does not finish in
   // time.
   Result<void> flush(std::chrono::milliseconds timeout);
+  // Flushes, and waits until gateways have acknowledged all readings of this agent. Call it after
+  // the last append of a program that ends soon. After `timeout`, the readings stay on this device
+  // and replicate later.
+  Result<void> wait_for_gateway(std::chrono::milliseconds timeout);
   // Runs one SELECT on the flushed readings and the tables (docs/sql.md). `values` fill the
   // parameters ?1, ?2 and so on. Returns at most 10,000 rows or 8 MiB. Errors: `invalid_argument`
   // for invalid SQL, `timeout` after 5 s.
