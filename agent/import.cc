@@ -14,6 +14,7 @@
 #include "agent/inputs/text.h"
 #include "agent/stream_types.h"
 #include "common/base/wall_clock.h"
+#include "common/runtime/new_rows.h"
 
 namespace dunlin::agent {
 
@@ -97,17 +98,30 @@ class Counter final : public InputSink {
       for (std::size_t i = 0; i < schema.fields.size(); ++i) count(schema.fields[i], rows, row, i);
     }
     readings += rows.size();
-    if (!store_) return {};
-    DUNLIN_ASSIGN(const std::size_t fresh, store_(schema, std::move(rows)));
-    stored += fresh;
+    if (!store_) {
+      times.insert(times.end(), rows.times().begin(), rows.times().end());
+      return {};
+    }
+    // Small parts fit into one request to a running agent.
+    const std::size_t part_rows = std::min<std::size_t>(1000, 20'000 / (rows.fields() + 1));
+    Rows part(rows.fields());
+    for (std::size_t row = 0; row < rows.size(); ++row) {
+      part.add_row(rows, row);
+      if (!rows.source().empty()) part.reached(rows.source(), rows.reached(row));
+      if (part.size() < part_rows && row + 1 < rows.size()) continue;
+      const std::vector<std::uint32_t> copies = count_copies(schema, part);
+      DUNLIN_ASSIGN(const std::size_t fresh,
+                    store_(schema, std::exchange(part, Rows(rows.fields())), copies));
+      stored += fresh;
+    }
     return {};
   }
   Result<SourcePosition> position(const std::string& source) override {
     return database_ != nullptr ? database_->position(source) : SourcePosition();
   }
-  void report(const std::string& where, const Error& error, std::uint64_t times) override {
+  void report(const std::string& where, const Error& error, std::uint64_t number) override {
     if (problems == 0) first_problem = where + ": " + error.context;
-    problems += times;
+    problems += number;
   }
   void waiting(std::optional<std::chrono::microseconds>) override {}
 
@@ -125,6 +139,8 @@ class Counter final : public InputSink {
                   static_cast<unsigned long long>(seen.texts),
                   static_cast<unsigned long long>(readings - seen.numbers - seen.texts),
                   seen.example.c_str(), seen.unit.c_str());
+      if (seen.texts > 0 && seen.numbers > 0)
+        std::printf("    SQL sorts texts such as %s above all numbers.\n", seen.first_text.c_str());
     }
     if (problems > 0) {
       std::printf("  %llu rows or values are invalid. The first: %s\n",
@@ -135,13 +151,30 @@ class Counter final : public InputSink {
   std::uint64_t readings = 0, problems = 0;
   std::uint64_t stored = 0;  // readings that were not in the database yet
   std::string first_problem;
+  // The times of all rows. The preview collects them, and the pass that stores needs them sorted.
+  std::vector<std::int64_t> times;
   std::int64_t first_us = INT64_MAX, last_us = INT64_MIN;
 
  private:
   struct Seen {
     std::uint64_t numbers = 0, texts = 0;
-    std::string example, unit;
+    std::string example, unit, first_text;
   };
+
+  // Returns for each row how many equal rows the earlier parts had. To save memory, it remembers
+  // only rows whose time occurs more than once in the file.
+  std::vector<std::uint32_t> count_copies(const StreamSchema& schema, const Rows& rows) {
+    std::vector<std::uint32_t> copies(rows.size());
+    std::vector<std::uint32_t*> counts;
+    for (std::size_t row = 0; row < rows.size(); ++row) {
+      const auto [begin, end] = std::equal_range(times.begin(), times.end(), rows.time(row));
+      if (end - begin < 2) continue;
+      counts.push_back(&copies_[{rows.time(row), runtime::hash_of_values(schema, rows, row)}]);
+      copies[row] = *counts.back();
+    }
+    for (std::uint32_t* const each : counts) ++*each;
+    return copies;
+  }
 
   void count(const Field& field, const Rows& rows, std::size_t row, std::size_t i) {
     const auto [found, added] = fields_.try_emplace(field.name);
@@ -151,6 +184,7 @@ class Counter final : public InputSink {
     if (cell.kind == Cell::Kind::missing) return;
     const bool text = cell.kind == Cell::Kind::text;
     ++(text ? seen.texts : seen.numbers);
+    if (text && seen.texts == 1) seen.first_text = excerpt(rows.text(cell));
     if (!seen.example.empty()) return;
     seen.unit = field.unit;
     if (text) seen.example = excerpt(rows.text(cell));
@@ -169,6 +203,7 @@ class Counter final : public InputSink {
   Database* const database_;
   std::map<std::string, Seen> fields_;
   std::vector<std::string> order_;
+  std::map<std::pair<std::int64_t, std::size_t>, std::uint32_t> copies_;
 };
 
 // Asks the user to confirm the import.
@@ -176,7 +211,7 @@ Result<bool> agrees() {
   if (::isatty(STDIN_FILENO) == 0)
     return Error{Errc::invalid_argument,
                  "nothing was stored: cannot ask for confirmation without a terminal; use --yes"};
-  std::printf("Store them? [y/N] ");
+  std::printf("You cannot delete readings later. Store them? [y/N] ");
   std::fflush(stdout);
   char answer[8] = "";
   return std::fgets(answer, sizeof answer, stdin) != nullptr && (answer[0] | 0x20) == 'y';
@@ -189,9 +224,13 @@ DatabaseOptions careful(DatabaseOptions options) {
   return options;
 }
 
-// Shows what the file contains. Returns the number of its readings if the user wants to store them,
-// else 0.
-Result<std::uint64_t> preview(Wanted& wanted) {
+// Shows what the file contains. Returns the sorted times of its readings if the user wants to store
+// them, else none.
+Result<std::vector<std::int64_t>> preview(Wanted& wanted) {
+  const std::vector<std::int64_t> nothing;
+  if (std::error_code missing; std::filesystem::is_other(wanted.file, missing))
+    return {Errc::invalid_argument,
+            "an import reads its file twice; save the data in a file first"};
   if (!wanted.keys.contains("time")) {
     DUNLIN_ASSIGN(const TimeColumn found, find_time_column(wanted.file));
     wanted.keys["time"] = toml_text(found.time);
@@ -202,18 +241,27 @@ Result<std::uint64_t> preview(Wanted& wanted) {
   Counter understood;
   DUNLIN_TRY(look->run(understood, {}));
   understood.print(wanted);
-  if (wanted.dry_run || understood.readings == 0) return 0;
+  if (understood.readings == 0 && understood.problems > 0)
+    return {Errc::malformed,
+            "nothing was stored, because no row is valid; check --time and --time-format"};
+  if (!wanted.keys.contains("timezone"))
+    std::puts("Times without a zone count as UTC. For local times, add --timezone.");
+  if (!wanted.columns.empty()) std::puts("The import takes only the columns that --column names.");
+  if (wanted.dry_run || understood.readings == 0) return nothing;
   if (!wanted.yes) {
     DUNLIN_ASSIGN(const bool agreed, agrees());
-    if (!agreed) return 0;
+    if (!agreed) return nothing;
   }
-  return understood.readings;
+  std::ranges::sort(understood.times);
+  return std::move(understood.times);
 }
 
-Result<void> store_file(const Wanted& wanted, std::uint64_t readings, const StoreNew& store,
-                        Database* database) {
+Result<void> store_file(const Wanted& wanted, std::vector<std::int64_t> times,
+                        const StoreNew& store, Database* database) {
   DUNLIN_ASSIGN(const std::unique_ptr<Input> input, make_input(wanted));
+  const std::uint64_t readings = times.size();
   Counter taken(store, database);
+  taken.times = std::move(times);
   Result<void> done = input->run(taken, {});
   if (done.ok() && database != nullptr) done = database->flush(std::chrono::minutes(1));
   const std::uint64_t before = readings - std::min(readings, taken.stored);
@@ -228,13 +276,13 @@ Result<void> store_file(const Wanted& wanted, std::uint64_t readings, const Stor
 }
 
 Result<void> run_import(const runtime::NodeConfig& config, Wanted wanted) {
-  DUNLIN_ASSIGN(const std::uint64_t readings, preview(wanted));
-  if (readings == 0) return {};
+  DUNLIN_ASSIGN(auto times, preview(wanted));
+  if (times.empty()) return {};
   DUNLIN_ASSIGN(const std::unique_ptr<Database> database, open_offline(careful(config.database)));
-  const auto store = [&](const StreamSchema& schema, Rows rows) {
-    return database->append_new(schema, std::move(rows));
+  const auto store = [&](const StreamSchema& schema, Rows rows, const auto& copies) {
+    return database->append_new(schema, std::move(rows), {}, copies);
   };
-  const Result<void> done = store_file(wanted, readings, store, database.get());
+  const Result<void> done = store_file(wanted, std::move(times), store, database.get());
   database->close();
   return done;
 }
@@ -243,8 +291,8 @@ Result<void> run_import(const runtime::NodeConfig& config, Wanted wanted) {
 
 Result<void> import_through(const StoreNew& store, const std::vector<std::string>& arguments) {
   DUNLIN_ASSIGN(Wanted wanted, parse(arguments));
-  DUNLIN_ASSIGN(const std::uint64_t readings, preview(wanted));
-  return readings == 0 ? Result<void>() : store_file(wanted, readings, store, nullptr);
+  DUNLIN_ASSIGN(auto times, preview(wanted));
+  return times.empty() ? Result<void>() : store_file(wanted, std::move(times), store, nullptr);
 }
 
 int import_file(const runtime::NodeConfig& config, const std::vector<std::string>& arguments) {

@@ -17,7 +17,9 @@ inline constexpr const char* kImportHelp =
 int import_file(const runtime::NodeConfig& config, const std::vector<std::string>& arguments);
 
 // Stores the readings of a batch that are not stored yet, and returns their number.
-using StoreNew = std::function<Result<std::size_t>(const StreamSchema& schema, Rows rows)>;
+// Database::append_new() explains `copies`.
+using StoreNew = std::function<Result<std::size_t>(const StreamSchema& schema, Rows rows,
+                                                   const std::vector<std::uint32_t>& copies)>;
 // Like the command `import`, but passes the file's readings to `store` instead of opening the
 // database.
 Result<void> import_through(const StoreNew& store, const std::vector<std::string>& arguments);

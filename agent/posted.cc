@@ -49,7 +49,7 @@ Result<std::size_t> store_posted(Database& database, const DatabaseOptions& opti
     DUNLIN_TRY(database.flush(kDurableWithin));
     if (is_half_full(database.node().report(), options))
       return {Errc::storage_full, "half of the agent's log holds readings that no gateway has yet"};
-    DUNLIN_ASSIGN(stored, database.append_new(posted.schema, std::move(rows), stop));
+    DUNLIN_ASSIGN(stored, database.append_new(posted.schema, std::move(rows), stop, posted.copies));
   } else {
     DUNLIN_TRY(database.append(posted.schema, std::move(rows), stop));
   }

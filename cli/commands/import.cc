@@ -151,38 +151,36 @@ nlohmann::json posted_value(const Rows& rows, const Cell& cell, const Field& fie
                      nullptr);
 }
 
-// Sends readings to the agent, in parts that fit into a request. Returns how many were new.
-Result<std::size_t> post_new(NodeClient& agent, const StreamSchema& schema, const Rows& rows) {
-  constexpr std::size_t kPostedValuesMax = 20'000;
-  nlohmann::json body{{"stream", schema.name}, {"columns", {"time"}}, {"skip_known", true}};
+// Sends readings to the agent. Returns how many were new.
+Result<std::size_t> post_new(NodeClient& agent, const StreamSchema& schema, const Rows& rows,
+                             const std::vector<std::uint32_t>& copies) {
+  nlohmann::json body{
+      {"stream", schema.name}, {"columns", {"time"}}, {"skip_known", true}, {"copies", copies}};
   for (const Field& field : schema.fields) {
     body["columns"].push_back(field.name);
     body["units"][field.name] = field.unit;
   }
-  std::size_t stored = 0;
   for (std::size_t row = 0; row < rows.size(); ++row) {
     nlohmann::json& values = body["rows"].emplace_back(nlohmann::json::array({rows.time(row)}));
     for (std::size_t i = 0; i < rows.fields(); ++i)
       values.push_back(posted_value(rows, rows.cell(row, i), schema.fields[i]));
-    if (row + 1 < rows.size() && body["rows"].size() * rows.fields() < kPostedValuesMax) continue;
-    DUNLIN_ASSIGN(const nlohmann::json answer, agent.ask("/v1/readings", body));
-    stored += answer.at("stored").get<std::size_t>();
-    body.erase("rows");
   }
-  return stored;
+  DUNLIN_ASSIGN(const nlohmann::json answer, agent.ask("/v1/readings", body));
+  return answer.at("stored").get<std::size_t>();
 }
 
 // `options` are the arguments of `dunlin-agent import`, which reads the file.
 Result<int> import_readings(const NodeArguments& asked, std::vector<std::string> options) {
   std::shared_ptr<NodeClient> agent;
   std::size_t sent = 0;
-  const auto store = [&](const StreamSchema& schema, const Rows& rows) -> Result<std::size_t> {
+  const auto store = [&](const StreamSchema& schema, const Rows& rows,
+                         const std::vector<std::uint32_t>& copies) -> Result<std::size_t> {
     if (!agent) {
       DUNLIN_ASSIGN(const Target node, find_node(asked.named, Needs::agent));
       DUNLIN_ASSIGN(agent, NodeClient::open(node));
     }
     report_progress(std::to_string(sent += rows.size()) + " readings");
-    return post_new(*agent, schema, rows);
+    return post_new(*agent, schema, rows, copies);
   };
   options.push_back(asked.file);
   pause_progress();
@@ -195,7 +193,7 @@ constexpr std::pair<const char*, const char*> kReadingOptions[] = {
     {"--time", "Take the times from this column (default: the one that looks like times)"},
     {"--time-format", "Read the times with this format, such as '%d.%m.%Y %H:%M'"},
     {"--timezone", "Read the times in this zone, such as Europe/Berlin (default: UTC)"},
-    {"--column", "Rename a column, and set its type and unit: 'NAME=FIELD:TYPE:UNIT'"},
+    {"--column", "Take only this column, as 'NAME=FIELD:TYPE:UNIT'; repeat it for several"},
     {"--delimiter", "Split the lines at this character"},
     {"--decimal", "Read this character as the decimal point"},
     {"--header", "Say with true or false whether the first line names the columns"},
@@ -210,7 +208,7 @@ void add_import_command(CLI::App& app, Command& chosen) {
   };
   NodeCommand command(app, chosen, "import",
                       "Import a CSV file as readings, or as rows of a table. Readings go to the "
-                      "running agent, and a second import doubles none of them",
+                      "running agent, and the same import again doubles none of them",
                       run, Needs::nothing);
   command.with("file", &NodeArguments::file, "CSV file whose first line names the columns")
       .with("--table", &NodeArguments::table, "Insert or update rows of this table")

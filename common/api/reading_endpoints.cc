@@ -11,6 +11,7 @@ namespace {
 
 using nlohmann::json;
 
+constexpr double kYear10000 = 253'402'300'800e6;  // in microseconds
 constexpr int kFollowersMax = 8;
 constexpr std::size_t kPostedRowsMax = 1000;
 
@@ -42,6 +43,8 @@ Result<void> add_value(const json& value, Field& field, Rows& rows) {
   } else if (is_int64(value)) {
     rows.add_integer(value.get<std::int64_t>());
     field.type = FieldType::int64;
+  } else if (value.is_number_unsigned()) {
+    rows.add_text(value.dump());  // a double would lose digits of so large an integer
   } else if (value.is_number()) {
     field.type = add_number(value.get<double>(), rows);
   } else if (value.is_string()) {
@@ -54,10 +57,18 @@ Result<void> add_value(const json& value, Field& field, Rows& rows) {
 
 // Throws if a key is missing or has the wrong type.
 Result<PostedReadings> posted_in(const json& body) {
-  if (body.size() > 3 + body.count("units") + body.count("skip_known"))
-    return {Errc::invalid_argument, "the keys are stream, columns, rows, units and skip_known"};
+  static const json::array_t kNoCopies;
+  if (body.size() > 3 + body.count("units") + body.count("skip_known") + body.count("copies"))
+    return {Errc::invalid_argument,
+            "the keys are stream, columns, rows, units, skip_known and copies"};
   PostedReadings posted{.schema = {body.at("stream").get<std::string>()},
                         .skip_known = body.value("skip_known", false)};
+  for (const json& count :
+       body.contains("copies") ? body["copies"].get_ref<const json::array_t&>() : kNoCopies) {
+    if (!count.is_number_unsigned())
+      return {Errc::invalid_argument, "copies must be whole numbers"};
+    posted.copies.push_back(count.get<std::uint32_t>());
+  }
   const auto columns = body.at("columns").get<std::vector<std::string>>();
   auto units = body.value("units", std::map<std::string, std::string>());
   posted.timed = !columns.empty() && columns[0] == "time";
@@ -74,7 +85,7 @@ Result<PostedReadings> posted_in(const json& body) {
   for (const json& row : rows) {
     if (!row.is_array() || row.size() != columns.size())
       return {Errc::invalid_argument, "each row must have one value for each column"};
-    if (posted.timed && !is_int64(row[0]))
+    if (posted.timed && (!is_int64(row[0]) || std::abs(row[0].get<double>()) >= kYear10000))
       return {Errc::invalid_argument, "time must be a number of microseconds since 1970"};
     posted.rows.begin_row(posted.timed ? row[0].get<std::int64_t>() : 0);
     for (std::size_t i = 0; i < fields.size(); ++i)

@@ -361,9 +361,11 @@ Result<void> Database::append_since_boot(const StreamSchema& schema, Rows rows,
 }
 
 Result<std::size_t> Database::append_new(const StreamSchema& schema, Rows rows,
-                                         std::stop_token stop) {
+                                         std::stop_token stop,
+                                         const std::vector<std::uint32_t>& copies) {
   DUNLIN_TRY(check_cells(schema, rows));
-  DUNLIN_ASSIGN(Rows fresh, runtime::new_rows(impl_->path, impl_->key->node(), schema, rows, stop));
+  DUNLIN_ASSIGN(Rows fresh,
+                runtime::new_rows(impl_->path, impl_->key->node(), schema, rows, copies, stop));
   const std::size_t count = fresh.size();
   if (count > 0) DUNLIN_TRY(append(schema, std::move(fresh), std::move(stop)));
   return count;

@@ -82,10 +82,27 @@ Result<Readings> stored_readings(const std::string& path, const NodeId& node,
   return found;
 }
 
+Values values_of_row(const StreamSchema& schema, const Rows& rows, std::size_t row) {
+  Values values;
+  for (std::size_t i = 0; i < rows.fields(); ++i) {
+    std::string value = text_of(rows, rows.cell(row, i), schema.fields[i].decimals);
+    if (!value.empty()) values[schema.fields[i].name] = std::move(value);
+  }
+  return values;
+}
+
 }  // namespace
 
+std::size_t hash_of_values(const StreamSchema& schema, const Rows& rows, std::size_t row) {
+  std::string text;
+  for (const auto& [field, value] : values_of_row(schema, rows, row))
+    text += field + '\0' + value + '\0';
+  return std::hash<std::string>()(text);
+}
+
 Result<Rows> new_rows(const std::string& path, const NodeId& node, const StreamSchema& schema,
-                      const Rows& rows, const std::stop_token& stop) {
+                      const Rows& rows, const std::vector<std::uint32_t>& copies,
+                      const std::stop_token& stop) {
   if (rows.empty() || schema.name.find('\'') != std::string::npos)
     return rows;  // do not put such a stream name into SQL; append() will refuse it anyway
   std::vector<std::int64_t> times = rows.times();
@@ -94,13 +111,9 @@ Result<Rows> new_rows(const std::string& path, const NodeId& node, const StreamS
   if (known.empty()) return rows;
   Rows fresh(rows.fields());
   for (std::size_t row = 0; row < rows.size(); ++row) {
-    std::pair<std::int64_t, Values> reading{rows.time(row), {}};
-    for (std::size_t i = 0; i < rows.fields(); ++i) {
-      std::string value = text_of(rows, rows.cell(row, i), schema.fields[i].decimals);
-      if (!value.empty()) reading.second[schema.fields[i].name] = std::move(value);
-    }
-    const auto same = known.find(reading);
-    if (same != known.end() && same->second-- > 0) continue;
+    const auto same = known.find({rows.time(row), values_of_row(schema, rows, row)});
+    const std::int64_t matched_earlier = row < copies.size() ? copies[row] : 0;
+    if (same != known.end() && same->second-- > matched_earlier) continue;
     fresh.add_row(rows, row);
     if (!rows.source().empty()) fresh.reached(rows.source(), rows.reached(row));
   }

@@ -9,9 +9,13 @@
 namespace dunlin::runtime {
 
 // Filters out the `rows` that `node` has already stored in the database at `path`, comparing time
-// and values. Each stored reading matches at most one row. Errors: `io`, `corrupt`, `timeout`, and
-// `closed` after a stop request.
+// and values. Each stored reading matches at most one row; Database::append_new() explains
+// `copies`. Errors: `io`, `corrupt`, `timeout`, and `closed` after a stop request.
 Result<Rows> new_rows(const std::string& path, const NodeId& node, const StreamSchema& schema,
-                      const Rows& rows, const std::stop_token& stop);
+                      const Rows& rows, const std::vector<std::uint32_t>& copies,
+                      const std::stop_token& stop);
+
+// Returns a hash of a row's values. Rows that new_rows() takes for equal have the same hash.
+std::size_t hash_of_values(const StreamSchema& schema, const Rows& rows, std::size_t row);
 
 }  // namespace dunlin::runtime

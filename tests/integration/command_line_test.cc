@@ -178,5 +178,16 @@ TEST_F(CommandLine, DoctorNamesEachFaultAndItsCure) {
   EXPECT_THAT(sh("echo '[[' >>agent.toml; " + doctor), ContainsRegex("agent.toml:[0-9].*exit 1"));
 }
 
+TEST_F(CommandLine, ImportKeepsEqualRowsOfAFileAndContinuesAnEarlierImport) {
+  sh(R"(seq 3000 | awk 'BEGIN { print "time,n" } { print 1767225600 + $1 % 2 "," $1 % 3 }' >all.csv; head -n 1501 all.csv >half.csv)");
+  const std::string import = "dunlin import --stream pulses --yes ";
+  EXPECT_THAT(sh(import + "half.csv"), HasSubstr("1500 readings were stored, and 0 were"));
+  EXPECT_THAT(sh(import + "all.csv"), HasSubstr("1500 readings were stored, and 1500 were"));
+  EXPECT_THAT(sh(import + "all.csv"), HasSubstr("\n0 readings were stored"));
+  EXPECT_EQ(agent_.readings(), 3000);
+  EXPECT_THAT(sh(import + "all.csv --time time --time-format %d.%m.%Y"), HasSubstr("exit 1"));
+  EXPECT_THAT(sh(import + "<(cat half.csv)"), HasSubstr("save the data in a file"));
+}
+
 }  // namespace
 }  // namespace dunlin

@@ -92,8 +92,10 @@ class Database {
   Result<void> append_since_boot(const StreamSchema& schema, Rows rows, std::stop_token stop = {});
   // Like append(), for files that may have been imported before: skips readings whose time and
   // values this device already stores. Returns the number of new readings. Slower than append();
-  // call flush() before the first call.
-  Result<std::size_t> append_new(const StreamSchema& schema, Rows rows, std::stop_token stop = {});
+  // call flush() before the first call. If a file may repeat a reading in several batches, `copies`
+  // gives for each row the number of equal rows in earlier batches.
+  Result<std::size_t> append_new(const StreamSchema& schema, Rows rows, std::stop_token stop = {},
+                                 const std::vector<std::uint32_t>& copies = {});
   // Returns the position at which to resume reading an input source; see Rows::reached(). Errors:
   // io, corrupt.
   Result<SourcePosition> position(const std::string& source) const;
