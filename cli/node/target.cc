@@ -41,6 +41,8 @@ Result<std::vector<Target>> on_this_machine(std::optional<Role> only) {
     for (const Role role : {Role::gateway, Role::agent}) {
       if (only && role != only) continue;
       const std::string config = runtime::default_config_paths(role)[installed];
+      if (!installed && ::access(config.c_str(), F_OK) != 0) continue;
+      DUNLIN_TRY(runtime::check_found_file(config));
       const std::string usual =
           std::string(kStateFolder) + (role == Role::agent ? "dunlin-agent" : "dunlin-gateway");
       const Result<std::string> data_dir = runtime::data_dir_of(config);
@@ -82,7 +84,7 @@ std::string Target::describe() const {
 
 std::string default_fleet_folder() {
   const std::string of_service = std::string(kStateFolder) + "dunlin-issuer";
-  return !may_exist("fleet") && may_exist(of_service) ? of_service : "fleet";
+  return !runtime::check_found_file("fleet").ok() && may_exist(of_service) ? of_service : "fleet";
 }
 
 Result<std::string> checked_url(std::string url) {

@@ -1,5 +1,6 @@
 #include "common/runtime/node_config.h"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -262,6 +263,22 @@ void read_https(config::Table https, NodeConfig& out) {
 std::vector<std::string> default_config_paths(Role role) {
   const std::string name = role == Role::gateway ? "gateway.toml" : "agent.toml";
   return {name, "/etc/dunlin/" + name};
+}
+
+Result<void> check_found_file(const std::string& path) {
+  struct stat file {
+  }, folder{};
+  if (path.starts_with('/')) return {};
+  const char* const caller = std::getenv("SUDO_UID");
+  const auto own = [&](uid_t owner) {
+    return owner == 0 || owner == ::geteuid() ||
+           (caller != nullptr && std::to_string(owner) == caller);
+  };
+  if (::lstat(path.c_str(), &file) == 0 && ::stat(".", &folder) == 0 && own(file.st_uid) &&
+      own(folder.st_uid) && (folder.st_mode & S_IWOTH) == 0)
+    return {};
+  return {Errc::untrusted,
+          "another user could have written ./" + path + "; if you trust it, add --config " + path};
 }
 
 Result<std::string> data_dir_of(const std::string& path) {

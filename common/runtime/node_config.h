@@ -41,6 +41,11 @@ NodeConfig read_node_config(config::Table& root, Role role);
 // working directory, and the one in /etc/dunlin.
 std::vector<std::string> default_config_paths(Role role);
 
+// Returns `untrusted` if another user could have put the relative `path` into the working
+// directory. Programs call it for files that they find by themselves, because a configuration can
+// start programs and send files.
+Result<void> check_found_file(const std::string& path);
+
 // Reads data_dir from a configuration file. Does not validate the other keys, which may refer to
 // files and environment variables that only the service can access.
 Result<std::string> data_dir_of(const std::string& path);

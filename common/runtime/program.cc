@@ -75,7 +75,9 @@ std::optional<Loaded> load(const Program& program, const std::string& path) {
 Result<std::string> find_config(Role role) {
   const std::vector<std::string> paths = default_config_paths(role);
   for (const std::string& path : paths) {
-    if (::access(path.c_str(), F_OK) == 0 || errno == EACCES) return path;
+    if (::access(path.c_str(), F_OK) != 0 && (errno != EACCES || !path.starts_with('/'))) continue;
+    DUNLIN_TRY(check_found_file(path));
+    return path;
   }
   return {Errc::not_found, "found neither ./" + paths[0] + " nor " + paths[1] +
                                "; create one of them, or name another file with --config"};

@@ -189,5 +189,13 @@ TEST_F(CommandLine, ImportKeepsEqualRowsOfAFileAndContinuesAnEarlierImport) {
   EXPECT_THAT(sh(import + "<(cat half.csv)"), HasSubstr("save the data in a file"));
 }
 
+TEST_F(CommandLine, RefusesAConfigurationThatAnybodyCouldHavePlanted) {
+  sh("mkdir -m 1777 public; cp agent.toml public");
+  for (const std::string command : {"dunlin doctor", "dunlin-agent check"}) {
+    EXPECT_THAT(sh("cd public; " + command), HasSubstr("another user could have written"));
+    EXPECT_THAT(sh("cd public; " + command + " --config agent.toml"), Not(HasSubstr("exit ")));
+  }
+}
+
 }  // namespace
 }  // namespace dunlin
