@@ -1,5 +1,9 @@
-// The only exported symbol of dunlin-agent-http.so; modules.cc calls it.
+// The exported symbols of dunlin-agent-http.so; modules.cc uses them.
 #include "common/api/http_api.h"
+#include "common/runtime/version.h"
+
+extern "C" __attribute__((visibility("default")))
+const char* const dunlin_build[] = {dunlin::kVersion, dunlin::kRevision};
 
 extern "C" __attribute__((visibility("default"))) void dunlin_start_http_api(
     dunlin::runtime::NodeView& node, dunlin::api::HttpApiOptions& options,

@@ -4,6 +4,8 @@
 
 #include <filesystem>
 
+#include "common/runtime/version.h"
+
 namespace dunlin::agent {
 
 namespace {
@@ -17,7 +19,11 @@ Result<void*> load(const std::string& module, const char* name) {
   void* const loaded = ::dlopen(path.c_str(), RTLD_NOW | RTLD_LOCAL);
   if (loaded == nullptr) return {Errc::io, "cannot load a module: " + std::string(::dlerror())};
   void* const function = ::dlsym(loaded, name);
-  if (function == nullptr) return {Errc::io, path + " does not match the version of this program"};
+  // An upgrade may have replaced the module since this program started.
+  const auto* const build = static_cast<const char* const*>(::dlsym(loaded, "dunlin_build"));
+  if (function == nullptr || build == nullptr || std::string_view(build[0]) != kVersion ||
+      std::string_view(build[1]) != kRevision)
+    return {Errc::io, path + " does not match the version of this program; restart the agent"};
   return function;
 }
 

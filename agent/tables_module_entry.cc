@@ -1,6 +1,10 @@
-// The only exported symbol of dunlin-agent-tables.so; modules.cc calls it.
+// The exported symbols of dunlin-agent-tables.so; modules.cc uses them.
 #include "common/runtime/node_config.h"
 #include "common/runtime/tables/table_service.h"
+#include "common/runtime/version.h"
+
+extern "C" __attribute__((visibility("default")))
+const char* const dunlin_build[] = {dunlin::kVersion, dunlin::kRevision};
 
 extern "C" __attribute__((visibility("default"))) void dunlin_start_tables(
     dunlin::runtime::ChangeLog& log, const dunlin::runtime::NodeConfig& config,
