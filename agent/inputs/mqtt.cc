@@ -35,10 +35,15 @@ class Mailbox final : public TransportEvents {
  public:
   Mailbox(InputSink& sink, bool retained) : sink_(sink), retained_(retained) {}
 
-  void on_connected() override {}
+  void on_connected() override {
+    const std::lock_guard lock(mutex_);
+    connected_ = true;
+    filled_.notify_one();
+  }
   void on_disconnected(const Error& reason) override {
     const std::lock_guard lock(mutex_);
     problem_ = reason;
+    connected_ = false;
     filled_.notify_one();
   }
   void on_message(std::string_view topic, ByteView payload, bool retained) override {
@@ -58,14 +63,16 @@ class Mailbox final : public TransportEvents {
     std::deque<Message> messages;
     std::uint64_t lost = 0;
     std::optional<Error> problem;
+    bool connected = false;  // the transport has connected since the last call and the last problem
   };
-  // Blocks until a message is queued or dropped, an error occurs, or `stop` is requested.
+  // Blocks until a message is queued or dropped, the connection changes, or `stop` is requested.
   Content take(const std::stop_token& stop) {
     std::unique_lock lock(mutex_);
-    filled_.wait(lock, stop, [&] { return !messages_.empty() || lost_ > 0 || problem_; });
+    filled_.wait(lock, stop,
+                 [&] { return !messages_.empty() || lost_ > 0 || problem_ || connected_; });
     bytes_ = 0;
     return {std::exchange(messages_, {}), std::exchange(lost_, 0),
-            std::exchange(problem_, std::nullopt)};
+            std::exchange(problem_, std::nullopt), std::exchange(connected_, false)};
   }
 
  private:
@@ -77,6 +84,7 @@ class Mailbox final : public TransportEvents {
   std::size_t bytes_ = 0;
   std::uint64_t lost_ = 0;
   std::optional<Error> problem_;
+  bool connected_ = false;
 };
 
 // Returns a unique client id, because a broker disconnects a client when another one uses its id.
@@ -110,9 +118,13 @@ class MqttInput final : public Input {
 
  private:
   Result<void> drain(Mailbox& mailbox, InputSink& sink, const std::stop_token& stop) {
+    // While this is set, the input has no broker, and the fleet's status reports it as failing.
+    std::optional<SensorWait> unconnected;
     while (!stop.stop_requested()) {
       const Mailbox::Content content = mailbox.take(stop);
       if (content.problem) sink.report(options_.transport.url, *content.problem);
+      if (content.problem && !unconnected) unconnected.emplace(sink, std::chrono::seconds(1));
+      if (content.connected) unconnected.reset();
       if (content.lost > 0) {
         sink.report(options_.transport.url,
                     {Errc::backpressure, std::to_string(content.lost) +

@@ -80,12 +80,13 @@ void check_running(const NodeStatus& node, const Moment& now, Problems& out) {
                    "Compare `timedatectl` on the node and on the gateway."});
   }
   for (const std::string& type : node.inputs.failing) {
-    out.push_back({warning, "input_failing", "An input of the type " + foreign(type) + " fails.",
-                   "Look for `input_failed` or `input_hangs` in the node's log."});
+    out.push_back(
+        {warning, "input_failing", "An input of the type " + foreign(type) + " fails.",
+         "The node's log says why: run `sudo journalctl -u dunlin-agent -g input_` there."});
   }
   if (node.inputs.refused > 0)
     out.push_back({notice, "readings_refused", "Some readings could not be read or stored.",
-                   "The node's log names the input and the reason."});
+                   "The node's log names the input: run `sudo journalctl -u dunlin-agent` there."});
   for (const auto& [stream, silent] : node.inputs.silent) {
     if (silent <= kSilentSecondsMax) continue;
     out.push_back({notice, "stream_silent",
@@ -103,7 +104,9 @@ Problems own_problems(const runtime::NodeReport& report) {
                    "Make room or replace the disk. The node's log names the error."});
   if (!report.broker.connected && !report.broker.reason.empty())
     out.push_back({critical, "broker_away", "The broker is unreachable: " + report.broker.reason,
-                   "Check that the broker runs. Devices keep their readings meanwhile."});
+                   report.broker.reason.find(" refused: ") != std::string::npos
+                       ? "Check username and password_file in [broker], or the node's certificate."
+                       : "Check that the broker runs. Devices keep their readings meanwhile."});
   if (report.disk.quarantined > 0)
     out.push_back(
         {warning, "quarantine",

@@ -207,5 +207,18 @@ TEST_F(CommandLine, AnAgentRefusesTheModuleOfAnotherVersion) {
   EXPECT_TRUE(prints("cat old.log", "does not match the version.*restart the agent"));
 }
 
+TEST_F(CommandLine, StatusReportsAnInputWhileItCannotReachItsBroker) {
+  const std::string port = std::to_string(test::free_port());
+  agent_.configure([&](Member::Options& options) {
+    options.more =
+        "[[input]]\ntype = 'mqtt'\ntopics = ['#']\nurl = 'mqtt://127.0.0.1:" + port + "'\n";
+  });
+  DUNLIN_ASSERT_OK(agent_.reload());
+  EXPECT_TRUE(
+      prints("dunlin status --config agent.toml", "warning +agent.*mqtt.* fails.*journalctl"));
+  const auto other = ChildProcess::start({.program = "mosquitto", .args = {"-p", port}});
+  EXPECT_TRUE(prints("dunlin status --config agent.toml", "nothing needs attention"));
+}
+
 }  // namespace
 }  // namespace dunlin
