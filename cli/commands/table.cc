@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands/node_command.h"
+#include "cli/commands/sql_advice.h"
 #include "cli/node/stream_reader.h"
 #include "common/base/files.h"
 #include "common/query/statement.h"
@@ -55,21 +56,29 @@ Result<void> query_now(const NodeArguments& asked, SharedTables& tables, const s
               " rows; use `dunlin export`, or run the query with sudo on the node's machine"};
 }
 
-Result<int> run_sql(const NodeArguments& asked) {
-  DUNLIN_ASSIGN(const std::string sql, text_or_input(asked));
-  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+Result<int> run_statement(const NodeArguments& asked, SharedTables& tables,
+                          const std::string& sql) {
   if (query::statement_of(sql).kind == query::Statement::Kind::reads) {
-    DUNLIN_TRY(asked.as_of.empty() ? query_now(asked, *tables, sql)
-                                   : query_as_of(asked, *tables, sql));
+    DUNLIN_TRY(asked.as_of.empty() ? query_now(asked, tables, sql)
+                                   : query_as_of(asked, tables, sql));
     return kOk;
   }
   if (!asked.as_of.empty()) return {Errc::invalid_argument, "--as-of works only with SELECT"};
-  if (asked.dry_run) return print_rows(tables->dry_run(sql), asked);
-  DUNLIN_ASSIGN(const SharedTables::Written written, tables->write(sql));
-  DUNLIN_TRY(wait_as_asked(asked, *tables, written));
+  if (asked.dry_run) return print_rows(tables.dry_run(sql), asked);
+  DUNLIN_ASSIGN(const SharedTables::Written written, tables.write(sql));
+  DUNLIN_TRY(wait_as_asked(asked, tables, written));
   runtime::print_written(storage::stored(written.rows), storage::stored(written.entry),
                          asked.format);
   return kOk;
+}
+
+Result<int> run_sql(const NodeArguments& asked) {
+  DUNLIN_ASSIGN(const std::string sql, text_or_input(asked));
+  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+  warn_of_text_times(sql);
+  const Result<int> code = run_statement(asked, *tables, sql);
+  if (code.ok()) return code;
+  return with_sql_advice(code.error(), sql, *tables);
 }
 
 Result<int> print_history(const NodeArguments& asked) {

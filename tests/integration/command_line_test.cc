@@ -220,5 +220,21 @@ TEST_F(CommandLine, StatusReportsAnInputWhileItCannotReachItsBroker) {
   EXPECT_TRUE(prints("dunlin status --config agent.toml", "nothing needs attention"));
 }
 
+TEST_F(CommandLine, ExplainsCommonMistakesInSql) {
+  sh("dunlin append air t=1");
+  const auto sql = [&](const std::string& text) {
+    return sh("dunlin sql --config agent.toml <" + folder_.write("query.sql", text));
+  };
+  EXPECT_THAT(sql("SELECT * FROM air"), HasSubstr("did you mean stream_air?"));
+  EXPECT_THAT(sql("SELECT avg(\"typo\") FROM stream_air"), HasSubstr("no such column"));
+  EXPECT_THAT(sql("SELECT * FROM stream_bed-room"), HasSubstr("brackets"));
+  EXPECT_THAT(sql("DELETE FROM stream_air"), HasSubstr("cannot change or delete readings"));
+  EXPECT_THAT(sql("SELECT t FROM stream_air WHERE time > '2026-01-01'"), HasSubstr("Warning"));
+  EXPECT_THAT(sql("SELECT strftime('%H', time) FROM stream_air"), HasSubstr("Warning"));
+  EXPECT_THAT(
+      sql("SELECT date(time_text(time)) FROM stream_air WHERE time > time_of('2026-01-01')"),
+      Not(HasSubstr("Warning")));
+}
+
 }  // namespace
 }  // namespace dunlin
