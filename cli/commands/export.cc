@@ -5,6 +5,7 @@
 #include "cli/commands/node_command.h"
 #include "cli/node/stream_reader.h"
 #include "common/base/files.h"
+#include "common/base/time_zone.h"
 #include "common/base/wall_clock.h"
 #include "common/config/units.h"
 
@@ -13,7 +14,7 @@ namespace dunlin::cli {
 namespace {
 
 struct ExportOptions {
-  std::string from, to, every, format = "csv";
+  std::string from, to, every, timezone, format = "csv";
   std::vector<std::string> devices;
 };
 
@@ -54,10 +55,17 @@ std::string line_of(const query::Reading& reading, const std::vector<Field>& fie
 }
 
 // Writes all six digits of the microseconds, so that no time changes and all rows have one form.
-SqlValues csv_row(const query::Reading& reading, const Positions& positions) {
-  const UtcMicros time = std::get<std::int64_t>(reading.time);
+// With a time zone, writes local times in the short form that spreadsheets read.
+SqlValues csv_row(const query::Reading& reading, const Positions& positions,
+                  const std::optional<TimeZone>& zone) {
+  UtcMicros time = std::get<std::int64_t>(reading.time);
+  if (zone) time += zone->offset_at(time / 1'000'000) * 1'000'000;
   std::string text = utc_text(time);
   text.insert(text.size() - 1, std::to_string(1000 + (time % 1000 + 1000) % 1000).substr(1));
+  if (zone) {
+    text.erase(text.find(time % 1'000'000 == 0 ? '.' : 'Z'));
+    std::ranges::replace(text, 'T', ' ');
+  }
   SqlValues row{text, reading.name.empty() ? reading.node : reading.name};
   row.resize(2 + positions.size());
   for (const auto& [name, value] : reading.fields) row[2 + positions.at(name)] = value;
@@ -66,11 +74,12 @@ SqlValues csv_row(const query::Reading& reading, const Positions& positions) {
 
 Result<StreamReader::Selection> selection_of(const ExportOptions& options, SharedTables& node) {
   StreamReader::Selection selection{.devices = options.devices};
+  const std::string zone = options.timezone.empty() ? "UTC" : options.timezone;
   if (!options.from.empty()) {
-    DUNLIN_ASSIGN(selection.from, time_from(node, options.from));
+    DUNLIN_ASSIGN(selection.from, time_from(node, options.from, zone));
   }
   if (!options.to.empty()) {
-    DUNLIN_ASSIGN(selection.to, time_from(node, options.to));
+    DUNLIN_ASSIGN(selection.to, time_from(node, options.to, zone));
   }
   if (selection.from >= selection.to)
     return {Errc::invalid_argument, "--from must be earlier than --to"};
@@ -95,6 +104,10 @@ Result<void> warn_of_unknown_times(SharedTables& node) {
 }
 
 Result<int> export_readings(const ExportOptions& options, const NodeArguments& asked) {
+  std::optional<TimeZone> zone;
+  if (!options.timezone.empty()) {
+    DUNLIN_ASSIGN(zone, TimeZone::from(options.timezone));
+  }
   DUNLIN_ASSIGN(const auto node, open_tables(asked.node));
   DUNLIN_ASSIGN(StreamReader reader, StreamReader::open(*node, asked.stream));
   DUNLIN_ASSIGN(const StreamReader::Selection selection, selection_of(options, *node));
@@ -113,7 +126,7 @@ Result<int> export_readings(const ExportOptions& options, const NodeArguments& a
       if (!positions.contains(field.first))
         return {Errc::closed, "the stream got a new field during the export; export it again"};
     }
-    if (format == "csv") table.rows = {csv_row(reading, positions)};
+    if (format == "csv") table.rows = {csv_row(reading, positions, zone)};
     const std::string text = format == "csv"    ? csv.part(table)
                              : format == "line" ? line_of(reading, reader.fields(), positions)
                                                 : query::format_json(reading) + "\n";
@@ -140,11 +153,13 @@ void add_export_command(CLI::App& app, Command& chosen) {
                                 .with("stream", &NodeArguments::stream, "Name of the stream")
                                 .with_json()
                                 .app;
-  command->add_option("--from", options->from,
-                      "Begin at this time in UTC, or so long ago, such as 7d");
-  command->add_option("--to", options->to, "End before this time in UTC, or so long ago");
+  command->add_option("--from", options->from, "Begin at this time, or so long ago, such as 7d");
+  command->add_option("--to", options->to, "End before this time, or so long ago");
   command->add_option("--every", options->every,
-                      "Print the means of periods of this length, such as 1h");
+                      "Print the means of whole periods of this length, such as 1h");
+  command->add_option(
+      "--timezone", options->timezone,
+      "Read times, and write them to CSV, in this zone, such as Europe/Berlin (default: UTC)");
   command->add_option("--device", options->devices, "Print only this device; repeat it for several")
       ->allow_extra_args(false);
   command

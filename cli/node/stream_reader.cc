@@ -67,19 +67,19 @@ Result<std::vector<std::string>> stream_names(SharedTables& node) {
   return names;
 }
 
-Result<UtcMicros> time_from(SharedTables& node, const std::string& text) {
+Result<UtcMicros> time_from(SharedTables& node, const std::string& text, const std::string& zone) {
   if (text == "now") return utc_now();
   // Only a long number counts as microseconds. A short one more likely means a year or seconds.
   if (text.size() > 13 && text.size() < 19 &&
       text.find_first_not_of("0123456789") == std::string::npos)
     return std::strtoll(text.c_str(), nullptr, 10);
   if (const auto age = config::parse_duration(text); age.ok()) return utc_now() - age->count();
-  const Result<SqlResult> time = node.query("SELECT time_of(?)", {text});
+  const Result<SqlResult> time = node.query("SELECT time_of(?, ?)", {text, zone});
   if (time.ok()) return std::get<std::int64_t>(time->rows.at(0).at(0));
   if (time.error().code != Errc::invalid_argument) return time.error();
   return {Errc::invalid_argument,
           "cannot read the time " + text +
-              "; write it like '2026-11-22 10:30' in UTC, or like 7d for seven days ago"};
+              "; write it like '2026-11-22 10:30', or like 7d for seven days ago"};
 }
 
 Result<StreamReader> StreamReader::open(SharedTables& node, const std::string& stream) {
@@ -138,8 +138,11 @@ Result<void> StreamReader::read(const Selection& selection, const Take& take) {
 Result<void> StreamReader::read_device(const std::string& id, const Selection& selection,
                                        const Take& take) {
   const std::int64_t step = std::max<std::int64_t>(selection.every.count(), 1);
-  const std::string means = "SELECT time, node, name, 0, field, mean FROM series(?1, '*', '" +
-                            std::to_string(step / 1000) + "ms') WHERE true";
+  // Thirteen digits hide the rounding errors of the sums, as in 54.074999999999996.
+  const std::string means =
+      "SELECT time, node, name, 0, field, iif(abs(mean) < 1e9, CAST(printf('%.13g', mean) AS "
+      "REAL), mean) FROM series(?1, '*', '" +
+      std::to_string(step / 1000) + "ms') WHERE true";
   const std::string sql =
       (step > 1 ? means : kValues) + " AND node = ?2 AND time >= ?3 AND time < ?4";
   std::int64_t from = round_down(selection.from, step), width = selection.to - from;

@@ -39,8 +39,9 @@ class StreamReader {
 
 // Returns the names of all streams of a node.
 Result<std::vector<std::string>> stream_names(SharedTables& node);
-// Converts microseconds, a UTC time such as "2026-11-22 10:30", or an age such as "7d".
-Result<UtcMicros> time_from(SharedTables& node, const std::string& text);
+// Converts microseconds, a time in `zone` such as "2026-11-22 10:30", or an age such as "7d".
+Result<UtcMicros> time_from(SharedTables& node, const std::string& text,
+                            const std::string& zone = "UTC");
 // Quotes the name of a table or column for SQL.
 std::string sql_name(const std::string& name);
 

@@ -78,6 +78,8 @@ TEST_F(CommandLine, AnAppendedReadingSurvivesACrashAndIsExported) {
             "\n");
   EXPECT_EQ(sh("dunlin export air --device agent --every 1h --format jsonl | jq '.fields.t + 0'"),
             "22\n-1\n");
+  EXPECT_THAT(sh("dunlin export air --timezone +01:00 --from '2026-01-01 11:30' | sed -n 2p"),
+              HasSubstr("2026-01-01 11:30:00,agent,22.5"));
   EXPECT_THAT(sh("dunlin export ari"), HasSubstr(R"(did you mean "air")"));
   EXPECT_THAT(sh("dunlin export air >/dev/full"), ContainsRegex("No space left.*exit 1"));
   EXPECT_THAT(sh("dunlin append air t=1 --config gateway.toml"),
