@@ -36,7 +36,9 @@ using security::NodeKey;
 
 Result<std::string> read_file(const std::string& path) {
   std::ifstream file(path, std::ios::binary);
-  if (!file) return {Errc::not_found, "cannot read " + path};
+  if (!file)
+    return {Errc::not_found,
+            "cannot read " + path + (errno == EACCES ? "; run the command with sudo" : "")};
   return std::string(std::istreambuf_iterator<char>(file), {});
 }
 

@@ -11,6 +11,7 @@
 #include "cli/node/log_ends.h"
 #include "cli/wifi.h"
 #include "common/base/wall_clock.h"
+#include "common/config/nearest.h"
 #include "common/security/private_file.h"
 
 namespace dunlin::cli {
@@ -79,7 +80,8 @@ Result<int> revoke(const DeviceOptions& asked) {
     std::fprintf(
         stderr,
         "dunlin: the device is not revoked. Name a gateway that has its readings with --gateway, "
-        "or hide all its readings with --nothing-counts\n");
+        "or hide all its readings with --nothing-counts. Use that option for a device that never "
+        "ran\n");
     return ends.error();
   }
   const std::size_t logs = ends->size();
@@ -110,6 +112,16 @@ void give_to_caller(const std::string& path) {
     std::fprintf(stderr, "Cannot give %s to you; use sudo to copy it.\n", path.c_str());
 }
 
+Result<std::set<std::string>> cells_of_gateways(Fleet& fleet) {
+  DUNLIN_ASSIGN(const auto members, fleet.members());
+  std::set<std::string> cells;
+  for (const security::Certificate& each : members) {
+    if (each.member()->role != "gateway") continue;
+    for (const std::string& cell : security::cells_of(each.member()->cell)) cells.insert(cell);
+  }
+  return cells;
+}
+
 Result<int> add(const DeviceOptions& asked) {
   std::optional<security::Wifi> wifi;
   if (!asked.wifi_network.empty()) {
@@ -124,8 +136,15 @@ Result<int> add(const DeviceOptions& asked) {
   DUNLIN_TRY(security::write_private_file(path, write_bundle(bundle)));
   give_to_caller(path);
   std::printf(
-      "%s %s\nbundle: %s\na broker on another machine needs the new broker/acl and a SIGHUP\n",
+      "%s %s\nbundle: %s\nIf the broker runs on another machine, copy broker/acl there and reload "
+      "it.\n",
       asked.role.c_str(), bundle.membership.certificate.node().to_string().c_str(), path.c_str());
+  if (asked.role == "gateway" && asked.hosts.empty())
+    std::puts("Without --host, other machines cannot verify this gateway over HTTPS.");
+  DUNLIN_ASSIGN(const std::set<std::string> served, cells_of_gateways(fleet));
+  if (asked.role == "agent" && !served.empty() && !served.contains(member.cell))
+    std::printf("No gateway serves the cell %s yet%s\n", member.cell.c_str(),
+                config::did_you_mean(member.cell, {served.begin(), served.end()}).c_str());
   return kOk;
 }
 
@@ -186,7 +205,9 @@ void add_roles(CLI::App& command, std::string& chosen) {
 void add_device_commands(CLI::App& app, Command& chosen) {
   const auto asked = std::make_shared<DeviceOptions>();
   CLI::App* device =
-      app.add_subcommand("device", "Manage the members of the fleet")->require_subcommand(1);
+      app.add_subcommand("device",
+                         "Manage the members of the fleet. `dunlin fleet show` lists them")
+          ->require_subcommand(1);
   CLI::App* command = device->add_subcommand(
       "add", "Make a member and write its bundle, which belongs on the device");
   add_folder(command, asked->folder);

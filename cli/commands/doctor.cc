@@ -9,6 +9,7 @@
 #include "agent/inputs/input.h"
 #include "cli/broker.h"
 #include "cli/commands/node_command.h"
+#include "common/base/files.h"
 #include "common/base/wall_clock.h"
 #include "common/query/format_table.h"
 #include "common/runtime/node_config.h"
@@ -198,12 +199,23 @@ class Examination {
     say("disk", "ok", size_text(free) + " are free.");
   }
 
+  bool has_other_key() const {
+    const Result<std::string> pem = read_small_file(security::key_file(node_.data_dir));
+    if (!config_ || !config_->bundle || !pem.ok()) return false;
+    const auto key = security::NodeKey::from_pem(*pem);
+    return key.ok() && (*key)->node() != config_->bundle->membership.certificate.node();
+  }
+
   void check_certificate() {
     if (say_problem("certificate", "certificate_expired") ||
         say_problem("certificate", "certificate_expiring"))
       return;
     if (!config_ && self_.is_null())
       return say("certificate", "skipped", "This check needs a valid configuration.");
+    if (has_other_key())
+      return say(
+          "certificate", "failed", "The node has run with another key than that of its bundle.",
+          "Export its readings and move its data away, as the guide to troubleshooting shows.");
     security::Validity valid{0,
                              self_.is_null() ? 0 : self_.at("certified_until_us").get<UtcMicros>()};
     if (const auto stored = security::load_membership(node_.data_dir);
@@ -254,9 +266,15 @@ void print_findings(const SqlResult& findings) {
 }
 
 Result<int> examine(const NodeArguments& asked) {
-  DUNLIN_ASSIGN(const std::vector<Target> nodes, find_targets(asked.named));
+  const Result<std::vector<Target>> nodes = find_targets(asked.named);
+  if (!nodes.ok() && nodes.error().code != Errc::config) return nodes.error();
   SqlResult findings{{"node", "check", "result", "finding", "advice"}, {}};
-  for (const Target& node : nodes) Examination(node, findings).run();
+  if (nodes.ok()) {
+    for (const Target& node : *nodes) Examination(node, findings).run();
+  } else {
+    findings.rows.push_back({asked.named.config, "configuration", "failed", nodes.error().context,
+                             "Correct the file."});
+  }
   if (asked.format == "text") print_findings(findings);
   if (asked.format != "text") DUNLIN_TRY(runtime::print_result(findings, asked.format));
   const auto failed = [](const SqlValues& row) { return row[2] == SqlValue("failed"); };

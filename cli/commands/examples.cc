@@ -9,6 +9,7 @@ constexpr const char* kExamples = R"shell(
 dunlin status
 dunlin status --url http://127.0.0.1:7380 --json
 dunlin nodes
+dunlin nodes down -o csv
 dunlin lag
 dunlin gaps --json
 dunlin doctor

@@ -163,7 +163,7 @@ void add_export_command(CLI::App& app, Command& chosen) {
   command->add_option("--device", options->devices, "Print only this device; repeat it for several")
       ->allow_extra_args(false);
   command
-      ->add_option("--format", options->format,
+      ->add_option("-o,--format", options->format,
                    "Print csv, jsonl, or line for InfluxDB (default: csv)")
       ->check(CLI::IsMember({"csv", "jsonl", "line"}));
 }

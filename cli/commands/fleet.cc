@@ -35,8 +35,11 @@ Result<int> init(const FleetOptions& asked) {
     DUNLIN_ASSIGN(plan.passphrase, new_passphrase(asked.passphrase_file));
   }
   DUNLIN_ASSIGN(const Fleet fleet, Fleet::create(asked.folder, plan, utc_now()));
-  std::printf("fleet %s in %s\nbroker: mosquitto -c %s/broker/mosquitto.conf\n",
-              fleet.name().c_str(), fleet.folder().c_str(), fleet.folder().c_str());
+  const std::string start = fleet.folder() == "/var/lib/dunlin-issuer"
+                                ? "sudo systemctl enable --now dunlin-broker"
+                                : "mosquitto -c " + fleet.folder() + "/broker/mosquitto.conf";
+  std::printf("fleet %s in %s\nStart its broker with: %s\n", fleet.name().c_str(),
+              fleet.folder().c_str(), start.c_str());
   return kOk;
 }
 

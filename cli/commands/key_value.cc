@@ -30,6 +30,10 @@ Result<int> delete_key(const NodeArguments& asked) {
 Result<int> print_value(const NodeArguments& asked) {
   DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
   DUNLIN_ASSIGN(const auto value, tables->get(asked.key));
+  if (!value && ::isatty(STDERR_FILENO) != 0)
+    return {Errc::not_found,
+            "the key " + asked.key +
+                " has no value; see `dunlin keys`, or `dunlin nodes` for the fleet"};
   if (!value) return kFailure;
   if (asked.format != "text") {
     const SqlValue cell =

@@ -76,7 +76,7 @@ NodeCommand& NodeCommand::with_text(const char* name, const char* help) {
 }
 
 NodeCommand& NodeCommand::with_format() {
-  app->add_option("--format", arguments->format, "Print text, csv or json (default: text)")
+  app->add_option("-o,--format", arguments->format, "Print text, csv or json (default: text)")
       ->check(CLI::IsMember({"text", "csv", "json"}));
   return with_json();
 }

@@ -117,10 +117,20 @@ Result<int> append_reading(const AppendOptions& options, const NodeArguments& as
       std::fprintf(stderr, "%s is stored as text. Write numbers like 0.5 or -21.5.\n",
                    text.c_str());
   }
-  DUNLIN_ASSIGN(const auto agent, NodeClient::open(asked.node));
-  DUNLIN_TRY(
-      agent->ask("/v1/readings",
-                 {{"stream", asked.stream}, {"columns", columns}, {"rows", json::array({row})}}));
+  const auto post = [&]() -> Result<json> {
+    DUNLIN_ASSIGN(const auto agent, NodeClient::open(asked.node));
+    return agent->ask(
+        "/v1/readings",
+        {{"stream", asked.stream}, {"columns", columns}, {"rows", json::array({row})}});
+  };
+  // The agent has no socket for a moment while it reloads its configuration.
+  Result<json> answer = post();
+  for (int tries = 0; tries < 30 && !answer.ok() && answer.error().code == Errc::not_connected;
+       ++tries) {
+    std::this_thread::sleep_for(std::chrono::milliseconds(100));
+    answer = post();
+  }
+  if (!answer.ok()) return answer.error();
   return kOk;
 }
 

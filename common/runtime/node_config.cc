@@ -34,7 +34,13 @@ std::string host_name() {
 // both contain a node certificate, uses the one that expires later.
 std::optional<security::Membership> read_membership(config::Table& node, Role role,
                                                     NodeConfig& out) {
-  const std::string bundle_file = security::find_private_file(node.path("bundle"));
+  const std::string wanted = role == Role::gateway ? "gateway" : "agent";
+  // An installed service takes its bundle from /etc/dunlin even if no setting names the file.
+  const std::string usual = security::find_private_file("/etc/dunlin/" + wanted + ".bundle");
+  const bool has_usual =
+      out.database.data_dir == "/var/lib/dunlin-" + wanted && ::access(usual.c_str(), F_OK) == 0;
+  const std::string bundle_file =
+      security::find_private_file(node.path("bundle", has_usual ? usual : ""));
   const auto wrong = [&](const char* key, const std::string& what) {
     node.mistake(key, what);
     return std::optional<security::Membership>();
@@ -65,7 +71,6 @@ std::optional<security::Membership> read_membership(config::Table& node, Role ro
     }
   }
   if (!membership) return membership;
-  const std::string wanted = role == Role::gateway ? "gateway" : "agent";
   const std::string& certified = membership->certificate.member()->role;
   if (certified != wanted && !(role == Role::agent && membership->certificate.member()->is_agent()))
     return wrong(out.bundle ? "bundle" : "data_dir", "its certificate has the role " + certified +

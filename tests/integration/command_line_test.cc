@@ -46,6 +46,8 @@ TEST_F(CommandLine, ShowsTheFleetAndWhatNeedsAttention) {
   for (const std::string name : {"status", "nodes", "lag", "gaps"})
     EXPECT_EQ(sh("dunlin " + name + " --json | jq keys"),
               sh("curl -s " + http() + "/v1/" + name + " | jq keys"));
+  EXPECT_EQ(sh("dunlin nodes agent -o json | jq -r .nodes[].name"), "agent\n");
+  EXPECT_THAT(sh("dunlin device add d --cell nort"), HasSubstr(R"(did you mean "north")"));
   agent_.kill();
   EXPECT_TRUE(prints("dunlin status", "^0 of 1 device.*needs attention.*warning +agent .*offline"));
   EXPECT_THAT(sh("dunlin append air t=1"),
@@ -165,6 +167,9 @@ TEST_F(CommandLine, DoctorNamesEachFaultAndItsCure) {
       prints(doctor, "ok +configuration.*ok +program.*ok +broker.*ok +disk.*ok +certificate"));
   agent_.stop();
   EXPECT_THAT(sh(doctor), ContainsRegex("failed +program.*dunlin-agent run.*ok +broker.*exit 1"));
+  EXPECT_THAT(sh(R"(mkdir used; cp fleet/operator.key used/node.key; DUNLIN_NODE__DATA_DIR=used )" +
+                 doctor),
+              ContainsRegex("failed +certificate.*another key"));
   broker_ = {};
   EXPECT_THAT(sh(doctor), ContainsRegex("failed +broker.*Start the broker"));
   EXPECT_TRUE(prints("dunlin doctor --config gateway.toml", "(failed|warning) +broker"));
