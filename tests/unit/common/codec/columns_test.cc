@@ -450,7 +450,7 @@ TEST(Columns, RefusesInvalidClocks) {
   // The timestamp's milliseconds do not fit into their 48 bits.
   EXPECT_EQ(code_of(with("000080808080808080010000")), Errc::malformed);
   // The counter that orders entries within one millisecond does not fit into its 16 bits.
-  EXPECT_EQ(code_of(with("0000000080800800")), Errc::malformed);
+  EXPECT_EQ(code_of(with("00000000808008")), Errc::malformed);
 }
 
 TEST(Columns, GreenhouseReadingsStaySmall) {
