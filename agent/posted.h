@@ -6,8 +6,8 @@
 namespace dunlin::agent {
 
 // Stores the readings of `dunlin append` and `dunlin import` durably, and returns how many were
-// new. Refuses an import with `storage_full` before it could push out readings that no gateway has.
-// After `timeout` or `closed` the readings may still be stored.
+// new. Refuses an import with `storage_full` while the log is half full of readings that no gateway
+// has. After `timeout` or `closed` the readings may still be stored.
 Result<std::size_t> store_posted(Database& database, const DatabaseOptions& options,
                                  std::stop_token stop, api::PostedReadings posted);
 
