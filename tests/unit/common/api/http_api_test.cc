@@ -212,13 +212,14 @@ TEST_F(HttpApiTest, ListsItsEndpoints) {
     std::string method, path;
     words >> method >> path;
     if (!path.starts_with('/')) continue;
-    const auto answer =
-        method == "GET" ? test::http_get(port(), path) : test::http_post(port(), path, "");
+    const auto answer = path == "/v1/readings" ? test::http_follow(port(), path, "", "\r\n\r\n")
+                        : method == "GET"      ? test::http_get(port(), path)
+                                               : test::http_post(port(), path, "");
     EXPECT_NE(answer->status, 405) << line;
     EXPECT_EQ(answer->body.find("not_found"), std::string::npos) << line;
     ++endpoints;
   }
-  EXPECT_EQ(endpoints, 12);
+  EXPECT_EQ(endpoints, 13);
 }
 
 TEST_F(HttpApiTest, ReportsItsResourceUsage) {
