@@ -108,8 +108,13 @@ class Counter final : public InputSink {
     for (std::size_t row = 0; row < rows.size(); ++row) {
       part.add_row(rows, row);
       if (!rows.source().empty()) part.reached(rows.source(), rows.reached(row));
-      if (part.size() < part_rows && row + 1 < rows.size()) continue;
+      const bool skipped = skip > 0;
+      if (!skipped && part.size() < part_rows && row + 1 < rows.size()) continue;
       const std::vector<std::uint32_t> copies = count_copies(schema, part);
+      if (skipped) {
+        part.clear(), --skip;
+        continue;
+      }
       DUNLIN_ASSIGN(const std::size_t fresh,
                     store_(schema, std::exchange(part, Rows(rows.fields())), copies));
       stored += fresh;
@@ -150,6 +155,7 @@ class Counter final : public InputSink {
 
   std::uint64_t readings = 0, problems = 0;
   std::uint64_t stored = 0;  // readings that were not in the database yet
+  std::uint64_t skip = 0;    // rows at the start of the file that an earlier import has stored
   std::string first_problem;
   // The times of all rows. The preview collects them, and the pass that stores needs them sorted.
   std::vector<std::int64_t> times;
@@ -260,7 +266,14 @@ Result<void> store_file(const Wanted& wanted, std::vector<std::int64_t> times,
                         const StoreNew& store, Database* database) {
   DUNLIN_ASSIGN(const std::unique_ptr<Input> input, make_input(wanted));
   const std::uint64_t readings = times.size();
-  Counter taken(store, database);
+  Counter taken(store);
+  // Read even the rows of an earlier import, because later rows may be equal to them.
+  if (database != nullptr) {
+    Counter rest({}, database);
+    DUNLIN_ASSIGN(const std::unique_ptr<Input> resumed, make_input(wanted));
+    DUNLIN_TRY(resumed->run(rest, {}));
+    taken.skip = readings - std::min(readings, rest.readings);
+  }
   taken.times = std::move(times);
   Result<void> done = input->run(taken, {});
   if (done.ok() && database != nullptr) done = database->flush(std::chrono::minutes(1));

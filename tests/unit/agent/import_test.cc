@@ -51,6 +51,16 @@ TEST_F(ImportTest, AFileMayBeImportedAgain) {
   EXPECT_EQ(count("attic"), "42 99.5");
 }
 
+TEST_F(ImportTest, AGrownFileMayRepeatItsEarlierRows) {
+  std::string text = "time,v\n";
+  for (const char* const wanted : {"2 1", "4 1", "6 1"}) {
+    text += "2024-01-01,1\n2024-01-01,1\n";
+    for (int again = 0; again < 2; ++again)
+      ASSERT_EQ(import_file(config_, {folder_.write("pulses.csv", text), "--yes"}), 0);
+    EXPECT_EQ(count("pulses").substr(0, 3), wanted);
+  }
+}
+
 TEST_F(ImportTest, ReportsBadArgumentsAndFiles) {
   EXPECT_EQ(import_file(config_, {}), 2);
   EXPECT_EQ(import_file(config_, {"none.csv", "--yes"}), 1);
