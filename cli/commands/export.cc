@@ -111,6 +111,9 @@ Result<int> export_readings(const ExportOptions& options, const NodeArguments& a
   DUNLIN_ASSIGN(const auto node, open_tables(asked.node));
   DUNLIN_ASSIGN(StreamReader reader, StreamReader::open(*node, asked.stream));
   DUNLIN_ASSIGN(const StreamReader::Selection selection, selection_of(options, *node));
+  if (zone && selection.every.count() > 0 &&
+      zone->offset_at(utc_now() / 1'000'000) * 1'000'000 % selection.every.count() != 0)
+    std::fputs("The periods begin at the full hours and days of UTC, not of your zone.\n", stderr);
   const std::string format = asked.format == "json" ? "jsonl" : options.format;
   Positions positions;
   SqlResult table{{"time", "name"}, {}};

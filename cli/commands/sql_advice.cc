@@ -33,13 +33,16 @@ std::string advice_for(const std::string& error, const std::string& sql, SharedT
     const std::string meant =
         streams.ok() ? config::nearest(name.substr(name.starts_with("stream_") ? 7 : 0), *streams)
                      : "";
+    if (has_pattern(meant, "[-./]")) return "; did you mean [stream_" + meant + "]?";
     return meant.empty() ? "; `dunlin streams` lists the streams, and each is a table stream_NAME"
                          : "; did you mean stream_" + meant + "?";
   }
   if (has_pattern(error, "syntax error") && has_pattern(sql, R"(\sstream_\w+[-./])"))
     return "; put such a name into brackets, like [stream_bed-room]";
+  if (error.starts_with("no such column") && has_pattern(sql, "\""))
+    return "; double quotes mean the exact name of a column, and a text needs single quotes";
   if (reads_readings(sql) && has_pattern(error, "^no such column|is no stream|has no field"))
-    return "; `dunlin streams` lists the exact names, and a text needs single quotes";
+    return "; `dunlin streams` lists the exact names";
   return "";
 }
 

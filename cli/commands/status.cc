@@ -86,13 +86,11 @@ SqlResult node_rows(const json& report) {
   return table;
 }
 
-Result<void> keep_nodes(const std::string& word, json::array_t& nodes) {
+void keep_nodes(const std::string& word, json::array_t& nodes) {
   std::erase_if(nodes, [&](const json& node) {
     return std::ranges::none_of(std::array{"name", "node", "cell", "role", "state"},
                                 [&](const char* key) { return node.at(key) == word; });
   });
-  if (!nodes.empty()) return {};
-  return {Errc::not_found, "no node has the name, cell, role or state " + word};
 }
 
 SqlResult lag_rows(const json& report) {
@@ -126,8 +124,7 @@ void add_status_commands(CLI::App& app, Command& chosen) {
                        const char* if_empty) {
     const auto run = [=](const NodeArguments& asked) -> Result<int> {
       DUNLIN_ASSIGN(json report, report_of(asked, name));
-      if (asked.text)
-        DUNLIN_TRY(keep_nodes(*asked.text, report.at("nodes").get_ref<json::array_t&>()));
+      if (asked.text) keep_nodes(*asked.text, report.at("nodes").get_ref<json::array_t&>());
       if (asked.format == "json") return std::puts(report.dump().c_str()), kOk;
       const SqlResult table = rows_of(report);
       if (table.rows.empty() && asked.format == "text") return std::puts(if_empty), kOk;
@@ -139,7 +136,7 @@ void add_status_commands(CLI::App& app, Command& chosen) {
   add("nodes",
       "List the agents and gateways. `missing` counts the log entries of a node that have not "
       "arrived yet",
-      node_rows, "No node is known.")
+      node_rows, "No node matches.")
       .with_text("which", "List only the nodes with this name, cell, role or state");
   add("lag",
       "Show how far each cell is behind. A row gives the most log entries that are missing of one "

@@ -84,7 +84,7 @@ std::string Target::describe() const {
 
 std::string default_fleet_folder() {
   const std::string of_service = std::string(kStateFolder) + "dunlin-issuer";
-  return !runtime::check_found_file("fleet").ok() && may_exist(of_service) ? of_service : "fleet";
+  return !may_exist("fleet") && may_exist(of_service) ? of_service : "fleet";
 }
 
 Result<std::string> checked_url(std::string url) {

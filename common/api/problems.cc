@@ -103,10 +103,11 @@ Problems own_problems(const runtime::NodeReport& report) {
     out.push_back({critical, "store_not_writable", "The disk is full, read-only or broken.",
                    "Make room or replace the disk. The node's log names the error."});
   if (!report.broker.connected && !report.broker.reason.empty())
-    out.push_back({critical, "broker_away", "The broker is unreachable: " + report.broker.reason,
-                   report.broker.reason.find(" refused: ") != std::string::npos
-                       ? "Check username and password_file in [broker], or the node's certificate."
-                       : "Check that the broker runs. Devices keep their readings meanwhile."});
+    out.push_back(
+        {critical, "broker_away", "The broker is unreachable: " + report.broker.reason,
+         report.broker.reason.find(" refused: ") != std::string::npos
+             ? "Check the login in [broker], the node's certificate, and the broker's log."
+             : "Check that the broker runs. Devices keep their readings meanwhile."});
   if (report.disk.quarantined > 0)
     out.push_back(
         {warning, "quarantine",

@@ -280,7 +280,8 @@ Result<void> check_found_file(const std::string& path) {
            (caller != nullptr && std::to_string(owner) == caller);
   };
   if (::lstat(path.c_str(), &file) == 0 && ::stat(".", &folder) == 0 && own(file.st_uid) &&
-      own(folder.st_uid) && (folder.st_mode & S_IWOTH) == 0)
+      own(folder.st_uid) && ::stat(path.c_str(), &file) == 0 &&
+      ((folder.st_mode | file.st_mode) & S_IWOTH) == 0)
     return {};
   return {Errc::untrusted,
           "another user could have written ./" + path + "; if you trust it, add --config " + path};

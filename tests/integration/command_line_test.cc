@@ -48,6 +48,7 @@ TEST_F(CommandLine, ShowsTheFleetAndWhatNeedsAttention) {
               sh("curl -s " + http() + "/v1/" + name + " | jq keys"));
   EXPECT_EQ(sh("dunlin nodes agent -o json | jq -r .nodes[].name"), "agent\n");
   EXPECT_THAT(sh("dunlin device add d --cell nort"), HasSubstr(R"(did you mean "north")"));
+  EXPECT_EQ(sh("dunlin nodes down"), "No node matches.\n");
   agent_.kill();
   EXPECT_TRUE(prints("dunlin status", "^0 of 1 device.*needs attention.*warning +agent .*offline"));
   EXPECT_THAT(sh("dunlin append air t=1"),
