@@ -58,7 +58,8 @@ Result<std::vector<Target>> on_this_machine(std::optional<Role> only) {
   }
   // Prefer nodes that have a data directory, because a package installs a configuration even if the
   // user never starts the program.
-  std::ranges::stable_partition(found, [](const Target& each) { return may_exist(each.data_dir); });
+  std::stable_partition(found.begin(), found.end(),
+                        [](const Target& each) { return may_exist(each.data_dir); });
   if (!found.empty()) return found;
   if (only != Role::agent) return at_url("http://127.0.0.1:7380");
   return {Errc::not_found,
