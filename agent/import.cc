@@ -102,7 +102,7 @@ class Counter final : public InputSink {
       times.insert(times.end(), rows.times().begin(), rows.times().end());
       return {};
     }
-    // Small parts fit into one request to a running agent.
+    // Split the rows into parts that are small enough for one request to a running agent.
     const std::size_t part_rows = std::min<std::size_t>(1000, 20'000 / (rows.fields() + 1));
     Rows part(rows.fields());
     for (std::size_t row = 0; row < rows.size(); ++row) {
@@ -157,7 +157,8 @@ class Counter final : public InputSink {
   std::uint64_t stored = 0;  // readings that were not in the database yet
   std::uint64_t skip = 0;    // rows at the start of the file that an earlier import has stored
   std::string first_problem;
-  // The times of all rows. The preview collects them, and the pass that stores needs them sorted.
+  // The timestamps of all rows of the file. The preview collects them. They must be sorted before
+  // the import stores any row.
   std::vector<std::int64_t> times;
   std::int64_t first_us = INT64_MAX, last_us = INT64_MIN;
 
@@ -167,8 +168,8 @@ class Counter final : public InputSink {
     std::string example, unit, first_text;
   };
 
-  // Returns for each row how many equal rows the earlier parts had. To save memory, it remembers
-  // only rows whose time occurs more than once in the file.
+  // Returns, for each row, how many identical rows came in earlier batches of the file. To save
+  // memory, it remembers only rows whose timestamp occurs more than once in the file.
   std::vector<std::uint32_t> count_copies(const StreamSchema& schema, const Rows& rows) {
     std::vector<std::uint32_t> copies(rows.size());
     std::vector<std::uint32_t*> counts;
@@ -230,8 +231,8 @@ DatabaseOptions careful(DatabaseOptions options) {
   return options;
 }
 
-// Shows what the file contains. Returns the sorted times of its readings if the user wants to store
-// them, else none.
+// Shows a preview of the file and asks the user whether to import it. Returns the sorted timestamps
+// of its readings, or an empty list if nothing is to be imported.
 Result<std::vector<std::int64_t>> preview(Wanted& wanted) {
   const std::vector<std::int64_t> nothing;
   if (std::error_code missing; std::filesystem::is_other(wanted.file, missing))
@@ -267,7 +268,8 @@ Result<void> store_file(const Wanted& wanted, std::vector<std::int64_t> times,
   DUNLIN_ASSIGN(const std::unique_ptr<Input> input, make_input(wanted));
   const std::uint64_t readings = times.size();
   Counter taken(store);
-  // Read even the rows of an earlier import, because later rows may be equal to them.
+  // Count the rows that an earlier import has stored. We read them again without storing them,
+  // because duplicate detection must know whether later rows repeat them.
   if (database != nullptr) {
     Counter rest({}, database);
     DUNLIN_ASSIGN(const std::unique_ptr<Input> resumed, make_input(wanted));

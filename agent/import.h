@@ -16,8 +16,8 @@ inline constexpr const char* kImportHelp =
 // Runs the command `import` and returns the exit code. The agent must be stopped first.
 int import_file(const runtime::NodeConfig& config, const std::vector<std::string>& arguments);
 
-// Stores the readings of a batch that are not stored yet, and returns their number.
-// Database::append_new() explains `copies`.
+// Stores the readings of a batch that the database lacks, and returns their number. `copies` gives,
+// for each row, the number of identical rows in earlier batches.
 using StoreNew = std::function<Result<std::size_t>(const StreamSchema& schema, Rows rows,
                                                    const std::vector<std::uint32_t>& copies)>;
 // Like the command `import`, but passes the file's readings to `store` instead of opening the

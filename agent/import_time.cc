@@ -122,7 +122,8 @@ Result<TimeColumn> find_column(const std::string& path, bool usual) {
       if (cell < row.cells().size())
         time += (time.empty() ? "" : " ") + std::string(row.cells()[cell]);
     }
-    // Skip times without a digit, because a row with units may follow the header.
+    // Skip values of the time column that have no digit. They come from extra header rows, such as
+    // a row that lists units.
     if (time.find_first_of("0123456789") != std::string::npos) times.push_back(std::move(time));
   }
   if (cells.empty() && usual) return find_column(path, false);

@@ -17,7 +17,8 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-// An input limits its warnings separately for up to this many sources, such as files.
+// An input rate-limits its warnings separately for each source, such as a file. This is the most
+// sources that it keeps apart.
 constexpr std::size_t kPlacesMax = 64;
 constexpr auto kRestartFirst = std::chrono::seconds(1);
 constexpr auto kRestartMax = std::chrono::seconds(300);
@@ -127,8 +128,8 @@ Result<void> Sampler::Runner::store(const StreamSchema& schema, std::size_t read
     storing_ = true;
   }
   const Result<void> result = append(stop_.get_token());
-  // Flush the first reading at once, so that whoever installs the device sees that it works. Do not
-  // wait for the disk, or else the sensor's next readings could be lost.
+  // Flush the first reading at once, so that the person who installs the device sees that it works.
+  // Do not wait for the flush: while this thread blocks, it could miss the sensor's next readings.
   if (result.ok() && std::exchange(first_, false))
     (void)database_.flush(std::chrono::milliseconds(0));
   if (!result.ok() && result.error().code != Errc::closed) {
@@ -141,7 +142,8 @@ Result<void> Sampler::Runner::store(const StreamSchema& schema, std::size_t read
   return result;
 }
 
-// Flushes first, so that the position includes the readings of the input's previous run.
+// Returns the saved read position of a source, such as a file. Flushes the database first, so that
+// the position covers all readings that the input has already appended.
 Result<SourcePosition> Sampler::Runner::position(const std::string& source) {
   DUNLIN_TRY(database_.flush(kStoredWithin));
   return database_.position(source);
@@ -172,7 +174,7 @@ void Sampler::Runner::report(const std::string& where, const Error& error, std::
     const std::lock_guard lock(mutex_);
     if (!cut_off_) database_.node().count_refused(times);
   }
-  // Drop the line number after the colon, which differs for each fault.
+  // Strip the line number from "file:line", so that all errors in one file share a rate limit.
   const std::size_t end = where.find_last_not_of("0123456789") + 1;
   const bool line = end > 0 && where[end - 1] == ':';
   const std::string_view place(where.data(), line ? end : where.size());
@@ -239,8 +241,8 @@ void Sampler::Runner::run() {
   changed_.notify_all();
 }
 
-// Waits for the input to end. Always waits for a running append: it uses the database, and ends
-// soon after a stop request.
+// Waits until the input ends or the deadline passes. A running append is awaited even after the
+// deadline, because it uses the database. It ends soon after a stop request.
 void Sampler::Runner::finish(Clock::time_point deadline) {
   std::unique_lock lock(mutex_);
   changed_.wait_until(lock, deadline, [&] { return ended_; });

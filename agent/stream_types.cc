@@ -20,7 +20,7 @@ Result<void> declare(const DatabaseOptions& options, const std::vector<std::stri
   };
   DUNLIN_ASSIGN(const std::string before, type());
   DUNLIN_ASSIGN(const std::unique_ptr<Database> database, open_offline(options));
-  // Appends a schema without readings.
+  // Change the field's type by appending an empty batch with the new schema.
   DUNLIN_TRY(database->append({arguments[0], {spec.field}}, Rows(1)));
   DUNLIN_TRY(database->flush(std::chrono::seconds(10)));
   database->close();

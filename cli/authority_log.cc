@@ -63,8 +63,8 @@ Result<void> AuthorityLog::append(UtcMicros now, Op op, security::NodeKey& key) 
     return {Errc::too_large, "the authority's log is full: it has room for " +
                                  std::to_string(kAuthorityLogBytesMax) + " bytes"};
   DUNLIN_TRY(store_.commit({.segments = std::move(segments)}));
-  // Merge segments to save the bytes of their signatures, because the log's size is limited. Ignore
-  // a failed merge: the new entry is already committed.
+  // Compact the log, whose size is limited: merged segments need only one signature. A failed
+  // compaction is harmless, because the new entry is already committed.
   while (store_.compactions_due() > 0 && store_.compact_step().ok()) {
   }
   return {};

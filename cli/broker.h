@@ -9,9 +9,9 @@
 
 namespace dunlin::cli {
 
-// Publishes the authority's log as a retained message in each cell. Returns when the broker has
-// sent it back. `how` has the broker's address and the login. Returns `timeout` after ten seconds
-// without an answer.
+// Publishes the authority's log of revocations as a retained MQTT message in each cell (group of
+// nodes). `how` has the broker's address and the login. Returns when the broker has delivered the
+// message back to us, or `timeout` after ten seconds.
 Result<void> publish(TransportOptions how, const std::string& fleet, const NodeId& authority,
                      const std::set<std::string>& cells, const Bytes& message);
 

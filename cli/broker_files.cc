@@ -71,8 +71,9 @@ std::string broker_rights(const std::string& fleet, const NodeId& authority,
         out += "topic write " + name.substr(0, name.rfind('/')) + "/+\n";
       };
       own(replication::presence_topic(gateway || keeper));
-      // A keeper is an agent whose certificate lets it store other nodes' logs. It may also run as
-      // an ordinary agent, and then announces itself on the `hello` topic.
+      // A keeper (an agent that may store other nodes' logs) can also run as an ordinary agent. So
+      // it needs the right to publish on the `hello` topic, where ordinary agents announce
+      // themselves.
       if (keeper) own(TopicClass::hello);
       own(TopicClass::live);
       own(TopicClass::gossip);

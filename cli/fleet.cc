@@ -126,11 +126,12 @@ Result<Fleet> Fleet::create(const std::string& folder, const Plan& plan, UtcMicr
     if (failed) return {Errc::io, "cannot create " + root + each + ": " + failed.message()};
   }
   DUNLIN_ASSIGN(FileDescriptor lock, lock_folder(root));
-  // Another process has just created the fleet, or it has members but keeps its key elsewhere.
+  // Refuse if the folder has a key or members. Another process may have just created the fleet, or
+  // an existing fleet may keep its key elsewhere.
   if (fs::exists(key_path(root)) || !fs::is_empty(root + "/members", failed) || failed)
     return exists;
-  // The key is written last, so a log without a key is left from an interrupted attempt. No node
-  // has a copy of that log, so we can delete it.
+  // Creating a fleet writes the key last, so a log without a key is left from an interrupted
+  // attempt. No node has a copy of that log, so we can delete it.
   for (const char* each : {"", "-wal", "-shm"}) {
     fs::remove(log_path(root) + each, failed);
     if (failed) return {Errc::io, log_path(root) + each + ": " + failed.message()};

@@ -84,7 +84,7 @@ class Fleet {
   // each of its logs.
   Result<void> revoke(const NodeId& node, std::vector<Revoke::End> ends, UtcMicros now);
   Result<std::map<NodeId, Revoke>> revocations();
-  // Writes the broker's files and publishes the authority's log in every cell that has a member;
+  // Writes the broker's files, and publishes the log of revocations to all groups of nodes (cells);
   // see cli/broker.h. Releases the folder's lock before waiting for the broker.
   Result<void> publish() &&;
   // Writes broker/acl again and makes a broker on this machine reload it. Only logs a failed

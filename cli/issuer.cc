@@ -25,7 +25,7 @@ using security::Certificate;
 
 struct Request {
   std::string request;  // the certificate signing request, as PEM
-  std::string token;    // id of the token; "" = a renewal
+  std::string token;    // id of the enrolment token; "" if a member renews its certificate
   Hash proof{};
 };
 

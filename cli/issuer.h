@@ -9,15 +9,15 @@
 
 namespace dunlin::cli {
 
-// Answers devices that enrol or renew their certificate (common/doc/http.md, POST /v1/enrol), with
-// the authority's key from the fleet's folder. `body` is the device's request; do not trust whoever
-// forwarded it.
+// Issues certificates to devices that enrol or renew (common/doc/http.md, POST /v1/enrol). Signs
+// with the authority's key from the fleet's folder. The request `body` is untrusted. Logs refusals
+// once a minute for each reason. Thread-safe.
 //
-// Each token enrols exactly one key. That key's holder may retry, because responses can get lost. A
-// former member with an expired certificate can return with a new token. Without a token, a
-// member's certificate is renewed when less than a third of `days` is left. The device's key signs
-// the request, so an impostor only gets a public certificate. Logs refusals once a minute for each
-// reason. Thread-safe.
+// Enrolment needs a token, which is valid for exactly one key. That key's holder may retry, because
+// responses can get lost. A member whose certificate has expired needs a new token.
+//
+// Renewal needs no token, and happens when less than a third of `days` is left. An attacker who
+// replays a request gains nothing, because the certificate is useless without the device's key.
 class Issuer {
  public:
   Issuer(std::string folder, int days, Fleet::Passphrase passphrase = {})

@@ -80,7 +80,8 @@ class Replay {
       if (rows_ == before && !stop_.stop_requested()) {
         return {Errc::malformed, options_.file + ": no row could be read"};
       }
-      // Shift the timestamps so that the next replay starts one row interval after the last row.
+      // Shift the timestamps for the next replay of the file, so that its first row follows the
+      // last row of this replay at the usual interval.
       const std::int64_t step = last_us_ - before_last_us_;
       offset_us_ += last_us_ - first_us_ + (step > 0 ? step : options_.interval.count());
     }
@@ -91,12 +92,12 @@ class Replay {
   enum class Pass {
     resume,  // skip the rows that the log already stores
     afresh,  // start at the first row
-    rest,    // finish a rotated file, but only if the log already stores its first rows
+    rest,    // read the rest of a rotated file, if an earlier run stored its first rows
   };
 
-  // Reads a file to its end, or until another file replaces it. The log records how far an earlier
-  // run has read. If that position turns out to belong to another file, this function stores no
-  // rows and returns false.
+  // Reads a file to its end, or until log rotation replaces it. When resuming, starts at the read
+  // position that an earlier run saved. Returns false and stores no rows if that position turns out
+  // to belong to another file.
   Result<bool> read_file(const std::string& path, Pass pass) {
     const bool follows = options_.follow && pass != Pass::rest;
     const FileDescriptor file(open(path.c_str(), O_RDONLY | O_CLOEXEC));
@@ -170,7 +171,8 @@ class Replay {
   Result<void> take(std::uint64_t offset, std::uint64_t number,
                     const Result<std::string_view>& line) {
     check_ = mixed(check_, line.ok() ? *line : std::string_view());
-    // A truncated file may continue without a header.
+    // After the file was truncated, its first line may be a new header or just the next row. Detect
+    // the columns again unless the line continues the old ones.
     if (std::exchange(first_line_, false) && !(line.ok() && reader_.goes_on(*line)))
       reader_ = CsvReader(options_.format);
     if (skip_to_ && offset + kTimesBefore < skip_to_->offset) return {};
@@ -253,8 +255,8 @@ class Replay {
     } else {
       reading_.time_us = time_us;
     }
-    // Never split readings with the same time across batches. The check for duplicates could
-    // mistake those in the second batch for copies of those in the first.
+    // Keep readings with the same timestamp in one batch. Otherwise duplicate detection could drop
+    // readings of the second batch as copies of those in the first.
     if (rows_since_flush_ >= options_.batch && before_last_us_ != last_us_) {
       DUNLIN_TRY(streams_.flush(sink_));
       rows_since_flush_ = 0;
@@ -282,7 +284,7 @@ class Replay {
   InputSink& sink_;
   const std::stop_token stop_;
   const Stamp start_;
-  Stamp now_;  // the current time, updated now and then
+  Stamp now_;
   SelfDefiningStreams streams_;
   Reading reading_;
   CsvReader reader_;

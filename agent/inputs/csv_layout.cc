@@ -27,7 +27,8 @@ std::string_view trimmed(std::string_view text, char delimiter) {
 Result<void> CsvRow::split(std::string_view line, char delimiter) {
   cells_.clear();
   unquoted_.clear();
-  unquoted_.reserve(line.size());  // a reallocation would invalidate the cells' views
+  // Reserve the space now: cells_ will point into this buffer, so it must not reallocate.
+  unquoted_.reserve(line.size());
   for (;;) {
     skip_blanks(line, delimiter);
     if (delimiter == ' ' && line.empty() && !cells_.empty()) return {};

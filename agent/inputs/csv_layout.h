@@ -31,10 +31,12 @@ class CsvRow {
 // Returns the first of tab, semicolon and comma that `line` has outside of quotes; else a comma.
 char delimiter_of(std::string_view line);
 
-// The format of CSV files. The header is the first row that has all configured columns. The next
-// rows also belong to the header while their time cell has no digit. The first such row holds the
-// units. A byte-order mark is skipped, and text that is not UTF-8 is read as Latin-1.
-// docs/inputs.md describes the keys.
+// The settings for parsing a CSV file; docs/inputs.md describes them.
+//
+// The header is the first row that names all configured columns. Further rows count as header until
+// one has a digit in the time column. The first of these extra rows gives the units.
+//
+// The parser skips a byte-order mark, and reads text that is not UTF-8 as Latin-1.
 struct CsvFormat {
   std::string time;
   TimeFormat time_format;

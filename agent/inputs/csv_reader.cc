@@ -163,7 +163,7 @@ Result<bool> CsvReader::read(std::string_view line, Reading& out) {
     if (!reading) return false;
   }
   DUNLIN_TRY(row_.split(line, delimiter_));
-  // Without a header, a row may be longer than earlier ones.
+  // If the file has no header, a row with more cells than earlier rows defines new columns.
   if (!format_.header && row_.cells().size() > width_) DUNLIN_TRY(begin(line));
   const auto filled = [](std::string_view cell) { return !cell.empty(); };
   const auto& cells = row_.cells();

@@ -19,10 +19,12 @@ class CsvReader {
  public:
   explicit CsvReader(CsvFormat format) : format_(std::move(format)) {}
 
-  // Reads a row into the values and the time of `out`; pass the same `out` each time. Returns false
-  // for the header and empty rows. `out.complaint` names values that do not fit the type of their
-  // column; see read_value(). Errors: `malformed` for a row without its time or with a wrong number
-  // of cells; `config` when a configured column does not exist, which makes the reader unusable.
+  // Parses one CSV row into the reading `out`; pass the same object each time. Returns false for
+  // the header and for empty rows. Values that do not fit their column's type are listed in
+  // `out.complaint`.
+  //
+  // Returns `malformed` for a row without a time or with a wrong number of cells. Returns `config`
+  // if a configured column does not exist; the reader is then unusable.
   Result<bool> read(std::string_view line, Reading& out);
   // Call it at the end of the input. Returns `config` when the input had no header, `truncated`
   // when it had no row.
@@ -55,8 +57,8 @@ class CsvReader {
   std::string utf8_, time_text_, number_;
   std::int64_t lines_ = 0;
   std::size_t headless_ = 0;  // rows that were tried as the header but lacked a column
-  // Of all rows that were tried as the header, the one with the most cells. If no header is found,
-  // the error names a configured column that this row lacks.
+  // The column names of the widest row that was tried as the header. If no header is found, the
+  // error message names a configured column that is missing here.
   std::vector<std::string> names_;
   std::size_t width_ = 0;  // number of cells in a row
   std::vector<std::size_t> time_cells_;

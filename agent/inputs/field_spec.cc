@@ -171,7 +171,8 @@ Result<void> read_value(std::string_view text, NamedValue& value) {
 }
 
 void guess_value(std::string_view text, NamedValue& value) {
-  constexpr std::uint8_t kDecimalsMax = 9;  // longer fractions count as doubles
+  // A number with more digits after the point becomes a double instead of an exact decimal.
+  constexpr std::uint8_t kDecimalsMax = 9;
   value.cell = Cell();
   value.text.clear();
   value.field.type = FieldType::text;

@@ -24,10 +24,10 @@ Result<void> check_field_name(std::string_view name);
 // case.
 bool is_missing(std::string_view text);
 
-// Parses `text` into `value` by the type of its field. Rounds decimals to the field's resolution.
-// Returns `malformed` when `text` does not fit the type; `value` then holds the input with a
-// guessed type. A word in a numeric field becomes missing instead, because averages would count it
-// as 0.
+// Parses `text` as the type of `value`'s field, and rounds decimals to the field's resolution.
+// Returns `malformed` if the text does not fit that type; `value` then holds the text with a
+// guessed type. As an exception, non-numeric text in a numeric field becomes a missing value,
+// because averages would count the text as 0.
 Result<void> read_value(std::string_view text, NamedValue& value);
 
 // Parses `text` into `value` and sets value.field.type to the guessed type: int64, float64 or text.

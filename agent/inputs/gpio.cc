@@ -83,7 +83,7 @@ class GpioInput final : public Input {
       const auto whole = static_cast<std::size_t>(n) / sizeof events[0];
       if (whole > 0) last = events[whole - 1].line_seqno;
     }
-    // Wraps at 2^32, like the kernel's edge numbers.
+    // The unsigned subtraction stays correct when the kernel's 32-bit event counter wraps around.
     const std::uint32_t fresh = last - counter.seen;
     counter.seen = last;
     counter.count += fresh;

@@ -47,7 +47,7 @@ class Greenhouse {
   Options options_;
   Random random_;
   std::uint64_t count_ = 0;
-  std::int64_t cloud_ = 45'000;  // share of light that passes; 65536 = all
+  std::int64_t cloud_ = 45'000;  // share of sunlight that passes the clouds; 65536 = all
   std::int64_t weather_ = 0;     // the weather's effect on temperature, in 0.01 Cel
   std::int64_t moisture_ = 0;    // offset of the humidity, in 0.1 %
   // The temperature, which follows sun and weather with a delay. 65536 stands for 0.01 Cel.

@@ -46,7 +46,7 @@ constexpr Channel kChannels[] = {{"accel", {"m/s2", 6}},
                                  {"velocity", {"m/s", 6}},
                                  {"voltage", {"V", 6}, 3}};
 
-// Returns "voltage" for "voltage0-voltage1", "accel" for "accel_x".
+// Returns the type of a channel, which is the leading letters of its name: "accel" for "accel_x".
 std::string_view type_of(std::string_view channel) {
   const auto end =
       std::find_if(channel.begin(), channel.end(), [](char c) { return c < 'a' || c > 'z'; });

@@ -28,10 +28,12 @@ class InputSink {
 
   virtual Stamp now() = 0;
 
-  // Appends readings to the log. Each row has one cell per schema field. An unknown stream name
-  // defines a new stream; new fields and values of other types make a new version of it. Blocks
-  // while the log has no room. Returns `storage_full`, storing nothing, when the disk limit is
-  // reached; `closed` when the agent stops.
+  // Appends readings to the log. Each row must have one value for each field of `schema`. An
+  // unknown stream name defines a new stream. New fields or changed types create a new version of
+  // the stream.
+  //
+  // Blocks while the log has no room. Returns `storage_full` and stores nothing when the disk limit
+  // is reached. Returns `closed` when the agent stops.
   virtual Result<void> append(const StreamSchema& schema, Rows rows, bool since_boot) = 0;
 
   // Like append(), but skips readings whose time and values are in the log already. Each row must
@@ -40,8 +42,8 @@ class InputSink {
     return append(schema, std::move(rows), false);
   }
 
-  // Returns how far the named source, such as a file, has been read into the log. A driver resumes
-  // from there after a restart; see Rows::reached().
+  // Returns the position up to which a source, such as a file, has been read and stored. A driver
+  // resumes from there after a restart; see Rows::reached().
   virtual Result<SourcePosition> position(const std::string&) { return SourcePosition(); }
 
   // Logs a malformed line, row or file, and adds `times` to the input's error count. `where` is the

@@ -14,7 +14,7 @@ class JsonLines {
   enum class State {
     whole,   // document() is complete
     open,    // the document continues on the next line
-    broken,  // the line cannot continue the document, which is dropped; it may begin a new one
+    broken,  // the line cannot continue the document, so the unfinished document is dropped
   };
   State add(std::string_view line);
 

@@ -105,7 +105,8 @@ void add_natural(const std::string& name, const Json& json, Reading& out) {
   }
   if (!json.is_number()) return;
   if (json.is_number_unsigned() && json.get<std::uint64_t>() > INT64_MAX)
-    return out.add_text(name, json.dump());  // keep a huge integer as text: it is an identifier
+    // Store an integer that exceeds int64 as text, because it is probably an identifier.
+    return out.add_text(name, json.dump());
   const auto whole = json.is_number_integer() ? parse_integer(json.dump()) : std::nullopt;
   if (whole && (*whole > kExact || *whole < -kExact)) {
     out.add_integer(name, *whole);

@@ -21,11 +21,12 @@ class JsonReader {
   // Reads the JSON settings from a TOML table. Reports invalid ones through table.mistake().
   static JsonReader from(config::Table& table, const std::string& time_default);
 
-  // Appends the readings of one document to `out`. They belong to `stream` unless the document
-  // names another one. A plain value, or text that is not JSON ("ON", "online", "2024.2.1"),
-  // becomes the field "value". With `wrapped`, a document {"stream":..,"time":..,"fields":{..}}
-  // names its own stream. Returns `malformed` for anything else and appends nothing. Sets
-  // Reading::complaint if a value does not fit its type.
+  // Appends the readings of one JSON document to `out`. They belong to `stream` unless the document
+  // names another stream. If `wrapped` is set, the form {"stream":..,"time":..,"fields":{..}} is
+  // accepted, too. A single value, or a plain text such as "ON", becomes the field "value".
+  //
+  // Returns `malformed` and appends nothing for any other input. Sets Reading::complaint if a value
+  // does not fit its type.
   Result<void> read(std::string_view json, const std::string& stream, bool wrapped,
                     std::vector<Reading>& out) const;
 

@@ -52,8 +52,8 @@ Result<FileDescriptor> listen_at(const std::string& path) {
   DUNLIN_TRY(clear_path(path));
   FileDescriptor listener = new_socket();
   const sockaddr_un address = address_of(path);
-  // On Linux the new socket file has the descriptor's mode less the umask, so it never allows more
-  // than 0660. chmod() then adds the bits that the umask removed.
+  // Set the mode before and after bind(). On Linux, fchmod() ensures that the new socket file never
+  // allows more than 0660. chmod() then restores the bits that the umask removed.
   const bool ready = listener.get() >= 0 && fchmod(listener.get(), 0660) == 0 &&
                      bind(listener.get(), as_sockaddr(address), sizeof address) == 0 &&
                      chmod(path.c_str(), 0660) == 0 && listen(listener.get(), 64) == 0;

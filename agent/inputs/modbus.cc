@@ -90,7 +90,7 @@ class ModbusInput final : public Input {
   // Back-off state for a Modbus slave that stops responding.
   struct Slave {
     Clock::time_point ask_at;
-    std::chrono::microseconds pause{0};  // 0 = the slave answers
+    std::chrono::microseconds pause{0};  // current back-off delay; 0 while the slave answers
   };
 
   std::string place() const {
@@ -135,19 +135,20 @@ class ModbusInput final : public Input {
     return {};
   }
 
-  // Sends a request. Returns whether the slave answered with values, or an error if the connection
-  // cannot be opened. Pauses a slave that keeps breaking the connection. The request to the next
-  // slave reconnects.
+  // Sends a request to a slave. Returns whether the slave answered with values, or an error if the
+  // connection cannot be opened. If the connection breaks, reconnects and retries once. If the
+  // slave still does not answer, pauses the requests to it.
   Result<bool> ask(const ModbusRequest& request, Slave& slave, Rows& rows, InputSink& sink) {
     int error = read_words(request);
     if (error != 0 && failure_of(error) == Failure::broken) {
-      DUNLIN_TRY(open());  // many devices close idle connections
+      DUNLIN_TRY(open());  // reconnect, because many devices close idle connections
       error = read_words(request);
     }
     std::string where = place() + " slave " + std::to_string(request.slave);
     if (error != 0) {
       const bool refused = failure_of(error) == Failure::refused;
-      if (refused) slave.pause = {};  // a slave that refuses is alive, so end its back-off
+      // A refusal shows that the slave is alive, so stop delaying the requests to it.
+      if (refused) slave.pause = {};
       if (refused && request.registers.size() > 1) return ask_for_each(request, slave, rows, sink);
       if (refused) {
         const ModbusRegister& reg = options_.registers[request.registers.front()];
@@ -167,10 +168,9 @@ class ModbusInput final : public Input {
     return true;
   }
 
-  // Retries a refused request one register at a time. A slave refuses a whole request for one
-  // unknown register, or because the request is too long. From then on, refused registers get
-  // requests of their own and the others stay together. If no register is refused by itself, all
-  // get their own request.
+  // Retries a refused request one register at a time, to find out why the slave refused it. If the
+  // slave refuses some registers, these get separate requests from now on. If it refuses none, the
+  // request was too long, and every register gets a separate request.
   Result<bool> ask_for_each(const ModbusRequest& request, Slave& slave, Rows& rows,
                             InputSink& sink) {
     std::size_t answers = 0;

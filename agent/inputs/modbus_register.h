@@ -26,8 +26,8 @@ struct ModbusRegister {
 
   // Reads the settings from a TOML table. Reports invalid ones through table.mistake().
   static ModbusRegister from(config::Table& table, int slave_default, bool tcp);
-  static int slave_key(config::Table& table, int fallback,
-                       bool tcp);  // 1 to 247; with TCP also 255
+  // Reads the setting `slave`: an address from 1 to 247, or 255 over TCP.
+  static int slave_key(config::Table& table, int fallback, bool tcp);
 
   std::size_t words() const;  // number of registers; 1 for a bit
 };
@@ -44,7 +44,8 @@ struct ModbusRequest {
   ModbusTable table;
   int address;
   int count;
-  std::vector<std::size_t> registers;  // indices in the list of registers
+  // The requested registers, as indices into all configured ones.
+  std::vector<std::size_t> registers;
 };
 // Plans as few requests as possible without reading registers in gaps. A register whose `alone` is
 // set gets its own request.

@@ -63,7 +63,8 @@ class Mailbox final : public TransportEvents {
     std::deque<Message> messages;
     std::uint64_t lost = 0;
     std::optional<Error> problem;
-    bool connected = false;  // the transport has connected since the last call and the last problem
+    // True if the client has connected since the previous take(), and has not failed afterwards.
+    bool connected = false;
   };
   // Blocks until a message is queued or dropped, the connection changes, or `stop` is requested.
   Content take(const std::stop_token& stop) {
@@ -118,7 +119,7 @@ class MqttInput final : public Input {
 
  private:
   Result<void> drain(Mailbox& mailbox, InputSink& sink, const std::stop_token& stop) {
-    // While this is set, the input has no broker, and the fleet's status reports it as failing.
+    // Set while the input is not connected to its broker, so that the agent reports it as failing.
     std::optional<SensorWait> unconnected;
     while (!stop.stop_requested()) {
       const Mailbox::Content content = mailbox.take(stop);
@@ -231,7 +232,7 @@ Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table) {
   options.transport.url = table.required_text("url");
   options.transport.client_id = table.text("client_id");
   if (options.transport.client_id.empty()) options.transport.client_id = fresh_client_id();
-  options.transport.plain = true;  // many sensors cannot use TLS
+  options.transport.plain = true;  // allow unencrypted MQTT: many sensors cannot use TLS
   runtime::read_broker_access(table, options.transport);
   options.transport.seed = std::random_device{}();
   if (options.topics.empty()) table.mistake("topics", "name at least one topic filter");

@@ -25,8 +25,8 @@ class StreamTemplate {
  private:
   static constexpr int kLiteral = -2, kTopic = -1;
   struct Part {
-    // Selects the level of the topic that goes into the stream's name. kTopic selects the whole
-    // topic, and kLiteral the text in `literal`.
+    // Says which level of the MQTT topic (a part between slashes) goes into the stream's name. The
+    // special value kTopic means the whole topic, and kLiteral means the fixed text in `literal`.
     int level;
     std::string literal;
   };

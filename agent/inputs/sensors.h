@@ -16,7 +16,8 @@
 
 namespace dunlin::agent {
 
-// The unit and resolution of a field: a decimal, or an int64 if `decimals` is 0.
+// The unit and resolution of a sensor's field. The field is a fixed-point number with `decimals`
+// digits after the point, or an int64 if `decimals` is 0.
 struct Quantity {
   std::string_view unit;
   std::uint8_t decimals = 0;
@@ -63,7 +64,8 @@ struct SensorOptions {
   std::string stream;
   std::string place;  // where to look for sensors
   std::chrono::microseconds interval;
-  SensorNames names = {};  // the input reports any of these devices that it cannot find
+  // The devices that the user has named. The input reports an error for each one it cannot find.
+  SensorNames names = {};
 };
 
 // Reads the table `names` of an [[input]].

@@ -19,8 +19,9 @@ Result<void> hand_over(InputSink& sink, const StreamSchema& schema, Rows rows, b
   return {};
 }
 
-// Fills positions_ with the index of each value's field in the stream, or kNowhere for an unusable
-// value. Collects fields that the stream lacks in `added`, without changing the stream.
+// Looks up the stream's field for each value of a reading. Stores the field's index in positions_,
+// or kNowhere if the value is unusable. Fields that the stream does not have yet go into `added`;
+// the stream itself does not change.
 Result<void> SelfDefiningStreams::place(const Stream& stream, Reading& reading,
                                         std::vector<Field>& added) {
   if (reading.values.empty()) return {Errc::malformed, "the reading has no field"};

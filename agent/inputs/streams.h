@@ -10,15 +10,13 @@
 
 namespace dunlin::agent {
 
-// Builds streams from readings without a configured schema. Each stream keeps its fields in the
-// order of their appearance. A field that a reading omits gets a missing value; a new field is
-// appended. Values may change their type, because the log widens types. Collects readings in one
-// batch per stream, in order of arrival, until flush(). For one thread.
+// Derives the schemas of streams from their readings, and collects the readings in one batch per
+// stream until flush(). New fields are added at the end, omitted fields get a missing value, and a
+// field may change its type. For one thread.
 //
-// These timestamps mean that the source's clock is not set: times more than a day ahead of this
-// machine, times before 2000 from a live source, and 1 January 1970 in a recording. Such a reading
-// gets the current time. Its field `device_time` keeps the source's time in microseconds since
-// 1970.
+// If the source's clock is evidently not set, a reading gets the current time instead. Its field
+// `device_time` keeps the source's time, in microseconds since 1970. This applies to times more
+// than a day ahead, times before 2000 from a live source, and 1 January 1970 in a recording.
 class SelfDefiningStreams {
  public:
   enum class Times { live, recorded, believed };
@@ -36,9 +34,11 @@ class SelfDefiningStreams {
   static constexpr std::size_t kBatchRowsMax = 1000;
   static constexpr std::size_t kBatchTextBytesMax = 32 * 1024;
 
-  // Adds one reading, using `stamp` if the reading has no time. Leaves out a value with an invalid
-  // name or above a limit and sets `reading.complaint`. Returns `too_large` or `malformed` when no
-  // value is left or the stream is refused. Passes full batches to the sink; see flush().
+  // Adds one reading to its stream's batch, and passes full batches to the sink (see flush()). A
+  // reading without a time gets the time `stamp`.
+  //
+  // Drops values that have an invalid name or exceed a limit, and says so in `reading.complaint`.
+  // Returns `too_large` or `malformed` if no value is left or the stream is refused.
   Result<void> add(Reading& reading, const Stamp& stamp, InputSink& sink);
 
   // Passes all batches to the sink. Logs and drops any batch that the sink refuses. The only error
@@ -52,7 +52,7 @@ class SelfDefiningStreams {
     Rows rows;
     std::size_t text_bytes = 0;
     bool since_boot = false;
-    bool queued = false;  // whether pending_ lists this stream
+    bool queued = false;  // whether this stream is in the list of streams to flush
   };
 
   static constexpr std::size_t kNowhere = static_cast<std::size_t>(-1);
@@ -68,7 +68,7 @@ class SelfDefiningStreams {
   std::string source_;
   bool repeated_ = false;
   std::unordered_map<std::string, Stream> streams_;
-  std::vector<Stream*> pending_;  // streams with rows, by first arrival
+  std::vector<Stream*> pending_;  // streams with unflushed rows, in order of arrival
   // For each value of the current reading, the index of its field in the stream.
   std::vector<std::size_t> positions_;
   // For each field of the stream, its value in the current reading.

@@ -27,7 +27,7 @@ bool is_digit(char c) {
 struct Parts {
   std::int64_t year = 1970, month = 1, day = 1, day_of_year = 0;
   std::int64_t hour = 0, minute = 0, second = 0, micros = 0;
-  std::optional<std::int64_t> offset_minutes;  // only if the text has an offset
+  std::optional<std::int64_t> offset_minutes;  // the UTC offset, if the timestamp has one
   bool twelve_hours = false, afternoon = false;
 };
 

@@ -114,9 +114,9 @@ Result<std::size_t> write_segments(const std::string& data_dir, const std::strin
        "; BEGIN; CREATE TABLE segments(id INTEGER PRIMARY KEY, body BLOB, certificate BLOB)")
           .c_str()));
   DUNLIN_ASSIGN(auto insert, out.prepare("INSERT INTO segments(body, certificate) VALUES(?1, ?2)"));
-  // Export the control tracks first: they hold the keys and stream definitions for the other logs.
-  // Export the authority's log last. Once the importing gateway has read its revocations, it
-  // refuses the certificates of revoked nodes.
+  // Export the logs with keys and stream definitions (track 0) first, because the importing gateway
+  // needs them to read the other logs. Export the authority's log of revocations last, because the
+  // gateway refuses the certificates of revoked nodes once it has read that log.
   DUNLIN_ASSIGN(auto logs,
                 files.db.prepare("SELECT l.id, iif(l.node = ?1, ?2, n.certificate) FROM logs l "
                                  "LEFT JOIN nodes n ON n.node = lower(hex(l.node))"

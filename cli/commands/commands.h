@@ -40,7 +40,7 @@ void add_key_value_commands(CLI::App& app, Command& chosen);
 void add_backup_commands(CLI::App& app, Command& chosen);
 
 // Helpers for all commands.
-std::string day_of(UtcMicros time);  // 2026-11-22
+std::string day_of(UtcMicros time);  // returns a date such as "2026-11-22"
 CLI::Option* add_folder(CLI::App* command, std::string& folder);
 // Adds --bundle and --dir, which both name the credentials for HTTPS.
 void add_credentials(CLI::App* command, std::string& path);

@@ -22,7 +22,8 @@ struct DeviceOptions {
   std::string folder = default_fleet_folder();
   std::string passphrase_file;
   std::string name;
-  std::string cell;  // "" = the default, or any cell
+  // The device's group of nodes. "" means "default" when adding a device, and any when finding one.
+  std::string cell;
   std::string role = "agent";
   std::vector<std::string> hosts;
   int days = 825;
@@ -54,7 +55,8 @@ Result<security::Certificate> find_member(const DeviceOptions& asked) {
                         : "several cells have a member " + asked.name + "; choose one with --cell"};
 }
 
-// Returns the gateway that tells which readings of a revoked node stay valid.
+// Returns the gateway to ask how far it has stored the logs of the node being revoked. The readings
+// up to that point stay valid.
 Result<Target> gateway_for(const DeviceOptions& asked) {
   DUNLIN_ASSIGN(const std::vector<Target> found,
                 find_targets({.url = asked.gateway_url}, Role::gateway));

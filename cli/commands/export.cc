@@ -48,14 +48,14 @@ std::string line_of(const query::Reading& reading, const std::vector<Field>& fie
     values += (values.empty() ? " " : ",") + escaped(name, ",= ") + "=" +
               line_value(value, fields[positions.at(name)].type);
   }
-  if (values.empty()) return "";  // the protocol has no lines without values
+  if (values.empty()) return "";  // line protocol requires at least one value
   return escaped(reading.stream, ", ") +
          ",name=" + escaped(reading.name.empty() ? reading.node : reading.name, ",= ") + values +
          " " + query::plain_text(reading.time) + "000\n";
 }
 
-// Writes all six digits of the microseconds, so that no time changes and all rows have one form.
-// With a time zone, writes local times in the short form that spreadsheets read.
+// Converts a reading to a CSV row. UTC times have all six digits of the microseconds, so they stay
+// exact. With a time zone, writes local times in the short form that spreadsheets understand.
 SqlValues csv_row(const query::Reading& reading, const Positions& positions,
                   const std::optional<TimeZone>& zone) {
   UtcMicros time = std::get<std::int64_t>(reading.time);

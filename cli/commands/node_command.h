@@ -8,16 +8,16 @@ namespace dunlin::cli {
 // Arguments of the commands that work on an agent or gateway.
 struct NodeArguments {
   TargetOptions named;
-  Target node;  // the node that the options in `named` select
+  Target node;  // the node that the user's options select
   std::string format = "text";
   std::string wait, timeout = "30s";
   std::string table, stream, key, file, cursor, as_of;
-  std::optional<std::string> text;  // SQL or a value
+  std::optional<std::string> text;  // an SQL statement, or the value to store under a key
   bool dry_run = false;
 };
 
-// What a command needs before it runs: any node, an agent, or access to a node's files. A command
-// that calls find_node() itself needs nothing.
+// Says which node must be found before a command runs: any node, an agent, or a node whose files we
+// may read. Use `nothing` for a command that finds its node by itself.
 enum class Needs { node, agent, files, nothing };
 Result<Target> find_node(const TargetOptions& named, Needs needs);
 
@@ -38,7 +38,7 @@ struct NodeCommand {
 
 // Returns the text argument, or else standard input. Returns `too_large` above 1 MiB.
 Result<std::string> text_or_input(const NodeArguments& asked);
-// Waits for gateways if the user gave --wait.
+// If the user gave --wait, waits until the requested number of gateways have stored the write.
 Result<void> wait_as_asked(const NodeArguments& asked, SharedTables& tables,
                            const SharedTables::Written& written);
 

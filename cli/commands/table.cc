@@ -28,7 +28,8 @@ Result<void> query_as_of(const NodeArguments& asked, SharedTables& tables, const
   DUNLIN_TRY(find_node(asked.named, Needs::files));
   const bool number = asked.as_of.find_first_not_of("0123456789") == std::string::npos;
   DUNLIN_ASSIGN(const UtcMicros time, time_from(tables, asked.as_of));
-  // `history` prints times in milliseconds, so a time given as text includes its whole millisecond.
+  // The user may have copied the time from `dunlin history`, which prints only milliseconds. So
+  // include all changes up to the end of that millisecond.
   const UtcMicros until = time + (number ? 0 : 999);
   std::error_code ignored;
   std::string folder = std::filesystem::temp_directory_path(ignored) / "dunlin-XXXXXX";
@@ -47,7 +48,8 @@ Result<void> query_now(const NodeArguments& asked, SharedTables& tables, const s
     return runtime::print_query(asked.node.data_dir + "/log.db", sql, asked.format);
   DUNLIN_ASSIGN(SqlResult rows, tables.query(sql));
   const bool truncated = rows.truncated;
-  // Only JSON output flags the truncation. For other formats, the error below reports it.
+  // Only JSON output has a field that says that the result was truncated. For all formats, we also
+  // return an error below.
   rows.truncated = truncated && asked.format == "json";
   DUNLIN_TRY(runtime::print_result(rows, asked.format));
   if (!truncated) return {};

@@ -107,7 +107,7 @@ Result<void> make_fat(const std::string& file, const std::string& folder, const 
   // file system, which varies.
   std::vector<fs::path> paths;
   for (const auto& each : fs::recursive_directory_iterator(folder)) paths.push_back(each.path());
-  std::sort(paths.begin(), paths.end());  // a folder sorts before its content
+  std::sort(paths.begin(), paths.end());
   for (const fs::path& each : paths) {
     const std::string to = "::" + each.lexically_relative(folder).string();
     if (fs::is_directory(each))

@@ -144,8 +144,9 @@ class Build {
     return copy_file(base("initrd/init"), initrd_.path("init"), 0755);
   }
 
-  // Stages the boot files. Timestamps default to that of the newest Debian file, so that builds are
-  // reproducible. A device distrusts its clock if it shows an earlier time.
+  // Prepares the files of the boot partition. By default, all files get the timestamp of the newest
+  // Debian file, so that builds are reproducible. The device later treats a clock that shows an
+  // earlier time as not set.
   Result<void> stage_boot() {
     const char* given = std::getenv("SOURCE_DATE_EPOCH");
     manifest_.time = given == nullptr ? root_.newest() : std::atoll(given);
@@ -312,7 +313,7 @@ class Build {
   std::optional<Modules> modules_;
   std::string release_;
   std::string bundle_, token_;  // contents of the credential files; "" = none
-  std::string owner_;           // node id or token id
+  std::string owner_;           // id of the node or token that the image is built for
   std::string seed_;
   Manifest manifest_;
 };

@@ -14,8 +14,9 @@ inline constexpr const char* kTokenFile = "token";
 
 struct BuildOptions {
   std::string profile;
-  std::string profiles;               // the folder of all profiles
-  std::string programs;               // holds usr/bin/dunlin-agent and the others, cross-built
+  std::string profiles;  // the folder of all profiles
+  // The folder with the cross-compiled programs, such as usr/bin/dunlin-agent.
+  std::string programs;
   std::string cache;                  // folder that caches unpacked packages
   std::string bundle;                 // bundle file for a single device; "" = none
   std::string token;                  // file with an enrolment token; "" = none

@@ -23,7 +23,7 @@ struct Inspected {
   struct Owner {
     std::string name, cell, fleet, node;
   };
-  std::optional<Owner> owner;         // the device named by the boot partition's bundle
+  std::optional<Owner> owner;         // the device whose credentials are on the boot partition
   bool token = false;                 // the boot partition has an enrolment token
   std::vector<std::string> settings;  // file names in conf.d
 };

@@ -15,7 +15,7 @@ struct Manifest {
   std::string profile, architecture, boot;
   std::string version, revision;  // Dunlin's version and source revision
   std::string kernel;             // the kernel's release
-  bool security_updates = false;  // includes Debian's security updates of the build time
+  bool security_updates = false;  // whether the image includes Debian's security updates
   std::int64_t time = 0;          // modification time of all files, in seconds since 1970
   struct Part {
     std::string name;  // "kernel", "initrd", "root"

@@ -19,9 +19,9 @@ struct Profile {
   std::string cpu;
   std::uint64_t ram = 0;
   std::uint64_t flash = 0;
-  std::uint64_t wear_per_day = 0;    // bytes a day that the flash's lifetime allows
+  std::uint64_t wear_per_day = 0;    // most bytes to write a day without wearing out the flash
   std::string console;               // the kernel's console device: "ttyAMA0"
-  std::vector<std::string> sensors;  // useful types of [[input]]
+  std::vector<std::string> sensors;  // the types of [[input]] that suit this hardware
 
   struct Partitions {
     std::uint64_t boot = 0;

@@ -14,7 +14,7 @@ Result<bool> provide_disk(const std::string& image, const std::string& disk);
 struct RunOptions {
   std::string disk;               // the virtual machine's disk file
   std::string profiles;           // the folder of all profiles
-  bool clock = true;              // false: the machine starts in 1970
+  bool clock = true;              // whether the VM has a real-time clock; else it starts in 1970
   std::vector<std::string> qemu;  // extra options for QEMU
 };
 

@@ -21,7 +21,8 @@ class NodeClient {
 
   struct Answer {
     std::string body;
-    std::string epoch;  // the header Dunlin-Epoch
+    // The response header Dunlin-Epoch. It says which generation of the node's logs has the write.
+    std::string epoch;
   };
   // Sends a GET request, or a POST request if there is a body. Repeats it while the node is busy.
   Result<Answer> send(const std::string& path, const std::optional<std::string>& body = {});

@@ -27,8 +27,8 @@ Result<std::vector<SqlValues>> all_rows(SharedTables& node, const std::string& s
   }
 }
 
-// Joins values into readings. A row has the columns time, node, name, a key that the values of one
-// reading share, field and value.
+// Groups query rows, which hold one value each, into readings. The columns are: time, node, name, a
+// key that identifies the reading, field and value.
 std::vector<query::Reading> join_values(const std::string& stream,
                                         const std::vector<SqlValues>& rows) {
   std::vector<query::Reading> readings;
@@ -138,7 +138,7 @@ Result<void> StreamReader::read(const Selection& selection, const Take& take) {
 Result<void> StreamReader::read_device(const std::string& id, const Selection& selection,
                                        const Take& take) {
   const std::int64_t step = std::max<std::int64_t>(selection.every.count(), 1);
-  // Thirteen digits hide the rounding errors of the sums, as in 54.074999999999996.
+  // Round the means to 13 digits, so that a mean prints as 54.075 and not as 54.074999999999996.
   const std::string means =
       "SELECT time, node, name, 0, field, iif(abs(mean) < 1e9, CAST(printf('%.13g', mean) AS "
       "REAL), mean) FROM series(?1, '*', '" +

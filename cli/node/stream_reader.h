@@ -18,8 +18,8 @@ class StreamReader {
   const std::vector<Field>& fields() const { return fields_; }
 
   struct Selection {
-    UtcMicros from = -(1LL << 61), to = 1LL << 61;  // `to` is excluded
-    Duration every{0};  // if set, gives the means of periods of this length instead of readings
+    UtcMicros from = -(1LL << 61), to = 1LL << 61;  // time range, without its end
+    Duration every{0};  // if not 0, return the mean of each period of this length, not readings
     std::vector<std::string> devices = {};  // names or ids; empty = all
   };
   using Take = std::function<Result<void>(const query::Reading&)>;

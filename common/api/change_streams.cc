@@ -32,7 +32,8 @@ struct Watcher {
     // next() fails temporarily while the node rebuilds its tables from the logs.
     const Result<std::string> news = next();
     const std::string text = news.ok() ? *news : "";
-    // The keep-alive carries the cursor, which also advances when only other tables change.
+    // Send the current position as the event id of the keep-alive. Changes to other tables advance
+    // that position too, so the client's copy would otherwise become outdated.
     return text.empty() && idle ? ": still here\nid: " + cursor + "\n\n" : text;
   }
 };

@@ -153,8 +153,8 @@ http::Response ready(NodeView& node) {
                                         : "the broker is not connected: " + broker.reason);
 }
 
-// Releases or discards a segment of the quarantine. A request names the segment by its hash,
-// because its id may belong to another segment by now.
+// Releases or discards a quarantined segment, one that the node has refused and set aside. The
+// request names the segment by its hash, because row ids may be reused for other segments.
 Result<void> settle(const std::string& database, const http::Request& request) {
   const std::string action = request.parameter("action").value_or("");
   if (action != "release" && action != "discard")
@@ -209,7 +209,8 @@ void add_endpoints(http::Server& server, NodeView& node, telemetry::Metrics& met
   const auto with_report = [&node](http::Response (*make)(const NodeReport&)) {
     return [&node, make](const http::Request&) { return make(node.report()); };
   };
-  // Like with_report(), for endpoints that the parameter `node` can limit to one node.
+  // Makes the handler for an endpoint that reports on all nodes, or on the one node that the URL
+  // parameter `node` names.
   const auto about_nodes = [&node](http::Response (*make)(const NodeReport&, const OneNode&)) {
     return [&node, make](const http::Request& request) {
       const std::optional<std::string> only = request.parameter("node");

@@ -27,8 +27,8 @@ const char* condition_of(const NodeStatus& node, bool offline, bool troubled, co
   return node.state == PeerState::remote ? "remote" : "ok";
 }
 
-// Sorts problems of equal severity: cloned nodes come first and offline nodes last. Otherwise many
-// offline nodes could push a rare problem off the list.
+// Returns the most urgent problems as JSON. Within one severity, cloned nodes come first and
+// offline nodes last, so that many offline nodes cannot push a rare problem off the list.
 json most_urgent(std::vector<NodeProblem> all) {
   constexpr const char* kSeverities[] = {"critical", "warning", "notice"};
   std::ranges::stable_sort(all, {}, [](const NodeProblem& each) {
@@ -54,8 +54,8 @@ json most_urgent(std::vector<NodeProblem> all) {
 
 FleetStatus::FleetStatus(const runtime::NodeReport& report, const std::optional<NodeId>& only)
     : time_(report.now.utc) {
-  // Other gateways forward the readings of nodes that this gateway does not serve itself. Such
-  // nodes therefore count as offline unless another gateway is online.
+  // The readings of some nodes reach this gateway only through another gateway. If no other gateway
+  // is online, count these nodes as offline.
   const bool relayed = std::ranges::any_of(report.nodes, [&](const NodeStatus& node) {
     return node.role == Role::gateway && node.state == PeerState::up && node.node != report.self;
   });
@@ -106,7 +106,8 @@ std::string FleetStatus::to_json() const {
 
 std::optional<std::string> FleetStatus::changes_since(const FleetStatus& before) const {
   const auto id = [](std::string_view row) { return row.substr(0, row.find(',')); };
-  // A list of changed nodes cannot say that a node has disappeared. Send the whole status then.
+  // If a node has disappeared, send the whole status, because a list of changed nodes cannot
+  // express a removal.
   if (!std::ranges::includes(rows_, before.rows_, {}, id, id)) return to_json();
   std::vector<std::string> changed;
   std::ranges::set_difference(rows_, before.rows_, std::back_inserter(changed));

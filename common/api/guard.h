@@ -45,8 +45,8 @@ class Guard {
   std::optional<http::Response> foreign_page(const http::Request& request);
   http::Response issue_ticket(const http::Request& request);
   http::Response sign_in(const http::Request& request);
-  bool covers(const std::string& cell)
-      const;  // whether a certificate for `cell` may read every cell that this node stores
+  // Returns whether a certificate for `cell` (a group of nodes) may read all data of this node.
+  bool covers(const std::string& cell) const;
   void note(const std::string& code, const std::string& detail);
   http::Response refuse(int status, const std::string& code, const std::string& detail);
 

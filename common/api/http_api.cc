@@ -45,7 +45,8 @@ class Serving final : public HttpApi {
     started_ = true;
     if (options_.tables != nullptr)
       DUNLIN_TRY(options_.tables->on_event([this](const Event& event) { on_event(event); }));
-    wake_streams();  // a client may have connected meanwhile
+    // Wake the streaming responses, because a client may have connected during the start.
+    wake_streams();
     return {};
   }
   Result<void> listen(const std::string& address) override {
@@ -97,7 +98,8 @@ class Serving final : public HttpApi {
   Guard guard_;
   telemetry::Metrics metrics_;
   EventStream events_{node_, [this] { wake_streams(); }};
-  std::atomic<bool> started_ = false;  // the servers have started, so other threads may use https_
+  // Set once the servers have started. Only then may other threads use the HTTPS server.
+  std::atomic<bool> started_ = false;
   ReadingEndpoints readings_{guard_, options_};
   http::Server http_{{.guard = std::bind_front(&Guard::http_refusal, &guard_)}};
   http::Server local_;  // needs no guard: the Unix socket's permissions control access

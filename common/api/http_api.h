@@ -26,7 +26,8 @@ struct PostedReadings {
   Rows rows;
   bool timed = false;       // false: the client sent no timestamps, so use the current time
   bool skip_known = false;  // do not store readings that the log has already
-  std::vector<std::uint32_t> copies = {};  // see Database::append_new()
+  // For each row, the number of identical rows in earlier batches; see Database::append_new().
+  std::vector<std::uint32_t> copies = {};
 };
 
 struct HttpApiOptions {

@@ -161,7 +161,8 @@ class Queries::Turn {
 };
 
 http::Response Queries::answer(const Ask& ask, bool csv) {
-  // One query runs and one waits. The other threads stay free for health checks.
+  // Run one query at a time. Wait only briefly for the running one, so that waiting queries do not
+  // keep the server's threads from answering health checks.
   {
     std::unique_lock lock(mutex_);
     if (!free_.wait_for(lock, kWaitForQuery, [this] { return !busy_; }))

@@ -23,8 +23,8 @@ class Readings::Collection {
   }
   void leave_out(const std::string& reason, std::uint64_t values) { left_out_[reason] += values; }
 
-  // Adds one stream's newest values to the /metrics page, at most kShownMax of them. `part` is a
-  // result of the SQL function latest(). Leaves out texts and stale values.
+  // Adds one stream's newest values to the /metrics page, up to a limit (kShownMax). Leaves out
+  // texts and stale values. `part` holds the rows that the SQL function latest() returned.
   void add(const std::string& stream, const Table& part) {
     for (const std::vector<Value>& row : part.rows) {
       const auto* integer = std::get_if<std::int64_t>(&row[4]);

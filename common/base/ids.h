@@ -27,7 +27,8 @@ struct StrongId {
   auto operator<=>(const StrongId&) const = default;
 };
 
-// Identifies one generation of a node's logs. Chosen at random, for example for a new database.
+// Identifies one generation of a node's logs. A node picks a new random value whenever it has to
+// start its logs afresh, for example with a new database.
 using Epoch = StrongId<struct EpochTag>;
 // Selects one of a node's parallel logs. Track 0, the control track, holds the node's key and
 // stream definitions; the others hold data.
@@ -40,8 +41,8 @@ inline constexpr Track kControlTrack{0};
 inline constexpr Track kSamplesTrack{1};
 inline constexpr Track kTablesTrack{2};
 
-// Returns whether a track (one of a node's parallel logs) is exempt from retention and overflow
-// policies. A node that joins later needs all entries of such a track.
+// Returns whether entries of this track (one of a node's parallel logs) are never deleted, whatever
+// their age or size. A node that joins later needs such a log from its beginning.
 constexpr bool is_kept_whole(Track track) {
   return track == kControlTrack || track == kTablesTrack;
 }

@@ -90,7 +90,7 @@ void Rows::add_row(const Rows& other, std::size_t row) {
 }
 
 bool Rows::operator==(const Rows& other) const {
-  // Without rows there are no cells, so the number of fields does not matter.
+  // Do not compare the numbers of fields: two empty batches are equal even if these differ.
   if (times_ != other.times_ || cells_.size() != other.cells_.size()) return false;
   for (std::size_t i = 0; i < cells_.size(); ++i) {
     const Cell& a = cells_[i];

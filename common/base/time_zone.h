@@ -14,7 +14,7 @@ namespace dunlin {
 // A time zone: maps each point in time to a UTC offset. Immutable and thread-safe.
 class TimeZone {
  public:
-  TimeZone() = default;  // UTC
+  TimeZone() = default;  // constructs the zone UTC
 
   // Accepts a name of the system's tz database ("Europe/Berlin"), "local" for this machine's zone,
   // a fixed offset ("+01:00", "UTC-5", "UTC"; positive is east of Greenwich), or a POSIX rule
@@ -37,8 +37,8 @@ class TimeZone {
   struct Change {
     enum class Kind : std::uint8_t { month_week_day, day_of_year, day_without_leap } kind;
     int month = 0, week = 0, day = 0;
-    std::int64_t second = 7200;                // local time of day before the change
-    std::int64_t in(std::int64_t year) const;  // returns a local time
+    std::int64_t second = 7200;  // when the clocks change, in seconds after local midnight
+    std::int64_t in(std::int64_t year) const;  // returns the local time of the change in that year
   };
   struct Rule {
     std::int64_t standard = 0, summer = 0;

@@ -32,7 +32,8 @@ void CborWriter::uint(std::uint64_t value) {
 }
 void CborWriter::integer(std::int64_t value) {
   if (value >= 0) return uint(static_cast<std::uint64_t>(value));
-  const auto magnitude = ~static_cast<std::uint64_t>(value);  // CBOR stores -1 - value
+  // CBOR stores a negative integer n as the unsigned number -1 - n.
+  const auto magnitude = ~static_cast<std::uint64_t>(value);
   append_head(out_, [&](auto* p, std::size_t n) { return cbor_encode_negint(magnitude, p, n); });
 }
 void CborWriter::bytes(ByteView value) {
@@ -53,7 +54,7 @@ void CborWriter::null() {
   append_head(out_, [](auto* p, std::size_t n) { return cbor_encode_null(p, n); });
 }
 void CborWriter::real(double value) {
-  // libcbor would rewrite a NaN in its own form, so pass the canonical one.
+  // Replace every NaN with the one bit pattern that our format allows.
   const auto bits = std::bit_cast<std::uint64_t>(value);
   const double plain = is_nan(bits) ? std::bit_cast<double>(kCanonicalNan) : value;
   append_head(out_, [&](auto* p, std::size_t n) { return cbor_encode_double(plain, p, n); });

@@ -15,10 +15,10 @@ namespace {
 // Minimum sizes in canonical CBOR. A tiny payload can expand to a huge number of entries,
 // operations, rows and cells. To bound memory, the reader deducts each item's minimum size from a
 // budget before allocating the item.
-constexpr std::uint64_t kEntryMin = 4;    // an entry without operations
-constexpr std::uint64_t kSamplesMin = 5;  // an operation without readings
-constexpr std::uint64_t kRowMin = 2;      // a reading with only a time
-// A float takes this many bytes more than the smallest value, which takes one byte.
+constexpr std::uint64_t kEntryMin = 4;    // bytes of an entry without operations
+constexpr std::uint64_t kSamplesMin = 5;  // bytes of an operation without readings
+constexpr std::uint64_t kRowMin = 2;      // bytes of a reading that has only a time
+// In CBOR a float takes 9 bytes, which is this many more than the smallest value.
 constexpr std::uint64_t kRealMore = 8;
 
 }  // namespace

@@ -10,14 +10,14 @@
 
 namespace dunlin {
 
-// The type tag of a cell. Booleans are encoded entirely in the tag, as `no` or `yes`.
+// Tells the type of one stored value (a cell). The tags `no` and `yes` are also the boolean value.
 enum class CellTag : std::uint8_t { missing = 0, integer = 1, real = 2, no = 3, yes = 4, text = 5 };
 
 enum class HlcMode : std::uint8_t { absolute = 0, relative = 1 };
 enum class RealMode : std::uint8_t { xored = 0, dictionary = 1 };
 
-// The shape of a Samples operation: its stream, kind of timestamp and number of fields. A segment
-// stores all readings of the same shape in one set of columns.
+// Describes the layout of a batch of readings: its stream, kind of timestamp and number of fields.
+// A segment stores all batches with the same layout in one set of columns.
 struct ColumnShape {
   std::uint64_t stream = 0;  // id of the stream's definition
   bool has_boot = false;
@@ -30,8 +30,9 @@ using IntColumn = std::vector<std::int64_t>;
 // The values of one field in all readings with the same ColumnShape. Each type of value (integer,
 // text and so on) has a separate array, in the order of the readings.
 struct CellColumn {
-  std::optional<CellTag> only;  // set if all cells have one tag; `tags` is then empty
-  std::vector<CellTag> tags;    // the tag of each cell
+  // If all values have the same type tag, this member holds that tag and `tags` is empty.
+  std::optional<CellTag> only;
+  std::vector<CellTag> tags;  // the type tag of each value
   IntColumn integers;
   IntColumn reals;                           // IEEE 754 bits
   IntColumn texts;                           // indices into `dictionary`
@@ -49,20 +50,22 @@ class ColumnReader {
   // One operation of a log entry. operations() returns them in log order.
   struct Operation {
     std::size_t entry = 0;  // index of the operation's entry within the segment
-    // For an operation with readings, this is an index into shapes(). For all others it is kRaw.
+    // For a batch of readings, this is the index of its layout in shapes(). Other operations have
+    // the value kRaw.
     std::size_t shape = 0;
     ByteView raw = {};  // the operation as CBOR, unless it holds readings
   };
   static constexpr std::size_t kRaw = ~std::size_t{0};
 
-  // The columns of a ColumnShape that belong to no single field, such as row counts and timestamps.
+  // Holds the columns that describe batches of readings as a whole, such as row counts and
+  // timestamps.
   struct SamplesColumns {
     IntColumn boots;       // boot number of each operation; empty if times are UTC
     IntColumn counts;      // number of readings in each operation
     std::size_t rows = 0;  // total number of readings
     IntColumn times;       // timestamp of each reading
-    // For each operation, holds the difference between Samples::base and the time of its first
-    // reading.
+    // Each batch of readings counts its times from a base time. This column holds the difference
+    // between that base time and the time of the batch's first reading.
     IntColumn bases;
   };
 
@@ -81,7 +84,7 @@ class ColumnReader {
 
   struct Clocks {
     HlcMode mode = HlcMode::absolute;
-    IntColumn millis, counters;  // the two parts of each entry's hybrid logical clock
+    IntColumn millis, counters;  // the two parts of each entry's logical timestamp
   };
   Result<Clocks> clocks();
   Result<void> end() const;
@@ -108,7 +111,7 @@ class ColumnReader {
   std::uint64_t budget_ = 0;
   std::vector<ColumnShape> shapes_;
   std::vector<std::size_t> operations_of_;
-  CellColumn skipped_;  // tags of a field that is skipped
+  CellColumn skipped_;
 };
 
 }  // namespace dunlin

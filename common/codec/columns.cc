@@ -45,9 +45,8 @@ std::size_t huffman_size(ByteView bytes) {
   return bits / 8;
 }
 
-// Predicts an entry's timestamp in milliseconds, so that only the difference needs storing. Uses
-// the last reading of the entry's first Samples operation that has UTC times, or 0 if there is
-// none.
+// Predicts a log entry's timestamp, in milliseconds, so that we only need to store the difference.
+// The prediction is the last time in the entry's first batch of readings with UTC times, or else 0.
 std::int64_t hlc_anchor(const Entry& entry) {
   for (const Op& op : entry.ops) {
     const auto* samples = std::get_if<Samples>(&op);
@@ -58,8 +57,8 @@ std::int64_t hlc_anchor(const Entry& entry) {
   return 0;
 }
 
-// Predicts the base time from which an operation counts its readings' times. The prediction is the
-// time of the first reading. Only the error of the prediction is stored, and it is usually 0.
+// A batch of readings counts its times from a base time, which usually equals the time of its first
+// reading. Returns that expected base time, so that we only need to store the difference.
 std::int64_t base_anchor(const Samples& op) {
   return op.rows.empty() ? 0 : op.rows.time(0);
 }
@@ -122,7 +121,7 @@ class Encoder {
 
  private:
   struct Group {
-    const ColumnShape* shape;  // points to a key of shape_index_
+    const ColumnShape* shape;
     std::vector<const Samples*> ops;
   };
 
@@ -141,9 +140,8 @@ class Encoder {
 
   void write_ints(const IntColumn& values) { write_ints(values, plan_ints(values)); }
 
-  // Writes an integer column in the mode that plan_ints() chose. A large column switches from
-  // packed bits to varints if those are smaller after Huffman coding. Packed bits win when most
-  // numbers are equal.
+  // Writes an integer column in the planned encoding. For a large bit-packed column, also tries
+  // varints, because they may be smaller after zstd's Huffman coding.
   void write_ints(const IntColumn& values, IntPlan plan) {
     const std::size_t start = out_.size();
     std::size_t begin = append_ints(values, plan, out_);
@@ -292,7 +290,7 @@ class Encoder {
   void write_texts() {
     if (texts_.empty()) return;
     std::unordered_map<std::string_view, std::int64_t>
-        known;  // only for lookups, so its order does not matter
+        known;  // never iterated, so the output stays deterministic
     std::vector<std::string_view> entries;
     IntColumn sizes, indices;
     std::int64_t last = 0;
@@ -444,7 +442,7 @@ class Decoder {
 
   ColumnReader in_;
   std::vector<Entry> entries_;
-  std::vector<std::vector<Samples*>> samples_;  // the Samples operations of each ColumnShape
+  std::vector<std::vector<Samples*>> samples_;  // the batches of readings, grouped by layout
   // Scratch buffers, reused for each ColumnShape and field.
   ColumnReader::SamplesColumns common_;
   CellColumn cells_;

@@ -30,9 +30,9 @@ std::size_t packed_bytes(std::size_t count, unsigned width) {
   return (count * width + 7) / 8;
 }
 
-// Fast exact division by a fixed divisor (Granlund and Montgomery 1994, section 9). With divisor =
-// odd * 2^shift, it shifts and then multiplies by the inverse of `odd` modulo 2^64. A non-multiple
-// yields an impossibly large quotient, which divides() detects.
+// Divides multiples of a fixed divisor quickly, with a shift and a multiplication by the modular
+// inverse (Granlund and Montgomery 1994, section 9). divides() tests whether a number is a
+// multiple.
 class ExactDivisor {
  public:
   explicit ExactDivisor(std::uint64_t divisor)
@@ -234,8 +234,8 @@ void sum_steps(std::span<std::int64_t> steps, std::int64_t first, std::uint64_t 
   }
 }
 
-// Decodes zigzag-encoded deltas of deltas into values, in place. `first` is the preceding value,
-// and `step` is that value's delta.
+// Restores a column in place from its zigzag-encoded second differences (deltas of deltas). `first`
+// is the value before the column, and `step` is the difference that led to `first`.
 void sum_changes(std::span<std::int64_t> changes, std::int64_t first, std::uint64_t step,
                  std::uint64_t scale) {
   std::uint64_t value = to_unsigned(first);
@@ -280,9 +280,8 @@ IntPlan plan_ints(Values values) {
   size_of(IntMode::plain) = 1 + plain.varints;
   size_of(IntMode::delta) = head1 + steps.varints;
   size_of(IntMode::delta2) = head2 + steps2.varints;
-  // The `packed` encoding divides each (value - minimum) by a common divisor, which was computed
-  // from the differences between values. If the values span a huge range, those differences may
-  // have overflowed and the divisor may be wrong. Do not use `packed` in that case.
+  // Bit packing divides the values by the common divisor of their differences. If the values span a
+  // huge range, the differences may overflow and give a wrong divisor, so skip this encoding.
   if (to_unsigned(*high) - to_unsigned(*low) < kScaleMax) {
     const Cost distances = cost_of(Distance{values, scale, *low}, count);
     if (distances.packable)
@@ -401,7 +400,7 @@ Result<void> skip_ints(PayloadReader& in, std::size_t count) {
   DUNLIN_ASSIGN(const std::uint8_t code, in.byte());
   const auto mode = static_cast<IntMode>(code);
   std::size_t heads = 0;  // number of leading values that the column's header stores
-  // Count the varints to skip. All encodings from `delta` on store a common divisor as one varint.
+  // Count the varints to skip. The delta and packed encodings have an extra one for their divisor.
   std::size_t varints = mode >= IntMode::delta ? 1 : 0;
   switch (mode) {
     case IntMode::constant:
@@ -409,7 +408,7 @@ Result<void> skip_ints(PayloadReader& in, std::size_t count) {
       break;
     case IntMode::plain:
       break;
-    case IntMode::packed:  // this mode also stores the minimum
+    case IntMode::packed:
       varints += 1;
       break;
     case IntMode::delta:

@@ -7,8 +7,8 @@
 
 namespace dunlin {
 
-// segment = [format, node, epoch, track, first, last, before, needs, codec, payload size, payload,
-//            signature]; see common/doc/wire_format.md, "Segments".
+// The version of the segment format. A segment is a signed run of consecutive log entries; see
+// common/doc/wire_format.md, "Segments".
 inline constexpr std::uint64_t kSegmentFormat = 1;
 
 // The target size of a segment's entries, measured in canonical CBOR. Typical sensor data then
@@ -61,8 +61,8 @@ Result<Bytes> payload_of(const SegmentHeader& header);
 // verified before they were stored.
 Result<std::vector<Entry>> decode_entries(const SegmentHeader& header);
 
-// A decoded but unverified segment. Its final hash, `info.after`, is computed from untrusted input.
-// Check that hash against the signature, or against the next segment if that one is verified.
+// Holds a segment that is decoded but not yet authenticated. Before trusting it, check its final
+// hash (`info.after`) against its signature, or against the next segment if that one is verified.
 struct DecodedSegment {
   SegmentInfo info;
   std::vector<Entry> entries;

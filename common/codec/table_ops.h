@@ -12,15 +12,15 @@ namespace dunlin {
 
 inline constexpr std::uint64_t kChangeCode = 4, kRestatedCode = 5, kMovedCode = 6;
 
-// Builds the end marker of a restatement: a snapshot of table changes that supersedes all earlier
-// entries of its log. The snapshot starts at entry `first`.
+// Builds the log operation that marks the end of a snapshot of table changes (a restatement). The
+// snapshot starts at entry `first` and makes all earlier entries of the log obsolete.
 UnknownOp restated_op(Seq first);
 // A snapshot of table changes spans several entries. If `entry` is the end marker of such a
 // snapshot, returns the snapshot's range of entries.
 std::optional<Interval> restatement_of(const Entry& entry);
 
-// Wraps a table change together with `from`, the epoch (generation of the node's logs) in which it
-// was written. A node uses this when it repairs a forked log by moving changes to a new log.
+// Wraps a table change that a node copies to a new log because its old log has two conflicting
+// versions (a fork). `from` identifies the old log.
 UnknownOp moved_op(Epoch from, const UnknownOp& change);
 
 struct ChangeBytes {

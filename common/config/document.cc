@@ -22,7 +22,8 @@ Result<Tree> parse_file(const std::string& path) {
   return parse_toml(text, path);
 }
 
-// Returns the files conf.d/*.toml and then NAME.d/*.toml beside NAME.toml, each folder by name.
+// Returns the extra configuration files beside NAME.toml: first conf.d/*.toml, then NAME.d/*.toml.
+// The files of each folder are sorted by name.
 std::vector<std::string> drop_ins(const std::filesystem::path& path) {
   std::vector<std::string> out;
   for (const std::string& folder : {std::string("conf.d"), path.stem().string() + ".d"}) {
@@ -34,7 +35,7 @@ std::vector<std::string> drop_ins(const std::filesystem::path& path) {
       entry.increment(error);
     }
     std::sort(out.begin() + first, out.end());
-    if (path.stem() == "conf") break;  // for conf.toml, NAME.d is conf.d again
+    if (path.stem() == "conf") break;  // do not read conf.d twice for a file named conf.toml
   }
   return out;
 }

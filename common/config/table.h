@@ -29,7 +29,8 @@ class Table {
   // These functions return the value, or `fallback` if the key is absent or invalid. They record an
   // invalid value as a configuration mistake.
   std::string text(std::string_view key, std::string fallback = "");
-  std::string required_text(std::string_view key);  // absent or empty is a mistake
+  // Reads a text. Records a configuration mistake if the key is absent or empty.
+  std::string required_text(std::string_view key);
   // Reads the path of a file or folder. A relative path counts from the main configuration file, or
   // from the working directory if an environment variable sets it.
   std::string path(std::string_view key, std::string fallback = "");
@@ -39,16 +40,18 @@ class Table {
   bool boolean(std::string_view key, bool fallback);
   // Reads "200ms", "5s", "1.5h" or "2d". A number without a unit is a mistake, except 0.
   std::chrono::microseconds duration(std::string_view key, std::chrono::microseconds fallback);
-  std::uint64_t size(std::string_view key, std::uint64_t fallback);  // "64MiB", "10kB", 4096
+  // Reads a size in bytes, such as "64MiB", "10kB" or 4096.
+  std::uint64_t size(std::string_view key, std::uint64_t fallback);
   std::string choice(std::string_view key, std::string fallback,
                      const std::vector<std::string>& allowed);
   // Reads an array of texts. In an environment variable, commas separate the texts.
   std::vector<std::string> texts(std::string_view key);
-  std::vector<std::string> text_or_texts(std::string_view key);  // also accepts a single text
+  // Like texts(), but also accepts a single text in place of the array.
+  std::vector<std::string> text_or_texts(std::string_view key);
   // Returns whether the key is present. Afterwards the key is no longer reported as unknown.
   bool has(std::string_view key) const;
 
-  Table table(std::string_view key);                // empty when absent
+  Table table(std::string_view key);  // reads a nested table; empty if the key is absent
   std::vector<Table> tables(std::string_view key);  // reads an array of tables, written [[key]]
   // Returns the key-value pairs of a free-form table, such as a column mapping, in file order.
   std::vector<std::pair<std::string, std::string>> text_pairs();
@@ -73,7 +76,7 @@ class Table {
 
   std::shared_ptr<State> state_;
   Tree* tree_;        // points into state_; null for an absent table
-  std::string path_;  // "input.columns"; "" for the root
+  std::string path_;  // the table's full name, such as "input.columns"; "" for the root
   bool in_array_;
 };
 

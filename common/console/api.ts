@@ -29,7 +29,7 @@ async function send(method: string, path: string, body?: string) {
     const json = response.headers.get("Content-Type")?.includes("json");
     const answer = json ? parse(await response.text()) : {};
     if (response.ok) return answer;
-    // The node has waited a second for another query before it answers "busy".
+    // Retry without a pause, because the node has already waited a second before answering "busy".
     if (answer.code === "busy" && attempt < 10) continue;
     throw new Refusal(response.status, answer.code, answer.detail ?? `HTTP ${response.status}`);
   }
@@ -60,7 +60,8 @@ export async function streams(node = "") {
     const known = fields.find(field => field.name === name);
     if (!known) fields.push({ stream, name, type, unit });
     else if (!isNumeric(known)) Object.assign(known, { type, unit });
-    else if (known.unit !== unit) known.unit = "";  // devices disagree, so any unit may be wrong
+    // If devices report different units for a field, show no unit.
+    else if (known.unit !== unit) known.unit = "";
     found.set(stream, fields);
   }
   return Object.assign(found, { truncated });

@@ -59,7 +59,8 @@ export class Chart {
     area.addEventListener("pointermove", event => this.hover(this.pixelsOf(event)));
     area.addEventListener("pointerleave", () => this.hover(undefined));
     this.plot.onblur = () => this.hover(undefined);
-    this.plot.onkeydown = ({ key }) => {  // the arrow keys stand in for the pointer
+    // The arrow keys move the chart's cursor, as the mouse does.
+    this.plot.onkeydown = ({ key }) => {
       const step = { ArrowLeft: -10, ArrowRight: 10 }[key], width = this.plot.clientWidth;
       if (step) this.hover(Math.min(width, Math.max(0, (this.pointer ?? width) + step)));
     };
@@ -72,7 +73,8 @@ export class Chart {
     return this.field.type === "bool";
   }
 
-  // A switch may report only when it changes, so a pause between its readings is no gap.
+  // Splits a line at gaps in its data. An on/off sensor may report only when its state changes, so
+  // its line is never split.
   private split = (points: Point[]) => (this.isSwitch && points.length ? [points] : runsOf(points));
 
   private text(value: number) {
@@ -190,8 +192,8 @@ function decimalsOf({ min, max }: Point) {
   return Math.max(decimals(String(min)), decimals(String(max)));
 }
 
-// Returns the ends of the vertical axis. They are at least 15 steps of the sensor apart, so that
-// noise in the last digit does not look like a storm.
+// Returns the range of the vertical axis. It spans at least 15 times the sensor's resolution, so
+// that noise in the last digit does not look like a large change.
 function scaleOf(points: Point[]) {
   let low = Infinity, high = -Infinity, decimals = 0;
   for (const point of points) {

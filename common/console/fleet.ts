@@ -22,7 +22,8 @@ export interface Status {
 }
 export interface Events {
   nodes: Status;
-  readings: Record<string, number>;  // the earliest new reading of each node, or of "*", in µs
+  // Maps each node to the time of its earliest new reading, in µs. The key "*" means any node.
+  readings: Record<string, number>;
   tables: string[];
   connected: boolean;
 }

@@ -42,9 +42,10 @@ export class Page {
     update(this.errors, messages.map(message => h("p", { class: "error" }, message)));
   }
 
-  // Runs `work` now, and returns two functions that run it again. Runs never overlap. `now` is for
-  // the user's actions. `soon` is for events: after a run it rests for `pause` milliseconds, and
-  // for longer if the run was slow, so that open pages cannot keep the node busy.
+  // Runs `work` at once, and returns two functions that run it again; runs never overlap. Call
+  // `now` after a user's action. Call `soon` after a server event: it keeps at least `pause`
+  // milliseconds between runs, and more after a slow run, so that open pages cannot keep the node
+  // busy.
   task(work: () => Promise<unknown>, pause = 0) {
     let running = false, restUntil = 0, timer = 0;
     let wanted: "now" | "soon" | undefined;

@@ -8,14 +8,15 @@ export type Range = [from: number, to: number];
 type Row = [time: number, node: string, name: string, field: string, count: number,
   mean: number | null, min: number, max: number];
 
-// No length lies between ten minutes and an hour, because whole hours come from fast summaries.
-// Half a day is missing too, because days and nights would turn the line into a zigzag.
+// The lengths of time over which a chart may average readings. Above ten minutes we use only whole
+// hours, which the node answers quickly from hourly summaries. Twelve hours is left out, because
+// alternating day and night averages would draw a zigzag.
 const BUCKETS = [
   ...[1, 2, 5, 10, 20, 50, 100, 200, 500], ...[1, 2, 5, 10, 20, 30].map(n => n * SECOND),
   ...[1, 2, 5, 10].map(n => n * MINUTE), ...[1, 2, 3, 6].map(n => n * HOUR),
 ];
 
-const ROWS_MAX = 14_000;  // so many rows fit into one answer, even with long names
+const ROWS_MAX = 14_000;  // this many rows fit into one response, even with long names
 
 // Returns the shortest round bucket that divides a span of time into at most `wanted` buckets.
 export function bucketFor(span: number, wanted: number, { fields, nodes }: Selection) {
@@ -29,7 +30,8 @@ export function runsOf(points: Point[]): Point[][] {
   const runs: Point[][] = points.length ? [[points[0]]] : [];
   pauses.forEach((pause, index) => {
     const nearby = pauses.slice(Math.max(0, index - 4), index + 5).sort((a, b) => a - b);
-    // An empty bucket among buckets with several readings is a gap. Otherwise it may be jitter.
+    // Where the points average several readings each, one missing point is already a gap. With
+    // fewer readings it may be just timing jitter, so require a longer pause.
     const factor = points[index].count + points[index + 1].count > 6 ? 1.5 : 2.5;
     if (pause > factor * nearby[(nearby.length - 1) >> 1]) runs.push([]);
     runs[runs.length - 1].push(points[index + 1]);
@@ -44,7 +46,8 @@ export class Series {
   private loaded: Range = [0, 0];
   private staleFrom = 0;
 
-  // Takes an event about new readings. Returns whether the readings may belong to these nodes.
+  // Marks cached points as outdated after an event that announces new readings. Returns whether
+  // those readings may come from any of `nodes`.
   outdate(event: Record<string, number>, nodes: string[]) {
     const earliest = Math.min(...["*", ...nodes].map(node => event[node] ?? Infinity));
     this.staleFrom = Math.min(this.staleFrom, earliest / 1000);
@@ -59,7 +62,8 @@ export class Series {
     const start = Math.max(0, Math.floor(first / bucket) * bucket);
     this.key = "";  // after a failure, the next load requests everything
     this.staleFrom = Infinity;
-    // A list of fields cannot express names with commas or outer blanks.
+    // The URL's comma-separated list of fields cannot hold names with commas or surrounding blanks.
+    // Request all fields in that case.
     const odd = selection.fields.some(name => /,|^\s|\s$/.test(name));
     const { rows, truncated } = await request<Rows<Row>>("GET", "v1/series?" + new URLSearchParams([
       ["stream", selection.stream], ["fields", odd ? "*" : selection.fields.join(",")],

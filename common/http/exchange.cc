@@ -162,7 +162,7 @@ std::optional<Exchange::Next> Exchange::write_answer() {
   if (!count.ok()) return Next::over;
   written_ += *count;
   if (written_ < output_.size()) return Next::client;
-  std::string().swap(output_);  // frees the memory
+  std::string().swap(output_);  // unlike clear(), this frees the buffer's memory
   if (more_) {
     enter(Phase::stream, options_.stream_idle_timeout);
   } else if (last_) {

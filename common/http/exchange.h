@@ -28,13 +28,15 @@ class Exchange {
 
   // Reads and writes what is possible without blocking.
   Next advance();
-  // Calls the guard once the request's head has arrived, and the router once the body has. For a
-  // streaming response, checks the guard again and fetches the next part.
+  // Runs the access check (guard) once the request's headers have arrived, and the route's handler
+  // once the body has. For a streaming response, repeats the access check and fetches the next
+  // part.
   void handle(const Router& router);
 
   // Returns whether a streaming response is waiting for its next part.
   bool streams() const { return phase_ == Phase::stream; }
-  void wake_stream() { awake_ = true; }  // the next part may be ready
+  // Signals that a streaming response may have more data to send.
+  void wake_stream() { awake_ = true; }
 
   int fd() const { return connection_.fd(); }
   short events() const { return connection_.events(); }
@@ -72,7 +74,7 @@ class Exchange {
   std::string input_;  // unparsed input
   RequestReader reader_;
   bool begun_ = false;     // the first byte of the request has arrived
-  bool admitted_ = false;  // the guard admitted the request
+  bool admitted_ = false;  // the request has passed the access check
   bool whole_ = false;     // the request is complete
   std::string output_;
   std::size_t written_ = 0;  // bytes of `output_` already sent

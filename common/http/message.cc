@@ -50,7 +50,8 @@ std::optional<std::string> Request::parameter(const std::string& name) const {
 }
 
 bool is_loopback(std::string_view client_address) {
-  // We keep only the first 64 bits of an IPv6 address. If they are zero, the address is ::1.
+  // Client addresses keep only the first 64 bits of an IPv6 address, so the loopback address ::1
+  // appears as eight zero bytes.
   constexpr std::string_view kIpv6("\0\0\0\0\0\0\0\0", 8);
   return client_address == kIpv6 || (client_address.size() == 4 && client_address[0] == 127);
 }

@@ -52,7 +52,7 @@ struct Server::Impl {
         : exchange(std::move(fd), std::move(address), options) {}
     Exchange exchange;
     Exchange::Next next = Exchange::Next::client;
-    bool awake = false;  // the client's stream may have a new part
+    bool awake = false;  // the client's streaming response may have more data to send
   };
 
   explicit Impl(ServerOptions wanted) : options(std::move(wanted)) {

@@ -21,7 +21,8 @@ std::optional<Waiting::Job> Waiting::pop() {
     const auto found = served_.find(each.address);
     return found == served_.end() ? 0 : found->second;
   };
-  const auto next = std::ranges::min_element(jobs_, {}, served);  // the oldest job wins a tie
+  // Take a job of the client that was served least. Among equals, take the oldest job.
+  const auto next = std::ranges::min_element(jobs_, {}, served);
   Job job = std::move(*next);
   jobs_.erase(next);
   served_[job.address] += 1;
@@ -48,7 +49,7 @@ std::string address_of_peer(int fd) {
   const auto bytes = [](const auto& address, std::size_t from, std::size_t count) {
     return std::string(reinterpret_cast<const char*>(&address) + from, count);
   };
-  if (peer.ss_family == AF_UNIX) return {127, 0, 0, 1};  // the client is on this machine
+  if (peer.ss_family == AF_UNIX) return {127, 0, 0, 1};  // a Unix socket counts as loopback
   if (peer.ss_family == AF_INET)
     return bytes(reinterpret_cast<const sockaddr_in&>(peer).sin_addr, 0, 4);
   if (peer.ss_family != AF_INET6) return {};

@@ -9,8 +9,8 @@
 
 namespace dunlin {
 
-// The name of the backbone: the cell (group of nodes) that connects the gateways. A certificate for
-// this cell grants access to the logs of all cells.
+// The name of the cell (group of nodes) that connects the gateways, called the backbone. A node
+// whose certificate names this cell may read the logs of all cells.
 inline constexpr std::string_view kBackboneName = "_core";
 
 // A node's identity and permissions, from the certificate that the fleet's authority issued.
@@ -20,7 +20,7 @@ struct Admitted {
   std::string name;
   bool keeper = false;  // the agent may store the logs of all nodes in its cell (group)
   bool fleet = false;   // the agent may store the logs of the whole fleet
-  UtcMicros until = 0;  // expiry; among several certificates, the latest expiry wins
+  UtcMicros until = 0;  // when the certificate expires; of several, the latest counts
   bool operator==(const Admitted&) const = default;
 };
 

@@ -16,21 +16,20 @@ namespace dunlin {
 
 using Digest16 = std::array<std::uint8_t, 16>;  // the first 16 bytes of a SHA-256
 
-// Summarises one log, or all logs under a trie path. `head` is a hash over the newest entry of each
-// log, and `missing` is a hash over the gaps.
+// Summarises one log, or a set of logs, in two hashes. `head` covers the newest entry of each log,
+// and `missing` covers the gaps.
 struct DigestPair {
   Digest16 head{};
   Digest16 missing{};
   bool operator==(const DigestPair&) const = default;
 };
 
-// Returns the digest of one log:
+// Returns two hashes of one log, one of its newest entry and one of its gaps:
 //   head    = SHA-256("dunlin/1 digest head" || log || head || hash(head))
-//   missing = all zero when nothing is missing, or else
-//             SHA-256("dunlin/1 digest missing" || log || intervals || first || last || ...)
-// Both are truncated to 16 bytes. `log` is log_id_bytes(); numbers are 8 bytes, big endian;
-// `intervals` is the number of intervals that follow. Gaps older than the retention limit are
-// excluded, because replicas retain different amounts of history.
+//   missing = SHA-256("dunlin/1 digest missing" || log || number of gaps || first || last || ...)
+// Both are cut to 16 bytes, and `missing` is all zero if the log has no gaps. `log` stands for
+// log_id_bytes(), and numbers are 8 bytes, big endian. Do not pass entries that retention deleted
+// as gaps, because replicas retain different amounts of history.
 DigestPair log_digest(const LogId& log, Seq head, const Hash& head_hash,
                       const IntervalSet& missing);
 
@@ -49,10 +48,9 @@ DigestPair log_digest(const LogId& log, Seq head, const Hash& head_hash,
 // logs, the trie uses about 130 bytes per log (performance.md).
 class DigestTrie {
  public:
-  // Summarises one child of a trie node in 8 bytes, for comparison with a peer. The value is the
-  // start of SHA-256("dunlin/1 digest child"
-  //
-  //  the child's DigestPair), or zero if the child has no logs.
+  // Summarises one child of a trie node for comparison with a peer. The value is the first 8 bytes
+  // of SHA-256 over "dunlin/1 digest child" and the child's DigestPair, or zero if the child has no
+  // logs.
   using ChildHash = std::array<std::uint8_t, 8>;
   using ChildHashes = std::array<ChildHash, 16>;
 
@@ -68,14 +66,13 @@ class DigestTrie {
   // ---- Comparing with a peer's trie. A path's hashes depend only on the logs under the path, so
   // two peers can compare any path, even if their tries have no node there. ----
 
-  // Returns the number of logs under a path. O(depth). Callers send a peer the list of these logs
-  // if they are few, and the child hashes otherwise. With a threshold of 8 logs, finding one
-  // changed log among 100,000 takes at most 1.5 KB of messages.
+  // Returns the number of logs under a path, in O(depth). Callers use it to decide whether to send
+  // a peer the list of these logs or only the hashes of the path's children.
   std::size_t count(const TriePath& path) const;
   // Returns the logs under a path, by ascending (key, log id). O(depth + result).
   std::vector<LogId> logs(const TriePath& path) const;
-  // Returns the hashes of a path's 16 children, or nullopt at kDepthMax. Computes 16 hashes, and up
-  // to 32 more if the path ends at or below a leaf.
+  // Returns the hashes of a path's 16 children, or nullopt for a path of maximum depth. Costs 16
+  // hash computations, or up to 48 if the path ends at or below a leaf.
   std::optional<ChildHashes> children(const TriePath& path) const;
   // Returns the children of a path, ascending, whose hashes differ from those of a peer. Includes
   // children for which only one side has logs. Costs as much as children().
@@ -90,12 +87,12 @@ class DigestTrie {
     DigestPair digest;
     bool before(const Item& other) const;
   };
-  using Items = std::vector<Item>;  // sorted logs, with no spare capacity
+  using Items = std::vector<Item>;  // the logs of a leaf, sorted by key
 
   struct Node {
     std::variant<Items, std::vector<Node>> below;  // a leaf has logs, an inner node 16 children
     std::uint32_t count = 0;                       // number of logs in this subtree
-    mutable bool hashed = true;                    // `digest` is up to date
+    mutable bool hashed = true;                    // false if the cached hashes must be recomputed
     mutable DigestPair digest = {};
   };
 

@@ -24,12 +24,12 @@ struct Hlc {
 
 // ---- Operations. Each has a number, its code on the wire, which never changes. ----
 
-// The first entry of a node's control track (its log of metadata); publishes the node's public key.
-// Anyone can verify the key, because the NodeId is its hash.
+// The first entry of a node's metadata log (its control track). It publishes the node's public key.
+// Anyone can verify the key, because the node's id is a hash of it.
 struct Open {
   static constexpr std::uint64_t kCode = 0;
-  Bytes public_key;  // SubjectPublicKeyInfo, DER
-  std::string name;  // display name
+  Bytes public_key;  // the node's key, as a DER-encoded SubjectPublicKeyInfo
+  std::string name;  // the node's display name
   bool operator==(const Open&) const = default;
 };
 
@@ -43,8 +43,8 @@ struct Seal {
   bool operator==(const Seal&) const = default;
 };
 
-// A version of a stream's schema. Samples refer to its `id`, which is unique within one generation
-// of the node's logs (an epoch) and never reused. Each version has its own id.
+// Defines one version of a stream's schema. Readings refer to that version by `id`. A node never
+// reuses an id within one generation of its logs (an epoch).
 struct Define {
   static constexpr std::uint64_t kCode = 2;
   std::uint64_t id = 0;
@@ -53,14 +53,15 @@ struct Define {
   bool operator==(const Define&) const = default;
 };
 
-// Readings of one stream. In memory, rows have absolute times; on the wire they are offsets from
-// `base`.
+// Readings of one stream. In memory, rows have absolute times. The encoding stores each time as an
+// offset from `base`.
 struct Samples {
   static constexpr std::uint64_t kCode = 3;
   std::uint64_t stream = 0;  // id of the stream's definition
   std::optional<std::uint64_t>
-      boot;               // if set, times are microseconds since this boot and UTC is unknown
-  std::int64_t base = 0;  // microseconds; writers use the time of the first row
+      boot;  // if set, times are microseconds since the boot with this number, not UTC
+  // The time from which the rows' offsets count, in microseconds. Writers use the first row's time.
+  std::int64_t base = 0;
   Rows rows;
   bool operator==(const Samples&) const = default;
 };
@@ -70,7 +71,7 @@ struct Samples {
 struct LostRange {
   Seq first = 0;
   Seq last = 0;
-  Hash before{};               // hash of the entry before the first
+  Hash before{};               // hash of the entry just before the range
   Hash after{};                // hash of the last entry
   std::uint64_t readings = 0;  // readings in the dropped entries
   bool operator==(const LostRange&) const = default;
@@ -79,7 +80,7 @@ struct Lost {
   static constexpr std::uint64_t kCode = 7;
   Epoch epoch;
   Track track;
-  std::vector<LostRange> ranges;  // ascending, disjoint
+  std::vector<LostRange> ranges;  // sorted and without overlaps
   bool operator==(const Lost&) const = default;
 };
 
@@ -87,7 +88,7 @@ struct Lost {
 struct TimeAnchor {
   static constexpr std::uint64_t kCode = 8;
   std::uint64_t boot = 0;         // number of the boot, as counted by this database
-  std::string boot_id;            // the kernel's id
+  std::string boot_id;            // the kernel's id of that boot
   std::int64_t monotonic_us = 0;  // time since the boot
   std::int64_t utc_us = 0;
   std::uint64_t uncertainty_us = 0;
@@ -113,18 +114,18 @@ struct Revoke {
   bool operator==(const Revoke&) const = default;
 };
 
-// An operation of a newer minor version, with a new code or with new fields. Replicas keep, hash
-// and forward it, and otherwise ignore it.
-// Tables use this for their operations, which have the codes 4 to 6 (common/codec/table_ops.h).
+// An operation from a newer protocol version, with a new code or with new fields. Replicas store,
+// hash and forward it without interpreting it. The operations on shared tables (codes 4 to 6, see
+// common/codec/table_ops.h) also use this type.
 struct UnknownOp {
   std::uint64_t code = 0;
-  Bytes cbor;  // the whole operation, canonical
+  Bytes cbor;  // the whole operation in canonical CBOR
   bool operator==(const UnknownOp&) const = default;
 };
 
 using Op = std::variant<Open, Seal, Define, Samples, Lost, TimeAnchor, Revoke, UnknownOp>;
 
-// One durable append. Every replica applies all its operations or none.
+// One numbered record of a log. Every replica applies all of its operations or none.
 struct Entry {
   Seq seq = 0;
   Hlc hlc;

@@ -92,8 +92,8 @@ void IntervalSet::erase(const IntervalSet& other) {
   auto hole = other.intervals_.begin();
   for (Interval i : intervals_) {
     while (hole != other.intervals_.end() && hole->last < i.first) ++hole;
-    // Keep the current interval to erase (`hole`) for the next iteration if it reaches the end of
-    // our interval `i`. The same hole may overlap our next interval too.
+    // Cut the intervals to erase (`hole`) out of our interval `i`. Do not advance past a hole that
+    // reaches the end of `i`, because it may also overlap our next interval.
     for (; hole != other.intervals_.end() && hole->first <= i.last; ++hole) {
       if (hole->first > i.first) kept.push_back({i.first, hole->first - 1});
       if (hole->last >= i.last) break;

@@ -10,7 +10,7 @@ namespace dunlin {
 
 struct Interval {
   Seq first = 0;
-  Seq last = 0;  // inclusive
+  Seq last = 0;  // the interval includes this number
   Seq size() const { return last - first + 1; }
   auto operator<=>(const Interval&) const = default;
 };
@@ -24,7 +24,8 @@ class IntervalSet {
 
   bool empty() const { return intervals_.empty(); }
   const std::vector<Interval>& intervals() const { return intervals_; }
-  std::uint64_t count() const;  // number of sequence numbers
+  // Returns how many sequence numbers the set contains.
+  std::uint64_t count() const;
 
   bool contains(Seq seq) const;
   bool contains(Interval interval) const;

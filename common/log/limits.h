@@ -14,11 +14,13 @@ inline constexpr std::size_t kSegmentDecodedBytesMax =
     1024 * 1024;  // uncompressed size of a segment's entries
 inline constexpr std::size_t kSegmentEntriesMax = 4096;
 inline constexpr std::size_t kMessageBytesMax = 128 * 1024;  // size of an encoded message
-// The log of the fleet's certificate authority must fit into one message. The log's limit leaves
-// headroom, because other nodes may split the same entries into more segments.
+// The log of the fleet's certificate authority must fit into one message. The log's limit is a
+// little lower than the message's, because other nodes may encode it as more segments, which takes
+// more bytes.
 inline constexpr std::size_t kAuthorityMessageBytesMax = 120 * 1024;
 inline constexpr std::size_t kAuthorityLogBytesMax = kAuthorityMessageBytesMax - 8 * 1024;
-// SQL stores sequence numbers as signed integers.
+// The greatest sequence number. It must fit a signed 64-bit integer, because SQLite stores it as
+// one.
 inline constexpr std::uint64_t kSeqMax = 1ULL << 62;
 
 inline constexpr std::size_t kFieldsMax = 256;     // most fields in a stream

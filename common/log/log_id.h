@@ -20,8 +20,8 @@ struct LogId {
   std::string to_string() const;  // "<node>/<epoch as 16 hex digits>/<track>"
 };
 
-// Returns the form that is hashed and signed:
-// node (16) || epoch (8, big endian) || track (8, big endian).
+// Returns the bytes that stand for a log's id in hashes and signatures: the node id (16 bytes),
+// then the epoch and the track (8 bytes each, big endian).
 std::array<std::uint8_t, 32> log_id_bytes(const LogId& log);
 
 }  // namespace dunlin

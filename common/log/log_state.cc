@@ -30,7 +30,7 @@ IntervalSet LogState::missing() const {
 }
 
 Seq LogState::complete() const {
-  Seq next = 1;  // nothing before `next` is missing
+  Seq next = 1;
   for (Seq from = 0; from != next;) {
     from = next;
     const auto run = ending_at_or_after(runs_, next);
@@ -128,8 +128,8 @@ void LogState::roll_back(Seq last, const Hash& hash) {
   if (!runs_.empty() && runs_.back().last > last)
     runs_.back().last = last, runs_.back().after = hash;
   for (IntervalSet* set : {&lost_, &released_, &acked_}) set->erase({last + 1, ~Seq{0}});
-  // This node deleted old table changes because a later snapshot in the log replaced them. The
-  // rollback may remove that snapshot, so the node needs the deleted entries again.
+  // Truncating a log of table changes may remove a snapshot. We deleted older changes only because
+  // a snapshot had replaced them, so they now count as missing again.
   if (id_.track == kTablesTrack) released_ = {};
   if (lost_.empty()) lost_readings_ = 0;
   if (head_ > last) head_ = last, head_hash_ = last == 0 ? Hash{} : hash;

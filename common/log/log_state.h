@@ -24,7 +24,7 @@ class LogState {
   struct Run {
     Seq first = 0;
     Seq last = 0;
-    Hash before{};  // hash of the entry before the first
+    Hash before{};  // hash of the entry just before the range
     Hash after{};   // hash of the last entry
     bool operator==(const Run&) const = default;
   };
@@ -38,9 +38,9 @@ class LogState {
   // How an incoming segment relates to the stored entries.
   enum class Fit {
     fresh,     // all entries are new, and the hashes match the adjacent stored entries
-    covered,   // all entries are stored or were deleted by retention; compare the hashes
-    overlaps,  // some entries are held; compare their hashes before storing it
-    fork,      // a hash at either end conflicts with the adjacent stored entry
+    covered,   // all entries were stored before; the caller must compare the hashes
+    overlaps,  // some entries are stored already; the caller must compare their hashes
+    fork,      // the segment's hash chain conflicts with an adjacent stored entry
   };
 
   LogState() = default;
@@ -73,8 +73,8 @@ class LogState {
   // Compares the hashes at both ends of a segment with the adjacent stored entries. Returns the
   // sequence number at which they disagree, or nothing.
   std::optional<Seq> misfit(const SegmentInfo& segment) const;
-  // Returns the chain hash of entry `first - 1` if a range of stored entries starts at `first`;
-  // else null. The hash is already verified, so a segment that ends with it needs no signature
+  // Returns the hash of the entry just before `first`, if a range of stored entries starts at
+  // `first`; else null. This hash is verified, so a segment that ends with it needs no signature
   // check.
   const Hash* hash_before(Seq first) const;
   // Returns the last range of stored entries that ends before `seq`; null if there is none.
@@ -92,9 +92,9 @@ class LogState {
   void acknowledge(IntervalSet durable) { acked_ = std::move(durable); }
   // Records the ranges that the log's author reported as lost. Idempotent and order-independent.
   void declare_lost(const std::vector<LostRange>& ranges);
-  // Truncates the log after entry `last`, whose hash is `hash`. A closed log stays closed. The
-  // count of lost readings is reset only if no lost entry remains, so it may be too high
-  // afterwards. In a log of table changes, entries that retention deleted count as missing again.
+  // Truncates the log after entry `last`, whose hash is `hash`. A closed log stays closed.
+  // - The count of lost readings may be too high afterwards, unless no lost entry remains.
+  // - In a log of table changes, entries that retention had deleted count as missing again.
   void roll_back(Seq last, const Hash& hash);
   // Marks the log as closed at entry `last`. If called repeatedly, the greatest `last` wins.
   void seal(Seq last, const Hash& hash);

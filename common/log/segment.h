@@ -20,10 +20,10 @@ struct SegmentHeader {
   LogId log;
   Seq first = 0;
   Seq last = 0;
-  Hash before{};  // hash of the entry before the first
-  // The author publishes its key and stream definitions in a separate log, the control track. A
-  // reader of this segment first needs that log up to this entry. The value is 0 in segments of the
-  // control track itself.
+  Hash before{};  // hash of the entry just before the segment
+  // To read this segment, a node first needs the author's key and stream definitions. They are in
+  // the author's metadata log (its control track), up to this entry. In that log itself, the value
+  // is 0.
   Seq needs = 0;
   PayloadCodec codec = PayloadCodec::columns;
   std::uint64_t payload_size = 0;  // size after decompression
@@ -40,8 +40,8 @@ struct BootSpan {
   std::int64_t high = 0;
   bool operator==(const BootSpan&) const = default;
 };
-// Readings without UTC get one time range for each boot. If a segment spans more boots than this
-// limit, it records no such ranges and is assumed to cover all times.
+// A segment records a separate time range for each boot in which readings were taken without UTC.
+// With more boots than this, it records none and is assumed to cover all times.
 inline constexpr std::size_t kBootSpansMax = 64;
 
 // Describes a segment that was verified, or written by us, so that storage and replication need not
@@ -59,8 +59,8 @@ struct SegmentInfo {
   UtcMicros time_min = 0;  // range of the readings' UTC times; max < min if there are none
   UtcMicros time_max = -1;
   std::vector<BootSpan> boots = {};  // time ranges of the readings without UTC, by boot
-  // If a snapshot of table changes ends in this segment, holds the snapshot's range of entries. If
-  // several end here, the last one counts.
+  // A log of table changes contains snapshots that span several entries. This is the range of the
+  // last snapshot that ends in this segment, if any.
   std::optional<Interval> restatement = {};
 
   Interval interval() const { return {first, last}; }
@@ -70,7 +70,7 @@ struct SegmentInfo {
 struct SegmentRecord {
   SegmentInfo info;
   std::shared_ptr<const Bytes> bytes;  // the encoded segment
-  std::vector<Entry> control;          // the decoded entries, only if the log is a control track
+  std::vector<Entry> control;          // the decoded entries, kept only for a node's metadata log
 };
 
 }  // namespace dunlin

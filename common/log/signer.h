@@ -15,7 +15,8 @@ class Signer {
  public:
   virtual ~Signer() = default;
   virtual const NodeId& node() const = 0;
-  virtual const Bytes& public_key() const = 0;  // SubjectPublicKeyInfo, DER
+  // Returns the node's public key as a DER-encoded SubjectPublicKeyInfo.
+  virtual const Bytes& public_key() const = 0;
   virtual Result<Signature> sign(ByteView message) = 0;
 };
 
@@ -27,7 +28,7 @@ class Verifier {
                               const Signature& signature) = 0;
 };
 
-// Returns the id of the node that owns a SubjectPublicKeyInfo.
+// Returns the id of the node with this public key (a DER-encoded SubjectPublicKeyInfo).
 NodeId node_id_of(ByteView public_key);
 
 }  // namespace dunlin

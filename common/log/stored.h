@@ -34,7 +34,7 @@ struct Sighting {
 struct Release {
   LogId log;
   Interval interval;
-  Hash before{};  // hash of the entry before the first
+  Hash before{};  // hash of the entry just before the deleted range
   Hash after{};   // hash of the last entry
 };
 
@@ -44,17 +44,17 @@ struct Acked {
   IntervalSet acked;
 };
 
-// Truncates one of this node's logs after entry `last`, which must be a segment boundary. Used when
-// sequence numbers were assigned twice, or when the entries will be fetched again.
+// Truncates one of this node's logs after entry `last`, which must end a segment. The node does
+// this when its log has forked, or when it will fetch the removed entries again.
 struct Rollback {
   LogId log;
   Seq last = 0;
-  Hash hash{};  // hash of the last entry to keep; chain_start(log) if none is kept
+  Hash hash{};  // hash of the last entry to keep, or the log's initial hash if none is kept
 };
 
 // A rejected segment, stored for an operator to inspect.
 struct Quarantined {
-  NodeId peer;  // the peer that sent it, or the claimed owner of the log
+  NodeId peer;  // the peer that sent the segment, or the node that supposedly wrote it
   Errc reason = Errc::malformed;
   std::string detail;
   UtcMicros at = 0;
@@ -76,11 +76,11 @@ struct Changes {
   std::vector<Acked> acks = {};
   std::vector<Rollback> rollbacks = {};
   std::vector<KnownNode> members = {};  // newly admitted nodes
-  // Copies of the authority's revocations, for database shards that do not store the authority's
-  // log.
+  // Copies of the certificate authority's revocations. A gateway with several database files stores
+  // them in the files that lack the authority's log.
   std::vector<std::pair<Hlc, Revoke>> revocations = {};
   std::vector<Quarantined> refused = {};
-  std::vector<std::int64_t> settled = {};  // ids to remove from the table `quarantine`
+  std::vector<std::int64_t> settled = {};  // ids of refused segments to remove from quarantine
   std::vector<Sighting> sightings = {};    // when we last heard from each node
   std::vector<ReadSource> sources = {};
   std::optional<Epoch> epoch = {};  // set if this node starts a new generation of logs
@@ -103,11 +103,10 @@ struct Changes {
 
 // The result of handing a segment to storage.
 struct WriteOutcome {
-  // `won` means that the log had forked and this segment's branch replaced the stored one. The log
-  // now ends with this segment, and the replaced entries from `fork_seq` on move to the table
-  // `forks`.
+  // `won` means that the segment conflicted with stored entries and has replaced them. The log now
+  // ends with this segment. Storage keeps the replaced entries in the table `forks`.
   enum class Kind { stored, duplicate, fork, won } kind = Kind::stored;
-  Seq fork_seq = 0;  // the first entry in which the branches differ
+  Seq fork_seq = 0;  // the first entry in which the two versions of a forked log differ
   // Set if this fork needs no report: it was recorded before, or the log has too many recorded
   // forks.
   bool known = false;

@@ -58,7 +58,7 @@ class TriePath {
   // Returns the number of bits after the first `depth` nibbles of a key.
   static unsigned unused(unsigned depth) { return 64 - 4 * depth; }
 
-  std::uint64_t bits_ = 0;  // nibbles from the highest bit on, followed by zeros
+  std::uint64_t bits_ = 0;  // the path's nibbles, left-aligned and padded with zeros
   unsigned depth_ = 0;
 };
 

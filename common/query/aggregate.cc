@@ -102,7 +102,8 @@ void Totals::add_number(double value) {
 
 void Totals::add_integers(const std::int64_t* values, std::size_t size, std::uint8_t decimals) {
   std::int64_t low = values[0], high = values[0];
-  std::uint64_t total = 0;  // unsigned, so that an overflow is harmless; it is checked below
+  // Sum as unsigned, so that an overflow is not undefined behaviour. We check for overflow below.
+  std::uint64_t total = 0;
   for (std::size_t i = 0; i < size; ++i) {
     low = std::min(low, values[i]);
     high = std::max(high, values[i]);
@@ -112,7 +113,8 @@ void Totals::add_integers(const std::int64_t* values, std::size_t size, std::uin
   min = std::min(min, decimal_value(low, decimals));
   max = std::max(max, decimal_value(high, decimals));
   const auto limit = std::numeric_limits<std::int64_t>::max() / static_cast<std::int64_t>(size);
-  if (low >= -limit && high <= limit) {  // such small values cannot have overflowed `total`
+  // Use the fast sum only if the values are too small to have overflowed it.
+  if (low >= -limit && high <= limit) {
     sum.add(static_cast<std::int64_t>(total), decimals);
   } else {
     for (std::size_t i = 0; i < size; ++i) sum.add(values[i], decimals);

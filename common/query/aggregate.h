@@ -21,7 +21,7 @@ class Sum {
 
  private:
   std::int64_t exact_ = 0;
-  std::uint8_t decimals_ = 0;  // digits after the point in exact_
+  std::uint8_t decimals_ = 0;  // decimal places of the fixed-point sum
   double inexact_ = 0;
   bool has_inexact_ = false;
 };

@@ -190,7 +190,8 @@ class Catalog::Builder {
         stream.columns.push_back({unique_name(field.name, names.taken), sql_type(field.type)});
       }
       Column& column = stream.columns[found->second];
-      // If declarations disagree on the type, use NUMERIC affinity so that numbers still compare.
+      // Two nodes or schema versions give this field different types. Declare the SQL column as
+      // NUMERIC, so that its numbers still compare as numbers.
       if (column.type != sql_type(field.type)) column.type = "NUMERIC";
       if (shape.field_of_column.size() <= found->second) {
         shape.field_of_column.resize(found->second + 1, -1);
@@ -201,7 +202,8 @@ class Catalog::Builder {
   }
 
   Catalog& catalog_;
-  // Deduplicates schemas. The key is the encoded definition without its id and version.
+  // Lets nodes that declare identical streams share one schema object. The key is the encoded
+  // stream definition without its id and version.
   std::map<Bytes, const Shape*> shapes_;
   std::map<std::string, Names> names_;
   std::map<NodeId, Revoke> revoked_;

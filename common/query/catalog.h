@@ -26,8 +26,8 @@ class Catalog {
   struct Stream {
     std::string name;
     std::string table;
-    // Every field that any node has declared for this stream, listed once. The order is that of the
-    // declarations, sorted by (node, epoch, stream version).
+    // Lists every field that any node has declared for this stream, once each. The fields are in
+    // the order of their declarations: by node, then by log, then by stream version.
     std::vector<Column> columns;
   };
 
@@ -35,28 +35,30 @@ class Catalog {
   struct Shape {
     const Stream* stream = nullptr;
     std::vector<Field> fields;
-    // Maps an index in Stream::columns to an index in `fields`, or to -1 if this version lacks the
-    // field. May be shorter than Stream::columns.
+    // For each SQL column of the stream, holds the index of its field in this schema version, or -1
+    // if the version lacks that field. The vector may be shorter than the list of columns.
     std::vector<int> field_of_column;
 
     int field_at(std::size_t column) const {
       return column < field_of_column.size() ? field_of_column[column] : -1;
     }
   };
-  using Definitions = std::map<std::uint64_t, const Shape*>;  // schemas, keyed by Define::id
-  // Maps a device's boot number to the UTC time of that boot, in microseconds. Derived from the
-  // first clock reference (TimeAnchor) logged for the boot.
+  // Maps the id of each stream definition to the schema that it declares.
+  using Definitions = std::map<std::uint64_t, const Shape*>;
+  // Maps a device's boot number to the UTC time of that boot, in microseconds. If the device logged
+  // that time more than once, the first record counts.
   using Boots = std::map<std::uint64_t, UtcMicros>;
 
   struct Log {
-    std::int64_t id = 0;  // logs.id
+    std::int64_t id = 0;  // row id in the SQL table `logs`
     LogId log;
     std::string node;   // 32 hex digits
     std::string name;   // the node's display name
     std::string epoch;  // 16 hex digits
     const Definitions* definitions = nullptr;
     const Boots* boots = nullptr;
-    Seq last = kSeqMax;  // later entries do not count, because the node was revoked
+    // If the node's certificate was revoked, queries ignore the entries after this one.
+    Seq last = kSeqMax;
   };
 
   // Maximum field columns in a `stream_<name>` table. Any others appear only in the table
@@ -71,7 +73,7 @@ class Catalog {
 
   // Returns the streams, keyed by name.
   const std::map<std::string, Stream>& streams() const { return streams_; }
-  // Returns the data logs for which stream definitions are known, sorted by (node, epoch, track).
+  // Returns the logs of readings whose stream definitions are known, sorted by their LogId.
   const std::vector<Log>& logs() const { return logs_; }
   // Returns the stream of a table `stream_<name>`; null if there is none.
   const Stream* stream_of_table(std::string_view table) const;

@@ -24,7 +24,7 @@ char operator_of(unsigned char op) {
 }
 
 bool narrow(std::int64_t& low, std::int64_t& high, char op, sqlite3_value* value) {
-  std::int64_t floor = 0, ceiling = 0;  // `value`, rounded down and up to integers
+  std::int64_t floor = 0, ceiling = 0;
   switch (sqlite3_value_type(value)) {
     case SQLITE_NULL:
       return false;

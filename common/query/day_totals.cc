@@ -11,8 +11,10 @@ namespace dunlin::query {
 namespace {
 
 enum DayFlags : std::uint8_t {
-  kReals = 1,       // minimum, maximum and sum are stored as doubles instead of scaled integers
-  kFewNumbers = 2,  // the field also has non-numeric values, so numbers are counted separately
+  // Set if the day's minima, maxima and sums are stored as doubles instead of scaled integers.
+  kReals = 1,
+  // Set if some of the day's values are not numbers, so that the numbers are counted separately.
+  kFewNumbers = 2,
 };
 
 struct DayColumns {

@@ -33,8 +33,8 @@ struct LatestQuery {
 
 struct LatestLine {
   UtcMicros time = 0;
-  const Catalog::Log* log = nullptr;  // identifies the device that took the reading
-  std::string_view field;             // points into the catalog
+  const Catalog::Log* log = nullptr;
+  std::string_view field;  // the catalog owns this text
   Value value;
   const Catalog::Stream* stream = nullptr;
 };
@@ -73,7 +73,7 @@ class Latest {
     std::vector<const Catalog::Log*> logs;
     // One result row for each requested field. A row's `log` is null until its value is found.
     std::vector<LatestLine> lines;
-    std::size_t unknown = 0;  // fields that the device has and that are not found yet
+    std::size_t unknown = 0;  // how many of the device's fields still lack a value
     std::size_t readings = 0;
     UtcMicros time = 0;  // timestamp of the reading that was scanned last
     std::vector<Identity> at_time;
@@ -215,7 +215,7 @@ struct LatestFunction {
         return std::visit(out, line.value);
       case kLatestStream:
         return out(line.stream->name);
-      default:  // the hidden columns that stand for the function's arguments stay NULL
+      default:  // the function's hidden argument columns read as NULL
         return;
     }
   }

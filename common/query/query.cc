@@ -52,7 +52,7 @@ struct Access {
   // False while a user's statement is prepared or runs. The authorizer stays installed and reads
   // this flag, because replacing an authorizer would expire our own prepared statements.
   bool trusted = true;
-  bool beyond_tables = false;  // the user's statement reads something other than shared tables
+  bool beyond_tables = false;  // the statement reads more than the replicated tables
 };
 
 // Authorizes one action of a statement.
@@ -197,9 +197,9 @@ struct Reader::Impl {
   // Maps the name of each `stream_<name>` table to the SQL that declares its columns.
   std::map<std::string, std::string> tables;
   std::vector<std::int64_t> data_versions;
-  // When any of these numbers changes, the catalog of streams must be reloaded. They count the
-  // stream definitions, logs, known boot times, and revocations or rollbacks. The last number is a
-  // hash of all node names.
+  // We compare these numbers to find out whether the cached list of streams is out of date. They
+  // count stream definitions, logs, boot times, and revocations or rollbacks. The last is a hash of
+  // node names.
   using Counts = std::array<std::int64_t, 5>;
   Counts counts{-1};
   std::vector<storage::Statement> select_data_version;
@@ -241,7 +241,8 @@ Result<void> Reader::Impl::configure() {
   sqlite3_db_config(raw, SQLITE_DBCONFIG_DEFENSIVE, 1, nullptr);
   sqlite3_db_config(raw, SQLITE_DBCONFIG_TRUSTED_SCHEMA, 0, nullptr);
   sqlite3_db_config(raw, SQLITE_DBCONFIG_ENABLE_LOAD_EXTENSION, 0, nullptr);
-  // Otherwise SQLite takes a mistyped "column name" for a text, and avg() of it is 0.
+  // Disable double-quoted strings. SQLite would take a mistyped "column name" for a text, and avg()
+  // of that column would silently be 0.
   sqlite3_db_config(raw, SQLITE_DBCONFIG_DQS_DML, 0, nullptr);
   sqlite3_limit(raw, SQLITE_LIMIT_LENGTH, kValueBytesMax);
   sqlite3_limit(raw, SQLITE_LIMIT_ATTACHED, 0);
@@ -328,7 +329,8 @@ Result<void> Reader::Impl::reload_catalog() {
     counts = now;
     return {};
   };
-  // Lift query_only to recreate the stream tables. This writes only to the temp schema.
+  // Turn off the read-only mode (query_only) while we recreate the virtual tables of the streams.
+  // They live in SQLite's temp schema, so the database file does not change.
   const auto tables_before = tables;
   DUNLIN_TRY(db.execute("PRAGMA query_only = OFF"));
   Result<void> done = reload();
@@ -377,7 +379,7 @@ Result<void> Reader::Impl::begin_current() {
     if (!current.ok()) return current.error();
     DUNLIN_TRY(reload_catalog());
   }
-  return db.execute("BEGIN");  // give up; this query may miss the newest streams
+  return db.execute("BEGIN");  // this query may miss the newest streams
 }
 
 // Ends the transaction, unless a failed statement already did.
@@ -428,9 +430,8 @@ Result<Table> Reader::Impl::run(const std::string& sql, std::span<const Value> p
                                 const QueryLimits& limits, const TakeRows& take) {
   constexpr std::size_t kCachedMax = 16;
   constexpr int kCachedBytesMax = 16 << 10;  // size limit for one cached statement
-  // Only statements that read nothing but shared tables may be cached. SQLite's authorizer callback
-  // tells us which tables a statement reads, but can miss those joined with USING or NATURAL. So
-  // never cache a statement that contains one of these words.
+  // We cache only statements that read nothing but replicated tables. SQLite's authorizer may not
+  // report a table that is joined with USING or NATURAL, so do not cache SQL with these words.
   access.beyond_tables = sqlite3_strlike("%using%", sql.c_str(), 0) == 0 ||
                          sqlite3_strlike("%natural%", sql.c_str(), 0) == 0;
   DUNLIN_ASSIGN(UserStatement statement, prepare_one(db.raw(), sql));
@@ -502,7 +503,8 @@ Result<Table> Reader::Impl::query(const std::string& sql, std::span<const Value>
   Result<Table> table = run(sql, parameters, limits, take);
   access.trusted = true;
   end();
-  // Joining readings with `nodes` makes `name` ambiguous. Retry with the readings' column hidden.
+  // The tables of readings and the table `nodes` both have a column `name`. If SQLite finds that
+  // ambiguous in a join, hide the column in the tables of readings and run the query again.
   const bool twice = !table.ok() && table.error().context == "ambiguous column name: name";
   if (!twice || !context.names) return table;
   DUNLIN_TRY(show_names(false));
@@ -532,7 +534,7 @@ Result<std::optional<Reader::Span>> Reader::span_of(const std::string& stream) {
     span = {*first, std::get<std::int64_t>(readings.rows[0][1])};
   if (impl_->context.summaries == nullptr) return span;
   const auto days = impl_->context.summaries->days_of(stream);
-  if (!days.ok() || !*days) return span;  // ignore damaged summaries, as series() does
+  if (!days.ok() || !*days) return span;  // a damaged summary file must not fail the query
   const auto [first, last] = **days;
   const Span summarised{first * kDayMicros, (last + 1) * kDayMicros - 1};
   if (!span) return std::optional(summarised);

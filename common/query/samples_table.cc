@@ -47,13 +47,14 @@ struct ReadingsCursor : sqlite3_vtab_cursor {
   const ReadingsTable& table() const { return *static_cast<const ReadingsTable*>(pVtab); }
   SegmentScan scan;
   TimeScan by_time;
-  bool ordered = false;  // return the readings in time order, using `by_time`
+  bool ordered = false;  // whether to return the readings in time order
   bool at_end = true;
   // Rows outside of this range cannot match.
   std::int64_t time_min = ScanFilter::kLowest, time_max = ScanFilter::kHighest;
   bool timed = false;
   ReadingPlace reading;
-  // Fast path: the current batch's readings before this index are known to match the query.
+  // The readings of the current batch up to this index (exclusive) are known to match the query, so
+  // the scan need not test them one by one.
   std::size_t quick_end = 0;
   std::size_t field = 0;
   std::size_t fields = 0;  // number of result rows that the current reading yields

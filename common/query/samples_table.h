@@ -29,7 +29,7 @@ struct SamplesContext {
   const Catalog* catalog = nullptr;       // replaced only between statements
   std::vector<std::string> schemas = {};  // SQL schema name of each database file
   SummaryReader* summaries = nullptr;     // null if the database has no hourly summaries
-  bool names = true;                      // the tables of readings show the device's `name`
+  bool names = true;                      // whether tables of readings have a `name` column
   std::uint64_t segments_decoded = 0;
   std::optional<Error> failure;   // the error of a failed statement
   std::function<bool()> expired;  // whether the statement has used up its time

@@ -70,14 +70,17 @@ class SegmentRows {
     IntColumn times;
     std::vector<FieldColumn> fields;
   };
-  // A batch of readings appended together (one Samples operation): rows [begin, end) of `columns`.
+  // Describes one batch of readings that were appended together. They are the rows [begin, end) of
+  // the decoded columns.
   struct Part {
     const Columns* columns = nullptr;
     std::size_t begin = 0, end = 0;
     Seq seq = 0;
-    std::optional<UtcMicros> started;  // added to the times to get UTC; empty if UTC is unknown
-    // The SQL column `row` of the batch's first reading. That column numbers a stream's readings
-    // within one log entry.
+    // Add this offset to the batch's timestamps to get UTC. It is empty if their UTC time is
+    // unknown.
+    std::optional<UtcMicros> started;
+    // The position of the batch's first reading among the stream's readings in its log entry. SQL
+    // shows this number in the column `row`.
     std::uint64_t row = 0;
     std::uint64_t cells = 0;  // number of values in the segment before this batch
 

@@ -46,9 +46,8 @@ Result<SegmentScan::Statements*> SegmentScan::statements_of(std::size_t shard) {
   Statements& both = at->second;
   if (!fresh) return &both;
   const std::string schema = storage::schema_of(shard) + ".";
-  // Selects the segments of a log that overlap a range of entries and a range of time. A segment
-  // has a limited number of entries, so the search can skip those that begin far before the range.
-  // If a segment's times count from the device's boot, `anchored_spans` supplies its UTC range.
+  // This query selects a log's segments that overlap both a range of entries and a range of time.
+  // For readings timed since boot, it takes the UTC range from the view `anchored_spans`.
   DUNLIN_ASSIGN(both.segments,
                 db_->prepare("SELECT id, first, last, streams FROM " + schema +
                              "segments s"

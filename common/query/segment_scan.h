@@ -23,7 +23,8 @@ struct ScanFilter {
   std::optional<std::string> epoch;
   std::int64_t seq_min = kLowest;
   std::int64_t seq_max = kHighest;
-  bool timed = false;    // skips readings whose UTC time is unknown; required for a time range
+  // Set this to skip readings whose UTC time is unknown. A filter with a time range must set it.
+  bool timed = false;
   bool untimed = false;  // skips readings with known UTC
   std::int64_t time_min = kLowest;
   std::int64_t time_max = kHighest;
@@ -40,9 +41,9 @@ Result<bool> has_stream(ByteView streams, const StreamIds& ids, const LogId& log
 // The location of one reading within a decoded segment.
 struct ReadingPlace {
   const Catalog::Log* log = nullptr;
-  std::int64_t segment = -1;  // segments.id
+  std::int64_t segment = -1;  // row id in the SQL table `segments`
   const SegmentRows::Part* part = nullptr;
-  std::size_t at = 0;  // index into part->columns
+  std::size_t at = 0;  // the reading's index in the decoded columns
 };
 
 // Iterates over stored readings, one log at a time, in sequence number order. Uses segment metadata
@@ -65,8 +66,8 @@ class SegmentScan {
   const Catalog::Log& log() const { return *log_; }
   const SegmentRows::Part& part() const { return rows_.parts()[next_part_ - 1]; }
   std::int64_t segment_id() const { return segment_id_; }
-  // Advances past all batches that are contiguous with part() in the decoded columns, and returns
-  // the end index of the combined range. For callers that do not need sequence numbers.
+  // Joins the current batch of readings with the batches that directly follow it in the decoded
+  // columns, and returns their end index. Use it only if you do not need sequence numbers.
   std::size_t take_adjacent();
 
  private:
@@ -76,7 +77,7 @@ class SegmentScan {
   Result<bool> next_segment();
   Result<void> load(std::int64_t segment, Seq first, Seq last);
 
-  // Prepared statements of one shard.
+  // The prepared statements for one database file.
   struct Statements {
     storage::Statement segments, body;
   };
@@ -85,17 +86,17 @@ class SegmentScan {
   storage::Connection* db_;
   std::uint64_t* decoded_;
   std::map<std::size_t, Statements> statements_;
-  Statements* here_ = nullptr;  // statements for the database file that stores log_
+  Statements* here_ = nullptr;  // statements for the current log's database file
 
   const Catalog* catalog_ = nullptr;
   ScanFilter filter_;
   std::size_t next_log_ = 0;
   const Catalog::Log* log_ = nullptr;
-  const IntervalSet* taken_ = nullptr;  // entries of log_ to skip
+  const IntervalSet* taken_ = nullptr;  // entries of the current log to skip
   StreamIds wanted_ids_;                // the ids of the requested stream in the current log
   Seq seen_ = 0;                        // highest sequence number scanned in the current log
 
-  std::int64_t segment_id_ = -1;  // the decoded segment; kept across start()
+  std::int64_t segment_id_ = -1;  // id of the cached segment, which later scans may reuse
   SegmentRows rows_;
   // Skip the entries before this one, because an overlapping segment has already supplied them.
   Seq take_from_ = 0;

@@ -43,7 +43,7 @@ class Series {
       const Errc code = added.error().code;
       if (code == Errc::timeout || code == Errc::invalid_argument || code == Errc::too_large)
         return added.error();
-      c_.summaries = nullptr;  // fall back to the readings; the next query reopens the summaries
+      c_.summaries = nullptr;  // use raw readings; the next query reopens the summary file
       buckets_.clear();
       last_ = nullptr;
       DUNLIN_TRY(add_readings(readings));
@@ -74,7 +74,7 @@ class Series {
   };
   struct Bucket {
     const Catalog::Log* log = nullptr;
-    std::vector<Aggregate> fields;  // one aggregate for each element of columns_
+    std::vector<Aggregate> fields;  // one aggregate for each requested field
   };
 
   ScanFilter filter() const {

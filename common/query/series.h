@@ -18,7 +18,8 @@ struct SeriesQuery {
   std::vector<std::string> fields;  // the fields to aggregate; empty: all
   std::int64_t bucket = 0;          // microseconds; 0: one bucket of all readings
   Fill fill = Fill::none;
-  // The query reads a bucket's first or last value, which the hourly summaries do not store.
+  // True if the query needs the first or last value of a time bucket. The precomputed hourly
+  // summaries lack these values, so such a query must read the raw readings.
   bool ends = true;
   std::optional<std::string> node, name;
   // The time range to aggregate. Aligned to bucket boundaries unless `bucket` is 0.
@@ -29,8 +30,8 @@ struct SeriesQuery {
 
 struct SeriesLine {
   std::int64_t time = 0;
-  const Catalog::Log* log = nullptr;  // supplies the columns `node` and `name`
-  std::string_view field;             // points into the catalog
+  const Catalog::Log* log = nullptr;  // identifies the device
+  std::string_view field;             // the catalog owns this text
   Aggregate values;
 };
 

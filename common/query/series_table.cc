@@ -70,7 +70,8 @@ Result<std::optional<SeriesQuery>> query_of(const char* plan, sqlite3_value** va
   if (!possible) return {std::nullopt};
   query.time_min = low, query.time_max = high;
   if (query.bucket == 0) return {std::move(query)};
-  // Select the readings of all buckets that begin in the time range.
+  // A time range selects whole buckets, so read the readings of every bucket that begins in the
+  // range.
   if (low != ScanFilter::kLowest) {
     const std::int64_t start = query.start_of(low);
     if (start != low && __builtin_add_overflow(start, query.bucket, &query.time_min))
@@ -129,7 +130,7 @@ struct SeriesFunction {
         return std::visit(out, values.first);
       case kLast:
         return std::visit(out, values.last);
-      default:  // the hidden columns that stand for the function's arguments stay NULL
+      default:  // the function's hidden argument columns read as NULL
         return;
     }
   }

@@ -116,7 +116,7 @@ Result<void> SummaryWriter::add_changed_logs(const std::stop_token& stop) {
   for (const Catalog::Log& log : catalog->logs()) known[log.id] = &log;
   for (const storage::FeedLog& log : changed) {
     if (stop.stop_requested()) return {};
-    const auto found = known.find(log.id);  // `known` omits logs that hold no readings
+    const auto found = known.find(log.id);  // finds nothing for a log without readings
     if (found != known.end()) DUNLIN_TRY(add_log(log, *found->second, stop));
   }
   return {};
@@ -149,7 +149,7 @@ Result<void> SummaryWriter::add_new_entries(const storage::FeedLog& log, const C
   IntervalSet seen = waiting.entries;
   if (cursor.redone.empty()) seen.insert(cursor.feed.taken);
   if (known.last < kSeqMax) seen.insert({known.last + 1, kSeqMax});
-  while (!stop.stop_requested()) {  // after a stop, the next start does this log again
+  while (!stop.stop_requested()) {  // an interrupted log is summarised again at the next start
     DUNLIN_ASSIGN(const std::optional<storage::FeedSegment> segment, feed_->next(log, seen));
     if (!segment) break;
     DUNLIN_ASSIGN(const IntervalSet added, add_segment(*segment, known, cursor));

@@ -42,15 +42,16 @@ class SummaryWriter {
   struct Cursor {
     std::int64_t id = 0;
     storage::FeedCursor feed;
-    // When entries of a log become invalid, the summaries of their days are deleted and computed
-    // again. `redone` lists these days. `before` lists the valid entries that had been summarised.
-    // Their readings are added only to the days in `redone`, so that none counts twice.
+    // These members are used while we recompute the days that included entries which became
+    // invalid. `redone` lists those days, and `before` the valid entries that were already
+    // summarised. We add these entries again only to those days, so that no reading counts twice.
     IntervalSet before = {};
     std::set<Day> redone = {};
   };
   // Log entries that cannot be summarised until their stream definition or boot time arrives.
   struct Waiting {
-    // How many stream definitions and boot times were known when these entries were last tried.
+    // The number of stream definitions and boot times that were known at the last attempt to
+    // summarise these entries. Another attempt is useful only after this number changes.
     std::size_t known = 0;
     IntervalSet entries = {};
   };

@@ -20,7 +20,8 @@ int plan_call(sqlite3_vtab* vtab, sqlite3_index_info* info, const CallShape& sha
         argument || text ? op == '=' : column >= 0 && column == shape.time && op != 0;
     if (!useful) continue;
     if (!constraint.usable) {
-      // Reject this query plan: the argument comes from a table that the plan reads later.
+      // Reject this join order, because the function would run before the table that supplies its
+      // argument is read.
       if (argument) return SQLITE_CONSTRAINT;
       continue;
     }

@@ -46,8 +46,8 @@ Result<void> Tail::skip_stored() {
   }
 }
 
-// A node's control track holds stream definitions and boot times instead of readings. When it
-// changes, the catalog must be reloaded.
+// Finds the logs that have new entries. Reloads the stream definitions if a log is new, or if a
+// node's log of metadata (its control track) has changed.
 Result<void> Tail::find_changes() {
   DUNLIN_ASSIGN(const std::vector<storage::FeedLog> logs, feed_.changed());
   bool outdated = catalog_ == nullptr;

@@ -22,7 +22,8 @@ void refuse(sqlite3_context* out, const std::string& why) {
   sqlite3_result_error(out, why.c_str(), static_cast<int>(why.size()));
 }
 
-// Parses an SQL function's optional last argument, a time zone. Returns UTC if `given` < `count`.
+// Parses the time zone that an SQL function takes as its optional last argument. Returns UTC if the
+// caller omitted that argument.
 Result<TimeZone> zone_of(int count, int given, sqlite3_value** values) {
   return given == count ? TimeZone::from(argument(values[count - 1])) : TimeZone();
 }

@@ -25,8 +25,8 @@ Result<void> TimeScan::start(const Catalog& catalog, ScanFilter filter, Order or
   place_ = {};
   first_phase_ = true;
   in_part_ = false;
-  // The database files to scan. The value is true if a selected log in that file has a known boot
-  // time, which lets us convert its times since boot to UTC.
+  // Collect the database files to scan. For each file, note whether we know the UTC time of any
+  // boot in its selected logs, because only then can we order readings that are timed since boot.
   std::map<std::size_t, bool> shards;
   for (const Catalog::Log& log : catalog.logs()) {
     if (filter_.node && *filter_.node != log.node) continue;
@@ -48,8 +48,8 @@ Result<void> TimeScan::start(const Catalog& catalog, ScanFilter filter, Order or
   return {};
 }
 
-// Prepares two queries that list a shard's segments by time. One lists segments with UTC times. The
-// other lists segments with times since boot, which a TimeAnchor converts to UTC.
+// Prepares the two queries that list the segments of a database file by time. One lists segments
+// with UTC timestamps, and the other lists those whose timestamps count from the device's boot.
 Result<void> TimeScan::add_sources(std::size_t shard, bool anchored) {
   const std::string schema = storage::schema_of(shard) + ".";
   const bool newest = order_ == Order::newest_first;
@@ -67,9 +67,8 @@ Result<void> TimeScan::add_sources(std::size_t shard, bool anchored) {
     DUNLIN_ASSIGN(source.segments, db_->prepare(sql));
     source.segments.bind(1, filter_.time_min).bind(2, filter_.time_max);
   }
-  // The last query lists the segments whose times count from a boot. Do not let list_logs() replace
-  // it with a more selective query. SQLite has done all its work before it returns the first row,
-  // so that would save nothing.
+  // Never switch the query for segments timed since boot to a more selective one. SQLite computes
+  // that query's whole result before it returns the first row, so a switch would save nothing.
   sources_.back().patience = ScanFilter::kHighest;
   // Times since boot cannot be converted unless the UTC time of some boot is known.
   if (!anchored) sources_.pop_back();
@@ -83,13 +82,13 @@ Result<void> TimeScan::add_sources(std::size_t shard, bool anchored) {
   return {};
 }
 
-// Speeds up a scan that wants few logs but keeps meeting segments of other logs. Replaces its SQL
-// query with one that names the wanted logs. That pays off only once the scan has skipped at least
-// as many segments as those logs have. Segments that the new query repeats are ignored.
+// Switches to an SQL query that selects only the wanted logs, if the scan has already skipped at
+// least as many unwanted segments as those logs have. The scan ignores segments that it gets twice.
 Result<void> TimeScan::list_logs(Source& source) {
   constexpr std::size_t kLogsMax = 10'000;  // limits the length of the SQL statement
   const std::string schema = storage::schema_of(source.shard) + ".";
-  std::string ids = "0";  // no log has the id 0; it lets us put a comma before each real id
+  // Start the SQL list with 0, which is no log's id, so that a comma can precede every real id.
+  std::string ids = "0";
   std::size_t count = 0;
   for (const auto& [id, log] : logs_) {
     if (storage::shard_of_id(id) == source.shard && ++count <= kLogsMax)

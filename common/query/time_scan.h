@@ -46,7 +46,7 @@ class TimeScan {
     std::size_t shard = 0;
     bool more = true;
     bool waiting = false;  // the query has returned a segment that is not decoded yet
-    // No reading in the segments that are still to come has a greater sort key than this.
+    // An upper bound for the sort keys of all readings in the segments that are not decoded yet.
     std::int64_t key = ScanFilter::kHighest;
     // `passed` counts the segments skipped because the filter excludes their log. When it reaches
     // `patience`, the scan tries to switch to a query over the wanted logs only (list_logs()).
@@ -82,8 +82,8 @@ class TimeScan {
 
   storage::Connection* db_;
   std::uint64_t* decoded_;
-  SegmentScan untimed_;      // the readings without a known UTC
-  bool in_part_ = false;     // the current reading comes from untimed_
+  SegmentScan untimed_;      // scans the readings whose UTC time is unknown
+  bool in_part_ = false;     // the current reading has no UTC time
   bool first_phase_ = true;  // readings with and without UTC are scanned in separate phases
 
   ScanFilter filter_;

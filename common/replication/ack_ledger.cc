@@ -21,9 +21,8 @@ IntervalSet AckLedger::heard(const LogId& log, const NodeId& gateway, IntervalSe
   return acked(reports);
 }
 
-// Forgets a gateway's acknowledgements to bound memory. Some entries may then have too few
-// acknowledgements on record. They still count as acknowledged, until a later Ack for their log
-// omits them.
+// Forgets one gateway's acknowledgements, to bound memory. Entries that reached the quorum only
+// with this gateway stay acknowledged, until a later acknowledgement of their log omits them.
 void AckLedger::retire(NodeId gateway) {
   std::erase(known_, gateway);
   for (auto& [log, reports] : reports_) {
@@ -74,8 +73,8 @@ void AckLedger::roll_back(const LogId& log, Seq last) {
 }
 
 IntervalSet in_at_least(std::size_t count, const std::vector<const IntervalSet*>& sets) {
-  // Collect the boundaries of all intervals: +1 where an interval begins, and -1 just after its
-  // end.
+  // Sweep over the interval boundaries in order and count how many sets cover each position. The
+  // count rises where an interval begins and falls just after it ends.
   std::vector<std::pair<Seq, int>> ends;
   for (const IntervalSet* set : sets) {
     for (const Interval& interval : set->intervals()) {

@@ -27,18 +27,18 @@ class AckLedger {
 
   // Returns whether the ArchivePolicy accepts Acks from this gateway.
   bool counts(const NodeId& gateway) const;
-  // Restores the entries that were acked before this node restarted. Each stays acked until an Ack
-  // for `log` omits it.
+  // Restores which entries of `log` were acknowledged before this node restarted. They keep that
+  // status until a gateway acknowledges the log without them.
   void start(const LogId& log, IntervalSet acked) { reports_[log].former = std::move(acked); }
-  // Forgets all Acks for entries beyond `last`.
+  // Forgets the acknowledgements of all entries after `last`, because the log was truncated there.
   void roll_back(const LogId& log, Seq last);
   // Records a gateway's Ack for one log, and returns all acked entries of that log. Takes O(n log
   // n) for n intervals.
   IntervalSet heard(const LogId& log, const NodeId& gateway, IntervalSet durable);
-  // Returns how many gateways have acknowledged all of `entries`. Returns 1 if the only Acks date
-  // from before this node's restart, because their senders are no longer known.
+  // Returns how many gateways have acknowledged all of `entries`. Returns 1 if the entries count as
+  // acknowledged but we no longer know by which gateways, as after a restart.
   std::size_t holders(const LogId& log, Interval entries) const;
-  // Returns whether roll_back() has ever truncated `log` to before `seq`.
+  // Returns whether entry `seq` was ever removed by truncating `log` with roll_back().
   bool rolled_back(const LogId& log, Seq seq) const;
   // Discards a gateway's Acks. Returns the entries that remain acked in each affected log.
   std::map<LogId, IntervalSet> forget(const NodeId& gateway);
@@ -56,7 +56,8 @@ class AckLedger {
   void retire(NodeId gateway);
 
   ArchivePolicy policy_;
-  std::vector<NodeId> known_;  // gateways that sent an Ack, the latest one last
+  // The gateways that have sent an acknowledgement, ordered by the time of their latest one.
+  std::vector<NodeId> known_;
   std::map<LogId, Reports> reports_;
 };
 

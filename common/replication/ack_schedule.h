@@ -31,7 +31,7 @@ class AckSchedule {
     std::size_t bytes = 0;
   };
   std::map<NodeId, Due> due_;
-  Timers& timers_;  // Timer::ack is set to the time of the next Ack
+  Timers& timers_;
 };
 
 }  // namespace dunlin::replication

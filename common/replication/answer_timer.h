@@ -7,23 +7,23 @@
 
 namespace dunlin::replication {
 
-// Draws the delay before a node answers a message that many nodes heard. The first answer cancels
-// the others, so few nodes should be early. Each of N nodes waits
+// Chooses a random delay before this node answers a broadcast that many nodes could answer. The
+// first answer cancels all others, so the distribution lets only a few of the N nodes be early:
 //
-//   c * log(1 + u * (N - 1)) / log(N),  u uniform in [0, 1),  c = max(200 ms, 20 * p95 of the echo)
+//   delay = c * log(1 + u * (N - 1)) / log(N),  u uniform in [0, 1)
 //
-// The echo is the time in which the broker returns a node's own message. Gateways answer in the
-// first tenth of c and agents after it. So agents answer only where no gateway is.
+// c is 20 times the round-trip time to the broker (95th percentile), between 200 ms and 20 s.
+// Gateways use the first tenth of c and agents the rest, so that gateways answer first.
 class AnswerTimer {
  public:
-  // Records how long the broker took to echo one of this node's messages.
+  // Records a round-trip time: how long the broker took to deliver our own message back to us.
   void echoed(Duration after);
   // Returns a random delay. `nodes` is the number of nodes that could answer, including this one.
   Duration draw(Random& random, std::size_t nodes, bool gateway) const;
   Duration span() const;  // returns the longest delay that draw() can choose
 
  private:
-  std::array<Duration, 32> echoes_{};  // ring buffer of the latest echo times
+  std::array<Duration, 32> echoes_{};  // ring buffer of the latest round-trip times
   std::size_t heard_ = 0;
 };
 

@@ -12,9 +12,9 @@ using std::chrono::seconds;
 // The interval doubles while no log changes.
 constexpr Duration kDigestPeriod = seconds(30);
 constexpr Duration kDigestPeriodMax = seconds(300);
-// After broadcasting the hashes of its logs, this node reacts to broadcast replies for this long.
+// After this node has broadcast the hashes of its logs, it accepts peers' replies for this long.
 constexpr Duration kAsked = seconds(10);
-// Limits on Digest traffic: the size of a message, and the byte rate to each peer.
+// Limits on the traffic for comparing logs: the size of a message, and the byte rate to each peer.
 constexpr std::size_t kMessageBytes = 16 * 1024;
 constexpr std::int64_t kBytesPerSecond = 16 * 1024 / 30;
 constexpr std::int64_t kBurst = 64 * 1024;
@@ -24,8 +24,8 @@ constexpr int kLooksMax = 8;
 // To compare a subtree of the hash trie with a peer, a node lists the subtree's logs if there are
 // at most this many. Otherwise it sends the hashes of the subtree's children.
 constexpr std::size_t kListedMax = 8;
-// When a peer has listed its logs in a subtree of the hash trie, we reply with a list if we have at
-// most this many logs there. Otherwise we reply with hashes.
+// The most logs that we list when we reply to a peer's list for one subtree of the hash trie. For a
+// larger subtree we send the hashes of its children instead.
 constexpr std::size_t kCountedMax = 64;
 constexpr std::size_t kListedGapsMax = 64;  // most gaps that a message lists for one log
 
@@ -54,8 +54,8 @@ void AntiEntropy::keep(CellIndex cell) {
   for (const auto& [id, log] : c_.table.logs) c_.table.touched.insert(id);
 }
 
-// Returns whether the peers in `cell` (a group of nodes) compare this log. In an ordinary cell they
-// compare its agents' logs. In the backbone, which links the gateways, they compare all logs.
+// Returns whether `log` is among the logs that peers compare in `cell` (a group of nodes). An
+// ordinary group compares the logs of its own agents. The gateways' group compares all logs.
 bool AntiEntropy::belongs(CellIndex cell, const LogId& log) const {
   // Never compare the log of the certificate authority, because AuthorityRelay distributes that
   // log.
@@ -78,7 +78,7 @@ void AntiEntropy::refresh() {
   }
 }
 
-// ---- replicas ----
+// ---- peers that come and go ----
 
 void AntiEntropy::on_replica_up(const Moment& now, const NodeId& node, CellIndex cell) {
   const auto scope = scopes_.find(cell);
@@ -103,7 +103,7 @@ void AntiEntropy::on_link_down() {
 
 // ---- sending ----
 
-// Schedules the next Digest at a random time between 1 and 1.5 periods from now.
+// Schedules the next broadcast of our log hashes, at a random time 1 to 1.5 periods from now.
 void AntiEntropy::rest(const Moment& now, Scope& scope, bool same) {
   scope.period = same && scope.period > Duration{} ? std::min(scope.period * 2, kDigestPeriodMax)
                                                    : kDigestPeriod;
@@ -137,8 +137,8 @@ void AntiEntropy::send(const Moment& now, CellIndex cell, const NodeId* to, Dige
   echo_ = {c_.last_counter, now.mono};
 }
 
-// Omits entries that a revocation has invalidated. Gateways may have stored some of them before
-// they received the revocation.
+// Leaves out the entries of a revoked node that its revocation declares invalid. A gateway may have
+// stored such entries before it learned of the revocation.
 Vector::Item AntiEntropy::counted(const LogId& log) const {
   const LogRecord* record = c_.table.find(log);
   if (record == nullptr) return {log, 0, {}, {}};
@@ -224,9 +224,8 @@ Result<void> AntiEntropy::on_digest(const Moment& now, const Received& received,
           now.mono + timer_.draw(c_.random, replicas.size() + 1, role_ == Role::gateway);
     return {};
   }
-  // Every replica hears a broadcast reply, but only those that asked should continue the
-  // comparison. We count as having asked if we, or a replica with identical logs, recently
-  // broadcast the hashes of these logs.
+  // This message replies to a broadcast of log hashes, and every replica receives it. Continue the
+  // comparison only if that broadcast had our hashes, whether we or an identical replica sent it.
   if (to_all && (!scope.asked_at || *scope.asked_at + kAsked < now.mono)) return {};
   settle(received.cell, digest);
   if (!bare) state_of(peer).walked.insert(received.cell);
@@ -255,8 +254,8 @@ void AntiEntropy::walk(const Moment& now, Scope& scope, const NodeId& peer, cons
   }
 }
 
-// Learns which nodes belong to `cell` (a group of nodes) from the logs that a peer lists for that
-// cell. Assigns a node only if its cell is still unknown and its certificate allows this one.
+// A peer that compares the logs of `cell` (a group of nodes) lists only logs of that group. So
+// assign their authors to the group, if we know no group for them and their certificates allow it.
 void AntiEntropy::settle(CellIndex cell, const Digest& theirs) {
   if (only_cell_ || cell == c_.peers.backbone()) return;
   for (const Digest::Leaf& leaf : theirs.leaves) {
@@ -307,7 +306,8 @@ void AntiEntropy::look(const Moment& now) {
     for (auto& [cell, scope] : scopes_) {
       if (!c_.peers.replicas(cell).contains(peer) || state_of(peer).walked.erase(cell) == 0)
         continue;
-      // The last comparison yielded new entries, so reset the rate limit and compare again.
+      // We fetched new entries after the last comparison with this peer, so it may have more. Reset
+      // the rate limit and compare again.
       state_of(peer).budget = {kBytesPerSecond, kBurst};
       refresh();
       send(now, cell, &peer, {scope.trie.roots(), {}, {}});

@@ -18,12 +18,12 @@ namespace dunlin::replication {
 // entries. See "Digests" in replication.md.
 class AntiEntropy {
  public:
-  // Set `only_cell` for an agent that replicates only the logs of its own cell (group of nodes).
-  // Every stored log then counts as part of that cell.
+  // Set `only_cell` on an agent that stores only the logs of its own group of nodes. The agent then
+  // compares all its stored logs with that group.
   AntiEntropy(Context& context, Fetcher& fetcher, Role role, bool only_cell);
 
-  // Starts comparing the logs of the nodes in `cell` with peers. For the backbone, the cell that
-  // links the gateways, compares the logs of all nodes.
+  // Starts comparing logs with the peers in `cell` (a group of nodes). An ordinary group compares
+  // the logs of its own agents. The gateways' group compares all logs.
   void keep(CellIndex cell);
   bool keeps(CellIndex cell) const { return scopes_.contains(cell); }
 
@@ -42,10 +42,13 @@ class AntiEntropy {
  private:
   struct Scope {
     DigestTrie trie;
-    Instant due{};  // time of this node's next Digest
+    Instant due{};  // when we next broadcast the hashes of our logs
     Duration period{};
-    DigestPair said;  // the root hashes that we, or an identical replica, last broadcast
-    std::optional<Instant> asked_at;  // when our root hashes were last broadcast, by any node
+    // The root hashes of our trie at the time when we, or an identical replica, last broadcast
+    // them.
+    DigestPair said;
+    // When we, or a replica with identical logs, last broadcast the trie's root hashes.
+    std::optional<Instant> asked_at;
     std::optional<Instant> answer_at;
   };
   struct Echo {
@@ -54,27 +57,30 @@ class AntiEntropy {
   };
 
   bool belongs(CellIndex cell, const LogId& log) const;
-  void refresh();  // brings the tries up to date
-  // Schedules the next Digest. `same` says that the trie's root hashes have not changed, which
-  // doubles the interval between Digests.
+  void refresh();  // rehashes the logs that have changed
+  // Schedules the next broadcast of our log hashes. Set `same` if the hashes have not changed since
+  // the last broadcast; the interval then doubles.
   void rest(const Moment& now, Scope& scope, bool same);
-  void leave_answer(Scope& scope);                            // cancels our pending answer
-  void say(const Moment& now, CellIndex cell, Scope& scope);  // broadcasts our root hashes
+  // Cancels our scheduled reply to a peer's broadcast of its log hashes.
+  void leave_answer(Scope& scope);
+  // Broadcasts the root hashes of our trie, so that peers can compare their logs with ours.
+  void say(const Moment& now, CellIndex cell, Scope& scope);
   // Sends a Digest to one peer, or to all if `to` is null.
   void send(const Moment& now, CellIndex cell, const NodeId* to, Digest digest);
-  // Describes a trie path in `out`: lists its logs if they are few, else the hashes of its
-  // children.
+  // Adds one subtree of the hash trie to the message `out`. A small subtree is sent as a list of
+  // its logs, and a large one as the hashes of its children.
   void show(const Scope& scope, const TriePath& path, Digest& out) const;
   // Compares the trie nodes in a peer's Digest with ours, and adds the differences to the reply
   // `out`.
   void walk(const Moment& now, Scope& scope, const NodeId& peer, const Digest& theirs, Digest& out);
-  // Records that nodes in the peer's Digest belong to `cell`, if their cell was unknown.
+  // Assigns the authors of the logs that a peer lists to `cell` (a group of nodes), unless we know
+  // their group already.
   void settle(CellIndex cell, const Digest& theirs);
   // Compares the logs that a peer listed with ours.
   void compare(const Moment& now, const Scope& scope, const NodeId& peer, const Digest::Leaf& leaf,
                Digest& out);
-  // Describes a log without the entries that a revocation made invalid. The head is 0 if none is
-  // valid.
+  // Returns a log's newest entry and gaps, without entries that a revocation has made invalid. The
+  // newest entry is 0 if no entry is valid.
   Vector::Item counted(const LogId& log) const;
   DigestState& state_of(const NodeId& replica) { return *c_.peers.find(replica)->digests; }
 
@@ -84,7 +90,8 @@ class AntiEntropy {
   const bool only_cell_;
   std::map<CellIndex, Scope> scopes_;
   AnswerTimer timer_;
-  std::optional<Echo> echo_;  // times how long the broker takes to echo our last broadcast
+  // Our last broadcast. The broker delivers it back to us, which measures the round-trip time.
+  std::optional<Echo> echo_;
 };
 
 }  // namespace dunlin::replication

@@ -10,8 +10,9 @@ namespace {
 
 using std::chrono::seconds;
 
-constexpr Duration kPublishDelay = seconds(5);   // minimum wait before publishing the log
-constexpr Duration kPublishSpread = seconds(5);  // random extra wait, to spread gateways out
+constexpr Duration kPublishDelay = seconds(5);  // minimum wait before publishing the log
+// A random extra wait keeps the gateways from all publishing the log at the same time.
+constexpr Duration kPublishSpread = seconds(5);
 
 // Describes the broker's copy of a log: which entries it has, and the last hash of each segment.
 struct Extent {

@@ -12,12 +12,12 @@ namespace dunlin::replication {
 // broker's copy is missing or differs from its own.
 class AuthorityRelay {
  public:
-  // Set `publishes` on a gateway. An agent receives the authority's log but never publishes it.
+  // Set `publishes` on a gateway. Agents only receive the certificate authority's log.
   AuthorityRelay(Context& context, Receiver& receiver, bool publishes)
       : c_(context), receiver_(receiver), publishes_(publishes) {}
 
-  // Handles the broker's retained copy of the authority's log. `topic_node` is the authority's id
-  // from the MQTT topic.
+  // Handles the copy of the certificate authority's log that the broker has retained. `topic_node`
+  // is the node id in the MQTT topic, which must be the authority's.
   Result<void> on_segments(const Moment& now, const NodeId& topic_node, const Segments& segments);
   void on_link_up(const Moment& now) { publish_soon(now); }
   void on_link_down() { c_.timers[Timer::authority].reset(), reads_.clear(); }

@@ -17,8 +17,8 @@ class BranchCheck {
   enum class Branch {
     ours,
     another,
-    beyond,   // the gateway has entries after the log's declared end; this node ignores them
-    unknown,  // our hash is being read; ask again when on_read_finished() returns true
+    beyond,   // the gateway has entries past the point where we closed the log; we ignore them
+    unknown,  // we must first read our hash from storage; ask again after on_read_finished()
   };
   // Compares a gateway's hash of entry `head` with the local hash. Assumes a match if this node has
   // deleted the entry. Returns `unknown` while the local hash has yet to be read from storage.
@@ -44,7 +44,8 @@ class BranchCheck {
   void remember(const LogId& log, Seq seq, std::optional<Hash> hash);
 
   Context& c_;
-  std::map<LogId, Ends> ends_;  // cached entry hashes, mostly from the ends of segments
+  // Cached hashes of our entries, which save storage reads when we compare logs with a gateway.
+  std::map<LogId, Ends> ends_;
   std::map<Token, Reading> readings_;
   TokenBucket reads_{kReadsPerSecond, kReadsBurst};
 };

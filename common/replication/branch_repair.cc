@@ -45,7 +45,7 @@ void BranchRepair::begin(const Moment& now, const Uplink::Stray& stray) {
   ask(now, stray.item.head);
 }
 
-// ---- finding the last entry that both branches share ----
+// ---- finding the last entry that our copy and the gateway's copy share ----
 
 void BranchRepair::ask(const Moment& now, Seq seq) {
   if (!c_.link_up) return drop();
@@ -64,8 +64,8 @@ void BranchRepair::read(const LogId& log, Seq seq) {
   c_.outputs.push_back(Read{*job_->reading, log, {seq, seq}, 0});
 }
 
-// Records the entry hashes of a segment from the gateway's branch. Returns false unless the segment
-// contains the requested entry and is signed with this node's key.
+// Records the entry hashes of a segment from the gateway's copy of our log. Returns false unless
+// the segment contains the entry that we requested and is signed with this node's key.
 bool BranchRepair::take_theirs(const SegmentHeader& header) {
   const Seq wanted = job_->proven ? job_->at : job_->said.head;
   if (header.log != job_->said.log || header.first > wanted || header.last < wanted) return false;
@@ -94,8 +94,8 @@ void BranchRepair::on_segments(const Moment& now, const Segments& segments) {
     job_->proven = true;
     return compare(now);
   }
-  // The gateway says `done` but has not delivered the entry. Wait briefly before giving up, because
-  // the broker may have reordered the gateway's messages.
+  // The gateway has ended its answer without the entry that we requested. Wait briefly before
+  // giving up, because the broker may have reordered the gateway's messages.
   if (segments.done && !job_->denied) job_->denied = true, job_->asked_at = now.mono;
 }
 
@@ -103,8 +103,8 @@ void BranchRepair::on_segments(const Moment& now, const Segments& segments) {
 void BranchRepair::denied(const Moment& now) {
   job_->request = 0;
   if (!job_->proven) return give_up(now, "it did not send the segment");
-  // The gateway has deleted the older entries, so we cannot compare their hashes. Assume that both
-  // branches agree up to our last acked entry, because gateways have stored the acked entries.
+  // The gateway has deleted the older entries, so we cannot compare their hashes. Assume that its
+  // copy equals ours up to our last acknowledged entry, because gateways once stored those entries.
   const Seq acked = c_.table.log(job_->said.log).state.acked().last().value_or(0);
   job_->at = std::min(job_->at, acked);
   job_->first.reset();
@@ -155,8 +155,8 @@ void BranchRepair::compare(const Moment& now) {
     if (meet()) break;
   }
   if (job_->gap && !job_->first && may_close(now)) {
-    // Postpone the repair, and keep holding the log back. The repair restarts when the gateway next
-    // reports its copy of the log.
+    // Postpone the repair, and send no entries of this log meanwhile. The repair restarts when the
+    // gateway next reports its copy of the log.
     job_.reset();
     control_.reset();
     return origin_.end_move();
@@ -164,9 +164,9 @@ void BranchRepair::compare(const Moment& now) {
   found(now, job_->at, job_->at == 0 ? chain_start(job_->said.log) : job_->own.at(job_->at));
 }
 
-// Returns whether to postpone the repair because the log forked somewhere within a gap of the
-// gateway's copy. Repairing now would move our entries in that range to a new log, and duplicate
-// any that both branches share. So we wait up to kGapPatience for the gap to be filled.
+// Returns whether to wait, at most kGapPatience, for the gateway to receive entries that it lacks.
+// Without those entries we cannot tell exactly where its copy and ours diverge. Repairing too early
+// could copy shared entries into a new log and so duplicate them.
 bool BranchRepair::may_close(const Moment& now) {
   if (gaps_.size() >= kIgnoredMax) gaps_.clear();
   Instant& met = gaps_.try_emplace(job_->said.log, now.mono).first->second;
@@ -175,8 +175,8 @@ bool BranchRepair::may_close(const Moment& now) {
   return now.mono < met + kGapPatience;
 }
 
-// Searches the loaded hashes backwards for an entry that is equal in both branches. Returns true
-// with `job_->at` at that entry, or false with `job_->at` just before the searched range.
+// Searches the loaded hashes backwards for an entry that is equal in our copy and the gateway's.
+// Returns whether it found one. The search position stops at that entry, or just before the range.
 bool BranchRepair::meet() {
   const Seq low = std::max(job_->own.before, job_->theirs.before);
   for (; job_->at > 0 && job_->at >= low; --job_->at) {
@@ -234,19 +234,19 @@ void BranchRepair::found(const Moment& now, Seq last, const Hash& hash) {
   look(now);
 }
 
-// Returns whether the fleet keeps our branch of the log instead of the gateway's. If this node has
-// declared the log's last entry (a Seal) and that entry follows the fork, its branch wins.
-// Otherwise ours wins only if other nodes may already have it and its first differing entry has the
-// smaller hash.
+// Decides whether all nodes keep our version of a forked log rather than the gateway's.
+// - If we closed the log at an entry after the fork, the version with that entry wins.
+// - Otherwise ours wins only if other nodes may have it already, and it has the smaller hash at
+//   the first differing entry.
 bool BranchRepair::ours_stays(const Job::Difference& first, Seq shared) const {
   const LogState& state = c_.table.find(job_->said.log)->state;
   if (state.sealed() && state.sealed()->last > shared) {
     const Hash* own = state.hash_after(state.sealed()->last);
     return own != nullptr && *own == state.sealed()->hash;
   }
-  // If the log with our stream definitions has forked too, those definitions will move to a new
-  // log. Our readings must follow, or they would be decoded with the other branch's definitions. So
-  // give up our branch of the readings, unless a gateway already has it.
+  // Readings can be decoded only with their stream definitions, and our definitions are about to
+  // move to a new log. So move the readings too, unless a gateway already stores them in the old
+  // log.
   if (control_ && !uplink_.arrived_beyond(job_->said.log, shared)) return false;
   return uplink_.public_beyond(job_->said.log, shared) && first.own < first.theirs;
 }
@@ -259,9 +259,9 @@ void BranchRepair::look(const Moment& now) {
   read(job_->said.log, head);
 }
 
-// Starts repairing the next log of readings that depends on a forked control track (the log of
-// stream definitions). Readings are repaired first, because repairing the control track may remove
-// their definitions.
+// Starts repairing the next log of readings whose stream definitions are in a forked log. The
+// readings go first, because repairing the log of definitions may remove definitions that they
+// need.
 void BranchRepair::begin_data() {
   job_ = Job{};
   job_->gateway = control_->gateway;
@@ -274,8 +274,7 @@ void BranchRepair::begin_data() {
 void BranchRepair::finish(const Moment& now) {
   const bool sealed = c_.table.log(job_->said.log).state.sealed().has_value();
   if (!control_ && !sealed) origin_.end_logs(now, {job_->said});
-  if (sealed)
-    ignore(now.mono + kIgnoredFor);  // the log's end is already declared; nothing to repair
+  if (sealed) ignore(now.mono + kIgnoredFor);  // we closed this log before, so it needs no repair
   next(now);
 }
 
@@ -290,7 +289,7 @@ void BranchRepair::next(const Moment& now) {
   job_.reset();
   if (!control_) {
     uplink_.settle_all();
-    return uplink_.inquire();  // other logs may have forked, too
+    return uplink_.inquire();  // ask the gateways whether other logs have forked too
   }
   if (!control_->data.empty()) return begin_data();
   job_ = std::exchange(control_, std::nullopt);
@@ -320,8 +319,8 @@ void BranchRepair::give_up(const Moment& now, std::string why) {
   if (!uplink_.confirmed()) uplink_.confirm(now);
 }
 
-// Cancels the repair only if it is still searching for the last entry that both branches share. The
-// later steps work without a connection.
+// A lost connection cancels the repair only while we are still comparing entries with the gateway.
+// The later steps are local and work without a connection.
 void BranchRepair::on_link_down() {
   if (job_ && !job_->found) drop();
 }

@@ -11,18 +11,16 @@
 namespace dunlin::replication {
 
 // Repairs a log of this node that has diverged from a gateway's copy, because the database was
-// restored from a backup or cloned. In short ("Repair of a diverged log" in replication.md):
+// restored from a backup or cloned. The steps are ("Repair of a diverged log" in replication.md):
 //
-// - The gateway must prove its branch with segments signed by our key.
-// - We search backwards for the last entry common to both branches.
-// - We move our later entries to a log of the current epoch, one segment per commit.
-// - We write a Seal, which ends the old log at the gateway's last entry.
+// 1. The gateway proves its version with segments that our key signed.
+// 2. We search backwards for the last entry that both versions share.
+// 3. We move our later entries to a new log, one segment per commit. Even after a crash, each
+//    entry is in exactly one log.
+// 4. We close the old log at the gateway's last entry.
 //
-// Even after a crash, each entry is in exactly one log.
-//
-// If our branch wins, nothing moves and we push its first differing entry again. An existing Seal
-// past the fork decides the winner. Without one, ours wins only if other nodes may already have it
-// and its first differing entry has the smaller hash.
+// If our version wins over the gateway's (see ours_stays()), we move nothing. We send the gateway
+// our version of the first differing entry instead.
 class BranchRepair {
  public:
   BranchRepair(Context& context, Origin& origin, Uplink& uplink)
@@ -30,11 +28,12 @@ class BranchRepair {
 
   // Starts a repair. Ignores the log if another repair is under way; gateways will report it again.
   void begin(const Moment& now, const Uplink::Stray& stray);
-  // Handles the gateway's answer to our request for its branch.
+  // Handles segments that the gateway sends from its copy of the log under repair.
   void on_segments(const Moment& now, const Segments& segments);
   // Handles the result of a storage read. Returns false if this object did not request the read.
   bool on_read_finished(const Moment& now, const ReadFinished& finished);
-  // Moves the next segment once the previous move is durable. Call it after each step.
+  // Continues a repair by moving the next segment to the new log, once the previous move is
+  // durable. Call it after each step.
   void look(const Moment& now);
   void on_link_down();
   void on_deadline(const Moment& now);
@@ -47,7 +46,7 @@ class BranchRepair {
     // The entry to compare next with the gateway's copy. The search goes backwards, so all later
     // entries are known to differ.
     Seq at = 0;
-    EntryHashes own;  // hashes of our entries around `at`
+    EntryHashes own;  // hashes of our entries near the current search position
     EntryHashes theirs;
     struct Difference {
       Seq seq = 0;
@@ -56,23 +55,22 @@ class BranchRepair {
     };
     std::optional<Difference> first;  // the earliest differing entry found so far
     bool proven = false;
-    // True once the search has found the last entry that both copies share. `at` is then that
-    // entry, and `shared` is its hash.
+    // True once the search has found the last entry that our copy and the gateway's copy share.
     bool found = false;
     Hash shared{};
     std::uint64_t request = 0;  // id of the pending Fetch request; 0: none
     Instant asked_at{};
     int asked = 0;
-    bool denied = false;  // the Fetch ended without an answer
+    bool denied = false;  // the gateway's answer lacked the requested entry
     // True if the gateway lacks entries just before the earliest known difference, so that the log
     // may have forked earlier.
     bool gap = false;
     std::optional<Token> reading;
-    // If the forked log holds stream definitions (a control track), this lists the gateway's copies
-    // of the logs that depend on those definitions.
+    // The gateway's view of our logs of readings. Filled only if the forked log holds their stream
+    // definitions, because the readings may then need a repair too.
     std::vector<Vector::Item> data;
-    // Set if the log with our stream definitions has forked after this entry. A log of readings is
-    // then repaired only if it depends on later definitions.
+    // Set while we check a log of readings because the log with its stream definitions has forked.
+    // Holds the last entry before that fork. Readings that need only earlier definitions can stay.
     std::optional<Seq> needs_beyond;
   };
 
@@ -99,12 +97,13 @@ class BranchRepair {
   Origin& origin_;
   Uplink& uplink_;
   std::optional<Job> job_;
-  // The repair of the log that holds our stream definitions (the control track). It waits here
-  // until the logs that use those definitions are repaired.
+  // The suspended repair of the log that holds our stream definitions. It resumes when the logs of
+  // readings that use those definitions are repaired.
   std::optional<Job> control_;
   // Until when to ignore a gateway's report that a log has forked.
   std::map<std::pair<NodeId, LogId>, Instant> ignored_;
-  // For each log: since when we have waited for a gap around the fork to be filled.
+  // For each forked log, when we began to wait for the gateway to receive the entries near the
+  // fork.
   std::map<LogId, Instant> gaps_;
 };
 

@@ -21,7 +21,7 @@ class Clock {
 
   // Returns the best known UTC, or nothing if the node is not synchronised.
   std::optional<UtcMicros> utc(const Moment& now) const;
-  // Returns the possible error of utc().
+  // Returns how far the estimate from utc() may be from the true time.
   Duration uncertainty(const Moment& now) const;
   // Notes that UTC was `utc` at the monotonic time `mono`. Used only while the node's own clock is
   // not synchronised.
@@ -31,7 +31,7 @@ class Clock {
   Hlc next(const Moment& now);
   // Returns the logical clock's current value without advancing it.
   Hlc last() const { return hlc_; }
-  // Advances the logical clock to a peer's timestamp, capped at UTC + kAheadMax.
+  // Advances the logical clock to a peer's timestamp, but at most kAheadMax beyond our own UTC.
   void heard(const Moment& now, Hlc stamp);
 
  private:

@@ -14,7 +14,8 @@ namespace dunlin::replication {
 // A single reappearance may just be a delayed message.
 class CloneDetector {
  public:
-  // Records a Hello's nonce and counter. Returns true if this Hello reveals a clone.
+  // Records the startup nonce and message counter that a node has announced. Returns true if they
+  // show that two machines run with the node's key.
   bool heard(Nonce nonce, std::uint64_t counter);
   bool cloned() const { return turns_ >= kTurns; }
 
@@ -25,7 +26,8 @@ class CloneDetector {
     Nonce nonce;
     std::uint64_t counter = 0;
   };
-  std::vector<Instance> known_;  // the known runs of the node; the current one is last
+  // The runs of the node's process that we have heard from. The current run comes last.
+  std::vector<Instance> known_;
   int turns_ = 0;
 };
 

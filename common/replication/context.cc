@@ -9,8 +9,8 @@ namespace {
 constexpr std::size_t kGapsMax = 256;  // most gaps to report for one log
 
 // Describes a log to a peer by its newest entry and its gaps. `room` is the number of gaps that
-// still fit into the message. If there are more, describes only the older part of the log, because
-// the peer would assume that we store the entries of any omitted gap.
+// still fit into the message. If the log has more gaps, the description ends before the first one
+// that does not fit. Otherwise the peer would think that we store the entries in that gap.
 Vector::Item describe(const LogId& log, const LogState& state, std::size_t& room) {
   Vector::Item item{log, state.head(), state.head_hash(), state.missing()};
   const std::size_t gaps_max = std::min(kGapsMax, room);
@@ -28,9 +28,9 @@ Vector::Item describe(const LogId& log, const LogState& state, std::size_t& room
 
 bool Context::receives(const LogId& log) const {
   if (log.node != self()) return true;
-  // A gateway may fetch its own table changes back from peers. That cannot conflict with its
-  // writes, because it writes to a new log after each start. It also fetches its old control
-  // tracks, which hold the key that agents need to verify those changes.
+  // A gateway may fetch its own logs of table changes back from peers. This is safe, because it
+  // starts a new log after each restart and never appends to the old ones. It also fetches its old
+  // metadata logs, which hold the key that verifies those changes.
   if (role == Role::gateway)
     return log.track == kTablesTrack || (log.track == kControlTrack && log.epoch != epoch);
   if (log.track != kTablesTrack || log.epoch == epoch) return false;
@@ -61,9 +61,8 @@ Vector Context::vector_of(const NodeId& origin, const std::set<LogId>* only) {
     }
     return vector;
   }
-  // List the logs that the node currently writes, then its older logs (former epochs) as far as
-  // they fit. The report counts as complete even without the older logs, because they no longer
-  // grow.
+  // List the logs that the node currently writes first, then as many of its older logs as fit. The
+  // report counts as complete even if older logs are left out, because they no longer grow.
   const auto node = table.nodes.find(origin);
   const std::optional<Epoch> present = origin == self()            ? std::optional(epoch)
                                        : node != table.nodes.end() ? node->second.present
@@ -72,8 +71,8 @@ Vector Context::vector_of(const NodeId& origin, const std::set<LogId>* only) {
   for (const bool former : {false, true}) {
     for (auto it = begin; it != end; ++it) {
       if ((present && it->first.epoch != *present) != former) continue;
-      if (former &&
-          vector.logs.size() == kVectorLogsMax) {  // list either all logs of an old epoch or none
+      // The message is full. List the old logs of one database generation either all or not at all.
+      if (former && vector.logs.size() == kVectorLogsMax) {
         std::erase_if(vector.logs,
                       [&](const Vector::Item& item) { return item.log.epoch == it->first.epoch; });
         break;

@@ -39,7 +39,7 @@ struct Context {
   Clock clock = {};
   std::optional<Vector::Storage> storage = {};  // this node's disk usage, as last measured
   InputStats inputs = {};                       // statistics of this node's sensor inputs
-  std::set<LogId> running_out = {};  // own logs that will soon delete their oldest entries
+  std::set<LogId> running_out = {};  // our logs that will soon drop entries for lack of space
 
   const NodeId& self() const { return signer.node(); }
   Token next_token() { return ++last_token; }
@@ -56,8 +56,8 @@ struct Context {
   void send(TopicClass topic, const NodeId& target, Lane lane, Message message) {
     send(topic, target, lane, Envelope{nonce, ++last_counter, std::move(message)});
   }
-  // Queues a message for sending. A direct message uses the topics of the recipient's cell (group
-  // of nodes); any other message uses those of this node's first cell.
+  // Queues a message for sending. A direct message goes to the MQTT topics of the recipient's cell
+  // (group of nodes). A broadcast goes to the topics of the first cell that this node has joined.
   void send(TopicClass topic, const NodeId& target, Lane lane, const Envelope& envelope) {
     send_in(topic == TopicClass::inbox ? peers.inbox_cell(target) : 0, topic, target, lane,
             envelope);
@@ -75,8 +75,8 @@ struct Context {
   // logs. It also accepts its own logs of table changes once it has stopped appending to them, so
   // that it can recover them after losing its database.
   bool receives(const LogId& log) const;
-  // Returns a Vector message that describes the stored logs of `origin`, or just the logs in
-  // `only`.
+  // Returns a report (Vector) of which entries we store of the logs that the node `origin` wrote.
+  // If `only` is given, the report covers just those logs.
   Vector vector_of(const NodeId& origin, const std::set<LogId>* only = nullptr);
   void notice(Notice::Kind kind, const NodeId& node, std::string detail) {
     outputs.push_back(Notice{kind, node, std::move(detail)});

@@ -432,7 +432,8 @@ Result<LaterFields> read_later(CborReader& r, std::uint64_t items) {
 
 struct Layout {
   std::uint64_t code;
-  std::uint64_t items;  // minimum number of items; newer minor versions append more
+  // The minimum length of the message's CBOR array. Newer protocol versions may append items.
+  std::uint64_t items;
   Result<Message> (*read)(CborReader&);
 };
 constexpr Layout kLayouts[] = {

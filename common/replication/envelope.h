@@ -13,7 +13,7 @@ using Message = std::variant<Hello, Digest, Vector, Fetch, Segments, Ack, TimeQu
 // Trailing message fields from a newer minor protocol version, preserved as raw CBOR.
 struct LaterFields {
   std::uint64_t items = 0;
-  Bytes cbor;  // canonical CBOR
+  Bytes cbor;
   bool operator==(const LaterFields&) const = default;
 };
 
@@ -28,11 +28,11 @@ struct Envelope {
   Nonce nonce;
   std::uint64_t counter = 0;
   Message message;
-  LaterFields later = {};  // fields that a newer version appended to a known message
+  LaterFields later = {};  // fields that a newer protocol version added to the message
 };
 
-// Returns the bytes that an Ack's signature covers. They include the envelope's counter to prevent
-// replay.
+// Returns the bytes that a gateway signs in an acknowledgement. They include the envelope's message
+// counter, so that nobody can replay an old acknowledgement.
 Bytes ack_statement(const NodeId& sender, const Ack& ack, const Envelope& envelope);
 
 Bytes encode_envelope(const Envelope& envelope);
@@ -43,6 +43,7 @@ Result<Envelope> decode_envelope(ByteView bytes);
 // Segments message that is marked as bulk, and `live` for everything else.
 Lane peek_lane(ByteView envelope);
 
-std::string_view message_name(const Message& message);  // "hello", "vector", ...
+// Returns the name of the message's type in lower case, such as "hello".
+std::string_view message_name(const Message& message);
 
 }  // namespace dunlin::replication

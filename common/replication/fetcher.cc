@@ -9,14 +9,15 @@ namespace dunlin::replication {
 
 namespace {
 
-// Delay before fetching offered entries, which may already be on their way to us.
+// Delay before we request entries that a peer says it has. They may already be on their way to us.
 constexpr Duration kOfferGrace = std::chrono::milliseconds(500);
 // A Fetch fails if the peer sends nothing for this long.
 constexpr Duration kFetchTimeout = std::chrono::seconds(3);
-// If a peer delivers no new entries for this long, other peers may be asked for them.
+// If a peer delivers none of the requested entries for this long, we may ask other peers for them.
 constexpr Duration kPatience = std::chrono::seconds(10);
 constexpr Duration kFetchBackoffMax = std::chrono::seconds(300);
-constexpr std::size_t kWantIntervalsMax = 512;  // most ranges that one Fetch requests of a log
+// The most ranges of entries that one request asks for in one log.
+constexpr std::size_t kWantIntervalsMax = 512;
 
 // Returns at most `max` intervals: the newest ones, and the oldest one because the log's author may
 // soon delete it.
@@ -72,7 +73,7 @@ void Fetcher::fetch_at(const NodeId& peer, FetchState& source, std::optional<Ins
   source.fetch_at = at;
 }
 
-// ---- offers ----
+// ---- entries that peers have and we lack ----
 
 void Fetcher::on_offer(const Moment& now, const NodeId& peer, const Digest::Log& offered) {
   const Vector::Item& item = offered.item;
@@ -102,8 +103,8 @@ void Fetcher::on_relayed(const Moment& now, const NodeId& gateway, const LogId& 
   on_offer(now, gateway, {{log, last, hash != nullptr ? *hash : Hash{}, {}}});
 }
 
-// Returns the entries of a peer's offer that this node still needs. Leaves out entries that are
-// stored, being written, declared lost, deleted by retention or invalidated by a revocation.
+// Returns those of a peer's entries that this node still needs. It does not need entries that it
+// stores, is writing or has deleted, nor entries that are known to be lost or revoked.
 IntervalSet Fetcher::wanted_of_offer(const LogId& id, const Offer& offer) const {
   IntervalSet wanted = offer.held;
   if (const auto end = c_.members.end_of(id)) wanted.erase({end->last + 1, kSeqMax});
@@ -125,7 +126,7 @@ IntervalSet Fetcher::wanted_of_offer(const LogId& id, const Offer& offer) const 
   return wanted;
 }
 
-// ---- the contents of a Fetch ----
+// ---- building a request for missing entries ----
 
 // Returns `wanted` without the entries that we are already fetching from another peer. Disregards
 // peers that have delivered nothing new for kPatience.
@@ -139,9 +140,9 @@ IntervalSet Fetcher::not_asked_of_others(const Moment& now, const LogId& log,
   return wanted;
 }
 
-// Adds missing entries of the peer's own logs to the Fetch. Starts after the last log of the
-// previous Fetch, so that every log gets its turn. Returns false if another peer was already asked
-// for some of the entries.
+// Adds to the request the entries that we lack of the logs that the peer itself writes. The logs
+// take turns, because not all may fit. Returns false if it left out entries because we are already
+// fetching them from another peer.
 bool Fetcher::add_wants(const Moment& now, const NodeId& peer, FetchState& source, Fetch& fetch) {
   bool all = true;
   const auto [begin, end] = c_.table.of(peer);
@@ -175,8 +176,8 @@ void Fetcher::add_offers(const Moment& now, FetchState& source, Fetch& fetch) {
   }
 }
 
-// Some received segments wait for their author's key or stream definitions. Requests the missing
-// entries of the author's control track, which holds both.
+// Some received segments cannot be stored until we have their author's key or stream definitions.
+// Requests the missing entries of the author's metadata log, which holds both.
 void Fetcher::add_controls(const Moment& now, const NodeId& peer, Fetch& fetch) const {
   for (const Waiting& waiting : waiting_) {
     if (waiting.origin != peer && waiting.from != peer) continue;
@@ -187,7 +188,7 @@ void Fetcher::add_controls(const Moment& now, const NodeId& peer, Fetch& fetch) 
                                    [&](const Fetch::Want& want) { return want.log == control; });
     if (asked || fetch.wants.size() == kFetchLogsMax) continue;
     const LogRecord* const known = c_.table.find(control);
-    // If we lack the author's certificate, fetch its control track from entry 1, because peers
+    // If we lack the author's certificate, request its metadata log from entry 1, because peers
     // attach the certificate only to that entry.
     const bool whole = known == nullptr || !c_.members.knows(control.node);
     const Seq understood = whole ? 0 : known->state.complete();
@@ -198,7 +199,7 @@ void Fetcher::add_controls(const Moment& now, const NodeId& peer, Fetch& fetch) 
   }
 }
 
-// ---- sessions ----
+// ---- running requests ----
 
 void Fetcher::open_session(const Moment& now, const NodeId& peer, FetchState& source) {
   fetch_at(peer, source, std::nullopt);
@@ -261,14 +262,15 @@ void Fetcher::advance_session(const Moment& now, const NodeId& peer, Session& se
 void Fetcher::close_session(const Moment& now, const NodeId& peer, bool failed) {
   const Session session = std::move(sessions_.at(peer));
   sessions_.erase(peer);
-  DUNLIN_CHECK(state_of(peer) != nullptr);  // a Fetch ends when its peer goes offline
+  // The peer is still online here, because on_peer_down() ends the request to an offline peer.
+  DUNLIN_CHECK(state_of(peer) != nullptr);
   FetchState& source = *state_of(peer);
   if (session.progressed) {
     source.backoff = failed ? kBackoffFirst : Duration{};
     fetched_.insert(peer);
   } else {
     source.backoff = std::min(kFetchBackoffMax, std::max(kBackoffFirst, source.backoff * 2));
-    // The peer delivered nothing new, so discard its offers for the requested logs.
+    // The peer sent nothing new, so forget which entries it claimed to have in the requested logs.
     for (const auto& [log, wanted] : session.asked) source.offers.erase(log);
   }
   fetch_at(peer, source, now.mono + source.backoff);

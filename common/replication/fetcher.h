@@ -17,7 +17,8 @@ struct ReceiverOptions {
   std::size_t writing_bytes_max = 8 * 1024 * 1024;  // memory for segments not yet on disk
   // Memory for segments that arrived before their author's key or stream definitions.
   std::size_t waiting_bytes_max = 1024 * 1024;
-  // We allow a peer to send this many bytes at a time. At most twice this amount is in flight.
+  // Flow control: whenever we have stored this many fetched bytes, the peer may send as many again.
+  // At most twice this amount is in flight.
   std::uint64_t chunk_bytes = 128 * 1024;
   std::size_t sessions_max = 16;  // peers to fetch from at the same time
   std::size_t logs_max = 100'000;
@@ -43,22 +44,24 @@ class Fetcher {
 
   void on_peer_up(const Moment& now, const NodeId& peer);
   void on_peer_down(const NodeId& peer);
-  // Schedules a Fetch from a peer after `delay`, or after the back-off if that is longer. Set
-  // `news` to reset the back-off.
+  // Schedules a request for missing entries to `peer` after `delay`, or after the back-off if that
+  // is longer. Set `news` if the peer has new entries, which resets the back-off.
   void schedule(const Moment& now, const NodeId& peer, Duration delay, bool news);
   // Records which entries of a log the peer offers, and schedules a Fetch for those that we lack.
   void on_offer(const Moment& now, const NodeId& peer, const Digest::Log& offered);
-  // Fetches missing entries up to `last` from a gateway that has just relayed entry `last`.
+  // Called when a gateway has relayed entry `last` of a log. Requests from that gateway any earlier
+  // entries that we lack.
   void on_relayed(const Moment& now, const NodeId& gateway, const LogId& log, Seq last);
   // Returns the peers that have completed a Fetch with new entries since the last call.
   std::set<NodeId> take_fetched() { return std::exchange(fetched_, {}); }
 
-  // ---- the answers ----
+  // ---- answers to our requests ----
 
-  // Returns whether `answer` belongs to the running Fetch from `peer`; if so, resets its timeout.
+  // Returns whether `answer` belongs to our running request to `peer`, and if so resets its
+  // timeout.
   bool on_answer(const Moment& now, const NodeId& peer, const Segments& answer);
-  // Call it after processing a peer's answer to a Fetch. `useless` is the number of received bytes
-  // that will not be stored. The peer may send that many bytes in addition.
+  // Call it after processing a peer's answer to our request. `useless` counts the received bytes
+  // that we discard, such as duplicates. Flow control lets the peer send that many bytes again.
   void on_taken(const Moment& now, const NodeId& peer, std::uint64_t useless, bool writes);
   // Call it when storage has finished writing fetched segments. `bytes` is 0 if the write failed.
   void on_written(const Moment& now, const NodeId& peer, std::uint64_t request, std::uint64_t bytes,
@@ -73,8 +76,8 @@ class Fetcher {
     std::uint64_t request = 0;
     std::shared_ptr<const Bytes> bytes;
   };
-  // Buffers a segment that depends on missing entries of its author's control track (key and stream
-  // definitions), and fetches those entries. A full buffer drops its oldest segment.
+  // Buffers a segment that arrived before its author's key or stream definitions, and requests
+  // those. If the buffer is full, drops the oldest buffered segment.
   void wait_for_control(const Moment& now, Waiting segment);
   std::deque<Waiting> take_waiting();
   void put_back(Waiting segment);
@@ -83,7 +86,8 @@ class Fetcher {
   std::optional<Instant> next_deadline() const;
 
  private:
-  static constexpr std::size_t kOffersMax = 4096;  // most offers to remember for one peer
+  // For each peer, we remember for at most this many logs which entries the peer can send us.
+  static constexpr std::size_t kOffersMax = 4096;
   static constexpr std::size_t kOfferIntervalsMax = 64;
 
   struct Session {
@@ -93,12 +97,13 @@ class Fetcher {
     bool done = false;                // the peer has nothing more to send
     bool progressed = false;
     Instant heard_at;
-    Instant news_at;  // when the session began or last brought new entries
+    Instant news_at;  // when the request began or last brought new entries
     std::map<LogId, IntervalSet> asked = {};
   };
   using Offer = FetchState::Offer;
 
-  FetchState* state_of(const NodeId& peer);  // null unless the peer is up
+  // Returns the state of fetching from a peer, or null if the peer is offline.
+  FetchState* state_of(const NodeId& peer);
   IntervalSet wanted_of_offer(const LogId& log, const Offer& offer) const;
   IntervalSet not_asked_of_others(const Moment& now, const LogId& log, IntervalSet wanted) const;
   bool add_wants(const Moment& now, const NodeId& peer, FetchState& source, Fetch& fetch);
@@ -112,11 +117,12 @@ class Fetcher {
   Context& c_;
   const ReceiverOptions options_;
   const std::function<bool(const LogId&)> wants_;
-  std::set<std::pair<Instant, NodeId>> fetches_;  // `fetch_at` of all peers, earliest first
-  std::map<NodeId, Session> sessions_;            // the running Fetch of each peer
+  // When to send the next request to each peer, earliest first.
+  std::set<std::pair<Instant, NodeId>> fetches_;
+  std::map<NodeId, Session> sessions_;  // the running request to each peer
   std::set<NodeId> fetched_;
   std::deque<Waiting> waiting_;
-  std::size_t waiting_bytes_ = 0;  // total size of the segments in `waiting_`
+  std::size_t waiting_bytes_ = 0;  // total size of the buffered segments
 };
 
 }  // namespace dunlin::replication

@@ -89,7 +89,7 @@ void Forwarder::send_to_table_keepers(const std::vector<SegmentRecord>& segments
 void Forwarder::look_at_time(const Moment& now) {
   std::optional<Instant>& look_at = c_.timers[Timer::stall];
   if (!look_at) return;
-  const Duration passed = now.mono - *look_at + kLook;  // time since the last call
+  const Duration passed = now.mono - *look_at + kLook;
   if (passed > 2 * kLook) late_until_ = now.mono + passed;
   look_at = now.mono + kLook;
   if (forwarded_ + kLookWhile < now.mono) look_at.reset();
@@ -117,8 +117,8 @@ void Forwarder::forward(const std::vector<Waiting>& segments) {
     to = item.to;
     message.segments.push_back(item.bytes);
     bytes += item.bytes->size();
-    // Attach the author's certificate to the first segment of its control track, because the
-    // receiving gateway may not know the author yet.
+    // Attach the author's certificate to the segment that holds its key, because the receiving
+    // gateway may not know the author yet.
     if (!item.begins || message.certificates.size() == kSegmentCertificatesMax) continue;
     const Bytes* certificate = c_.members.certificate_of(item.origin);
     if (certificate == nullptr || !shown.insert(item.origin).second) continue;
@@ -138,8 +138,9 @@ void Forwarder::heard(const NodeId& gateway, CellIndex cell, Segments& segments)
     if (same == waiting_.end()) {
       const LogRecord* log = c_.table.find(header->log);
       const bool writing = log != nullptr && log->writing().contains({header->first, header->last});
-      // Remember not to forward a segment that we are still storing. If storing fails, the segment
-      // stays in this set, so clear the set when it is full.
+      // Another gateway has forwarded this segment. If we are still storing it, note that we need
+      // not forward it afterwards. A failed write leaves its note behind, so clear the notes when
+      // full.
       if (early_.size() == kEarlyMax) early_.clear();
       if (writing) early_.insert(key);
       return false;

@@ -9,15 +9,14 @@
 
 namespace dunlin::replication {
 
-// Forwards a gateway's stored segments unchanged: to other gateways, and into each cell (group of
-// nodes) in which an agent subscribes to the segments' author.
+// Republishes the segments that a gateway has stored, for other gateways and for subscribed agents.
 //
-// The gateways of a cell are ranked for each author (Peers::rank), and the first one forwards at
-// once. The others wait one second per rank, and forward the segment only if no gateway has done so
-// by then. Their queue is bounded; AntiEntropy finds segments that no gateway forwarded.
+// Several gateways may store the same segment, so they are ranked (Peers::rank). The first forwards
+// at once. The others wait one second per rank, and forward only if no gateway has done so by then.
+// If their queue overflows, the periodic comparison of logs (AntiEntropy) finds what was missed.
 //
 // After its process was suspended, a gateway receives old segments that others have probably
-// forwarded. It therefore ranks itself second at best, for as long as the suspension lasted.
+// forwarded. It therefore does not rank first again until as much time has passed as it slept.
 class Forwarder {
  public:
   explicit Forwarder(Context& context) : c_(context) {}
@@ -28,9 +27,8 @@ class Forwarder {
               Lane lane);
   // Sends this gateway's own table changes to the other gateways and to subscribed agents.
   void written(const std::vector<SegmentRecord>& segments);
-  // Handles segments that another gateway has forwarded in `cell`. If we had queued one of them for
-  // forwarding, drops it from our queue. Also removes it from `segments`, because we already store
-  // it.
+  // Handles segments that another gateway has forwarded. If we had queued the same segment, we need
+  // neither forward nor store it again. So this removes it from our queue and from `segments`.
   void heard(const NodeId& gateway, CellIndex cell, Segments& segments);
   void on_gateway_down(const Moment& now);
   void on_link_down();
@@ -42,7 +40,7 @@ class Forwarder {
   static constexpr std::size_t kWaitingBytesMax = 4 * 1024 * 1024;
   static constexpr std::size_t kEarlyMax = 4096;
   static constexpr std::size_t kMessageBytes = 64 * 1024;
-  // How long to wait for each gateway that ranks before this one to forward a segment.
+  // Gateways take turns to forward a segment. Each waits this much longer than the one before it.
   static constexpr Duration kTakeOver = std::chrono::seconds(1);
   // How often the gateway checks whether its process was suspended.
   static constexpr Duration kLook = std::chrono::seconds(1);
@@ -55,17 +53,17 @@ class Forwarder {
   struct Waiting {
     Instant until;  // this gateway forwards the segment if no other has by this time
     NodeId origin;
-    // True for the segment with the author's key, which is forwarded with the author's certificate.
+    // True if the segment holds its author's key. We then attach the author's certificate.
     bool begins = false;
     std::shared_ptr<const Bytes> bytes;
     CellIndex to = 0;
-    CellIndex served = 0;  // the cell whose gateways share the job of forwarding this segment
+    // The group of nodes whose gateways decide among themselves which one forwards this segment.
+    CellIndex served = 0;
     Lane lane = Lane::live;
   };
 
-  // Returns where to forward segments that arrived in `cell` (a group of nodes), as pairs of cells.
-  // The segments go to the first cell of a pair, and one of the second cell's gateways must send
-  // them.
+  // Returns the destinations for segments of `log` that arrived in `cell` (a group of nodes). Each
+  // pair holds the group to publish in, and the group whose gateways are responsible for doing so.
   std::vector<std::pair<CellIndex, CellIndex>> goals(const LogId& log, CellIndex cell) const;
   void forward(const std::vector<Waiting>& segments);
   void send_to_table_keepers(const std::vector<SegmentRecord>& segments, Lane lane);

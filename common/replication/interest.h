@@ -11,9 +11,8 @@
 
 namespace dunlin::replication {
 
-// Selects logs for an agent to replicate: one or all tracks (parallel logs) of the nodes named
-// `node`. The control track is always included, because it holds the node's key and stream
-// definitions.
+// Subscribes an agent to one or all tracks (parallel logs) of the nodes named `node`. The
+// subscription always includes the metadata log, which holds a node's key and stream definitions.
 struct Followed {
   std::string node;
   std::optional<Track> track = {};
@@ -43,8 +42,7 @@ struct Interest {
   std::vector<Followed> follows = {};
   bool tables = false;  // also replicate the table changes of all nodes
 
-  // Returns whether the agent is a keeper, which means that it replicates logs of other nodes.
-  // Replicating only the shared tables does not count.
+  // Returns whether the agent stores the readings of other nodes. Shared tables alone do not count.
   bool any() const { return scope != Scope::own || !follows.empty(); }
   bool keeps_cell() const { return scope != Scope::own; }
   // Returns whether the selection can include nodes outside the agent's cell (its group of nodes).

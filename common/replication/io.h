@@ -25,8 +25,8 @@ using CellIndex = std::uint32_t;
 inline constexpr CellIndex kEveryCell = 0xffffffff;
 
 enum class TopicClass : std::uint8_t { hello, gate, authority, gossip, live, bulk, inbox };
-// Returns the topic on which a node announces itself. Nodes that store others' logs use `gate`,
-// which every node reads. Ordinary agents use `hello`, which other ordinary agents do not read.
+// Returns the topic on which a node announces itself. A node that stores others' logs uses the
+// topic `gate`, which all nodes read. The rest use `hello`, which only those storing nodes read.
 inline TopicClass presence_topic(bool keeps_others) {
   return keeps_others ? TopicClass::gate : TopicClass::hello;
 }
@@ -41,12 +41,12 @@ inline bool is_retained(TopicClass topic) {
 struct Append {
   StreamSchema schema;
   Rows rows;
-  bool since_boot = false;  // times count from the boot, because UTC is unknown
+  bool since_boot = false;  // the rows' times count from boot, because UTC is unknown
   Ticket ticket = 0;
   Instant since = {};  // when the caller submitted the readings; 0: now
 };
-// A change of the shared tables (common/doc/tables.md). It must be appended to `log` and no other,
-// because for each counter column it contains the sum of all increments in that log.
+// A change of the shared tables (common/doc/tables.md). It is valid only in `log`, because it
+// stores a counter column as the running total of all increments made in that log.
 struct Change {
   LogId log;
   UnknownOp op;
@@ -56,16 +56,16 @@ struct LinkUp {};
 struct LinkDown {};
 struct Received {
   TopicClass topic = TopicClass::gossip;
-  // The node that the MQTT topic names: the sender, or the authority if a gateway relays its log.
+  // The node id in the MQTT topic: the sender, or the certificate authority if this is its log.
   NodeId topic_node;
   Bytes payload;
-  bool retained = false;  // an MQTT retained message, whose age is unknown
+  bool retained = false;  // the broker had retained this message, so it may be old
   CellIndex cell = 0;
   Prepared prepared = {};  // results of decoding and verifying `payload` in advance
 };
 struct WriteFinished {
   Token token = 0;
-  Result<std::vector<WriteOutcome>> outcomes;  // one per segment of the Write
+  Result<std::vector<WriteOutcome>> outcomes;  // one outcome for each segment that was written
 };
 struct ReadFinished {
   Token token = 0;
@@ -88,9 +88,9 @@ struct StorageUsed {
     return spare + (disk_free > left ? disk_free - left : 0);
   }
 };
-// Asks the replica to delete segments for retention. Its own readings must be acknowledged first.
-// Control tracks and table changes are exempt from age and size limits. The reason `restated` means
-// that a later snapshot in the same log has replaced these table changes.
+// Asks the replica to delete old segments. It keeps its own readings until they are acknowledged.
+// Node metadata and table changes are exempt from age and size limits. Table changes are deleted
+// with the reason `restated` once a later snapshot has replaced them.
 struct Retire {
   enum class Reason { age, bytes, disk, restated };
   std::vector<OldSegment> segments;
@@ -142,21 +142,20 @@ struct Send {
   NodeId target;  // the recipient of a direct message, else the node named in the topic
   Bytes payload;
   Lane lane = Lane::live;
-  std::string_view message;  // name for the metrics
+  std::string_view message;  // the message type, as a label for metrics
   CellIndex cell = kEveryCell;
 };
-// Reports that all appends up to the one numbered `ticket` are on disk or were refused for good. An
-// append that got `backpressure` does not count as finished, because the caller retries it.
+// Reports that all appends up to number `ticket` are on disk or were refused for good. An append
+// that was refused with `backpressure` is still open, because its caller will retry it.
 struct Durable {
   Ticket ticket = 0;
 };
-// Reports that the entry of a Change is on the disk.
+// Reports that a change of the shared tables is now on disk as a log entry.
 struct Changed {
   LogId log;
-  Seq seq = 0;  // 0: the change was dropped, because the node switched to a new log first
+  Seq seq = 0;  // the change's entry; 0 if the change was dropped because its log was replaced
 };
-// Reports that the shared tables need updating, because replication or a rollback changed their
-// logs.
+// Reports that the logs of table changes have changed, so the SQL tables must be updated from them.
 struct TablesBehind {};
 // Reports that this node has committed entries of another node's log.
 struct Replicated {

@@ -6,8 +6,8 @@ namespace dunlin::replication {
 
 namespace {
 
-// Keeps one node from using up our limit on the number of logs. A node with more logs than this may
-// add another only while half of that limit is still free.
+// A node that has this many logs may add more only while our table of logs is at most half full.
+// This keeps a single node from filling the table.
 constexpr std::size_t kLogsOfFew = 256;
 constexpr std::size_t kLogsPerNodeMax = 16'384;
 // We record each node whose logs we refuse for lack of room. To bound memory, we add no such

@@ -12,8 +12,8 @@
 
 namespace dunlin::replication {
 
-// Records when this node first learned that each entry of a log exists, to compute replication lag.
-// Once kMarks timestamps are stored, newer entries share the last one, which overstates their lag.
+// Records when this node first learned of each entry of a log, to compute the replication lag. It
+// stores at most kMarks times. Further entries get the last stored time, so their lag looks longer.
 class HeadTimes {
  public:
   void learned(Seq head, Instant now);
@@ -37,12 +37,13 @@ inline constexpr Duration kClaimLifetime = std::chrono::minutes(15);
 // The state of one log in a replica.
 class LogRecord {
  public:
-  LogState state;  // call settle() after a change
+  // After changing this state, call settle() to update the bookkeeping of missing entries.
+  LogState state;
 
   // Returns the newest entry that is known to exist.
   Seq known_head() const { return std::max(state.head(), claimed()); }
-  // Returns the newest entry that is known to exist, ignoring a peer's unverified claim that is
-  // older than `claimed_since`.
+  // Returns the newest entry that is known to exist. An entry that a peer has only announced counts
+  // if the announcement came at `claimed_since` or later.
   Seq known_head(Instant claimed_since) const {
     return pending_ && pending_->claimed_at >= claimed_since ? known_head() : state.head();
   }
@@ -54,14 +55,15 @@ class LogRecord {
   // Returns the sequence number before which a gateway has deleted this log's entries, or 0 if
   // unknown. Missing entries before that number may no longer exist on any node.
   Seq let_go_before() const { return pending_ ? pending_->let_go_before : 0; }
-  // Notes that a gateway has deleted the entries before `before`.
+  // Records that a gateway has deleted all entries with a sequence number below `before`.
   void say_let_go(Seq before);
   // Returns when this node first heard of a missing entry.
   std::optional<Instant> heard_of(Seq seq) const;
 
   // Records a peer's claim that the log's newest entry is `head`, replacing any previous claim.
   void claim(Seq head, Instant now);
-  void forget_claim(Instant before);  // forgets a peer's claim if it is older than `before`
+  // Forgets the newest entry that a peer has announced, if the announcement is older than `before`.
+  void forget_claim(Instant before);
   void begin_write(Interval entries, Instant now);
   void end_write(Interval entries, Instant now);
   void settle(Instant now);
@@ -85,9 +87,11 @@ class LogRecord {
 struct NodeRecord {
   Bytes public_key;
   std::string name;
-  UtcMicros last_seen = 0;                  // the last-seen time that is on disk; 0: unknown
-  std::optional<Epoch> present = {};        // the generation of logs that the node now writes
-  std::optional<Instant> turned_away = {};  // since when new logs of the node are refused
+  UtcMicros last_seen = 0;  // when we last heard from the node, as stored on disk; 0: unknown
+  // Identifies the set of logs that the node writes now, as opposed to those of former databases.
+  std::optional<Epoch> present = {};
+  // Since when we have refused new logs of this node, because our table of logs has no room.
+  std::optional<Instant> turned_away = {};
 };
 
 // All logs and nodes that the replica knows. The maps are ordered to keep runs deterministic.
@@ -96,8 +100,8 @@ struct LogTable {
   std::map<NodeId, NodeRecord> nodes;
   std::set<LogId> forked;  // logs of which two conflicting versions exist
 
-  // While `watched` is true, each log that changes is added to `touched`. AntiEntropy empties that
-  // set when it recomputes the hashes of those logs.
+  // While `watched` is true, the table collects the ids of changed logs in `touched`. AntiEntropy
+  // uses them to rehash only those logs.
   bool watched = false;
   std::set<LogId> touched;
   void touch(const NodeId& node);  // marks all logs of the node as changed

@@ -7,12 +7,13 @@
 
 namespace dunlin::replication {
 
-// Inserts a range into the sorted list `lost`, and merges ranges that touch or overlap.
-// `range.readings` must already include the readings of any listed range that `range` contains.
+// Inserts a range of lost entries into the sorted list `lost`, merging ranges that touch or
+// overlap. If the new range contains listed ranges, its count of readings must already include
+// theirs.
 void add_lost(std::vector<LostRange>& lost, LostRange range);
-// Merges neighbouring ranges, oldest first, until at most `max` remain. A merge also declares the
-// entries in between lost, so it prefers ranges with no locally stored (`held`) entries between
-// them.
+// Shortens a list of lost entry ranges to at most `max` by merging neighbours, oldest first. The
+// entries between two merged ranges count as lost too. So it prefers neighbours that have no stored
+// entries (`held`) between them.
 void bound_lost(std::vector<LostRange>& lost, const IntervalSet& held, std::size_t max);
 
 }  // namespace dunlin::replication

@@ -29,8 +29,8 @@ Result<bool> Members::admit(const Hello& hello) {
   if (says->node != hello.node || says->gateway != (hello.role == Role::gateway) ||
       says->name != hello.name)
     return refusal(Errc::untrusted, hello.node, " has another name or role in its certificate");
-  // A node may alternate between two certificates. Ignore the received one if it expires before the
-  // stored one or certifies the same attributes.
+  // A node may present two valid certificates in turn. Keep the stored one if it expires later than
+  // the received one, or if both say the same.
   if (!same && check(hello.node).ok()) {
     const Admitted& counts = *shown_.at(hello.node).says;
     if (says->until < counts.until || *says == counts) return false;
@@ -112,8 +112,8 @@ Result<void> Members::check(const LogId& log, Seq last) {
     return {};
   const auto revoked = revoked_.find(log.node);
   if (revoked == revoked_.end()) return check(log.node);
-  // The node is revoked, so it has no valid certificate. Still accept each log up to the last valid
-  // entry that the revocation names.
+  // A revoked node's certificate no longer counts. But the revocation names the last valid entry of
+  // each log, and we still accept the entries up to that one.
   const Revoke::End* end = revoked->second.revoke.end_of(log);
   if (end == nullptr || last > end->last)
     return refusal(Errc::revoked, log.node, " was revoked before these entries");

@@ -33,14 +33,14 @@ class Members {
   // certificate is new and should be stored. Fails with `revoked`, or with `untrusted` if the
   // certificate is missing or does not match the Hello.
   Result<bool> admit(const Hello& hello);
-  // Verifies a third node's certificate that a peer has passed on, which costs a signature check.
-  // Returns the id of the certified node if that node was unknown before.
+  // Verifies a certificate that a peer has relayed for another node, which costs a signature check.
+  // Returns that node's id if we had no certificate for it before.
   Result<std::optional<NodeId>> introduce(const Bytes& certificate);
   // These return whether an agent is authorised to replicate its cell (group of nodes), or the
   // whole fleet.
   bool may_keep_cell(const NodeId& node) const;
   bool may_keep_fleet(const NodeId& node) const;
-  // Returns whether the node's certificate allows it to join `cell`.
+  // Returns whether the node's certificate allows it to join `cell` (a group of nodes).
   bool may_be_in(const NodeId& node, std::string_view cell) const;
   // Returns the name in the node's certificate, or null without a verified certificate.
   const std::string* name_of(const NodeId& node) const;
@@ -67,9 +67,9 @@ class Members {
   std::optional<Revoke::End> end_of(const LogId& log) const;
   // Checks whether the fleet accepts a log's entries up to `last`, regardless of their sender.
   Result<void> check(const LogId& log, Seq last);
-  // Checks a segment in case its author was revoked. A revoked node's signature proves nothing, so
-  // the segment must end with the hash that the revocation names. Alternatively, the caller sets
-  // `vouched` if an already verified segment continues this one's hash chain.
+  // Fails if a revoked node wrote the segment and nothing proves it valid. The node's signature is
+  // no proof, because its key may be stolen. The segment must end with the hash that the revocation
+  // names, or the caller sets `vouched` because a verified segment continues its hash chain.
   Result<void> check(const SegmentInfo& info, bool vouched) const;
 
  private:

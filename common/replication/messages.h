@@ -20,7 +20,7 @@ namespace dunlin::replication {
 // The messages of protocol 1 (common/doc/wire_format.md), which envelope.h encodes. kCode is a
 // message's number on the wire. The MQTT topic identifies the sender.
 
-inline constexpr std::uint64_t kProtocolVersion = 1;  // major version; other ones are refused
+inline constexpr std::uint64_t kProtocolVersion = 1;  // major version; peers must match it
 inline constexpr std::uint64_t kProtocolMinor = 2;    // announced to peers, but never checked
 
 enum class NodeState : std::uint64_t { down = 0, up = 1 };
@@ -36,8 +36,8 @@ inline constexpr std::size_t kSegmentCertificatesMax = 64;
 inline constexpr std::size_t kFollowsMax = 16;
 inline constexpr std::size_t kInputStreamsMax = 32;
 
-// Capabilities with which an agent announces whose logs it replicates: those of its cell (group of
-// nodes), of the whole fleet, or of selected nodes.
+// An agent announces with these strings whose logs it stores: those of its own group of nodes,
+// those of the whole fleet, or those of selected nodes.
 inline constexpr std::string_view kKeepsCell = "keeps_cell";
 inline constexpr std::string_view kKeepsFleet = "keeps_fleet";
 inline constexpr std::string_view kFollows = "follows";
@@ -65,19 +65,19 @@ struct Hello {
   Hlc hlc;                    // the greatest logical timestamp that the node has issued or received
   std::optional<UtcMicros> utc = {};  // the sender's clock; nothing: it is not synchronised
   Bytes certificate = {};  // signed by the fleet's authority; empty if the fleet has none
-  Signature signature{};   // the node's signature of hello_statement()
+  Signature signature{};   // covers the bytes from hello_statement()
   bool operator==(const Hello&) const = default;
 };
 
-// A version vector: for each log, the sender has received entries [1..head] except `missing`. The
-// head's hash reveals a fork. A gateway sends a Vector to tell an agent which entries arrived. An
-// agent sends one to announce its newest entries and to ask for the gateway's Vector.
+// Reports which entries the sender has received of each log: 1 to `head`, except `missing`. A
+// gateway sends this to tell an agent which entries arrived. An agent sends it to announce its
+// newest entries and to ask the gateway for such a report.
 struct Vector {
   static constexpr std::uint64_t kCode = 3;
   struct Item {
     LogId log;
     Seq head = 0;
-    Hash hash{};  // hash of entry `head`
+    Hash hash{};  // hash of the newest entry, which reveals a fork
     IntervalSet missing;
     bool operator==(const Item&) const = default;
   };
@@ -90,13 +90,13 @@ struct Vector {
   };
   // The health of the sender's sensor inputs. Added in protocol 1.1.
   struct Inputs {
-    std::uint64_t refused = 0;                    // readings that the log refused since the start
+    std::uint64_t refused = 0;                    // readings refused since the program started
     std::map<std::string, std::uint64_t> silent;  // seconds since the last reading, by stream
-    std::vector<std::string> failing = {};        // types of inputs that hang or failed; since 1.2
+    std::vector<std::string> failing = {};  // failed or hanging sensor inputs; since protocol 1.2
     bool operator==(const Inputs&) const = default;
   };
   std::vector<Item> logs;
-  bool whole = true;  // lists all stored logs of the node, except old ones that do not fit
+  bool whole = true;  // if true, the report omits none of the node's current logs
   std::optional<Storage> storage = {};
   std::optional<Inputs> inputs = {};
   bool operator==(const Vector&) const = default;
@@ -118,7 +118,7 @@ struct Digest {
   };
   struct Leaf {
     TriePath path;
-    bool last = false;  // this list replies to the peer's list, so the peer must not reply
+    bool last = false;  // true if this list of logs answers the peer's list, so it needs no reply
     std::vector<Log> logs;
     bool operator==(const Leaf&) const = default;
   };
@@ -128,9 +128,9 @@ struct Digest {
   bool operator==(const Digest&) const = default;
 };
 
-// Requests the entries in `wants`, newest first within each log, and replaces the sender's previous
-// request. The peer may send up to `credit` bytes of segments. If `wants` is empty, the message
-// only adds `credit` to the running request.
+// Requests the entries in `wants`, and replaces the sender's previous request. For flow control,
+// the peer may send only `credit` bytes. It sends the newest entries of each log first. A message
+// with empty `wants` grants `credit` more bytes to the running request.
 struct Fetch {
   static constexpr std::uint64_t kCode = 4;
   struct Want {
@@ -144,8 +144,8 @@ struct Fetch {
   bool operator==(const Fetch&) const = default;
 };
 
-// Carries encoded segments: pushed ones (request 0), or the answer to a Fetch. `done` says that
-// nothing more follows for the request, even if entries are missing.
+// Carries encoded segments, either unrequested (`request` is 0) or in answer to a request. `done`
+// marks the end of an answer, even if the sender lacked some of the requested entries.
 struct Segments {
   static constexpr std::uint64_t kCode = 5;
   Lane lane = Lane::live;
@@ -156,15 +156,15 @@ struct Segments {
   std::vector<Bytes> certificates = {};
 };
 
-// A gateway's signed statement that it has committed entries, so their author (`origin`) may delete
-// them. It also covers entries that the gateway's retention has since deleted. The origin ignores
-// Acks issued for a run before its last restart.
+// A gateway's signed acknowledgement that it has stored entries, so their author (`origin`) may
+// delete them. Entries that the gateway has since deleted for retention still count. The author
+// accepts the message only if it was issued after the author's last restart.
 struct Ack {
   static constexpr std::uint64_t kCode = 6;
   NodeId origin;
   Nonce nonce;  // identifies the current run of the author's process
   std::vector<Vector::Item> logs;
-  Signature signature{};  // the sender's signature of ack_statement()
+  Signature signature{};  // covers the bytes from ack_statement()
   bool operator==(const Ack&) const = default;
 };
 
@@ -179,21 +179,21 @@ struct TimeReply {
   NodeId asker;
   std::uint64_t request = 0;
   UtcMicros utc = 0;      // when the gateway sent this reply
-  Signature signature{};  // the sender's signature of time_statement()
+  Signature signature{};  // covers the bytes from time_statement()
   bool operator==(const TimeReply&) const = default;
 };
 
 // Subscribes an agent to the logs of the named nodes, and replaces its previous subscription. The
-// gateway answers with a Digest that lists the matching logs.
+// gateway answers with a list of the matching logs.
 struct Follow {
   static constexpr std::uint64_t kCode = 9;
   std::vector<Followed> follows;
   bool operator==(const Follow&) const = default;
 };
 
-struct UnknownMessage {  // a message type that a newer minor version added
+struct UnknownMessage {  // a message type from a newer protocol version
   std::uint64_t code = 0;
-  Bytes cbor;  // the whole message, canonical
+  Bytes cbor;  // the whole message in canonical CBOR
   bool operator==(const UnknownMessage&) const = default;
 };
 

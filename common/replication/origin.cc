@@ -22,13 +22,12 @@ constexpr std::size_t kSamplesOverhead = 32;
 // A write starts earlier when kWriteBytes of entries are waiting.
 constexpr Duration kWriteSpacing = milliseconds(2);
 constexpr std::size_t kWriteBytes = 64 * 1024;
-// A write that overruns flush_interval by this much triggers a `flush_late` notice.
+// The node logs a warning if readings are still not on disk this long after their flush deadline.
 constexpr Duration kLate = seconds(1);
 constexpr Duration kRetryFirst = seconds(1);
 constexpr Duration kRetryMax = seconds(30);
-// Gateways may store old logs of this node that its database no longer knows. Closing such a log (a
-// Seal) adds it to the node's own logs, so the node does that only while it has fewer than this
-// many.
+// After losing its database, a node closes the old logs that only gateways still store. Each one
+// counts against the number of logs that peers accept per node, so the node stops at this many.
 constexpr std::ptrdiff_t kLogsNamedMax = 192;
 
 }  // namespace
@@ -226,7 +225,8 @@ void Origin::cut_pending(const Moment& now, OwnTrack& track) {
 void Origin::cut_entry(const Moment& now, OwnTrack& track, std::vector<Op> ops) {
   const Hlc hlc = c_.clock.next(now);
   const Result<ChainLink> link = track.cut.add({track.next_seq, hlc, std::move(ops)}, track.hash);
-  DUNLIN_CHECK(link.ok());  // the entry fits, because pending_bytes overestimates its size
+  // Adding the entry cannot fail, because we overestimated its size while buffering its readings.
+  DUNLIN_CHECK(link.ok());
   track.next_seq += 1;
   track.hash = link->after;
   unwritten_bytes_ += link->canonical_bytes;
@@ -249,9 +249,8 @@ Result<Origin::OwnWrite> Origin::build_write() {
     return {};
   };
   DUNLIN_TRY(build(control_, 0));
-  // Each segment states how many entries of our control track a receiver needs first. Readings need
-  // all of them, for the stream definitions; table changes need only entry 1, which holds the
-  // public key.
+  // Each segment names the entry of our metadata log that a receiver must have first. Readings need
+  // the newest entry, for the stream definitions. Table changes need only entry 1, our public key.
   for (const OwnTrack& track : tracks_)
     DUNLIN_TRY(build(track, track.policy.track == kTablesTrack ? 1 : control_.next_seq - 1));
   return write;
@@ -275,15 +274,15 @@ bool Origin::has_work() const {
 }
 
 void Origin::start_write(const Moment& now) {
-  // A write that frees disk space (`relief_`) exists only while a failed write waits for that
-  // space.
+  // An extra write to free disk space can exist only while a failed write waits for that space.
   DUNLIN_CHECK(!relief_ || write_);
   const bool waiting = !releases_.empty() || (write_ && !write_->releases.empty());
   if (write_ && write_failed_ && disk_full_ && !relief_ && waiting) return start_relief();
   if (write_ || write_failed_) return;
   if (epoch_wanted_) switch_epoch(now);
   if (!has_work() && !(acks_due_ && *acks_due_ <= now.mono)) return;
-  // Write a table change at once: its caller waits, and no second change can share the commit.
+  // Write a table change without delay, because its caller is waiting. A delay would gain nothing,
+  // because only one change can be pending at a time.
   const bool urgent = !tracks_.back().cut.empty();
   if (!urgent && cut_bytes_ < kWriteBytes && now.mono < wrote_at_ + kWriteSpacing) return;
   Result<OwnWrite> write = build_write();
@@ -304,11 +303,12 @@ void Origin::start_write(const Moment& now) {
   emit(*write_);
 }
 
-// Frees space after a write failed on a full disk, by committing the pending deletions on their
-// own. Deleted readings must be reported as lost, in a new entry of the control track (our log of
-// metadata). To leave no gap before that entry, this commit also takes over the failed write's
-// entries for that log. Rollbacks stay in the failed write, which stores the entries that they
-// remove in a new log.
+// After a write failed on a full disk, frees space by committing the pending deletions separately.
+//
+// The same commit must record the deleted readings as lost, in our metadata log. A log may have no
+// gap, so the commit also takes the metadata entries of the failed write.
+//
+// Truncations of logs stay in the failed write, because that write copies the truncated entries.
 void Origin::start_relief() {
   const auto is_control = [&](const SegmentRecord& s) { return s.info.log == control_.log; };
   OwnWrite relief;
@@ -321,7 +321,7 @@ void Origin::start_relief() {
                                                  : state.head_hash();
     Result<std::vector<SegmentRecord>> built =
         build_segments(control_.log, before, 0, control_.cut, c_.signer);
-    if (!built.ok()) return;  // the next attempt builds the segments again
+    if (!built.ok()) return;
     std::move(built->begin(), built->end(), std::back_inserter(relief.segments));
     take_cut(control_, relief);
   }
@@ -379,7 +379,7 @@ bool Origin::on_write_finished(const Moment& now, const WriteFinished& finished)
   return true;
 }
 
-// Keeps the failed write and retries the same bytes later. No entry in it was reported as durable.
+// Schedules a retry of the failed write with the same bytes. Callers keep waiting for its entries.
 void Origin::on_write_failed(const Moment& now, const Error& error) {
   write_failed_ = true;
   retry_after_ = std::min(kRetryMax, retry_after_ == Duration{} ? kRetryFirst : retry_after_ * 2);
@@ -448,9 +448,9 @@ void Origin::begin_epoch(const Moment& now) {
   start_write(now);
 }
 
-// Begins a new epoch, which replaces each of this node's logs with a fresh one. Unwritten entries
-// move to the new logs; renumbering them is safe because no peer has seen them. Streams keep their
-// ids, so moved entries still refer to the right streams.
+// Replaces each of this node's logs with a fresh one (a new epoch). Unwritten entries move to the
+// new logs and get new numbers, which is safe because no peer has seen them. Streams keep their
+// ids, so the moved entries still refer to the right streams.
 void Origin::switch_epoch(const Moment& now) {
   epoch_wanted_ = false;
   c_.epoch = Epoch{c_.random.next()};
@@ -484,7 +484,7 @@ void Origin::switch_epoch(const Moment& now) {
 }
 
 // Copies the operations of an old entry into a new entry of the current log. Omits the node's key
-// (Open) and stream definitions (Define), because switch_epoch() has already written those.
+// and stream definitions, because the new logs already begin with those.
 void Origin::cut_again(const Moment& now, OwnTrack& track, std::vector<Op> ops) {
   std::erase_if(ops, [](const Op& op) {
     return std::holds_alternative<Open>(op) || std::holds_alternative<Define>(op);
@@ -508,16 +508,16 @@ Result<void> Origin::move(const Moment& now, const StoredSegment& segment, Seq l
   // From here on nothing fails.
   OwnTrack& track = header.log.track == kControlTrack ? control_ : owner_of(header.log);
   for (Entry& entry : entries) {
-    // Skip entries that stay in the old log. Also skip the end marker of a table snapshot (a
-    // restatement), because it refers to sequence numbers of the old log.
+    // Skip entries that stay in the old log. Also skip the entry that ends a snapshot of the
+    // tables, because it refers to sequence numbers of the old log.
     if (entry.seq <= last || restatement_of(entry)) continue;
     for (Op& op : entry.ops) {
       const auto* change = std::get_if<UnknownOp>(&op);
       if (change != nullptr && change->code == kChangeCode)
         op = moved_op(header.log.epoch, *change);
     }
-    // Do not copy the records of lost entries (Lost) and closed logs (Seal). end_logs() writes new
-    // ones after the entries have moved.
+    // Do not copy records that declare entries lost or logs closed. end_logs() writes new ones
+    // after all entries have moved.
     std::erase_if(entry.ops, [](const Op& op) {
       return std::holds_alternative<Lost>(op) || std::holds_alternative<Seal>(op);
     });
@@ -545,8 +545,8 @@ void Origin::roll_back(const Moment& now, const LogId& log, Seq last, const Hash
   start_write(now);
 }
 
-// Declares where each old log ends (a Seal), and repeats which of its entries were lost. The
-// earlier report of those losses was in an old control track, which may no longer exist.
+// Closes old logs by recording their last entries in our metadata log. Also records again which of
+// their entries were lost, because the metadata log with the first such record may be gone.
 void Origin::end_logs(const Moment& now, const std::vector<Vector::Item>& logs) {
   std::vector<Op> ops;
   for (const Vector::Item& item : logs) {

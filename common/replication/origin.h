@@ -12,10 +12,10 @@
 
 namespace dunlin::replication {
 
-// Which kinds of entries this node has written during the present boot.
+// What this node has written since the machine booted, with regard to timestamps.
 struct BootTime {
-  bool timeless = false;  // readings without UTC
-  bool anchored = false;  // a TimeAnchor, which maps time since boot to UTC
+  bool timeless = false;  // we wrote readings whose times count from boot, because UTC was unknown
+  bool anchored = false;  // we wrote the entry that maps time since boot to UTC
 };
 
 // Writes this node's own logs. Buffered readings are "cut" into an entry, which gets a sequence
@@ -25,8 +25,8 @@ class Origin {
  public:
   Origin(Context& context, Uplink& uplink, OriginOptions options);
 
-  // Resumes this node's logs from their stored state. Without stored logs, starts with an Open
-  // entry, which holds the node's key and name.
+  // Resumes this node's logs from their stored state. If no logs are stored, writes a first entry
+  // with the node's key and name.
   Result<void> start(const Moment& now, const std::vector<Define>& streams,
                      const std::vector<Lost>& lost, BootTime boot);
 
@@ -48,14 +48,15 @@ class Origin {
   void on_storage_used(StorageUsed used);
   void on_retire(const Moment& now, const std::vector<OldSegment>& segments);
 
-  // Call it when the set of acked entries changes. Schedules writing that set to disk.
+  // Call it when gateways have acknowledged other entries than before. Schedules storing that
+  // state.
   void on_acks_changed(const Moment& now);
 
   // Switches to a fresh set of logs (a new epoch) with the next write. Unwritten entries move into
   // the new logs.
   void begin_epoch(const Moment& now);
-  // Prepares to move entries from a diverged log into a current log. Returns false while earlier
-  // changes are not yet durable. Until end_move(), no entries of `log` are deleted to make room.
+  // Prepares to move entries out of a diverged log, and protects that log from deletions until
+  // end_move(). Returns false while earlier changes are not yet durable.
   bool begin_move(const LogId& log);
   // Moves the segment's entries after `last` from their diverged log to a current log. An error
   // changes nothing.
@@ -63,11 +64,11 @@ class Origin {
   // Truncates a log after entry `last` without moving any entries to another log.
   void roll_back(const Moment& now, const LogId& log, Seq last, const Hash& hash);
   void end_move() { moving_log_.reset(); }
-  // Writes a Seal (an end marker) for each of these old logs, at the given last entry.
+  // Closes old logs of this node by recording the last entry of each.
   void end_logs(const Moment& now, const std::vector<Vector::Item>& logs);
 
-  // If readings of this boot lack UTC and UTC is now known, writes a TimeAnchor, which maps time
-  // since boot to UTC. Call it after each step.
+  // Once UTC is known, writes an entry that maps time since boot to UTC, if readings need that.
+  // Call it after each step.
   void look_at_clock(const Moment& now);
   void on_deadline(const Moment& now);
   std::optional<Instant> next_deadline() const;
@@ -80,18 +81,18 @@ class Origin {
     Hash hash{};                   // chain hash of the newest entry
     std::vector<Samples> pending;  // buffered readings that are in no entry yet
     std::size_t pending_readings = 0;
-    std::size_t pending_bytes = 0;  // upper bound of the encoded size of `pending`
-    // How far each input source was read to get the buffered readings.
+    std::size_t pending_bytes = 0;  // upper bound of the buffered readings' encoded size
+    // For each input source, such as a file, the read position after the last buffered reading.
     std::map<std::string, SourcePosition> reached;
     std::optional<Instant> flush_at;
-    Chain cut;                       // entries that storage does not have yet
-    Ticket pending_ticket = 0;       // the oldest append that is in no entry yet; 0: none
-    Ticket cut_ticket = 0;           // the oldest append in the unwritten entries; 0: none
+    Chain cut;                  // entries that storage does not have yet
+    Ticket pending_ticket = 0;  // id of the oldest append that is still buffered; 0: none
+    Ticket cut_ticket = 0;      // id of the oldest append whose entry waits for a write; 0: none
     std::optional<Instant> cut_due;  // when the oldest unwritten entry should be written
     bool trimming = false;           // waiting for storage to list entries to delete
     bool refusing = false;           // storage is full and no entry may be deleted
-    // The overflow policy drop_alternate keeps and deletes ranges of entries in turn. This counts
-    // the ranges that it has kept since it last started at the oldest entry.
+    // The overflow policy drop_alternate thins out a log by deleting every other range of entries.
+    // This counts the ranges that the current pass over the log has kept.
     std::uint64_t thinned = 0;
   };
   // A storage write in progress. Only one runs at a time, so a failure cannot leave a gap in a log.
@@ -104,9 +105,9 @@ class Origin {
     std::vector<ReadSource> sources;
     std::optional<Epoch> epoch;
     std::size_t canonical_bytes = 0;
-    Ticket first_ticket = 0;     // the first append in this write; 0: none
+    Ticket first_ticket = 0;     // id of the oldest append that this write stores; 0: none
     std::optional<Instant> due;  // the flush deadline of the write's oldest readings
-    bool late = false;           // a notice has reported the delay
+    bool late = false;           // we have already logged that this write is late
   };
   Result<void> take(const Moment& now, const Append& append);
   OwnTrack& track_for(const std::string& stream);
@@ -127,8 +128,8 @@ class Origin {
   void report_durable();
   // A pending request for storage to list segments that could be deleted.
   struct Listing {
-    // Selects the entries to delete. `acked`: only entries that enough gateways store. `any`: all
-    // that the overflow policy allows. `stretch`: the next range of the policy drop_alternate.
+    // Which entries may be deleted: only acknowledged ones (`acked`), all that the overflow policy
+    // allows (`any`), or the next range when old data is being thinned out (`stretch`).
     enum class Kind { acked, any, stretch };
     LogId log;
     std::uint64_t bytes = 0;  // how many bytes to delete
@@ -152,7 +153,7 @@ class Origin {
   Uplink& uplink_;
   OriginOptions options_;
   OwnTrack control_;
-  std::vector<OwnTrack> tracks_;   // the configured tracks, and the track of table changes
+  std::vector<OwnTrack> tracks_;   // one log per configured track, then the log of table changes
   std::optional<Changed> change_;  // a table change whose entry is not durable yet
   std::map<std::string, StreamMapping> streams_;
   std::vector<Define> defines_;  // the stream definitions in the current logs
@@ -160,10 +161,10 @@ class Origin {
   BootTime boot_;
   std::size_t unwritten_bytes_ = 0;  // encoded size of all readings that are not durable yet
   std::optional<OwnWrite> write_;
-  // A write of deletions that makes room after `write_` found the disk full.
+  // A separate write that only frees disk space, after the regular write failed on a full disk.
   std::optional<OwnWrite> relief_;
-  Instant wrote_at_{};  // time of the last write
-  // How far each input source was read to get the readings that are in entries by now.
+  Instant wrote_at_{};
+  // For each input source, such as a file, the read position that the next write must store.
   std::map<std::string, SourcePosition> reached_;
   std::size_t cut_bytes_ = 0;  // encoded size of the entries that wait for a write
   bool write_failed_ = false;  // a write has failed and waits for its retry
@@ -174,15 +175,15 @@ class Origin {
   // True on a gateway that started with an existing database, which might be a restored backup.
   // Appending to the old logs could fork them, so the first table change starts new logs.
   bool perhaps_copied_ = false;
-  std::optional<Epoch> fresh_epoch_;  // a new epoch that the next write must store
+  std::optional<Epoch> fresh_epoch_;  // id of a new set of logs, which the next write must store
   std::vector<Rollback> rollbacks_;
-  // When a rollback cuts through a segment, the part before the cut waits here to be stored again.
+  // When a log is truncated within a segment, the entries that stay wait here to be stored again.
   std::vector<SegmentRecord> kept_;
-  bool move_pending_ = false;        // a switch to new logs or a rollback is not durable yet
+  bool move_pending_ = false;  // a switch to new logs, or a log's truncation, is not durable yet
   std::optional<LogId> moving_log_;  // the diverged log whose entries are being moved
   std::vector<Release> releases_;
   std::map<LogId, IntervalSet> leaving_;  // entries whose deletion is queued or being written
-  std::optional<Instant> acks_due_;       // deadline for writing the acked entries to disk
+  std::optional<Instant> acks_due_;       // when to store which entries are acknowledged
   Ticket last_ticket_ = 0;
   Ticket durable_ticket_ = 0;
   StorageUsed used_;

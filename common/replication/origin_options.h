@@ -18,24 +18,25 @@ struct TrackPolicy {
   std::string name = "samples";
   Track track = kSamplesTrack;
   std::uint32_t flush_readings = 1000;
-  std::uint32_t flush_bytes = 40 * 1024;  // measured before compression
+  std::uint32_t flush_bytes = 40 * 1024;  // flush at this many buffered bytes, before compression
   Duration flush_interval = std::chrono::seconds(5);
-  std::uint64_t bytes_max = 0;  // limit on stored bytes; 0: only the database's limit applies
+  std::uint64_t bytes_max = 0;  // limit on this log's stored bytes; 0: no limit of its own
   Overflow overflow = Overflow::drop_oldest;
 };
-// Returns the number of a named track: 1 for "samples", else a hash of the name. So the order of
-// tracks in a configuration does not matter.
+// Returns the number of the track (parallel log) with this name: 1 for "samples", else a hash of
+// the name. The number therefore does not depend on the order of tracks in the configuration.
 Track track_of(std::string_view name);
 
 struct OriginOptions {
   std::string name;  // the node's name
   std::vector<TrackPolicy> tracks{TrackPolicy{}};
   std::map<std::string, std::string> stream_tracks;  // stream name -> track name
-  std::uint64_t boot = 0;                            // counts boots, for readings without UTC
-  std::string boot_id = {};                          // the kernel's id of this boot
-  std::uint64_t storage_bytes_max = 0;               // 0: no bound
+  std::uint64_t boot = 0;    // number of the current boot, for times that count from boot
+  std::string boot_id = {};  // the kernel's id of this boot
+  std::uint64_t storage_bytes_max = 0;  // size limit of the database; 0: none
   std::uint64_t disk_free_min = 0;
-  std::size_t unwritten_bytes_max = 64 * 1024;  // buffer size, measured before compression
+  // Appends must wait while more than this many uncompressed bytes are not yet on disk.
+  std::size_t unwritten_bytes_max = 64 * 1024;
 };
 
 }  // namespace dunlin::replication

@@ -10,14 +10,15 @@ namespace dunlin::replication {
 namespace {
 
 constexpr std::uint64_t kRoomWanted = 32 * 1024;  // space to free on a nearly full disk
-// The node deletes even unacknowledged entries to keep a quarter of min_free_bytes free on the
-// disk.
+// When free disk space falls below a quarter of min_free_bytes, the node deletes even entries that
+// no gateway has acknowledged.
 constexpr std::uint64_t kReserveShare = 4;
-// Delay before writing received Acks to disk, which reduces flash wear.
+// The node waits this long before it stores which entries were acknowledged, to reduce flash wear.
 constexpr Duration kAckWriteDelay = std::chrono::seconds(10);
-constexpr std::uint64_t kTrimShare = 32;  // delete 1/32 of a size limit at a time
-// The overflow policy drop_alternate keeps and deletes ranges of entries in turn. Each range is
-// 1/16 of the log.
+// When a size limit is exceeded, the node deletes at least 1/32 of that limit at once.
+constexpr std::uint64_t kTrimShare = 32;
+// The overflow policy drop_alternate thins out a log by deleting every other range of entries. Each
+// range is 1/16 of the log.
 constexpr std::uint64_t kStretches = 16;
 constexpr std::uint64_t kNearShare = 8;     // storage is nearly full when 1/8 of its limit is left
 constexpr std::size_t kLostRangesMax = 64;  // most ranges in one report of lost entries
@@ -40,7 +41,7 @@ void Origin::on_storage_used(StorageUsed used) {
                   [](const auto& log) { return !log.second.empty(); }))
     return;
   used_ = std::move(used);
-  stuck_.clear();  // retry the logs in which nothing could be deleted
+  stuck_.clear();
   look_after_room();
 }
 
@@ -90,10 +91,11 @@ void Origin::look_after_room() {
                         (giver->refusing == track.refusing && held >= most);
     if (better) most = held, giver = &track;
   }
-  // With less than min_free_bytes free, delete only acked entries. Delete unacked ones only if the
+  // When free disk space is merely low, delete only acknowledged entries. Delete others only if the
   // database exceeds its size limit or less than a quarter of min_free_bytes is free.
   if (needed > 0) {
-    const auto gives = [&](OwnTrack& track) {  // whether the track has acked entries to delete
+    // Starts deleting a log's acknowledged entries. Returns whether a deletion is under way.
+    const auto gives = [&](OwnTrack& track) {
       make_room(track, needed, Listing::Kind::acked);
       return track.trimming;
     };
@@ -112,7 +114,7 @@ void Origin::look_after_room() {
   }
 }
 
-// Returns the oldest acked entry that is still stored and not queued for deletion.
+// Returns the oldest acknowledged entry that is still stored and not queued for deletion.
 std::optional<Seq> Origin::first_acked(const LogId& log) {
   const LogState& state = c_.table.log(log).state;
   IntervalSet found = state.held();
@@ -123,8 +125,9 @@ std::optional<Seq> Origin::first_acked(const LogId& log) {
   return found.first();
 }
 
-// Asks storage for the oldest segments of one of the track's logs; on_oldest_listed() deletes them.
-// Prefers a log with acknowledged entries, then a log that this node no longer writes.
+// Starts freeing space: picks a log and asks storage for its oldest segments, which
+// on_oldest_listed() then deletes. Prefers logs with acknowledged entries, then logs that this node
+// no longer writes.
 void Origin::make_room(OwnTrack& track, std::uint64_t bytes, Listing::Kind kind) {
   if (track.trimming) return;
   std::optional<Listing> best;
@@ -132,9 +135,9 @@ void Origin::make_room(OwnTrack& track, std::uint64_t bytes, Listing::Kind kind)
   for (const auto& [log, held] : used_.own) {
     if (held == 0 || &owner_of(log) != &track || stuck_.contains(log) || log == moving_log_)
       continue;
-    // The repair of a fork moves entries into the current logs, newest first. Deleting from the
-    // front of those logs would therefore drop the newest readings. So spare them during a repair,
-    // unless the disk is full.
+    // Do not delete from the current logs while a fork is being repaired, unless the disk is full.
+    // The repair appends moved entries newest first, so the front of these logs has recent
+    // readings.
     if (moving_log_ && log.epoch == c_.epoch && !disk_full_) continue;
     const std::optional<Seq> acked = first_acked(log);
     if (!acked && kind == Listing::Kind::acked) continue;
@@ -194,9 +197,9 @@ bool Origin::let_go(const OldSegment& old) {
   return true;
 }
 
-// Chooses the next range of entries that the overflow policy drop_alternate deletes. Successive
-// calls go through the older half of the log, and alternately keep and delete a range. The ranges
-// are long, so that the list of lost ranges stays short.
+// Thins out a log (overflow policy drop_alternate) by choosing the next range of entries to delete.
+// Successive calls pick every other range in the older half of the log. The ranges are long,
+// because each one lengthens the list of lost entries that peers must store.
 void Origin::thin(OwnTrack& track, const LogId& log, std::uint64_t bytes) {
   IntervalSet held = c_.table.log(log).state.held();
   held.erase(leaving_[log]);
@@ -211,8 +214,7 @@ void Origin::thin(OwnTrack& track, const LogId& log, std::uint64_t bytes) {
     if (from <= interval.last) break;
     before -= interval.size();
   }
-  // Ask storage for only three quarters of the bytes that we want to delete, because it rounds up
-  // to whole segments.
+  // Aim at three quarters of a range's size, because storage rounds up to whole segments.
   bytes = std::max(bytes, used_.own[log] / kStretches * 3 / 4);
   list(track, {log, bytes, Listing::Kind::stretch}, from);
 }
@@ -229,7 +231,8 @@ bool Origin::on_oldest_listed(const Moment& now, const OldestListed& listed) {
     c_.notice(Notice::Kind::storage_failed, c_.self(), listed.segments.error().message());
     return true;
   }
-  // Space may have been freed since the request, so check again before deleting unacked entries.
+  // Space may have become free while storage was listing segments. So check again that we need room
+  // before deleting unacknowledged entries.
   const bool needed = excess() > 0 || excess_of(track) > 0;
   const bool may_lose =
       needed && (kind == Listing::Kind::stretch ||
@@ -269,8 +272,8 @@ void Origin::declare_lost(const Moment& now, const LogId& log,
     const Interval interval = old.release.interval;
     entries += interval.size();
     readings += old.readings;
-    // This segment may span ranges that were declared lost before, because storage merges segments.
-    // add_lost() does not count their readings twice.
+    // Storage merges segments, so this one may span entries that we declared lost earlier.
+    // add_lost() avoids counting their readings twice.
     add_lost(lost,
              {interval.first, interval.last, old.release.before, old.release.after, old.readings});
   }

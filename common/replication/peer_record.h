@@ -15,51 +15,55 @@
 
 namespace dunlin::replication {
 
-// The Fetcher's state for one peer: the entries on offer, and when to request them.
+// The state of fetching from one peer: which entries it can send us, and when to request them.
 struct FetchState {
   // The entries of a log that the peer has and this node lacks.
   struct Offer {
     IntervalSet held;
     Seq head = 0;
-    Hash hash{};  // hash of entry `head`
+    Hash hash{};  // hash of the peer's newest entry
   };
   std::optional<Instant> fetch_at = {};
   Duration backoff{};
-  // The last log that the previous Fetch requested. The next Fetch continues after it.
+  // The last log in our previous request. The next request starts after it, so all logs get a turn.
   std::pair<Epoch, Track> asked_last = {};
   std::map<LogId, Offer> offers = {};
 };
 
-// AntiEntropy's state for one peer: a rate limit and the progress of log comparisons.
+// The state of comparing logs with one peer, including a rate limit for the messages.
 struct DigestState {
   struct Difference {
     DigestPair ours, theirs;
     int looks = 0;  // number of comparisons since the logs last changed on either side
   };
-  TokenBucket budget;  // limits the bytes of Digest messages sent to the peer
-  std::map<CellIndex, Difference> differences = {};  // the last mismatch of root hashes, by cell
-  std::set<CellIndex> walked = {};  // cells to compare again when the peer has sent new entries
+  TokenBucket budget;  // limits the bytes that we send to the peer to compare logs
+  // For each group of nodes, our log hashes and the peer's when they last differed.
+  std::map<CellIndex, Difference> differences = {};
+  // The groups of nodes whose logs we compare again once the peer has sent us new entries.
+  std::set<CellIndex> walked = {};
 };
 
 // In-memory state about another node. It does not survive a restart.
 struct PeerRecord {
-  // From the peer's last Hello.
-  std::shared_ptr<const NodeStatus::Protocol> speaks = {};  // null: no Hello came yet
+  // The following fields come from the peer's last announcement (Hello).
+  std::shared_ptr<const NodeStatus::Protocol> speaks = {};  // protocol version; null if unknown
   Role role = Role::agent;
   std::string name = {};
   Nonce nonce{};
   std::uint64_t counter = 0;
   Bytes public_key = {};  // a gateway's key, to verify its Acks and time replies
-  // True for an agent that stores other nodes' logs. We learn this from the agent's Hello, or when
-  // it asks to compare logs (a Digest), which only such agents do.
+  // True for an agent that stores other nodes' logs. We learn this from its announcement, or from
+  // its request to compare logs, which other agents never send.
   bool keeper = false;
   bool keeps_cell = false, keeps_fleet = false;
 
   bool up = false;
   Instant last_heard{};
   UtcMicros last_heard_utc = 0;
-  std::vector<CellIndex> cells = {};  // cells in which we heard the peer; sorted, never empty
-  bool overdue = false;  // this gateway failed to forward in time, so it now ranks last
+  // The groups of nodes in which we have heard the peer. Sorted and never empty.
+  std::vector<CellIndex> cells = {};
+  // True for a gateway that failed to forward a segment in time, so we no longer rely on it.
+  bool overdue = false;
 
   struct Time {
     bool synchronised = false;
@@ -67,9 +71,10 @@ struct PeerRecord {
   };
   std::optional<Time> time = {};
   CloneDetector clones = {};
-  std::uint64_t last_ack = 0;  // counter of the peer's latest Ack; resets when the peer restarts
+  // The message counter of the peer's latest acknowledgement. Reset when the peer restarts.
+  std::uint64_t last_ack = 0;
 
-  // The peer's last report about its disk and its inputs.
+  // The peer's last report on its disk usage and its sensor inputs.
   struct Report {
     Vector::Storage storage;
     Vector::Inputs inputs;
@@ -77,9 +82,9 @@ struct PeerRecord {
   };
   std::optional<Report> report = {};
 
-  // The logs to which the peer has subscribed, and the cell into which to forward them.
+  // The logs to which the peer has subscribed, and the group of nodes in which it listens for them.
   struct Subscription {
-    // After a burst of four, answer one subscription request every this many seconds.
+    // Rate limit: we answer four subscription requests at once, then one per this many seconds.
     static constexpr std::int64_t kAnswerSeconds = 5;
     CellIndex cell = 0;
     std::vector<Followed> follows = {};

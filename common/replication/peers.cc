@@ -130,7 +130,7 @@ bool Peers::add_replica(const NodeId& node, CellIndex cell) {
   return replicas_[cell].insert(node).second;
 }
 
-// ---- cells ----
+// ---- cells (groups of nodes) ----
 
 const std::vector<CellIndex>& Peers::cells_of(const NodeId& node) const {
   static const std::vector<CellIndex> kNone;
@@ -219,7 +219,7 @@ bool Peers::any_beyond(CellIndex cell) const {
 bool Peers::subscribe(Instant now, const NodeId& agent, CellIndex cell,
                       std::vector<Followed> follows) {
   PeerRecord& peer = peers_.at(agent);
-  DUNLIN_CHECK(peer.up);  // an offline peer has no subscription; see set_down()
+  DUNLIN_CHECK(peer.up);  // only an online peer can have a subscription
   unsubscribe(agent, peer);
   if (!peer.subscription) peer.subscription = PeerRecord::Subscription{};
   PeerRecord::Subscription& its = *peer.subscription;

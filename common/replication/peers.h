@@ -14,17 +14,16 @@
 
 namespace dunlin::replication {
 
-// Returns whether a Hello's capabilities announce a keeper: an agent that replicates other nodes'
-// logs.
+// Returns whether a peer's announced capabilities say that it stores other nodes' logs.
 bool says_keeper(const std::vector<std::string>& capabilities);
 
-// The table of all nodes that this node has heard from: whether they are up, their cells and their
-// subscriptions. Certificates are in Members instead, because this table may forget a peer.
+// All nodes that this node has heard from, with their online state, their groups and their
+// subscriptions. This table may evict a peer, so certificates are kept in Members instead.
 class Peers {
  public:
   Peers(const NodeId& self, std::vector<std::string> cells, const Members& members);
 
-  // ---- presence ----
+  // ---- which peers are online ----
 
   const PeerRecord* find(const NodeId& node) const;  // returns null for an unknown peer
   PeerRecord* find(const NodeId& node) {
@@ -35,9 +34,10 @@ class Peers {
   // has been silent longest, or returns `too_large` if all peers are up.
   Result<PeerRecord*> add(const NodeId& node, CellIndex cell);
   void erase(const NodeId& node);
-  // Copies a Hello into the peer's record. Does not change whether the peer is up.
+  // Copies a peer's announcement into its record. Does not mark the peer as online or offline.
   void update(PeerRecord& peer, const Hello& hello);
-  void set_up(const NodeId& node);  // the peer must be in the table
+  // Marks a peer as online. The peer must have been added with add().
+  void set_up(const NodeId& node);
   // Marks a peer as down, ends its subscription and drops its FetchState and DigestState. Call
   // Fetcher::on_peer_down() first. Returns true if the peer was an online gateway.
   bool set_down(const NodeId& node);
@@ -46,48 +46,50 @@ class Peers {
   bool is_gateway(const NodeId& node) const;
   // Returns whether the peer is a gateway, or an authorised agent that replicates others' logs.
   bool keeps_others(const NodeId& node) const;
-  // Returns whether the peer is an authorised replica of all logs in `cell`.
+  // Returns whether the peer stores all logs of `cell` (a group of nodes) and is authorised to.
   bool is_replica(const NodeId& node, CellIndex cell) const;
-  // Returns the online peers with which this node compares the logs of `cell`.
+  // Returns the online peers with which this node compares the logs of `cell` (a group of nodes).
   const std::set<NodeId>& replicas(CellIndex cell) const { return replicas_[cell]; }
-  // Adds a peer that is up to replicas(). Returns false if the peer is listed already.
+  // Adds an online peer to those with which we compare logs. Returns false if it was among them.
   bool add_replica(const NodeId& node, CellIndex cell);
 
-  // ---- cells ----
+  // ---- cells (groups of nodes) ----
 
   CellIndex cells() const { return static_cast<CellIndex>(names_.size()); }
   const std::string& cell_name(CellIndex cell) const { return names_[cell]; }
   const std::optional<CellIndex>& backbone() const { return backbone_; }
 
-  void heard_in(const NodeId& node, CellIndex cell);  // the peer must be in the table
+  // Records that we heard a peer in `cell`. The peer must have been added with add().
+  void heard_in(const NodeId& node, CellIndex cell);
   // Records the cell (group of nodes) of a node that we know only from another peer's list of logs.
   void place(const NodeId& node, CellIndex cell);
   bool in_cell(const NodeId& node, CellIndex cell) const;
   std::vector<NodeId> nodes_in(CellIndex cell) const;
-  // Returns the cell (group of nodes) whose topics carry a direct message to the node. Prefers the
-  // backbone, the gateways' cell, if the node has joined it. Returns our first cell for an unknown
-  // node.
+  // Returns the cell (group of nodes) through which we send direct messages to the node. Prefers
+  // the gateways' group if the node is in it. For an unknown node, returns our own first group.
   CellIndex inbox_cell(const NodeId& node) const;
-  // Returns the name of the node's first cell (group of nodes), or an empty string. Skips the
-  // backbone, the cell that only links gateways.
+  // Returns the name of the first group of nodes that the node is in, or an empty string. The group
+  // that only links the gateways does not count.
   std::string_view home(const NodeId& node) const;
   bool has_cell(const NodeId& node) const { return !cells_of(node).empty(); }
 
   // ---- gateways ----
-  // The gateways of a cell share its nodes by rendezvous hashing (Thaler and Ravishankar 1998). So
-  // they need no agreement, and a gateway that comes or goes moves only its own share.
+  // When several gateways serve the same agents, rendezvous hashing (Thaler and Ravishankar 1998)
+  // picks the responsible gateway for each agent. The gateways need no coordination, and when one
+  // comes or goes, only its own agents are reassigned.
 
   // Returns the other gateways that are up.
   const std::set<NodeId>& gateways() const { return gateways_; }
-  // Returns this gateway's position in the order in which the cell's gateways take responsibility
-  // for the node `origin`. 0 means that this gateway is responsible.
+  // Returns how many gateways come before this one in being responsible for the node `origin`. If
+  // the result is 0, this gateway forwards that node's segments.
   std::size_t rank(const NodeId& origin, CellIndex cell) const;
   // Returns the gateway that is responsible for the node `origin`, or null if this gateway is.
   const NodeId* first(const NodeId& origin, CellIndex cell) const;
-  // Returns whether another gateway serves the cell and forwards its segments in time.
+  // Returns whether another online gateway serves `cell` (a group of nodes) and has not been late
+  // in forwarding segments.
   bool any_serves(CellIndex cell) const;
-  // Returns whether any peer needs the segments of `cell` forwarded to the backbone, the topics
-  // that link the gateways.
+  // Returns whether segments from `cell` (a group of nodes) must be forwarded to the gateways' own
+  // topics, because a peer listens for them there.
   bool any_beyond(CellIndex cell) const;
   // Records that an online agent subscribes to the gateways' topics (the backbone) to replicate the
   // whole fleet.
@@ -116,12 +118,14 @@ class Peers {
   const Members& members_;
   std::optional<CellIndex> backbone_;
   std::map<NodeId, PeerRecord> peers_;
-  std::map<NodeId, std::vector<CellIndex>> placed_;  // the cells of nodes that have no PeerRecord
-  // Indexes of the peers that are up.
+  // For each node that we know only from other peers' lists of logs, the group that it belongs to.
+  std::map<NodeId, std::vector<CellIndex>> placed_;
+  // These containers hold only online peers, for fast lookup.
   std::set<NodeId> gateways_;
   std::set<NodeId> backbone_agents_;
-  std::vector<std::set<NodeId>> replicas_;             // the peers that replicate each cell
-  std::map<std::string, std::set<NodeId>> followers_;  // subscribers, by the name that they follow
+  std::vector<std::set<NodeId>> replicas_;  // for each group, the peers that store all its logs
+  // For each node name, the agents that subscribe to that node's logs.
+  std::map<std::string, std::set<NodeId>> followers_;
   // The protocol version and capabilities from the latest Hello. Peers that announce the same
   // values share this object to save memory.
   std::shared_ptr<const NodeStatus::Protocol> speaks_;

@@ -11,8 +11,8 @@ namespace dunlin::replication {
 
 namespace {
 
-// The most signatures to check in advance for one message. Few suffice: pushed messages have few
-// segments, and in longer messages one signature covers several segments through the hash chain.
+// The most signatures that we check in advance for one message. Unrequested messages have few
+// segments. In longer messages, the hash chain lets one signature prove several segments.
 constexpr std::size_t kChecksMax = 16;
 
 }  // namespace

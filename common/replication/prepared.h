@@ -22,13 +22,14 @@ std::size_t decoding_cost(const Result<DecodedSegment>& decoded);
 class Prepared {
  public:
   struct Segment {
-    Result<DecodedSegment> decoded;              // without the entries, to save memory
-    std::optional<Result<void>> signature = {};  // result of the check with the sender's key
+    Result<DecodedSegment> decoded;  // only the summary; the entries are dropped to save memory
+    // The result of verifying the segment's signature, if that was done in advance.
+    std::optional<Result<void>> signature = {};
   };
 
   Prepared() = default;  // holds no results
-  // Decodes the segments in `envelope` up to the limit kDecodedMax, and checks signatures with the
-  // sender's `key`. Skips segments of control tracks, whose decoded entries would have to stay in
+  // Decodes the segments in `envelope`, up to kDecodedMax bytes, and checks their signatures with
+  // the sender's `key`. Skips metadata segments, because their decoded entries would take much
   // memory.
   Prepared(ByteView envelope, const NodeId& sender, Bytes key, Verifier& verifier);
 
@@ -36,7 +37,8 @@ class Prepared {
   const Segment* find(const std::shared_ptr<const Bytes>& bytes) const;
   // Returns the result of the signature check with this key, or null if there was none.
   const Result<void>* signature(const std::shared_ptr<const Bytes>& bytes, const Bytes& key) const;
-  std::size_t cost() const { return cost_; }  // sum of decoding_cost()
+  // Returns the number of bytes that were decoded, as a measure of the work done.
+  std::size_t cost() const { return cost_; }
 
  private:
   struct ByContent {

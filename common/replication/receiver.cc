@@ -12,9 +12,8 @@ namespace {
 
 constexpr std::size_t kQuarantineLimitsMax = 1024;
 
-// Returns an upper bound for the memory that a segment takes until it is durable. A segment of a
-// control track also keeps its decoded entries, whose contents take up to 16 times their encoded
-// size.
+// Returns an upper bound of the memory that a segment takes until it is durable. For metadata
+// segments we also keep the decoded entries, which take up to 16 times their encoded size.
 std::size_t memory_of(const DecodedSegment& segment, std::size_t bytes) {
   const std::size_t sum = bytes + segment.info.streams.size() * sizeof(segment.info.streams[0]);
   if (segment.info.log.track != kControlTrack) return sum;
@@ -24,7 +23,7 @@ std::size_t memory_of(const DecodedSegment& segment, std::size_t bytes) {
   return sum + entries;
 }
 
-// Returns `log`, and every log that `entries` declare closed (Seal) or partly lost (Lost).
+// Returns `log` and all logs that `entries` refer to, by closing them or by reporting lost entries.
 std::set<LogId> named_by(const LogId& log, const std::vector<Entry>& entries) {
   std::set<LogId> named{log};
   if (log.track != kControlTrack) return named;
@@ -109,7 +108,7 @@ Result<void> Receiver::take(const Moment& now, const std::shared_ptr<const Bytes
                             std::uint64_t request, const Prepared& prepared, Batch& batch) {
   DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(*bytes));
   const LogId& id = header.log;
-  if (!c_.receives(id)) return {};  // a gateway forwarded our own segment
+  if (!c_.receives(id)) return {};  // ignore our own segment, which a gateway has forwarded
   DUNLIN_TRY(c_.table.check_room(now.mono, {id}, options_.logs_max));
   const auto wait = [&]() -> Result<void> {
     if (batch.imported)
@@ -117,8 +116,8 @@ Result<void> Receiver::take(const Moment& now, const std::shared_ptr<const Bytes
     fetcher_.wait_for_control(now, {id.node, batch.from, batch.cell, request, bytes});
     return {};
   };
-  // If a peer relays a segment of an unknown node, buffer the segment instead of refusing it. We
-  // then fetch the node's control track, and the peer sends the node's certificate along.
+  // A peer may relay a segment of a node that we do not know. Buffer it instead of refusing it, and
+  // fetch the node's first entries, which come with its certificate.
   const PeerRecord* const from = c_.peers.find(batch.from);
   const bool brings_others = from != nullptr && from->up && c_.peers.keeps_others(batch.from);
   const bool own = id.node == c_.self();
@@ -187,8 +186,8 @@ void Receiver::accept(const Moment& now, DecodedSegment decoded, const std::set<
     if (const Bytes* certificate = c_.members.certificate_of(id.node))
       batch.members.push_back({id.node, open.public_key, open.name, *certificate});
   }
-  // Add new logs to the table before the commit, so that they already count against `logs_max` when
-  // the next segment arrives.
+  // Register new logs before the commit, so that they already count against our limit on the number
+  // of logs when the next segment arrives.
   for (const LogId& other : named) (void)c_.table.log(other);
   LogRecord& log = c_.table.log(id);
   const Seq proven = std::max(log.state.head(), log.writing().last().value_or(0));
@@ -225,8 +224,8 @@ bool Receiver::has_key(const NodeId& node) const {
   return known != c_.table.nodes.end() && !known->second.public_key.empty();
 }
 
-// Returns the public key of the segment's author. The first segment of a node's control track
-// contains the key itself, in its Open entry.
+// Returns the public key of the segment's author. If the segment begins the author's metadata log,
+// the key comes from the segment itself.
 Result<const Bytes*> Receiver::key_of(const SegmentHeader& header,
                                       const DecodedSegment& decoded) const {
   const bool starts = header.log.track == kControlTrack && header.first == 1;
@@ -253,8 +252,8 @@ void Receiver::introduce(const Moment& now, const NodeId& peer, const Segments& 
     const Result<std::optional<NodeId>> met = c_.members.introduce(certificate);
     if (!met.ok()) c_.refuse(peer, met.error());
     if (!met.ok() || !*met || !has_key(**met)) continue;
-    // We know this node from before the fleet had its current certificate authority, so we still
-    // need to store its certificate.
+    // We stored this node's key before the fleet had its current certificate authority. So its new
+    // certificate is not on disk yet.
     const auto node = c_.table.nodes.find(**met);
     keep({node->first, node->second.public_key, node->second.name, certificate});
     retry_waiting(now, node->first);
@@ -287,7 +286,7 @@ void Receiver::retry_waiting(const Moment& now, const NodeId& origin) {
   }
 }
 
-// ---- checks ----
+// ---- checking received segments ----
 
 // Returns whether the next segment of the log is already verified and continues this segment's hash
 // chain. That proves this segment too, so its signature needs no check.
@@ -309,7 +308,8 @@ Result<void> Receiver::check_pieces(const LogRecord& log, const SegmentInfo& inf
   return {Errc::backpressure, "log " + info.log.to_string() + " has too many gaps"};
 }
 
-// Refuses a segment whose reports of lost entries would give a log too many separate lost ranges.
+// Refuses a segment that reports so many separate ranges of lost entries that a log would exceed
+// our limit on such ranges.
 Result<void> Receiver::check_lost(const LogId& id, const std::vector<Entry>& entries) const {
   if (id.track != kControlTrack) return {};
   std::map<LogId, IntervalSet> lost;
@@ -329,7 +329,7 @@ Result<void> Receiver::check_lost(const LogId& id, const std::vector<Entry>& ent
   return {};
 }
 
-// ---- writes ----
+// ---- writing to storage ----
 
 void Receiver::write(Batch batch) {
   const Token token = c_.next_token();
@@ -407,7 +407,8 @@ std::vector<SegmentRecord> Receiver::on_stored(const Moment& now, const Batch& b
   return news;
 }
 
-// Handles a failed write. No Ack is sent, so the author retains the entries and we refetch them.
+// Handles a failed write of received segments. We have not acknowledged them, so their author still
+// has them and we can fetch them again.
 void Receiver::on_failed(const Moment& now, const Batch& batch, const Error& error) {
   c_.notice(Notice::Kind::storage_failed, c_.self(), error.message());
   for (const SegmentRecord& segment : batch.segments)
@@ -431,8 +432,8 @@ void Receiver::on_branch(const SegmentInfo& info, const WriteOutcome& outcome) {
       info.log.to_string() + " has two different entries " + std::to_string(outcome.fork_seq));
 }
 
-// Records a committed segment in the LogTable, and applies its metadata: the node's key (Open),
-// closed logs (Seal) and lost entries (Lost).
+// Updates our in-memory state for a committed segment. Also applies any metadata in it: the node's
+// name, and which of its logs are closed or have lost entries.
 void Receiver::admit(const Moment& now, const SegmentRecord& segment) {
   const SegmentInfo& info = segment.info;
   c_.clock.heard(now, info.hlc_last);
@@ -465,21 +466,21 @@ void Receiver::admit(const Moment& now, const SegmentRecord& segment) {
 
 // ---- replies to the authors of logs ----
 
-// Tells a node that its segments are stored, and schedules the signed Ack. Skips an offline node,
-// which asks for an Ack when it reconnects.
+// Tells a node that its segments are stored, and schedules a signed acknowledgement. Skips an
+// offline node, which asks for the acknowledgement when it reconnects.
 void Receiver::acknowledge(const Moment& now, const NodeId& from, const NodeId& origin,
                            const Committed& durable) {
   const PeerRecord* const peer = c_.peers.find(origin);
   const bool in_reach = (peer != nullptr && peer->up) || from == origin;
   if (!options_.archives || !in_reach || c_.members.is_authority(origin)) return;
-  // Acknowledge another gateway's entries too: a program that wrote to its tables may be waiting.
+  // Acknowledge another gateway's table changes too, because the program that made them may be
+  // waiting for that.
   if (c_.peers.gateways().contains(origin)) {
     if (std::ranges::count(durable.logs, kTablesTrack, &LogId::track) > 0) sign_soon(now, origin);
     return;
   }
-  // Each gateway that serves the log's author will send it a signed Ack later. To confirm the
-  // arrival sooner, the one gateway that is responsible for the author sends an unsigned report (a
-  // Vector) now.
+  // The signed acknowledgement comes with a delay. So that the author learns of the arrival sooner,
+  // the gateway that is responsible for it also sends an unsigned report now.
   if (c_.peers.rank(origin, c_.peers.inbox_cell(origin)) == 0) tell(origin, &durable.logs);
   sign_soon(now, origin, durable.bytes);
 }
@@ -495,7 +496,7 @@ void Receiver::sign_soon(const Moment& now, const NodeId& origin, std::size_t mo
 void Receiver::sign_acks(const Moment& now) {
   for (const NodeId& origin : ack_schedule_.take_due(now.mono)) {
     const PeerRecord* const peer = c_.peers.find(origin);
-    if (peer == nullptr || !peer->up) continue;  // an offline node asks for its Ack later
+    if (peer == nullptr || !peer->up) continue;  // an offline node asks again when it returns
     Envelope envelope{c_.nonce, ++c_.last_counter, {}};
     Ack ack{origin, peer->nonce, c_.vector_of(origin).logs, {}};
     const Result<Signature> signature = c_.signer.sign(ack_statement(c_.self(), ack, envelope));
@@ -509,7 +510,7 @@ void Receiver::sign_acks(const Moment& now) {
   }
 }
 
-// ---- claims and retention ----
+// ---- entries that peers announce, and deleting old entries ----
 
 Result<void> Receiver::on_claim(const Moment& now, const LogId& id, Seq head) {
   if (id.node == c_.self() || head == 0) return {};
@@ -556,9 +557,10 @@ void Receiver::retired(const Retire& retire) {
 
 void Receiver::refuse(const Moment& now, const NodeId& peer,
                       const std::shared_ptr<const Bytes>& bytes, const Error& error) {
-  constexpr std::int64_t kRow = 2048;  // storage overhead of a quarantined segment
+  constexpr std::int64_t kRow = 2048;  // bytes that storage adds to each refused segment
   c_.refuse(peer, error);
-  if (error.code == Errc::backpressure) return;  // the segment will be fetched again
+  // Do not quarantine a segment that we refused only for overload. We will fetch it again.
+  if (error.code == Errc::backpressure) return;
   if (quarantine_limit(peer).take(now.mono, kRow + static_cast<std::int64_t>(bytes->size())))
     quarantine(now, peer, bytes, error);
 }

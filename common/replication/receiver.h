@@ -40,23 +40,24 @@ class Receiver {
   // Handles the result of a storage write. Returns false if this object did not request the write.
   bool on_write_finished(const Moment& now, const WriteFinished& finished);
 
-  // Sends `origin` a Vector that describes our copies of its logs, limited to `changed` if given.
+  // Tells the node `origin` which of its entries we store. If `changed` is given, the report covers
+  // only those logs.
   void tell(const NodeId& origin, const std::set<LogId>* changed = nullptr);
-  // Schedules an Ack for the author of a log. `more_bytes` is the size of its newly durable
-  // segments.
+  // Schedules a signed acknowledgement to the node `origin`. `more_bytes` is the size of its newly
+  // stored segments; many bytes bring the acknowledgement forward.
   void sign_soon(const Moment& now, const NodeId& origin, std::size_t more_bytes = 0);
-  // Sends the Acks that are due.
+  // Signs and sends the acknowledgements that are due.
   void sign_acks(const Moment& now);
 
  private:
   // Received segments and related records that go to storage in one Write.
   struct Batch {
     Lane lane = Lane::live;
-    CellIndex cell = 0;         // the cell in which the segments arrived
+    CellIndex cell = 0;         // the group of nodes in which the segments arrived
     NodeId from;                // the peer that sent the segments
-    std::uint64_t request = 0;  // the pending Fetch that the segments answer; 0: none
+    std::uint64_t request = 0;  // id of our request that the segments answer; 0: none
     std::vector<SegmentRecord> segments;
-    bool imported = false;  // the segments come from a file, so output Imported
+    bool imported = false;  // an operator imports the segments from a file and awaits the result
     Retire retire;
     std::vector<KnownNode> members;
     std::vector<Quarantined> refused;
@@ -112,7 +113,7 @@ class Receiver {
   std::size_t writing_bytes_ = 0;  // memory that the pending writes take
   // For each segment that is being written, holds the hash of the entry just before that segment.
   std::map<std::pair<LogId, Seq>, Hash> arriving_;
-  std::vector<KnownNode> unkept_;  // certificates to retry with the next write
+  std::vector<KnownNode> unkept_;  // certificates whose write failed; the next write retries them
   // Limits the bytes quarantined for each peer. If there are too many peers, the rest share a
   // limit.
   std::map<NodeId, TokenBucket> quarantine_limits_;

@@ -53,7 +53,7 @@ Result<void> Replica::start(const Moment& now, ReplicaStart start) {
     const LogId id = state.id();
     LogRecord& log = context_.table.log(id);
     log.state = std::move(state);
-    log.settle(now.mono);  // measure the age of existing gaps from now
+    log.settle(now.mono);
   }
   context_.table.forked.insert(start.forked.begin(), start.forked.end());
   context_.clock.start(start.own_hlc);
@@ -124,16 +124,16 @@ std::optional<Output> Replica::poll() {
 // Passes results between the replica's components after each input. The order matters: each block
 // below uses the results of the blocks before it.
 void Replica::after_step(const Moment& now) {
-  // Remove revoked nodes first. A revoked gateway's acknowledgements no longer count, and the code
-  // below must see which of our entries have become unacknowledged.
+  // Remove revoked nodes first. A revoked gateway's acknowledgements no longer count, and the later
+  // steps must see the corrected set of acknowledged entries.
   for (const NodeId& node : context_.members.take_revoked()) expel(now, node);
 
   const Uplink::News news = uplink_.take_news();
   if (news.acks) origin_.on_acks_changed(now);
   if (!news.written.empty()) forwarder_.written(news.written);
 
-  // Start repairs before closing old logs with a Seal, because a diverged log must not be closed
-  // until it is repaired.
+  // Start repairs before closing old logs, because a diverged log must be repaired before it is
+  // closed.
   for (const Uplink::Stray& stray : news.strays) {
     seal_schedule_.forget(stray.item.log);
     branch_repair_.begin(now, stray);
@@ -141,16 +141,15 @@ void Replica::after_step(const Moment& now) {
   for (const Vector::Item& item : news.ended) seal_schedule_.heard(now, item);
   origin_.end_logs(now, seal_schedule_.take_due(now));
 
-  // Let these components continue their pending work, in any order. If that work has results for
-  // the code above, they are handled after the replica's next input.
+  // Let these components continue their pending work; their order does not matter. Any results that
+  // they produce are passed on after the replica's next input.
   branch_repair_.look(now);
   anti_entropy_.look(now);
   subscriber_.look(now);
   origin_.look_at_clock(now);
 
-  // Publish a new Hello if peers need our time, or if we may now announce our logs because they
-  // matched a peer's copy. Do this last, so that the Hello also lists a log whose repair has just
-  // finished.
+  // Announce this node again if peers need its time, or if it may now list its logs because they
+  // were checked for forks. Do this last, so that the list includes a log that was just repaired.
   const bool names_heads = news.confirmed && context_.link_up;
   if (time_sync_.look(now) || names_heads) publish_hello(now);
 
@@ -178,8 +177,8 @@ void Replica::on_deadline(const Moment& now) {
   if (due(Timer::last_seen)) write_last_seen(now);
 }
 
-// Updates the timers that are derived from component state. Components set the other timers
-// directly.
+// Sets the timers of the components that report their next deadline. The other components set their
+// timers themselves.
 void Replica::set_timers() {
   Timers& timers = context_.timers;
   timers[Timer::own_log] = origin_.next_deadline();

@@ -19,8 +19,8 @@ namespace dunlin::replication {
 
 struct ReplicaOptions {
   Role role = Role::agent;
-  // The cells (groups of nodes that share MQTT topics) to join. An agent belongs to the first; a
-  // gateway serves all. May include the backbone (kBackboneName), the cell that links gateways.
+  // The cells (groups of nodes that share MQTT topics) to join. An agent belongs to the first one,
+  // and a gateway serves all. The cell named kBackboneName links the gateways with each other.
   std::vector<std::string> cells{"default"};
   Interest interest = {};  // for agents: which other nodes' logs to replicate
   OriginOptions origin;
@@ -41,7 +41,7 @@ struct ReplicaStart {
   std::vector<Lost> own_lost;
   Hlc own_hlc;
   std::vector<TimeAnchor> own_anchors = {};
-  // Last boot in which we stored readings without UTC; 0: none.
+  // The number of the last boot in which we stored readings without knowing UTC; 0: none.
   std::uint64_t own_timeless_boot = 0;
   std::vector<LogId> forked = {};  // logs of which two conflicting versions exist
   std::vector<std::pair<Hlc, Revoke>> revocations = {};
@@ -76,7 +76,8 @@ class Replica {
   const Stats& stats() const { return context_.stats; }
   // Adds readings that a sensor input rejected to this node's count of refused readings.
   void count_refused(std::uint64_t readings) { context_.inputs.refused(readings); }
-  // Sets the types of the sensor inputs that fail now, at most 32, and reports them to gateways.
+  // Sets which sensor inputs are failing now, by type name and at most 32. Reports them to
+  // gateways.
   void set_failing(const Moment& now, std::vector<std::string> types) {
     context_.inputs.failing(std::move(types));
     uplink_.say_soon(now);
@@ -89,9 +90,9 @@ class Replica {
   std::size_t gateways_holding(const LogId& log, Seq seq) const;
   // Returns the public key of a peer that is up, else null.
   const Bytes* key_of(const NodeId& node) const;
-  // Returns the nodes known to be in `cell`.
+  // Returns the nodes known to be in `cell` (a group of nodes).
   std::vector<NodeId> met_in(CellIndex cell) const { return context_.peers.nodes_in(cell); }
-  // Returns the class of topic on which this node publishes its Hello.
+  // Returns the class of MQTT topic on which this node announces itself.
   TopicClass presence() const {
     return presence_topic(options_.role == Role::gateway || options_.interest.any());
   }
@@ -103,7 +104,7 @@ class Replica {
                                  std::size_t max = std::numeric_limits<std::size_t>::max()) const;
 
  private:
-  // replica.cc: steps and timers
+  // Defined in replica.cc: the handling of inputs and timers.
   Result<void> on_input(const Moment& now, const Input& input);
   void on_deadline(const Moment& now);
   void after_step(const Moment& now);
@@ -111,7 +112,7 @@ class Replica {
   void on_retire(const Moment& now, const Retire& retire);
   void write_last_seen(const Moment& now);
 
-  // replica_presence.cc: this node's Hello, and the presence of peers
+  // Defined in replica_presence.cc: announcing this node, and tracking which peers are online.
   std::vector<std::string> capabilities() const;
   Result<Bytes> make_hello(const Moment& now, NodeState state);
   void publish_hello(const Moment& now);
@@ -130,7 +131,7 @@ class Replica {
   void meet(const Moment& now, const NodeId& node, CellIndex cell);
   void expel(const Moment& now, const NodeId& node);
 
-  // replica_messages.cc: messages other than Hello, and access control for logs
+  // Defined in replica_messages.cc: the other messages, and access control for logs.
   Result<void> on_received(const Moment& now, const Received& received);
   Result<void> dispatch(const Moment& now, const Received& received, const Envelope& envelope);
   Result<void> on_vector(const Moment& now, const Received& received, const Vector& vector,
@@ -156,7 +157,7 @@ class Replica {
   bool takes(const Received& received, const LogId& log) const;
   bool may_have(const NodeId& requester, const LogId& log) const;
 
-  // status.cc
+  // Defined in status.cc: status reports for monitoring.
   void describe(const Moment& now, const PeerRecord& peer, NodeStatus& status) const;
   void describe_self(const Moment& now, NodeStatus& status) const;
 
@@ -174,7 +175,7 @@ class Replica {
   AuthorityRelay authority_relay_;
   Responder responder_;
   TimeSync time_sync_;
-  std::optional<Token> last_seen_token_;  // the write of write_last_seen() that is under way
+  std::optional<Token> last_seen_token_;  // identifies the pending write of last-seen times
   Bytes will_;
 };
 

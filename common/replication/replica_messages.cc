@@ -34,11 +34,11 @@ Lane lane_of(const Message& message) {
 }  // namespace
 
 Result<void> Replica::on_received(const Moment& now, const Received& received) {
-  if (received.payload.empty()) {  // somebody cleared a retained message
+  if (received.payload.empty()) {  // an empty payload deletes a retained MQTT message
     if (received.topic == TopicClass::authority) authority_relay_.publish_soon(now);
     return {};
   }
-  // The broker also delivers our own messages on topics to which we subscribe.
+  // Ignore our own segments, which the broker delivers back because we subscribe to their topic.
   if (received.topic_node == self() &&
       (received.topic == TopicClass::live || received.topic == TopicClass::bulk))
     return {};
@@ -85,11 +85,11 @@ Result<void> Replica::dispatch(const Moment& now, const Received& received,
   if (const auto* segments = std::get_if<Segments>(&message))
     return on_segments(now, received, *segments, envelope.nonce);
   if (const auto* follow = std::get_if<Follow>(&message)) return on_follow(now, received, *follow);
-  context_.stats.unknown.messages += 1;  // a newer minor version added this message type
+  context_.stats.unknown.messages += 1;  // this message type is from a newer protocol version
   return {};
 }
 
-// ---- Vectors and Digests ----
+// ---- reports and comparisons of logs ----
 
 Result<void> Replica::on_vector(const Moment& now, const Received& received, const Vector& vector,
                                 Nonce instance) {
@@ -100,21 +100,21 @@ Result<void> Replica::on_vector(const Moment& now, const Received& received, con
   const Peers& peers = context_.peers;
   if (PeerRecord* const peer = context_.peers.find(sender); peer != nullptr && vector.storage)
     peer->report = {*vector.storage, vector.inputs.value_or(Vector::Inputs{}), now.mono};
-  // While no gateway is online, an agent that replicates our logs stands in for one. Use its report
-  // (Vector) to check our logs and to learn which entries arrived.
+  // While no gateway is online, an agent that stores our logs takes its place. Use that agent's
+  // report to check our logs for forks and to learn which entries arrived.
   const bool stands_in =
       peers.gateways().empty() && received.topic == TopicClass::inbox && peers.keeps_others(sender);
   if (peers.is_gateway(sender) || stands_in)
     return uplink_.on_vector(now, sender, vector), Result<void>{};
   if (!keeps_others()) return {};
-  // An agent has reported its newest entries, so reply with the entries that we store. If the agent
-  // addressed us directly, it also wants a signed Ack.
+  // An agent has reported its newest entries, so reply with the entries that we store. If it sent
+  // the report directly to us instead of broadcasting it, it also wants a signed acknowledgement.
   answer_origin(sender);
   if (options_.role == Role::gateway && received.topic == TopicClass::inbox)
     receiver_.sign_soon(now, sender);
   for (const Vector::Item& item : vector.logs) {
-    // Ignore logs that we do not know yet, because a Vector is unsigned. Only a signed Hello or
-    // segment may add a log to the table.
+    // Ignore logs that we do not know yet, because this report is unsigned and could be forged.
+    // Only signed messages may introduce a log.
     if (item.log.node == sender && context_.table.find(item.log) != nullptr && wants(item.log))
       DUNLIN_TRY(receiver_.on_claim(now, item.log, item.head));
   }
@@ -139,8 +139,8 @@ Result<void> Replica::on_digest(const Moment& now, const Received& received, con
     PeerRecord* const peer = context_.peers.find(sender);
     if (context_.peers.is_gateway(sender)) {
       meet(now, sender, received.cell);
-      // A gateway answers our subscription with a list of logs. It sends the list as a Digest
-      // message whose hashes are zero, which tells it apart from a request to compare logs.
+      // The Digest message has two uses. With all-zero hashes, it is the gateway's list of the logs
+      // that match our subscription. Otherwise it asks us to compare logs.
       if (received.topic == TopicClass::inbox && digest.roots == DigestPair{})
         return offer(sender, subscriber_.on_answer(now, sender, digest)), Result<void>{};
     } else if (options_.role == Role::gateway && digest.roots == DigestPair{} &&
@@ -151,8 +151,8 @@ Result<void> Replica::on_digest(const Moment& now, const Received& received, con
       }
       return {};
     }
-    // Only agents that store other nodes' logs send a Digest. Record that this agent does, in case
-    // we missed the Hello in which it said so.
+    // Only agents that store other nodes' logs ask to compare logs. Record that this agent is one
+    // of them, in case we missed its announcement.
     if (peer != nullptr && !context_.peers.keeps_others(sender) &&
         context_.members.may_keep_cell(sender)) {
       peer->keeper = peer->keeps_cell = true;
@@ -162,19 +162,19 @@ Result<void> Replica::on_digest(const Moment& now, const Received& received, con
   return anti_entropy_.on_digest(now, received, digest, envelope.counter);
 }
 
-// ---- Acks and the time ----
+// ---- acknowledgements and time replies ----
 
 Result<void> Replica::on_ack(const Moment& now, const NodeId& sender, const Ack& ack,
                              const Envelope& envelope) {
-  // Silently ignore Acks addressed to another node or to our previous run, and Acks from gateways
-  // outside the ArchivePolicy.
+  // Silently ignore an acknowledgement that is meant for another node or for our previous run, or
+  // that comes from a gateway that we are not configured to rely on.
   if (ack.origin != self() || ack.nonce != context_.nonce || !uplink_.ledger().counts(sender))
     return {};
   if (!context_.peers.is_gateway(sender))
     return {Errc::bad_signature, "the sender of the Ack is not a gateway"};
   PeerRecord& peer = *context_.peers.find(sender);
-  // Ignore an Ack that is older than the last one: the gateway may have lost entries in between.
-  // Also ignore the Ack of a restarted gateway whose new Hello has not arrived; we will ask again.
+  // Ignore an acknowledgement that a newer one has overtaken, because the gateway may have lost
+  // entries in between. Also ignore one from a restarted gateway until it has announced itself.
   if (envelope.nonce != peer.nonce || envelope.counter <= peer.last_ack) return {};
   DUNLIN_TRY(context_.verifier.verify(peer.public_key, ack_statement(sender, ack, envelope),
                                       ack.signature));
@@ -213,8 +213,8 @@ Result<void> Replica::on_segments(const Moment& now, const Received& received,
   if (options_.role == Role::gateway && received.topic != TopicClass::inbox &&
       context_.peers.is_gateway(received.topic_node)) {
     forwarder_.heard(received.topic_node, received.cell, fresh);
-    // Gateways forward segments to each other only on their own topics (the backbone). Segments
-    // forwarded elsewhere are meant for subscribed agents.
+    // A gateway takes another gateway's forwarded segments only from the topics that link gateways.
+    // On other topics, they are meant for subscribed agents.
     if (received.cell != context_.peers.backbone()) return {};
   }
   if (options_.role == Role::agent) {
@@ -271,7 +271,7 @@ void Replica::send_followed(const NodeId& agent, CellIndex cell,
   if (tables || !leaf.logs.empty()) answer();
 }
 
-// Tells a gateway of logs that it can fetch from this agent.
+// Sends a gateway a list of logs that this agent stores, so that the gateway can fetch them.
 void Replica::offer(const NodeId& gateway, const std::vector<LogId>& logs) {
   Digest::Leaf leaf{{}, true, {}};
   for (const LogId& log : logs) {
@@ -292,28 +292,29 @@ bool Replica::wants(const LogId& log) const {
          subscriber_.follows(log);
 }
 
-// Returns whether this agent accepts a received segment of `log`. The agent also hears segments
-// that gateways forward for other agents of the cell.
+// Returns whether this agent accepts a received segment of `log`. It must filter, because it also
+// receives segments that gateways publish for other agents on the same topics.
 bool Replica::takes(const Received& received, const LogId& log) const {
   if (received.cell == context_.peers.backbone() || subscriber_.follows(log)) return true;
-  // An agent with shared tables accepts the control track of any node, because it needs the key in
-  // that track to verify the node's table changes.
+  // An agent with shared tables accepts every node's metadata log, because that log holds the key
+  // that verifies the node's table changes.
   if (options_.interest.tables && log.track == kControlTrack) return true;
   if (!options_.interest.keeps_cell()) return false;
   if (received.topic_node == log.node) return true;  // the log's author sent it to us directly
-  // Accept segments that another replica sends directly to us even if no Fetch is running, because
-  // answers may arrive late.
+  // Accept segments that another replica sends directly to us, even if we have no request running.
+  // They may be a late answer to an earlier request.
   return received.topic == TopicClass::inbox && context_.peers.keeps_others(received.topic_node);
 }
 
-// Returns whether `requester` may fetch `log` from this node. Gateways may fetch any log, and every
-// node its own. Replicating agents may fetch their cell's logs, or all if their certificate allows.
+// Returns whether `requester` may fetch `log` from this node. A gateway may fetch any log, and
+// every node may fetch its own. An agent that stores others' logs may fetch those of its group, or
+// all logs if its certificate allows that.
 bool Replica::may_have(const NodeId& requester, const LogId& log) const {
   const Peers& peers = context_.peers;
   if (log.node == self() && !uplink_.may_serve(log)) return false;
   if (peers.is_gateway(requester) || log.node == requester) return true;
-  // Every member may fetch table changes, and their author's control track, whose key verifies
-  // them.
+  // Every node of the fleet may fetch table changes. It may also fetch their author's metadata log,
+  // which holds the key to verify them.
   const LogRecord* const tables = context_.table.find({log.node, log.epoch, kTablesTrack});
   if (options_.role == Role::gateway && is_kept_whole(log.track) && tables != nullptr &&
       tables->state.head() > 0)

@@ -1,11 +1,11 @@
-// The part of Replica that publishes this node's Hello and tracks which peers are online.
+// The part of Replica that announces this node (Hello messages) and tracks which peers are online.
 #include <algorithm>
 
 #include "common/replication/replica.h"
 
 namespace dunlin::replication {
 
-// ---- this node's Hello ----
+// ---- announcing this node ----
 
 std::vector<std::string> Replica::capabilities() const {
   std::vector<std::string> capabilities{"columns", "zstd"};
@@ -17,7 +17,7 @@ std::vector<std::string> Replica::capabilities() const {
   return capabilities;
 }
 
-// Builds, signs and encodes a Hello. With state `down`, it serves as the MQTT last will.
+// Builds and signs this node's announcement. With state `down`, it serves as the MQTT last will.
 Result<Bytes> Replica::make_hello(const Moment& now, NodeState state) {
   Hello hello;
   hello.node = self();
@@ -50,7 +50,7 @@ void Replica::publish_hello(const Moment& now) {
   context_.outputs.push_back(Send{presence(), self(), *std::move(hello), Lane::live, "hello"});
 }
 
-// Removes a retained Hello from the broker.
+// Removes a node's retained announcement from the broker.
 void Replica::clear_hello(const NodeId& node, TopicClass topic) {
   context_.outputs.push_back(Send{topic, node, {}, Lane::live, "hello"});
 }
@@ -65,7 +65,8 @@ void Replica::on_link_up(const Moment& now) {
   if (!context_.peers.gateways().empty()) uplink_.push_newest(now);
 }
 
-// Marks all peers as down. After a reconnect, the broker redelivers their retained Hellos.
+// Marks all peers as offline. After a reconnect, the broker redelivers their retained
+// announcements, which marks them as online again.
 void Replica::on_link_down() {
   context_.link_up = false;
   forwarder_.on_link_down();
@@ -81,7 +82,7 @@ void Replica::on_link_down() {
   time_sync_.on_link_down();
 }
 
-// ---- Hellos of peers ----
+// ---- announcements of peers ----
 
 Result<void> Replica::on_hello(const Moment& now, const Received& received, const Hello& hello,
                                const LaterFields& later) {
@@ -98,7 +99,8 @@ Result<void> Replica::on_hello(const Moment& now, const Received& received, cons
     // The broker published our last will after we reconnected. Announce that we are still up.
     if (hello.nonce == context_.nonce && hello.state == NodeState::down && context_.link_up)
       publish_hello(now);
-    // Our own Hello on the wrong topic is left over from an earlier configuration. Remove it.
+    // If our own announcement is on a topic that we no longer use, it is left over from an earlier
+    // configuration. Remove it.
     if (topic != presence()) clear_hello(self(), topic);
     return {};
   }
@@ -122,8 +124,8 @@ Result<void> Replica::on_hello(const Moment& now, const Received& received, cons
                     "two machines run with the key of " + hello.name);
   }
   if (same_instance && peer->up && hello.counter < peer->counter) {
-    // This Hello is older than the last one from the peer. Use it only to learn that the peer is
-    // also in the cell where the Hello arrived.
+    // A newer announcement of the peer has overtaken this one. Use this one only to learn that the
+    // peer is also in the group of nodes where it arrived.
     if (context_.peers.keeps_others(hello.node)) meet(now, hello.node, received.cell);
     return {};
   }
@@ -134,15 +136,15 @@ Result<void> Replica::on_hello(const Moment& now, const Received& received, cons
 void Replica::on_will(const Moment& now, const Hello& will, PeerRecord& peer) {
   if (peer.up) context_.notice(Notice::Kind::peer_down, will.node, will.name);
   if (peer.last_heard == Instant{}) peer.last_heard = now.mono;
-  // If we have never heard from the node, use the creation time of its MQTT will as its last-seen
-  // time.
+  // If we have never heard from the node, estimate its last-seen time from the timestamp in its
+  // MQTT last will.
   if (peer.last_heard_utc == 0)
     peer.last_heard_utc = std::min(now.utc, static_cast<UtcMicros>(will.hlc.millis() * 1000));
   on_peer_down(now, will.node);
 }
 
-// Applies a Hello to the peer's record. Returns true if the peer was down, has restarted, or had
-// sent no Hello before.
+// Applies a peer's announcement to its record. Returns true if the peer was offline, has restarted,
+// or had never announced itself.
 bool Replica::update_peer(const Moment& now, const Received& received, const Hello& hello,
                           PeerRecord& peer, bool same_instance) {
   Peers& peers = context_.peers;
@@ -166,7 +168,7 @@ bool Replica::update_peer(const Moment& now, const Received& received, const Hel
   return fresh;
 }
 
-// Notifies the replica's components of a peer's Hello and the log heads that it announces.
+// Tells the replica's components that a peer has announced itself, and how far its logs go.
 Result<void> Replica::greet(const Moment& now, const Received& received, const Hello& hello,
                             bool fresh) {
   const bool gateway = hello.role == Role::gateway;
@@ -174,11 +176,11 @@ Result<void> Replica::greet(const Moment& now, const Received& received, const H
   if (fresh) {
     context_.notice(Notice::Kind::peer_up, hello.node, hello.name);
     if (gateway) time_sync_.on_gateway_up(now, !received.retained);
-    context_.table.touch(hello.node);  // the node's logs can now be assigned to its cell
+    context_.table.touch(hello.node);  // rehash the node's logs, now that we know its group
   }
   const auto record = context_.table.nodes.find(hello.node);
   if (record != context_.table.nodes.end() && !hello.heads.empty())
-    record->second.present = hello.heads.front().epoch;  // a Hello lists the current logs first
+    record->second.present = hello.heads.front().epoch;  // the current logs are listed first
   if (fresh) on_peer_up(now, hello.node, received.cell);
   subscriber_.met(hello.node, hello.name);
   // A gateway that lost its connection may have lost our subscription as well.
@@ -198,8 +200,8 @@ Result<void> Replica::greet(const Moment& now, const Received& received, const H
   if (gateway) {
     uplink_.push_newest(now);
   } else if (keeps) {
-    // Ask this agent again which of our entries it stores. We ignored its earlier reports, because
-    // we did not know that it replicates our logs.
+    // We have just learned that this agent stores other nodes' logs, so we ignored its earlier
+    // reports. Ask it again which of our entries it has.
     uplink_.say_soon(now);
   }
   return result;
@@ -214,14 +216,16 @@ const Bytes* Replica::key_of(const NodeId& node) const {
   return peer != nullptr && peer->up && has_key ? &known->second.public_key : nullptr;
 }
 
-// Marks a message's sender as up, even if the broker has published its MQTT last will.
+// Marks the sender of a message as online. Any message proves that, even after the sender's MQTT
+// last will.
 void Replica::heard(const Moment& now, const Received& received, Nonce instance) {
   const NodeId& node = received.topic_node;
-  if (node == self()) return;  // on a broker without ACLs, others can publish in our name
+  // Ignore messages in our own name. On a broker without access control, anybody can send them.
+  if (node == self()) return;
   PeerRecord* peer = context_.peers.find(node);
   if (peer == nullptr) {
-    // The peer's Hello did not arrive. Brokers lose retained messages, and some clusters do not
-    // share them.
+    // We never received this peer's announcement, so create its record from stored data. Brokers
+    // can lose retained messages, and some broker clusters do not share them.
     const auto record = context_.table.nodes.find(node);
     const bool known = record != context_.table.nodes.end() && !record->second.public_key.empty() &&
                        context_.members.check(node).ok();
@@ -253,8 +257,8 @@ void Replica::on_peer_down(const Moment& now, const NodeId& node) {
   if (context_.peers.set_down(node)) forwarder_.on_gateway_down(now);
 }
 
-// Records that a peer is in `cell`. If the peer replicates that cell, starts comparing logs with
-// it.
+// Records that a peer is in `cell` (a group of nodes). If the peer stores that group's logs, starts
+// comparing logs with it.
 void Replica::meet(const Moment& now, const NodeId& node, CellIndex cell) {
   Peers& peers = context_.peers;
   peers.heard_in(node, cell);
@@ -273,12 +277,13 @@ void Replica::meet(const Moment& now, const NodeId& node, CellIndex cell) {
   anti_entropy_.on_replica_up(now, node, cell);
 }
 
-// Forgets a peer that the authority has revoked. A gateway also removes its Hello from the broker.
+// Forgets a peer whose certificate was revoked. A gateway also removes the peer's retained
+// announcement from the broker.
 void Replica::expel(const Moment& now, const NodeId& node) {
   context_.notice(Notice::Kind::revoked, node, "the fleet's authority revoked the node");
   on_peer_down(now, node);
   uplink_.forget(node);
-  context_.table.touch(node);  // recompute the hashes of its logs without the revoked entries
+  context_.table.touch(node);  // rehash the node's logs without the revoked entries
   const PeerRecord* const peer = context_.peers.find(node);
   const bool kept_others =
       context_.peers.is_gateway(node) ||

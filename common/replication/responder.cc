@@ -8,8 +8,8 @@
 namespace dunlin::replication {
 
 namespace {
-// Size limit of one answer message; a single segment may exceed it. Answers are small because live
-// segments may have to wait while one is sent.
+// Size limit of one answer message; a single segment may exceed it. Answers are small, because new
+// readings may have to wait on the connection while an answer is being sent.
 constexpr std::uint64_t kAnswerBytes = 16 * 1024;
 static_assert(kAnswerBytes + kSegmentBytesMax + 1024 <= kMessageBytesMax);
 // Answers normally send the newest entries first. If the oldest entries will soon be deleted, we
@@ -40,7 +40,8 @@ Result<void> Responder::on_fetch(const Moment& now, const NodeId& requester, con
     });
     request.reading.reset();  // ignore the result of a storage read for the previous request
   } else if (request.id != fetch.request) {
-    // This request is over or was forgotten. `done` makes the requester send a new one.
+    // The peer refers to a request that has ended or that we have forgotten. Tell it that the
+    // request is done, so that it sends a new one.
     c_.send(TopicClass::inbox, requester, Lane::bulk,
             Segments{.lane = Lane::bulk, .request = fetch.request, .done = true, .segments = {}});
     return {};
@@ -73,9 +74,9 @@ void Responder::serve(const NodeId& requester, Request& request) {
                             std::min(request.credit, kAnswerBytes), Lane::bulk});
 }
 
-// Returns the oldest requested entry of a log that will soon drop old entries, so that the entry is
-// sent before it is lost. Such entries get a quarter of the bytes that we send; returns nothing
-// while that share is used up.
+// Picks the oldest requested entry of a log that is running out of space, so that we send the entry
+// before deleting it. Returns nothing if such entries have already had their quarter of the bytes
+// sent.
 std::optional<Interval> Responder::share_of_oldest(Request& request) {
   if (request.owed <= 0 || request.wants.front().log.track == kControlTrack) return std::nullopt;
   for (const Fetch::Want& want : request.wants) {
@@ -91,7 +92,8 @@ std::optional<Interval> Responder::share_of_oldest(Request& request) {
 
 IntervalSet& Responder::wanted_of(Request& request) {
   const auto want = std::ranges::find(request.wants, request.log, &Fetch::Want::log);
-  DUNLIN_CHECK(want != request.wants.end());  // a new request cancels the pending read
+  // The log is still among the requested ones, because a new request cancels the pending read.
+  DUNLIN_CHECK(want != request.wants.end());
   return want->wanted;
 }
 
@@ -130,8 +132,8 @@ void Responder::answer(const NodeId& requester, Request& request,
     }
     message.segments.push_back(std::make_shared<const Bytes>(segment.bytes));
   }
-  // Attach the author's certificate to the start of its control track, in case the requester lacks
-  // it.
+  // Attach the author's certificate to the segment that holds its key, in case the requester does
+  // not know the author.
   const Bytes* certificate = c_.members.certificate_of(request.log.node);
   const bool others = request.log.node != c_.self() && request.log.node != requester;
   if (certificate != nullptr && others && request.log.track == kControlTrack && lowest == 1)

@@ -7,10 +7,11 @@
 
 namespace dunlin::replication {
 
-// Answers Fetch requests with stored segments, newest first. A peer's new request replaces its
-// previous one. A node's control track is sent first, because it holds the key and definitions for
-// the other logs. If this node is about to drop its oldest entries for lack of space, they get a
-// quarter of the bytes sent.
+// Answers peers' requests for missing entries with stored segments, newest first. A peer's new
+// request replaces its previous one.
+//
+// A node's metadata log goes first, because its other logs cannot be read without it. Entries that
+// this node will soon delete for lack of space get a quarter of the bytes sent.
 class Responder {
  public:
   explicit Responder(Context& context) : c_(context) {}

@@ -15,16 +15,16 @@ constexpr std::size_t kLogsMax = 64;
 
 void SealSchedule::heard(const Moment& now, const Vector::Item& item) {
   if (!logs_.contains(item.log) && logs_.size() >= kLogsMax) {
-    // The schedule is full, so forget a log that is not waiting to be closed. We lose only the
-    // back-off delay that would apply if that log had to be closed again.
+    // The schedule is full, so evict a log that is not waiting to be closed. This only resets the
+    // back-off for closing that log again.
     const auto sealed =
         std::ranges::find_if(logs_, [](const auto& planned) { return !planned.second.due; });
-    if (sealed == logs_.end()) return;  // gateways will report the log again
+    if (sealed == logs_.end()) return;  // we can schedule the log when a gateway next reports it
     logs_.erase(sealed);
   }
   Planned& planned = logs_.try_emplace(item.log, Planned{{}, {}, kWait}).first->second;
-  // Restart the wait before closing the log only if the gateway reports a later or a different last
-  // entry than we knew.
+  // We close a log only after its end has stayed the same for a while. So restart the wait if the
+  // gateway reports a later or a different last entry.
   const bool newer = item.head > planned.item.head ||
                      (item.head == planned.item.head && item.hash != planned.item.hash);
   if (!newer) return;

@@ -9,15 +9,17 @@
 
 namespace dunlin::replication {
 
-// Decides when this node writes a Seal, which declares the end of a log that it no longer writes.
-// The Seal is due a minute after a gateway last reported a new last entry, which leaves time to
-// resolve forks. The delay doubles after each Seal of the same log. This back-off slows down two
-// cloned machines that keep sealing each other's logs.
+// Decides when this node closes a log that it no longer writes, by recording its last entry (a
+// Seal). The node waits until that entry has not changed for a minute, which leaves time to resolve
+// forks.
+//
+// The wait doubles each time the same log is closed. This slows down two cloned machines that keep
+// closing each other's logs.
 class SealSchedule {
  public:
   // Schedules closing one of our old logs at the last entry that a gateway reports for it.
   void heard(const Moment& now, const Vector::Item& item);
-  // Cancels the planned Seal (end marker) of a log, because a gateway's copy conflicts with ours.
+  // Cancels the plan to close a log. Called when a gateway's copy of the log conflicts with ours.
   void forget(const LogId& log);
   std::vector<Vector::Item> take_due(const Moment& now);
   std::optional<Instant> next_deadline() const;

@@ -21,35 +21,39 @@ struct Stats {
   };
   std::map<TrafficKey, Traffic> traffic;
   std::map<std::string_view, std::uint64_t> refused;  // refused messages and segments, by reason
-  std::map<std::string_view, std::uint64_t> quarantined;   // segments in quarantine, by reason
-  std::map<std::string_view, std::uint64_t> lost_entries;  // dropped entries, by overflow policy
+  // Refused segments that were stored for an operator to inspect, by reason.
+  std::map<std::string_view, std::uint64_t> quarantined;
+  // Entries that this node dropped for lack of space, by the overflow policy that dropped them.
+  std::map<std::string_view, std::uint64_t> lost_entries;
   // Other nodes' readings that retention deleted, by Retire::Reason.
   std::map<std::string_view, std::uint64_t> retired_readings;
   std::uint64_t entries_appended = 0, readings_appended = 0;
-  std::map<std::string_view, std::uint64_t> readings_refused;  // refused permanently, by reason
-  std::uint64_t flushes_late = 0;  // writes that overran flush_interval by a second
-  Duration flush_late_max{};       // the longest overrun of flush_interval
+  // Readings that the log refused for good, by error code.
+  std::map<std::string_view, std::uint64_t> readings_refused;
+  std::uint64_t flushes_late = 0;  // writes still unfinished a second after their flush deadline
+  Duration flush_late_max{};       // the longest time by which a write missed its flush deadline
   std::uint64_t entries_received = 0, readings_received = 0;
   std::uint64_t decoded_bytes = 0;        // uncompressed size of the received segments
   std::uint64_t duplicates = 0;           // received segments that were already stored
   std::uint64_t signatures_verified = 0;  // segments whose signature had to be checked
   std::uint64_t forks = 0;
-  std::uint64_t branches = 0;       // own logs that conflicted with a gateway's copy
+  std::uint64_t branches = 0;       // how often one of our logs conflicted with a gateway's copy
   std::uint64_t epochs_begun = 0;   // how often a fork made this node start new logs
   std::uint64_t entries_moved = 0;  // entries moved from a forked log to a new one
-  std::uint64_t clones = 0;         // peers whose key was seen on two machines
+  std::uint64_t clones = 0;         // announcements that revealed two machines with the same key
   struct Unknown {
     std::uint64_t messages = 0;
     std::uint64_t fields = 0;      // unknown fields in known messages
     std::uint64_t operations = 0;  // unknown operations in accepted segments
   };
-  Unknown unknown;                 // additions of newer minor versions, which are ignored
-  std::uint64_t live_skipped = 0;  // segments that did not fit the send window
+  Unknown unknown;                 // ignored data from peers with a newer protocol version
+  std::uint64_t live_skipped = 0;  // new segments not sent because too many bytes were in flight
   std::uint64_t vectors_equal = 0, vectors_different = 0;
-  std::uint64_t suppressed = 0;  // Digests not sent because another node sent the same first
+  std::uint64_t suppressed = 0;  // broadcasts of log hashes that another node made unnecessary
 };
 
-// Counts the readings that the log refused, and remembers the last reading of each stream.
+// Tracks the health of the sensor inputs: refused readings, and when each stream last had a
+// reading.
 class InputStats {
  public:
   // Records the time of a stream's latest reading. Also call it at startup for each known stream,
@@ -58,8 +62,8 @@ class InputStats {
   void refused(std::uint64_t readings) { refused_ += readings; }
   void failing(std::vector<std::string> types) { failing_ = std::move(types); }
 
-  // Returns these statistics for a Vector message. If not all streams fit, includes those that have
-  // been silent longest.
+  // Returns these statistics in the form that is sent to gateways. If not all streams fit, includes
+  // those that have been silent longest.
   Vector::Inputs at(Instant now) const;
 
  private:

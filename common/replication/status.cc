@@ -6,7 +6,7 @@ namespace dunlin::replication {
 
 namespace {
 
-// A running node sends a message at least every five minutes.
+// A peer counts as stale after this much silence. A running node sends at least every five minutes.
 constexpr Duration kStaleAfter = std::chrono::minutes(11);
 constexpr std::uint64_t kLast = std::numeric_limits<std::uint64_t>::max();
 
@@ -38,9 +38,8 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
   if (!state.lost().empty()) {
     IntervalSet lost = state.lost();
     lost.erase(state.held());
-    // An entry that its author declared lost may have arrived all the same. It does not count as
-    // lost if gateways acknowledged it (our own logs), or if we stored it until retention deleted
-    // it (other logs).
+    // An author may declare entries lost that had reached another node after all. So do not count
+    // our own entries that gateways acknowledged, nor other nodes' entries that we once stored.
     lost.erase(own ? state.acked() : state.released());
     status.lost_entries = lost.count();
     status.lost_readings = status.lost_entries > 0 ? state.lost_readings() : 0;
@@ -50,9 +49,9 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
 
 }  // namespace
 
-// Looks for stored data of a node outside our cells (groups of nodes). A node is inside if we heard
-// it in one of our cells. We do not hear offline or revoked nodes, so a certificate for one of our
-// cells also counts. Logs of metadata (control tracks) are ignored.
+// Returns whether we store readings of a node outside our cells (groups of nodes). A node is inside
+// if we have heard it there. We cannot hear offline or revoked nodes, so a certificate for one of
+// our cells also counts.
 bool Replica::keeps_other_cells() const {
   const auto is_ours = [&](const NodeId& node) {
     return !context_.peers.home(node).empty() ||

@@ -17,21 +17,22 @@ namespace dunlin::replication {
 struct LogStatus {
   LogId log;
   Seq head = 0;    // the newest entry that is known to exist
-  Seq proven = 0;  // the newest entry that is proved by a signature, and its hash
+  Seq proven = 0;  // the newest entry that a signed segment proves to exist
   Hash proven_hash{};
-  Seq complete = 0;  // no entry of [1..complete] is missing
+  Seq complete = 0;  // all entries up to this one are accounted for
   std::uint64_t held_entries = 0;
   std::uint64_t missing_entries = 0;
   IntervalSet missing;
-  // Entries that a gateway's retention has deleted. They do not count as missing, but this node
-  // still fetches them from a peer that has them.
+  // The number of entries that we lack and that a gateway has already deleted for retention. They
+  // do not count as missing, although we still fetch them if another peer has them.
   std::uint64_t released_entries = 0;
-  // Only for this node's logs: the number of acked entries, and of stored entries not yet acked.
+  // How many entries gateways have acknowledged, and how many stored entries they have not. Both
+  // are set only for logs that this node writes.
   std::uint64_t acked_entries = 0;
   std::uint64_t unacked_entries = 0;
-  std::uint64_t lost_entries = 0;  // entries declared lost that this node does not store
+  std::uint64_t lost_entries = 0;  // entries that their author dropped and that we do not have
   std::uint64_t lost_readings = 0;
-  std::optional<Instant> behind_since;  // since when this node knows of the oldest missing entry
+  std::optional<Instant> behind_since;  // when we learned of the oldest entry that we lack
   bool forked = false;
   bool sealed = false;  // the author has closed this log and writes a new one
 };
@@ -42,7 +43,7 @@ enum class PeerState : std::uint8_t { up, stale, down, remote };
 struct NodeStatus {
   NodeId node;
   std::string name;
-  std::string cell = {};  // the node's cell; empty if not heard since we started
+  std::string cell = {};  // the node's group; empty if we have not heard it since startup
   Role role = Role::agent;
   PeerState state = PeerState::down;
   UtcMicros last_seen = 0;  // when we last heard from the node; 0: unknown
@@ -52,16 +53,17 @@ struct NodeStatus {
     bool operator==(const Protocol&) const = default;
   };
   std::shared_ptr<const Protocol> speaks = {};  // the node's protocol version; null if unknown
-  // Whether the node's clock is synchronised. Empty until the node sends a fresh Hello; a Hello
-  // that the broker retained may be outdated.
+  // Whether the node's clock is synchronised. Empty until the node announces itself while we are
+  // connected, because an announcement that the broker retained may be outdated.
   std::optional<bool> synchronised = {};
   std::optional<Duration> skew = {};  // the node's clock minus ours, if both are synchronised
   std::optional<Vector::Storage> storage = {};  // disk usage, as the node last reported it
   Vector::Inputs inputs = {};                   // sensor health, as the node last reported it
-  UtcMicros certified_until = 0;                // expiry of its certificate; 0: unknown
-  bool cloned = false;                          // two machines run with its key
+  UtcMicros certified_until = 0;                // when the node's certificate expires; 0: unknown
+  bool cloned = false;                          // two machines run with this node's key
   bool revoked = false;                         // the fleet's authority has revoked the node
-  std::optional<Instant> turned_away = {};      // since when new logs of the node are refused
+  // Since when we have refused new logs of this node, because our table of logs has no room.
+  std::optional<Instant> turned_away = {};
   bool authority = false;  // this is the fleet's certificate authority, not a peer
   std::vector<LogStatus> logs = {};
 };

@@ -12,7 +12,7 @@ namespace dunlin::replication {
 
 namespace {
 
-constexpr std::size_t kRowOverhead = 12;  // a row's CBOR array header and its time
+constexpr std::size_t kRowOverhead = 12;  // most bytes for a row's array header and timestamp
 
 std::size_t cell_bytes(const Cell& cell) {
   switch (cell.kind) {
@@ -29,10 +29,12 @@ std::size_t cell_bytes(const Cell& cell) {
   return 1;
 }
 
-// Maximum encoded size of a number rescaled to its field's decimals, as an integer or as text.
+// The most bytes that a decimal number takes in an entry after it is scaled to its field's number
+// of decimal places. A number that overflows an int64 is stored as text.
 constexpr std::size_t kScaledBytesMax = 24;
 
-// Orders types for widening a field. Text ranks lowest, because a field of any type may hold text.
+// Ranks field types. A field's type changes only to a higher rank when a value does not fit. Text
+// ranks lowest, because a field of any type may hold text.
 int rank(FieldType type) {
   switch (type) {
     case FieldType::text:
@@ -54,8 +56,8 @@ void widen(Field& field, FieldType type, int decimals) {
   if (decimals > field.decimals) field.decimals = static_cast<std::uint8_t>(decimals);
 }
 
-// Widens the type of `field` to represent `cell`. `decimals` is the scale of the cell's source
-// field.
+// Widens the type of `field` so that it can represent the value `cell`. `decimals` is the number of
+// decimal places in the schema with which the value arrived.
 void widen(Field& field, const Cell& cell, int decimals) {
   switch (cell.kind) {
     case Cell::Kind::missing:
@@ -81,8 +83,8 @@ std::string decimal_text(std::int64_t mantissa, int decimals) {
   return digits;
 }
 
-// Appends mantissa * 10^shift to `out`. If that overflows an int64, appends mantissa / 10^decimals
-// as text instead.
+// Appends a decimal number to `out`, with its mantissa scaled by 10^shift. If that overflows an
+// int64, appends the number as text, with `decimals` digits after the point.
 void add_scaled(Rows& out, std::int64_t mantissa, int shift, int decimals) {
   std::int64_t scaled = mantissa;
   bool fits = true;

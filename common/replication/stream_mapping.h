@@ -12,30 +12,31 @@ namespace dunlin::replication {
 struct StreamMapping {
   StreamSchema incoming;
   Define latest;
-  bool defines = false;  // `latest` is a new version, which the log must define before the readings
+  bool defines = false;  // the schema has changed, so the log must store its new version first
   // For each incoming field, holds its index in the stream's latest schema.
   std::vector<std::size_t> positions;
-  // For each incoming field, holds how many more decimal places it has in the stream's latest
-  // schema.
+  // For each incoming field, the power of ten that scales its values to the decimal places of the
+  // stream's latest schema.
   std::vector<int> shifts;
   bool identity = false;  // the incoming rows can be stored without conversion
 };
 
-// Matches the fields of incoming rows to the stream's stored schema `latest`, whose id is 0 for a
-// new stream. If they do not fit, the result defines a new version with the id `next_id`. Returns
-// `invalid_argument` or `too_large` if the incoming schema is invalid or exceeds a limit.
+// Maps the fields of incoming rows to the stream's stored schema `latest`, whose id is 0 for a new
+// stream. If the rows need more fields or wider types, the result has a new schema version with the
+// id `next_id`. Fails with `invalid_argument` or `too_large` for an invalid or oversized schema.
 Result<StreamMapping> map_stream(const StreamSchema& incoming, const Rows& rows,
                                  const Define& latest, std::uint64_t next_id);
 
-// Returns whether the types of `mapping.latest` hold every value of `rows`. The rows have the
-// mapping's incoming schema.
+// Returns whether the stream's latest schema can represent every value of `rows` without widening a
+// type. The rows must have the schema `mapping.incoming`.
 bool holds(const StreamMapping& mapping, const Rows& rows);
 
 // Returns an upper bound of each row's uncompressed size. Fails with `invalid_argument` or
 // `too_large`.
 Result<std::vector<std::size_t>> row_sizes(const StreamMapping& mapping, const Rows& rows);
 
-// Adds one row to the samples of its stream. row_sizes() must have accepted it.
+// Converts one row to the stream's latest schema and appends it to `samples`. The row must have
+// passed the checks in row_sizes().
 void add_row(const StreamMapping& mapping, const Rows& rows, std::size_t row, Samples& samples);
 
 }  // namespace dunlin::replication

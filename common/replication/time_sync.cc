@@ -27,7 +27,7 @@ void TimeSync::on_gateway_up(const Moment& now, bool newcomer) {
   if (c_.link_up) c_.timers.pull_forward(Timer::announce, at);
 }
 
-// ---- questions and answers ----
+// ---- asking for the time and telling it ----
 
 // Sends a TimeQuery to the next gateway in round-robin order.
 void TimeSync::ask(const Moment& now) {

@@ -15,8 +15,8 @@ class TimeSync {
  public:
   explicit TimeSync(Context& context) : c_(context) {}
 
-  // Handles a gateway that came online. Set `newcomer` if the gateway connected after our last
-  // Hello, and so needs a new Hello to learn this node's time.
+  // Handles a gateway that came online. Set `newcomer` if it connected after we last announced our
+  // time; we then announce the time again.
   void on_gateway_up(const Moment& now, bool newcomer);
   void on_link_down() { c_.timers[Timer::announce].reset(); }
 
@@ -25,10 +25,10 @@ class TimeSync {
   Result<void> on_reply(const Moment& now, const NodeId& gateway, const TimeReply& reply,
                         const LaterFields& later, ByteView key);
 
-  // Sends a TimeQuery if one is due. Returns whether the caller should publish a new Hello to
-  // announce this node's time. Call it after each step.
+  // Asks a gateway for the time if that is due. Returns whether the caller should announce this
+  // node's time again (in a Hello message). Call it after each step.
   bool look(const Moment& now);
-  // Notes that a Hello was published.
+  // Records that this node has just announced its time to its peers.
   void announced(const Moment& now);
 
  private:
@@ -50,7 +50,7 @@ class TimeSync {
   Duration ask_after_{};
   std::optional<Announced> announced_;
   Instant answers_since_{};
-  std::set<NodeId> answered_;  // nodes that got a reply since answers_since_
+  std::set<NodeId> answered_;  // nodes to which we have told the time in the current second
 };
 
 }  // namespace dunlin::replication

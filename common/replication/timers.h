@@ -11,18 +11,18 @@ namespace dunlin::replication {
 
 // Everything that a replica schedules for itself.
 enum class Timer : std::uint8_t {
-  own_log,       // Origin: pending readings, a write or its retry
+  own_log,       // Origin: flush buffered readings, or start or retry a write
   push_timeout,  // Uplink: stop waiting for the confirmation of a sent segment
-  probe,         // Uplink: ask gateways again about entries that have not arrived
-  idle,          // Uplink: send the periodic report of this node's logs (a Vector)
-  repair,        // BranchRepair: a gateway did not answer
+  probe,         // Uplink: ask gateways whether our latest entries have arrived
+  idle,          // Uplink: send the periodic report of this node's logs
+  repair,        // BranchRepair: stop waiting for a gateway's answer
   ack,           // Receiver: sign the next acknowledgement
-  fetch,         // Fetcher: the next Fetch, or the timeout of one
+  fetch,         // Fetcher: request missing entries, or give up on a request
   follow,        // Subscriber: renew the subscription
-  forward,       // Forwarder: another gateway did not forward a segment in time
+  forward,       // Forwarder: forward a segment that another gateway failed to forward
   stall,         // Forwarder: check whether this process was suspended
-  digest,        // AntiEntropy: broadcast the root hashes, or answer a peer's
-  authority,     // AuthorityRelay: publish the authority's log
+  digest,        // AntiEntropy: broadcast the hashes of our logs, or reply to a peer's hashes
+  authority,     // AuthorityRelay: publish the certificate authority's log
   last_seen,     // Replica: store the peers' last-seen times
   seal,          // SealSchedule: declare the end of an old log
   ask_time,      // TimeSync: ask a gateway for the time

@@ -12,15 +12,15 @@ namespace {
 
 using std::chrono::seconds;
 
-// An unconfirmed segment stops counting against the send window after this time.
+// A sent segment counts as in flight until a gateway confirms it, but at most for this long.
 constexpr Duration kPushTimeout = seconds(2);
-// Initial delay before asking gateways about entries that have not arrived.
+// Initial delay before we ask gateways whether the entries that we sent have arrived.
 constexpr Duration kProbeFirst = seconds(2);
 // Initial interval between this node's periodic reports of its logs. The interval then doubles.
 constexpr Duration kVectorPeriod = seconds(30);
 constexpr Duration kVectorPeriodMax = seconds(300);
 constexpr std::size_t kPushMessageBytes = 64 * 1024;
-constexpr std::size_t kGatewaysAsked = 16;  // most gateways to ask for missing Acks
+constexpr std::size_t kGatewaysAsked = 16;  // most gateways to ask for acknowledgements at once
 
 // Returns the entries that the gateway reports holding.
 IntervalSet held_there(const Vector::Item& item, const LogState& state) {
@@ -52,7 +52,8 @@ void Uplink::start(const Moment& now) {
   opened_ = confirmed_;
 }
 
-// After a reconnect, our logs must be checked against a peer's copy again before we send them.
+// After a reconnect, we send no entries until a peer confirms that its copy of our logs matches. A
+// clone of this database may have written to those logs meanwhile.
 void Uplink::on_link_up() {
   doubtful_.clear();
   doubtful_acks_.clear();
@@ -72,8 +73,8 @@ void Uplink::push(const Moment& now, const std::vector<SegmentRecord>& segments)
     bytes = 0;
   };
   for (const SegmentRecord& segment : segments) {
-    // Skip segments of logs that this node no longer appends to. Such a segment is what remains
-    // when the repair of a fork truncates an old log, so peers already have its entries.
+    // Skip segments of logs that this node no longer appends to. We write such a segment only when
+    // we truncate a forked log to the part that peers already have.
     if (segment.info.log.epoch != c_.epoch) continue;
     const std::size_t size = segment.bytes->size();
     if (pushed_bytes_ > 0 && pushed_bytes_ + size > options_.window_bytes) {
@@ -113,7 +114,8 @@ void Uplink::push_newest(const Moment& now) {
   pushed_bytes_ = 0;
   say_soon(now);
   if (!confirmed_) return;
-  // Send the control track first: it is small, and readings need its key and stream definitions.
+  // Send our metadata log first. It is small, and a gateway needs the key and the stream
+  // definitions in it to accept our readings.
   const auto [begin, end] = c_.table.of(c_.self());
   for (auto it = begin; it != end; ++it) {
     const Seq head = it->second.state.head();
@@ -151,7 +153,7 @@ void Uplink::push_bytes(const Moment& now, const LogId& log,
                         const std::vector<StoredSegment>& segments) {
   if (!c_.link_up || segments.empty()) return;
   Segments message{.lane = Lane::live, .segments = {}};
-  for (auto it = segments.rbegin(); it != segments.rend(); ++it) {  // oldest first
+  for (auto it = segments.rbegin(); it != segments.rend(); ++it) {  // send the oldest segment first
     message.segments.push_back(std::make_shared<const Bytes>(it->bytes));
     pushed_.push_back({log, it->interval, it->bytes.size(), now.mono});
     pushed_bytes_ += it->bytes.size();
@@ -159,18 +161,17 @@ void Uplink::push_bytes(const Moment& now, const LogId& log,
   c_.send(TopicClass::live, c_.self(), Lane::live, std::move(message));
 }
 
-// ---- Vectors and Acks of gateways ----
+// ---- reports and acknowledgements from gateways ----
 
-// Checks whether the newest entry that a gateway reports matches our copy of the log. We may have
-// closed the log at an entry that we do not store. In that case, uses the hash that we recorded
-// when we closed it (in the Seal).
+// Checks whether the newest entry that a gateway reports matches our copy of the log. If we closed
+// the log at an entry that we do not store, compares with the hash that we recorded on closing it.
 BranchCheck::Branch Uplink::branch_of(const Moment& now, const Vector::Item& item) {
   const LogRecord* log = c_.table.find(item.log);
   // The gateway has a log in our name that this database never wrote, so treat the log as forked.
   if (log == nullptr) return BranchCheck::Branch::another;
   const LogState& state = log->state;
-  // This node restores some of its old logs from peers. Such a log needs no repair if the copies
-  // differ, because the node no longer appends to it and accepts the peers' entries.
+  // We fetch some of our own old logs back from peers. Differences in such a log need no repair,
+  // because we no longer append to it and simply accept the peers' entries.
   if (c_.receives(item.log)) return BranchCheck::Branch::ours;
   const std::optional<LogState::Sealed>& sealed = state.sealed();
   if (!sealed || sealed->last < state.head() || item.head <= state.head())
@@ -191,9 +192,9 @@ void Uplink::on_vector(const Moment& now, const NodeId& gateway, const Vector& v
         head == 0 && item.log.epoch != c_.epoch ? BranchCheck::Branch::ours : branch_of(now, item);
     const bool control = item.log.track == kControlTrack;
     if (branch == BranchCheck::Branch::another && (vector.whole || !control)) {
-      // The log has diverged, so request a repair and stop serving the log. If it is a control
-      // track, also stop serving the data logs that depend on it, because the repair may move their
-      // entries too.
+      // The log has diverged, so request a repair and stop sending the log. If it holds our stream
+      // definitions, also stop sending the readings that use them, because the repair may move
+      // those too.
       news_.strays.push_back({gateway, item, {}});
       if (control) news_.strays.back().data = data_of(item.log.epoch, vector);
       held_back_.insert(item.log);
@@ -210,9 +211,9 @@ void Uplink::on_vector(const Moment& now, const NodeId& gateway, const Vector& v
   if (vector.whole) show_missing(vector);
 }
 
-// Lets a gateway that lost its database rediscover our logs. Pushes the newest segment of each log
-// that was delivered earlier but is missing from the gateway's report. Merely listing the logs
-// would not work, because gateways ignore unknown logs in an unsigned message.
+// Helps a gateway that lost its database to rediscover our logs. If its report omits a log that we
+// had delivered, sends that log's newest segment again. It takes a signed segment, because a
+// gateway ignores unknown logs in an unsigned report.
 void Uplink::show_missing(const Vector& vector) {
   const auto [begin, end] = c_.table.of(c_.self());
   for (auto it = begin; it != end; ++it) {
@@ -244,8 +245,8 @@ void Uplink::on_ack(const Moment& now, const NodeId& gateway, const Ack& ack) {
     const BranchCheck::Branch branch = head == 0 ? BranchCheck::Branch::ours : branch_of(now, item);
     if (branch == BranchCheck::Branch::unknown) doubtful_acks_[gateway] = ack;
     if (branch != BranchCheck::Branch::ours) continue;
-    // Once the gateway has acknowledged all of a log that we no longer write, schedule a Seal
-    // unless one exists. The Seal tells other nodes where the log ends.
+    // Once the gateway has acknowledged all of a log that we no longer write, schedule closing the
+    // log unless it is closed already. Closing it tells other nodes where the log ends.
     const bool sealed =
         log != nullptr && log->state.sealed() && log->state.sealed()->last >= item.head;
     if (options_.pushes && confirmed_ && former && item.head >= head && !sealed)
@@ -270,8 +271,8 @@ void Uplink::forget(const NodeId& gateway) {
   }
 }
 
-// Returns what a gateway's `vector` reports for each of our data logs in `epoch`. A log that the
-// gateway lacks is reported as empty.
+// Returns how much a gateway's report says it has of each of our data logs in `epoch` (one
+// generation of our logs). A log that the gateway lacks is returned as empty.
 std::vector<Vector::Item> Uplink::data_of(Epoch epoch, const Vector& vector) {
   std::vector<Vector::Item> items;
   const auto [begin, end] = c_.table.of(c_.self());
@@ -285,8 +286,8 @@ std::vector<Vector::Item> Uplink::data_of(Epoch epoch, const Vector& vector) {
   return items;
 }
 
-// Processes the Vectors and Acks that waited while BranchCheck read a hash from storage. Drops them
-// if the read failed (`known` is false); gateways will send them again.
+// Processes the gateways' messages that had to wait until we read one of our hashes from storage.
+// Drops them if that read failed (`known` is false); the gateways will send them again.
 void Uplink::ask_again(const Moment& now, bool known) {
   const auto vectors = std::exchange(doubtful_, {});
   const auto acks = std::exchange(doubtful_acks_, {});
@@ -350,7 +351,8 @@ bool Uplink::behind() const {
   });
 }
 
-// Requests outstanding Acks by sending each gateway a list of our logs (a Vector) directly.
+// Asks the gateways to acknowledge entries that have arrived but are still unacknowledged. A report
+// of our logs that goes directly to a gateway serves as that request.
 void Uplink::ask_for_acks() {
   if (!c_.link_up || !options_.pushes || !confirmed_) return;
   const bool all = std::all_of(arrived_.begin(), arrived_.end(), [&](const auto& item) {
@@ -362,7 +364,7 @@ void Uplink::ask_for_acks() {
   if (all) return;
   const Vector own = own_vector();
   std::size_t asked = 0;
-  for (const NodeId& gateway : c_.peers.gateways()) {  // only online gateways
+  for (const NodeId& gateway : c_.peers.gateways()) {
     if (!ledger_.counts(gateway)) continue;
     if (asked++ == kGatewaysAsked) break;
     c_.send(TopicClass::inbox, gateway, Lane::live, own);
@@ -371,11 +373,12 @@ void Uplink::ask_for_acks() {
 
 std::vector<Hello::Head> Uplink::own_heads() const {
   std::vector<Hello::Head> heads;
-  // After startup, announce no logs until they have matched a peer's copy: the database may be a
-  // stale copy.
+  // After startup, announce no logs until a peer has confirmed that its copy matches. Our database
+  // may be a restored backup.
   if (!confirmed_ && !opened_) return heads;
   const auto [begin, end] = c_.table.of(c_.self());
-  for (const bool present : {true, false}) {  // current logs first, because not all may fit
+  // List the current logs before the old ones, because not all may fit into the message.
+  for (const bool present : {true, false}) {
     for (auto it = begin; it != end && heads.size() < kHelloLogsMax; ++it) {
       const Seq head = it->second.state.head();
       if (head > 0 && (it->first.epoch == c_.epoch) == present && !held_back_.contains(it->first))
@@ -387,8 +390,8 @@ std::vector<Hello::Head> Uplink::own_heads() const {
 
 void Uplink::publish_vector(const Moment& now) {
   skipped_ = false;
-  // Report our logs to the gateways. Until the logs have matched a peer's copy, the report lists
-  // none of them, and only prompts the gateways to describe their copies.
+  // Report our logs to the gateways. Until a peer has confirmed that its copy matches ours, the
+  // report is empty. It then only prompts the gateways to describe their copies.
   if (c_.link_up && options_.pushes) {
     Vector vector = own_vector();
     vector.storage = c_.storage;

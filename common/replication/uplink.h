@@ -12,59 +12,59 @@
 namespace dunlin::replication {
 
 struct UplinkOptions {
-  bool pushes = true;                     // false on gateways, which have nobody to push to
+  bool pushes = true;  // true on agents, which send their new segments to gateways unasked
   std::size_t window_bytes = 256 * 1024;  // limit on bytes sent but not yet confirmed
   ArchivePolicy archive;
 };
 
-// Sends this node's logs to the gateways, and tracks which entries arrived and which were acked.
-// Each durable segment is pushed once if the send window has room; gateways fetch skipped ones.
+// Sends this node's logs to the gateways, and tracks which entries they have acknowledged. Each
+// segment is sent once, unless too many bytes are in flight; gateways fetch the skipped ones.
 //
-// The database may be a restored backup or a clone. So after a restart or reconnect, no entries are
-// sent until the logs are "confirmed": a gateway reports a matching copy. If no gateway is up, an
-// agent that replicates the logs may do so. The logs also count as confirmed when the node starts
-// fresh ones, or when a gateway cannot prove a conflict that it reported.
+// The database may be a restored backup or a clone. So after a restart or reconnect, the node sends
+// no entries until its logs are "confirmed", which happens when:
+// - a gateway reports a matching copy (without gateways, an agent that stores the logs may do so),
+// - the node starts fresh logs, or
+// - a gateway cannot prove a conflict that it reported.
 class Uplink {
  public:
   Uplink(Context& context, UplinkOptions options);
 
   void start(const Moment& now);
-  // Handles a new broker connection. Call it before publishing the Hello.
+  // Handles a new broker connection. Call it before this node announces itself.
   void on_link_up();
 
   void push(const Moment& now, const std::vector<SegmentRecord>& segments);
-  // Schedules a Vector message, so that a new peer learns the newest entries of this node's logs.
+  // Schedules a report of this node's newest entries, so that a new peer learns of them soon.
   void say_soon(const Moment& now);
-  // Pushes what a new gateway should see first: the control track (key and stream definitions) and
-  // the newest segment of each other track.
+  // Sends what a newly connected gateway needs first: our key, our stream definitions, and the
+  // newest segment of each log.
   void push_newest(const Moment& now);
   // Handles the result of a storage read. Returns false if this object did not request the read.
   bool on_read_finished(const Moment& now, const ReadFinished& finished);
 
-  // Checks a gateway's report on our logs for forks, and removes delivered segments from the send
-  // window.
+  // Handles a gateway's report of which of our entries it stores. Detects forks, and stops counting
+  // the delivered segments as in flight.
   void on_vector(const Moment& now, const NodeId& gateway, const Vector& vector);
   // Records a gateway's Ack. The caller must have verified its signature.
   void on_ack(const Moment& now, const NodeId& gateway, const Ack& ack);
-  // Discards a revoked gateway's pending reports on our logs, and its Acks received since startup.
+  // Discards what a revoked gateway has told us since startup, including its acknowledgements.
   void forget(const NodeId& gateway);
 
   // A log of this node that has diverged from a gateway's copy.
   struct Stray {
     NodeId gateway;
     Vector::Item item;  // the gateway's state of the log
-    // If the forked log holds stream definitions (a control track), this lists the gateway's copies
-    // of the logs that depend on those definitions.
+    // The gateway's view of our logs of readings. Filled only if the forked log holds their stream
+    // definitions, because the readings may then need a repair too.
     std::vector<Vector::Item> data;
   };
   struct News {
-    bool confirmed = false;  // this node has just been cleared to send its logs
-    bool acks = false;       // the set of acked entries changed
+    bool confirmed = false;  // we may now send our logs, because no conflict is known
+    bool acks = false;       // the set of acknowledged entries has changed
     std::vector<Stray> strays;
-    // Logs that this node no longer writes, that a gateway has acknowledged, and that still need an
-    // end marker (a Seal).
+    // Old logs of this node that a gateway has fully acknowledged and that we have yet to close.
     std::vector<Vector::Item> ended;
-    std::vector<SegmentRecord> written;  // a gateway's own new segments, for the Forwarder to send
+    std::vector<SegmentRecord> written;  // on a gateway: segments that it wrote and must forward
   };
   News take_news() { return std::exchange(news_, {}); }
 
@@ -77,7 +77,7 @@ class Uplink {
   // Returns whether this node may send one of its logs now. A diverged log is held back until it is
   // repaired.
   bool may_serve(const LogId& log) const { return confirmed_ && !held_back_.contains(log); }
-  // Stops holding back a diverged log, because its repair has ended or was skipped.
+  // Allows sending a diverged log again, because its repair has ended or was skipped.
   void settle(const LogId& log) { held_back_.erase(log); }
   void settle_all() { held_back_.clear(); }
   // Asks all gateways which of this node's entries they store.
@@ -93,9 +93,9 @@ class Uplink {
   bool arrived_beyond(const LogId& log, Seq last) const;
   // Pushes the newest segments of the interval again, up to `bytes_max`.
   void show(const LogId& log, Interval interval, std::uint64_t bytes_max);
-  // Makes the gateway switch to our version of a forked log, by pushing the first entry that
-  // differs. Also stops holding our logs back for this fork, because the gateway may need our key
-  // and stream definitions before it can switch.
+  // Makes the gateway switch to our version of a forked log, by sending it the first entry that
+  // differs. From now on this fork does not block sending our other logs. The gateway may need the
+  // key and stream definitions in them before it can switch.
   void show_winner(const LogId& log, Seq first) {
     winning_.insert(log);
     show(log, {first, first}, 0);
@@ -133,23 +133,25 @@ class Uplink {
   UplinkOptions options_;
   BranchCheck branch_check_;
   bool confirmed_ = true;
-  bool linked_ = false;  // there was a connection since this start
+  bool linked_ = false;  // we have connected to the broker at least once since startup
   bool opened_ = false;  // our logs were new at startup, or have since matched a peer's copy
   News news_;
-  std::set<LogId> winning_;  // forked logs in which our branch wins; see show_winner()
+  std::set<LogId> winning_;  // forked logs in which our version wins over the gateway's
   std::set<LogId> held_back_;
-  std::map<NodeId, Vector> doubtful_;  // gateways' reports that wait for a hash from storage
+  // Gateways' reports that we can check only after reading one of our hashes from storage.
+  std::map<NodeId, Vector> doubtful_;
   std::map<NodeId, Ack> doubtful_acks_;
   std::map<LogId, IntervalSet> arrived_;  // entries that a gateway last reported as stored
   AckLedger ledger_;
   std::deque<Pushed> pushed_;
   std::uint64_t pushed_bytes_ = 0;
   std::map<Token, LogId> reads_;
-  // True if a segment went unsent because too many bytes were in flight, and we have not told the
-  // gateways of it yet.
+  // True if we skipped sending a segment because too many bytes were in flight, and have not yet
+  // told the gateways that it exists.
   bool skipped_ = false;
   Duration probe_after_{};
-  Instant say_by_{};  // deadline for the next Vector, which keeps our reported disk usage fresh
+  // The latest time for our next report to the gateways, so that they see fresh disk usage figures.
+  Instant say_by_{};
   Duration idle_after_{};
 };
 

@@ -41,8 +41,8 @@ constexpr std::uint64_t kAgentWalBytesMax = 256 * 1024;
 constexpr std::uint64_t kWalShare = 8;
 // Bytes that may be written between two checks of disk usage.
 constexpr std::uint64_t kUnseenBytes = 512 * 1024;
-// Compaction merges segments only while the result spans at most 1/8 of the retention period.
-// Retention deletes whole segments, so a reading may be kept that much too long.
+// A merged segment may span at most 1/8 of the retention period. Only whole segments can be
+// deleted, so a longer span would keep the oldest readings for too long.
 constexpr int kAgeShare = 8;
 
 // Warns about undelivered entries that this device wrote with a previous key. A new key means a new
@@ -52,7 +52,8 @@ void report_former_keys(const storage::LogStore::Contents& contents, const NodeI
   std::map<NodeId, std::uint64_t> waiting;
   for (const LogState& log : contents.logs) {
     if (log.id().node == self || log.id().track == kControlTrack) continue;
-    // Skip a log without acknowledgements: it may just be a copy of another device's log.
+    // A log that no gateway ever acknowledged may be a copy of another device's log, rather than
+    // one that we wrote with an earlier key. Do not warn about it.
     if (keeps_others && log.acked().empty()) continue;
     IntervalSet left = log.held();
     left.erase(log.acked());
@@ -246,8 +247,8 @@ Result<void> join_fleet(const std::string& data_dir, const NodeId& self,
   return {};
 }
 
-// Deletes logs outside the agent's interest (the set of nodes that it replicates). Returns the
-// serialised interest for the caller to persist, or "" if the next startup must retry the deletion.
+// Deletes the logs of nodes that the agent no longer replicates. Returns the current replication
+// setting as text for the caller to save, or "" if the next startup must retry the deletion.
 std::string apply_interest(const DatabaseOptions& options, const NodeId& self,
                            const storage::LogStore::Options& file, runtime::NodeOptions& node) {
   const Result<std::string> former = storage::noted_interest(file.path);

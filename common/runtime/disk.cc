@@ -33,7 +33,7 @@ constexpr std::uint64_t kRoomLeast = 64 * 1024;  // with fewer free bytes, the d
 // A node that may delete old segments to free the disk starts to do so below this much free space.
 // New segments then still fit while the deletion runs.
 constexpr std::uint64_t kRoomWanted = 4 * 1024 * 1024;
-// For a small database, the free space to maintain is only 1/8 of the database's size.
+// A small database keeps only 1/8 of its own size free on the disk, instead of the fixed amount.
 constexpr std::uint64_t kRoomShare = 8;
 // Segments younger than this are never deleted to free a full disk. The node rejects new segments
 // instead, and agents resend them later.
@@ -82,8 +82,8 @@ std::uint64_t excess_of(std::uint64_t bytes, std::uint64_t bound) {
   return bytes > bound ? std::max(bytes - bound, bound / kRetireShare) : 0;
 }
 
-// The database must shrink by `excess` bytes. Returns how many of them one of its files (a shard)
-// must delete, in proportion to its size: excess * here / all.
+// Returns how many bytes one database file must delete when all files together are `excess` bytes
+// too large. Each file's share is proportional to its size.
 std::uint64_t share_of(std::uint64_t excess, std::uint64_t here, std::uint64_t all) {
   return here == all
              ? excess
@@ -305,8 +305,8 @@ void Disk::write(std::vector<Write> batch) {
     next += item.segments.size();
     const auto end = outcomes->begin() + static_cast<std::ptrdiff_t>(next);
     reply_(replication::WriteFinished{item.token, std::vector<WriteOutcome>(begin, end)});
-    // A snapshot of the tables makes older entries obsolete. Treat it as a large write, so that the
-    // disk thread looks for entries to delete right away.
+    // A snapshot of table changes makes older log entries obsolete. Count it as a large write,
+    // which triggers the next search for entries to delete at once.
     for (const SegmentRecord& segment : item.segments)
       written_since_look_ += segment.info.restatement ? options_.look_bytes : segment.bytes->size();
   }
@@ -317,8 +317,8 @@ void Disk::reopen_after(const Error& error) {
   store_.reset();
   check_place();  // opening a deleted file would create an empty database
   if (error.code == Errc::corrupt) storage::LogStore::suspect(file_.path);
-  // Keep the ids of this node's logs even if the file is still empty, because the running replica
-  // continues to use them.
+  // If the reopened file is still empty, it must not choose new ids for this node's logs, because
+  // the running node continues to append under the old ids.
   file_.fresh_epoch = epoch_;
   Result<storage::LogStore> store =
       storage::LogStore::open(file_, options_.node, verifier_, nullptr);
@@ -403,15 +403,15 @@ void Disk::retire(const Held& here, const Held& all, std::uint64_t room) {
   ask(Retire::Reason::disk);
 }
 
-// Resubmits rejected segments for validation after an operator has released them from quarantine.
-// Retries after kReconsiderAgain if the outcome has not been stored by then.
+// An operator can release rejected segments from the quarantine. This function submits them for
+// validation again, and repeats that after kReconsiderAgain if no outcome has been stored.
 void Disk::reconsider() {
   const auto now = steady_clock::now();
   if (now >= reconsider_at_) reconsidered_.clear(), reconsider_at_ = now + kReconsiderAgain;
   Result<std::vector<Quarantined>> released = store_->quarantine().released();
   if (!released.ok())
     return log::warn("quarantine_failed", {{"error", released.error().message()}});
-  // Forget segments that have left the quarantine or were refused again.
+  // Stop tracking the resubmitted segments whose second validation has finished.
   std::erase_if(reconsidered_, [&](std::int64_t id) {
     return std::ranges::none_of(*released, [&](const Quarantined& item) { return item.id == id; });
   });

@@ -23,7 +23,7 @@ namespace dunlin::runtime {
 // Disk usage of one database file (shard), or of all shards combined.
 struct Held {
   std::uint64_t bytes = 0;                     // used bytes, including indexes and metadata
-  std::map<Track, std::uint64_t> tracks = {};  // total size of the segments of each track
+  std::map<Track, std::uint64_t> tracks = {};  // bytes stored for each kind of log (track)
 };
 
 struct DiskOptions {
@@ -34,9 +34,10 @@ struct DiskOptions {
   // When the disk is full: if true, delete the earliest segments; if false, reject new ones.
   bool retires_for_room = false;
   // Retention limits. Sizes apply to all database files combined; each shrinks proportionally.
-  std::uint64_t retain_bytes = 0;                     // size limit of the database; 0 = none
-  std::map<Track, std::uint64_t> retain_track_bytes;  // size limit of each track; absent = none
-  // How long each track's segments are kept. A track that is not listed has no age limit.
+  std::uint64_t retain_bytes = 0;  // size limit of the database; 0 = none
+  // Size limit for each kind of log (track). A track that is not listed has no size limit.
+  std::map<Track, std::uint64_t> retain_track_bytes;
+  // Age limit for each kind of log (track). A track that is not listed has no age limit.
   std::map<Track, Duration> retain_age;
   std::uint64_t look_bytes = 512 * 1024;  // bytes written between two checks of the space
 };
@@ -85,8 +86,8 @@ class Disk {
   Reply reply_;
   Together together_;
   Epoch epoch_;  // identifies the logs to which this node currently appends
-  // The epoch of the new logs that this node last tried to start. Even a failed commit may have
-  // reached the disk, so a reopened database may have this epoch instead of epoch_.
+  // The id (epoch) of the new set of logs that this node last tried to switch to. We remember it
+  // because a commit that reported failure may still have reached the disk.
   std::optional<Epoch> next_epoch_;
   bool last_write_ok_ = true;
   RateLimit warnings_;

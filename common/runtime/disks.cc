@@ -53,7 +53,7 @@ void Disks::write(Write write) {
 }
 
 void Disks::on_reply(std::size_t shard, Input input) {
-  // Only the first shard's storage report matters, because that shard holds this node's own logs.
+  // Forward disk usage reports only from the first database file, which holds this node's own logs.
   if (shard > 0 && std::holds_alternative<StorageUsed>(input)) return;
   const std::lock_guard lock(mutex_);
   auto* const finished = std::get_if<WriteFinished>(&input);
@@ -71,7 +71,8 @@ void Disks::on_reply(std::size_t shard, Input input) {
   }
 }
 
-// Delivers a shard's queued replies in order, stopping at the first incomplete multi-shard Write.
+// Delivers the queued replies of one database file in order. Stops at a write that spans several
+// files and has not finished in all of them.
 void Disks::give_answers(std::size_t shard) {
   std::deque<Answer>& answers = answers_[shard];
   for (; !answers.empty(); answers.pop_front()) {

@@ -35,13 +35,13 @@ class Disks {
 
   struct Answer {
     replication::Input input;
-    bool part = false;  // stands in for the reply to a write to several database files
+    bool part = false;  // true for one file's part of a write to several files
   };
 
   storage::Placement placement_;
   Disk::Reply reply_;
   std::mutex mutex_;
-  std::map<replication::Token, SplitWrite> splits_;  // unfinished Writes, by token
+  std::map<replication::Token, SplitWrite> splits_;  // unfinished writes to several files
   // For each database file, the replies that wait until an earlier write to several files is done.
   std::vector<std::deque<Answer>> answers_;
   std::vector<Held> held_;                    // each shard's last reported disk usage

@@ -7,13 +7,13 @@
 
 namespace dunlin::runtime {
 
-// Returns a text that records an agent's cell (group of nodes) and whose logs it replicates. The
-// agent saves the text to detect a change at its next startup. `former` is the text saved before,
-// or "". The new text inherits from it whether the agent once replicated the whole fleet.
+// Returns an agent's replication setting as text, which the agent saves to detect a change at its
+// next startup. Pass the previously saved text, or "", as `former`. The result also remembers
+// whether the agent has ever replicated the whole fleet.
 std::string text_of(const replication::Interest& interest, const std::string& cell,
                     const std::string& former);
-// Given a result of text_of(), returns whether the agent used to replicate the whole fleet but no
-// longer does. Such an agent has left the "backbone", the MQTT topics that gateways share.
+// Returns whether the saved setting `text` says that the agent used to replicate the whole fleet
+// but no longer does. Such an agent stops using the MQTT topics that gateways share (the backbone).
 bool has_left_backbone(const std::string& text);
 
 // Returns whether an agent with this replication setting should delete its copies of the logs of

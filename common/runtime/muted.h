@@ -18,16 +18,15 @@ class Muted {
   explicit Muted(Duration time) : time_(time) {}
 
   struct Writer {
-    replication::CellIndex cell = 0;  // the cell on whose topics the sender publishes
+    replication::CellIndex cell = 0;  // the group of nodes (cell) that the sender publishes in
     NodeId node;
     auto operator<=>(const Writer&) const = default;
   };
 
   // Records a message that the mailbox dropped. Returns true if its sender is muted as a result.
   bool refused(const Writer& writer, std::size_t bytes, Instant now);
-  // Unmutes all senders and returns true once the mute has expired. A node discovers new peers
-  // through wildcard subscriptions, which it must give up to mute a sender. Ending all mutes
-  // together ensures that it gets these subscriptions back.
+  // Unmutes all senders and returns true once the mute has expired. All mutes end together, because
+  // the node has no wildcard subscriptions, and so finds no new peers, while any sender is muted.
   bool lift(Instant now);
   std::optional<Instant> deadline() const;
   const std::set<Writer>& writers() const { return writers_; }

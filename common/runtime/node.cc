@@ -139,7 +139,8 @@ void Node::stop() {
     closing_ = true;  // refuse new appends, so that the flush below misses none
   }
   (void)flush(kStopFlush);
-  if (transport_ != nullptr) transport_->stop(false);  // the MQTT will tells peers that we left
+  // The broker's last-will message tells the peers that this node has left.
+  if (transport_ != nullptr) transport_->stop(false);
   {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
@@ -421,9 +422,9 @@ void Node::on_message(std::string_view topic, ByteView payload, bool retained) {
   wake_.notify_one();
 }
 
-// Queues a received message. A background thread decodes and verifies it in advance, but only if we
-// supply the sender's key. We supply none where that work might be wasted: for topics without
-// segments, and for messages forwarded between gateways.
+// Queues a received message, which a background thread may decode and verify in advance. Passing no
+// key skips that work. We skip it for topics that carry no segments, and for messages that gateways
+// forward to each other, where the work might be wasted.
 void Node::read_ahead(Lane lane, Received message) {
   const bool pushed = message.topic == TopicClass::live || message.topic == TopicClass::bulk;
   const bool handed_on = pushed && options_.replica.cells[message.cell] == kBackboneName;
@@ -434,7 +435,8 @@ void Node::read_ahead(Lane lane, Received message) {
 
 void Node::read_message(const Moment& now, Received message) {
   const NodeId sender = message.topic_node;
-  // Decoding counts against the rate limit only for live messages, not for backlog we requested.
+  // The cost of decoding counts against the sender's rate limit only if the sender pushed new
+  // readings. It does not count for older data that we asked for.
   const bool live = message.topic == TopicClass::live;
   const std::size_t bytes = message.payload.size();
   const std::uint64_t prepared = message.prepared.cost();
@@ -545,8 +547,8 @@ void Node::read_messages() {
 void Node::step(const Moment& now, Input input) {
   const auto* read = std::get_if<ReadFinished>(&input);
   if (read != nullptr && read->token == bulk_reading_) bulk_reading_.reset();
-  // Appends that wait for buffer space are retried after each input that may free some. A message
-  // from another node never does.
+  // Any input except a message from another node may free buffer space. After such an input, retry
+  // the appends that are waiting for space.
   const bool frees = !std::holds_alternative<Received>(input);
   const Result<void> result = replica_.step(now, std::move(input));
   if (!result.ok()) log::error("step_failed", {{"error", result.error().message()}});
@@ -598,7 +600,8 @@ void Node::carry_out(const Moment& now) {
                                   {"readings", replicated->readings},
                                   {"durable_us", now.utc}});
       }
-      // Also report entries without readings: they may supply the UTC time of earlier readings.
+      // Notify the listener even if the entries hold no readings. They may record when a device
+      // booted, which gives its earlier readings a UTC time.
       if (on_readings_ && replicated->log.track != kTablesTrack)
         on_readings_(replicated->log.node, replicated->earliest);
       if (on_replicated_) on_replicated_(*replicated, Duration(now.utc - appended));
@@ -649,9 +652,9 @@ void Node::send(const Send& send) {
   }
 }
 
-// An agent that replicates the whole fleet announces itself to the gateways with a retained MQTT
-// message. This function clears that message after the agent has given up that role. It runs on
-// every connect, because the last will of an old connection may have created the message again.
+// Deletes the retained MQTT message by which this agent once told the gateways that it replicates
+// the whole fleet. Runs on every connect, because an old connection's last will may restore that
+// message.
 void Node::leave_backbone() {
   if (!options_.left_backbone) return;
   const std::string topic =

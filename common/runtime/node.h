@@ -26,7 +26,8 @@ namespace dunlin::runtime {
 struct NodeOptions {
   std::string fleet;
   bool broker_exposed = false;  // the link is unencrypted and leaves this machine
-  // This agent no longer replicates the whole fleet, and must withdraw its old announcement.
+  // True if this agent used to replicate the whole fleet. It must then delete the retained MQTT
+  // message that announced this to the gateways.
   bool left_backbone = false;
   replication::ReplicaOptions replica;
   DiskOptions disk;
@@ -111,7 +112,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   auto ask(Question question) -> std::optional<decltype(question(Moment{}))>;
   NodeReport report_after(const Moment& now, const NodeId* after);
   bool work_waits() const;                   // requires mutex_
-  Instant next_wake(Instant current) const;  // the caller must lock turn_ and mutex_
+  Instant next_wake(Instant current) const;  // the caller must hold both locks, turn_ and mutex_
   void wait_for_work(std::unique_lock<std::mutex>& lock);
   void run();
   void tell_of_connection();
@@ -143,11 +144,11 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   Instant wakes_at_{};      // when the loop wakes by itself
   std::deque<Task> tasks_;  // work that other threads have queued for the event loop
   Mailbox mailbox_;         // messages from other nodes
-  Mailbox bulk_;            // requested backlog; handled one message at a time, after all others
+  Mailbox bulk_;            // old data that we asked peers for; has the lowest priority
   Muted muted_;             // senders that are ignored for flooding
-  Instant live_at_{};       // when the last live segments arrived
+  Instant live_at_{};       // when new readings last arrived from a peer
   bool closing_ = false;    // refuses new appends
-  bool stopping_ = false;   // the loop ends after its tasks
+  bool stopping_ = false;   // the event loop exits once its queue is empty
   bool ended_ = false;      // the loop has ended
 
   std::condition_variable durable_changed_;
@@ -176,7 +177,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   std::optional<replication::Token> bulk_reading_;  // the read in progress
   std::uint64_t refused_ = 0;                       // refused messages and segments
   std::uint64_t mutes_ = 0;
-  bool listens_narrowly_ = false;  // to mute a peer, we subscribe to the others one by one
+  bool listens_narrowly_ = false;  // we subscribe to each peer, in order to ignore one
   bool listens_anew_ = false;      // the loop must renew its subscriptions
   OnReplicated on_replicated_;
   OnReadings on_readings_;

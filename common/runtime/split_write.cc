@@ -41,9 +41,9 @@ SplitWrite::SplitWrite(Write write, const storage::Placement& placement, std::si
   for (const Sighting& sighting : write.sightings)
     part(placement.of(sighting.node)).sightings.push_back(sighting);
   if (!write.refused.empty()) part(0).refused = std::move(write.refused);
-  // A segment must leave the quarantine in the same transaction that stores it in its log. The
-  // quarantine is in the first database file, and a transaction cannot span files. So if any
-  // segment goes to another file, leave the quarantine unchanged. Disk::reconsider() retries later.
+  // A segment must leave the quarantine in the same transaction that stores it, but a transaction
+  // cannot span database files. So remove it only if all segments go to the first file, which holds
+  // the quarantine. Otherwise the disk thread retries later.
   const bool all_in_first =
       std::all_of(shard_of_.begin(), shard_of_.end(), [](std::size_t shard) { return shard == 0; });
   if (!write.settled.empty() && all_in_first) part(0).settled = std::move(write.settled);

@@ -11,7 +11,7 @@ namespace {
 using replication::TopicClass;
 
 constexpr std::string_view kPrefix = "dunlin/v1/";
-// In the order of TopicClass.
+// The name of each kind of MQTT topic, in the order of the enum TopicClass.
 constexpr std::string_view kNames[] = {"hello", "gate", "authority", "gossip",
                                        "live",  "bulk", "inbox"};
 
@@ -88,11 +88,13 @@ std::vector<Transport::Subscription> subscriptions(std::string_view fleet,
   for (const std::string& cell : cells) {
     const std::string root = root_of(fleet, cell);
     const std::string own = self.to_string();
-    // Subscribe to our inbox topic first, so that no reply to our Hello message is missed.
+    // Subscribe to the topic for direct messages first, so that we miss no reply when we announce
+    // ourselves to the peers.
     out.push_back({root + "inbox/" + own + "/+", 0});
     out.push_back({root + kAnyAuthority, 1});
     if (role == Role::gateway || keeps_others) {
-      // Learn about peers before their first segments arrive.
+      // Subscribe to the peers' announcements before their data, so that we know a peer when its
+      // first segment arrives.
       out.push_back({root + "hello/+", 1});
       out.push_back({root + "live/+", 0});
       out.push_back({root + "bulk/+", 0});

@@ -10,7 +10,7 @@ namespace dunlin::security {
 // The URLs of a fleet's broker and gateway. They are written as text lines before a PEM block:
 // `broker: URL` and `gateway: URL`.
 struct Addresses {
-  std::string broker;   // mqtts://HOST[:PORT]; "" = see the configuration
+  std::string broker;   // mqtts://HOST[:PORT]; "" = use the broker in the configuration file
   std::string gateway;  // https://HOST[:PORT] that renews certificates; "" = none
   bool operator==(const Addresses&) const = default;
 };

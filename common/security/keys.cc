@@ -52,7 +52,7 @@ struct Point {
 };
 
 // Returns whether the number s of an ECDSA signature (r, s) exceeds half the curve's order. Dunlin
-// accepts only signatures in which it does not ("low-s").
+// rejects such signatures, and accepts only the equivalent form with the smaller s ("low-s").
 bool is_high(const mbedtls_mpi& s, const Curve& curve) {
   Mpi half;
   DUNLIN_CHECK(mbedtls_mpi_copy(&half.n, &curve.group.N) == 0);
@@ -90,8 +90,8 @@ struct NodeKey::Impl {
   Result<void> read_secret() {
     constexpr std::array<unsigned char, 7> kPrefix{0x30, 0x77, 0x02, 0x01, 0x01, 0x04, 0x20};
     std::array<unsigned char, 256> der{};
-    const int size =
-        mbedtls_pk_write_key_der(&pk, der.data(), der.size());  // fills the buffer from its end
+    // Mbed TLS writes the key at the end of the buffer, not at its start.
+    const int size = mbedtls_pk_write_key_der(&pk, der.data(), der.size());
     const auto* begin = der.data() + der.size() - std::max(size, 0);
     const bool known = size >= 39 && std::equal(kPrefix.begin(), kPrefix.end(), begin);
     const int failed = known ? mbedtls_mpi_read_binary(&secret.n, begin + kPrefix.size(), 32)
@@ -107,8 +107,8 @@ NodeKey::~NodeKey() = default;
 
 Result<void> NodeKey::derive() {
   unsigned char der[256];
-  const int n =
-      mbedtls_pk_write_pubkey_der(&impl_->pk, der, sizeof der);  // fills the buffer from its end
+  // Mbed TLS writes the key at the end of the buffer, not at its start.
+  const int n = mbedtls_pk_write_pubkey_der(&impl_->pk, der, sizeof der);
   if (n <= 0) return {Errc::io, "cannot encode the public key"};
   public_key_.assign(der + sizeof der - n, der + sizeof der);
   if (!is_public_key_form(public_key_)) return {Errc::malformed, "not a P-256 private key"};

@@ -8,7 +8,7 @@
 
 namespace dunlin::security {
 
-// Return random bytes from the kernel, for keys, epochs and nonces.
+// These functions return cryptographically secure random data from the kernel.
 void random_bytes(std::span<std::uint8_t> out);
 std::uint64_t random_u64();
 

@@ -37,7 +37,7 @@ class OpensslVerifier final : public Verifier {
     Number r(BN_bin2bn(signature.data(), 32, nullptr));
     Number s(BN_bin2bn(signature.data() + 32, 32, nullptr));
     if (!pair || !r || !s || ECDSA_SIG_set0(pair.get(), r.get(), s.get()) != 1) return refused;
-    (void)r.release();  // `pair` now owns the number
+    (void)r.release();  // ECDSA_SIG_set0() has taken ownership of both numbers
     (void)s.release();
     unsigned char der[80];
     unsigned char* end = der;

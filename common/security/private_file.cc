@@ -77,7 +77,7 @@ Result<void> write_private_file(const std::string& path, std::string_view text) 
 }
 
 Result<void> create_private_file(const std::string& path, std::string_view text) {
-  std::string fresh = path + ".XXXXXX";                          // unique for each caller
+  std::string fresh = path + ".XXXXXX";
   const FileDescriptor fd(::mkostemp(fresh.data(), O_CLOEXEC));  // creates the file with mode 0600
   if (fd.get() < 0) return io_error("cannot create", fresh);
   Result<void> done = fill(fd, text, fresh);

@@ -45,8 +45,8 @@ Result<void> Arrivals::pass(Connection& db, Duration running, std::int64_t newes
   return write_meta(db, kKey, text);
 }
 
-// Drops recorded arrival times, so that fewer remain the older they are. A record can go if its two
-// neighbours are close enough together to give any segment's age to within 12.5%.
+// Thins out the recorded arrival times, keeping fewer of the older ones. The remaining records
+// still give every segment's age to within 12.5%.
 void Arrivals::thin_out() {
   for (std::size_t i = marks_.size() - 1; i-- > 1;) {
     const std::int64_t gap = marks_[i + 1].running_us - marks_[i - 1].running_us;

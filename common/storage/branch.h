@@ -21,10 +21,11 @@ struct Difference {
 // decoded.
 Result<std::optional<Difference>> first_difference(ByteView stored, const EntryHashes& coming);
 
-// Builds the segment that replaces `stored` when the incoming segment `coming` wins a fork. The
-// result has the entries of `stored` that precede `coming`, then all of `coming`. `stored` must
-// cover the first sequence number of `coming`. Returns nothing if the hashes do not chain or the
-// result is too large, and `corrupt` if a segment cannot be decoded.
+// Splices an incoming segment onto the stored segment that it conflicts with and replaces. The
+// result has the entries of `stored` that precede `coming`, then all of `coming`.
+//
+// `stored` must contain the first sequence number of `coming`. Returns nothing if the hashes do not
+// chain or the result is too large, and `corrupt` if a segment cannot be decoded.
 Result<std::optional<SegmentRecord>> joined(ByteView stored, const SegmentRecord& coming);
 
 // Returns the hash of entry `seq` if the segment contains it; `corrupt` for a damaged segment.

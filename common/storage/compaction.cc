@@ -60,9 +60,9 @@ std::size_t fitting(std::span<const StoredSpan> group, std::optional<Duration> s
   return n;
 }
 
-// Divides consecutive segments into groups to merge, oldest first. If more segments may follow
-// (`grows`), a segment that is larger than all newer ones together is not grouped with them. This
-// avoids rewriting a large segment for a small addition.
+// Divides consecutive segments into groups to merge, oldest first. While the log can still grow
+// there, a large segment is not grouped with a few small newer ones, because it would be rewritten
+// for every small addition.
 std::vector<Group> groups_of(std::span<const StoredSpan> spans, Group run, bool grows) {
   if (!grows) return {run};
   std::vector<Group> groups;
@@ -87,8 +87,8 @@ bool StoredSpan::small() const {
 MergeChoice choose_merge(std::span<const StoredSpan> spans, bool tail, std::size_t fan_in,
                          std::optional<Duration> span_max) {
   MergeChoice choice;
-  // Becomes true at the first segments that cannot be merged yet but may be later. The next scan
-  // must resume at those segments.
+  // Set once the scan meets segments that can only be merged later. From then on, the position at
+  // which the next scan resumes stays where it is.
   bool waiting = false;
   for (std::size_t at = 0; at < spans.size();) {
     if (!spans[at].small() || spans[at].on_its_way) {

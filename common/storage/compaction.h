@@ -25,8 +25,8 @@ namespace dunlin::storage {
 // large segment, no more segments accumulate, so the threshold there is fan_in / 8.
 struct CompactionPolicy {
   std::size_t fan_in = 64;
-  // The maximum time span of a merged segment, per track; unlimited for unlisted tracks. Needed
-  // because age-based retention can only delete whole segments.
+  // Limits the time span of a merged segment for each kind of log (track); unlisted tracks have no
+  // limit. Only whole segments can be deleted, so a long span would keep old readings too long.
   std::map<Track, Duration> span_max = {};
 };
 
@@ -39,11 +39,11 @@ struct StoredSpan {
   std::uint64_t readings = 0;
   UtcMicros time_min = 0;
   UtcMicros time_max = -1;
-  // These flags apply only to this node's own logs. `acked` means that gateways acknowledged the
-  // whole segment. `on_its_way` means that they acknowledged only a part of it, or later entries.
-  // Such a segment is not merged yet: a deleted segment counts as wholly delivered or wholly lost,
-  // so it should not mix acknowledged and unacknowledged entries.
+  // True if this node wrote the segment and gateways have acknowledged all of it.
   bool acked = false;
+  // True if this node wrote the segment and gateways have acknowledged only a part of it, or later
+  // entries. It is not merged yet, because a merged segment should not mix delivered and
+  // undelivered entries.
   bool on_its_way = false;
 
   std::uint64_t entries() const { return last - first + 1; }

@@ -26,9 +26,8 @@ class Compactor {
     queue_.add(log, segments, bytes);
   }
   void committed(const Changes& changes, std::span<const WriteOutcome> outcomes);
-  // Excludes the segments up to `last` from merging for 64 commits, because retention may be about
-  // to delete them. Merging would invalidate the segment boundaries in the deletion request, and
-  // the data would stay until retention selects it again.
+  // Protects the segments up to entry `last` from merging for the next 64 commits, because they may
+  // be about to be deleted. A deletion removes only whole segments, so it would miss a merged one.
   void listed(const LogId& log, Seq last) {
     Listed& known = listed_[log];
     // Segments that an earlier call excluded from merging stay excluded.

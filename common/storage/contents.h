@@ -20,12 +20,13 @@ struct Salvage {
 
 // The persistent state that a node loads at start-up.
 struct Contents {
-  Epoch epoch;  // identifies the generation of logs that this node now writes
+  Epoch epoch;  // id of the set of logs that this node now writes
   std::vector<LogState> logs;
   std::vector<KnownNode> nodes;
   std::vector<Define> own_streams;  // the stream definitions in this node's current logs
-  std::vector<Lost> own_lost;       // the entries that this node has ever declared lost
-  Hlc own_hlc;                      // the latest logical timestamp in this node's current logs
+  // The records in which this node reported that some of its own entries are gone for good.
+  std::vector<Lost> own_lost;
+  Hlc own_hlc;  // the latest logical timestamp in this node's current logs
   std::vector<TimeAnchor> own_anchors = {};  // the boot times in this node's current logs
   // The number of the latest boot in which this node stored readings without UTC times; 0 = none.
   std::uint64_t own_timeless_boot = 0;

@@ -17,7 +17,7 @@ namespace dunlin::storage {
 // after compaction, retention and restarts.
 struct FeedCursor {
   IntervalSet taken;
-  std::uint64_t rollbacks = 0;  // the log's rollback count when the entries were processed
+  std::uint64_t rollbacks = 0;  // how often the log had been rolled back when it was read
 };
 
 // A change feed of stored log entries, for consumers that derive data such as summaries. Entries
@@ -38,9 +38,8 @@ struct FeedCursor {
 //
 // Revoking a node can also truncate its logs; Catalog::Log::last is the last valid entry.
 
-// Counts how often a log was rolled back, for example after a fork. If `times` differs from the
-// cursor's count, entries after `kept` may have been deleted or replaced since the consumer
-// processed them.
+// Counts how often a log was rolled back, which removes its newest entries. A consumer that sees
+// the count change must assume that the entries after `kept` were deleted or replaced.
 struct Rollbacks {
   std::uint64_t times = 0;
   Seq kept = kSeqMax;  // entries up to this number were never replaced

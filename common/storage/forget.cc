@@ -15,8 +15,7 @@ constexpr const char* kLogs =
     "SELECT l.id, l.node, l.epoch, l.track, n.public_key, n.name, n.certificate"
     " FROM logs l LEFT JOIN nodes n ON n.node = l.node";
 
-// Statements that delete one log; its rows in `boot_spans` are deleted automatically.
-// kDeletionsOfNodes then removes the metadata of nodes that have no logs left.
+// These SQL statements delete one log. A trigger deletes its rows in the table `boot_spans`.
 constexpr const char* kDeletions[] = {
     "DELETE FROM segments WHERE log = ?1",
     "DELETE FROM forks WHERE log = ?1",

@@ -114,8 +114,8 @@ Result<void> LogStore::load_own_control(const LogRow& row, Contents& contents) {
           contents.own_anchors.push_back(*anchor);
         const auto* lost = std::get_if<Lost>(&op);
         if (lost == nullptr) continue;
-        // Each report of a log's lost entries repeats the earlier ones, so keep the report that
-        // covers the most entries.
+        // A node reports the entries that it has lost, and each report includes the earlier ones.
+        // So keep only the report that covers the most entries.
         auto& known = contents.own_lost;
         const auto same = std::find_if(known.begin(), known.end(), [&](const Lost& other) {
           return other.epoch == lost->epoch && other.track == lost->track;

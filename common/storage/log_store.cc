@@ -37,9 +37,8 @@ Seq earliest_with(Seq seq) {
   return seq > kSegmentEntriesMax ? seq - kSegmentEntriesMax : 1;
 }
 
-// Returns the first entry that differs between the stored log and an incoming segment, within the
-// range `shared` that both have. `farthest` is the query that reads the stored segment with a given
-// entry; of several, it picks the one that ends last.
+// Returns the first entry in the range `shared` that differs between the stored log and an incoming
+// segment. `farthest` is the prepared query that finds the stored segment containing an entry.
 Result<std::optional<Difference>> first_parting(Statement& farthest, std::int64_t row,
                                                 Interval shared, const EntryHashes& coming) {
   for (Seq next = shared.first; next <= shared.last;) {
@@ -54,7 +53,8 @@ Result<std::optional<Difference>> first_parting(Statement& farthest, std::int64_
   return std::optional<Difference>();
 }
 
-constexpr std::uint64_t kForksKeptPerLog = 16;  // further forks of a log are not stored or reported
+// Once this many losing versions of a conflicting log are stored, we ignore further ones.
+constexpr std::uint64_t kForksKeptPerLog = 16;
 
 }  // namespace
 
@@ -219,8 +219,8 @@ Result<void> LogStore::allocate() {
   return {Errc::storage_full, "the disk has no room for " + options_.path + " to grow"};
 }
 
-// Switches this node to a fresh set of logs (a new epoch). First saves the hybrid logical clock in
-// `meta`, because a restart could not recover the clock from empty logs.
+// Switches this node to a new, empty set of logs (an epoch). Saves the node's logical clock first,
+// because a restart normally reads the clock from the logs.
 Result<void> LogStore::begin_epoch(Epoch epoch) {
   DUNLIN_TRY(keep_own_hlc());
   epoch_ = epoch;
@@ -238,8 +238,8 @@ Result<void> LogStore::insert_boot_spans(std::int64_t segment, const SegmentInfo
   return {};
 }
 
-// Records the logical clock value of a segment that this node wrote, and the latest boot in which
-// it has readings without UTC times. The node still needs both after the segment is deleted.
+// Remembers two facts from a segment that this node wrote, because the node needs them even after
+// the segment is deleted: its logical clock, and the latest boot with readings that lack UTC times.
 Result<void> LogStore::note_own(const SegmentInfo& info) {
   own_hlc_ = std::max(own_hlc_, info.hlc_last);
   if (info.boots.empty()) return {};
@@ -295,7 +295,7 @@ Result<void> LogStore::insert(LogRow& row, const SegmentRecord& segment) {
   insert_segment_.bind(1, row.id).bind(2, stored(info.first)).bind(3, stored(info.last));
   insert_segment_.bind(4, info.time_min).bind(5, info.time_max).bind(6, stored(info.readings));
   insert_segment_.bind(7, ByteView(streams)).bind(8, ByteView(*segment.bytes));
-  // Never reuse an id: Arrivals derives the age of a segment from it.
+  // Never reuse a segment id, because we derive a segment's age from its id.
   DUNLIN_TRY(insert_segment_.bind(9, ++last_segment_).run());
   row.state.admit(info);
   row.bytes += segment.bytes->size();
@@ -328,8 +328,8 @@ Result<std::optional<Difference>> LogStore::difference(const LogRow& row,
   return std::optional<Difference>();
 }
 
-// Returns the final entry of a closed log. If the node was revoked, the revocation names that
-// entry. Otherwise the node may have closed the log itself with an end marker (a Seal).
+// Returns the last entry of a log that can no longer grow. A log ends where the revocation of its
+// node says, or else where the node itself wrote an end marker.
 Result<std::optional<LogState::Sealed>> LogStore::end_of(const LogRow& row) {
   const LogId& log = row.state.id();
   DUNLIN_ASSIGN(Statement select, db_.prepare("SELECT operation FROM revocations WHERE node = ?1"));
@@ -350,16 +350,15 @@ Result<bool> LogStore::wins(const LogRow& row, const SegmentRecord& segment,
     DUNLIN_ASSIGN(const std::optional<Hash> coming, hash_in(*segment.bytes, end->last));
     if (coming == end->hash) return true;
   }
-  // Of two branches of a forked log, the one with the lower hash at the first differing entry wins.
-  // If we do not store our version of that entry, the incoming branch wins until later segments
-  // decide otherwise.
+  // When two versions of a log conflict, the one with the lower hash at the first differing entry
+  // wins. If our version of that entry is not stored, the incoming version wins for now.
   DUNLIN_ASSIGN(const std::vector<StoredSegment> parts,
                 read_row(row.id, {parting.seq, parting.seq}, 0));
   return parts.empty() || parting.coming < parting.stored;
 }
 
-// Decides a fork between an incoming segment and the stored log. Returns the segment to store, or
-// nothing if the incoming one loses or does not chain to the stored entries before it.
+// Resolves a conflict (fork) between an incoming segment and the stored log. Returns the segment to
+// store, or nothing if the incoming one loses or its hashes do not continue the stored entries.
 Result<std::optional<SegmentRecord>> LogStore::winner(const LogRow& row,
                                                       const SegmentRecord& segment,
                                                       const Difference& parting) {
@@ -385,9 +384,8 @@ Result<std::optional<Hash>> LogStore::hash_at(const LogRow& row, Seq seq) {
   return found.empty() ? std::optional<Hash>() : hash_in(found.front().bytes, seq);
 }
 
-// Moves the losing branch of a fork from the log to the table `forks`. Saves as many segments as
-// the quota allows, because they may be the only copies. Skips segments that end before the fork,
-// because the winner has the same entries.
+// Moves the losing version of a conflicting log into the table `forks`, from the point where the
+// versions differ. Keeps as many segments as the quota allows, because they may be the only copies.
 Result<void> LogStore::set_aside(LogRow& row, Seq from, const SegmentInfo& winner, Seq parting) {
   DUNLIN_ASSIGN(Statement select, db_.prepare("SELECT first, last, body FROM segments"
                                               " WHERE log = ?1 AND first >= ?2 AND last >= ?3"));
@@ -446,8 +444,8 @@ Result<void> LogStore::keep_revocation(Hlc hlc, const Op& op) {
   return note_redefined();
 }
 
-// Stores a stream schema (Define) or a boot-to-UTC mapping (TimeAnchor). Queries need both to
-// interpret readings.
+// Stores a stream's schema or the UTC time of a device's boot. Queries need both to interpret
+// readings.
 Result<void> LogStore::apply_definition(const LogId& log, Seq seq, const Op& op) {
   if (const auto* define = std::get_if<Define>(&op)) {
     Bytes definition;
@@ -474,8 +472,8 @@ Result<void> LogStore::note_redefined() {
   return write_meta(db_, "redefined", std::to_string(times + 1));
 }
 
-// Rebuilds a node's stream definitions (`streams`) and boot times (`anchors`) from the entries that
-// remain in its control track after a rollback.
+// Rebuilds a node's stream definitions and boot times from its log of metadata, after a rollback
+// has removed entries from that log.
 Result<void> LogStore::apply_definitions_again(const LogRow& row) {
   const LogId& log = row.state.id();
   DUNLIN_TRY(note_redefined());
@@ -552,8 +550,8 @@ Result<std::uint64_t> LogStore::compact_step() {
   if (due == nullptr) return std::uint64_t{0};
   LogRow row = rows_.at(*due);
   const LogId& log = row.state.id();
-  // Do not merge the logs that this node has stopped writing. The repair of a fork may still roll
-  // them back to one of their segment boundaries, and merging would remove that boundary.
+  // Do not merge segments of this node's former logs. If such a log turns out to conflict with
+  // another copy, we may have to cut it at one of its original segment boundaries.
   if (log.node == node_ && log.epoch != epoch_) return compactor_.pass(log), std::uint64_t{0};
   const bool own = log.node == node_ && log.track != kControlTrack;
   DUNLIN_ASSIGN(const std::optional<Compactor::Replacement> replacement,
@@ -637,8 +635,8 @@ Result<void> LogStore::pass(Duration running, Duration spacing) {
 
 Result<std::vector<OldSegment>> LogStore::collect_oldest(const LogRow& row, const Oldest& what) {
   constexpr std::size_t kOldestMax = 4096;
-  // Segments arrive out of order, so one that arrived too recently to delete may precede others
-  // that are due. The search gives up after skipping this many recent segments.
+  // Segments arrive out of order, so the search for old segments must look past some that arrived
+  // recently. It gives up after this many recent ones.
   constexpr std::size_t kYoungMax = 16;
   std::vector<OldSegment> found;
   std::size_t young = 0;
@@ -682,9 +680,8 @@ Result<std::vector<OldSegment>> LogStore::collect_oldest(const LogRow& row, cons
 
 Result<std::vector<OldSegment>> LogStore::first_arrived(std::uint64_t bytes_min,
                                                         std::optional<Track> track, Duration age) {
-  // The segments that arrived first determine how many bytes each log must give up. Those bytes are
-  // then taken from the start of the log, because retention must delete a log's oldest entries
-  // first.
+  // First work out how many bytes to delete from each log, by counting the segments that arrived
+  // earliest. Then take that many bytes from the start of each log, where its oldest entries are.
   std::map<std::int64_t, std::uint64_t> shares;
   select_first_arrived_.bind(1, track ? stored(track->value) : -1);
   std::uint64_t total = 0;

@@ -61,13 +61,12 @@ class LogStore {
 
   Result<Contents> load();
 
-  // Applies all changes atomically, in the order documented at Changes. Returns one outcome per
-  // segment: `stored`, `duplicate`, `fork` (it conflicts with stored entries and is saved only as
-  // evidence) or `won` (it replaces the conflicting entries). Returns `invalid_argument` if a
-  // rollback would split a stored segment.
+  // Applies all changes atomically, in the order documented at Changes. Returns `invalid_argument`
+  // if a rollback would split a stored segment. Otherwise returns one outcome per segment:
+  // `stored`, `duplicate`, `won` (it replaced conflicting entries) or `fork` (it lost such a
+  // conflict and is kept only as evidence; see "Forks" in common/doc/replication.md).
   //
-  // "Forks" in common/doc/replication.md explains which side of a conflict wins. Rolling back a
-  // control track undoes only its stream definitions and boot times.
+  // Rolling back a node's log of metadata undoes only its stream definitions and boot times.
   Result<std::vector<WriteOutcome>> commit(const Changes& changes);
 
   // Returns stored segments that hold entries of `wanted`, newest first, up to `bytes_max` bytes
@@ -85,17 +84,17 @@ class LogStore {
   // which arrival times are recorded.
   Result<void> pass(Duration running, Duration spacing);
 
-  // Returns the segments that arrived first, of `track` or of all data tracks, until they add up to
-  // `bytes_min` bytes. Leaves out segments that have been stored for less than `age`.
+  // Returns the earliest-arrived segments that are at least `age` old, until they add up to
+  // `bytes_min` bytes. Searches one kind of log (`track`), or by default all logs with readings.
   Result<std::vector<OldSegment>> first_arrived(std::uint64_t bytes_min,
                                                 std::optional<Track> track = std::nullopt,
                                                 Duration age = Duration(0));
-  // Returns some segments of other nodes that arrived so late that retention had already deleted
-  // newer entries of their log. Searches `track`, or all data tracks if none is given.
+  // Returns some segments of other nodes that arrived after newer entries of their log had already
+  // been deleted. Searches one kind of log (`track`), or by default all logs with readings.
   Result<std::vector<OldSegment>> overtaken(std::optional<Track> track = std::nullopt);
-  // Returns the ranges of table changes that can be deleted because a later snapshot in the same
-  // log (a restatement) replaces them. The ranges may include entries that never arrived. An agent
-  // keeps its own entries until they are acknowledged.
+  // Returns the ranges of logged table changes that a later snapshot has made obsolete, so that
+  // they can be deleted. The ranges may include entries that never arrived. On an agent, its own
+  // entries are left out until a gateway has acknowledged them.
   Result<std::vector<OldSegment>> restated(Role role);
 
   // Merges some small segments of one log in a separate, short transaction. Returns the reduction
@@ -122,7 +121,7 @@ class LogStore {
   Quarantine quarantine() { return Quarantine(db_); }
   // Returns the bytes of a log's stored segments; 0 for an unknown log.
   std::uint64_t log_bytes(const LogId& log) const;
-  // Returns the bytes of stored segments of all logs, by track.
+  // Returns the bytes of stored segments for each kind of log (track).
   const std::map<Track, std::uint64_t>& track_bytes() const { return track_bytes_; }
   const Options& options() const { return options_; }
 
@@ -164,7 +163,7 @@ class LogStore {
   Result<void> delete_segments(const Release& release, std::map<LogId, LogRow>& changed);
   Result<void> allocate();
   Result<std::vector<StoredSegment>> read_row(std::int64_t row, Interval wanted, std::uint64_t max);
-  struct Oldest {  // arguments of collect_oldest()
+  struct Oldest {
     std::uint64_t bytes_min = ~std::uint64_t{0};
     std::optional<std::int64_t> arrived_by = {};  // consider only segments up to this id
     Seq from = 1, to = ~Seq{0};
@@ -182,7 +181,7 @@ class LogStore {
   Options options_;
   NodeId node_;
   Epoch epoch_;
-  std::map<LogId, LogRow> rows_;  // committed rows
+  std::map<LogId, LogRow> rows_;  // the state of each log as of the last commit
   std::map<Track, std::uint64_t> track_bytes_;
   Hlc own_hlc_;  // logical timestamp of this node's latest entry
   Arrivals arrivals_;

@@ -157,8 +157,8 @@ Result<std::string> swap_in_salvaged(const std::string& path) {
 
 }  // namespace
 
-// Resumes the stored epoch (generation of this node's logs) if it has entries; otherwise starts a
-// new one. An epoch may look empty merely because the WAL was lost. Resuming it would then reuse
+// Continues this node's stored logs if they have entries, and otherwise starts logs with a new id
+// (epoch). Logs may look empty only because a crash lost the WAL. Continuing them would then reuse
 // sequence numbers that a gateway already holds.
 Result<void> LogStore::take_epoch(Epoch fresh_epoch) {
   DUNLIN_ASSIGN(Statement select, db_.prepare("SELECT value FROM meta WHERE key = 'epoch'"));

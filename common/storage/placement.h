@@ -9,10 +9,11 @@
 
 namespace dunlin::storage {
 
-// Determines which database file (shard) stores the logs of a node. All logs of a node share one
-// shard, because an entry of its control track may update its other logs in the same transaction.
-// The first shard has the logs of this node and of the fleet's authority. A node never moves to
-// another shard. A new node's shard is computed from its id.
+// Decides which database file (shard) stores a node's logs. They all share one file, because one
+// transaction may update several of them.
+//
+// The first file holds the logs of this node and of the fleet's certificate authority. Any other
+// node is assigned by its id when it first appears, and never moves.
 class Placement {
  public:
   struct Options {
@@ -34,7 +35,7 @@ class Placement {
   std::size_t by_id(const NodeId& node) const;
 
   Options options_;
-  std::vector<Found> elsewhere_;  // nodes whose shard differs from by_id(); sorted
+  std::vector<Found> elsewhere_;  // nodes not in the file that their id implies; sorted
 };
 
 }  // namespace dunlin::storage

@@ -17,9 +17,11 @@ namespace dunlin::storage {
 class Quarantine {
  public:
   struct Item {
-    std::int64_t id = 0;  // 0 = the discarded branch of a forked log, kept as evidence
-    NodeId peer;          // the peer that sent it, or the owner of the log
-    std::string reason;   // to_string(Errc), or "fork"
+    // The id is 0 if the item is not a rejected segment, but the losing version of a conflicting
+    // log.
+    std::int64_t id = 0;
+    NodeId peer;         // the peer that sent it, or the owner of the log
+    std::string reason;  // to_string(Errc), or "fork"
     std::string detail;
     UtcMicros at = 0;  // when it last arrived; 0 = unknown
     std::uint64_t times = 1;
@@ -30,8 +32,8 @@ class Quarantine {
   explicit Quarantine(Connection& db) : db_(db) {}
 
   Result<void> keep(const Quarantined& refused);
-  Result<std::vector<Item>> list();  // sorted by id; discarded branches of forks come last
-  Result<std::uint64_t> count();     // does not count discarded branches of forks
+  Result<std::vector<Item>> list();  // sorted by id; losing versions of logs come last
+  Result<std::uint64_t> count();     // counts only rejected segments
   // Marks a segment for revalidation; if that fails, it is quarantined again. Returns false for an
   // unknown id.
   Result<bool> release(std::int64_t id);

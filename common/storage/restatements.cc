@@ -52,8 +52,8 @@ Result<std::optional<Release>> release_before(LogStore& store, const LogId& log,
     if (!header.ok()) return as_corrupt(header.error());
     if (header->first >= keep)
       return std::optional(Release{log, {1, keep - 1}, {}, header->before});
-    // Keep this whole segment. Then check again, because an overlapping segment may start even
-    // earlier.
+    // The cut falls inside this segment, so move it back to the segment's start. Then check again,
+    // because an overlapping segment may start even earlier.
     keep = header->first;
   }
   return std::optional<Release>();

@@ -81,8 +81,8 @@ class Salvager {
     const auto [first, last] = find_ids(db);
     Result<Statement> select = db.prepare("SELECT body FROM segments WHERE id = ?1");
     if (!select.ok()) return {};
-    // Read the control tracks first: they hold the public keys that verify the other logs. Query
-    // each row separately, so that one unreadable row does not abort the scan.
+    // Read the nodes' logs of metadata first, because they hold the public keys that verify the
+    // other logs. Query each row separately, so that one unreadable row does not abort the scan.
     for (const bool control : {true, false}) {
       for (std::int64_t id = first; id <= last; ++id) {
         select->bind(1, id);

@@ -30,8 +30,9 @@ CREATE TABLE forks(
   log INTEGER NOT NULL REFERENCES logs(id), seq INTEGER NOT NULL, hash BLOB NOT NULL,
   body BLOB NOT NULL, PRIMARY KEY(log, seq, hash)) WITHOUT ROWID;
 )sql",
-    // Tables for readings timestamped relative to boot: each segment's time ranges, and anchors
-    // that map a boot's clock to UTC. If a boot has several anchors, the lowest `seq` wins.
+    // These tables give a UTC time to readings that are timed since boot. `boot_spans` holds each
+    // segment's time range for each boot, and `anchors` holds the UTC time of each boot. If a
+    // boot's time was logged several times, the first record counts.
     R"sql(
 CREATE TABLE boot_spans(
   segment INTEGER NOT NULL REFERENCES segments(id), boot INTEGER NOT NULL,

@@ -122,7 +122,7 @@ void Connection::on_progress(std::function<void()> callback) {
       db_.get(), kOperations,
       [](void* called) {
         (*static_cast<std::function<void()>*>(called))();
-        return 0;  // continue the statement
+        return 0;  // 0 tells SQLite to continue the statement
       },
       on_progress_.get());
 }

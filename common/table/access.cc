@@ -26,9 +26,9 @@ Result<void> may_write(const TableDefinition& table, const Author& author, const
 
 UtcMicros stamp_of(const TableDefinition& table, Role role, UtcMicros time,
                    const Change::Row& row) {
-  // A delete (an even `generation`) beats the row's earlier writes whatever their timestamps are.
-  // So its timestamp need not exceed theirs, and deleting resets a row whose timestamps have
-  // reached the maximum.
+  // A delete (marked by an even `generation`) always beats the row's earlier writes, so it can
+  // ignore their timestamps. This also lets a delete reset a row whose timestamps have reached the
+  // maximum.
   const UtcMicros seen = row.generation % 2 == 0 ? 0 : row.seen;
   if (table.rule == RowRule::versions) return std::min(seen + 1, 2 * kGatewayStamps - 1);
   const UtcMicros own = std::min(std::max(time, seen % kGatewayStamps + 1), kGatewayStamps - 1);

@@ -14,15 +14,16 @@ struct Author {
   bool may_define = true;  // whether the node may define tables, columns and indexes
 };
 
-// Returns `untrusted` if the author of a change may not write this row. `node` is the node that
-// first made the write. That is the author, unless the change is a snapshot that repeats another
-// node's write.
+// Returns `untrusted` if the author of a change may not write this row. `node` is the original
+// writer, which differs from the author only if a snapshot repeats another node's write.
 Result<void> may_write(const TableDefinition& table, const Author& author, const NodeId& node,
                        const std::vector<Value>& key);
 
-// Returns the conflict-resolution timestamp ("stamp") for a row written at `time`. It is later than
-// every stamp that the author saw in the row, but saturates at a maximum. With RowRule::versions it
-// is a version number. With RowRule::gateways, a gateway's stamp exceeds every agent's.
+// Returns the timestamp that decides conflicts for a row written at `time`. It exceeds every
+// timestamp that the author saw in the row, up to a fixed maximum.
+//
+// In a table with `MERGE versions` it is a version number instead. With `MERGE gateways`, a
+// gateway's timestamps exceed those of all agents.
 UtcMicros stamp_of(const TableDefinition& table, Role role, UtcMicros time, const Change::Row& row);
 
 }  // namespace dunlin::table

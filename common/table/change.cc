@@ -10,7 +10,7 @@ namespace {
 
 constexpr std::uint64_t kItems = 5;  // number of CBOR items in an encoded change
 
-// Returns the number of CBOR array items that encode one cell.
+// Returns the number of CBOR array items that encode one written value.
 std::uint64_t items_of_cell(const std::optional<LogId>& restates) {
   return restates ? 3 : 2;
 }
@@ -18,8 +18,7 @@ std::uint64_t items_of_cell(const std::optional<LogId>& restates) {
 void encode_row(CborWriter& w, const Change& change, const Change::Row& row) {
   w.array(2 + row.key.size() + row.cells.size() * items_of_cell(change.restates));
   w.uint(row.generation);
-  // Encode the row's previous timestamp (`seen`) relative to the change's time, which takes fewer
-  // bytes.
+  // Store the row's previous timestamp as a difference from the time of the change, to save bytes.
   w.integer(change.restates ? row.time : change.time - row.seen);
   for (const Value& key : row.key) encode_value(w, key);
   for (const Change::Cell& cell : row.cells) {

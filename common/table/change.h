@@ -13,20 +13,20 @@ namespace dunlin::table {
 // (common/doc/tables.md).
 struct Change {
   struct Cell {
-    std::uint32_t column = 0;  // an index into Part::columns, by which a row's cells are sorted
+    std::uint32_t column = 0;  // index into Part::columns; the values are sorted by it
     Value value;               // for a counter column: the sum of all increments in this log
-    UtcMicros time = 0;        // when the value was written; set only in a snapshot (Restatement)
+    UtcMicros time = 0;        // when the value was written; set only in a snapshot of the tables
     std::int64_t added = 0;    // what this change adds to a counter; 0 in a snapshot
     bool operator==(const Cell&) const = default;
   };
   struct Row {
     std::uint64_t generation = 1;  // odd: the row exists; even: it was deleted
     std::vector<Value> key;
-    // The newest timestamp that the author saw in the row before this change (RowState::latest()).
-    // Merging uses it to detect concurrent writes. 0 in a snapshot (Restatement).
+    // The newest timestamp that the author saw in the row before this change. Merging uses it to
+    // detect concurrent writes. It is 0 in a snapshot of the tables.
     UtcMicros seen = 0;
-    // A row has a timestamp of its own, apart from those of its values. A snapshot (Restatement)
-    // repeats it here if the snapshot's log set it. Otherwise this is 0.
+    // The timestamp of the row itself, as opposed to those of its values. Only a snapshot of the
+    // tables sets it, and only if the log that the snapshot repeats wrote that timestamp.
     UtcMicros time = 0;
     std::vector<Cell> cells;  // the written values; empty for a delete
     bool operator==(const Row&) const = default;
@@ -43,8 +43,9 @@ struct Change {
     bool operator==(const Defined&) const = default;
   };
 
-  UtcMicros time = 0;             // time of the write; only a snapshot (Restatement) may have 0
-  std::optional<LogId> restates;  // in a snapshot: the log whose changes it repeats
+  UtcMicros time = 0;  // time of the write; may be 0 in a snapshot of the tables
+  // If this change is part of a snapshot, names the log whose earlier writes the snapshot repeats.
+  std::optional<LogId> restates;
   std::vector<Defined> definitions;
   std::vector<Part> parts;
   bool operator==(const Change&) const = default;

@@ -30,7 +30,7 @@ class ChangeList {
                       UtcMicros time);
 
   storage::Connection* db_;
-  storage::Statement insert_;  // not prepared before begin()
+  storage::Statement insert_;  // empty until recording starts
   std::uint32_t mark_ = 0;
   UtcMicros since_ = 0;
   std::int64_t newest_ = 0;

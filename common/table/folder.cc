@@ -44,8 +44,8 @@ Result<Folder::Outcome> Folder::fold(const ChangeBytes& bytes) {
   std::vector<Target> targets;
   DUNLIN_ASSIGN(const Outcome resolved, resolve(*change, targets));
   if (resolved != Outcome::folded) return resolved;
-  // number_of() registers an unknown log in the store, so call it only after all checks have
-  // passed.
+  // Look up the log's number only after all checks have passed, because the lookup adds an unknown
+  // log to the database.
   DUNLIN_ASSIGN(log_, store_.number_of(moved_from_ ? author_.log : log));
   for (std::size_t i = 0; i < targets.size(); ++i) {
     for (const Change::Row& row : change->parts[i].rows) {
@@ -132,8 +132,9 @@ Result<IncomingRow> Folder::incoming(const Change& change, const Change::Row& ro
     if (!moved_from_ || table.columns[column].definition.rule != Rule::counter) {
       in.cells.push_back({column, &cell.value, restated ? cell.time : time, log_});
     } else if (!restated) {
-      // The repair of a fork has moved this counter change to a new log. Count its increment,
-      // unless the change is part of a snapshot, which only repeats earlier totals.
+      // This counter change was copied to a new log after its old log split into two conflicting
+      // versions. Count only its increment, because its total includes what the old log already
+      // counted.
       const MovedTotals ids = moved_totals(author_.log, *moved_from_);
       DUNLIN_ASSIGN(const std::uint32_t after, store_.number_of(ids.after));
       DUNLIN_ASSIGN(const std::uint32_t before, store_.number_of(ids.before));
@@ -175,8 +176,8 @@ Result<void> Folder::list_change(const Change& change, const Change::Row& row, c
   store_.note(Event::Kind::change, table.name);
   if (store_.changes().is_news(change.time))
     return store_.changes().add(table, row.key, before, after, log_, change.time);
-  // Tell watchers to read the table again. Once for each table is enough, because they see the
-  // whole transaction at once.
+  // Tell the programs that watch this table to read it again. One notice per table is enough,
+  // because they see the whole transaction at once.
   return outdated_.insert(table.number).second ? store_.changes().add_reset(table) : Result<void>();
 }
 

@@ -49,8 +49,9 @@ class Folder {
 
   Store& store_;
   const Author& author_;
-  std::uint32_t log_ = 0;            // local number of the log whose writes are being applied
-  std::optional<Epoch> moved_from_;  // set if the repair of a fork moved the current change
+  std::uint32_t log_ = 0;  // our number for the log whose changes are being applied
+  // If the current change was copied from an earlier log of its author, this identifies that log.
+  std::optional<Epoch> moved_from_;
   // Keeps computed counter totals alive while the current row is merged, because merge_row() gets
   // only pointers to them.
   std::deque<Value> totals_;

@@ -27,7 +27,8 @@ std::string_view view(const char* text) {
 void Guard::install(sqlite3* db) {
   sqlite3_set_authorizer(db, authorize, this);
   sqlite3_progress_handler(db, kOperationsEach, progress, this);
-  // Otherwise SQLite takes a mistyped "column name" for a text, and a DELETE may match every row.
+  // Disable double-quoted strings. SQLite would take a mistyped "column name" for a text, and a
+  // DELETE could then match every row.
   sqlite3_db_config(db, SQLITE_DBCONFIG_DQS_DML, 0, nullptr);
   sqlite3_limit(db, SQLITE_LIMIT_LENGTH, kValueBytesMax);
   sqlite3_limit(db, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, kPatternBytesMax);

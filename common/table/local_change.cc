@@ -138,9 +138,9 @@ Result<void> LocalChange::check(const Row& row) const {
     return refused(Errc::invalid_argument, table, row.key, "text must be UTF-8");
   }
   if (table.definition.rule != RowRule::gateways || self_.role != Role::agent) return {};
-  // In this table a gateway's write beats an agent's. Refuse an agent's write to a value that a
-  // gateway has set, because it would have no effect. Deletes and MAX or MIN columns are exempt. So
-  // are counters, unless this very node last added to the counter while it was a gateway.
+  // In this table, a gateway's write beats an agent's, so refuse an agent's write that would have
+  // no effect. Deletes and MAX or MIN columns always count. Counters do too, unless this node last
+  // added to the counter while it was a gateway.
   for (const CellState& cell : row.state.cells) {
     if (cell.stamp.time < kGatewayStamps) continue;
     const auto loses = [&](const Write& write) {

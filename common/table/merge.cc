@@ -9,11 +9,11 @@ namespace dunlin::table {
 
 namespace {
 
-// When the repair of a fork moves counter changes, their totals are stored under two synthetic log
-// ids (see MovedTotals). These bits in LogId::track tell those ids apart from real ones.
+// These high bits in a log id mark it as artificial. Counters use such ids to avoid counting an
+// increment twice when changes are copied to a new log (see MovedTotals).
 constexpr std::uint64_t kMovedAfter = 2ULL << 62, kMovedBefore = 3ULL << 62;
 
-// Returns whether an incoming cell value wins over the stored one.
+// Returns whether an incoming value wins over the stored one.
 bool replaces(const MergeRules& rules, Rule rule, const Stamp& stamp, const Value& value,
               const CellState& known, const Value& present) {
   if (rule == Rule::counter) {

@@ -20,9 +20,9 @@ struct Stamp {
 };
 
 struct CellState {
-  std::uint32_t column = 0;  // the column's number on this node; 0 stands for the row itself
+  std::uint32_t column = 0;  // this node's number for the column; 0 means the whole row
   Stamp stamp;
-  UtcMicros seen = 0;      // the row's newest timestamp that the author had seen
+  UtcMicros seen = 0;      // the row's latest write time that the writer knew of
   std::int64_t total = 0;  // for a counter column: the sum of one log's increments
   bool operator==(const CellState&) const = default;
 };
@@ -32,11 +32,12 @@ struct RowState {
   std::vector<CellState> cells;  // ordered by column, then by log
 
   bool exists() const { return generation % 2 == 1; }
-  // Returns the time of the latest write to the row, or 0 if there is none. If any write has the
-  // offset that lets gateways beat agents (kGatewayStamps), the result has that offset too.
+  // Returns the time of the latest write to the row, or 0 if there is none. Gateways may add a
+  // large offset to their timestamps so that their writes win. If any write has it, so does the
+  // result.
   UtcMicros latest() const;
-  // Both look up the cell of a column. A counter has one cell per log, so it also needs `log`. If
-  // the cell is absent, find() returns null and cell() adds it.
+  // These functions look up the merge state of one column; for a counter, also pass the writer's
+  // `log`. If there is no such state, find() returns null and cell() adds it.
   CellState* find(std::uint32_t column, const std::uint32_t* log = nullptr);
   CellState& cell(std::uint32_t column, const std::uint32_t* log = nullptr);
   std::int64_t sum(std::uint32_t column) const;  // adds up a counter's totals; wraps around
@@ -61,7 +62,7 @@ struct MovedTotals {
 MovedTotals moved_totals(const LogId& log, Epoch from);
 
 struct MergeColumn {
-  std::uint32_t number = 0;  // the number that CellState::column uses
+  std::uint32_t number = 0;  // this node's number for the column
   ColumnDefinition definition;
 };
 struct MergeRules {
@@ -81,7 +82,7 @@ struct IncomingRow {
   std::uint32_t log = 0;
   std::uint64_t generation = 1;
   UtcMicros seen = 0;
-  bool restated = false;  // values repeated by a snapshot never count as conflicts
+  bool restated = false;  // the values come from a snapshot, so they cause no conflicts
   UtcMicros time = 0;     // timestamp of the row itself; 0 to merge only its values
   std::vector<IncomingCell> cells;
 };

@@ -25,8 +25,8 @@ class Restatement::Builder {
     change_.definitions.push_back({std::move(definition), time});
   }
 
-  // Begins a row of the snapshot. `time` is the timestamp of the row itself, as opposed to its
-  // values. Pass 0 if another log than the snapshot's set that timestamp.
+  // Begins a row of the snapshot. `time` is the timestamp of the row itself, as opposed to those of
+  // its values. Pass 0 if that timestamp was written in a different log.
   void add_row(const Table& table, std::vector<Value> key, std::size_t key_size,
                std::uint64_t generation, UtcMicros time) {
     // Start a new operation for each table. Write permissions differ by table, and a receiver
@@ -63,8 +63,8 @@ class Restatement::Builder {
 
  private:
   static constexpr std::size_t kNumberBytes = 9;  // largest encoded size of a number
-  // Bytes reserved for an operation's header, which grows if the repair of a fork moves the
-  // operation.
+  // Bytes reserved for an operation's header. They include room for the extra fields that the
+  // operation gets if it is later copied to a new log.
   static constexpr std::size_t kHeadBytes = 96;
 
   bool fits_in(std::size_t bytes) const { return bytes_ + bytes <= kEntryOpsBytesMax - kHeadBytes; }
@@ -157,7 +157,7 @@ Result<void> Restatement::read_rows() {
   return {};
 }
 
-// Adds to the snapshot those cells of the current row that `log` wrote.
+// Adds to the snapshot those values of the current row that were written in `log`.
 Result<void> Restatement::add_row(RowState& state, std::uint32_t log) {
   Table* const table = store_.schema().find_number(table_);
   if (table == nullptr) return {Errc::corrupt, "a row without its table"};

@@ -32,8 +32,8 @@ class Restatement {
 
   Store& store_;
   const Author self_;
-  // Builds the snapshot separately for each log id: this node's log, and the ids under which it
-  // stores counter totals after the repair of a fork (MovedTotals).
+  // Holds one snapshot builder for each log id. Besides this node's own log, there may be
+  // artificial ids that hold counter totals (see MovedTotals).
   std::map<LogId, std::unique_ptr<Builder>> builders_;
   std::deque<UnknownOp> ready_;
   // The table and key of the row that was read last. The scan continues after that row.

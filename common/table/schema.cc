@@ -15,9 +15,8 @@ using storage::stored;
 
 namespace {
 
-// Maximum number of columns per table, below SQLite's limit of 2,000. Nodes receive new columns in
-// different orders, so at this limit they could each refuse different ones. That is unlikely,
-// because local statements stop adding columns at a much lower limit (kOwnColumnsMax in tables.cc).
+// Maximum number of columns per table, below SQLite's limit of 2,000. Nodes that reach this limit
+// could disagree on which columns they keep, so local statements have a much lower limit.
 constexpr std::size_t kColumnsMax = 1900;
 
 std::string hex_id(DefinitionId id) {

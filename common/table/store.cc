@@ -40,7 +40,8 @@ std::string column_list(const Table& table) {
   return sql.empty() ? "1" : sql;
 }
 
-// Converts a merge timestamp to UTC by removing the gateways' priority offset, if present.
+// Converts the timestamp of a write to UTC. Gateways may add a large offset to their timestamps so
+// that their writes win; this function removes it.
 UtcMicros plain_time(UtcMicros time) {
   return time >= kGatewayStamps ? time - kGatewayStamps : time;
 }

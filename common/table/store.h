@@ -13,7 +13,7 @@ namespace dunlin::table {
 
 // Records which entries of a log have been applied to the tables.
 struct LogCursor : storage::FeedCursor {
-  std::uint64_t bytes = 0;  // size of the changes since the log's last snapshot (Restatement)
+  std::uint64_t bytes = 0;  // bytes of changes logged since the log's last snapshot
 };
 
 // Provides access to tables.db. The file holds the user tables and their metadata: schema, per-row
@@ -26,7 +26,7 @@ class Store {
   storage::Connection& db() { return db_; }
   Schema& schema() { return schema_; }
   ChangeList& changes() { return changes_; }
-  const std::vector<LogId>& logs() const { return logs_; }  // indexed by number_of()
+  const std::vector<LogId>& logs() const { return logs_; }
   MergeRules rules(const Table& table) const { return {table.columns, logs_}; }
 
   // Reloads the cached schema and log ids. Call it after a rollback.
@@ -70,7 +70,7 @@ class Store {
   Schema schema_;
   ChangeList changes_;
   std::vector<Event> events_;
-  std::vector<LogId> logs_;  // indexed by number_of(); index 0 is unused
+  std::vector<LogId> logs_;  // indexed by our number for each log; 0 is unused
   std::map<LogId, std::uint32_t> numbers_;
   storage::Statement select_state_, upsert_state_, insert_conflict_, select_cursor_, update_cursor_;
 };

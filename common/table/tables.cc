@@ -232,8 +232,8 @@ Result<std::optional<UnknownOp>> Tables::restate_step(const RestatePolicy& polic
     if (own.bytes < worth_at) {
       restating_ = {.measure_at = std::max(worth_at, own.bytes + own.bytes / 4)};
     } else {
-      // Start writing the snapshot. It is built from the tables, so it supersedes only log entries
-      // that have already been applied.
+      // Start writing the snapshot. It is built from the tables, so it can replace only those log
+      // entries that the tables already contain.
       restating_ = {std::make_unique<Restatement>(*store_, self_), own.taken.first_absent(1)};
     }
   }
@@ -273,9 +273,8 @@ Result<void> Tables::fold_entries(const Author& author, std::span<const Entry> e
     }
     ++folded.next;
     if (const auto restatement = restatement_of(entry); restatement && !taken.contains(entry.seq)) {
-      // This entry ends a snapshot that replaces all earlier entries of the log, so they can all
-      // count as applied. That holds only once the whole snapshot is applied; until then, skip this
-      // entry.
+      // This entry marks the end of a snapshot. Once the whole snapshot is applied, all earlier
+      // entries of the log count as applied too, because the snapshot replaces them.
       if (taken.first_absent(restatement->first) < entry.seq) continue;
       taken.insert({1, entry.seq});
       cursor.bytes = 0;

@@ -38,12 +38,13 @@ struct Folded {
   IntervalSet taken;          // the given entries that are now applied to the tables
   std::uint64_t rows = 0;     // number of changed rows
   std::uint64_t refused = 0;  // changes that are malformed, or that the author may not make
-  // Number of entries deferred because they need a missing schema definition or a newer Dunlin.
-  // Retry them after any call of fold() sets `defined`.
+  // Number of entries that cannot be applied yet, because they need a missing table definition or a
+  // newer Dunlin. Retry them whenever a later call reports a new definition (`defined`).
   std::uint64_t waiting = 0;
   bool defined = false;
   std::size_t next = 0;  // the first entry that the call did not look at
-  bool more = false;  // the call ended early to let others write; pass the entries from `next` on
+  // True if the call stopped early to let other writers in. Call again with the remaining entries.
+  bool more = false;
 };
 
 // Stores replicated tables in one SQLite file. Other connections may read the file at any time, but
@@ -107,16 +108,18 @@ class Tables {
   // Returns which entries of a log have been applied to the tables.
   Result<LogCursor> cursor(const LogId& log) { return store_->cursor(log); }
   // Applies ("folds") log entries to the tables in one transaction, skipping those already applied.
-  // `rollbacks` is the number of times the log was rolled back (FeedLog::rollbacks). If it has
-  // changed, returns `revoked`: applied entries cannot be undone, so the caller must delete
-  // tables.db and rebuild it from all logs.
+  // `rollbacks` says how often the log has been rolled back.
+  //
+  // Returns `revoked` if that number has changed. Applied entries cannot be undone, so the caller
+  // must then delete tables.db and rebuild it from all logs.
   Result<Folded> fold(const Author& author, std::uint64_t rollbacks,
                       std::span<const Entry> entries);
 
-  // Runs one step of log compaction. The first steps compute how large a snapshot of this node's
-  // writes (Restatement) would be. If `policy` finds the snapshot worthwhile, later steps write it
-  // to the log. Handle the result as for write(). Call it after each write, and repeat while
-  // restating() is true. Calls of write() and fold() may be interleaved.
+  // Runs one step of log compaction, which replaces this node's logged changes with a snapshot. The
+  // first steps measure the snapshot. Later steps write it, if `policy` finds that worthwhile.
+  //
+  // Call it after each write, and repeat while restating() is true. Handle the result as for
+  // write(). Calls of write() and fold() may come between the steps.
   Result<Written> restate(const RestatePolicy& policy);
   bool restating() const { return restating_.pass != nullptr; }
 
@@ -154,8 +157,8 @@ class Tables {
   Guard guard_;
   std::unique_ptr<Store> store_;
   std::optional<storage::Transaction> transaction_;
-  // The encoded size of the change that the open transaction adds to the log. Absent if that change
-  // is the last part of a snapshot (Restatement).
+  // The number of bytes that the open transaction adds to the log. Absent if the transaction writes
+  // the last part of a snapshot.
   std::optional<std::size_t> op_bytes_;
   struct Restating {
     std::unique_ptr<Restatement> pass;

@@ -206,7 +206,7 @@ void detail::write(Level line_level, std::string_view event, Fields fields) {
   line += '\n';
   // The lock keeps long lines from interleaving. A pipe guarantees that only up to 4 KiB.
   static std::mutex writing;
-  static std::uint64_t lost = 0;  // lines dropped since the last success
+  static std::uint64_t lost = 0;  // lines dropped since the last successful write
   const std::lock_guard lock(writing);
   if (lost > 0) {
     const std::string gap =

@@ -126,9 +126,9 @@ void add_peers(Page& page, const std::vector<Snapshot::Node>& nodes) {
   }
 }
 
-// Chooses the nodes that get their own series, sorted by id. If there are too many, the worst nodes
-// of each kind of problem get up to a quarter of `nodes_max`. The lowest ids fill the rest, so that
-// the choice is stable between scrapes.
+// Chooses at most `nodes_max` nodes that get their own series in /metrics, and sorts them by id. If
+// there are too many nodes, each kind of problem gets up to a quarter of the places for its worst
+// nodes. The nodes with the lowest ids fill the rest, so that the choice is stable between scrapes.
 std::vector<const Snapshot::Node*> choose_listed(const std::vector<Snapshot::Node>& nodes,
                                                  std::size_t nodes_max) {
   using Node = Snapshot::Node;

@@ -36,7 +36,7 @@ struct Snapshot {
       std::uint64_t written_bytes = 0;
     };
     std::optional<Storage> storage = {};     // the disk usage that the node last reported
-    std::uint64_t readings_refused = 0;      // the count that the node last reported
+    std::uint64_t readings_refused = 0;      // refused readings, as the node last reported them
     std::vector<Total> streams_silent = {};  // by stream: seconds since its last reading
   };
   // Resources of this process, as reported by the kernel.
@@ -85,7 +85,7 @@ struct Snapshot {
   std::uint64_t bytes_written = 0;
   std::uint64_t segments_merged = 0;
 
-  std::vector<Total> lost_entries;      // dropped entries, by overflow policy
+  std::vector<Total> lost_entries;      // entries dropped from a full log, by overflow policy
   std::vector<Total> retired_readings;  // other nodes' readings deleted by retention, by reason
   std::uint64_t flushes_late = 0;
   Duration flush_late_max{};

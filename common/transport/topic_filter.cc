@@ -41,7 +41,7 @@ bool topic_matches(std::string_view filter, std::string_view topic) {
   Levels patterns(filter);
   Levels levels(topic);
   while (const auto pattern = patterns.next()) {
-    if (*pattern == "#") return true;  // also when no level is left: "a/#" matches "a"
+    if (*pattern == "#") return true;  // "#" also matches zero levels: "a/#" matches "a"
     const auto level = levels.next();
     if (!level || (*pattern != "+" && *pattern != *level)) return false;
   }

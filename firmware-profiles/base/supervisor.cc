@@ -45,7 +45,7 @@ constexpr const char* kUsage =
     "DUNLIN_NOTIFY: the socket (/run/dunlin/notify)\n";
 constexpr seconds kResetAfter{60};  // timeout of the watchdog, if the hardware supports it
 constexpr seconds kBackOffMax{60};  // longest pause between restarts
-constexpr minutes kStartMax{10};    // generous: a start may have to repair the database
+constexpr minutes kStartMax{10};    // long enough for the program to repair its database
 constexpr seconds kStopMax{30};
 constexpr int kConfigurationMistake = 2;
 

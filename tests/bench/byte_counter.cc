@@ -56,7 +56,7 @@ struct Direction {
   std::atomic<std::uint64_t>* count = nullptr;
   std::vector<char> buffer = std::vector<char>(kBufferBytes);
   std::size_t begin = 0, end = 0;
-  bool finished = false;  // we read the end of `from` and closed `to` for writing
+  bool finished = false;  // the sender has closed, and we have passed that on to the receiver
 
   bool waiting() const { return begin < end; }
 

@@ -11,7 +11,7 @@ struct Figure {
   std::string figure;
   double value = 0;
   std::string unit;
-  std::string system;  // "dunlin" or "pipe"
+  std::string system;  // the measured system: "dunlin", or the baseline "pipe"
   std::string mode = {};
   std::uint64_t batch = 0;
   std::string dataset = {};

@@ -22,7 +22,7 @@ using Clock = std::chrono::steady_clock;
 
 constexpr const char* kOneHertz = "[[input]]\ntype = \"model\"\nperiod = \"1s\"\n";
 constexpr double kHour = 3600, kDay = 24 * kHour, kYear = 365 * kDay;
-constexpr std::chrono::seconds kWarmUp{60};  // measured in real time
+constexpr std::chrono::seconds kWarmUp{60};  // in real time, not on the emulated device's clock
 // The warm-up before a long measurement, on the emulated device's accelerated clock.
 constexpr std::chrono::seconds kLongWarmUp{600};
 // QEMU options that let hours pass in minutes: the device's clock counts executed instructions, and
@@ -192,7 +192,7 @@ class Bench {
 
   // ---- resource usage of a running device ----
 
-  // Returns how many of a device's sample entries the gateway has stored.
+  // Returns how many of a device's log entries with readings the gateway has stored.
   std::uint64_t held(const std::string& name) const {
     std::uint64_t entries = 0;
     for (const auto& node : gateway_.get_json("/v1/nodes").value("nodes", nlohmann::json())) {

@@ -25,8 +25,10 @@ constexpr std::uint64_t kReadingsPerSecond = 10;
 constexpr std::uint64_t kStartSeconds = 10;  // upper limit for the start of the fleet
 constexpr auto kTimeLimit = std::chrono::minutes(5);
 constexpr std::size_t kNodes = 3;
-constexpr double kForwarderBound = 5;  // seconds
-// A reading never counts as late below this latency, which a busy machine alone can cause.
+// The target for the time until new readings arrive again after a gateway fails, in seconds.
+constexpr double kForwarderBound = 5;
+// A reading with a lower latency never counts as late, because a busy machine alone can cause such
+// a delay.
 constexpr double kLateMs = 250;
 constexpr const char* kStream = "greenhouse_model";
 
@@ -72,8 +74,8 @@ class FleetRun {
     std::string name;
     std::function<void()> lose;
     std::function<Result<void>()> heal;
-    double heal_after = 0;                    // seconds
-    std::optional<std::size_t> gateway = {};  // the lost gateway, if any
+    double heal_after = 0;                    // seconds until the failure is repaired
+    std::optional<std::size_t> gateway = {};  // index of the gateway that fails, if any
     Outage outage = {};
   };
 

@@ -17,7 +17,7 @@ enum class BrokerKind {
 
 struct FleetOptions {
   BrokerKind broker = BrokerKind::mosquitto;
-  std::size_t agents = 40;  // each makes ten readings a second and flushes every one
+  std::size_t agents = 40;  // each agent makes ten readings a second and flushes after each
   // The number of gateways. The one in the middle of the list serves all cells (groups of agents).
   // Each other gateway serves one cell.
   std::size_t gateways = 3;

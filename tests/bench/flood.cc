@@ -74,8 +74,8 @@ int flood_main(const FloodOptions& options) {
     return runtime::topic_name("default", "default", kind, node, reader);
   };
   const std::string live = topic(TopicClass::live, peer.node());
-  // Send a valid Hello and first entry, so that the gateway knows the attacker's key. The gateway
-  // must then verify the signature of each forged segment before it can refuse the segment.
+  // First introduce the attacker with valid messages, so that the gateway knows its key. The
+  // gateway must then verify the signature of each forged segment before it can refuse the segment.
   (void)transport.publish(topic(TopicClass::hello, peer.node()), peer.hello(), {.qos = 1});
   (void)transport.publish(live, peer.segments({peer.open()}), {.qos = 1});
   std::vector<Bytes> messages;

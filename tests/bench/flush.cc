@@ -227,8 +227,8 @@ Result<void> measure(const FlushOptions& options, std::uint64_t interval,
   return {};
 }
 
-// Adds a figure for the per-flush overhead: the wire bytes of a one-reading flush, minus the
-// marginal cost of a reading.
+// Adds a result for the fixed network cost of a flush: the bytes sent for a flush of one reading,
+// minus the bytes that each further reading adds.
 void add_fixed_cost(std::vector<Figure>& figures) {
   std::vector<Figure> costs;
   for (const Figure& figure : figures) {

@@ -14,7 +14,8 @@ using nlohmann::json;
 // To find the end of an outage, we group readings into windows of this many seconds.
 constexpr double kStretch = 0.25;
 
-// Maps a log and a segment's last sequence number to the Unix time when the segment became durable.
+// The Unix time at which each segment became durable, keyed by its log and its last sequence
+// number.
 using Durable = std::map<std::string, std::map<std::int64_t, double>>;
 
 Durable durable_at(const test::Member& gateway) {

@@ -29,7 +29,8 @@ using test::ChildProcess;
 
 constexpr auto kDunlinTimeLimit = std::chrono::minutes(10);
 constexpr int kTricklePeriodMs = 100;
-constexpr double kDunlinSettled = 0.5;  // seconds after the backlog until latency is steady
+// After the backlog has arrived, the latency needs this many seconds to become steady.
+constexpr double kDunlinSettled = 0.5;
 constexpr int kLivePeriodMs = 10;
 constexpr auto kLiveStreams = {"live_a", "live_b"};
 
@@ -197,7 +198,7 @@ class DunlinRun {
     return {};
   }
 
-  // Returns how many sample entries the agent has stored.
+  // Returns how many log entries with readings the agent has stored.
   std::int64_t agent_entries() const {
     Result<storage::Connection> db =
         storage::Connection::open(folder_.file("agent") + "/log.db", SQLITE_OPEN_READONLY);
@@ -326,7 +327,7 @@ class DunlinRun {
       return {Errc::timeout, "the gateway does not get the live readings"};
     DUNLIN_ASSIGN(const std::vector<Latency> all, latencies("live", kLiveStreams));
     std::vector<double> calm = between(all, connected + kDunlinSettled, begun);
-    // The latency under attack also counts the first moments of the flood.
+    // Measure the latency over the whole flood, including its first moments.
     std::vector<double> meanwhile = between(all, begun, ended);
     if (meanwhile.empty() || calm.empty()) return {Errc::not_found, "too few live readings"};
     std::ifstream file(folder_.file("flood.log"));
@@ -429,7 +430,8 @@ class DunlinRun {
   Result<void> finish() {
     readings_ = readings_in("agent");
     const std::int64_t at_gateway = readings_in("gateway");
-    // Segments that were fetched twice may overlap. Their readings count twice here.
+    // The gateway's count may be too high, because readings in overlapping segments count twice. So
+    // never report a negative loss.
     add("lost_readings", static_cast<double>(std::max<std::int64_t>(0, readings_ - at_gateway)),
         "1", 0.0);
     add("peak_rss_bytes", static_cast<double>(peak_rss(agent_.pid())), "B", 12e6, false, "agent");

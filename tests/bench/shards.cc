@@ -112,7 +112,8 @@ class Gateway {
     });
     return {};
   }
-  // Delivers each sender's Hello message and stream definition, which must precede its readings.
+  // Delivers each sender's announcement (Hello) and stream definition, which must precede its
+  // readings.
   Result<void> meet(std::vector<test::Peer>& origins) {
     for (test::Peer& origin : origins) {
       feed_->deliver("hello", origin.node(), origin.hello());
@@ -157,7 +158,7 @@ class Gateway {
   std::atomic<std::uint64_t> durable_{0};
   std::atomic<double> loop_cpu_{0};
   std::atomic<double> ahead_cpu_{0};
-  std::unique_ptr<runtime::Node> node_;  // destroyed first
+  std::unique_ptr<runtime::Node> node_;  // declared last, so that it is destroyed first
 };
 
 // Scans all readings by SQL in a loop.

@@ -274,7 +274,7 @@ Result<void> measure_reads(Figures& out) {
   return {};
 }
 
-// Two agents of a cell. One changes a row, and the other one waits for it.
+// Two agents that share a table. One changes a row, and the other waits until it sees the change.
 class TwoAgents {
  public:
   Result<void> start() {

@@ -35,7 +35,8 @@ TEST_P(Boot, EnrolsWithItsBundleAndReplicates) {
   EXPECT_EQ(epochs(), 1) << explain();
 }
 
-// QEMU's power button toggles a GPIO line. With ACPI, the 64-bit machine has no GPIO.
+// The test makes edges on a GPIO line by pressing QEMU's power button. It skips the x86 PC, whose
+// power button uses ACPI instead of GPIO.
 TEST_P(Boot, CountsTheEdgesOfALine) {
   if (GetParam() == "x86_64-pc") GTEST_SKIP() << "QEMU's PC has no GPIO";
   // On armhf the kernel claims the power button's GPIO line 3. There the test reads line 4 instead,

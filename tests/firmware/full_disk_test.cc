@@ -22,7 +22,7 @@ class FullDisk : public Firmware {
         std::to_string(kBurst) + "\n";
     ASSERT_TRUE(build_image({"--bundle", bundle("device")}));
   }
-  // Returns the gateway's status of the device's sample log, or {} unless exactly one such log
+  // Returns the gateway's status of the device's log of readings, or {} unless exactly one such log
   // exists.
   nlohmann::json log() const {
     const auto all = logs();

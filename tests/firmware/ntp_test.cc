@@ -28,7 +28,7 @@ Bytes answer_dns(const Bytes& asked) {
   Bytes query = asked;
   std::size_t end = 12;
   while (end < query.size() && query[end] != 0) end += query[end] + 1U;
-  end += 5;  // skip the last label, type and class
+  end += 5;  // skip the zero byte that ends the name, and the query's type and class
   if (query.size() < end) return {};
   query.resize(end);
   const bool address = query[end - 3] == 1;

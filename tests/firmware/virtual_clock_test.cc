@@ -20,8 +20,8 @@ std::vector<std::string> quick(std::time_t from) {
   char text[32];
   std::tm utc{};
   std::strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", ::gmtime_r(&from, &utc));
-  // QEMU must not wait for this machine's disk, because the device's clock would run on for
-  // minutes.
+  // QEMU must not wait for the host's disk. While the device idles during such a wait, its virtual
+  // clock would jump ahead by minutes.
   return {"--",
           "-icount",
           "shift=3,sleep=off",

@@ -9,7 +9,8 @@
 
 namespace dunlin::fuzz {
 
-// A remote node with two logs: a control track of two entries, and a log of readings with eight.
+// A remote node with two logs: one with its key and stream definition (two entries), and one with
+// readings (eight entries).
 struct ForeignNode {
   explicit ForeignNode(std::uint64_t number) : signer(simulation::light_key(number)) {
     StreamSchema schema{"air", {{"t", FieldType::int64, "", 0}}};
@@ -21,15 +22,15 @@ struct ForeignNode {
     std::vector<Entry> entries;
     for (Seq seq = 1; seq <= 8; ++seq) entries.push_back(reading(seq, 20));
     add(samples, 2, entries);
-    // Fork the log: the second branch has different entries 5 to 8.
+    // Make a conflicting version of the log, in which entries 5 to 8 differ.
     for (Seq seq = 5; seq <= 8; ++seq) entries[seq - 1] = reading(seq, 99);
     add(samples, 2, entries);
   }
 
   static constexpr Epoch kEpoch{7};
   std::unique_ptr<Signer> signer;
-  // Encoded segments that cover one entry, half a log or a whole log. The log of readings forks
-  // after entry 4, and both branches are included.
+  // Encoded segments that cover one entry, half a log or a whole log. They include two conflicting
+  // versions of the log of readings, which differ after entry 4.
   std::vector<std::shared_ptr<const Bytes>> segments;
 
  private:

@@ -222,7 +222,8 @@ class Machine {
     const std::vector<LogId> logs = store_->logs();
     if (logs.empty()) return;
     const LogId& log = logs[below(logs.size())];
-    if (log.track == kControlTrack) return;  // retention never deletes control entries
+    // Skip the log of keys and stream definitions, because retention never deletes from it.
+    if (log.track == kControlTrack) return;
     input(Retire{*store_->oldest(log, below(1000))});
   }
 
@@ -449,8 +450,7 @@ class Machine {
   }
 
   void check(const Write& write) {
-    // Write tokens (request ids) need not ascend, because the retry of a failed write reuses its
-    // token.
+    // The ids of write requests need not ascend, because the retry of a failed write reuses its id.
     if (write.token > last_token_) last_token_ = write.token;
     for (const SegmentRecord& segment : write.segments) {
       const Result<SegmentHeader> header = parse_segment(*segment.bytes);
@@ -505,8 +505,8 @@ class Machine {
     }
   }
 
-  // Checks that the replica does not advertise entries that it lacks. A Digest message lists only a
-  // limited number of gaps, but the fuzzer's logs stay below that limit.
+  // Checks that the replica's summary of a log (in a Digest message) claims no entries that the
+  // replica lacks. A summary lists only a limited number of gaps, but the fuzzer's logs have fewer.
   void check(const Digest::Log& log) {
     IntervalSet claimed;
     if (log.floor <= log.item.head) claimed.insert({log.floor, log.item.head});

@@ -24,8 +24,8 @@ long double real(const agent::DecimalNumber& number) {
   return static_cast<long double>(number.mantissa) * std::pow(10.0L, -number.decimals);
 }
 
-// Checks the result against long double. It may be off by half of the last digit, plus the rounding
-// error of long double.
+// Checks the integer scaling of a raw sensor value against the same computation in long double. The
+// two may differ by half of the last digit, plus the rounding error of long double.
 void scale(std::string_view text) {
   if (text.size() < 2) return;
   const int shift = static_cast<unsigned char>(text[0]) % 7 - 3;

@@ -32,7 +32,7 @@ std::string counted(std::int64_t first, std::int64_t last) {
   return lines;
 }
 
-// Records the latest Hello message on each of the fleet's topics.
+// Records the latest presence announcement (Hello) on each of the fleet's MQTT topics.
 class HelloListener final : public TransportEvents {
  public:
   explicit HelloListener(const std::string& url) {
@@ -44,7 +44,7 @@ class HelloListener final : public TransportEvents {
   }
   ~HelloListener() override { transport_->stop(true); }
 
-  // Returns the node state from the latest Hello on the topic `cell`/`rest`, if any.
+  // Returns the state, such as up or down, that a node last announced on the topic `cell`/`rest`.
   std::optional<NodeState> state(const std::string& cell, const std::string& rest) const {
     const std::lock_guard lock(mutex_);
     const auto hello = hellos_.find("dunlin/v1/default/" + cell + "/" + rest);
@@ -78,7 +78,8 @@ std::set<std::string> known_nodes(const Member& member) {
   return names;
 }
 
-// Returns "<nodes>/<lag_entries_max>" of a cell from /v1/lag.
+// Returns the number of nodes in a cell (group of nodes) and their greatest lag in entries, as
+// "nodes/lag". Reads both from /v1/lag.
 std::string lag(const Member& gateway, const std::string& cell) {
   const json answer = gateway.get_json("/v1/lag");
   if (!answer.is_object()) return "no answer";
@@ -103,7 +104,8 @@ TEST(Cells, OneGatewayServesSeveral) {
   EXPECT_EQ(fleet.converge(), "");
   EXPECT_EQ(gateway.readings(), 600);
 
-  // Each node publishes its Hello in its own cell, and the gateway in all of its cells.
+  // An agent announces itself only in its own cell (group of nodes), and the gateway in all cells
+  // that it serves.
   const HelloListener listener(fleet.broker().url());
   const std::string gate = "gate/" + gateway.node();
   for (const char* cell : {"north", "south"}) {
@@ -155,7 +157,7 @@ TEST(Cells, GatewayReportsLagPerCell) {
   ASSERT_EQ(gateway.stop(), 0);
   ASSERT_TRUE(b.say(counted(101, 200)));
   ASSERT_TRUE(test::eventually([&] { return b.readings() == 200; }));
-  // Force a reconnect, so that each agent announces its current log position in a new Hello.
+  // Force a reconnect, because each agent announces the end of its log when it connects.
   fleet.broker().stop();
   DUNLIN_ASSERT_OK(fleet.broker().restart());
   const HelloListener listener(fleet.broker().url());
@@ -177,8 +179,8 @@ TEST(Cells, GatewayReportsLagPerCell) {
   EXPECT_EQ(gateway.metric("dunlin_lag_entries_max{cell=\"south\"}"), 0);
 }
 
-// The agent has moved to another cell (group of nodes), but the broker still retains its Hello in
-// the old one. The gateway must reply in the new cell.
+// The agent has moved to another cell (group of nodes), but the broker still retains its
+// announcement (Hello) in the old one. The gateway must reply in the new cell.
 TEST(Cells, AnAgentMovesFromOneToAnother) {
   DUNLIN_OPEN_FLEET(fleet);
   Member& gateway = fleet.add_gateway({.node_keys = kBothCells});
@@ -193,7 +195,7 @@ TEST(Cells, AnAgentMovesFromOneToAnother) {
   Member& after = fleet.add_agent("after", {.node_keys = kNorth, .data_dir = before.data_dir()});
   DUNLIN_ASSERT_OK(after.start());
   ASSERT_EQ(after.node(), before.node());
-  // The readings fill more than one segment, so the gateway must fetch some of them.
+  // Spread the readings over several segments, so that the gateway has to request some of them.
   for (std::int64_t n = 101; n < 200; n += 10) {
     ASSERT_TRUE(after.say(counted(n, n + 9)));
     ASSERT_TRUE(test::eventually([&] { return after.readings() == n + 9; }));

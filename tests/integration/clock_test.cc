@@ -53,8 +53,8 @@ TEST(Clock, TimesFrom1970AreAcceptedMarkedAndCorrected) {
   ASSERT_EQ(dazed.stop(), 0);
 }
 
-// A restarted gateway must learn an agent's clock skew again. It cannot use the Hello message that
-// the broker retained, because that message's timestamp is old.
+// A restarted gateway must learn an agent's clock skew again. It cannot use the agent's
+// announcement (Hello) that the broker retained, because that message's timestamp is old.
 TEST(ClockSkew, IsKnownToAGatewayThatStartsAnew) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway();

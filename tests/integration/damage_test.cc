@@ -212,7 +212,8 @@ TEST_P(DamageTest, UnrecoverableEntriesShowAsGaps) {
     EXPECT_EQ(expected.size(), 3100u);
     EXPECT_EQ(gap_entries(gateway, a.node()), 0);
   } else if (GetParam() == Damage::pages) {
-    // The agent still reports the last entry of its old log.
+    // The agent still reports how long its old log was, so the gateway sees the destroyed entries
+    // as a gap.
     const std::int64_t lost = 3100 - static_cast<std::int64_t>(expected.size());
     const auto lag_is = [&](std::int64_t gaps) {
       const json nodes = gateway.get_json("/v1/nodes")["nodes"];

@@ -106,7 +106,7 @@ TEST_P(GatewayDiskFullTest, RefusesAndGoesOnWhenThereIsRoom) {
   ASSERT_TRUE(a.say(bulky_numbers(1, 1000)) && b.say(bulky_numbers(1, 1000)));
   ASSERT_TRUE(test::eventually([&] { return a.readings() == 1000 && b.readings() == 1000; }));
   ASSERT_EQ(fleet.converge(), "");
-  // Force a write, because an agent persists received Acks only with its next write.
+  // Force a write, because an agent saves the gateway's acknowledgements only with its next write.
   ASSERT_TRUE(a.say(bulky_numbers(1, 1)) && b.say(bulky_numbers(1, 1)));
   ASSERT_TRUE(test::eventually(
       [&] { return a.status(a.node(), "acked") > 0 && b.status(b.node(), "acked") > 0; }));
@@ -182,7 +182,7 @@ TEST(GatewayDiskFull, TheReadingsThatArrivedFirstMakeRoom) {
   EXPECT_FALSE(gateway.events("readings_retired").empty());
   ASSERT_TRUE(say(20'000)) << gateway.log();
   EXPECT_EQ(gateway.get("/readyz").status, 200);
-  // The gateway stores as much as fits into its file.
+  // The gateway has kept only as many readings as fit into its database file.
   EXPECT_GT(gateway.readings(), 50'000);
   EXPECT_LT(gateway.readings(), said);
   EXPECT_EQ(gateway.sql_integer("SELECT count(*) FROM stream_numbers WHERE n > " +
@@ -203,9 +203,9 @@ TEST(AgentDiskFull, TakesReadingsWhileAnotherProgramFillsTheDisk) {
   ASSERT_TRUE(a.say(bulky_numbers(1, 60'000)));
   ASSERT_TRUE(test::eventually([&] { return gateway.readings() == 60'000; }));
   const auto last = a.status(a.node(), "last");
-  ASSERT_TRUE(test::eventually([&] {  // an agent stores Acks with its next write
-    return a.say("nudge n=1i\n") && a.status(a.node(), "acked") >= last;
-  }));
+  // Keep appending, because an agent saves acknowledgements only with its next write.
+  ASSERT_TRUE(test::eventually(
+      [&] { return a.say("nudge n=1i\n") && a.status(a.node(), "acked") >= last; }));
   disk.fill();
   std::int64_t said = 60'000;
   for (int round = 0; round < 20; ++round) {
@@ -217,7 +217,7 @@ TEST(AgentDiskFull, TakesReadingsWhileAnotherProgramFillsTheDisk) {
         << a.log();
   }
   EXPECT_EQ(a.metric("dunlin_lost_entries_total{policy=\"drop_oldest\"}"), 0);
-  // A program also starts on a full disk.
+  // The agent can start even while its disk is full.
   ASSERT_EQ(a.stop(), 0);
   disk.fill();
   DUNLIN_ASSERT_OK(a.start());

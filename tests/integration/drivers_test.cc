@@ -84,8 +84,8 @@ TEST_F(Drivers, OneHangsOneFailsAndTheOthersGoOn) {
   EXPECT_EQ(a.events("input_abandoned").size(), 1u);
   EXPECT_TRUE(go_on(a, 5)) << a.log();
   {
-    // Unblock the abandoned driver and its successor. The abandoned one must cope with the reload
-    // having closed its database.
+    // Unblock both hanging drivers, the one from before the reload and the one from after it. The
+    // older one must not use its database, which the reload has closed.
     const FileDescriptor answer(::open(sys_.path(kThermometer).c_str(), O_WRONLY | O_CLOEXEC));
     ASSERT_GE(answer.get(), 0);
   }

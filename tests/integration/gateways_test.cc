@@ -13,7 +13,8 @@ using nlohmann::json;
 using test::Member;
 using test::ThreeGateways;
 
-// Every gateway has each reading once, and no node had to start new logs.
+// Expects that every gateway has each reading once, and that no node had to abandon its logs and
+// start new ones.
 void expect_whole(test::Fleet& fleet, ThreeGateways& three) {
   EXPECT_EQ(three.each_once(), "");
   for (const auto& gateway : fleet.gateways()) {

@@ -150,8 +150,8 @@ TEST(Hostile, NonsenseOnEveryTopicDisturbsNobody) {
     said += 10;
     ASSERT_TRUE(a.say(hostile_numbers(said - 9, said)));
   }
-  // The broker retains garbage and delivers it to every new client. One Hello is on the topic of
-  // another node.
+  // Publish garbage as retained messages, which the broker delivers to every new client. Also
+  // publish a forger's announcement (Hello) on the topic of another node.
   stranger.say("hello/" + a.node(), noise(100), true);
   stranger.say("gate/" + gateway.node(), noise(100), true);
   stranger.say("hello/" + std::string(32, '0'), noise(100), true);
@@ -207,8 +207,8 @@ TEST(Hostile, RefusalsAreCountedByReason) {
   signature.back() ^= 1;
   expect_counted("bad_signature", forger.segments(signature));
   expect_counted("too_large", forger.segments(noise(100'000)));
-  // Give the segment an unknown codec. The codec byte lies five bytes before the payload: the
-  // payload's size and CBOR head come in between, with two bytes each.
+  // Give the segment an unknown codec. The codec byte lies five bytes before the payload: two bytes
+  // for the payload's size and two for its CBOR header come in between.
   Bytes codec = forger.segment();
   const auto header = parse_segment(codec);
   ASSERT_TRUE(header.ok());

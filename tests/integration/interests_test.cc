@@ -78,7 +78,7 @@ TEST(Interests, FollowNodesOfOtherCells) {
   // wants and backfills the newly selected ones.
   DUNLIN_ASSERT_OK(cells.change("own", follow("pond")));
   EXPECT_TRUE(cells.displays(0, 50));
-  // The display follows both nodes and gets their readings again.
+  // The agent "display" now replicates both nodes, and must get the readings of both.
   DUNLIN_ASSERT_OK(cells.change("own", follow("pump") + follow("pond")));
   EXPECT_TRUE(cells.displays(100, 50));
   EXPECT_EQ(test::Fleet::difference(cells.pump, cells.display), "");
@@ -105,8 +105,8 @@ TEST(Interests, KeepTheWholeFleet) {
   EXPECT_TRUE(cells.displays(0, 0));
 }
 
-// When "display" stops replicating other cells, it must clear its retained Hello from the backbone
-// (the topics that connect gateways).
+// When the agent "display" stops replicating other groups of nodes (cells), it must clear its
+// retained announcement from the topics that connect the gateways.
 TEST(Interests, LeaveNothingInTheBackbone) {
   DUNLIN_FLEET(fleet);
   TwoCells cells(fleet, "fleet", "");

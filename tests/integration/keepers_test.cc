@@ -46,7 +46,7 @@ TEST(Keepers, HandOverEverythingWhenAGatewayComes) {
 }
 
 // A restarted agent sends no entries until a peer confirms that its database is not an old backup.
-// Here that peer is a keeper, an agent that replicates its cell's logs.
+// Here that peer is a keeper, an agent that stores copies of its neighbours' logs.
 TEST(Keepers, KeeperConfirmsARestartedAgent) {
   DUNLIN_FLEET(fleet);
   Member& pump = fleet.add_agent("pump", {.keeper = true});

@@ -133,8 +133,8 @@ TEST_F(Membership, BrokerEnforcesTheRightsOfEachMember) {
            std::string::npos;
   }));
   EXPECT_EQ(read_file(heard("b")).find(" not "), std::string::npos) << read_file(heard("b"));
-  // Whatever an agent subscribes to, it receives only its inbox, its own Hello and the gateways'
-  // announcements.
+  // Whatever an agent subscribes to, it receives only messages addressed to it, its own
+  // announcement and those of the gateways.
   for (const std::string& topic : topics("b"))
     EXPECT_TRUE(topic.starts_with(north + "inbox/" + b.node() + "/") ||
                 topic == north + "hello/" + b.node() || topic.starts_with(north + "gate/"))
@@ -167,7 +167,8 @@ TEST_F(Membership, GatewaysAloneMeetInTheBackbone) {
   publish(b, inbox(watch, b), "forbidden");
   publish(b, inbox(watch, rogue), "forbidden");
   publish(rogue, inbox(watch, gateway), "forbidden");
-  // A gateway may publish on its own backbone topics. Agent b gets none of these messages.
+  // A gateway may publish on its own topics for traffic between gateways. Agent b gets none of
+  // these messages.
   ChildProcess at_b = subscribe(b, "b");
   const std::string to_b = root_ + "north/inbox/" + b.node() + "/" + rogue.node();
   ASSERT_TRUE(test::eventually([&] {
@@ -243,8 +244,8 @@ TEST_F(Membership, ARevokedNodeIsCutOffAndWhatItWroteBeforeStays) {
   EXPECT_TRUE(revoked(b.node()));
 }
 
-// A keeper (an agent that replicates its cell's logs) publishes its retained Hello on the gateways'
-// topic. Revoking the keeper must clear that message, too.
+// A keeper (an agent that stores other nodes' logs) announces itself with a retained message on the
+// gateways' topic. Revoking the keeper must clear that message, too.
 TEST_F(Membership, ARevokedKeeperLeavesNothingAtTheBroker) {
   ASSERT_EQ(dunlin({"device", "add", "k", "--keeper", "--cell", "north", "--out", bundle("k")}), 0);
   Member gateway = make("gate", true);

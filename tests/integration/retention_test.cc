@@ -124,7 +124,8 @@ TEST(Retention, AgentDeletesOnlyAcknowledgedEntriesByAge) {
   ASSERT_TRUE(holds(a, "1..2000:2000"));
   DUNLIN_ASSERT_OK(fleet.broker().restart());
   EXPECT_TRUE(holds(gateway, "1..2000:2000")) << range(gateway);
-  // An idle agent stores Acks after ten seconds, and checks its disk every ten seconds.
+  // Allow a minute for the deletion. An idle agent saves acknowledgements only after ten seconds,
+  // and looks for entries to delete every ten seconds.
   const auto retired = [&] { return a.readings() == 0; };
   EXPECT_TRUE(test::eventually(retired, std::chrono::minutes(1))) << range(a);
   EXPECT_TRUE(holds(gateway, "1..2000:2000")) << range(gateway);
@@ -154,8 +155,8 @@ TEST(Retention, AgentDeletesByTrackSize) {
     ASSERT_TRUE(a.say(dated_numbers(said + 1, said + 2500)));
     ASSERT_TRUE(test::eventually(
         [&] { return a.sql_integer("SELECT max(n) FROM stream_numbers") == said + 2500; }));
-    // Wait until the agent has stored the gateway's Ack for this batch. An idle agent delays that
-    // for ten seconds, so send extra readings to force a write.
+    // Wait until the agent has saved the gateway's acknowledgement of this batch. An idle agent
+    // delays that for ten seconds, so send extra readings to force a write.
     const auto last = a.status(a.node(), "last");
     ASSERT_TRUE(test::eventually(
         [&] { return a.say("nudge n=1i\n") && a.status(a.node(), "acked") >= last; }));

@@ -173,8 +173,8 @@ TEST(SharedTables, AWriteWaitsForGatewaysOrStaysInTheOutbox) {
   fleet.add_gateway({.name = "second"});
   Member& van = fleet.add_agent("van", {.more = "[tables]\n"});
   DUNLIN_ASSERT_OK(fleet.start());
-  // Wait until the nodes know each other. A node ignores a gateway's Acks until it has received
-  // that gateway's Hello.
+  // Wait until the nodes know each other, because a node ignores acknowledgements from a gateway
+  // that has not announced itself yet.
   for (const auto& gateway : fleet.gateways())
     ASSERT_TRUE(after_replication([&] { return gateway->events("peer_up").size() >= 2; }));
   ASSERT_TRUE(after_replication([&] { return van.events("tables_caught_up").size() >= 2; }));
@@ -246,7 +246,7 @@ TEST(SharedTables, LogsShrinkAndAReflashedAgentGetsItsOwnRowsBack) {
     DUNLIN_ASSERT_OK(van->write("REPLACE INTO kv VALUES('photo', randomblob(30000))"));
   for (const Member* const member : {&tables.van, &tables.south, &tables.north}) {
     EXPECT_TRUE(after_replication([&] {
-      // A write also stores received Acks.
+      // Force a write, because a node saves received acknowledgements with its next write.
       (void)van->write("REPLACE INTO kv VALUES('tick', random())");
       return member->sql_integer(
                  "SELECT min(first) FROM segments JOIN logs l ON l.id = log WHERE track = 2 "

@@ -88,9 +88,8 @@ void Audit::committed(const Party& by, const Write& write, std::span<const Write
   }
   for (const Release& release : write.releases) {
     if (release.log.track != kTablesTrack) check_release(by, release);
-    // A node deletes a range of table changes once a snapshot replaces them. It will never need
-    // that range again, so count it all as committed, even entries that never arrived. TableFleet
-    // checks the resulting rows.
+    // A node deletes table changes once a snapshot replaces them, and never needs them again. So
+    // count the whole deleted range as committed, even entries that never arrived.
     if (release.log.track == kTablesTrack) node.committed[release.log].insert(release.interval);
   }
   for (const Acked& acked : write.acks) check_acked(by, acked);
@@ -143,8 +142,8 @@ void Audit::opened(const Party& by, const SimStore::Contents& contents) {
     set.insert(state.released());
   }
   for (const auto& [log, set] : before) {
-    // Skip logs of table changes. If a rollback removes a snapshot, the entries that the snapshot
-    // had replaced count as missing again, which is no violation.
+    // Skip the logs of table changes, because they may legally lose entries. A rollback can remove
+    // a snapshot after the node has deleted the entries that the snapshot replaced.
     if (log.track == kTablesTrack) continue;
     if (!covers(node.committed[log], set))
       problem_(by.name + " lost what it had committed of " + log.to_string());

@@ -30,7 +30,8 @@ class Audit {
     NodeId id;
     bool gateway = false;
   };
-  // Checks an outgoing message. Returns true if a gateway claims in it to have stored entries.
+  // Checks an outgoing message. Returns true if its sender is a gateway that claims to have stored
+  // entries.
   bool sent(const Party& by, const replication::Send& send);
   void committed(const Party& by, const replication::Write& write,
                  std::span<const WriteOutcome> outcomes);
@@ -54,13 +55,13 @@ class Audit {
 
  private:
   struct Node {
-    // Entries stored, declared lost or deleted by retention.
+    // The log entries that the node has stored, declared lost or deleted by retention.
     std::map<LogId, IntervalSet> committed;
     std::map<std::string, std::uint64_t, std::less<>> sent;
     std::uint64_t entries = 0;
   };
   struct Word {       // the entries of one log that a gateway has acknowledged
-    IntervalSet now;  // omits Acks from before the gateway lost its database
+    IntervalSet now;  // acknowledged since the gateway last lost its database
     IntervalSet ever;
   };
   void check_acked(const Party& by, const Acked& acked);

@@ -1,4 +1,4 @@
-// Agents in several cells, with gateways that serve all cells or some of them.
+// Tests agents in several cells (groups of nodes). Each gateway serves all cells or some of them.
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 

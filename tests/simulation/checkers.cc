@@ -23,7 +23,7 @@ class Reader {
   Reader(const std::map<std::uint64_t, Reading>& appended, Holdings& out)
       : appended_(appended), out_(out) {}
 
-  // Read a node's control track before its readings, because that track defines their streams.
+  // Decodes one log. Call it for a node's log of stream definitions before its log of readings.
   void read(SimStore& store, const LogState& state) {
     log_ = state.id();
     out_.logs[log_].state = state;
@@ -104,8 +104,8 @@ bool is_current(const LogId& log, const SimNode& agent, Epoch epoch) {
   return log.node == agent.id() && log.epoch == epoch;
 }
 
-// Compares an agent's own logs with a gateway's copies. If a log is sealed (closed), the gateway's
-// copy may be longer.
+// Compares an agent's own logs with a gateway's copies. The copy may be longer only if the agent
+// has closed that log.
 void compare_logs(SimNode& agent, const Holdings& here, const Holdings& there, Problems& problems) {
   for (const auto& held : here.logs) {
     const LogId& id = held.first;
@@ -139,7 +139,7 @@ void compare_logs(SimNode& agent, const Holdings& here, const Holdings& there, P
   }
 }
 
-// Returns the number of readings that the gateway counts as lost and does not have.
+// Returns how many of a node's readings were declared lost and never reached the gateway.
 std::uint64_t lost_readings(const Holdings& gateway, const NodeId& node) {
   std::uint64_t lost = 0;
   for (const auto& [id, log] : gateway.logs) {
@@ -242,8 +242,8 @@ Problems check_forks(Cluster& cluster, bool expected) {
     if (!expected) problems.push_back(log.to_string() + " was written twice");
   }
   if (!expected) return problems;
-  // A fork counts as detected if a node has recorded both branches, or if the log's writer has
-  // sealed (closed) the log.
+  // A fork (two conflicting versions of a log) counts as detected if a node has recorded both
+  // versions, or if the log's writer has closed the log.
   std::set<LogId> known;
   for (std::size_t i = 0; i < cluster.size(); ++i) {
     if (cluster.gone(i)) continue;
@@ -287,7 +287,8 @@ Problems check_convergence(Cluster& cluster, Expectations expected) {
 
 Problems check_budgets(Cluster& cluster) {
   constexpr double kPerEntry = 8;  // messages allowed for sending, resending and fetching one entry
-  constexpr double kPerHour = 150;  // an agent asks for missing Acks every 30 s
+  // Messages allowed per hour. An agent repeats its request for an acknowledgement every 30 s.
+  constexpr double kPerHour = 150;
   // Messages allowed for reconnecting and catching up after a fault.
   constexpr double kPerMishap = 30;
   const double hours = cluster.node_hours() / static_cast<double>(cluster.size());

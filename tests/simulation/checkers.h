@@ -47,8 +47,8 @@ struct Expectations {
 // - Size limits and message budgets were respected.
 Problems check_convergence(Cluster& cluster, Expectations expected);
 
-// Checks that no log has forked into two branches. If forks are `expected`, checks instead that a
-// gateway or one of the writers has detected them.
+// Checks that no log has forked into two conflicting versions. If the test expects forks, checks
+// instead that a gateway or one of the writers has detected them.
 Problems check_forks(Cluster& cluster, bool expected);
 // Checks the message count against a budget based on the run's entries, duration and faults. Do not
 // use it with an attacker, whose messages provoke extra replies.

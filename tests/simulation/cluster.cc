@@ -53,13 +53,14 @@ void Cluster::make_node(std::size_t index, std::uint64_t key) {
     node.replica.uplink.pushes = false;
     node.replica.origin.name = node.name;
     node.replica.receiver = options_.receiver;
-    // The gateway may have to answer all agents at once.
+    // Raise the limit on outputs per step, because a gateway may answer all agents at once.
     node.outputs_max = std::max(node.outputs_max, options_.agents);
     node.disk = options_.gateway_disk;
   } else {
     node.name = "agent-" + std::to_string(index);
     node.replica.origin = options_.origin;
-    node.replica.origin.name = "agent-" + std::to_string(key);  // a copied node keeps its key
+    // Name the agent after its key, so that a clone has the same name as the original.
+    node.replica.origin.name = "agent-" + std::to_string(key);
     node.replica.uplink = options_.uplink;
     if (options_.interest) node.replica.interest = options_.interest(index - options_.gateways);
     if (node.replica.interest.scope == replication::Interest::Scope::fleet)
@@ -351,7 +352,8 @@ void Cluster::heal() {
 }
 
 void Cluster::inject(const std::string& topic, ByteView payload) {
-  (void)intruder_->publish(topic, payload, {});  // lost if the intruder is not connected yet
+  // Ignore the error: the message is simply lost if the injecting client is not connected yet.
+  (void)intruder_->publish(topic, payload, {});
 }
 
 // ---- observation ----

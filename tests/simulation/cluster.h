@@ -17,10 +17,11 @@ struct ClusterOptions {
   std::uint64_t seed = 1;
   std::size_t agents = 4;
   std::size_t gateways = 1;
-  // Agents per cell. The cells are named "cell-1", "cell-2" and so on. 0 puts all agents in one
-  // cell.
+  // The number of agents in each cell (group of nodes), or 0 to put all agents in one cell. The
+  // cells are named "cell-1", "cell-2" and so on.
   std::size_t cell_size = 0;
-  // How many gateways serve each cell, assigned round-robin. With 0, all gateways serve all cells.
+  // How many gateways serve each cell (group of nodes), assigned round-robin. With 0, all gateways
+  // serve all cells.
   std::size_t gateways_per_cell = 0;
   // Returns which logs the agent with this index replicates.
   std::function<replication::Interest(std::size_t agent)> interest = {};
@@ -34,7 +35,7 @@ struct ClusterOptions {
   replication::UplinkOptions uplink = {};  // applies to agents
   replication::ReceiverOptions receiver;   // applies to gateways
   bool light = false;        // use in-memory stores and fake signatures, for large or long runs
-  bool real_stores = false;  // use SQLite even with `light`; shared tables need it
+  bool real_stores = false;  // always use SQLite; replicated tables need it
   bool clocks = false;       // clocks that drift and jump, or start in 1970
   Duration space_every{0};   // how often agents measure their free space; 0 = never
   // The probability that a gateway crashes right after it reports which entries it has stored.
@@ -56,7 +57,7 @@ class Cluster final : private SimObserver {
   std::size_t first_agent() const { return options_.gateways; }
   SimNode& node(std::size_t index) { return *nodes_[index]; }
   SimNode& gateway() { return node(kGateway); }
-  // Returns whether the gateway serves the cell of the agent.
+  // Returns whether the gateway serves the agent's cell (group of nodes).
   bool serves(std::size_t gateway, std::size_t agent);
   // Returns the gateways and other agents that replicate this agent's logs.
   std::vector<std::size_t> keepers_of(std::size_t agent);
@@ -84,7 +85,7 @@ class Cluster final : private SimObserver {
   std::size_t clone(std::size_t index);
   // Kills a node and excludes it from convergence checks.
   void abandon(std::size_t index);
-  // Brings back an abandoned node.
+  // Includes a node in the convergence checks again after it was abandoned.
   void bring_back(std::size_t index);
   bool gone(std::size_t index) const { return gone_.contains(index); }
   void crash_for(std::size_t index, Duration away, SimNode::Death = SimNode::Death::process);
@@ -95,8 +96,8 @@ class Cluster final : private SimObserver {
 
   // Makes every agent append readings for `length`, at random intervals that average `mean`.
   void append_randomly(Duration mean, std::size_t rows_max, Duration length);
-  // Random crashes, power failures, partitions, broken links and broker restarts for `length` from
-  // now.
+  // Settings for random faults: crashes, power failures, partitions, broken links and broker
+  // restarts.
   struct Chaos {
     Duration mean{std::chrono::seconds(4)};
     Duration away_max{std::chrono::seconds(10)};

@@ -63,8 +63,8 @@ TEST(Crash, DisksThatFail) {
   });
 }
 
-// An agent loses its database again and again. Each time it begins new logs, and the fleet
-// continues.
+// An agent loses its database repeatedly. It must start new logs each time, and replication must
+// continue.
 TEST(Crash, ReflashedAgentsOpenNewEpochs) {
   for_seeds(4, [](std::uint64_t seed) {
     Cluster cluster(random_options(seed));

@@ -14,7 +14,8 @@ using namespace replication;
 
 namespace {
 
-constexpr std::uint64_t kKey = 99, kStranger = 98;  // no other node of a cluster has this key
+// The numbers of two keys that no regular node of a cluster uses.
+constexpr std::uint64_t kKey = 99, kStranger = 98;
 const char* const kName = "hostile";
 
 std::string name_of(TopicClass topic, const NodeId& writer, const NodeId& reader) {
@@ -169,8 +170,8 @@ void HostileNode::ask_for_everything() {
   say({TopicClass::inbox, requester, somebody().id()}, std::move(fetch));
 }
 
-// Sends a false Ack: in a gateway's name, or for entries that the attacker never had. Half of these
-// Acks have correct hashes.
+// Sends a false acknowledgement (Ack): in a gateway's name, or for entries that the attacker never
+// had. Half of them have correct hashes.
 void HostileNode::acknowledge() {
   SimNode& whom = somebody();
   SimNode& gateway = cluster_.node(random_.below(cluster_.gateways()));

@@ -119,7 +119,8 @@ TEST(Hostile, NoiseAndMutatedMessages) {
   });
 }
 
-// A Hello that impersonates another node is refused, because the sender lacks that node's key.
+// A node refuses a greeting (Hello) sent in another node's name, because the sender lacks that
+// node's key.
 TEST(Hostile, HelloOfAnotherNode) {
   Cluster cluster(ClusterOptions{});
   cluster.run_for(seconds(2));
@@ -215,7 +216,7 @@ TEST(Hostile, ForkMadeWithTheNodesOwnKey) {
     EXPECT_GE(cluster.gateway().replica().stats().forks, 1u);
     EXPECT_LE(cluster.gateway().replica().stats().forks, kept);
 
-    // All other nodes converge. Do not check the readings and states of the forked node.
+    // All nodes must converge, except the one whose log the test has forked.
     std::map<LogId, LogState> merged;
     const auto held = cluster.gateway().contents();
     for (const LogState& each : held->logs) merged[each.id()] = each;

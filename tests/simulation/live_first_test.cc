@@ -102,7 +102,8 @@ TEST(LiveFirst, ASlowGatewaySlowsTheBacklogAlone) {
     const Latencies latencies(cluster);
     const Instant begin = cluster.now();
     cluster.start(Cluster::kGateway);
-    cluster.run_for(seconds(5));  // all nodes have met, and the gateway knows all definitions
+    // Wait until the gateway knows all agents and their stream definitions.
+    cluster.run_for(seconds(5));
     const Instant met = cluster.now();
     for (std::uint64_t n = 1; n <= 40; ++n) {
       cluster.after(milliseconds(250 * n), [&cluster, n] {
@@ -146,7 +147,7 @@ TEST(LiveFirst, ReservedShareSavesTheOldestEntries) {
   const std::uint64_t before = lost();
   cluster.start(Cluster::kGateway);
   ASSERT_TRUE(cluster.run_until([&] { return converged(cluster); }, minutes(10)));
-  // An agent that sent strictly newest-first would lose 42 entries here.
+  // An agent that always sent its newest entries first would have to drop 42 unsent old ones.
   EXPECT_LT(lost() - before, 10u);
   EXPECT_THAT(settle(cluster, {.losses = true, .crashes = false, .settles_within = minutes(1)}),
               IsEmpty());

@@ -26,8 +26,8 @@ constexpr const char* kTopicNames[] = {"hello", "gate", "authority", "gossip", "
 constexpr const char* kOperations[] = {"Open", "Seal",       "Define", "Samples",
                                        "Lost", "TimeAnchor", "Revoke", "unknown"};
 
-// Formats a message with the log entries it refers to. Labels each node's epochs e1, e2 ... in
-// order of appearance.
+// Formats a message with the log entries it refers to. Labels a node's epochs (generations of its
+// logs) e1, e2 ... in order of appearance.
 class MessageText {
  public:
   std::string operator()(const Hello& hello) {

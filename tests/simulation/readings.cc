@@ -129,7 +129,7 @@ Sensors::Batch Sensors::next(std::size_t rows_max, UtcMicros now, bool since_boo
     if (random_.below(50) == 0) time -= 3'600'000'000;  // a reading that is an hour late
     if (random_.below(400) == 0) time = static_cast<std::int64_t>(random_.next());
     if (random_.below(10) != 0 && time < (std::int64_t{1} << 60))
-      time += 100'000;  // about one reading in ten keeps the previous timestamp instead
+      time += 100'000;  // nine readings in ten get a later timestamp than the previous one
     Reading reading{stream.name, time, since_boot, {}};
     batch.append.rows.begin_row(time);
     for (const Field& field : batch.append.schema.fields) {

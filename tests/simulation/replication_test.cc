@@ -142,7 +142,7 @@ TEST(Replication, IdleFleetIsQuiet) {
     cluster.run_for(seconds(20));
     cluster.heal();
     ASSERT_THAT(settle(cluster, {}), IsEmpty());
-    cluster.run_for(minutes(2));  // lets the last Acks arrive
+    cluster.run_for(minutes(2));  // lets the last acknowledgements arrive
 
     std::uint64_t vectors = 0, bytes = 0, others = 0;
     std::vector<Instant> last(cluster.size(), cluster.now());
@@ -161,7 +161,9 @@ TEST(Replication, IdleFleetIsQuiet) {
     const std::uint64_t agents = cluster.size() - 1;
     EXPECT_LE(vectors, 2 * 27 * agents);
     EXPECT_GE(vectors, 2 * 20 * agents);
-    EXPECT_LE(others, 30 * agents);  // gateways keep asking for entries that a reflash destroyed
+    // Allow some other messages: gateways keep requesting entries that were lost when an agent's
+    // database was wiped.
+    EXPECT_LE(others, 30 * agents);
     EXPECT_LE(bytes, 2 * 40 * 600 * agents);
     for (const int n : too_soon) EXPECT_LE(n, 1);
     EXPECT_THAT(cluster.problems(), IsEmpty());

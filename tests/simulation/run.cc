@@ -110,8 +110,8 @@ RunResult finish(Cluster& cluster, Problems problems, std::string about) {
 RunResult run_random(const RunOptions& run) {
   Random random(run.seed ^ 0xd2a3);
   Plan plan = random.below(4) == 0 ? draw_rough(run.seed) : draw_light(run.seed);
-  // Runs with small disks have only one gateway. A full agent deletes entries once any gateway has
-  // them, so a second gateway could miss those entries.
+  // A run with small disks gets only one gateway. An agent with a full disk deletes entries once
+  // any gateway has them, so a second gateway could miss those entries.
   plan.options.gateways = plan.expected.losses ? 1 : 1 + random.below(3);
   if (random.below(2) == 0) {
     plan.options.cell_size = 1 + random.below(plan.options.agents);

@@ -24,9 +24,9 @@ TEST_P(Scenarios, Written) {
 INSTANTIATE_TEST_SUITE_P(Of, Scenarios, testing::ValuesIn(scenarios().begin(), scenarios().end()),
                          [](const auto& of) { return std::string(of.param.name); });
 
-// With this seed, two clones write conflicting stream definitions and conflicting readings, which
-// are separate logs. The same clone must win in both logs, although the usual rule (the smaller
-// hash wins) would pick a different clone in each.
+// Two clones of an agent write conflicting versions of two logs: stream definitions and readings.
+// The same clone must win in both logs. With this seed, the usual rule (the smaller hash wins)
+// would pick a different clone in each.
 TEST(Clones, KeepReadingsTogetherWithTheirDefinitions) {
   const auto copied = std::ranges::find(scenarios(), "copied_database", &Scenario::name);
   EXPECT_THAT(copied->run({.seed = 5}).problems, testing::IsEmpty());

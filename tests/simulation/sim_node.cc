@@ -21,8 +21,8 @@ constexpr std::uint64_t kAmpleSpace = 1ULL << 40;
 // Roughly how many disk operations a commit takes.
 constexpr std::uint64_t kOperationsOfACommit = 40;
 
-// Size of an MQTT 5 PUBLISH packet. Assumes that only agents use topic aliases: gateways exceed the
-// broker's alias limit, and brokers send full topics.
+// Returns the size of an MQTT 5 PUBLISH packet. With `alias`, a topic alias replaces the topic.
+// Only agents use aliases, because gateways have more topics than the broker allows aliases.
 std::size_t publish_bytes(std::size_t topic, std::size_t payload, bool acknowledged, bool alias) {
   std::size_t rest = 2 + (acknowledged ? 2 : 0) + 1 + (alias ? 3 : topic) + payload;
   std::size_t head = 2;
@@ -388,7 +388,8 @@ void SimNode::commit(std::vector<Write> batch) {
     rest = rest.subspan(write.segments.size());
     for (std::size_t i = 0; i < mine.size(); ++i) {
       const SegmentInfo& info = write.segments[i].info;
-      // Count each segment once. A commit that succeeded but reported failure is retried.
+      // Count each segment only once, although a commit that falsely reported failure writes it
+      // twice.
       const bool fork = mine[i].kind == WriteOutcome::Kind::fork;
       if (fork || info.log.node != id() || counted_[info.log].contains(info.interval())) continue;
       counted_[info.log].insert(info.interval());

@@ -32,9 +32,9 @@ struct DiskModel {
 // A device's clock. True time starts in June 2025.
 struct ClockModel {
   bool battery = true;                              // false: the clock starts in 1970 at each boot
-  std::optional<Duration> synchronises_after = {};  // when a clock without a battery gets set
-  Duration offset{0};          // the clock's error while it counts as synchronised
-  std::int64_t drift_ppm = 0;  // drift since boot
+  std::optional<Duration> synchronises_after = {};  // time until a clock without a battery is set
+  Duration offset{0};                               // the remaining error of a synchronised clock
+  std::int64_t drift_ppm = 0;                       // drift since boot
 };
 
 struct SimNodeOptions {
@@ -75,7 +75,8 @@ class SimNode final : private TransportEvents {
   // reported as complete. After a power cut, they may be stored partially.
   enum class Death { process, power };
   void crash(Death death = Death::process);
-  std::function<void()> on_crash = [] {};  // closes other files on the node's disk
+  // Called on a crash, so that other users of the node's disk can close their files.
+  std::function<void()> on_crash = [] {};
   // Crashes the node and deletes its database. The next start begins new logs.
   void reflash();
   // These functions back up and restore the database of a stopped node.
@@ -85,8 +86,8 @@ class SimNode final : private TransportEvents {
 
   Result<void> append(std::size_t rows_max);
   Result<void> append(Sensors::Batch batch);
-  // Appends one reading that the end-of-run checks do not track. All values are decimals or
-  // integers.
+  // Appends one reading, whose values are all decimals or integers. The checks at the end of the
+  // run do not track this reading.
   void sample(const StreamSchema& schema, std::span<const std::int64_t> values);
   // Appends a reading that does not fit its schema. The replica must refuse it and change nothing.
   void append_mistake();
@@ -170,10 +171,11 @@ class SimNode final : private TransportEvents {
   std::deque<Request> job_;  // the requests that the disk is working on
   Instant job_done_{};
   Instant space_at_{};
-  // Counts the readings that this node has committed to its own logs. If a crash hid the success of
-  // a commit, the next start adds that commit's readings.
+  // The number of readings that this node has committed to its own logs. Readings whose commit
+  // succeeded unnoticed during a crash are added at the next start.
   std::size_t committed_readings_ = 0;
-  std::map<LogId, IntervalSet> counted_;  // the entries whose readings were counted
+  // The entries already counted in `committed_readings_`, so that none counts twice.
+  std::map<LogId, IntervalSet> counted_;
   std::uint64_t merged_ = 0;
   Wire sent_, received_;
   std::chrono::nanoseconds busy_{0};

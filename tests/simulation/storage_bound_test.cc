@@ -140,9 +140,10 @@ TEST(StorageBound, RefusesNewUntilThereIsRoom) {
   });
 }
 
-// A gateway has acknowledged every second entry. When the agent drops the others, they form more
-// separate ranges than one loss report can list. The test uses the in-memory store, because the
-// real one would merge the segments.
+// An agent must report lost entries even if they form more ranges than one report can list. To get
+// that many ranges, a gateway acknowledges every second entry and the agent drops the others.
+//
+// The test uses the in-memory store, because the real one would merge the segments.
 TEST(StorageBound, DeclaresFragmentedLosses) {
   ClusterOptions options;
   options.agents = 1;

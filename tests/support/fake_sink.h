@@ -40,7 +40,8 @@ class FakeSink final : public agent::InputSink {
       const std::lock_guard lock(mutex_);
       refuse = refuse_;
     }
-    if (refuse) DUNLIN_TRY(refuse(schema));  // may block, so call it without the lock
+    // Call the test's callback before taking the lock, because the callback may block.
+    if (refuse) DUNLIN_TRY(refuse(schema));
     const std::lock_guard lock(mutex_);
     if (!rows.source().empty()) positions_[rows.source()] = rows.reached(rows.size() - 1);
     batches_.push_back({schema, std::move(rows), since_boot});

@@ -25,9 +25,10 @@ class Member {
   struct Options {
     std::string name = {};
     bool gateway = false;
-    bool keeper = false;                  // an agent that keeps all logs of its cell
-    bool of_operator = false;             // an agent with the operator's rights
-    std::vector<std::string> cells = {};  // an agent uses the first; empty = "default"
+    bool keeper = false;       // an agent that keeps all logs of its cell
+    bool of_operator = false;  // an agent with the operator's rights
+    // The member's groups of nodes. An agent joins only the first. Empty means the group "default".
+    std::vector<std::string> cells = {};
     std::string broker_url = {};
     std::vector<std::string> more_urls = {};    // other addresses of the same broker
     std::string node_keys = {};                 // additional lines of [node]

@@ -86,7 +86,8 @@ inline Samples any_samples() {
   Samples samples{.stream = any_uint(), .boot = {}, .base = any_int(), .rows = {}};
   if (one_in(3)) samples.boot = any_uint();
   const std::uint64_t size = below(6);
-  if (size == 0) return samples;  // an empty batch does not store its number of fields
+  // Give an empty batch no fields, because its encoding does not store their number.
+  if (size == 0) return samples;
   const std::vector<std::uint64_t> kinds = *rc::gen::nonEmpty(rc::gen::resize(
       5, rc::gen::container<std::vector<std::uint64_t>>(rc::gen::inRange<std::uint64_t>(0, 5))));
   samples.rows = Rows(kinds.size());

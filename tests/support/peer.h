@@ -9,8 +9,8 @@
 
 namespace dunlin::test {
 
-// A fake remote node. Builds protocol messages, each with the node's nonce and the next message
-// counter.
+// A fake remote node that builds protocol messages. As on a real node, each message carries the id
+// of the process's run (nonce) and an increasing counter.
 class Peer : public SegmentMaker {
  public:
   explicit Peer(Role role = Role::agent, std::shared_ptr<Signer> key = {})
@@ -59,7 +59,8 @@ class Peer : public SegmentMaker {
   Bytes vector(std::vector<replication::Vector::Item> logs, bool whole = true) {
     return wrap(replication::Vector{in_order(std::move(logs)), whole});
   }
-  // Makes a message with segments: pushed, or the answer to a request.
+  // Makes a message that carries segments. It answers the request with the id `request`, or is
+  // unsolicited if that is 0.
   Bytes segments(const std::vector<SegmentRecord>& records, std::uint64_t request = 0,
                  bool done = false) {
     replication::Segments message;
@@ -70,8 +71,8 @@ class Peer : public SegmentMaker {
     return wrap(std::move(message));
   }
 
-  Nonce nonce{4711};  // change it to simulate a restart
-  Hlc hlc;            // the logical timestamp that the peer's Hello carries
+  Nonce nonce{4711};  // identifies this run of the node; change it to simulate a restart
+  Hlc hlc;            // the hybrid logical clock that the peer announces
   std::optional<UtcMicros> utc;
   std::uint64_t minor = 0;
   std::vector<std::string> capabilities;

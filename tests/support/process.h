@@ -24,8 +24,8 @@ std::string built_program(const std::string& name);
 class ChildProcess {
  public:
   struct Options {
-    std::string program = {};            // see find_program()
-    std::vector<std::string> args = {};  // without the program's name
+    std::string program = {};            // a path, or a name to search in PATH
+    std::vector<std::string> args = {};  // the arguments after the program's name
     std::vector<std::string> env = {};   // NAME=value, on top of our own environment
     std::string output_file = {};        // stdout and stderr, appended; "" = /dev/null
     bool stdin_pipe = false;             // if false, stdin is /dev/null

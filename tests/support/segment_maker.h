@@ -30,8 +30,8 @@ class SegmentMaker {
   const NodeId& node() const { return key_->node(); }
   LogId log(Track track = kSamplesTrack) const { return {node(), samples_.log.epoch, track}; }
 
-  // These functions build segments of the control track: its initial Open entry, a stream
-  // definition, or arbitrary operations.
+  // These functions build segments of the log that holds the node's key and stream definitions: its
+  // first entry, a stream definition, or arbitrary operations.
   SegmentRecord open(const std::string& name = "node") {
     return control({Open{key_->public_key(), name}});
   }
@@ -46,8 +46,9 @@ class SegmentMaker {
     return make(changes_, {{std::move(op)}}, 1);
   }
 
-  // Builds a segment with the next `entries` sample entries, one second apart. Each holds one
-  // reading with incompressible noise. The segment depends on all control entries built so far.
+  // Builds a segment with the next `entries` entries of the log of readings, one second apart. Each
+  // holds one reading with incompressible noise. A receiver needs all entries built so far by
+  // open(), define() and control() before it can use the segment.
   SegmentRecord samples(std::size_t entries = 1, std::size_t noise_bytes = 8) {
     std::vector<std::vector<Op>> ops;
     for (std::size_t i = 0; i < entries; ++i) {
@@ -83,7 +84,7 @@ class SegmentMaker {
         key_->sign(head_statement(samples_.log, samples_.last, samples_.hash)).value();
     return build_signed_segment(samples_.log, before, control_.last, chain, signature).value();
   }
-  // Sets the time of entry 0 for later segments, in UTC microseconds.
+  // Sets the base time for later segments, in UTC microseconds. Entry n is n seconds later.
   void set_start(std::int64_t utc_us) { start_ = utc_us; }
 
  private:

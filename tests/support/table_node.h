@@ -21,7 +21,7 @@ class TableNode {
     ASSERT_TRUE(shards.ok()) << shards.error().message();
     runtime::NodeOptions options;
     options.replica.role = role_;
-    options.replica.seed = ++starts_;  // so that each start draws different log ids
+    options.replica.seed = ++starts_;  // a new seed gives each start different log ids
     options.replica.uplink.pushes = role_ == Role::agent;
     auto node = runtime::Node::start(options, *std::move(shards), {}, *key_, *verifier_);
     ASSERT_TRUE(node.ok()) << node.error().message();

@@ -18,7 +18,7 @@ namespace {
 namespace fs = std::filesystem;
 
 struct Source {
-  std::string path;    // from the repository root
+  std::string path;    // relative to the repository root
   std::string folder;  // such as "common/log" or "agent"; common/include is called "public"
   std::vector<std::string> lines;
 };
@@ -60,7 +60,7 @@ const std::map<std::string, std::set<std::string>> kMayInclude = {
     {"common/log", {"common/base"}},
     {"common/codec", {"common/base", "common/log"}},
     {"common/replication", {"common/base", "common/log", "common/codec"}},
-    // Signer and Verifier, which this folder implements, are interfaces of the log.
+    // common/security needs common/log, because it implements that folder's Signer and Verifier.
     {"common/security", {"common/base", "common/log"}},
     {"common/storage", {"common/base", "common/log", "common/codec"}},
     {"common/query", {"common/base", "common/log", "common/codec", "common/storage"}},
@@ -144,7 +144,7 @@ const Ban kBans[] = {
 
 struct Exception {
   const char* path;
-  const char* fragment;  // text that the allowed line contains
+  const char* fragment;  // a substring of the line that is exempt from the rule
   const char* reason;
 };
 

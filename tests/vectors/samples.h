@@ -87,13 +87,14 @@ inline UnknownOp sample_unknown() {
   return {4, *from_hex("8404182af66131")};
 }
 
-// A TimeAnchor of a newer minor version, which has one more field.
+// A TimeAnchor operation (which relates boot time to UTC) as a newer minor version might write it,
+// with one more field.
 inline UnknownOp later_anchor() {
   // These CBOR bytes mean [8, 3, "b", 1, 2, 3, "sat"].
   return {TimeAnchor::kCode, *from_hex("870803616201020363736174")};
 }
 
-// The first entries of a device's control track, which holds its key and stream definitions.
+// The first entries of the log that holds a device's key and stream definitions.
 inline std::vector<Entry> control_entries() {
   const Hlc start = Hlc::of(1'760'000'000'000, 0);
   return {{1, start, {Open{test_key()->public_key(), "greenhouse-7"}}},

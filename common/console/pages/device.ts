@@ -23,7 +23,8 @@ const UNKNOWN = "Not reported yet";
 const total = (report: Report, key: keyof Log) =>
   report.logs.reduce((sum, log) => sum + Number(log[key]), 0);
 
-// `peak` is the greatest number of missing entries since the backlog began.
+// Shows how many log entries still wait to be replicated. `peak` is the highest such number since
+// the backlog began.
 function backlog(report: Report, peak: number): Child {
   const entries = (amount: number) => count(amount, "entry", "entries");
   const missing = total(report, "missing_entries");
@@ -78,7 +79,8 @@ WHERE node = '${node}' ORDER BY time DESC LIMIT 100`;
   return `#/sql?${new URLSearchParams({ q })}`;
 }
 
-// The latest values of one stream. The cards stay in place, so a click never misses one.
+// Shows the latest values of one stream as cards. Updates keep the cards' elements, because
+// replacing an element during a click would lose that click.
 class StreamValues {
   readonly element: HTMLElement;
   readonly series = new Series();

@@ -1,4 +1,5 @@
-// Events: quarantined segments, clones, forks and revocations, with their evidence.
+// The Events page. It lists refused log segments, cloned nodes, logs with conflicting histories and
+// revoked nodes, each with its evidence.
 import { request, session, sql } from "../api";
 import { Child, button, fill, h, muted, table, update } from "../dom";
 import { linkTo, status } from "../fleet";
@@ -72,5 +73,6 @@ export function events(page: Page) {
   }, SECOND);
   fill(page.root, h("h1", {}, "Events"), parts);
   page.on("nodes", load.soon);
-  page.every(5 * SECOND, load.soon);  // no event reports that a segment was refused once more
+  // Poll as well, because the node sends no event when it refuses the same segment again.
+  page.every(5 * SECOND, load.soon);
 }

@@ -1,4 +1,4 @@
-// Home: the verdict, what needs attention, and a map of all nodes.
+// The Home page: the overall health of the fleet, its open problems, and a map of all nodes.
 import { button, fill, h, muted, placeholder, prose, update } from "../dom";
 import { Problem, ago, linkTo, members, nameOf, status } from "../fleet";
 import { SECOND, count, number } from "../format";

@@ -1,11 +1,12 @@
-// Shows every node as a tile, grouped by cell. Events repaint only the tiles that changed.
+// Shows every node as a tile, grouped by cell (the node's group). An update repaints only the tiles
+// that changed.
 import { fill, h, muted, toggle, update } from "../dom";
 import { CONDITIONS, Condition, Member, byName, members, nameOf } from "../fleet";
 import { count, number } from "../format";
 import { Page } from "../page";
 
-const NAMED_MAX = 60;  // up to this many tiles show their names
-const FAR_BEHIND = 100;  // entries
+const NAMED_MAX = 60;  // with more tiles than this, the map hides the nodes' names
+const FAR_BEHIND = 100;  // a node that lags by this many log entries is marked as far behind
 
 const groupOf = (member: Member) =>
   (member.role === "gateway" ? "Gateways" : member.cell ? `Cell ${member.cell}` : "Other cells");

@@ -16,11 +16,11 @@ function toggled(list: string[], item: string, max: number) {
 // Lets the user choose streams, and some of their fields and devices.
 export class Picker {
   readonly element: HTMLElement;
-  private wanted: Selection;  // an empty part means that the user has not chosen
+  private wanted: Selection;  // the user's choice; a member is empty if nothing was chosen
   private streams = new Map<string, Field[]>();
-  private stream = "";  // the stream to which `devices` belong
+  private stream = "";  // the stream whose devices are currently listed
   private devices: string[] = [];
-  private compared: string[];  // further streams, whose fields of the same names join the charts
+  private compared: string[];  // other streams to draw in the same charts, matched by field name
   private writers = new Map<string, string[]>();  // the devices of each chosen stream
   private readonly comparisons = h("div", { class: "row", role: "group", "aria-label": "Compare" });
   private readonly streamMenu = h("select", { "aria-label": "Stream" });
@@ -29,7 +29,7 @@ export class Picker {
   private readonly search = h("input",
     { type: "search", placeholder: "Find a device", "aria-label": "Find a device", hidden: true });
 
-  // `onStream` must call load().
+  // `onStream` is called when the user chooses other streams, and must then call load().
   constructor(params: URLSearchParams, private onChange: () => void,
     private onStream: () => void) {
     this.compared = params.getAll("with").slice(0, LINES_MAX - 1);
@@ -66,7 +66,7 @@ export class Picker {
     };
   }
 
-  // Returns what to load of the chosen stream and of each compared one.
+  // Returns the fields and devices to load, for the chosen stream and each stream compared with it.
   get selections(): Selection[] {
     const { fields, nodes } = this.selection;
     return [...this.writers].map(([stream, writers]) => ({

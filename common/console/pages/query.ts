@@ -7,7 +7,7 @@ import { Page } from "../page";
 import { Point } from "../series";
 
 const ROWS_SHOWN = 500;
-let draft = "";  // survives a visit of another page
+let draft = "";  // the editor's text, kept while the user visits other pages
 
 const isTime = (column: string) => /(^|_)time$|^(min|max)\(time\)$/.test(column);
 
@@ -17,7 +17,8 @@ function cell(value: Value, column: string) {
   return time ? moment(value / 1000, true) : String(value);
 }
 
-// Makes a line of each numeric column, for each combination of the text columns.
+// Turns a query's result into chart lines: one for each numeric column and each distinct
+// combination of values in the text columns.
 function linesOf({ columns, rows }: Rows): Line[] {
   const at = columns.findIndex(isTime);
   const skipped = ["epoch", "seq", "row", columns.includes("name") && "node"];
@@ -131,7 +132,7 @@ export function query(page: Page) {
         .map(text => h("code", {}, text)));
   }, 10 * SECOND);
 
-  // A link fills the editor but never runs, because its statement might delete rows.
+  // Put SQL from the URL into the editor, but never run it unasked: a link could delete rows.
   editor.value = page.params.get("q") ?? draft;
   editor.onkeydown = event => {
     if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) run();

@@ -46,7 +46,8 @@ export function readings(page: Page) {
 
   const remember = () => page.remember([...picker.params, ...window.params]);
 
-  // Requests the points for a new view. If they take a while, stretches the present ones meanwhile.
+  // Loads the data after the user has changed the view. If loading is slow, the charts meanwhile
+  // show the old data, rescaled.
   function changed() {
     windowChosen = true;
     update(copied);
@@ -119,7 +120,7 @@ export function readings(page: Page) {
     if (charts.length) choices.soon();
     else choices.now();
   });
-  // Moves a live window while no readings arrive.
+  // Keep a chart that ends at the current time moving, even while no readings arrive.
   page.every(SECOND, () =>
     window.live && Date.now() - drawnAt > Math.max(SECOND, bucket) && data.soon());
   page.signal.addEventListener("abort", () => charts.forEach(chart => chart.destroy()));

@@ -3,7 +3,7 @@
 import { Column, quoted, sql } from "../api";
 import { button, h, muted, update } from "../dom";
 
-// Returns what a person sees of a literal. NULL is an empty text.
+// Converts an SQL literal to the text that the editor shows. NULL becomes an empty text.
 export function textOf(literal: string) {
   if (literal === "NULL") return "";
   if (literal.startsWith("'")) return literal.slice(1, -1).replaceAll("''", "'");

@@ -16,7 +16,8 @@ async function conflictsOf(name: string) {
     SELECT count(*) OVER (), row, "column", quote(kept), kept_node, kept_time / 1000,
       quote(lost), lost_node, lost_time / 1000
     FROM tables.conflicts WHERE "table" = ? ORDER BY id DESC LIMIT ${CONFLICTS_SHOWN}`, name);
-  // Tables that merge by version have a small number in place of the time.
+  // Shows one of two conflicting values. In tables that resolve conflicts by version number, `time`
+  // holds that small number, so it is not shown as a date.
   const side = (kind: string, [value, node, time]: Side) =>
     h("p", { class: `side ${kind}` }, h("b", {}, show(value)), " ",
       muted(linkTo(node), time > 1e9 && `, ${moment(time)}`));

@@ -26,22 +26,23 @@ class Node;
 // written as one log entry as soon as any of the three flush limits is reached.
 struct TrackOptions {
   std::string name = "samples";
-  std::uint32_t flush_readings = 1000;                  // readings per entry
-  std::uint32_t flush_bytes = 40 * 1024;                // bytes per entry
-  std::chrono::microseconds flush_interval{5'000'000};  // time since the entry's first reading
+  std::uint32_t flush_readings = 1000;    // flush when this many readings are buffered
+  std::uint32_t flush_bytes = 40 * 1024;  // flush when this many bytes are buffered
+  // Flush when the oldest buffered reading has waited this long.
+  std::chrono::microseconds flush_interval{5'000'000};
   std::uint64_t bytes_max = 0;                // limit on the track's stored bytes; 0 = none
-  std::chrono::microseconds age_max{0};       // 0 = keep for ever
+  std::chrono::microseconds age_max{0};       // how long to keep readings; 0 = for ever
   Overflow overflow = Overflow::drop_oldest;  // what happens when storage is full
 };
 
 // Makes an agent replicate the logs of the named node, even from another cell (group of agents).
 struct FollowOptions {
   std::string node{};
-  std::string track{};  // empty: all tracks of the node
+  std::string track{};  // the node's log to replicate; empty = all its logs
 };
 
 struct DatabaseOptions {
-  std::string name{};  // display name; the key in data_dir is the node's identity
+  std::string name{};  // display name; the node is identified by its key, not by this name
   std::string fleet = "default";
   std::vector<std::string> cells{"default"};
   // For agents: which other nodes' logs to replicate. open() deletes logs outside this scope.
@@ -49,16 +50,19 @@ struct DatabaseOptions {
   std::vector<FollowOptions> follows{};
   bool tables = false;  // for agents: also keep the changes of the replicated tables
   Role role = Role::agent;
-  std::string data_dir{};        // holds node.key (0600), log.db and lock; created when absent
-  std::string broker_url{};      // "" = no replication
-  TransportOptions transport{};  // open() fills in url, client_id and seed
-  std::uint64_t bytes_max = 64 * 1024 * 1024;  // size of the database; 0 = unbounded
+  std::string data_dir{};    // holds node.key (0600), log.db and lock; created when absent
+  std::string broker_url{};  // "" = no replication
+  // Settings for the broker connection. open() sets the fields `url`, `client_id` and `seed`
+  // itself.
+  TransportOptions transport{};
+  std::uint64_t bytes_max = 64 * 1024 * 1024;  // size limit of the database; 0 = none
   std::uint64_t disk_free_min = 16 * 1024 * 1024;
   std::size_t shards = 1;  // for gateways: number of database files, at most 8
   std::vector<TrackOptions> tracks{TrackOptions{}};
-  std::map<std::string, std::string> stream_tracks{};  // stream -> track; "samples" by default
-  // An agent may delete a reading once `archive_acks` of these gateways (node ids; empty = any)
-  // have sent a signed acknowledgement for it.
+  // Maps a stream's name to the track (log) that stores it. Other streams go to the first track.
+  std::map<std::string, std::string> stream_tracks{};
+  // An agent may delete a reading once `archive_acks` gateways have acknowledged it. If
+  // `archive_gateways` lists node ids, only those gateways count.
   std::vector<std::string> archive_gateways{};
   std::size_t archive_acks = 1;
   // open() calls this regularly during slow operations, for example to reset a watchdog timer.
@@ -90,10 +94,12 @@ class Database {
   Result<void> append(const StreamSchema& schema, Rows rows, std::stop_token stop = {});
   // Like append(), but timestamps are relative to boot. Use it while the system clock is not set.
   Result<void> append_since_boot(const StreamSchema& schema, Rows rows, std::stop_token stop = {});
-  // Like append(), for files that may have been imported before: skips readings whose time and
-  // values this device already stores. Returns the number of new readings. Slower than append();
-  // call flush() before the first call. If a file may repeat a reading in several batches, `copies`
-  // gives for each row the number of equal rows in earlier batches.
+  // Like append(), but skips readings whose time and values this device already stores. Use it to
+  // import a file again. Returns the number of new readings. It is slower than append(), and you
+  // must call flush() before the first call.
+  //
+  // A file may contain equal readings in different batches. In that case, pass in `copies` for each
+  // row how many equal rows the earlier batches had.
   Result<std::size_t> append_new(const StreamSchema& schema, Rows rows, std::stop_token stop = {},
                                  const std::vector<std::uint32_t>& copies = {});
   // Returns the position at which to resume reading an input source; see Rows::reached(). Errors:
@@ -111,9 +117,13 @@ class Database {
   // for invalid SQL, `timeout` after 5 s.
   Result<SqlResult> query(const std::string& sql, const SqlValues& values = {}) const;
 
-  std::string node_id() const;  // 32 hex digits
-  std::string path() const;     // the first SQLite file; you may read it at any time
-  void close();                 // flushes and stops; idempotent
+  // Returns this node's id as 32 hex digits.
+  std::string node_id() const;
+  // Returns the path of the SQLite file, or of the first if there are several. You may read the
+  // file at any time.
+  std::string path() const;
+  // Flushes the buffered readings and stops the node. A second call does nothing.
+  void close();
 
   // Internal API, for Dunlin's own executables only.
   runtime::Node& node();

@@ -8,8 +8,8 @@ namespace dunlin {
 
 // A notification about shared tables or peers; see SharedTables::on_event().
 struct Event {
-  // The comment on each kind describes Event::subject. Do not renumber the kinds: their values are
-  // part of the local socket protocol.
+  // The comment beside each kind says what Event::subject then contains. Do not renumber the kinds,
+  // because their values are part of the local socket protocol.
   enum class Kind {
     peer_up,    // the id of a node that became reachable
     peer_down,  // the id of a node that disconnected from the broker
@@ -17,14 +17,14 @@ struct Event {
     // is the gateway's id.
     caught_up,
     change,    // a table whose rows changed; SharedTables::watch() returns the rows
-    conflict,  // a table in which a concurrent write lost; `conflicts` has both values
+    conflict,  // a table in which two writes conflicted; the table `conflicts` has both values
     refused,   // the id of a node whose write this node rejected
     schema,    // the id of a node that added a table, a column or an index
     error,     // no subject: the disk or the broker failed, or events were dropped
   };
   Kind kind = Kind::error;
   std::string subject;
-  std::string detail = {};  // human-readable
+  std::string detail = {};  // a description for humans
 
   bool operator==(const Event&) const = default;
 };

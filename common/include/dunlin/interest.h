@@ -4,8 +4,8 @@
 
 namespace dunlin {
 
-// Which other nodes' logs an agent replicates: none, those of its cell (its group of agents), or
-// all. With `fleet`, the agent also joins the backbone, the cell that connects the gateways.
+// Which other nodes' logs an agent replicates: none (`own`), those of its group of agents (`cell`),
+// or all (`fleet`). With `fleet`, the agent also subscribes to the topics that link the gateways.
 enum class InterestScope : std::uint8_t { own, cell, fleet };
 
 }  // namespace dunlin

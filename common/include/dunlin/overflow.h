@@ -10,7 +10,7 @@ namespace dunlin {
 enum class Overflow : std::uint8_t {
   drop_oldest,
   refuse_new,      // appends fail with storage_full
-  drop_alternate,  // repeatedly drops every other stretch of the older half, so old data thins out
+  drop_alternate,  // thins out old data by dropping every other range in the log's older half
 };
 std::string_view to_string(Overflow overflow);
 

@@ -9,24 +9,24 @@
 
 namespace dunlin {
 
-// The kind of an error. Logs, metrics and HTTP bodies carry the snake_case name (`to_string`), so
-// the names are stable.
+// The kind of an error. Do not rename the values: their names appear in logs, metrics and HTTP
+// responses.
 enum class Errc {
   invalid_argument,  // the caller passed arguments that make no sense
   malformed,         // external input does not follow its format
   truncated,         // external input ends too early
-  too_large,         // above a format limit or a configured bound
+  too_large,         // the data exceeds a limit of the format or of the configuration
   unsupported,       // this build does not know the version, codec or feature
   bad_signature,     // the key did not make this signature
   bad_hash,          // the hash chain is broken
   untrusted,         // the fleet's authority did not admit this node
-  revoked,           // the authority revoked this node, or these entries of it
+  revoked,           // the fleet's authority has revoked this node or these entries
   expired,           // outside the validity period of a certificate or token
   not_found,
   exists,
-  corrupt,       // our own storage does not read back as written
+  corrupt,       // data that we stored does not read back as it was written
   io,            // the operating system reported an error
-  storage_full,  // no space left, or the configured bound with `refuse_new`
+  storage_full,  // the disk is full, or a size limit is reached and nothing may be deleted
   backpressure,  // a bounded queue is full; try again later
   not_connected,
   timeout,
@@ -42,7 +42,8 @@ struct Error {
   Errc code;
   std::string context;
 
-  std::string message() const;  // "kind: context"
+  // Returns the error as text, in the form "kind: context".
+  std::string message() const;
 };
 
 namespace detail {
@@ -116,7 +117,7 @@ class [[nodiscard]] Result : public detail::Status {
 
  private:
   union {
-    T value_;  // exists only if ok()
+    T value_;  // constructed only if the result is not an error
   };
 };
 
@@ -134,13 +135,13 @@ class [[nodiscard]] Result<void> : public detail::Status {
 #define DUNLIN_CONCAT_(a, b) a##b
 #define DUNLIN_CONCAT(a, b) DUNLIN_CONCAT_(a, b)
 
-// DUNLIN_TRY(expr): returns the error of a Result<...> expression to the caller.
+// Evaluates `expr`, which yields a Result. If that is an error, the enclosing function returns it.
 #define DUNLIN_TRY(expr)                                                          \
   do {                                                                            \
     if (auto dunlin_try_ = (expr); !dunlin_try_.ok()) return dunlin_try_.error(); \
   } while (false)
 
-// DUNLIN_ASSIGN(decl, expr): binds the value, or returns the error to the caller.
+// Like DUNLIN_TRY, but on success assigns the Result's value to the variable `decl`.
 #define DUNLIN_ASSIGN(decl, expr) \
   DUNLIN_ASSIGN_(DUNLIN_CONCAT(dunlin_result_, __LINE__), decl, expr)
 #define DUNLIN_ASSIGN_(tmp, decl, expr) \

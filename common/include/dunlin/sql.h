@@ -16,7 +16,7 @@ using SqlValues = std::vector<SqlValue>;
 struct SqlResult {
   std::vector<std::string> columns;
   std::vector<SqlValues> rows;
-  bool truncated = false;  // a limit cut off further rows
+  bool truncated = false;  // the query had more rows, but a size limit cut them off
 };
 
 }  // namespace dunlin

@@ -17,7 +17,8 @@ namespace dunlin {
 // field's type widens in this order: text, bool, int64, double, decimal, decimal with more digits.
 enum class FieldType : std::uint8_t { float64 = 0, int64 = 1, decimal = 2, boolean = 3, text = 4 };
 
-std::string_view to_string(FieldType type);  // "double", "int64", "decimal", "bool", "text"
+// Returns the type's name: "double", "int64", "decimal", "bool" or "text".
+std::string_view to_string(FieldType type);
 Result<FieldType> field_type_from(std::string_view name);
 
 struct Field {
@@ -29,11 +30,11 @@ struct Field {
   bool operator==(const Field&) const = default;
 };
 
-// The fields of a stream's readings. A field keeps its position for ever. A new version of a stream
-// may append fields and widen types.
+// The fields of a stream's readings. Later versions of the schema may append fields and widen
+// types, but never move a field.
 struct StreamSchema {
   std::string name;           // 1 to 128 bytes of UTF-8; quote it in SQL unless it is an identifier
-  std::vector<Field> fields;  // 1 to 256
+  std::vector<Field> fields;  // a stream has 1 to 256 fields
 
   bool operator==(const StreamSchema&) const = default;
 };
@@ -44,7 +45,7 @@ struct Cell {
   enum class Kind : std::uint8_t { missing = 0, integer = 1, real = 2, boolean = 3, text = 4 };
 
   Kind kind = Kind::missing;
-  std::int8_t decimals = 0;  // scale of an integer value; see Rows::add_decimal()
+  std::int8_t decimals = 0;  // an integer's decimal places in addition to those of its field
   std::uint32_t text_size = 0;
   union {
     std::int64_t integer = 0;  // int64 values and decimal mantissas
@@ -57,12 +58,12 @@ struct Cell {
 // How far a re-readable source, such as a file, was read.
 struct SourcePosition {
   std::uint64_t offset = 0;  // where to continue; 0 = start at the beginning
-  std::uint64_t check = 0;   // lets the reader recognise the source
+  std::uint64_t check = 0;   // a check value by which the reader recognises the same source
 
   bool operator==(const SourcePosition&) const = default;
 };
 
-// A batch of readings of one stream: row-major cells, one time per row, one arena for text. To
+// A batch of readings of one stream. Each row has a time and one value (a Cell) per field. To
 // append a row, call begin_row() and then one add_*() function for each field.
 //
 //   Rows rows(2);
@@ -85,9 +86,9 @@ class Rows {
   void begin_row(std::int64_t time_us) { ragged_ = !complete(), times_.push_back(time_us); }
   void add_missing() { cells_.emplace_back(); }
   void add_integer(std::int64_t value);
-  // Adds a decimal. `decimals` is relative to Field::decimals and may be negative: in a field with
-  // two decimals, add_decimal(21534, 1) means 21.534. The log widens the field as needed to store
-  // the exact value, so Cell::decimals is 0 in stored cells.
+  // Adds a decimal number with `decimals` more places than its field has; the count may be
+  // negative. In a field with two places, add_decimal(21534, 1) means 21.534. The log widens the
+  // field to store the exact value, so Cell::decimals is 0 in stored values.
   void add_decimal(std::int64_t mantissa, int decimals);
   void add_real(double value);
   void add_boolean(bool value);
@@ -101,11 +102,13 @@ class Rows {
   // log stores the position with the row, and Database::position() returns it after a restart. A
   // batch has at most one source.
   void reached(const std::string& source, SourcePosition position);
-  const std::string& source() const { return source_; }  // "" for none
+  // Returns the name of the source from which the rows were read, or "" if none was recorded.
+  const std::string& source() const { return source_; }
   SourcePosition reached(std::size_t row) const;
 
-  // For decoders, which fill whole columns. Resizes to `rows` rows; new rows have time 0 and
-  // missing cells. The set functions overwrite a cell; its old text stays in the arena.
+  // These functions let a decoder fill the batch column by column. resize() adds rows with time 0
+  // and missing values. The set functions overwrite one value, without freeing the memory of its
+  // old text.
   void resize(std::size_t rows) { times_.resize(rows), cells_.resize(rows * fields_); }
   void set_time(std::size_t row, std::int64_t time_us) { times_[row] = time_us; }
   void set_integer(std::size_t row, std::size_t field, std::int64_t value);

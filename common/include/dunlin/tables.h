@@ -18,7 +18,7 @@ struct RowEvent {
   // A JSON object with the keys "id" (the cursor), "table", "kind", "before", "after", "node" and
   // "time"; see common/doc/tables.md, "Events".
   std::string json;
-  bool reset = false;  // rows changed that are not listed: read the table again
+  bool reset = false;  // some changes of rows are not reported, so read the whole table again
 };
 struct RowEvents {
   std::vector<RowEvent> events;  // about 256 KiB at most; call watch() again for more
@@ -49,7 +49,7 @@ class SharedTables {
 
   struct Written {
     std::size_t rows = 0;     // number of rows inserted, changed or deleted
-    std::uint64_t entry = 0;  // sequence number in the node's log for tables; 0 if nothing changed
+    std::uint64_t entry = 0;  // number of the log entry that holds the write; 0 if nothing changed
     std::uint64_t epoch = 0;  // identifies which of the node's logs has the entry
   };
   // Runs statements in one transaction: either INSERT, UPDATE and DELETE, or CREATE TABLE, CREATE
@@ -59,7 +59,8 @@ class SharedTables {
   // rows or 47 KiB, `storage_full`, `backpressure`. On `timeout` or `closed`, the error message
   // states whether the write may still take effect.
   virtual Result<Written> write(const std::string& sql, const SqlValues& values = {}) = 0;
-  // Returns what write() would change, in the columns `table`, `key` and `change`. Writes nothing.
+  // Returns the changes that write() would make, without making them. The result has the columns
+  // `table`, `key` and `change`.
   virtual Result<SqlResult> dry_run(const std::string& sql, const SqlValues& values = {}) = 0;
 
   // Returns how many gateways have acknowledged a write, including this node if it is a gateway.
@@ -81,7 +82,7 @@ class SharedTables {
   // connect(), `error` events also report when the agent or gateway stops and when it runs again.
   virtual Result<void> on_event(OnEvent callback) = 0;
 
-  // ---- Values under keys such as config/interval: the rows of the built-in table `kv`. ----
+  // ---- A key-value store, kept in the built-in table `kv`. Keys look like config/interval. ----
 
   // Returns the value, or nothing if the key does not exist. get() and keys() return `closed` if
   // the node has shared tables disabled or has not created them yet.

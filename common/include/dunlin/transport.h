@@ -30,7 +30,8 @@ class TransportEvents {
   virtual ~TransportEvents() = default;
   // Called repeatedly during the first moments of a TLS handshake.
   virtual void on_handshake() {}
-  virtual void on_connected() = 0;  // after the broker acknowledged every subscription
+  // Called once the transport is connected and the broker has accepted every subscription.
+  virtual void on_connected() = 0;
   virtual void on_disconnected(const Error& reason) = 0;
   virtual void on_message(std::string_view topic, ByteView payload, bool retained) = 0;
 };
@@ -41,18 +42,18 @@ struct TransportOptions {
   // the last one it starts again with `url`.
   std::vector<std::string> more_urls{};
   std::string client_id{};
-  std::string username{};  // "" = none
+  std::string username{};  // user name for the broker; "" = none
   std::string password{};
-  std::string password_file{};  // its first line replaces `password`; read at each connect
-  std::string ca_file{};        // mqtts: PEM; "" = the system's certificates
-  std::string cert_file{};      // mqtts: client certificate; needs key_file
+  std::string password_file{};  // a file whose first line is the password; read at each connect
+  std::string ca_file{};        // PEM file of trusted CAs for TLS; "" = the system's certificates
+  std::string cert_file{};      // client certificate for TLS; requires key_file
   std::string key_file{};
   bool plain = false;  // allows unencrypted mqtt to another machine
   int protocol = 5;    // MQTT version: 5, or 4 for 3.1.1
   int qos_max = 1;     // highest QoS to use; set 0 if QoS 1 is slow on this broker
   std::chrono::seconds keep_alive{20};
   std::size_t in_flight_bytes_max = 1 << 20;  // publish() returns `backpressure` above this limit
-  std::uint64_t seed = 0;                     // seed of the reconnect jitter
+  std::uint64_t seed = 0;                     // seeds the random delay before reconnecting
 };
 
 struct Will {
@@ -65,14 +66,14 @@ class Transport {
  public:
   virtual ~Transport() = default;
 
-  // Connects in the background until stop(). After a failure waits a random time of at most 20 s,
-  // or of at most 5 min when the broker refused us. `events` must outlive the transport. Subscribes
-  // to the filters at every connect, before on_connected().
   struct Subscription {
     std::string filter;
     int qos = 0;
     auto operator<=>(const Subscription&) const = default;
   };
+  // Connects in the background, and reconnects until stop(). Subscribes to the filters at every
+  // connect, before on_connected(). After a failure it waits a random time of at most 20 s, or at
+  // most 5 min if the broker refused us. `events` must outlive the transport.
   virtual Result<void> start(TransportEvents& events, std::vector<Subscription> subscriptions,
                              Will will) = 0;
 
@@ -93,7 +94,7 @@ class Transport {
   virtual void stop(bool graceful) = 0;
 };
 
-// Registry of adapters: one factory per URL scheme.
+// Creates a Transport. Register one such factory for each URL scheme.
 using TransportFactory = std::function<Result<std::unique_ptr<Transport>>(TransportOptions)>;
 void register_transport(std::string scheme, TransportFactory factory);
 Result<std::unique_ptr<Transport>> make_transport(TransportOptions options);

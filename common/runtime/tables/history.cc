@@ -67,8 +67,8 @@ table::Change change_of(const Entry& entry) {
   return change.ok() ? *std::move(change) : table::Change{};
 }
 
-// Returns when a table change was made. Log compaction writes changes that only repeat earlier
-// writes and have no time. For those, returns the time of the log entry.
+// Returns when a table change was made. A change that belongs to a snapshot may have no time of its
+// own; the function then returns the time of its log entry.
 UtcMicros time_of(const Entry& entry, const table::Change& change) {
   return change.time > 0 ? change.time : static_cast<UtcMicros>(entry.hlc.millis() * 1000);
 }
@@ -134,7 +134,8 @@ Result<SqlResult> row_history(const std::string& data_dir, const std::string& ta
   DUNLIN_TRY(names.load(data_dir));
   if (names.schema.find_name(table) == nullptr)
     return {Errc::not_found, "no replicated table has the name " + table};
-  // to_text() shortens long keys. Apply it to the requested key too, so that the two can match.
+  // Long keys are shortened when rows are formatted. Shorten the requested key in the same way, so
+  // that it can match them.
   const std::string wanted = table::to_text(key);
   SqlResult result{{"time", "node", "change"}, {}};
   for (const History::Log& log : history.logs) {

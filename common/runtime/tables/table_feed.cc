@@ -58,11 +58,12 @@ Result<void> TableFeed::look() {
   return look();
 }
 
-// Schedules a log's new entries to be applied. Returns `revoked` if entries that were already
-// applied have become invalid through a log fork, a certificate revocation or a restore of log.db.
+// Queues a log's new entries for applying to the tables. Returns `revoked` if the tables contain
+// entries that the log no longer has, for example after a rollback or a certificate revocation.
 Result<void> TableFeed::add(const storage::FeedLog& log) {
   DUNLIN_ASSIGN(const std::optional<Author> author, stored_->author_of(log.log));
-  if (!author) return look_at_all(), Result<void>{};  // retry until the certificate arrives
+  // The author's certificate may not have arrived yet. In that case, try this log again later.
+  if (!author) return look_at_all(), Result<void>{};
   DUNLIN_ASSIGN(const table::LogCursor cursor, tables_->cursor(log.log));
   DUNLIN_ASSIGN(const Seq last, stored_->last_of(log));
   const bool replaced = !cursor.taken.empty() && cursor.rollbacks != log.rollbacks.times;

@@ -12,8 +12,8 @@ using std::chrono::seconds;
 
 constexpr std::size_t kJobsMax = 64;
 constexpr auto kPatience = seconds(10);  // how long a caller waits for its write
-// Interval for polling all logs. Polling is needed because no event signals that a certificate has
-// arrived, or that entries of a forked log have moved to a new log.
+// How often we check all logs for table changes. We must poll because some changes raise no event,
+// for example those that become usable when their author's certificate arrives.
 constexpr auto kLookAgain = seconds(60);
 
 table::Value value_of(const SqlValue& value) {
@@ -227,7 +227,8 @@ Result<Seq> TableService::append(const UnknownOp& op, const std::stop_token& sto
   if (!entry.ok()) return feed_->tables().roll_back(), entry;
   wrote_ = true;
   if (const Result<void> done = feed_->tables().commit(*entry); !done.ok()) {
-    // The write is durable in log.db, although tables.db refused it. Apply it from the log later.
+    // The write is durable in the log, but committing it to tables.db failed. It will be applied
+    // from the log later.
     warn("tables_behind", done.error());
     feed_->look_at_all();
     const std::lock_guard lock(mutex_);

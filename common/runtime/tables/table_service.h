@@ -68,8 +68,8 @@ class TableService final : public SharedTables {
   std::condition_variable_any wake_;
   std::deque<std::shared_ptr<Job>> jobs_;  // guarded by mutex_
   bool changed_ = true;                    // guarded by mutex_: logs may have new changes
-  // The event that says this node has caught up with its peers. It waits here until the tables show
-  // the received changes. Guarded by mutex_.
+  // Holds back the event "caught up with all peers" until the received changes are visible in the
+  // tables. Guarded by mutex_.
   std::optional<Event> caught_up_;
   EventThread events_;
   TableSocket socket_;

@@ -102,7 +102,7 @@ MqttSession::~MqttSession() {
   try {
     client_->disconnect(static_cast<int>(kDrainTimeout.count()))->wait_for(kFarewellTimeout);
   } catch (const std::exception&) {
-    // The connection is gone already.
+    // Ignore the error: it only means that the connection is already closed.
   }
 }
 

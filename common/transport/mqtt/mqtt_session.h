@@ -28,8 +28,8 @@ namespace dunlin {
 // that they take.
 class MqttSession final : private mqtt::callback {
  public:
-  // `options` and `events` must outlive the session. Of the events, Paho's thread calls
-  // on_message() and connect() calls on_handshake(); the session calls no others.
+  // `options` and `events` must outlive the session. The session uses only two callbacks of
+  // `events`: on_message() on Paho's thread, and on_handshake() from within connect().
   MqttSession(const TransportOptions& options, const BrokerUrl& url, TransportEvents& events);
   // Ends the connection, with a DISCONNECT unless abandon() was called.
   ~MqttSession() override;
@@ -68,9 +68,9 @@ class MqttSession final : private mqtt::callback {
    private:
     MqttSession& session_;
   };
-  // Counts the messages that Paho is still sending. Paho passes one number (the token's context)
-  // back when a message is done. We set it to twice the message's size, plus 1 if the broker must
-  // acknowledge the message.
+  // Counts the messages that Paho is still sending. When a message is done, Paho passes back only
+  // one number, the token's context. That number encodes the message's size and whether it needed
+  // an acknowledgement: 2 * size + (1 or 0).
   class InFlight final : public mqtt::iaction_listener {
    public:
     void on_success(const mqtt::token& token) override;

@@ -68,8 +68,8 @@ class MqttTransport final : public Transport {
   // lock.
   std::shared_mutex session_mutex_;
   std::vector<Subscription> subscriptions_;
-  MqttSession* session_ = nullptr;    // connecting or connected; owned by run()
-  MqttSession* connected_ = nullptr;  // equals session_ while connected, else null
+  MqttSession* session_ = nullptr;    // the current session, even while connecting; run() owns it
+  MqttSession* connected_ = nullptr;  // the current session once it is connected, else null
   std::thread thread_;
 };
 

@@ -24,7 +24,8 @@ void replica_append(benchmark::State& state) {
   greenhouse.next(batch, rows);
   Ticket ticket = 0, durable = 0;
   for (auto _ : state) {
-    now.mono += std::chrono::milliseconds(3);  // long enough for the next write to begin
+    // Advance the simulated clock far enough for the replica to start its next write.
+    now.mono += std::chrono::milliseconds(3);
     const Append append{agent::Greenhouse::schema(), rows, false, ++ticket};
     if (!replica.step(now, append).ok()) return state.SkipWithError("refused");
     if (!replica.step(now, Flush{}).ok()) return state.SkipWithError("not flushed");

@@ -1,4 +1,5 @@
-// Measures the digest of many logs: building it, updating it, and one step of a comparison.
+// Measures the hash tree that summarises many logs: building it, updating it, and one step of
+// comparing two trees.
 #include <benchmark/benchmark.h>
 
 #include "common/log/digest_trie.h"
@@ -30,7 +31,7 @@ void digest_change(benchmark::State& state) {
   }
   state.SetItemsProcessed(state.iterations());
 }
-// Between two digests, update as many logs as would change in a busy fleet.
+// Measures rehashing the tree after as many logs have changed as would in a busy fleet.
 void digest_thousand_changes(benchmark::State& state) {
   DigestTrie trie = trie_of(state.range(0));
   Seq head = 1;

@@ -34,7 +34,8 @@ void vector_merge(benchmark::State& state) {
 void vector_admit(benchmark::State& state) {
   const LogState before = with_gaps(state.range(0));
   SegmentInfo info;
-  info.first = 11, info.last = 20;  // closes the first gap, or appends to a log without gaps
+  // This segment fills the log's first gap, or extends the log if it has no gaps.
+  info.first = 11, info.last = 20;
   for (auto _ : state) {
     LogState after = before;
     if (after.fit(info) == LogState::Fit::fresh) after.admit(info);

@@ -16,9 +16,9 @@ struct Reading {
   std::int64_t clock_us = 0;       // time of the append (CLOCK_MONOTONIC); 0 = unknown
 };
 
-// A SQLite database with one row per reading, with ascending ids from 1, and a cursor. Both the
-// source's outbox and the sink's table use it, with WAL and synchronous = FULL. Use each object on
-// one thread; several objects may open the same file.
+// A SQLite database with one row per reading, numbered from 1. It also stores a cursor: the id of
+// the last confirmed reading. The baseline's sender and receiver each use one, with WAL and
+// synchronous = FULL. Use each object on one thread; several objects may open the same file.
 class ReadingTable {
  public:
   static Result<ReadingTable> open(const std::string& path);

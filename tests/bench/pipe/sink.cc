@@ -18,7 +18,8 @@ namespace {
 
 using SteadyTime = std::chrono::steady_clock::time_point;
 
-// Exceeds the source's limit on unconfirmed messages.
+// The capacity of the receive queue. It exceeds the number of unconfirmed messages that the sender
+// allows itself.
 constexpr std::size_t kWaitingMessagesMax = 2000;
 constexpr std::chrono::milliseconds kReconnectPause{50};
 
@@ -76,7 +77,7 @@ class Sink {
   Mailbox mailbox_;
   ReadingTable table_;
   std::vector<Reading> readings_;
-  std::int64_t last_id_ = 0;  // all ids up to here are durable, and none above
+  std::int64_t last_id_ = 0;  // id of the last durable reading; all earlier ones are durable, too
   std::vector<std::int64_t> latencies_us_;
   std::int64_t commits_ = 0, duplicates_ = 0, out_of_order_ = 0, malformed_ = 0;
 };

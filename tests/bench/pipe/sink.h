@@ -14,7 +14,7 @@ struct PipeSinkOptions {
   std::uint16_t broker_port = 1883;  // the broker runs on 127.0.0.1
   std::string topic = "pipe";
   std::int64_t readings = 0;  // the sink ends when the reading with this id is durable
-  int confirm_every = 10;     // under load, confirm once for this many messages
+  int confirm_every = 10;     // under load, send one confirmation for this many messages
   std::chrono::seconds time_limit{600};
   std::FILE* out = stdout;
 };

@@ -64,8 +64,8 @@ class Source final : private LinkEvents {
   std::vector<Reading> readings_;
   ReadingTable outbox_;       // the main thread's database connection
   ReadingTable reader_;       // the publisher's connection to the same file
-  std::int64_t cursor_ = 0;   // the last confirmed id that the database stores
-  std::int64_t last_id_ = 0;  // the last id to append
+  std::int64_t cursor_ = 0;   // id of the last confirmed reading, as saved in the database
+  std::int64_t last_id_ = 0;  // id of the last reading that this run will append
   std::int64_t messages_ = 0, resent_ = 0;
 
   std::mutex mutex_;                 // protects everything below
@@ -76,7 +76,8 @@ class Source final : private LinkEvents {
   std::size_t in_flight_ = 0;
   bool connected_ = false, lost_ = false, stopping_ = false;
   std::optional<Error> failure_;
-  // In trickle mode: when each unconfirmed reading was appended.
+  // The append times of unconfirmed readings. Only used when readings are sent one by one
+  // (trickle).
   std::deque<std::int64_t> clocks_us_;
 };
 
@@ -125,7 +126,8 @@ Result<void> Source::append_all() {
   return {};
 }
 
-// Appends readings and, in the same transaction, advances the cursor to the last confirmed id.
+// Appends readings to the outbox. The same transaction saves the id of the last reading that the
+// receiver has confirmed.
 Result<void> Source::append(std::size_t count) {
   const std::int64_t appended_us = trickle_ ? clock_us() : 0;
   make(count);

@@ -29,10 +29,10 @@ struct PipeSourceOptions {
   std::string topic = "pipe";        // messages are on <topic>/data, confirmations on <topic>/ack
   Mode mode = Mode::online;
   std::int64_t readings = 0;          // number of readings to append in this run
-  std::size_t rows_per_commit = 100;  // always 1 in trickle mode
+  std::size_t rows_per_commit = 100;  // ignored in the mode `trickle`, which commits each row
   std::size_t readings_per_message = 100;
-  std::size_t window = 100;           // messages that the broker has not acknowledged
-  std::size_t unconfirmed_max = 400;  // messages that the sink has not confirmed
+  std::size_t window = 100;           // most messages that may await the broker's acknowledgement
+  std::size_t unconfirmed_max = 400;  // most messages that may await the receiver's confirmation
   std::uint64_t seed = 1;             // seed of the simulated readings
   std::chrono::milliseconds trickle_period{100};
   std::chrono::seconds time_limit{600};

@@ -166,7 +166,7 @@ void MemoryBus::detach(const std::string& client_id, TransportEvents& events, bo
   Client& client = found->second;
   client.events = nullptr;
   if (graceful) {
-    client.connected = false;  // messages already sent still reach the broker
+    client.connected = false;
   } else {
     end_session(client, true);
   }

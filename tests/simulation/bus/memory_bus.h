@@ -20,7 +20,7 @@ namespace dunlin::simulation {
 // the broker to each receiver. A `delay_max` above `delay_min` also reorders messages.
 struct Faults {
   double loss = 0;          // probability in [0, 1]
-  bool keeps_qos1 = false;  // never lose QoS 1, as if it were repeated
+  bool keeps_qos1 = false;  // if true, the link never loses QoS 1 messages
   double duplicate = 0;     // probability in [0, 1]; the copy has its own delay
   Duration delay_min{0};
   Duration delay_max{0};
@@ -85,7 +85,7 @@ class MemoryBus {
   };
   struct Client {
     std::string id;
-    TransportEvents* events = nullptr;  // null: stopped or killed
+    TransportEvents* events = nullptr;  // null after the client was stopped or killed
     std::vector<Transport::Subscription> subscriptions;
     Will will;
     std::optional<Faults> faults;
@@ -101,11 +101,13 @@ class MemoryBus {
     Instant due;
     std::uint64_t order;
     Kind kind;
-    Client* client;  // the client whose link the event crosses; clients are never removed
+    // The client whose link this event crosses. The bus never removes clients, so the pointer stays
+    // valid.
+    Client* client;
     std::uint64_t session;
     std::shared_ptr<const Message> message;
     bool retained;
-    // When a message reaches the broker, its sender has this many fewer bytes in flight.
+    // The bytes to subtract from the sender's in-flight total when this message reaches the broker.
     std::size_t counted_bytes;
   };
   struct Later {

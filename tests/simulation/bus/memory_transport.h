@@ -20,7 +20,7 @@ class MemoryTransport final : public Transport {
                      Will will) override;
   void listen(std::vector<Subscription> subscriptions) override;
   Result<void> publish(const std::string& topic, ByteView payload, PublishOptions options) override;
-  std::size_t unsent_bytes() override { return 0; }  // messages never queue here
+  std::size_t unsent_bytes() override { return 0; }  // this transport has no send queue
   void stop(bool graceful) override;
 
  private:

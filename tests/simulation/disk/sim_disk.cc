@@ -120,7 +120,8 @@ bool SimDisk::sync(SimFile& file) {
   if (file.dead) return false;
   if (!changes(faults_.sync_fails)) {
     const bool power = !operations_left_ || *operations_left_ > 0;
-    if (power) survive(file), file.doubtful = true;  // the kernel now considers the data synced
+    // Like Linux, a failed sync marks the pending writes as done, although some may be lost.
+    if (power) survive(file), file.doubtful = true;
     return false;
   }
   counters_.syncs += 1;

@@ -18,19 +18,20 @@ namespace dunlin::simulation {
 // All open handles share this object. A crash marks it `dead` and replaces it with a new one, so
 // stale handles get I/O errors and change nothing.
 struct SimFile {
-  struct Change {  // a write; without bytes it truncates the file to `offset`
+  // A pending write. If it has no bytes, it truncates the file to `offset`.
+  struct Change {
     std::uint64_t offset = 0;
     Bytes bytes;
   };
 
   Bytes content;                // what programs read: the page cache
   Bytes medium;                 // what certainly survives a power failure
-  std::vector<Change> pending;  // changes that turn `medium` into `content`
+  std::vector<Change> pending;  // changes that are not synced yet
   bool named = false;           // the file's directory entry is durable
   bool doubtful = false;        // a sync failed, and nothing new was synced after it
   bool dead = false;
 
-  // SQLite's locks among the handles of one process.
+  // The file locks that SQLite's connections hold on this file.
   int shared = 0;
   const void* reserved = nullptr;
   const void* pending_lock = nullptr;
@@ -125,7 +126,7 @@ class SimDisk {
   Faults faults_;
   Counters counters_;
   std::map<std::string, std::shared_ptr<SimFile>> files_;  // keyed by path
-  std::vector<Removed> removed_;                           // deleted, but still on the medium
+  std::vector<Removed> removed_;  // files whose deletion is not durable yet
   std::optional<std::uint64_t> operations_left_;
   std::uint64_t good_reads_ = 0;
 };

@@ -77,7 +77,8 @@ int count_losses(std::uint64_t seed, int failures, const char* settings) {
     losses += *last < committed;
     EXPECT_LE(*last, tried + 1);
     committed = *last;
-    if (random.below(2) == 0) counter.close();  // otherwise the next failure finds the file open
+    // Close the database in half of the rounds, so that failures hit both open and closed files.
+    if (random.below(2) == 0) counter.close();
     disk.kill();
     counter.close();
   }
@@ -136,11 +137,11 @@ TEST(SimDisk, DataOfAFailedSyncMayBeLost) {
     disk.set_faults({.sync_fails = 1});
     EXPECT_FALSE(disk.sync(*file));
     disk.set_faults({});
-    EXPECT_TRUE(disk.sync(*file));  // succeeds without writing the lost data
+    EXPECT_TRUE(disk.sync(*file));  // this sync does not rewrite what the failed one lost
     EXPECT_EQ(file->content, bytes);
     (file->medium == bytes ? kept : gone) += 1;
     disk.cut_power();
-    // After a failed sync, the simulated disk loses nothing in a power failure.
+    // The simulated disk deliberately loses no data in a power failure that follows a failed sync.
     EXPECT_EQ(disk.find(path)->content, bytes);
     const auto again = disk.find(path);
     ASSERT_EQ(disk.write(*again, 0, bytes), SimDisk::Written::done);

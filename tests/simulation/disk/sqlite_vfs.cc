@@ -222,7 +222,7 @@ int open(sqlite3_vfs*, const char* name, sqlite3_file* base, int flags, int* fla
   }
   if (!file) {
     h.~Handle();
-    base->pMethods = nullptr;  // nothing to close
+    base->pMethods = nullptr;  // tells SQLite not to close this file
     return SQLITE_CANTOPEN;
   }
   h.base.pMethods = &kMethods;

@@ -24,7 +24,7 @@ class Canvas {
             const std::string& told = "");
   void text(const char* kind, double at_x, double at_y, const char* anchor,
             const std::string& text);
-  void level(double y, const std::string& label);  // a horizontal grid line with its label
+  void level(double y, const std::string& label);  // draws a labelled horizontal grid line
   void axis();
 
  private:

@@ -21,7 +21,8 @@ struct Frame {
   std::string title;
   std::string about;  // a sentence below the title
   Axis across = {};
-  double width = 560;  // in pixels; texts keep their size if the page shows the plot this wide
+  // The plot's width in pixels. Labels have their nominal size when it is shown at this width.
+  double width = 560;
 };
 
 // A chart with lines. The page's style has eight colours; they repeat if there are more lines.
@@ -34,7 +35,8 @@ struct Plot {
   std::vector<double> at = {};  // positions on the axis, ascending
   std::vector<Line> lines = {};
   std::function<std::string(double)> text;  // formats a value
-  std::vector<double> ticks = {};           // ticks of a logarithmic scale; empty: a linear scale
+  // The ticks of a logarithmic scale. If there are none, the scale is linear.
+  std::vector<double> ticks = {};
   // The upper end of a linear scale. If it is unset, the scale fits the values.
   std::optional<double> top = {};
   bool stacked = false;  // draws stacked areas

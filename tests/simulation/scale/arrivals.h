@@ -26,7 +26,8 @@ class Arrivals {
   std::uint64_t readings() const { return readings_; }  // segments that were created
   std::uint64_t at_one() const { return at_one_; }      // segments on at least one gateway
   std::uint64_t at_all() const { return at_all_; }      // segments on all gateways
-  // Marks all segments created so far. marked_missing() counts those that some gateway still lacks.
+  // Remembers all segments created so far, so that marked_missing() can count those that some
+  // gateway still lacks.
   void mark();
   std::size_t marked_missing() const { return marked_missing_; }
 

@@ -30,7 +30,8 @@ Estimate estimate(const FleetRun& run) {
   };
   const double interval = 3600 * hours_of(plan.interval);
   const double readings_an_hour = 1 / hours_of(plan.sample);
-  const auto agents = static_cast<double>(plan.agents);  // a gateway has all logs of all cells
+  // Count all agents of the fleet, because every gateway stores the logs of all of them.
+  const auto agents = static_cast<double>(plan.agents);
 
   Needs agent;
   agent.memory_bytes = kAgentProcess + run.agent_memory_peak.max;

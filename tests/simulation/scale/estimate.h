@@ -9,8 +9,8 @@ namespace dunlin::simulation {
 struct Needs {
   double memory_bytes = 0;
   double disk_bytes_a_year = 0;
-  double outage_bytes = 0;    // disk space for the readings until the gateways are back
-  double link_bits = 0;       // per second, in both directions, with TCP and IP
+  double outage_bytes = 0;    // disk space for the readings taken during a gateway outage
+  double link_bits = 0;       // bits per second in both directions, with TCP/IP headers
   double link_bits_peak = 0;  // bits per second in the busiest interval
   double link_bytes_a_month = 0;
   double cores = 0;  // CPU cores in use under steady load

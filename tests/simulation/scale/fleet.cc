@@ -22,7 +22,7 @@ using std::chrono::seconds;
 constexpr Duration kKeepAlive = seconds(30);
 constexpr Duration kConvergesWithin = hours(12);
 constexpr int kPoints = 150;
-// The run that measures disk usage has at least this many flushes and readings.
+// The separate run that measures disk usage makes at least this many flushes and readings.
 constexpr int kDiskFlushes = 1000, kDiskReadings = 20'000;
 
 const StreamSchema kSensor{"sensor",

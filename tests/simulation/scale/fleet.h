@@ -19,12 +19,12 @@ struct FleetPlan {
   std::size_t agents = 1000;
   std::size_t gateways = 1;
   std::size_t cell_size = 200;
-  std::size_t gateways_per_cell = 0;  // 0: each gateway serves all cells
+  std::size_t gateways_per_cell = 0;  // 0 means that every gateway serves all agents
   double loss = 0;  // probability that a link loses a message that is not retained
   Duration outage{0};
   Duration steady{std::chrono::hours(1)};
   Duration sample{std::chrono::minutes(1)};  // time between two readings
-  Duration flush{std::chrono::minutes(10)};  // time between two entries; each entry is a segment
+  Duration flush{std::chrono::minutes(10)};  // time between two flushes of an agent
   // How often the run records its statistics. With 0, it records them about 150 times in all, but
   // at most once a minute.
   Duration interval{0};

@@ -39,7 +39,7 @@ const FleetRun& small_run() {
 TEST(Fleet, ConvergesAfterTheOutage) {
   const FleetRun& run = small_run();
   EXPECT_THAT(run.problems, IsEmpty());
-  // Five readings in each segment, except for the last ones.
+  // Each segment holds five readings, except that an agent's last segment may hold fewer.
   EXPECT_GT(run.readings, 4 * run.segments);
   ASSERT_GT(run.points.size(), 100U);
   EXPECT_EQ(run.points.back().at_all, 1.0);

@@ -19,7 +19,8 @@ namespace {
 using namespace replication;
 using test::Peer;
 
-constexpr std::size_t kOwner = 1;  // the owner of the replica's heap memory (heap.h)
+// The id under which heap.h counts the replica's heap memory.
+constexpr std::size_t kOwner = 1;
 constexpr std::size_t kLiveNodes = 50;
 constexpr std::uint64_t kOtherGateway = 1'000'000;
 constexpr CellIndex kBackbone = 1;
@@ -168,8 +169,8 @@ GatewayCost gateway_cost(std::size_t logs) {
   cost.bytes_per_idle_log =
       static_cast<double>(heap_bytes(kOwner)) / static_cast<double>(2 * nodes);
 
-  // Time the first report separately: it includes malloc consolidating the memory freed at
-  // start-up.
+  // Time the first status report separately. It is slower, because malloc then consolidates the
+  // memory that was freed at start-up.
   cost.first_status_part_seconds = std::ranges::max(gateway.report());
   const std::vector<double> parts = gateway.report();
   cost.status_seconds = std::accumulate(parts.begin(), parts.end(), 0.0);

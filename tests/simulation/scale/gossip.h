@@ -20,7 +20,8 @@ struct GossipPlan {
   std::size_t keepers = 10;
   std::size_t entries = 10;  // how many entries to measure in each of the two cases
   Duration idle{std::chrono::minutes(30)};
-  // Whether to also measure the initial exchange of logs. Its cost is quadratic in `keepers`.
+  // Whether to also measure the initial exchange of logs, whose cost is quadratic in the number of
+  // agents.
   bool meeting = true;
   std::uint64_t seed = 1;
 };

@@ -32,8 +32,9 @@ TEST(Gossip, EntryReachesAllKeepersAfterALostPush) {
     EXPECT_THAT(each->rounds, AllOf(SizeIs(5), Each(Ge(1.0))));
     EXPECT_THAT(each->spreading, AllOf(SizeIs(5), Each(Ge(0.1))));
   }
-  EXPECT_THAT(run.said.seconds, Each(Le(10.0)));     // the author announces the entry after 2 s
-  EXPECT_THAT(run.handed.seconds, Each(Le(500.0)));  // at most 1.5 gossip intervals
+  EXPECT_THAT(run.said.seconds, Each(Le(10.0)));
+  // The entry must reach all agents within about 1.5 gossip intervals.
+  EXPECT_THAT(run.handed.seconds, Each(Le(500.0)));
   EXPECT_GT(run.idle.bytes_down, run.idle.bytes_up);
   ASSERT_TRUE(run.meeting.has_value());
   EXPECT_GE(run.meeting->seconds, 1.0);

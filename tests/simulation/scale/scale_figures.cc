@@ -12,7 +12,8 @@ namespace dunlin::simulation {
 
 namespace {
 
-// A cost that should not grow with the fleet may be at most 10% above that of the smallest fleet.
+// Some costs must not grow with the fleet. They may be at most 10% above their value in the
+// smallest fleet.
 constexpr double kFlat = 1.1;
 
 void print(const char* figure, double value, const char* unit, const char* side, std::size_t size,
@@ -106,7 +107,8 @@ void print_gossip(const GossipRun& run) {
   line("simulation", run.core_seconds, "s");
 }
 
-// Larger cells measure fewer entries, because their results vary less and their runs take longer.
+// Prints how fast gossip spreads entries in groups of 10 to 1000 agents. Larger groups measure
+// fewer entries, because their results vary less and their runs take longer.
 void print_gossip_figures() {
   for (const auto& [keepers, entries] :
        {std::pair(10U, 200U), {100U, 40U}, {300U, 6U}, {1000U, 3U}}) {

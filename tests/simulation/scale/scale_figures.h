@@ -4,8 +4,8 @@
 
 namespace dunlin::simulation {
 
-// Print figures as JSON lines: values that should not grow with the fleet, the cost of many logs on
-// a gateway, and how fast cells without a gateway converge.
+// These functions print benchmark results as JSON lines. They cover costs that must not grow with
+// the fleet, the cost of many logs on a gateway, and the speed of gossip among agents.
 void print_fleet_figures();
 void print_gateway_figures();
 void print_gossip_figures();

@@ -17,8 +17,8 @@ RunResult hostile_gateway(const RunOptions& options) {
   Cluster cluster(fleet);
   HostileNode gateway(cluster, Role::gateway, options.seed);
   cluster.append_randomly(milliseconds(200), 20, minutes(3));
-  // An agent waits a while before it closes an old log that a gateway has reported. Keep attacking
-  // for longer than that wait.
+  // Attack for 150 s. An agent reacts to a gateway's claims about its old logs only after a delay,
+  // and the attack must outlast that delay.
   gateway.act_for(3000, milliseconds(50));
   cluster.run_for(seconds(160));
   // Send the revocation repeatedly. This stands in for a message that the broker retains.
@@ -30,8 +30,8 @@ RunResult hostile_gateway(const RunOptions& options) {
     if (!cluster.node(i).replica().revoked(gateway.id()))
       problems.push_back("node " + std::to_string(i) + " does not know who was revoked");
   }
-  // Reflash an agent, so that it starts new logs. Gateways limit the number of logs per node, and
-  // the attack must not have used up that quota.
+  // Wipe an agent's database, so that it starts new logs. Gateways limit the number of logs per
+  // node, and the attack must not have used up that quota.
   cluster.reflash(cluster.first_agent());
   cluster.append_randomly(milliseconds(200), 20, seconds(5));
   cluster.run_for(seconds(10));

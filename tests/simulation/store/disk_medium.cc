@@ -5,7 +5,8 @@ namespace dunlin::simulation {
 namespace {
 
 constexpr const char* kFile = "log.db";
-constexpr std::size_t kFanIn = 4;  // small, so that short runs also have something to merge
+// Compaction merges this few segments at a time, so that it also happens in short runs.
+constexpr std::size_t kFanIn = 4;
 
 class DiskStore final : public SimStore {
  public:

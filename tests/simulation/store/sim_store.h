@@ -8,8 +8,8 @@
 
 namespace dunlin::simulation {
 
-// The store of a simulated node. storage::LogStore describes the functions. There are two kinds:
-// the real store on a simulated disk, and a light one in memory for large fleets.
+// The store of a simulated node: either the real store on a simulated disk, or an in-memory one for
+// large fleets. storage::LogStore documents the functions.
 class SimStore {
  public:
   using Contents = storage::LogStore::Contents;

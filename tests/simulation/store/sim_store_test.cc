@@ -80,7 +80,7 @@ class Segments {
 
  private:
   static constexpr Seq kLength = 60;
-  // For each branch, the first entry that differs from branch 0.
+  // For each forked version of a log, the first entry that differs from the original.
   static constexpr Seq kPartings[] = {kLength + 1, 1, 24, 39, 55};
 
   void grow(const LogId& log) {
@@ -121,13 +121,13 @@ class Segments {
   Random random_;
   std::vector<std::unique_ptr<Signer>> keys_;
   std::vector<LogId> logs_;
-  std::size_t drawn_ = 4;  // how many of `logs_` the generator chooses from
+  std::size_t drawn_ = 4;  // the generator uses only this many of the logs
   std::map<std::pair<LogId, std::uint64_t>, Chain> chains_;
 };
 
 // A store of each kind. Both get the same calls.
 class Pair {
-  // The answers of both stores.
+  // Calls `ask` on both stores and returns their answers.
   template <typename Ask>
   auto both(Ask ask) {
     using Value = std::decay_t<decltype(*ask(*stores_[0]))>;
@@ -219,8 +219,8 @@ class Pair {
     commit({.rollbacks = {{control, 0, chain_start(control)}}, .epoch = kNextEpoch});
   }
 
-  // Rolls back to the end of a stored segment. If another segment spans that place, both stores
-  // refuse.
+  // Truncates a log at the end of a stored segment. Both stores must refuse if that would split
+  // another, overlapping segment.
   void roll_back() {
     const LogId& log = segments_.logs()[std::vector<std::size_t>{0, 1, 4, 5}[random_.below(4)]];
     Changes changes{.rollbacks = {{log, 0, chain_start(log)}}};
@@ -329,7 +329,7 @@ class Survivor {
   // Checks that every entry in `stored` can be read back, even after segments were merged.
   void expect_readable(const LogId& log, const IntervalSet& stored) {
     const auto segments = store_->read(log, {1, kSeqMax}, ~std::uint64_t{0});
-    if (!segments.ok()) return;  // the disk may fail just now
+    if (!segments.ok()) return;  // an injected disk fault may fail the read
     IntervalSet readable;
     for (const StoredSegment& segment : *segments) {
       const auto header = parse_segment(segment.bytes);

@@ -30,8 +30,8 @@ bool SimTables::work() {
   if (!node().up() || node().store() == nullptr) return false;
   const Result<void> done = step();
   if (done.ok()) return !acknowledged_;
-  // The error `backpressure` only means "try again later". One of this node's changes may be
-  // waiting for a table definition from another node.
+  // The error `backpressure` is no failure and only means "try again later". It occurs while a
+  // change waits for a table definition from another node.
   if (done.error().code == Errc::backpressure) return false;
   cluster_.on_problem(node().client_id() + "'s tables: " + done.error().message());
   feed_.reset();
@@ -54,8 +54,8 @@ Result<void> SimTables::step() {
                                                    [this] { return cluster_.random().next(); }}));
     behind_ = true;
   }
-  // Delete entries superseded by a snapshot first, and only then apply the log to the tables. The
-  // same order can occur on a real node.
+  // Delete the log entries that a snapshot has replaced before applying the log to the tables. A
+  // real node may also do these steps in this order.
   DUNLIN_ASSIGN(const auto restated, node().store()->restated(node().options().replica.role));
   if (!restated.empty())
     node().step(replication::Retire{restated, replication::Retire::Reason::restated});
@@ -64,8 +64,8 @@ Result<void> SimTables::step() {
     DUNLIN_ASSIGN(more, feed_->step());
   }
   DUNLIN_TRY(feed_->complete_own({}));
-  // Write a snapshot (restatement) of this node's changes step by step. Sometimes stop early, so
-  // that writes and faults happen in the middle of it.
+  // Write a snapshot of this node's table changes step by step. Sometimes stop early, so that
+  // writes and faults happen while the snapshot is incomplete.
   while (wrote_ && !acknowledged_ && cluster_.random().below(8) != 0) {
     DUNLIN_ASSIGN(const table::Written written, feed_->tables().restate({.bytes_min = 1000}));
     wrote_ = feed_->tables().restating();

@@ -9,9 +9,8 @@
 
 namespace dunlin::simulation {
 
-// The tables of one simulated node. Does the work of runtime::TableService in virtual time, with
-// the real TableFeed and with tables.db on the node's simulated disk. So a kill or a power failure
-// may come between any two steps.
+// The replicated tables of one simulated node. Does the work of runtime::TableService in virtual
+// time. The tables are stored on the node's simulated disk, so crashes and power failures hit them.
 class SimTables {
  public:
   SimTables(Cluster& cluster, std::size_t index);

@@ -26,7 +26,7 @@ ClusterOptions table_fleet_options(const RunOptions& run) {
 TableFleet::TableFleet(const RunOptions& options) : cluster_(table_fleet_options(options)) {
   log::set_level(log::Level::error);  // hides warnings about the expected table rebuilds
   cluster_.watch([this](std::size_t node, const auto& output) { tables(node).on_output(output); });
-  // Set one node's clock to 2099. Clocks in the past are covered by the agents that boot in 1970.
+  // Set one node's clock to 2099. No clock needs setting back, because some agents boot in 1970.
   if (options.seed % 2 == 0) cluster_.node(3).jump_clock(std::chrono::days(74 * 365));
   for (const char* sql :
        {"CREATE TABLE counts(id TEXT PRIMARY KEY, n INTEGER COUNTER, high INTEGER MAX)",
@@ -141,7 +141,7 @@ bool TableFleet::agree() {
   std::set<std::string> kinds;
   for (std::size_t node = 0; node < cluster_.size(); ++node) {
     if (cluster_.gone(node)) continue;
-    // work() may resume a paused snapshot of the tables, so give the node time to write it.
+    // Wait up to 20 s for the node to become idle, because it may still be writing a snapshot.
     bool idle = false;
     for (int tries = 0; tries < 20 && !(idle = tables(node).work()); ++tries)
       cluster_.run_for(std::chrono::seconds(1));
@@ -152,7 +152,7 @@ bool TableFleet::agree() {
 
 void TableFleet::check(const std::string& when) {
   cluster_.heal();
-  // Agents ask for lost changes every five minutes, and gateways compare their logs as often.
+  // Allow several rounds, because nodes look for missing changes only every five minutes.
   for (int round = 0; round == 0 || !agree(); ++round) {
     if (round == 3) {
       for (std::size_t node = 0; node < cluster_.size(); ++node) {

@@ -26,7 +26,7 @@ class TableFleet {
   // was applied exactly once, and that no deleted row has reappeared.
   void check(const std::string& when);
   // Ends the run with check(). Also checks that a new node gets the same rows, and that nodes have
-  // deleted the entries that snapshots (restatements) replaced.
+  // deleted the log entries that snapshots replaced.
   RunResult finish();
 
  private:

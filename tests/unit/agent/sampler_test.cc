@@ -125,7 +125,7 @@ TEST_F(SamplerTest, ReportsHangingAndFailedInputsWhileOthersContinue) {
 
   answer();  // the driver hangs again
   EXPECT_TRUE(test::eventually([&] { return hanging_->answers == 1; }));
-  EXPECT_EQ(hanging_->last, Errc::exists);  // the reading was stored
+  EXPECT_EQ(hanging_->last, Errc::exists);
   EXPECT_TRUE(test::eventually([&] {
     sampler.look_after();
     return sampler.counts().errors.at("w1") == 2;

@@ -81,7 +81,7 @@ class EnrolTest : public testing::Test {
   std::string folder_ = dir_.file("fleet"), data_dir_ = dir_.file("data");
   UtcMicros now_ = machine_time();
   Issuer issuer_{folder_, 300};
-  std::string root_;  // the certificate that the gateway shows as the authority's
+  std::string root_;  // the CA certificate that the fake gateway presents
   NodeId authority_;
   std::atomic<int> asked_{0};
   Bytes shown_;  // the certificate of the last client

@@ -57,7 +57,8 @@ TEST_F(FleetTest, IsOpenedAsItWasMade) {
 TEST_F(FleetTest, AnInterruptedCreationCanBeRepeated) {
   const Fleet::Plan plan{"mountain", {"b"}};
   create();
-  std::filesystem::remove(path_ + "/authority.key");  // create() writes this file last
+  // Simulate a create() that was interrupted before it wrote its last file, the authority's key.
+  std::filesystem::remove(path_ + "/authority.key");
   {
     Fleet fleet = Fleet::create(path_, plan, kNow).value();
     EXPECT_TRUE(fleet.add({"mountain", "north", "agent", "pond"}, kNow, 10).ok());
@@ -212,8 +213,8 @@ TEST_F(FleetTest, RightsAreThoseOfTheTopics) {
   }
 }
 
-// A keeper (an agent that replicates other nodes' logs) may read the topics of its cell (group of
-// nodes) and publish to those nodes' inboxes.
+// A keeper is an agent that replicates the logs of its cell (group of nodes). The broker must let
+// it read those nodes' topics and send messages to them.
 TEST_F(FleetTest, AKeeperHasTheRightsOfItsCell) {
   Fleet fleet = create();
   const auto keeper = fleet.add({"mountain", "north", "keeper", "pump"}, kNow, 10).value();
@@ -236,8 +237,8 @@ TEST_F(FleetTest, AKeeperHasTheRightsOfItsCell) {
   EXPECT_FALSE(fleet.add({"mountain", "north,_core", "agent", "pond"}, kNow, 10).ok());
 }
 
-// An agent that replicates the whole fleet may also read the inter-gateway (backbone) topics and
-// send to gateways over them.
+// An agent that replicates the whole fleet may also use the topics that gateways share (the
+// backbone).
 TEST_F(FleetTest, AKeeperOfTheFleetHasTheRightsOfTheBackbone) {
   Fleet fleet = create();
   const auto keeper = fleet.add({"mountain", "north,_core", "keeper", "display"}, kNow, 10).value();

@@ -158,7 +158,7 @@ std::string said_by(const std::vector<std::string>& command) {
 }
 
 TEST(ChildProgram, GetsNoDescriptor) {
-  const FileDescriptor leak(::dup(STDERR_FILENO));  // lacks close-on-exec
+  const FileDescriptor leak(::dup(STDERR_FILENO));  // this descriptor lacks close-on-exec
   ASSERT_EQ(::fcntl(leak.get(), F_GETFD) & FD_CLOEXEC, 0);
   // `ls` itself opens descriptor 3 to read the folder.
   EXPECT_EQ(said_by({"ls", "/proc/self/fd"}), "0\n1\n2\n3\n");

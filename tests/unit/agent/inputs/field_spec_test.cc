@@ -75,7 +75,7 @@ TEST(FieldSpec, GuessesFollowTheText) {
   EXPECT_EQ(value.cell.real, 1.0000000000001);
   guess_value("2024.2.1", value);
   EXPECT_EQ(value.text, "2024.2.1");
-  guess_value("89490200001234567890", value);  // the number of a SIM card
+  guess_value("89490200001234567890", value);  // a SIM card's number must stay text
   EXPECT_EQ(value.text, "89490200001234567890");
   for (const char* text : {"unavailable", "Unknown", "--", "---", "#N/A"})
     EXPECT_EQ(guess(text), "text 0 / 0") << text;

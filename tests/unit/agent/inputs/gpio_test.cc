@@ -63,7 +63,7 @@ TEST_F(GpioInputTest, CountsByTheNumbersOfEdges) {
   EXPECT_TRUE(reads("rain=2 wind=0"));
   edges("WIND", 1, 40);
   EXPECT_TRUE(reads("rain=2 wind=40"));
-  edges("WIND", 1000, 1003);  // the kernel dropped the events in between
+  edges("WIND", 1000, 1003);  // as if the kernel had dropped the events 41 to 999
   EXPECT_TRUE(reads("rain=2 wind=1003"));
   edges("17", 3, 3);
   EXPECT_TRUE(reads("rain=3 wind=1003"));

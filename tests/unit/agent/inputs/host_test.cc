@@ -44,7 +44,7 @@ TEST(HostInput, ReadsARecordedTree) {
   test::FakeSink sink;
   test::InputRun run(sink, std::move(made.input));
   ASSERT_TRUE(test::eventually([&] { return sink.rows() >= 1; }));
-  // 60 ticks of user time (nice included), 20 of system, 20 idle.
+  // Advance the CPU counters by 60 ticks of user time (nice included), 20 of system and 20 idle.
   proc.write("stat.new", "cpu  150 10 110 815 5 5 5 0 0 0\n");
   std::filesystem::rename(proc.file("stat.new"), proc.file("stat"));
   ASSERT_TRUE(test::eventually([&] {

@@ -113,7 +113,7 @@ TEST(IioValue, IsExact) {
   EXPECT_EQ(to_mantissa(value("8388607", "0.000000001", "0.000000298", 3), 9), 2'499'805);
   EXPECT_EQ(to_mantissa(value("100", "0", "1", -3), 3), 100'000'000);
   EXPECT_EQ(to_mantissa(value("0", "0", "0", -3), 18), 0);
-  // The product exceeds 64 bits.
+  // The intermediate product of raw value and scale exceeds 64 bits, but the result fits.
   EXPECT_EQ(to_mantissa(value("2000000001", "-0.123456789", "0.500000001", 3), 6),
             1'000'000'002'438);
   EXPECT_EQ(to_mantissa(value("-2000000001", "0.123456789", "0.500000001", 3), 6),

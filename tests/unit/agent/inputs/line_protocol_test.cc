@@ -94,7 +94,7 @@ TEST(LineProtocol, ABadValueDoesNotAffectOthers) {
     ASSERT_TRUE(reading.complaint) << value;
     EXPECT_THAT(reading.complaint->context, HasSubstr("\"f\"")) << value;
   }
-  const Reading missing = parsed("m f=inf,g=2");  // a sensor without values
+  const Reading missing = parsed("m f=inf,g=2");  // infinity counts as a missing value
   EXPECT_EQ(missing.values[0].cell.kind, Cell::Kind::missing);
   EXPECT_FALSE(missing.complaint);
   EXPECT_EQ(parsed("m f=9223372036854775807u").values[0].cell.integer, INT64_MAX);

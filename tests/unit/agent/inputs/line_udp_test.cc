@@ -84,7 +84,7 @@ TEST_F(LineUdpTest, CountsDatagramsThatTheKernelDrops) {
   test::InputRun run(sink_, input("buffer_bytes = \"4KiB\"\n"));
   wait_for_listener();
   send("a x=1 1600000001");
-  waiting.wait(false);  // blocks, as if the log had no room
+  waiting.wait(false);  // waits until the driver is blocked in an append
   constexpr std::size_t kSent = 200;
   for (std::size_t i = 1; i < kSent; ++i) send("a x=1 1600000001");
   open = true;
@@ -117,7 +117,8 @@ TEST_F(LineUdpTest, StopEndsItWhileDatagramsKeepComing) {
   wait_for_listener();
   std::atomic<bool> stopped = false;
   std::jthread sender([&] {
-    while (!stopped) port_.send("a x=1 1600000001");  // refused, because nobody listens any more
+    // The kernel refuses these datagrams once the input has stopped listening.
+    while (!stopped) port_.send("a x=1 1600000001");
   });
   ASSERT_TRUE(test::eventually([&] { return sink_.rows() > 0; }));
   EXPECT_TRUE(run.stop().ok());
@@ -143,7 +144,7 @@ TEST(LineUdpKeys, AreChecked) {
   EXPECT_EQ(mistakes(listen + "socket = \"/tmp/a.sock\"\n"), 1u);
   EXPECT_EQ(mistakes(listen + "buffer_bytes = 4095\n"), 1u);
   EXPECT_EQ(mistakes(listen + "buffer_bytes = \"65MiB\"\n"), 1u);
-  EXPECT_EQ(mistakes(listen + "clients = 3\n"), 1u);  // `clients` is only for Unix sockets
+  EXPECT_EQ(mistakes(listen + "clients = 3\n"), 1u);  // a UDP input has no `clients` setting
 }
 
 }  // namespace

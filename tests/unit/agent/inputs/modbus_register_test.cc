@@ -91,7 +91,7 @@ TEST(ModbusRequests, AdjacentRegistersShareARequest) {
 
 TEST(ModbusRequests, AreBounded) {
   std::vector<ModbusRegister> many, bits;
-  for (int n = 0; n < 32; ++n) many.push_back(at(n * 4, Type::u64));  // 128 registers
+  for (int n = 0; n < 32; ++n) many.push_back(at(n * 4, Type::u64));
   for (int n = 0; n < 2001; ++n) bits.push_back(at(n, Type::bit, 1, ModbusTable::coil));
   const auto requests = plan_requests(many);
   ASSERT_EQ(requests.size(), 2u);

@@ -127,7 +127,8 @@ TEST_F(ModbusInputTest, ARefusedRegisterCostsItsNeighboursNothing) {
   ASSERT_TRUE(test::eventually([&] { return sink_.rows() >= 10; }));
   EXPECT_TRUE(run.stop().ok());
   EXPECT_THAT(sink_.reports()[0].where, HasSubstr(" slave 1 none at 100"));
-  // The first reading needs four Modbus requests, and each later reading needs two.
+  // The first reading takes four Modbus requests, because the driver must find the refused
+  // register. Each later reading takes two.
   EXPECT_LE(slaves.requests(1), 2 * (sink_.rows() + 2));
 }
 

@@ -101,7 +101,8 @@ TEST_F(SelfDefiningStreamsTest, AClockThatIsNotSetIsMarkedAndNotBelieved) {
             "a " + std::to_string(200 * kOneDay) + " x=1");
   EXPECT_EQ(taken(Times::recorded, -900 * kOneDay, now),
             "a " + std::to_string(-900 * kOneDay) + " x=1");
-  // Without a clock, the machine cannot tell which times are in the future.
+  // A machine whose clock is not set accepts the timestamp, because it cannot tell whether that
+  // time is in the future.
   EXPECT_EQ(taken(Times::live, kPresent, {5, true}), "a " + std::to_string(kPresent) + " x=1");
 }
 

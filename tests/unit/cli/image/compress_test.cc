@@ -23,7 +23,7 @@ TEST(Compress, OnlyItsOwnerReadsAnImageAndTheDiskOfIt) {
     ASSERT_TRUE(compress(disk, image).ok()) << name;
     EXPECT_EQ(mode_of(image), 0600U) << name;
 
-    ::chmod(image.c_str(), 0644);  // as if the file had been copied with another mode
+    ::chmod(image.c_str(), 0644);
     const std::string again = folder.file("again.disk");
     ASSERT_TRUE(decompress(image, again).ok()) << name;
     EXPECT_EQ(mode_of(again), 0600U) << name;

@@ -26,7 +26,7 @@ TEST(MachineDisk, IsMadeOnceAndSaysWhenTheImageIsNewer) {
   EXPECT_TRUE(provide_disk(image, disk).value());
   EXPECT_EQ(read_file(disk).value(), "first");
 
-  fs::remove(image);  // an existing disk needs no image
+  fs::remove(image);  // the image is not needed once the disk exists
   EXPECT_FALSE(provide_disk(image, disk).value());
 }
 

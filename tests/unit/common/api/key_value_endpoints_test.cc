@@ -11,7 +11,7 @@ class KeyValueEndpointsTest : public testing::Test, protected test::TableNode {
  protected:
   void SetUp() override {
     start();
-    ASSERT_TRUE(tables_->write("DELETE FROM kv", {}).ok());  // waits for tables.db
+    ASSERT_TRUE(tables_->write("DELETE FROM kv", {}).ok());  // waits until the tables are open
     serve(tables_.get());
   }
   void TearDown() override { api_.reset(); }

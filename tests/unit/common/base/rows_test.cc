@@ -60,12 +60,12 @@ TEST(Rows, EqualityComparesRealsBitForBitAndTextByContent) {
   Rows other = sample();
   other.set_text(0, 1, "second");
   EXPECT_FALSE(other == sample());
-  other.set_text(0, 1, "first");  // stores the text at another offset
+  other.set_text(0, 1, "first");  // equal text at another buffer offset is still equal
   EXPECT_EQ(other, sample());
   other.set_time(0, 11);
   EXPECT_FALSE(other == sample());
-  // Empty batches are equal whatever their number of fields, because the encoding does not store
-  // it.
+  // Empty batches are equal even if their numbers of fields differ, because an encoded empty batch
+  // does not record that number.
   EXPECT_EQ(Rows(1), Rows(2));
 }
 

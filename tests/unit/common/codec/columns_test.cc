@@ -185,7 +185,7 @@ Entries greenhouse(std::size_t entries, std::size_t rows_each) {
   return result;
 }
 
-// An entry with one Samples operation of one field, and its payload.
+// A log entry that holds one batch of readings with one field. payload() encodes the entry.
 struct Small {
   Entries entries{{1, Hlc::of(5, 0), {}}};
   explicit Small(Rows rows) { entries[0].ops.push_back(Samples{1, {}, 0, std::move(rows)}); }
@@ -233,17 +233,17 @@ TEST(Columns, WritesTheDocumentedBytes) {
   const Bytes expected = Pieces()
                              .hex("01 05 00 02")  // one row layout: stream 5, two fields
                              .hex("01 02 04")     // the entries have 1 and 2 operations
-                             // Two operations use the row layout; the third is plain CBOR.
+                             // The first two operations are readings; the third is plain CBOR.
                              .hex("01 02 02 00")
                              .hex("00 06 811863")  // the three bytes of the CBOR operation
                              .hex("00 04")         // two rows in each batch of readings
-                             // The first row is at 1 s; the others follow after 1, 999 and 1 ms.
+                             // Timestamps: the first row is at 1 s, then steps of 1, 999 and 1 ms.
                              .hex("02 e807 80897a 02 ce0f 02")
                              .hex("00 00")  // each batch's base time is that of its first row
                              .hex("00 02 01 50 52 50 52")  // the first field is 40, 41, 40, 41
                              .hex("00 08")                 // the second field is always true
-                             // Each entry's logical timestamp lies 1 ms before its last row, with a
-                             // tie-breaking counter of 3.
+                             // Each entry's hybrid logical clock is 1 ms before its last row's
+                             // time, and the clock's counter is 3.
                              .hex("01 00 01 00 06")
                              .bytes;
   EXPECT_EQ(to_hex(encode_columns(entries).bytes), to_hex(expected));
@@ -372,7 +372,8 @@ TEST(Columns, HostileConstantsAreTooLarge) {
   ops.number(1).number(1).hex("00").number(1).constant(1000).constant(1);
   EXPECT_EQ(code_of(decode_columns(ops.bytes, 1, 4000)), Errc::too_large);
 
-  // 100,000 rows of 0.0, each of which expands to at least nine bytes of canonical CBOR.
+  // 150,000 rows of 0.0 exceed the limit on decoded size, because each counts as at least nine
+  // bytes.
   Pieces reals = one_op(1).constant(150'000).constant(0).constant(0).constant(2);
   EXPECT_EQ(code_of(decode_columns(reals.bytes, 1, 1)), Errc::too_large);
 
@@ -386,7 +387,7 @@ TEST(Columns, HostileConstantsAreTooLarge) {
 TEST(Columns, RefusesWhatNobodyWrites) {
   const auto tail = [](Pieces p) { return p.hex("00").constant(5).constant(0).bytes; };
   const auto code = [&](Pieces p) { return code_of(decode_columns(tail(std::move(p)), 1, 1)); };
-  // Builds the start of a payload with `count` rows of one field. The caller adds types and values.
+  // Builds the start of a payload: `count` rows of one field. The caller adds types and values.
   const auto rows = [](std::int64_t count) {
     return one_op(1).constant(count).constant(0).constant(0);
   };
@@ -406,13 +407,12 @@ TEST(Columns, RefusesWhatNobodyWrites) {
   EXPECT_EQ(code(Pieces().number(0).constant(1).constant(1)), Errc::malformed);
   // The number of operations is negative.
   EXPECT_EQ(code(Pieces().number(0).constant(-1)), Errc::malformed);
-  // The decoder refuses a shape (a declared row layout) that no operation uses, and shapes that are
-  // not listed in the order of their first use.
+  // The decoder refuses a declared row layout that no operation uses. It also refuses layouts that
+  // are not listed in the order of their first use.
   EXPECT_EQ(code(Pieces().number(1).hex("010001").constant(0)), Errc::malformed);
   EXPECT_EQ(code(Pieces().number(2).hex("010001020001").constant(2).hex("010402")),
             Errc::malformed);
-  // Readings must be encoded as columns, so the decoder refuses a Samples operation in plain CBOR:
-  // [3, 1, 0, []].
+  // The decoder refuses readings in plain CBOR, because they must be encoded as columns.
   EXPECT_EQ(code(Pieces().number(0).constant(1).constant(0).constant(5).hex("8403010080")),
             Errc::malformed);
   // The decoder refuses floating-point columns with a bad mode or control byte, needless bytes, a

@@ -88,7 +88,7 @@ TEST(IntColumn, WritesTheDocumentedBytes) {
   EXPECT_EQ(to_hex(encoded({1, 0, 1, 1, 0, 1, 0, 0})), "040100012d");
   EXPECT_EQ(to_hex(encoded({1000, 2000, 3000, 4000})), "04e807d00f02e4");
   EXPECT_EQ(to_hex(encoded({9000, 19000, 29000, 39000, 49000, 59000, 69000})),
-            "06904ed08c010200");  // all steps are equal, so they need no bits
+            "06904ed08c010200");  // evenly spaced values need no bits per value
 }
 
 TEST(IntColumn, RoundTripsExtremes) {

@@ -85,7 +85,7 @@ TEST(SegmentCodec, MatchesTheGoldenBytes) {
   }
 }
 
-// Makes an entry for each 1000 readings. `add` appends the cells of a reading.
+// Makes log entries of 1000 readings each. `add` appends the values of one reading.
 std::vector<Entry> thousands(std::size_t entries, std::size_t fields,
                              const std::function<void(Rows&)>& add) {
   std::vector<Entry> out;
@@ -164,7 +164,7 @@ TEST(SegmentCodec, RefusesTruncationsAndTrailingBytes) {
 }
 
 // Flipping a bit must invalidate a segment or leave its entries unchanged. Some flips are harmless,
-// because the signature covers the entries, but not their encoding or the header field `needs`.
+// because the signature covers neither the entries' encoding nor the header field `needs`.
 TEST(SegmentCodec, NoFlippedBitChangesWhatWasSigned) {
   const auto verifier = security::make_openssl_verifier();
   for (const SegmentCase& c : segment_cases()) {
@@ -204,7 +204,7 @@ TEST(SegmentCodec, HalvesVerifyAloneAndJoin) {
 TEST(SegmentCodec, SplitsWhatDoesNotFit) {
   Random random(3);
   std::vector<Entry> entries;
-  for (Seq seq = 1; seq <= 12; ++seq) {  // 30 KB each, which do not compress
+  for (Seq seq = 1; seq <= 12; ++seq) {  // each entry has 30 KB of incompressible data
     Bytes noise(30'000);
     for (std::uint8_t& byte : noise) byte = static_cast<std::uint8_t>(random.next());
     entries.push_back({seq, Hlc{seq}, {Open{noise, ""}}});
@@ -265,9 +265,9 @@ TEST(SegmentCodec, MergesNothingAboveTheLimits) {
   EXPECT_EQ(code_of(kSegmentEntriesMax, 1), std::nullopt);
   EXPECT_EQ(code_of(kSegmentEntriesMax + 1, 1), Errc::too_large);
   EXPECT_EQ(code_of(2, 30'000), std::nullopt);
-  EXPECT_EQ(code_of(3, 30'000), Errc::too_large);  // too large when encoded
+  EXPECT_EQ(code_of(3, 30'000), Errc::too_large);  // exceeds the limit on encoded size
   EXPECT_EQ(code_of(1000, 900), std::nullopt);
-  EXPECT_EQ(code_of(1200, 900), Errc::too_large);  // too large when decoded
+  EXPECT_EQ(code_of(1200, 900), Errc::too_large);  // exceeds the limit on decoded size
 }
 
 TEST(SegmentCodec, RefusesEntriesAboveTheLimit) {
@@ -275,7 +275,7 @@ TEST(SegmentCodec, RefusesEntriesAboveTheLimit) {
   EXPECT_EQ(Chain().add(entry, {}).error().code, Errc::too_large);
 }
 
-// Makes a samples segment with a given header or payload.
+// The header fields and payload from which a test builds a segment of readings by hand.
 struct Parts {
   std::uint64_t items = 12, format = 1, track = 1, first = 2, last = 3, needs = 0, codec = 1;
   Bytes payload;

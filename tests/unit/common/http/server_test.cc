@@ -185,7 +185,8 @@ TEST_F(HttpServer, DecodesPathAndQuery) {
   EXPECT_TRUE(answer.ends_with("\r\n\r\n/hello/a b,1+1,yes")) << answer;
 }
 
-// An endless streaming response: "begin", then each number up to `last` as the test raises it.
+// An endless streaming response. It sends "begin" and then consecutive numbers, up to a limit that
+// the test raises.
 struct Numbers {
   std::atomic<int> last{0};
   std::atomic<bool> idle{false};
@@ -364,7 +365,7 @@ TEST_F(HttpServer, SlowClientsDoNotHoldUpOthers) {
   for (int i = 0; i < 3; ++i) {
     slow.push_back(std::make_unique<Client>(port_));
     ASSERT_TRUE(slow.back()->send("GET /hello/x HTTP/1.1\r\nHos"));
-    slow.push_back(std::make_unique<Client>(port_));  // sends nothing at all
+    slow.push_back(std::make_unique<Client>(port_));  // this client sends nothing at all
   }
   EXPECT_EQ(status_of(get("/hello/x")), 200);
   for (const auto& client : slow) EXPECT_TRUE(client->is_closed());

@@ -26,7 +26,7 @@ struct Row {
 };
 using TrieRows = std::map<LogId, Row>;
 
-// The same logs as in the golden vectors.
+// Returns the log id that the golden test vectors use for this number.
 LogId numbered_log(std::uint64_t number) {
   LogId log{{}, Epoch{number}, kSamplesTrack};
   log.node.bytes.fill(static_cast<std::uint8_t>(number));
@@ -154,7 +154,7 @@ TrieRows any_rows() {
     rows[any_known_log()] = any_row();
   return rows;
 }
-// Makes a few changes, or none.
+// Returns the rows with up to three random changes.
 TrieRows changed(TrieRows rows) {
   for (std::uint64_t n = test::below(4); n > 0; --n) {
     if (test::one_in(3)) {
@@ -309,8 +309,7 @@ TEST(DigestTrie, IsAValue) {
   EXPECT_EQ(one.size(), 99U);
 }
 
-// ---- Comparing tries: two replicas take turns. Each sends the hashes of its children, or lists a
-// few logs. ----
+// ---- A model of how two replicas compare their tries by exchanging messages ----
 
 constexpr std::size_t kListedMax = 8;
 constexpr std::size_t kEnvelopeBytes = 60, kRowBytes = 60, kPathBytes = 10;

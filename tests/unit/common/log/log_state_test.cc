@@ -154,7 +154,7 @@ class Machine {
     model_.head = last;
   }
 
-  // Gateways may hold more entries than this node.
+  // Acknowledges a random range, which may include entries that this node does not hold.
   void acknowledge() {
     const Interval interval = some_interval();
     state_.acknowledge(intervals_of({interval}));

@@ -51,7 +51,8 @@ TEST(DayTotalsTest, EveryDayComesBack) {
       const auto mantissa = [&] { return static_cast<double>(random.below(100'000)) - 50'000; };
       hour = round % 3 == 0 ? totals({mantissa() / 8, mantissa() / 7}, 0)
                             : totals({mantissa() / 4, mantissa() / 4}, 2);
-      if (random.below(10) == 0) hour.count += 1 + random.below(3);  // text values are only counted
+      // Sometimes add text values, which raise the count but not the numeric totals.
+      if (random.below(10) == 0) hour.count += 1 + random.below(3);
     }
     if (round % 5 == 0) day[3] = {.count = 7};  // an hour in which all values are text
     const Bytes bytes = encode_day(day);

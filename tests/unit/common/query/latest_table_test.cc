@@ -70,8 +70,7 @@ class LatestAnswers : public LatestTest, public testing::WithParamInterface<int>
  protected:
   void write(Origin& origin, std::int64_t clock, int entries) {
     define_air(origin);
-    // The TimeAnchor maps the uptime of boot 1 to UTC. Boot 2 has none, so its readings have no
-    // time.
+    // Map the uptime of boot 1 to UTC. Boot 2 gets no such mapping, so its readings have no time.
     origin.append(kControlTrack, {TimeAnchor{.boot = 1, .boot_id = "b", .utc_us = clock}});
     origin.flush(kControlTrack);
     const std::int64_t start = clock;
@@ -100,7 +99,7 @@ class LatestAnswers : public LatestTest, public testing::WithParamInterface<int>
       last = origin.append({samples});
       if (entry == entries - 1 || (entry < entries && random_.below(3) == 0)) origin.flush();
     }
-    origin.store(last - 3, last);  // overlaps the segments before
+    origin.store(last - 3, last);  // store a segment that overlaps earlier ones
   }
   Random random_{static_cast<std::uint64_t>(GetParam())};
 };
@@ -111,7 +110,7 @@ TEST_P(LatestAnswers, EqualThoseOfAPlainQuery) {
     Origin origin(*store_, 10 + device);
     const bool dead = device >= 5;
     write(origin, kStart - (dead ? 500 * kHourMicros : 0), dead ? 30 : 60);
-    if (device % 2 == 1) {  // continues after a reflash
+    if (device % 2 == 1) {  // every second device loses its database and starts new logs
       origin.set_epoch(100 + device);
       write(origin, kStart + static_cast<std::int64_t>(random_.below(kHourMicros)), 20);
     }

@@ -22,7 +22,8 @@ constexpr std::int64_t kMinute = 60'000'000;
 class QueryAnswers : public FleetTest, public testing::WithParamInterface<int> {
  protected:
   void SetUp() override {
-    if (GetParam() % 2 == 0) {  // even seeds open the store as a gateway does
+    // With even seeds, open the store with a gateway's options.
+    if (GetParam() % 2 == 0) {
       store_.reset();
       const storage::LogStore::Options options{
           .path = path_, .fresh_epoch = Epoch{1}, .time_index = true};
@@ -56,8 +57,8 @@ class QueryAnswers : public FleetTest, public testing::WithParamInterface<int> {
     constexpr int kEntries = 60;
     for (int entry = 1; entry <= kEntries; ++entry) {
       Samples samples{.stream = 1, .boot = {}, .base = clock, .rows = Rows(3)};
-      // Some readings carry only an uptime. A TimeAnchor maps it to UTC for boot 1, but not for
-      // boot 2.
+      // Some readings carry only an uptime. The log maps uptime to UTC for boot 1, but not for boot
+      // 2.
       if (random_.below(8) == 0) samples.boot = 1 + random_.below(2);
       untimed_ += samples.boot == 2 ? 1U : 0U;
       const std::size_t readings = 1 + random_.below(5);
@@ -70,7 +71,7 @@ class QueryAnswers : public FleetTest, public testing::WithParamInterface<int> {
         }
       }
     }
-    origin.store(last - 3, last);  // overlaps the segment before
+    origin.store(last - 3, last);  // store a segment that overlaps an earlier one
   }
 
   void write_reading(const std::string& node, Samples& samples, std::int64_t& clock) {
@@ -263,7 +264,8 @@ TEST_P(QueryAnswers, OfSummaries) {
   ASSERT_TRUE(summaries_->update({}).ok());
   expect_same(ours, plain);
   EXPECT_LE(decoded_, before);
-  EXPECT_LE(decoded_, untimed_);  // entries without a known UTC stay out of the summaries
+  // Summaries omit readings without a UTC time, so the query may still have to decode those.
+  EXPECT_LE(decoded_, untimed_);
 }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, QueryAnswers, testing::Range(1, 9));

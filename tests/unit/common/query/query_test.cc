@@ -229,12 +229,13 @@ TEST_F(QueryTest, RowsAndBytesAreLimited) {
 
 TEST_F(QueryTest, MemoryIsLimited) {
   Reader reader = open();
-  EXPECT_TRUE(reader.query("SELECT hex(zeroblob(65536))").ok());  // as large as a segment
+  // A value as large as a segment (64 KiB) is within the limit.
+  EXPECT_TRUE(reader.query("SELECT hex(zeroblob(65536))").ok());
   EXPECT_EQ(code_of(reader.query("SELECT hex(zeroblob(200000))")), Errc::invalid_argument);
   EXPECT_EQ(code_of(reader.query("SELECT 1 --" + std::string(17'000, ' '))),
             Errc::invalid_argument);
   (void)sqlite3_memory_highwater(1);
-  // Many values in one row.
+  // The memory limit also stops a query that puts many large values into one row.
   std::string wide = "SELECT 1";
   for (int i = 0; i < 1900; ++i) wide += ",hex(a)";
   EXPECT_EQ(code_of(reader.query(wide + " FROM (SELECT zeroblob(130000) AS a)")),

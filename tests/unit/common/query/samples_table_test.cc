@@ -177,7 +177,7 @@ TEST_F(SamplesTableTest, UnknownTimeIsNullAndDuplicatesAndLateReadingsStay) {
             (Lines{"1,0,,1.0", "2,0,1700000000000000,2.0", "2,1,1700000000000000,2.0",
                    "3,0,1699996400000000,3.0"}));
   EXPECT_EQ(lines("SELECT seq FROM stream_s WHERE time < 1700000000000000"), Lines{"3"});
-  EXPECT_EQ(decoded_, 1U);  // skips the first segment, which has no times
+  EXPECT_EQ(decoded_, 1U);  // the query skips the segment whose readings have no time
   EXPECT_EQ(lines("SELECT seq FROM stream_s WHERE time IS NULL"), Lines{"1"});
 }
 
@@ -218,7 +218,7 @@ TEST_F(BootTimeTest, AnAnchorCorrectsWhatIsStoredAndWhatComesAfterIt) {
   EXPECT_EQ(lines(all), (Lines{"1,0," + at(5), "1,1," + at(6), "2,0," + at(20), "3,0,"}));
   EXPECT_EQ(lines("SELECT time FROM samples WHERE seq < 3"), (Lines{at(5), at(6), at(20)}));
 
-  store_ = nullptr;  // everything is on the disk
+  store_ = nullptr;  // closes the store, so that only the file remains
   reader_ = nullptr;
   EXPECT_EQ(lines(all), (Lines{"1,0," + at(5), "1,1," + at(6), "2,0," + at(20), "3,0,"}));
 }
@@ -294,8 +294,8 @@ TEST_F(SamplesTableTest, OverlappingSegmentsAreReadOnce) {
   origin.define(1, 1, {"s", {kTemperature}});
   for (int i = 1; i <= 12; ++i) origin.append({integers(1, {{kStart + i * kSecond, {i * 100}}})});
   origin.store(3, 5);
-  origin.store(1, 6);   // contains the first segment
-  origin.store(5, 10);  // overlaps the previous segment
+  origin.store(1, 6);
+  origin.store(5, 10);
   origin.store(11, 12);
   const Lines all = lines("SELECT seq FROM stream_s");
   EXPECT_EQ(all, (Lines{"1", "2", "3", "4", "5", "6", "7", "8", "9", "10", "11", "12"}));
@@ -441,7 +441,8 @@ TEST_F(PruningTest, QueriesWithoutPruningStayCorrect) {
             Lines{"2"});
 }
 
-// Both a stream and `nodes` have a column `name`. Queries must show the current name of a node.
+// A join of a stream with the table `nodes` must show each node's current name, although both
+// tables have a column `name`.
 TEST_F(PruningTest, NodesGoByTheirPresentNames) {
   Reader reader = Reader::open(path_).value();
   const auto answer = [&](const std::string& sql) { return format_csv(reader.query(sql).value()); };

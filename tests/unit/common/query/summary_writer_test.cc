@@ -87,7 +87,7 @@ TEST_F(Summaries, FollowARollback) {
   // Until the summaries are updated, queries use only the stored readings.
   EXPECT_EQ(days(), "2:24:2 3:24:3 ");
   update();
-  // The first day has lost its readings, but not its summary.
+  // Retention has deleted the first day's readings, but the query still gets that day's summary.
   EXPECT_EQ(days(), "1:24:1 2:24:2 3:24:3 ");
   EXPECT_EQ(decoded_, 0);
 }
@@ -130,7 +130,7 @@ TEST_F(Summaries, GiveUpTheOldestDaysFirst) {
   const std::string all = days();
   EXPECT_EQ(decoded_, 0);
   ASSERT_TRUE(writer_.trim(4 * 1024).ok());
-  EXPECT_EQ(days(), all);  // the readings still exist
+  EXPECT_EQ(days(), all);  // the query computes the trimmed days from their readings
   EXPECT_GT(decoded_, 0);
   const std::uint64_t decoded = decoded_;
   update();

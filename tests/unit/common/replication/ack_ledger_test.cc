@@ -49,7 +49,7 @@ TEST(AckLedger, AGatewayThatLostItsDatabaseTakesItsAckBack) {
   AckLedger ledger({{}, 1});
   EXPECT_EQ(ledger.heard(kLog, node(1), set_of(1, 10)), set_of(1, 10));
   EXPECT_EQ(ledger.heard(kLog, node(1), set_of(8, 12)), set_of(8, 12));
-  // The entries that the two gateways acknowledge add up.
+  // Entries acknowledged by different gateways add up.
   EXPECT_EQ(ledger.heard(kLog, node(2), set_of(1, 5)).count(), 10u);
 }
 
@@ -96,7 +96,7 @@ TEST(AckLedger, EntriesOfAForgottenGatewayStayAcked) {
   for (std::uint8_t n = 1; n < 20; ++n) (void)ledger.heard(kLog, node(n), set_of(1, 5));
   EXPECT_EQ(ledger.heard(other, node(30), set_of(1, 10)), set_of(1, 10));
   EXPECT_EQ(ledger.heard(other, node(31), set_of(3, 4)).count(),
-            10u);  // the other gateway has these entries
+            10u);  // ten entries stay acknowledged by the previous gateway
 }
 
 TEST(AckSchedule, ManyCommitsShareAnAck) {

@@ -41,14 +41,14 @@ TEST(AnswerTimer, GrowsWithTheEchoAndHasAMinimum) {
   EXPECT_EQ(slow.span(), 1s);
 }
 
-// The timer keeps the last 32 round-trip times to the broker (echoes). It ignores one slow round
-// trip, but adapts to two.
+// The timer keeps the last 32 round-trip times to the broker. It ignores one slow round trip, but
+// adapts to two.
 TEST(AnswerTimer, UsesThe95thPercentileOfTheEchoes) {
   AnswerTimer timer;
   timer.echoed(1s);
   for (int i = 0; i < 31; ++i) timer.echoed(20ms);
   EXPECT_EQ(timer.span(), 20 * 20ms);
-  timer.echoed(30ms);  // pushes a slow round trip out of the history
+  timer.echoed(30ms);  // this 33rd round trip replaces the oldest, slow one
   EXPECT_EQ(timer.span(), 20 * 20ms);
   timer.echoed(30ms);
   EXPECT_EQ(timer.span(), 20 * 30ms);
@@ -121,7 +121,7 @@ TEST(AnswerTimer, FewAnswerWhereManyCould) {
 }
 
 // A node answers a broadcast after a random delay, unless it hears another answer first. Gateways
-// use only the first tenth of the range of delays, which must still prevent some duplicate answers.
+// use delays ten times shorter, which must still prevent some duplicate answers.
 TEST(AnswerTimer, NotAllOfAFewGatewaysAnswer) {
   for (const auto& [nodes, most] : {std::pair(2u, 1.9), {3u, 2.6}, {5u, 3.7}}) {
     const Answers answers = simulate(nodes, 100ms, true);

@@ -33,7 +33,7 @@ class AntiEntropyTest : public GatewayTest {
     Digest digest;
     bool bare() const { return digest.places.empty() && digest.leaves.empty(); }
   };
-  // Returns the Digest messages that the gateway has broadcast.
+  // Returns the log hashes (Digest messages) that the gateway has broadcast.
   std::vector<Said> said() {
     std::vector<Said> found;
     for (Sent& sent : sent_in<Digest>(kCore)) {
@@ -42,7 +42,7 @@ class AntiEntropyTest : public GatewayTest {
     }
     return found;
   }
-  // Returns the Digest messages sent to one gateway, and sums their sizes.
+  // Returns the log hashes (Digest messages) sent to one gateway, and sums the message sizes.
   std::vector<Digest> told(const Peer& peer, std::size_t* bytes = nullptr) {
     std::vector<Digest> found;
     for (Sent& sent : sent_in<Digest>(kCore)) {
@@ -52,8 +52,8 @@ class AntiEntropyTest : public GatewayTest {
     }
     return found;
   }
-  // Advances time until the gateway broadcasts a Digest with only root hashes, and returns it.
-  // Returns nullopt if `patience` elapses first.
+  // Advances time until the gateway broadcasts the root hashes of its logs, and returns that
+  // message. Returns nullopt if `patience` elapses first.
   std::optional<Said> next_said(Duration patience) {
     const Instant end = now_.mono + patience;
     while (now_.mono < end) {
@@ -68,7 +68,7 @@ class AntiEntropyTest : public GatewayTest {
   void say(Peer& gateway, Digest digest, TopicClass topic = TopicClass::gossip) {
     hear(topic, gateway.node(), gateway.wrap(std::move(digest)), kCore);
   }
-  // Waits for the gateway's next broadcast Digest and returns its root hashes.
+  // Waits until the gateway next broadcasts the root hashes of its logs, and returns them.
   DigestPair roots() {
     const auto digest = next_said(450s);
     EXPECT_TRUE(digest.has_value());
@@ -112,7 +112,8 @@ TEST_F(AntiEntropyTest, AChangeIsPublishedWithinAShortPeriod) {
 
 TEST_F(AntiEntropyTest, ALoneGatewayPublishesNothing) {
   start_linked();
-  // Gateways compare logs on topics that they all share. This peer has not joined those yet.
+  // Gateways compare logs only on the topics that all gateways share. This peer has not joined
+  // those topics yet, so no comparison starts.
   meet(other_, {kNorth});
   EXPECT_FALSE(next_said(1h).has_value());
   meet(other_, {kCore});
@@ -134,8 +135,8 @@ TEST_F(AntiEntropyTest, StaysSilentAfterADigestWithTheSameRoots) {
   EXPECT_TRUE(next_said(450s).has_value()) << "when the other one stops";
 }
 
-// A gateway skips its periodic Digest if a peer has just broadcast an equal one. A Digest sent to
-// this gateway alone must not have that effect.
+// A gateway skips its periodic broadcast of log hashes (Digest) if a peer has just broadcast equal
+// ones. Hashes sent to this gateway alone must not have that effect.
 TEST_F(AntiEntropyTest, OnlyADigestToAllReplacesItsOwn) {
   start_among({&other_});
   const DigestPair ours = roots();
@@ -186,7 +187,7 @@ TEST_F(AntiEntropyTest, ComparesLessOftenWhenNobodyHasTheEntries) {
   EXPECT_GE(last, 299s);
   hear_live(agent, {agent.samples()});
   serve();
-  (void)pause(news);  // this Digest was scheduled before the new entry arrived
+  (void)pause(news);  // this broadcast was scheduled before the new entry arrived
   EXPECT_LE(pause(news), 46s) << "something came";
 }
 
@@ -215,7 +216,7 @@ TEST_F(AntiEntropyTest, StaysSilentWhenAnotherGatewayHasAnswered) {
   pass(5s);
   EXPECT_TRUE(said().empty());
   say(other_, other_digest());
-  answer.roots = ours;  // the answer has the same root hashes as our gateway
+  answer.roots = ours;
   say(third_, answer);
   pass(5s);
   EXPECT_TRUE(said().empty());
@@ -225,8 +226,8 @@ TEST_F(AntiEntropyTest, StaysSilentWhenAnotherGatewayHasAnswered) {
   EXPECT_EQ(replica_->stats().suppressed, 2u);
 }
 
-// A gateway broadcasts the hashes of its logs (a Digest), and all gateways hear the answers. Only
-// the first gateway goes on to search for the differing logs, once with each peer that answered.
+// One gateway broadcasts the hashes of its logs, and all gateways hear the answers. Only the asking
+// gateway then searches for the differing logs, once with each peer that answered.
 TEST_F(AntiEntropyTest, OnlyTheAskingGatewayWalks) {
   start_among({&other_});
   const Digest answer{{Digest16{3}, Digest16{}}, {}, {{TriePath{}, false, {}}}};
@@ -239,11 +240,13 @@ TEST_F(AntiEntropyTest, OnlyTheAskingGatewayWalks) {
   pass(11s);
   say(other_, answer);
   EXPECT_TRUE(told(other_).empty());
-  // An unknown gateway broadcasts the same hashes as ours, which must have no effect.
+  // An unknown gateway broadcasts the same hashes as ours. Our gateway must not treat that as its
+  // own broadcast, so it ignores the answer.
   say(third_, {ours, {}, {}});
   say(other_, answer);
   EXPECT_TRUE(told(other_).empty());
-  // A known peer broadcasts the same hashes as ours, which counts as our own broadcast.
+  // A known peer broadcasts the same hashes as ours. Our gateway treats that as its own broadcast,
+  // so it reacts to the answer.
   say(other_, {ours, {}, {}});
   say(other_, answer);
   EXPECT_EQ(told(other_).size(), 1u);
@@ -414,7 +417,7 @@ TEST_F(AntiEntropyTest, AnAgentTakesNoPart) {
   hear(TopicClass::inbox, other_.node(), other_.wrap(other_digest()), kNorth);
   pass(5s);
   EXPECT_TRUE(sent<Digest>().empty());
-  // An ordinary agent does not compare Digests.
+  // An ordinary agent does not take part in comparing log hashes.
   start(agent_options());
   serve();
   ASSERT_TRUE(step(LinkUp{}).ok());
@@ -449,8 +452,8 @@ TEST_F(AntiEntropyTest, PublishesTheSameRootsAfterARestart) {
   EXPECT_EQ(roots(), before);
 }
 
-// Gateways learn of a revocation at different times, so some have stored entries past its cut-off.
-// Those entries must not show up as a difference.
+// A revocation names a node's last valid entry. A gateway that learns of it late may have stored
+// later entries, which must not count as a difference between gateways.
 TEST_F(AntiEntropyTest, IgnoresEntriesBeyondTheEndOfARevokedNode) {
   close_fleet();
   start_among({&other_});
@@ -485,7 +488,7 @@ TEST_F(AntiEntropyTest, IgnoresEntriesBeyondTheEndOfARevokedNode) {
   }
 }
 
-// The Hello of a gateway may be late or lost.
+// A gateway must handle a peer's messages even if the peer's greeting (Hello) is late or lost.
 TEST_F(AntiEntropyTest, AGatewayMayBeHeardBeforeItsHello) {
   start_among({&other_});
   hear_live(other_, {other_.open()}, kCore);

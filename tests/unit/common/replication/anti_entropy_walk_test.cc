@@ -39,7 +39,7 @@ class AntiEntropyWalkTest : public testing::Test {
  protected:
   using Gateway = GatewayNet::Gateway;
 
-  // Adds two gateways of different cells. They are not connected yet.
+  // Adds two gateways that serve different groups of nodes. They are not connected yet.
   void add_two(std::uint64_t logs = 0) {
     one_ = &net_.add({"north", "_core"}, numbered_logs(logs));
     two_ = &net_.add({"south", "_core"}, numbered_logs(logs));
@@ -177,7 +177,7 @@ TEST_F(AntiEntropyWalkTest, TheIdleDigestIsSmallHoweverManyLogsThereAre) {
       count += 1;
     }
     sizes.push_back(most);
-    // Only one gateway publishes a Digest in each period of 300 to 450 s.
+    // In each period of 300 to 450 s, only one gateway broadcasts the hashes of its logs.
     EXPECT_GE(count, 8u);
     EXPECT_LE(count, 13u);
   }
@@ -226,7 +226,7 @@ TEST_F(AntiEntropyWalkTest, AWalkNeedsOneMessagePerLevel) {
   EXPECT_TRUE(settles(1000s));
 }
 
-// A gateway skips its periodic Digest when another gateway has just broadcast the same root hashes.
+// A gateway skips its periodic broadcast of log hashes if another gateway has just sent equal ones.
 TEST_F(AntiEntropyWalkTest, OneOfManyGatewaysPublishesInAPeriod) {
   for (int i = 0; i < 8; ++i) net_.link(net_.add({"c" + std::to_string(i), "_core"}));
   net_.pass(10min);

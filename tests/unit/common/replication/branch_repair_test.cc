@@ -53,7 +53,7 @@ class BranchRepairTest : public ReplicaTest {
   void say(const std::vector<Vector::Item>& items) {
     hear(TopicClass::inbox, gateway_.node(), gateway_.vector(items));
   }
-  // The gateway reports these logs and signs an Ack for them.
+  // Makes the gateway report that it holds these logs and send a signed acknowledgement for them.
   void sign(const std::vector<Vector::Item>& items) {
     say(items);
     hear(TopicClass::inbox, gateway_.node(), gateway_.ack(replica_->self(), nonce_, items));
@@ -68,7 +68,7 @@ class BranchRepairTest : public ReplicaTest {
       if (answer_fetches()) quiet = 0;
     }
   }
-  // Answers each Fetch as the gateway. Returns false if there was none.
+  // Answers the agent's fetch requests as the gateway would. Returns false if there were none.
   bool answer_fetches() {
     const auto fetches = sent<Fetch>();
     for (const Fetch& fetch : fetches) {
@@ -115,7 +115,8 @@ TEST_F(BranchRepairTest, NothingIsSentBeforeAGatewayConfirmsTheDatabase) {
   link();
   store_entry();
   EXPECT_TRUE(sent<Segments>().empty());
-  // Until a gateway confirms that the log is current, the agent neither advertises nor serves it.
+  // After a start, the agent's database might be an old backup. So the agent neither advertises nor
+  // serves its log until a gateway confirms that the log is current.
   hear(TopicClass::inbox, gateway_.node(), gateway_.wrap(Fetch{9, 1000, {{own(), set_of(1, 4)}}}));
   pass(3s);
   serve();
@@ -176,7 +177,7 @@ TEST_F(BranchRepairTest, EntriesOfAnOldCopyMoveToANewEpoch) {
   EXPECT_EQ(seals(old), (std::map<Track, Seq>{{kControlTrack, 2}, {kSamplesTrack, 5}}));
   EXPECT_EQ(replica_->stats().entries_moved, 3u);
   EXPECT_EQ(replica_->stats().branches, 1u);
-  // The agent never sent its conflicting entry 4 as part of the old log.
+  // The agent's new entry 4 conflicts with the gateway's, so it must never be sent in the old log.
   for (const auto& message : sent<Segments>()) {
     for (const auto& bytes : message.segments) {
       const SegmentHeader header = parse_segment(*bytes).value();
@@ -444,8 +445,8 @@ TEST_F(BranchRepairTest, FormerEpochsAreSealedOnce) {
   link();
   const LogId former{replica_->self(), Epoch{99}, kSamplesTrack};
   const Vector::Item known{former, 12, sha256(as_bytes("twelve")), set_of(3, 3)};
-  // After losing its database, the agent seals (closes) its previous log only once a gateway has
-  // acknowledged that log and the reported length is stable.
+  // An agent that lost its database closes (seals) its previous log. It first waits until a gateway
+  // has acknowledged that log and the reported length stops changing.
   say({known, item(own(kControlTrack), 1)});
   pass(70s);
   serve();
@@ -470,15 +471,15 @@ TEST_F(BranchRepairTest, FormerEpochsAreSealedOnce) {
   sign({known, item(own(kControlTrack), 2)});
   serve();
   EXPECT_EQ(stored(own(kControlTrack)).head(), 2u);
-  // A later Ack reports a longer log, so the agent seals it again at the new end.
+  // A later acknowledgement shows that the closed log is longer, so the agent records the new end.
   sign({{former, 14, sha256(as_bytes("fourteen")), {}}, item(own(kControlTrack), 2)});
   pass(60s);
   serve();
   EXPECT_EQ(seals(former.epoch), (std::map<Track, Seq>{{kSamplesTrack, 14}}));
 }
 
-// A malicious gateway may report logs that the agent never wrote. Sealing (closing) them all would
-// flood the agent's control track and exhaust its log quota on peers.
+// A malicious gateway may report many logs that the agent never wrote. The agent closes only some
+// of them, because closing all would flood its metadata log and exhaust its log quota on peers.
 TEST_F(BranchRepairTest, OnlySomeUnknownEpochsAreSealed) {
   start(agent_options());
   serve();
@@ -500,7 +501,7 @@ TEST_F(BranchRepairTest, OnlySomeUnknownEpochsAreSealed) {
   EXPECT_LE(sealed, 192u);
 }
 
-// The gateway sends unsolicited segments for an unknown track.
+// The agent ignores unsolicited segments from a gateway for a kind of log (track) it does not know.
 TEST_F(BranchRepairTest, AnUnknownTrackIsIgnored) {
   live_first_life(3);
   link();
@@ -514,8 +515,8 @@ TEST_F(BranchRepairTest, AnUnknownTrackIsIgnored) {
   EXPECT_FALSE(sent<Segments>().empty());
 }
 
-// A gateway reports false hashes for the agent's logs, but cannot prove a fork. Afterwards the
-// agent must answer Fetch requests for all logs again.
+// A gateway reports false hashes for the agent's logs, but cannot prove that they have forked.
+// Afterwards the agent must serve all its logs again.
 TEST_F(BranchRepairTest, LogsAreServedAgainAfterAWrongClaim) {
   live_first_life(3);
   link();
@@ -537,8 +538,8 @@ TEST_F(BranchRepairTest, LogsAreServedAgainAfterAWrongClaim) {
   }
 }
 
-// Once the agent has sealed (closed) a forked log, further reports of the fork change nothing. They
-// must not trigger a Fetch each time.
+// Once the agent has closed a forked log, further reports of the fork must not make it fetch the
+// conflicting entries again.
 TEST_F(BranchRepairTest, ASealedLogIsExaminedOnce) {
   live_first_life(3);
   store_entry();
@@ -592,14 +593,14 @@ TEST_F(BranchRepairTest, AnAckBeyondASealDoesNotCount) {
   ASSERT_TRUE(step(std::move(extra)).ok());
   ASSERT_TRUE(step(Flush{}).ok());
   serve();
-  go_back(3, 3);  // the gateway has one more control entry
+  go_back(3, 3);  // the gateway has a stream definition that the backup lacks
   const LogId log = own();
   link();
   say(there_);
   be_the_gateway();
   ASSERT_NE(replica_->epoch(), log.epoch);
   say(there_);
-  // The gateway deleted the whole log, so this Ack covers no entries.
+  // The gateway has deleted the whole log, so its acknowledgement covers no entries.
   sign({{log, 3, item(log, 3).hash, set_of(1, 3)}});
   pass(70s);
   serve();
@@ -637,7 +638,8 @@ TEST_F(BranchRepairTest, EntriesThatTheGatewayLacksAreNoDifference) {
   EXPECT_EQ(replica_->stats().entries_moved, 2u);
 }
 
-// Another machine may have continued a copy of the database meanwhile.
+// After a reconnect, a gateway must confirm again that the agent's logs are current. A clone of the
+// agent may have extended them while the agent was offline.
 TEST_F(BranchRepairTest, ANewConnectionNeedsANewConfirmation) {
   live_first_life(3);
   link();

@@ -22,7 +22,7 @@ TEST(CloneDetector, RepeatedAndLateMessagesShowNoClone) {
     EXPECT_FALSE(clones.heard(Nonce{1}, 5));
     EXPECT_FALSE(clones.heard(Nonce{1}, 4));
   }
-  EXPECT_FALSE(clones.heard(Nonce{1}, 6));  // a delayed message of the earlier run
+  EXPECT_FALSE(clones.heard(Nonce{1}, 6));  // a delayed message from before the node's restart
   EXPECT_FALSE(clones.heard(Nonce{2}, 2));
   EXPECT_FALSE(clones.cloned());
 }

@@ -46,7 +46,7 @@ Hello sample_hello(NodeState state, const LaterFields& later = {}) {
   hello.hlc = Hlc::of(1'767'225'600'123, 4);
   if (state == NodeState::up) hello.utc = 1'767'225'600'120'000;
   hello.minor = later.items > 0 ? 3 : 0;
-  // The content is arbitrary.
+  // The certificate's bytes are arbitrary, because the codec does not parse them.
   if (state == NodeState::up) hello.certificate = *from_hex("3003020101");
   hello.signature = *key->sign(hello_statement(hello, later));
   return hello;
@@ -254,7 +254,8 @@ TEST(Envelope, TheSignatureCoversAllOfAHello) {
           const Result<Envelope> decoded = decode_envelope(flipped);
           if (!decoded.ok() || !std::holds_alternative<Hello>(decoded->message)) return;
           const auto& hello = std::get<Hello>(decoded->message);
-          // A flipped bit in the envelope's nonce or counter leaves the Hello's signature valid.
+          // The Hello message's signature does not cover the envelope's nonce and counter, so a bit
+          // flipped there leaves it valid.
           const bool of_envelope = hello == *sent && decoded->later == c.envelope.later;
           const auto genuine = verifier->verify(
               hello.public_key, hello_statement(hello, decoded->later), hello.signature);

@@ -22,7 +22,7 @@ class OffersTest : public GatewayTest {
     const SegmentInfo& info = last.info;
     return {{info.log, info.last, info.after, std::move(missing)}, floor};
   }
-  // Delivers a Digest message in which `gateway` advertises `logs`.
+  // Delivers a message in which `gateway` advertises that it holds `logs`.
   void offer(Peer& gateway, std::vector<Digest::Log> logs) {
     Digest digest{{Digest16{1}, Digest16{2}}, {}, {{TriePath{}, true, std::move(logs)}}};
     hear(TopicClass::inbox, gateway.node(), gateway.wrap(std::move(digest)), kCore);
@@ -125,7 +125,8 @@ TEST_F(OffersTest, EntriesThatGatewaysDeletedAreNoGap) {
   now = status(far.log());
   EXPECT_EQ(now.missing_entries, 0u);
   EXPECT_EQ(now.released_entries, 0u);
-  // Entries that a replicating agent deleted still count as missing: a gateway may have them.
+  // If an agent rather than a gateway reports entries as deleted, they still count as missing,
+  // because some gateway may have them.
   Peer keeper, other;
   keeper.capabilities = {std::string(kKeepsFleet)};
   hear(TopicClass::gate, keeper.node(), keeper.hello(), kCore);
@@ -199,7 +200,7 @@ TEST_F(OffersTest, ThatBringNothingAreDropped) {
 }
 
 // If a peer sends only some of the entries that it offered, the gateway asks it for the rest. The
-// gateway gives up only after a Fetch that brings nothing.
+// gateway gives up only after a request that brings nothing.
 TEST_F(OffersTest, ThatBringSomethingLeadToAnotherFetch) {
   start_between();
   Peer far;
@@ -219,7 +220,8 @@ TEST_F(OffersTest, ThatBringSomethingLeadToAnotherFetch) {
 }
 
 TEST_F(OffersTest, OfOrdinaryAgentsAreIgnored) {
-  close_fleet();  // with certificates, an agent needs permission to store others' logs
+  // Enable certificates. An agent then needs permission to store other nodes' logs.
+  close_fleet();
   start_between();
   Peer agent, far;
   meet_agent(agent);
@@ -284,7 +286,7 @@ TEST_F(OffersTest, ABranchOfTheSameLengthIsFetched) {
   EXPECT_TRUE(asked().empty());
 }
 
-// Another gateway was asked for the entries and did not send them.
+// If another gateway does not send the requested entries, the gateway asks their author.
 TEST_F(OffersTest, TheOriginIsAskedWhenAPeerBringsNothing) {
   start_between();
   Peer agent;

@@ -65,7 +65,7 @@ class FollowedGatewayTest : public GatewayTest {
     }
     return logs;
   }
-  // Returns the number of segments that were broadcast in the cell "north".
+  // Returns the number of segments that were broadcast to the group of nodes (cell) "north".
   std::size_t handed_on() {
     std::size_t count = 0;
     for (const Sent& sent : sent_in<Segments>(kNorth)) {
@@ -98,7 +98,8 @@ TEST_F(FollowedGatewayTest, ServesTheLogsOfTheNode) {
   EXPECT_GT(segments, 0u);
 }
 
-// The gateway learns a node's name only from a certificate that another gateway forwarded.
+// The gateway must remember a node's name even if it saw that name only in a certificate that
+// another gateway forwarded.
 TEST_F(FollowedGatewayTest, KnowsNamesAfterARestart) {
   Peer far{Role::agent}, beyond{Role::gateway}, display{Role::agent};
   GatewayTest::meet(beyond, {kCore});
@@ -141,7 +142,7 @@ TEST_F(FollowedGatewayTest, IgnoresANameThatIsNotInTheCertificate) {
   EXPECT_EQ(handed_on(), 0u);
 }
 
-// Two gateways serve the cell of the agent.
+// Two gateways serve the agent's cell (group of nodes).
 TEST_F(FollowedGatewayTest, OnlyOneGatewayOfTheCellForwards) {
   Peer display{Role::agent}, other{Role::gateway};
   GatewayTest::meet(other, {kNorth, kCore});
@@ -177,7 +178,7 @@ TEST_F(FollowedGatewayTest, OnlyKeepersOfTheFleetGetAnAnswer) {
   EXPECT_EQ(refused("untrusted"), 2u) << "the keeper's question was one for its own cell";
 }
 
-// Tests an agent in the cell "north" that follows (subscribes to the logs of) the node "pump".
+// Tests an agent that follows (subscribes to the logs of) the node "pump".
 class FollowingAgentTest : public ReplicaTest {
  protected:
   virtual std::vector<Followed> follows() const { return {{"pump"}}; }
@@ -202,7 +203,7 @@ class FollowingAgentTest : public ReplicaTest {
     }
     return count;
   }
-  // Delivers a Digest message in which the gateway advertises entries 1 to `head` of each log.
+  // Delivers a message in which the gateway advertises each log up to the given entry number.
   void tell(const std::vector<std::pair<LogId, Seq>>& logs) {
     Digest::Leaf leaf{{}, true, {}};
     for (const auto& [log, head] : logs) leaf.logs.push_back({{log, head, {}, {}}, 1});
@@ -252,8 +253,8 @@ TEST_F(FollowingAgentTest, TakesOnlyLogsThatItFollows) {
   }
 }
 
-// The agent subscribes to just one log (track) of a neighbour. It must not fetch the other logs
-// that the neighbour's metadata lists.
+// Tests an agent that subscribes only to a neighbour's log of readings. It must not fetch the
+// neighbour's other logs.
 class OneTrackTest : public FollowingAgentTest {
  protected:
   std::vector<Followed> follows() const override { return {{"pump", kSamplesTrack}}; }
@@ -290,7 +291,7 @@ TEST_F(OneTrackTest, OtherTracksAreNotFetched) {
   }
 }
 
-// The agent follows all tracks of a node in its own cell.
+// An agent that subscribes to a neighbour's logs takes the segments directly from that neighbour.
 TEST_F(FollowingAgentTest, TakesSegmentsFromTheNodeItself) {
   pump_.name = "pump";
   greet(pump_, Role::agent);
@@ -299,7 +300,8 @@ TEST_F(FollowingAgentTest, TakesSegmentsFromTheNodeItself) {
   EXPECT_EQ(stored(pump_.log()).head(), 2u);
 }
 
-// The agent ignores other logs in its inbox, even if they claim to answer a Fetch.
+// The agent ignores segments of logs that it did not subscribe to, even if they claim to answer a
+// fetch request.
 TEST_F(FollowingAgentTest, IgnoresOtherLogsInItsInbox) {
   hear(TopicClass::inbox, pond_.node(), pond_.segments({pond_.open("pond")}, 0));
   hear(TopicClass::inbox, gateway_.node(), gateway_.segments({pond_.open("pond")}, 77));
@@ -316,8 +318,8 @@ TEST_F(FollowingAgentTest, SendsAFollowAfterEachHelloOfAGateway) {
   EXPECT_EQ(asked(), 1u);
 }
 
-// The agent follows the node "pump". It must not store readings of a node whose own log names it
-// "pond", even if the gateway offers them.
+// The agent subscribes to the node "pump". It must not store the readings of a node whose log gives
+// its name as "pond", even if the gateway offers them.
 TEST_F(FollowingAgentTest, TheNameInTheLogCounts) {
   tell({{pond_.log(kControlTrack), 1}});
   hear_live(gateway_, {pond_.open("pond")});

@@ -10,8 +10,8 @@ using namespace test;
 
 class ForwarderTest : public GatewayTest {
  protected:
-  // Starts the gateway with the peer `beyond_`, which serves other cells. If `near` is true, also
-  // adds `near_`, which serves the same cell as the gateway.
+  // Starts the gateway with one peer gateway that serves other agents. If `near` is true, adds a
+  // second peer that serves the same agents as our gateway.
   void start_among(bool near) {
     start_linked();
     meet(beyond_, {kCore});
@@ -42,7 +42,7 @@ class ForwarderTest : public GatewayTest {
     for (const Segments& message : forwarded()) count += message.segments.size();
     return count;
   }
-  // Returns an agent whose segments the other gateway, not ours, is responsible for forwarding.
+  // Returns an agent whose segments are normally forwarded by the other gateway instead of ours.
   Peer of_near() {
     Peer agent = of_rank(1, {near_.node()});
     hear_forwarded(near_, {meet_agent(agent)});
@@ -197,8 +197,8 @@ TEST_F(ForwarderTest, TheSecondGatewayReplacesASilentFirstOne) {
   EXPECT_EQ(count_forwarded(), 0u);
 }
 
-// After a suspension, a gateway receives old segments before it hears that other gateways have
-// already forwarded them.
+// A gateway that was suspended waits before it forwards the segments that queued up. It may not
+// have heard yet that another gateway already forwarded them.
 TEST_F(ForwarderTest, ASuspendedGatewayWaitsLikeTheSecond) {
   start_among(true);
   Peer agent = of_rank(0, {near_.node()});
@@ -222,8 +222,8 @@ TEST_F(ForwarderTest, ASuspendedGatewayWaitsLikeTheSecond) {
   EXPECT_EQ(count_forwarded(), 1u) << "it is as before";
 }
 
-// The only gateway of a cell forwards at once after its process was suspended. It need not wait to
-// hear whether another gateway has taken over.
+// A gateway that serves its agents alone forwards at once after its process was suspended, because
+// no other gateway can have taken over.
 TEST_F(ForwarderTest, ALoneSuspendedGatewayForwardsAtOnce) {
   start_among(false);
   Peer agent;
@@ -296,14 +296,14 @@ TEST_F(ForwarderTest, TheQueueIsBounded) {
   }
   EXPECT_LE(bytes, kBound);
   EXPECT_GT(bytes, kBound - 2 * kSegment);
-  hear_forwarded(near_, {});  // the first gateway is back
+  hear_forwarded(near_, {});  // the gateway that normally forwards is back
   hear_stored(agent, {agent.samples()});
   EXPECT_EQ(count_forwarded(), 0u);
   pass(1s);
   EXPECT_EQ(count_forwarded(), 1u) << "there is room again";
 }
 
-// A gateway forwards fetched backlog to other gateways on the bulk topic, not on the live topic.
+// A gateway forwards old, fetched segments on the MQTT topic for backlog, not on the live topic.
 TEST_F(ForwarderTest, KeepsTheLaneOfASegment) {
   start_among(false);
   Peer agent;

@@ -43,13 +43,13 @@ class GatewayTest : public ReplicaTest {
     if (closed_) peer.certificate = certificate(peer.key(), gateway, peer.name);
   }
 
-  // A gateway sends its Hello in each of these cells.
+  // Introduces `gateway` by delivering its greeting (Hello) in each of these groups of nodes.
   void meet(Peer& gateway, std::set<CellIndex> cells) {
     admit(gateway, true);
     for (const CellIndex cell : cells) greet(gateway, Role::gateway, {}, cell);
     serve();
   }
-  // Introduces `agent` in the cell "north" and stores its first control entry. Returns that
+  // Introduces `agent` to the gateway and stores the first entry of its metadata log. Returns that
   // segment.
   SegmentRecord meet_agent(Peer& agent) {
     admit(agent, false);
@@ -79,7 +79,7 @@ class GatewayTest : public ReplicaTest {
     Send send;
     Envelope envelope;
   };
-  // Returns the messages of one kind that were sent in a cell, and drops all others.
+  // Returns the messages of one kind sent to a cell (group of nodes), and drops all others.
   template <typename T>
   std::vector<Sent> sent_in(CellIndex cell) {
     std::vector<Sent> found;

@@ -78,7 +78,7 @@ class GatewayNet {
     }
   }
 
-  // An agent pushes to one gateway only, in that gateway's first cell.
+  // Delivers an agent's segments to this gateway only.
   void push(Gateway& gateway, Peer& agent, const std::vector<SegmentRecord>& segments) {
     step(gateway, Received{TopicClass::live, agent.node(), agent.segments(segments), false, 0});
   }

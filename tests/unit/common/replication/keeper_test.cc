@@ -11,7 +11,7 @@ using namespace test;
 using testing::IsEmpty;
 using testing::SizeIs;
 
-// Runs the replica under test as either a keeper or a gateway in the cell "north".
+// Runs the replica under test as a gateway or as a keeper (an agent that replicates others' logs).
 class KeeperTest : public GatewayTest {
  protected:
   void start_keeper() {
@@ -29,8 +29,8 @@ class KeeperTest : public GatewayTest {
     ASSERT_TRUE(step(LinkUp{}).ok());
     outputs_.clear();
   }
-  // Delivers a Hello in which `keeper` claims the keeper role. If `admitted` is true, its
-  // certificate grants that role.
+  // Delivers a greeting (Hello) in which an agent claims to replicate its neighbours' logs. If
+  // `admitted` is true, its certificate grants that right.
   void meet_keeper(Peer& keeper, bool admitted) {
     keeper.capabilities = {std::string(kKeepsCell)};
     keeper.certificate =
@@ -64,7 +64,8 @@ TEST_F(KeeperTest, StoresTheLogsOfItsCell) {
   EXPECT_THAT(sent<Ack>(), IsEmpty()) << "it signs for nothing";
 }
 
-// A keeper announces itself on the gateways' topic, because every node subscribes to that topic.
+// An agent that replicates its neighbours' logs announces itself on the gateways' topic, because
+// every node subscribes to that topic.
 TEST_F(KeeperTest, HasItsHelloOnTheTopicOfGateways) {
   start_keeper();
   ASSERT_TRUE(step(LinkDown{}).ok());
@@ -92,8 +93,8 @@ TEST_F(KeeperTest, TakesLateAnswers) {
   EXPECT_EQ(stored(other.log(kControlTrack)).head(), 1u);
 }
 
-// An agent that stops replicating its cell's logs publishes its Hello on a different topic. It must
-// clear the retained Hello on the previous topic.
+// An agent that stops replicating its neighbours' logs announces itself on a different MQTT topic.
+// It must clear its retained announcement (Hello) on the previous topic.
 TEST_F(KeeperTest, AFormerKeeperClearsItsOldHello) {
   for (const bool keeper : {true, false}) {
     if (keeper) {
@@ -129,7 +130,7 @@ TEST_F(KeeperTest, AnOrdinaryAgentStoresNothing) {
   EXPECT_THAT(store_->logs(), SizeIs(1)) << "its own";
 }
 
-// An agent that replicates its cell's logs does not fetch the logs that a gateway writes.
+// An agent that replicates its neighbours' logs does not fetch the logs that a gateway writes.
 TEST_F(KeeperTest, KeepsOnlyLogsOfAgents) {
   start_keeper();
   Peer gateway{Role::gateway};
@@ -138,8 +139,8 @@ TEST_F(KeeperTest, KeepsOnlyLogsOfAgents) {
   EXPECT_THAT(sent<Fetch>(), IsEmpty());
 }
 
-// At start-up, an agent checks against a peer's version vector that its database is not an old
-// backup. Without a gateway, an agent that replicates the cell's logs sends that vector.
+// A starting agent needs a peer's version vector to check that its database is not an old backup.
+// If there is no gateway, a neighbour that replicates the agent's logs sends that vector.
 TEST_F(KeeperTest, AnswersOriginsIfThereIsNoGateway) {
   start_keeper();
   Peer other{Role::agent};
@@ -189,7 +190,7 @@ TEST_F(KeeperTest, GetsNoLogsOfOtherCells) {
   EXPECT_FALSE(is_served(keeper, there.log().control()));
 }
 
-// An agent must not gain access to a node in another cell by claiming to replicate its log.
+// An agent must not gain access to a node outside its group by claiming to replicate its log.
 TEST_F(KeeperTest, CannotMoveANodeIntoItsCell) {
   close_fleet();
   start_linked();
@@ -222,8 +223,8 @@ TEST_F(KeeperTest, GetsTheLogOfAnOriginFromTheOrigin) {
   EXPECT_TRUE(is_served(keeper, own()));
 }
 
-// An agent ignores a version vector from an unknown peer, so it requests the vector again once the
-// peer's Hello arrives.
+// An agent ignores a version vector from an unknown peer. So it requests the vector again once that
+// peer has introduced itself.
 TEST_F(KeeperTest, IsAskedByAnOriginThatMeetsIt) {
   start(agent_options());
   store_entry();
@@ -238,7 +239,8 @@ TEST_F(KeeperTest, IsAskedByAnOriginThatMeetsIt) {
   EXPECT_THAT(sent<Vector>(), testing::Not(IsEmpty()));
 }
 
-// A gateway publishes its log hashes in a cell only if an agent there replicates the cell's logs.
+// A gateway publishes its log hashes to a group of agents only if one of them replicates the
+// group's logs.
 TEST_F(KeeperTest, HasGatewaysCompareInItsCell) {
   close_fleet();
   start_linked();

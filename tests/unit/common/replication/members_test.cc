@@ -85,7 +85,7 @@ class MembersTest : public ReplicaTest {
 TEST_F(MembersTest, NeedACertificate) {
   start_gateway();
   EXPECT_EQ(let_in(peer_), 0u);
-  EXPECT_GE(untrusted(), 2u);  // the Hello and the segments were refused
+  EXPECT_GE(untrusted(), 2u);  // both the greeting and the segments were refused
   EXPECT_TRUE(store_->logs().size() == 1);
   EXPECT_TRUE(take<Send>().empty()) << "nobody answers a stranger";
 
@@ -136,7 +136,7 @@ TEST_F(MembersTest, StayMembersWhenTheirHelloIsLost) {
   EXPECT_GE(untrusted(), 1u);
 }
 
-// An agent may delete entries as acknowledged only if the Ack came from a certified gateway.
+// An agent may delete acknowledged entries only if the acknowledging gateway has a certificate.
 TEST_F(MembersTest, SignAcksOnlyAsGateways) {
   start(closed(agent_options()));
   serve();
@@ -147,11 +147,12 @@ TEST_F(MembersTest, SignAcksOnlyAsGateways) {
     gateway.certificate = certificate(authority_, gateway.key(), as_gateway, "peer");
     greet(gateway, Role::gateway);
     acknowledge(gateway, own(), 1);
-    pass(5min);  // long enough for the Acks to be written
+    pass(5min);  // long enough for the agent to store the acknowledgement
     serve();
     EXPECT_EQ(stored(own()).acked().contains(1), as_gateway);
   }
-  EXPECT_GE(untrusted(), 2u);  // the Hello and the Vector were refused
+  // The agent refused at least two messages from the peer without a gateway's certificate.
+  EXPECT_GE(untrusted(), 2u);
 }
 
 TEST_F(MembersTest, AreRevokedByTheAuthority) {
@@ -178,8 +179,8 @@ TEST_F(MembersTest, AreRevokedByTheAuthority) {
     return send.topic == TopicClass::inbox && send.target == authority.node();
   })) << "the authority hears nobody";
 
-  // The gateway rejects a revoked node's messages but still accepts its entries up to the
-  // revocation's cut-off. The same holds after a restart.
+  // The gateway rejects a revoked node's messages, but still accepts its entries up to the last one
+  // that the revocation declares valid. The same holds after a restart.
   for (int restarted = 0; restarted < 2; ++restarted) {
     greet(peer_, Role::agent);
     hear(TopicClass::gossip, peer_.node(), peer_.wrap(Vector{}));
@@ -203,8 +204,9 @@ TEST_F(MembersTest, AreRevokedByTheAuthority) {
   EXPECT_EQ(refused("revoked"), 1u);
 }
 
-// A gateway that stores logs of other cells (groups of nodes) demands wider rights from its HTTP
-// clients. So it must not mistake its own offline or revoked nodes for nodes of another cell.
+// A gateway must still count its offline or revoked nodes as part of its own cell (group of nodes).
+// Otherwise it would think that it stores other cells' logs, and demand more rights of HTTP
+// clients.
 TEST_F(MembersTest, BelongToTheirCellEvenWhenOffOrRevoked) {
   peer_.certificate = certificate(authority_, peer_.key(), false, "peer");
   start_gateway();
@@ -223,7 +225,7 @@ TEST_F(MembersTest, BelongToTheirCellEvenWhenOffOrRevoked) {
   EXPECT_TRUE(replica_->keeps_other_cells());
 }
 
-// The broker must not keep the Hello of a revoked node, on any topic.
+// The gateway clears a revoked node's retained greeting (Hello) from the broker, on any topic.
 TEST_F(MembersTest, LeaveNoHelloAfterARevocation) {
   start_gateway();
   const auto cleared = [&](const NodeId& node) {
@@ -245,21 +247,21 @@ TEST_F(MembersTest, LeaveNoHelloAfterARevocation) {
     log.push_back(authority.control({Revoke{peer->node(), {}}}));
     hear_authority(authority, log);
     EXPECT_EQ(cleared(peer->node()), std::vector{topic});
-    // If the broker delivers the cleared Hello again, the gateway clears it again.
+    // If the broker delivers the revoked node's greeting again, the gateway clears it again.
     ASSERT_TRUE(step(Received{topic, peer->node(), peer->hello(), true}).ok());
     EXPECT_EQ(cleared(peer->node()), std::vector{topic});
   }
 }
 
-// In a fork, the branch with the smaller hash normally wins. A revocation fixes the log's final
-// hash, so the revoked node cannot use that rule to rewrite its log.
+// Of two conflicting versions of a log, the one with the smaller hash normally wins. A revoked node
+// cannot use this to rewrite its log, because the revocation names the log's final hash.
 TEST_F(MembersTest, CannotReplaceConfirmedEntriesAfterARevocation) {
   peer_.certificate = certificate(authority_, peer_.key(), false, "peer");
   const SegmentRecord open = peer_.open(), counts = peer_.samples(4);
   const auto first_hash = [](const SegmentRecord& record) {
     return entry_hashes(*parse_segment(*record.bytes))->at(record.info.first);
   };
-  // Forge a branch with a smaller hash, which would win the fork without the revocation.
+  // Forge a version of the log with a smaller hash, which would win without the revocation.
   SegmentRecord forged = counts;
   for (std::size_t noise = 9; first_hash(forged) >= first_hash(counts); ++noise) {
     Peer twin = peer_.twin();
@@ -280,8 +282,8 @@ TEST_F(MembersTest, CannotReplaceConfirmedEntriesAfterARevocation) {
   EXPECT_EQ(refused("revoked"), 2u);
 }
 
-// A revoked node cannot fill a gap with new entries either, because its key proves nothing any
-// more.
+// A revoked node cannot fill a gap in its log with new entries, because its signature is no longer
+// trusted.
 TEST_F(MembersTest, CannotFillGapsAfterARevocation) {
   peer_.certificate = certificate(authority_, peer_.key(), false, "peer");
   const SegmentRecord open = peer_.open(), first = peer_.samples(4), last = peer_.samples(3);
@@ -323,7 +325,7 @@ TEST_F(MembersTest, AreRevokedAtOnce) {
   EXPECT_EQ(let_in(peer_), 0u);
 }
 
-// Acks of a revoked gateway do not let an agent delete entries.
+// Acknowledgements from a revoked gateway do not let an agent delete entries.
 TEST_F(MembersTest, AcksOfARevokedGatewayAreVoid) {
   ReplicaOptions options = closed(agent_options());
   options.uplink.archive.acks = 2;
@@ -367,8 +369,8 @@ TEST_F(MembersTest, AreRevokedOnlyByTheAuthority) {
   peer_.certificate = certificate(authority_, peer_.key(), false, "peer");
   start_gateway();
   ASSERT_EQ(let_in(peer_), 2u);
-  // Tries four forged Revokes: in a member's log, in a stranger's log, in the authority's log with
-  // a foreign key, and with a wrong signature.
+  // Try four forged revocations: in a member's log, in a stranger's log, in the authority's log
+  // with a foreign key, and with a wrong signature.
   hear_live(peer_, {peer_.control({Revoke{peer_.node(), {}}})});
   serve();
   Peer stranger{Role::agent};
@@ -399,7 +401,7 @@ TEST_F(MembersTest, GetTheAuthoritysLogFromGateways) {
   hear_authority(authority, {open, revoke});
   pass(1min);
   EXPECT_FALSE(publishes_authority()) << "it came from there";
-  // The broker delivers four bad copies of the authority's log: outdated, without its first entry,
+  // The broker delivers four bad copies of the revocation log: outdated, without its first entry,
   // with a different last entry, and empty.
   const NodeId at = authority_.certificate().node();
   Peer twin = authority_log();
@@ -408,7 +410,8 @@ TEST_F(MembersTest, GetTheAuthoritysLogFromGateways) {
   const std::vector<std::vector<SegmentRecord>> lacking{{open}, {revoke}, {open, other}, {}};
   for (const auto& segments : lacking) {
     hear_authority(authority, segments);
-    // After a bad copy of the authority's log, the gateway republishes even if a good copy follows.
+    // After a bad copy of the revocation log, the gateway republishes it even if a good copy
+    // follows.
     hear_authority(authority, {open, revoke});
     pass(10s);
     serve();
@@ -430,7 +433,7 @@ TEST_F(MembersTest, GetTheAuthoritysLogFromGateways) {
     whole = std::get<Segments>(envelope.message).segments.size() == 2;
   }
   EXPECT_TRUE(whole);
-  // Unlike a gateway, an agent never republishes the authority's log.
+  // Unlike a gateway, an agent never republishes the authority's revocation log.
   start(closed(agent_options()));
   serve();
   ASSERT_TRUE(step(LinkUp{}).ok());
@@ -580,7 +583,7 @@ TEST_F(IntroducedTest, KeepTheirFirstCertificate) {
   EXPECT_EQ(*members_.certificate_of(far_->node()), own) << "others change nothing of it";
 }
 
-// A Hello with an already known certificate causes no second write.
+// A certificate that a peer passed on is not stored again when its owner presents it.
 TEST_F(IntroducedTest, AreNotStoredAgainAfterTheirHello) {
   const Bytes shown = certificate(*far_, *authority_);
   ASSERT_TRUE(members_.introduce(shown).ok());

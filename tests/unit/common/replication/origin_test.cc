@@ -9,7 +9,7 @@ using namespace test;
 
 class OriginTest : public ReplicaTest {
  protected:
-  // Starts an agent, stores its first control entries and connects it to a gateway.
+  // Starts an agent, stores its initial metadata entries and connects it to a gateway.
   void start_linked(ReplicaOptions options = agent_options()) {
     start(std::move(options));
     serve();
@@ -69,11 +69,11 @@ TEST_F(OriginTest, NothingIsPushedBeforeItIsDurable) {
 
 TEST_F(OriginTest, DurableNamesOnlyWrittenAppends) {
   start_linked();
-  append_entry();  // the second append starts a write
+  append_entry();  // starts a disk write
   const auto first = take<Write>();
-  append_entry();  // the third append waits for that write to finish
+  append_entry();  // waits for the running disk write to finish
   EXPECT_TRUE(take<Write>().empty());
-  ASSERT_TRUE(append().ok());  // the fourth append stays in the buffer
+  ASSERT_TRUE(append().ok());  // this reading stays in the buffer
   ASSERT_EQ(first.size(), 1u);
   finish(first[0]);
   pass(5ms);
@@ -129,8 +129,8 @@ TEST_F(OriginTest, ReadingsBeyondTheBoundWaitOrAreRefused) {
   EXPECT_TRUE(append(1, 500).ok());
 }
 
-// Only Vector messages report an agent's disk usage. So an agent must send them regularly even
-// while it keeps pushing segments.
+// An agent reports its disk usage only along with its version vector. So it must send that vector
+// regularly, even while it keeps pushing segments.
 TEST_F(OriginTest, ABusyAgentReportsItsDisk) {
   start_linked();
   ASSERT_TRUE(step(StorageUsed{.bytes = 4096, .disk_free = 1 << 20, .written = 77}).ok());
@@ -159,7 +159,7 @@ TEST_F(OriginTest, TheWindowClosesAndOpensWithTheVector) {
   EXPECT_EQ(replica_->stats().live_skipped, 6 - pushed.size());
   EXPECT_TRUE(sent<Vector>().empty());
 
-  // The send window stays full if another agent, rather than a gateway, confirms the entries.
+  // Only a gateway's acknowledgement lets the agent send more. One from another agent does not.
   Peer agent;
   greet(agent, Role::agent);
   acknowledge(agent, own(), 7);
@@ -263,7 +263,7 @@ TEST_F(OriginTest, DropOldestDeclaresLostEntries) {
   Seq gone = 0;
   for (int round = 0; round < 2; ++round) {
     const std::uint64_t bytes = store_->log_bytes(own());
-    report_space(1'000'001, bytes);  // the agent must delete about 3% of its limit
+    report_space(1'000'001, bytes);  // over the limit, so the agent must delete entries
     const auto lists = take<ListOldest>();
     ASSERT_EQ(lists.size(), 1u);
     ASSERT_TRUE(step(OldestListed{lists[0].token, store_->oldest(lists[0].log, 12'000)}).ok());
@@ -324,7 +324,8 @@ TEST_F(OriginTest, AckedEntriesGoFirstAmongTracks) {
   for (int i = 0; i < 9; ++i) store_entry(4000);
   const LogId small = own(track_of("other"));
   acknowledge(gateway_, small, 4);
-  // Report a full database twice, because the first report frees an entry of the larger log.
+  // Report a full database twice. After the first report, the agent deletes only from the larger
+  // log.
   for (int look = 0; look < 2; ++look) {
     StorageUsed used{.bytes = 1'000'001, .spare = 1 << 20, .disk_free = 1ULL << 40};
     used.own = {{own(), store_->log_bytes(own())}, {small, store_->log_bytes(small)}};
@@ -356,7 +357,8 @@ TEST_F(OriginTest, OtherProgramsOnAFullDiskCostOnlyAckedEntries) {
   report(kReserve - 5'000'000);
   EXPECT_EQ(stored(own()).held(), set_of(21, 101));
   EXPECT_TRUE(stored(own()).lost().empty());
-  // With so little free space, the agent also drops entries that no gateway has acknowledged.
+  // With only an eighth of the reserved disk space left, the agent also drops unacknowledged
+  // entries.
   report(kReserve / 8);
   EXPECT_GT(stored(own()).lost().count(), 8u);
   EXPECT_LT(stored(own()).lost().count(), 40u);
@@ -373,16 +375,16 @@ TEST_F(OriginTest, EntriesThatAreBeingDeletedCountAsDeleted) {
   const auto lists = take<ListOldest>();
   ASSERT_EQ(lists.size(), 1u);
   ASSERT_TRUE(step(OldestListed{lists[0].token, store_->oldest(own(), 12'000)}).ok());
-  report_space(1'000'001, before);  // the deletion waits for its write
+  report_space(1'000'001, before);  // the deletion is still queued
   pass(5ms);
   const auto writes = take<Write>();
   ASSERT_EQ(writes.size(), 1u);
   EXPECT_FALSE(writes[0].releases.empty());
-  report_space(1'000'001, before);  // the write is under way
+  report_space(1'000'001, before);  // the deletion is being written
   EXPECT_TRUE(take<ListOldest>().empty());
   finish(writes[0]);
   EXPECT_EQ(status(own()).lost_entries, 0u);
-  report_space(1'000'001, before);  // a new measurement still shows too many bytes
+  report_space(1'000'001, before);  // the deletion is done, but the database is still too large
   EXPECT_EQ(take<ListOldest>().size(), 1u);
 }
 
@@ -417,7 +419,7 @@ TEST_F(OriginTest, DeletionsGoBeforeAWriteToAFullDisk) {
 TEST_F(OriginTest, RefuseNewDeletesNothing) {
   start_bounded(Overflow::refuse_new);
   for (int i = 0; i < 4; ++i) store_entry(4000);
-  ASSERT_TRUE(step(Retire{store_->oldest(own(), 1).value()}).ok());  // entry 1 is acked
+  ASSERT_TRUE(step(Retire{store_->oldest(own(), 1).value()}).ok());
   pass(5ms);
   serve();
   report_space(1'000'001, store_->log_bytes(own()));
@@ -470,7 +472,8 @@ TEST_F(OriginTest, OtherTracksGoOnWhileOneRefusesReadings) {
   EXPECT_TRUE(alarm().ok());
 }
 
-// The hybrid clock never goes back, even after a jump of the wall clock or a restart.
+// The entries' timestamps (a hybrid logical clock) never go back, even after a jump of the wall
+// clock or a restart.
 TEST_F(OriginTest, TheHybridClockOnlyGrows) {
   start_linked();
   Hlc last{};
@@ -498,7 +501,7 @@ TEST_F(OriginTest, TheHybridClockOnlyGrows) {
   next();
 }
 
-// No single log (track) reaches its flush threshold, but together they fill the append buffer.
+// No single log reaches its flush threshold, but all logs together fill the append buffer.
 TEST_F(OriginTest, SeveralTracksShareTheBuffer) {
   ReplicaOptions options = agent_options();
   options.origin.tracks = {{.name = "samples"}, {.name = "slow", .track = track_of("slow")}};
@@ -563,13 +566,13 @@ TEST_F(OriginTest, AGatewayThatLostItsDatabaseSeesEveryLog) {
     for (const auto& segment : message.segments) seen.insert(parse_segment(*segment)->log);
   }
   EXPECT_EQ(seen, (std::set<LogId>{own(), own(kControlTrack)}));
-  // The agent does not reply with its own version vector. A gateway with a full disk would report
-  // the logs as missing again, and the two would loop for ever.
+  // The agent must not answer the gateway's version vector with its own. A gateway with a full disk
+  // would report the logs as missing again, and the two would loop for ever.
   pass(10s);
   EXPECT_EQ(sent<Vector>().size(), 0u);
 }
 
-// The broker may redeliver an outdated Ack.
+// The broker may redeliver an outdated acknowledgement.
 TEST_F(OriginTest, AReplayedAckDoesNotCount) {
   start_linked();
   store_entry();
@@ -585,8 +588,8 @@ TEST_F(OriginTest, AReplayedAckDoesNotCount) {
   EXPECT_EQ(acked_after(former), set_of(1, 3));
   EXPECT_EQ(acked_after(later), set_of(3, 3));
   EXPECT_EQ(acked_after(former), set_of(3, 3));
-  // Replaying an Ack with a higher message counter breaks its signature. An Ack from a restarted
-  // gateway counts only after that gateway's new Hello.
+  // An attacker cannot replay an acknowledgement with a higher message counter, because the
+  // signature covers the counter.
   Envelope envelope = decode_envelope(former).value();
   envelope.counter += 1000;
   EXPECT_EQ(acked_after(encode_envelope(envelope)), set_of(3, 3));
@@ -646,7 +649,7 @@ TEST_F(OriginTest, ThePolicyMayNeedSeveralAcks) {
   acknowledge(gateway_, own(), 4);
   acknowledge(stranger, own(), 6);
   EXPECT_EQ(acked(), IntervalSet{});
-  acknowledge(third, own(), 6, set_of(2, 2));  // the second gateway is gone
+  acknowledge(third, own(), 6, set_of(2, 2));
   IntervalSet both = set_of(1, 1);
   both.insert({3, 4});
   EXPECT_EQ(acked(), both);

@@ -228,8 +228,7 @@ TEST(Peers, ThreeGatewaysShareTheNodesOfACellEvenly) {
 
 class TwoGateways : public testing::Test {
  protected:
-  // Returns a node of the cell "north" whose segments the other gateway is first in line to
-  // forward.
+  // Returns a node whose segments are normally forwarded by the other gateway instead of ours.
   NodeId origin_of_the_other() {
     NodeId origin;
     while (peers_.rank(origin, kNorth) == 0) origin.bytes[0] += 1;

@@ -21,8 +21,7 @@ class CountingVerifier final : public Verifier {
   std::unique_ptr<Verifier> verifier_ = security::make_mbedtls_verifier();
 };
 
-// Tests a gateway that has stored the first two control entries (key and stream definition) of a
-// peer.
+// Tests a gateway that has already stored a peer's public key and stream definition.
 class PreparedTest : public ReplicaTest {
  protected:
   void SetUp() override {
@@ -55,14 +54,14 @@ class PreparedTest : public ReplicaTest {
 
   Peer peer_;
   std::unique_ptr<Verifier> ahead_ = security::make_openssl_verifier();
-  CountingVerifier* counted_ = nullptr;  // belongs to the replica
+  CountingVerifier* counted_ = nullptr;  // the replica owns this verifier
 };
 
 TEST_F(PreparedTest, HasDecodedSegmentsWithoutEntries) {
   const SegmentRecord one = peer_.samples(3), two = peer_.samples(2);
   const Prepared all = prepared(peer_.segments({one, two}));
   for (const SegmentRecord& segment : {one, two}) {
-    // The replica has its own copy of the bytes.
+    // Look the segment up by a copy of its bytes, as the replica does.
     const auto* found = all.find(std::make_shared<const Bytes>(*segment.bytes));
     ASSERT_NE(found, nullptr);
     ASSERT_TRUE(found->decoded.ok());

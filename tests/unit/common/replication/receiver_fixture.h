@@ -17,7 +17,7 @@ class ReceiverFixture : public ReplicaTest {
     ASSERT_TRUE(step(LinkUp{}).ok());
     outputs_.clear();
   }
-  // Delivers the peer's Hello and stores its first control entry, which holds its key.
+  // Introduces the peer and stores the first entry of its metadata log, which holds its key.
   void meet() {
     greet(peer_, Role::agent);
     hear_live(peer_, {peer_.open()});

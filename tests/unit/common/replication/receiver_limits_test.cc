@@ -66,8 +66,8 @@ TEST_F(ReceiverLimitsTest, AFailedWriteIntoQuarantineIsReportedAndNotCounted) {
   EXPECT_TRUE(replica_->stats().quarantined.empty());
 }
 
-// Each peer has its own rate limit for storing refused segments in the quarantine. The limit does
-// not apply to a segment that the operator released and that is refused again.
+// The gateway saves refused segments in a quarantine, with a separate rate limit for each peer.
+// That limit does not apply when the operator has a segment checked again and it is still invalid.
 TEST_F(ReceiverLimitsTest, EachPeerHasItsOwnShareOfTheQuarantine) {
   start_linked({.quarantine_per_second = 2500, .quarantine_burst = 12'500});
   meet();
@@ -153,8 +153,8 @@ TEST_F(ReceiverLimitsTest, WaitingSegmentsAreDecodedStepByStep) {
   EXPECT_EQ(stored(peer_.log()).held(), set_of(1, 200));
 }
 
-// Control entries, such as stream definitions, wait for storage in decoded form, which is much
-// larger than their encoding.
+// Metadata entries, such as stream definitions, wait for the disk in decoded form. The memory limit
+// must count that form, which is much larger than the encoding.
 TEST_F(ReceiverLimitsTest, TheMemoryOfWritesIsBounded) {
   start_linked();
   meet();
@@ -247,7 +247,8 @@ TEST_F(ReceiverLimitsTest, AChangedSegmentIsRefused) {
 }
 
 TEST_F(ReceiverLimitsTest, ALogWithoutRoomDoesNotKeepOthersFromBeingFetched) {
-  start_linked({.logs_max = 5});  // room for the gateway's three logs and two logs of the peer
+  // The limit of five logs leaves room for the gateway's own three and two of the peer.
+  start_linked({.logs_max = 5});
   meet();
   hear_live(peer_, {peer_.samples()});
   serve();
@@ -271,7 +272,7 @@ TEST_F(ReceiverLimitsTest, ANodeWithManyLogsLeavesRoomForOthers) {
   }
   const std::size_t taken = known(peer_.node())->logs.size();
   EXPECT_GT(taken, 256u);
-  EXPECT_LT(taken, 300u);  // one node may fill only about half of the log table
+  EXPECT_LT(taken, 300u);  // one node may use only about half of the gateway's log quota
   EXPECT_EQ(replica_->stats().refused.at("too_large"), 400 - taken);
   Peer other;
   greet(other, Role::agent);
@@ -303,8 +304,8 @@ TEST_F(ReceiverLimitsTest, TheLogsOfANodeAreBounded) {
   EXPECT_EQ(store_->load()->logs.size(), 202u);  // the peer's 201 logs and the gateway's own
 }
 
-// A node may seal (close) logs that the gateway has never seen, because the gateway may have been
-// away while the node wrote them.
+// The gateway accepts that a node closes logs that the gateway has never seen. It may have been
+// offline while the node wrote them.
 TEST_F(ReceiverLimitsTest, ManyEpochsMayBeSealedAtOnce) {
   start_linked();
   meet();

@@ -82,7 +82,7 @@ TEST_F(ReceiverTest, ASignedAckFollowsTheCommit) {
     const auto writes = take<Write>();
     ASSERT_EQ(writes.size(), 1u);
     pass(2s);
-    EXPECT_TRUE(sent<Ack>().empty());  // nothing is durable yet
+    EXPECT_TRUE(sent<Ack>().empty());  // no acknowledgement before the entries are durable
     finish(writes[0]);
     (void)sent<Vector>();
     pass(1s);
@@ -101,7 +101,7 @@ TEST_F(ReceiverTest, ASignedAckFollowsTheCommit) {
     EXPECT_TRUE(verifier_->verify(key_->public_key(), statement, ack.signature).ok());
   }
   pass(1min);
-  EXPECT_TRUE(sent<Ack>().empty());  // one Ack is enough
+  EXPECT_TRUE(sent<Ack>().empty());  // the gateway does not repeat its acknowledgement
 }
 
 TEST_F(ReceiverTest, AVectorToItsInboxAsksForAnAck) {
@@ -114,7 +114,7 @@ TEST_F(ReceiverTest, AVectorToItsInboxAsksForAnAck) {
   const Vector vector{{{peer_.log(), 3, {}, {}}}};
   hear(TopicClass::gossip, peer_.node(), peer_.wrap(vector));
   pass(2s);
-  EXPECT_TRUE(sent<Ack>().empty());  // the answer is a Vector
+  EXPECT_TRUE(sent<Ack>().empty());  // a broadcast does not trigger an acknowledgement
   hear(TopicClass::inbox, peer_.node(), peer_.wrap(vector));
   pass(1s);
   const auto acks = sent<Ack>();
@@ -134,8 +134,8 @@ TEST_F(ReceiverTest, EntriesOfAFailedWriteAreFetchedAgain) {
   fail(writes[0], Errc::storage_full);
   EXPECT_TRUE(sent<Vector>().empty());
   EXPECT_EQ(stored(peer_.log()).head(), 0u);
-  // The peer got no acknowledgement, so it advertises its last entry number, which triggers a
-  // fetch.
+  // The peer got no acknowledgement, so it advertises its last entry number. The gateway then
+  // fetches the missing entries.
   hear(TopicClass::gossip, peer_.node(), peer_.wrap(Vector{{{peer_.log(), 6, {}, {}}}}));
   pass(2s);
   const auto fetches = sent<Fetch>();
@@ -155,7 +155,7 @@ TEST_F(ReceiverTest, AGapIsFetchedAfterItsGrace) {
   hear_live(peer_, {first});
   hear_live(peer_, {third});
   for (const Write& write : take<Write>()) finish(write);
-  EXPECT_EQ(told(peer_.log()).missing, IntervalSet{});  // the first Vector shows no gap
+  EXPECT_EQ(told(peer_.log()).missing, IntervalSet{});
   EXPECT_EQ(status(peer_.log()).missing, set_of(3, 5));
   EXPECT_TRUE(sent<Fetch>().empty());
   pass(50ms);
@@ -164,7 +164,7 @@ TEST_F(ReceiverTest, AGapIsFetchedAfterItsGrace) {
   EXPECT_EQ(wanted(fetches[0], peer_.log()), set_of(3, 5));
   EXPECT_GT(fetches[0].credit, 0u);
   pass(100ms);
-  EXPECT_TRUE(sent<Fetch>().empty());  // only one Fetch runs at a time
+  EXPECT_TRUE(sent<Fetch>().empty());  // only one fetch request is open at a time
   hear_answer(peer_, {second}, fetches[0].request, true);
   serve();
   EXPECT_EQ(status(peer_.log()).missing_entries, 0u);
@@ -395,7 +395,8 @@ TEST_F(ReceiverTest, ADeviceThatLosesItsDatabaseIsHeardAtEveryStart) {
   const auto logs = known(peer_.node())->logs;
   EXPECT_EQ(logs.size(), 600u);
   EXPECT_TRUE(std::ranges::all_of(logs, [](const LogStatus& log) { return log.proven == 1; }));
-  // A Vector message cannot list all of the device's logs, so the current ones must have priority.
+  // The device has more logs than one version vector message can list, so its current logs must
+  // have priority.
   (void)sent<Vector>();
   hear(TopicClass::gossip, peer_.node(), peer_.wrap(Vector{}));
   const Vector vector = sent<Vector>().at(0);
@@ -425,7 +426,8 @@ TEST_F(ReceiverTest, ANewPeerGetsAVector) {
   EXPECT_EQ(vectors[0].logs[0].log, peer_.log());
   EXPECT_EQ(vectors[0].logs[0].head, 2u);
   EXPECT_EQ(vectors[0].logs[0].hash, stored(peer_.log()).head_hash());
-  hear(TopicClass::gossip, peer_.node(), peer_.wrap(Vector{}));  // asks for a Vector
+  // Ask the gateway for its version vector by sending an empty one.
+  hear(TopicClass::gossip, peer_.node(), peer_.wrap(Vector{}));
   vectors = sent<Vector>();
   ASSERT_EQ(vectors.size(), 1u);
   EXPECT_TRUE(vectors[0].whole);

@@ -153,19 +153,19 @@ class ReplicaTest : public testing::Test {
     item.hash = entry_hashes(header).value().at(head);
     return item;
   }
-  // Makes `gateway` report that it holds the given entries and send a signed Ack for them.
+  // Makes `gateway` report that it holds the given entries, and send a signed acknowledgement.
   void acknowledge(Peer& gateway, const LogId& log, Seq head, const IntervalSet& missing = {}) {
     arrive(gateway, log, head, missing);
     hear(TopicClass::inbox, gateway.node(),
          gateway.ack(replica_->self(), nonce_, {item(log, head, missing)}));
   }
-  // Makes `gateway` report that it holds the given entries, without sending an Ack.
+  // Makes `gateway` report that it holds the given entries, without a signed acknowledgement.
   void arrive(Peer& gateway, const LogId& log, Seq head, const IntervalSet& missing = {}) {
     hear(TopicClass::inbox, gateway.node(),
          gateway.wrap(Vector{{item(log, head, missing)}, false}));
   }
 
-  // Returns the id of the log that the replica currently writes for `track`.
+  // Returns the id of the replica's current log of the given kind, by default that of readings.
   LogId own(Track track = kSamplesTrack) const {
     return {replica_->self(), replica_->epoch(), track};
   }
@@ -233,7 +233,7 @@ class ReplicaTest : public testing::Test {
     }
     return found;
   }
-  // Returns the track and the entries of each sent segment, in order.
+  // Returns the kind of log (track) and the entry range of each sent segment, in order.
   static std::vector<std::pair<Track, Interval>> carried(const std::vector<Segments>& messages) {
     std::vector<std::pair<Track, Interval>> found;
     for (const Segments& message : messages) {

@@ -53,7 +53,8 @@ TEST_F(PresenceTest, AForgedHelloIsRefused) {
   Peer forger;
   const NodeId victim = peer_.node();
   const Bytes genuine = peer_.hello();
-  // Try forged Hellos: on another node's topic, on the gateways' topic, and with altered fields.
+  // Try forged greetings (Hello): on another node's topic, on the gateways' topic, and with altered
+  // fields.
   hear(TopicClass::hello, victim, forger.hello());
   hear(TopicClass::gate, victim, genuine);
   const auto changed = [&](auto change) {
@@ -152,18 +153,19 @@ TEST_F(PresenceTest, TheLastSeenTimeIsStored) {
   pass(3min);
   EXPECT_TRUE(take<Write>().empty());
   pass(2min);
-  serve();  // the gateway is killed after this write
+  serve();
   hear(TopicClass::gossip, peer_.node(), peer_.wrap(Vector{}));
   start_linked();
   EXPECT_EQ(known(peer_.node())->last_seen, first);
   EXPECT_EQ(state(peer_), PeerState::remote);
-  hear(TopicClass::hello, peer_.node(), peer_.hello(NodeState::down));  // an old last will
+  // An old MQTT last will must not change the time at which the node was last seen.
+  hear(TopicClass::hello, peer_.node(), peer_.hello(NodeState::down));
   EXPECT_EQ(known(peer_.node())->last_seen, first);
 
   hear(TopicClass::hello, peer_.node(), peer_.hello());
   const UtcMicros last = now_.utc;
   ASSERT_TRUE(step(Flush{}).ok());
-  serve();  // the gateway stops after this write
+  serve();
   start_linked();
   EXPECT_EQ(known(peer_.node())->last_seen, last);
 
@@ -205,7 +207,8 @@ TEST_F(PresenceTest, TheStatusHasTheDiskOfANode) {
   EXPECT_EQ(known(peer_.node())->storage, said);
 }
 
-// A renamed node logs its new name, so that nodes that never receive its Hello learn the name, too.
+// A renamed node writes its new name to its log, so that nodes that never hear from it directly
+// also learn the name.
 TEST_F(PresenceTest, ANewNameEntersTheLog) {
   const auto stored_name = [&] {
     const auto contents = store_->load().value();
@@ -243,8 +246,8 @@ TEST_F(PresenceTest, AnAgentReportsSilentStreams) {
   EXPECT_GT(said.back().inputs->silent.begin()->second, 0u);
   EXPECT_EQ(known(replica_->self())->inputs.silent.begin()->second, 360u);
 
-  // The agent reports 70 s since a stream's last reading. The gateway adds the time since that
-  // report.
+  // The agent reports that a stream's last reading is 70 s old. The gateway must add the time that
+  // has passed since that report.
   start(gateway_options());
   serve();
   ASSERT_TRUE(step(LinkUp{}).ok());

@@ -93,11 +93,12 @@ TEST_F(ResponderTest, ANewRequestReplacesTheFormer) {
   const auto reads = take<Read>();
   ASSERT_EQ(reads.size(), 1u);
   ask(peer_, 10, kAmple, {want(2, 2)});
-  answer(reads[0]);  // this answer comes too late
+  answer(reads[0]);  // this disk read finishes after a newer request replaced its own
   const auto messages = answers();
   EXPECT_EQ(carried(messages), (Carried{{kSamplesTrack, {2, 2}}}));
   for (const Segments& message : messages) EXPECT_EQ(message.request, 10u);
-  // If a peer asks to continue a Fetch that the agent does not know, the agent answers `done`.
+  // If a peer asks to continue a fetch request that the agent does not know, the agent replies that
+  // the request is finished.
   ask(peer_, 9, kAmple, {});
   const auto end = answers();
   ASSERT_EQ(end.size(), 1u);

@@ -84,8 +84,8 @@ TEST_F(ChangeTest, IsRefusedWhenNoReadingIsLeft) {
   ASSERT_TRUE(step(change_of(*replica_)).ok());
 }
 
-// A node begins a new epoch (a fresh log) if a clone has continued its old log. It must drop table
-// changes made for the old epoch, because counter columns keep their totals per epoch.
+// A node starts a fresh log if a clone has continued its old one. It must then drop table changes
+// prepared for the old log, because counter columns keep a separate total for each log.
 TEST(ChangeOfAFormerEpoch, IsDropped) {
   const auto key = simulation::light_key(1);
   const auto verifier = simulation::make_light_verifier();
@@ -96,7 +96,7 @@ TEST(ChangeOfAFormerEpoch, IsDropped) {
   const Moment now{Instant(1h), SegmentMaker::kStart, true};
   ASSERT_TRUE(origin.start(now, {}, {}, {}).ok());
   const Change change{{key->node(), context.epoch, kTablesTrack}, {4, {0x82, 0x04, 0x00}}};
-  ASSERT_TRUE(origin.change(now, change).ok());  // the first write is under way
+  ASSERT_TRUE(origin.change(now, change).ok());  // starts a disk write that stays pending
   origin.begin_epoch(now);
   const auto write = std::get<Write>(context.outputs.at(0));
   context.outputs.clear();
@@ -128,8 +128,8 @@ TEST(TablesOfGateways, ReachTheOthersAtOnce) {
   }
 }
 
-// The backup lacks a change that other gateways have. A new change must not reuse that sequence
-// number, or one of the two changes would be lost.
+// A gateway is restored from a backup that lacks its last table change, which other gateways have.
+// Its next change must not reuse that sequence number, or one of the two would be lost.
 TEST(TablesOfGateways, KeepChangesAfterABackupWasRestored) {
   GatewayNet net;
   auto& north = net.add({"north", std::string(kBackboneName)});
@@ -172,7 +172,7 @@ class ServingTablesTest : public GatewayTest {
     hear(TopicClass::inbox, agent.node(),
          agent.wrap(Follow{{{std::string(kEveryNode), kTablesTrack}}}));
   }
-  // Returns the track of each segment that was sent to `reader_`.
+  // Returns the kind of log (track) of each segment that was sent to the subscribing agent.
   std::vector<Track> got() {
     std::vector<Track> tracks;
     for (const Sent& sent : sent_in<Segments>(kNorth)) {
@@ -239,8 +239,8 @@ TEST_F(KeepingTablesTest, FetchesTheTrackZeroOfTheWriter) {
   const auto follows = sent<Follow>();
   ASSERT_THAT(follows, SizeIs(1));
   EXPECT_THAT(follows[0].follows, ElementsAre(Followed{"*", kTablesTrack}));
-  // The agent must not request anything yet. An open request would delay the next one, which
-  // fetches the author's key when the first table change arrives.
+  // The agent must not fetch anything yet. It will need to fetch the author's key when the first
+  // table change arrives, and an open request would delay that.
   EXPECT_THAT(sent<Fetch>(), IsEmpty());
   const SegmentRecord open = writer_.open();
   hear(TopicClass::inbox, gateway_.node(),

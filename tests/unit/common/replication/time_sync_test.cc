@@ -75,7 +75,8 @@ TEST_F(TimeSyncTest, TheUncertaintyIsHalfOfTheDelay) {
   const std::int64_t monotonic = now_.mono.time_since_epoch().count();
   EXPECT_EQ(anchors(),
             (std::vector<TimeAnchor>{{3, "kernel", monotonic, kUtc + 150'000, 150'000}}));
-  append_since_boot();  // the UTC time of this boot is already logged
+  // The agent has already logged how this boot's uptime maps to UTC, and must not do so again.
+  append_since_boot();
   EXPECT_TRUE(anchors().empty());
   answer(asked[0], kUtc + 1'000'000'000);  // a repeated answer
   const auto utc = greeting().utc;
@@ -100,7 +101,7 @@ TEST_F(TimeSyncTest, AGatewayOfANewerMinorVersionTellsTheTime) {
   EXPECT_EQ(replica_->stats().refused.at("bad_signature"), 1u);
   hear(TopicClass::inbox, gateway_.node(), reply);
   EXPECT_EQ(greeting().utc, kUtc);
-  // The agent counts the unknown fields of both the gateway's Hello and its TimeReply.
+  // The agent counts the unknown fields in both of the gateway's messages: greeting and time reply.
   EXPECT_EQ(replica_->stats().unknown.fields, 4u);
 }
 
@@ -144,8 +145,8 @@ TEST_F(TimeSyncTest, AsksTheGatewaysInTurnLessAndLessOften) {
   EXPECT_LE(asked[other.node()], 12);
 }
 
-// A delayed MQTT last will makes a running gateway look offline. Its next version vector must
-// resume time queries, even without a new Hello.
+// A delayed MQTT last will makes a running gateway look offline. The agent must resume asking it
+// for the time as soon as the gateway sends its next version vector.
 TEST_F(TimeSyncTest, AsksAGatewayThatReturnsWithoutAHello) {
   start_agent(false);
   greet(gateway_, Role::gateway);
@@ -191,8 +192,8 @@ TEST_F(TimeSyncTest, WithoutReadingsOfTheBootThereIsNoAnchor) {
   EXPECT_EQ(anchors().size(), 1u);
 }
 
-// An agent that restarts without a reboot still writes the TimeAnchor (uptime to UTC) for its
-// earlier readings. It writes only one anchor per boot.
+// An agent that restarts without a reboot still logs how the uptime of its earlier readings maps to
+// UTC. It logs that mapping only once per boot.
 TEST_F(TimeSyncTest, ARestartInTheSameBootContinues) {
   start_agent(false);
   append_since_boot();
@@ -205,10 +206,10 @@ TEST_F(TimeSyncTest, ARestartInTheSameBootContinues) {
   now_.synchronised = false;
   start(options);
   append_since_boot();
-  EXPECT_TRUE(anchors().empty());  // the UTC time of this boot is already logged
+  EXPECT_TRUE(anchors().empty());  // this boot's mapping to UTC is already logged
   ASSERT_TRUE(step(LinkUp{}).ok());
   EXPECT_NEAR(static_cast<double>(sent<Hello>().at(0).utc.value_or(0)),
-              static_cast<double>(now_.utc), 1e6);  // the anchor has the right time
+              static_cast<double>(now_.utc), 1e6);
   options.origin.boot = 4;
   start(options);
   append_since_boot();
@@ -264,7 +265,7 @@ TEST_F(TimeSyncTest, TheSkewComesFromTheLastFreshHello) {
   EXPECT_EQ(known(agent.node())->synchronised, true);
   pass(10min);
   EXPECT_EQ(skew(), 90s);
-  now_.utc += 90'000'000;  // our own clock was wrong
+  now_.utc += 90'000'000;  // the gateway corrects its own clock by 90 s
   EXPECT_EQ(skew(), 0s);
   agent.utc.reset();
   hear(TopicClass::hello, agent.node(), agent.hello());
@@ -274,8 +275,8 @@ TEST_F(TimeSyncTest, TheSkewComesFromTheLastFreshHello) {
   Peer old;
   old.utc = now_.utc - 5'000'000;
   EXPECT_TRUE(step(Received{TopicClass::hello, old.node(), old.hello(), true}).ok());
-  EXPECT_EQ(known(old.node())->synchronised,
-            std::nullopt);  // a retained Hello has an unknown age
+  // A retained message may be of any age, so it says nothing about the sender's clock.
+  EXPECT_EQ(known(old.node())->synchronised, std::nullopt);
   EXPECT_EQ(known(old.node())->skew, std::nullopt);
 }
 
@@ -287,14 +288,14 @@ TEST_F(TimeSyncTest, PublishesHelloAfterAJumpAndForANewGateway) {
   pass(1min);
   EXPECT_TRUE(sent<Hello>().empty());
   now_.utc -= 3'600'000'000;
-  pass(5min);  // the replica notices the clock jump by its next periodic message
+  pass(5min);  // long enough for the replica to notice the clock jump
   const auto after = sent<Hello>();
   ASSERT_EQ(after.size(), 1u);
   EXPECT_LE(std::abs(*after[0].utc - now_.utc), 301'000'000);
   greet(gateway_, Role::gateway);
   pass(3s);
   EXPECT_EQ(sent<Hello>().size(), 1u);
-  greet(gateway_, Role::gateway);  // nothing has changed
+  greet(gateway_, Role::gateway);  // a repeated greeting needs no reply
   pass(3s);
   EXPECT_TRUE(sent<Hello>().empty());
 }

@@ -154,8 +154,8 @@ TEST_F(DatabaseTest, APositionIsStoredWithTheReadingsBeforeIt) {
     more.reached("file", {i * 10, i});
   }
   ASSERT_TRUE((*database)->append(kAir, std::move(more)).ok());
-  // Only six of the seven readings are flushed so far, so the stored position in the source file is
-  // that of the sixth.
+  // Only six of the seven readings are flushed so far. So the database has recorded the source
+  // file's offset only up to the sixth reading.
   ASSERT_TRUE(test::eventually([&] { return (*database)->position("file")->offset > 30; }));
   EXPECT_EQ(*(*database)->position("file"), (SourcePosition{60, 6}));
   EXPECT_EQ(query("SELECT count(*) FROM stream_air").rows[0][0], query::Value{std::int64_t{6}});

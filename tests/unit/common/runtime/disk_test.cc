@@ -157,9 +157,10 @@ class DiskTest : public testing::Test {
   std::unique_ptr<Verifier> verifier_ = security::make_mbedtls_verifier();
   storage::CompactionPolicy compaction_;
   Replies replies_;
-  std::atomic<bool> busy_ = false;  // each reply causes another request
+  // If true, each reply triggers another request, which keeps the disk thread busy.
+  std::atomic<bool> busy_ = false;
   Token last_token_ = 0;
-  std::unique_ptr<Disk> disk_;  // destroyed first
+  std::unique_ptr<Disk> disk_;  // declared last, so that its thread stops first
 };
 
 TEST_F(DiskTest, WritesThatWaitShareOneCommit) {
@@ -177,7 +178,7 @@ TEST_F(DiskTest, WritesThatWaitShareOneCommit) {
   EXPECT_EQ(commits(), before + 1);
   const auto answered = replies_.of<WriteFinished>();
   for (std::size_t i = 0; i < answered.size(); ++i) EXPECT_EQ(answered[i].token, tokens[i]);
-  // A single request also has its own commit.
+  // A request that arrives alone gets a commit of its own.
   ASSERT_TRUE(finished(write({maker_.samples()})).ok());
   EXPECT_EQ(commits(), before + 2);
 }
@@ -261,7 +262,7 @@ TEST_F(DiskTest, OnlyDeletesWhenFreeSpaceIsLow) {
   ASSERT_FALSE(finished(refused).ok());
   EXPECT_EQ(finished(refused).error().code, Errc::storage_full);
   EXPECT_TRUE(finished(freed).ok());
-  // Deleting segments alone does not mark the disk as writable again.
+  // After a write error, a successful deletion is not enough to mark the disk as writable again.
   EXPECT_FALSE(disk_->state().writable);
   disk_.reset();
   EXPECT_EQ(stored_entries(), 0u);
@@ -413,7 +414,7 @@ TEST_F(DiskTest, CompactsWhileNothingIsAskedOfIt) {
   EXPECT_EQ(stored_entries(), 201u);
 }
 
-// A busy disk postpones compaction while at most 64 logs need it, and compacts when 65 do.
+// A busy disk thread postpones compaction while at most 64 logs need it, and compacts when 65 do.
 TEST_F(DiskTest, ABusyDiskCompactsWhenManyLogsAreDue) {
   compaction_.fan_in = 2;
   start();
@@ -487,7 +488,7 @@ TEST_F(DiskTest, RetiresByBytesOfATrack) {
   EXPECT_EQ(replies_.of<Retire>().front().segments.front().release.log, maker_.log());
 }
 
-// Retention by size applies to both late and live segments while a backlog arrives.
+// The size limit must hold while a backlog of old segments arrives together with new ones.
 TEST_F(DiskTest, BytesAreBoundWhileABacklogArrives) {
   start({.retain_bytes = 512 * 1024, .look_bytes = 1});
   const auto release = [&](std::vector<Release> releases) {

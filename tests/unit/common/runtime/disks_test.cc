@@ -90,7 +90,7 @@ class DisksTest : public testing::Test {
   test::TempDir folder_;
   std::string path_ = folder_.file("log.db");
   SegmentMaker self_;
-  std::vector<SegmentMaker> makers_;  // one for each shard
+  std::vector<SegmentMaker> makers_;  // one node for each shard
   std::unique_ptr<Verifier> verifier_ = security::make_mbedtls_verifier();
   std::mutex mutex_;
   std::vector<Input> inputs_;
@@ -148,7 +148,7 @@ TEST_F(DisksTest, APartThatFailsFailsTheWhole) {
   EXPECT_EQ((*again)[1].kind, WriteOutcome::Kind::stored);
 }
 
-// Two writes touch the same node's shard, but the first also waits for a second, locked shard.
+// Two writes go to the same shard. The first also needs a second shard, which the test has locked.
 TEST_F(DisksTest, AnswersComeInTheOrderOfTheCommits) {
   start();
   std::vector<Token> asked;

@@ -57,8 +57,8 @@ TEST(Interest, HasATextOfItsOwn) {
   EXPECT_EQ(texts.size(), different.size() + 1);
 }
 
-// A node remembers that it once replicated the whole fleet. It must still clear its retained
-// messages from the backbone, the topics that gateways share.
+// A node remembers that it once replicated the whole fleet, because it must still clear its
+// retained messages from the topics that gateways share.
 TEST(Interest, RemembersThatItKeptTheFleet) {
   const Interest own{}, cell{Scope::cell}, fleet{Scope::fleet};
   std::string text;
@@ -74,7 +74,8 @@ TEST(Interest, RemembersThatItKeptTheFleet) {
   EXPECT_FALSE(left(fleet));
 }
 
-// Without certificates, the cell of a node is unknown.
+// Without certificates, an agent cannot tell whether a node belongs to its cell (group of nodes).
+// An agent that replicates its cell must then keep that node's logs.
 TEST(Interest, KeepsLogsOfNodesWithAnUnknownCell) {
   const KnownNode node{NodeId{{1}}, {}, "pond"};
   EXPECT_FALSE(goes({Scope::cell}, node));

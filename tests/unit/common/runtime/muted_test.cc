@@ -46,7 +46,8 @@ TEST_F(MutedTest, MutesAWriterInItsCell) {
   EXPECT_TRUE(muted_.writers().contains(writer(1, 3)));
   EXPECT_FALSE(muted_.writers().contains(writer(1, 2)));
   EXPECT_FALSE(muted_.writers().contains(writer(2, 3)));
-  EXPECT_EQ(refused_until_muted(writer(1, 3), 1us), 0);  // messages that were on their way
+  // Messages that were already in flight must not mute the muted sender a second time.
+  EXPECT_EQ(refused_until_muted(writer(1, 3), 1us), 0);
 }
 
 TEST_F(MutedTest, AllAreHeardAgainTogether) {

@@ -22,7 +22,7 @@ TEST(NewRows, AreLeftOutByTimeAndValuesWhateverTheirTypes) {
   ASSERT_TRUE(database->flush(std::chrono::seconds(10)).ok());
   EXPECT_EQ(database->append_new(air, rows).value(), 0U);
 
-  // The same numbers as doubles, with an additional field without values.
+  // Append the same numbers again as doubles, in a schema with one more field that stays empty.
   const StreamSchema wider{
       "air", {{"x", FieldType::int64}, {"t", FieldType::float64}, {"state", FieldType::text}}};
   Rows others(3);

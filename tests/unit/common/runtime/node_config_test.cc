@@ -91,7 +91,7 @@ TEST(NodeConfig, NamesTheMistakesOfAnArchive) {
   const auto at = [](int line, const char* what) {
     return AllOf(StartsWith("node.toml:" + std::to_string(line) + ": "), HasSubstr(what));
   };
-  // `acks` must not exceed the number of listed gateways.
+  // The configuration must not require more acknowledgements than it lists gateways.
   EXPECT_THAT(ReadConfig("[archive]\n" + std::string(kIds) + "acks = 3\n").mistakes,
               ElementsAre(at(5, "acks")));
   EXPECT_THAT(ReadConfig("[archive]\nacks = 17\n").mistakes, ElementsAre(at(4, "acks")));
@@ -264,7 +264,8 @@ TEST(NodeConfig, AnAgentMayKeepTables) {
   EXPECT_THAT(ReadConfig("[tables]\nkeep = 1\n").mistakes, ElementsAre(HasSubstr("keep")));
 }
 
-// An agent's certificate determines whose logs it may replicate and the default for `interest`.
+// An agent's certificate determines whose logs it may replicate, and whose it replicates by
+// default.
 TEST(NodeConfig, AKeepersInterestIsCertified) {
   const auto with = [](const std::string& cell, const std::string& role, const std::string& lines) {
     const test::TempDir folder;

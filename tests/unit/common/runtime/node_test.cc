@@ -315,12 +315,13 @@ TEST_F(NodeTest, AMailboxThatIsFullDropsMessagesAndCountsThem) {
   start();
   wire_->hold();
   wire_->events().on_connected();
-  ASSERT_TRUE(eventually([&] { return !wire_->published().empty(); }));  // the loop is blocked
+  // Wait until the node's event loop is blocked in publish().
+  ASSERT_TRUE(eventually([&] { return !wire_->published().empty(); }));
   const Bytes noise(300, 0xff);
   const test::Peer peer, other;
   const std::string gossip = "cell/gossip/" + peer.node().to_string();
   for (int i = 0; i < 5; ++i) wire_->deliver(gossip, noise);
-  // Messages of another fleet, and for another node.
+  // Deliver messages that belong to another fleet or are addressed to another node.
   for (int i = 0; i < 5; ++i) {
     wire_->events().on_message("dunlin/v1/another/" + gossip, noise, false);
     wire_->deliver("cell/inbox/" + other.node().to_string() + "/" + peer.node().to_string(), noise);
@@ -334,7 +335,7 @@ TEST_F(NodeTest, AMailboxThatIsFullDropsMessagesAndCountsThem) {
     return sum;
   };
   EXPECT_TRUE(eventually([&] { return refused() == 2; }));
-  wire_->deliver(gossip, noise);  // there is room again
+  wire_->deliver(gossip, noise);  // the mailbox has room again
   EXPECT_TRUE(eventually([&] { return refused() == 3; }));
   EXPECT_EQ(node_->report().messages_dropped, 3u);
 }
@@ -386,7 +387,8 @@ TEST_F(NodeTest, MutesAFloodingSender) {
   }));
   EXPECT_TRUE(eventually([&] { return !hears(hostile) && hears(honest); }));
   EXPECT_FALSE(wire_->listens_to("cell/hello/" + hostile.node().to_string()));
-  // While a sender is muted, the node hears a new peer only after that peer's Hello.
+  // While it mutes a sender, the node subscribes to each peer separately. So it hears a new peer
+  // only after that peer has introduced itself.
   EXPECT_FALSE(hears(late));
   wire_->deliver("cell/hello/" + late.node().to_string(), late.hello());
   EXPECT_TRUE(eventually([&] { return hears(late); }));
@@ -442,7 +444,7 @@ TEST_F(NodeTest, StoresSegmentsThatWereReadAhead) {
                    origin.segments({origin.open(), origin.define(1)}));
   }
   ASSERT_TRUE(eventually([&] { return integer("SELECT count(*) FROM nodes") == 5; }));
-  wire_->hold();  // the loop is blocked at its next message
+  wire_->hold();  // the event loop will block when it next publishes
   for (int n = 0; n < 25; ++n) {
     for (test::Peer& origin : origins) {
       const std::string id = origin.node().to_string();
@@ -461,7 +463,8 @@ TEST_F(NodeTest, TheBulkLaneLeavesRoomForLiveMessages) {
   start();
   wire_->hold();
   wire_->events().on_connected();
-  ASSERT_TRUE(eventually([&] { return !wire_->published().empty(); }));  // the loop is blocked
+  // Wait until the node's event loop is blocked in publish().
+  ASSERT_TRUE(eventually([&] { return !wire_->published().empty(); }));
   test::Peer peer;
   const Bytes bulk = peer.wrap(replication::Segments{
       .lane = replication::Lane::bulk, .segments = {std::make_shared<const Bytes>(300)}});
@@ -477,7 +480,7 @@ TEST_F(NodeTest, TheBulkLaneLeavesRoomForLiveMessages) {
     return node_->report().stats.traffic[{true, replication::Lane::bulk, "segments"}].messages;
   };
   EXPECT_TRUE(eventually([&] { return taken() == kept; }));
-  wire_->deliver("cell/bulk/" + id, bulk);  // there is room again
+  wire_->deliver("cell/bulk/" + id, bulk);  // the mailbox has room again
   EXPECT_TRUE(eventually([&] { return taken() == kept + 1; }));
 }
 
@@ -499,7 +502,8 @@ TEST_F(NodeTest, TakesLiveMessagesBeforeTheBacklog) {
   const std::string inbox = inbox_from(peer);
   wire_->hold();
   wire_->deliver(live, peer.segments({peer.open()}));
-  ASSERT_TRUE(eventually([&] { return !wire_->published().empty(); }));  // the loop is blocked
+  // Wait until the node's event loop is blocked in publish().
+  ASSERT_TRUE(eventually([&] { return !wire_->published().empty(); }));
   const SegmentRecord old[] = {peer.samples(), peer.samples()};
   for (const SegmentRecord& segment : old) wire_->deliver(inbox, peer.segments({segment}, 9));
   wire_->deliver(live, peer.segments({peer.samples()}));
@@ -599,8 +603,9 @@ TEST_F(NodeTest, IsPresentInEveryCell) {
   EXPECT_EQ(broker.failures.at("io"), 1U);
 }
 
-// An agent that has left the inter-gateway topics clears its retained Hello there on every connect,
-// because the MQTT last will of an earlier connection may arrive late.
+// An agent that no longer uses the gateways' shared topics clears its retained greeting (Hello)
+// there. It repeats this on every connect, because the MQTT last will of an earlier connection may
+// arrive late and be retained.
 TEST_F(NodeTest, TakesItsHelloAwayFromTheBackboneThatItLeft) {
   const auto taken_away = [&] {
     std::size_t times = 0;

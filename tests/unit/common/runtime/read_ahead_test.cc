@@ -89,7 +89,7 @@ TEST_F(ReadAheadTest, TheThreadBeginsWithTheLastAndNoOrderChanges) {
   const bool first = prepared(ahead.take(Lane::bulk), 0);
   EXPECT_NE(first, prepared(ahead.take(Lane::bulk), 1));
   verifier.hold(false);
-  EXPECT_TRUE(prepared(ahead.take(Lane::live), 3));  // take() waits for the thread
+  EXPECT_TRUE(prepared(ahead.take(Lane::live), 3));  // take() waits for the read-ahead thread
   EXPECT_EQ(ahead.size(Lane::live) + ahead.size(Lane::bulk), 0u);
 }
 

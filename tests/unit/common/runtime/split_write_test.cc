@@ -98,7 +98,8 @@ TEST_F(SplitWriteTest, EveryShardLearnsWhatTheAuthorityRevokes) {
                    place(), 3);
   auto parts = split.take_parts();
   ASSERT_EQ(parts.size(), 3u);
-  EXPECT_TRUE(parts.at(0).revocations.empty());  // shard 0 stores the authority's log
+  // Shard 0 needs no copy of the revocation, because it stores the log that contains it.
+  EXPECT_TRUE(parts.at(0).revocations.empty());
   for (const std::size_t shard : {1u, 2u}) {
     ASSERT_EQ(parts.at(shard).revocations.size(), 1u);
     EXPECT_EQ(parts.at(shard).revocations[0].second, revoke);

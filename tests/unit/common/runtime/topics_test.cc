@@ -82,7 +82,8 @@ TEST(Topics, EachRoleListensToWhatItNeeds) {
   }
 }
 
-// Muting a sender narrows the subscriptions only in its cell. The authority's topic is unaffected.
+// To mute a sender, a node narrows its subscriptions only in that sender's group of nodes (cell).
+// It still hears the fleet's authority.
 TEST(Topics, AWriterIsLeftOutByNamingTheOthers) {
   const auto all = subscriptions("farm", {"north", "south"}, Role::gateway, kNode);
   const auto few = narrowed(all, "farm", "north", {kReader});

@@ -74,7 +74,8 @@ TEST_F(BundleTest, RefusesMismatchedParts) {
   EXPECT_EQ(read_bundle(write_bundle(other_authority)).error().code, Errc::untrusted);
   const std::string text = write_bundle(good);
   EXPECT_EQ(read_bundle(text + good.key_pem).error().code, Errc::malformed);
-  std::string joined = text;  // removes the line break after the address
+  // Remove the line break between the address and the first certificate.
+  std::string joined = text;
   joined[joined.find("\n-----BEGIN")] = ';';
   EXPECT_EQ(read_bundle(joined).error().code, Errc::malformed);
   for (std::size_t size = 0; size + 1 < text.size(); size += 7)

@@ -129,7 +129,8 @@ TEST_F(CertificateTest, AdmitsAgentsAndGateways) {
   for (const std::string role : {"reader", "broker", "authority", "Gateway", ""})
     EXPECT_EQ(examine(authority_, role).error().code, Errc::untrusted) << role;
   EXPECT_FALSE(examine(authority_, "operator").value().gateway) << "the operator's agent";
-  // The operator's own certificate (operator.crt) names no cell, so it cannot admit a node.
+  // A certificate that names no cell (group of nodes), like the operator's own, is not valid for a
+  // node.
   member_.cell.clear();
   EXPECT_EQ(examine(authority_, "operator").error().code, Errc::untrusted);
   Authority foreign = Authority::create(key(), "mountain", kYears).value();

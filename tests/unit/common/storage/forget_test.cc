@@ -27,7 +27,7 @@ class ForgetTest : public testing::Test {
                           nullptr)
         .value();
   }
-  // Stores segments as if the node had replicated them under an earlier `interest` setting.
+  // Stores another node's segments as if an earlier configuration had asked to replicate them.
   void store(const std::vector<SegmentRecord>& segments) {
     LogStore store = open();
     EXPECT_TRUE(note_interest(path_, own_->node(), "former").ok());
@@ -84,8 +84,8 @@ TEST_F(ForgetTest, TheRestOfANodeStays) {
   EXPECT_EQ(store.logs_of(pump.node()).size(), 1u);
 }
 
-// A node deletes only logs that it replicated under an earlier `interest` setting. Other logs may
-// come from another program or from the node's former key, and may be the only copy.
+// A node deletes only logs that an earlier configuration asked it to replicate. Other logs may come
+// from another program or from the node's former key, and may be the only copy.
 TEST_F(ForgetTest, DeletesOnlyLogsOfAFormerInterest) {
   test::SegmentMaker pump, pond;
   (void)open().commit({.segments = {pump.open("pump"), pump.define(1), pump.samples(3)}});

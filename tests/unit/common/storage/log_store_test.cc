@@ -67,7 +67,8 @@ class LogStoreTest : public testing::Test {
             .ok());
     return build_segments(control, chain_start(control), 0, entries, *key_).value().front();
   }
-  // Builds a control segment that defines the stream that chain() uses, followed by `more`.
+  // Builds a segment of the metadata log. It defines the test's stream and then holds the
+  // operations in `more`.
   SegmentRecord control_segment(std::vector<Op> more = {}) const {
     const LogId control = log(kControlTrack);
     Chain entries;
@@ -81,7 +82,7 @@ class LogStoreTest : public testing::Test {
     EXPECT_TRUE(entries.add({1, Hlc::of(1, 0), std::move(more)}, chain_start(control)).ok());
     return build_segments(control, chain_start(control), 0, entries, *key_).value().front();
   }
-  // Makes two branches that differ from entry `from` on: the winner and the loser.
+  // Makes two versions of a log that differ from entry `from` on. The first one wins the conflict.
   std::pair<Chain, Chain> branches(Seq n, Seq from) const {
     std::pair<Chain, Chain> both{chain(n), chain(n, 1000, from)};
     if (both.second.links[from - 1].after < both.first.links[from - 1].after)
@@ -142,7 +143,7 @@ TEST_F(LogStoreTest, ABitThatGotLostIsFoundAndCostsItsSegmentAlone) {
     commit_one(store, control_segment());
     for (const Seq first : std::vector<Seq>{1, 4, 7})
       commit_one(store, segment(entries, first, first + 2));
-    // Each call checks one segment.
+    // Each call of scrub(1) checks one stored segment for damage.
     for (int round = 0; round < 5; ++round) EXPECT_TRUE(store.scrub(1).ok());
     Bytes body = *segment(entries, 4, 6).bytes;
     body[body.size() / 2] ^= 4;
@@ -220,7 +221,7 @@ TEST_F(LogStoreTest, EveryRunOfAnOverlapIsCompared) {
   EXPECT_EQ(outcome.fork_seq, 3U);
 }
 
-// The same branch of a fork wins in either arrival order. The losing branch is kept as evidence.
+// The same version of a forked log wins in either arrival order. The loser is kept as evidence.
 TEST_F(LogStoreTest, OfTwoBranchesTheSmallerHashWinsInEitherOrder) {
   const auto [winner, loser] = branches(15, 8);
   LogStore late = open_at(folder_.file("late.db")), early = open_at(folder_.file("early.db"));
@@ -258,8 +259,8 @@ TEST_F(LogStoreTest, OfTwoBranchesTheSmallerHashWinsInEitherOrder) {
   }
 }
 
-// A member could fill the disk with branches of its own log. The store drops most of them, but
-// remembers the fork.
+// A node could fill the disk with conflicting versions of its own log. The store drops most of
+// them, but remembers that the log has forked.
 TEST_F(LogStoreTest, EvidenceOfForksIsBounded) {
   const auto [winner, loser] = branches(15, 8);
   LogStore store = open();
@@ -315,8 +316,8 @@ TEST_F(LogStoreTest, ASealOverrulesTheHash) {
   ASSERT_TRUE(late.commit({.segments = {control, segment(winner, 1, 10)}}).ok());
   EXPECT_EQ(commit_one(late, segment(loser, 1, 10)).kind, WriteOutcome::Kind::won);
   EXPECT_EQ(state_of(late, log()), state_of(early, log()));
-  // The author has closed the log at entry 9 with a Seal, which names that entry's hash. The two
-  // versions of the log differ only from entry 10 on, so the Seal does not decide between them.
+  // The author has closed the log at entry 9 and recorded that entry's hash. The two versions of
+  // the log differ only from entry 10 on, so this hash does not decide between them.
   const auto [first, second] = branches(12, 10);
   LogStore behind = open_at(folder_.file("behind.db"));
   const SegmentRecord seal =
@@ -325,7 +326,7 @@ TEST_F(LogStoreTest, ASealOverrulesTheHash) {
   EXPECT_EQ(commit_one(behind, segment(first, 1, 12)).kind, WriteOutcome::Kind::won);
 }
 
-// When the winning branch replaces the loser, the entries that both share stay stored.
+// When the winning version of a forked log replaces the loser, their common entries stay stored.
 TEST_F(LogStoreTest, ABranchWinsInsideStoredSegments) {
   const std::pair<Chain, Chain> both = branches(10, 8);
   const Chain &winner = both.first, &loser = both.second;
@@ -357,15 +358,15 @@ TEST_F(LogStoreTest, ABranchThatDoesNotJoinDoesNotWin) {
   LogStore before = open_at(folder_.file("before.db"));
   ASSERT_TRUE(before.commit({.segments = {segment(loser, 1, 10)}}).ok());
   EXPECT_EQ(commit_one(before, segment(winner, 9, 10)).kind, WriteOutcome::Kind::fork);
-  // A winning version of a forked log must link to the stored entries before it. This store has no
-  // such entries, so it accepts the winning version.
+  // The winning version of a forked log must continue the hash chain of earlier stored entries.
+  // This store has no earlier entries, so it accepts that version.
   LogStore apart = open_at(folder_.file("apart.db"));
   ASSERT_TRUE(apart.commit({.segments = {segment(loser, 8, 10)}}).ok());
   EXPECT_EQ(commit_one(apart, segment(winner, 6, 10)).kind, WriteOutcome::Kind::won);
   EXPECT_EQ(state_of(apart, log()).held().intervals(), (std::vector<Interval>{{6, 10}}));
 }
 
-// All nodes keep the same branch, even if the first differing entry arrives last.
+// All nodes keep the same version of a forked log, even if the first differing entry arrives last.
 TEST_F(LogStoreTest, EveryNodeKeepsTheSameBranch) {
   for (const bool winner_fills : {false, true}) {
     const auto [winner, loser] = branches(12, 8);
@@ -510,7 +511,7 @@ TEST_F(LogStoreTest, AgeCountsWhileTheProgramRuns) {
     (void)commit_one(store, segment(entries, 11, 20));
     ASSERT_TRUE(store.pass(minutes(1), minutes(1)).ok());
   }
-  LogStore store = open();  // a stop neither reduces nor increases the age
+  LogStore store = open();  // reopening the store does not change the readings' age
   EXPECT_EQ(held_for(store, hours(1)), std::vector<Seq>{1});
   // Age is measured from a reading's arrival, not from its timestamp.
   (void)commit_one(store, segment(entries, 31, 40));
@@ -652,7 +653,7 @@ TEST_F(LogStoreTest, ControlThatIsRolledBackDefinesNothing) {
   EXPECT_EQ(db.query_integer("SELECT group_concat(boot) FROM anchors").value(), 1);
   EXPECT_EQ(store.load()->nodes.size(), 1U);
   EXPECT_EQ(state_of(store, former).sealed()->last, 9U);
-  // A reader notices the change, even if as many definitions were added as removed.
+  // A reader notices changed stream definitions, even if as many were added as removed.
   ASSERT_TRUE(store.commit({.segments = {segments[2]}}).ok());
   EXPECT_TRUE(reader.query("SELECT * FROM stream_s2").ok());
   segments.resize(2);

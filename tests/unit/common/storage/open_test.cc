@@ -82,9 +82,8 @@ TEST_F(OpenTest, AFileOfAnOlderSchemaKeepsItsLogs) {
   for (const KnownNode& node : contents->nodes) EXPECT_TRUE(node.certificate.empty());
 }
 
-// If the node has no entries in its log, opening the store begins a new epoch (a fresh log).
-// Entries may have reached a gateway and then been lost with the WAL, so their numbers must not be
-// reused.
+// Reopening a store whose own log is empty starts a new log. The old one may have had entries that
+// reached a gateway and were then lost with the WAL, so its entry numbers must not be reused.
 TEST_F(OpenTest, AnEpochWithoutAnEntryIsNotUsedAgain) {
   const std::string path = folder_.file("young.db");
   const auto open_with = [&](std::uint64_t fresh) {

@@ -21,7 +21,7 @@ std::optional<SegmentRecord> any_control(Signer& signer, Epoch epoch) {
     if (seq == 1) entry.ops.push_back(Open{signer.public_key(), test::any_text()});
     for (std::uint64_t n = test::below(4); n > 0; --n) {
       Op op = test::any_op();
-      // Sometimes give a Seal (a log's end marker) the largest 64-bit entry number, which the
+      // Sometimes let a log's end marker (Seal) name the largest 64-bit entry number, which the
       // decoder accepts.
       if (auto* seal = std::get_if<Seal>(&op); seal && test::one_in(4)) seal->last = ~Seq{0};
       if (!std::holds_alternative<Open>(op)) entry.ops.push_back(std::move(op));

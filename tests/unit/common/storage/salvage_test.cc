@@ -163,8 +163,8 @@ TEST_F(SalvageTest, RecoversReleasedAndAckedRanges) {
   EXPECT_EQ(store->state(origin_.log())->acked(), durable);
 }
 
-// Salvage ignores a log's stored state if it contradicts the entries. Otherwise missing entries
-// could pass as deleted on purpose.
+// Salvage ignores a log's stored metadata if it contradicts the entries. Otherwise it could mistake
+// missing entries for ones that were deleted on purpose.
 TEST_F(SalvageTest, AStateThatDisagreesIsNotBelieved) {
   LogState other(origin_.log());
   other.release({1, 700}, {}, {});
@@ -190,7 +190,8 @@ TEST_F(SalvageTest, TheNewestPagesHideNoOthers) {
 TEST_F(SalvageTest, AFileThatEndsInTheMiddleGivesItsFirstHalf) {
   close();
   fs::resize_file(path_, pages() / 2 * kPage);
-  // Expect less than half of the entries, because definitions and indexes also take up pages.
+  // Half of the file remains, but fewer than half of the entries do, because stream definitions and
+  // indexes also take up pages.
   EXPECT_GE(salvaged(), 860u);
 }
 

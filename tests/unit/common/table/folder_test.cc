@@ -11,7 +11,8 @@ namespace {
 using test::kNow;
 using test::Replica;
 
-// Returns a Change::Part without rows for the table and columns that `sql` creates.
+// Returns the part of a change that describes the table and columns that `sql` creates, but no
+// rows.
 Change::Part part_for(std::string_view sql) {
   const std::vector<Definition> definitions = *parse_definitions(sql, {});
   Change::Part part;
@@ -72,7 +73,7 @@ TEST_F(FolderTest, TheLastStampStaysInItsRow) {
   versions.parts[0].rows[0].seen = 2 * kGatewayStamps - 2;
   EXPECT_EQ(spread(versions), 0U);
 
-  a_.write("UPDATE kv SET value = 2");  // updates both rows
+  a_.write("UPDATE kv SET value = 2");
   a_.write("UPDATE kv SET value = 3 WHERE key = 'own'");
   for (const std::string table : {"kv", "plan"}) {
     const std::string reason = a_.refusal("UPDATE " + table + " SET value = 4");
@@ -90,7 +91,8 @@ TEST_F(FolderTest, TheLastStampStaysInItsRow) {
 TEST_F(FolderTest, RefusedChangesCountAsWorkAndLeaveNoLog) {
   std::vector<Entry> entries;
   for (Seq seq = 1; seq <= 1001; ++seq) {
-    Change change = change_kv(0, {.key = {Value(1)}, .time = kNow});  // the key is a text
+    // The change is invalid, because it has an integer key and the table's key is text.
+    Change change = change_kv(0, {.key = {Value(1)}, .time = kNow});
     change.restates = LogId{hostile_.log.node, Epoch{seq}, Track{9}};
     entries.push_back({seq, {}, {encode_change(change)}});
   }
@@ -98,8 +100,8 @@ TEST_F(FolderTest, RefusedChangesCountAsWorkAndLeaveNoLog) {
   EXPECT_TRUE(folded.more);
   EXPECT_LT(folded.next, entries.size());
   EXPECT_EQ(folded.refused, folded.next);
-  // The refused change adds no logs: the replica knows only its own and that of the change's
-  // author.
+  // Refused changes must not register the logs that they name. The replica still knows only its own
+  // log and the sender's.
   EXPECT_EQ(a_.query("SELECT count(*) FROM dunlin_logs"), "2\n");
 }
 

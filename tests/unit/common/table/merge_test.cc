@@ -26,8 +26,10 @@ struct ModelCell {
   std::int64_t value = 0;
   ModelStamp stamp;
 };
-// One row change in the reference model. The keys of `cells` are "a" and "b" (plain columns), "m"
-// (keeps its maximum), "n<node>" (a node's share of a counter) and "row" (the row's existence).
+// One row change in the reference model. `cells` maps these names to their new values:
+// - "a" and "b" are plain columns, and "m" is a column that keeps its maximum.
+// - "n<node>" is a node's share of a counter.
+// - "row" records whether the row exists.
 struct ModelOp {
   int key = 0;
   int generation = 0;
@@ -96,7 +98,8 @@ struct Pair {
     ModelOp row = model.rows[key];
     const bool exists = row.generation % 2 == 1;
     const int what = exists ? draw(8) : -1;
-    const bool erase = exists && what < 2;  // a delete wins whatever its timestamp
+    // A delete beats concurrent updates whatever its timestamp, so it needs no later one.
+    const bool erase = exists && what < 2;
     const ModelStamp stamp{std::max(now + replica.clock, erase ? 0 : model.latest(key) + 1),
                            number};
     ModelOp op{key, row.generation, {}};
@@ -141,7 +144,7 @@ struct Pair {
       if (!op.cells.empty()) all.push_back(op);
     }
     replica.restate();
-    ops.assign(1, {});  // the first entry has the definitions
+    ops.assign(1, {});  // the first log entry holds only the table definitions
     if (!all.empty()) ops.push_back(all);
     ASSERT_EQ(replica.log().size(), ops.size());
   }
@@ -171,7 +174,7 @@ void run(std::uint64_t seed) {
   std::vector<std::unique_ptr<Pair>> pairs;
   const auto add = [&] {
     pairs.push_back(std::make_unique<Pair>(static_cast<int>(pairs.size()) + 1));
-    // Every node knows the definitions, but only the first node writes them to its log.
+    // Every node knows the table's definition, but only the first node writes it to its log.
     const Result<Written> made = pairs.back()->replica.tables().define(
         "CREATE TABLE t(id INTEGER PRIMARY KEY, a, b, m INTEGER MAX, n INTEGER COUNTER)", kNow);
     ASSERT_TRUE(made.ok() && pairs.back()->replica.tables().commit(9'000'000'000).ok());
@@ -197,7 +200,7 @@ void run(std::uint64_t seed) {
     }
     if (testing::Test::HasFatalFailure()) return;
   }
-  add();  // a late node reads only what the logs still hold
+  add();  // a node that joins late sees snapshots instead of the replaced entries
   for (const auto& reader : pairs) {
     for (const auto& writer : pairs) {
       if (reader != writer) reader->pull(*writer, random, true);
@@ -213,8 +216,8 @@ TEST(Merge, ReplicasEndWithTheRowsOfTheModel) {
   for (std::uint64_t seed = 1; seed <= 20 && !testing::Test::HasFailure(); ++seed) run(seed);
 }
 
-// Tests `MERGE versions` and `MERGE gateways`. The reference model lacks these rules, so the test
-// compares the replicas with each other.
+// Tests the merge rules "most updates win" and "gateways win". The reference model lacks these
+// rules, so the test compares the replicas with each other.
 void run_row_rules(std::uint64_t seed) {
   SCOPED_TRACE("seed " + std::to_string(seed));
   std::mt19937_64 random(seed);

@@ -35,7 +35,7 @@ class Replica {
   std::vector<Entry>& log() { return log_; }
   std::int64_t clock = 0;  // how far the node's clock is wrong
 
-  // Makes the entry durable, and commits the tables.
+  // Appends the result of a write to the log, then commits it to the tables.
   void keep(const Result<Written>& written) {
     ASSERT_TRUE(written.ok()) << written.error().message();
     if (!written->op) return;

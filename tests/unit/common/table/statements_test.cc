@@ -154,7 +154,7 @@ class Comparison {
 
   Connection plain_;
   test::Replica writer_{1}, reader_{2};
-  std::vector<Connection> files_;  // the databases of writer_ and reader_
+  std::vector<Connection> files_;
   std::set<std::string> refused_;  // names of the tables and other objects that Dunlin refused
   std::size_t compared_ = 0;
   std::map<std::string, std::size_t> left_out_;  // skipped statements, counted by reason

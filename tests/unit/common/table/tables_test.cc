@@ -174,8 +174,8 @@ TEST_F(TablesTest, AgentsWriteWhatWinsAgainstGateways) {
   expect_all("SELECT * FROM jobs", "");
 }
 
-// The gateway writes one column. An agent whose clock is ahead writes another, which a second agent
-// must still be able to overwrite.
+// A gateway's value in one column must not affect the row's other columns. There, an agent can
+// still overwrite the value of another agent whose clock is ahead.
 TEST_F(TablesTest, AgentsBeatEachOtherBesideAGateway) {
   gateway_.define("CREATE TABLE plan(id INTEGER PRIMARY KEY, task, who) MERGE gateways");
   gateway_.write("INSERT INTO plan(id, task) VALUES(1, 'clean')");
@@ -259,7 +259,7 @@ TEST_F(TablesTest, ACrashBeforeTheCommitLosesNothing) {
   const Result<Written> written =
       a_.tables().write({"UPDATE stock SET amount = amount + 2"}, kNow + 5);
   ASSERT_TRUE(written.ok());
-  a_.append(*written->op);  // durable in the log, but not committed
+  a_.append(*written->op);  // the change is in the log, but not yet in the tables
   a_.open();
   EXPECT_EQ(stock(a_), "bolt|5|||hall\n");
   EXPECT_EQ(a_.tables().cursor(a_.self().log)->taken.last(), 2U);
@@ -291,7 +291,8 @@ TEST_F(TablesTest, AFailedCommitLosesNoIncrement) {
   EXPECT_EQ(a_.tables().define(kStock, kNow).error().code, Errc::backpressure);
   EXPECT_EQ(a_.tables().restate({}).error().code, Errc::backpressure);
   b_.write("INSERT INTO kv VALUES('x', 1)");
-  // Writes stay blocked until the node has applied its own log. Another node's log does not help.
+  // After a restart, writes stay blocked until the node has applied its own log to its tables.
+  // Applying another node's log does not unblock them.
   a_.pull(b_);
   EXPECT_EQ(a_.tables().write(add, kNow + 6).error().code, Errc::backpressure);
   EXPECT_EQ(a_.pull(a_).rows, 1U);
@@ -429,7 +430,7 @@ TEST_F(TablesTest, ARestatementNeedsNoEarlierEntries) {
   exchange();
   const std::string before = stock(a_);
   a_.restate();
-  EXPECT_GT(a_.log().size(), 1U);  // 200 KB need several entries
+  EXPECT_GT(a_.log().size(), 1U);  // a snapshot of 200 KB needs several log entries
   EXPECT_LT(a_.log().size(), 10U);
   Replica late(9);
   for (Replica* each : {&b_, &a_, &b_}) late.pull(*each);
@@ -501,7 +502,7 @@ TEST_F(TablesTest, AHostileChangeIsRefusedWhole) {
   bad[2].parts[0].rows[1].key = {Value::real(1)};
   bad[3].parts[0].rows[1].generation = 0;
   bad[4].parts[0].rows[1].generation = 2;
-  bad[5].restates = gateway_.self().log;  // a snapshot of another node's log
+  bad[5].restates = gateway_.self().log;  // invalid: claims to replace another node's log
   bad[6].time = kGatewayStamps;
   std::vector<Entry> entries;
   for (const Change& change : bad)
@@ -538,7 +539,7 @@ TEST_F(TablesTest, NoChangeStopsAFold) {
   EXPECT_GT(waiting, 0U);
   EXPECT_GT(refused, 0U);
   EXPECT_NE(b_.query("SELECT count(*) FROM stock"), "0\n");
-  b_.open();  // the stored tables still load
+  b_.open();  // reopening shows that the stored tables are intact
   exchange();
 }
 

@@ -186,7 +186,8 @@ TEST(Metrics, ListsAtMostNodesMaxAndCountsTheOthers) {
       << "never seen: no time to show";
 }
 
-// An alert about a single node must work in a fleet of any size.
+// The metrics page lists only a limited number of nodes. Those in trouble come first, so that
+// alerts about them work in a fleet of any size.
 TEST(Metrics, NodesInTroubleAreListedFirst) {
   Snapshot s;
   for (int n = 100; n < 200; ++n) {

@@ -14,7 +14,7 @@ using nlohmann::json;
 using table::test::kNow;
 using table::test::Replica;
 
-// A table of a node, and a program that watches it.
+// Tests a program that watches the changes of a node's table.
 class ChangeReaderTest : public testing::Test {
  protected:
   ChangeReaderTest() {

@@ -15,7 +15,7 @@ class KeyValuesTest : public testing::Test, protected test::TableNode {
  protected:
   void SetUp() override {
     start();
-    ASSERT_TRUE(tables_->del("").ok());  // waits for tables.db
+    ASSERT_TRUE(tables_->del("").ok());  // waits until the tables are open
   }
   // Returns "none" for a missing key.
   std::string get(const std::string& key) {
