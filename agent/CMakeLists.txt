@@ -1,7 +1,10 @@
 add_subdirectory(inputs)
 dunlin_library(agent COLD
-  SOURCES agent.cc footprint.cc import.cc import_time.cc modules.cc posted.cc sampler.cc stream_types.cc
-  DEPS dunlin::inputs dunlin::runtime
+  SOURCES
+    agent.cc agent_config.cc database_gate.cc footprint.cc import.cc import_time.cc modules.cc
+    posted.cc sampler.cc stream_types.cc
+    manage/commands.cc manage/device.cc manage/diagnosis.cc manage/reconciler.cc manage/settings.cc
+  DEPS dunlin::inputs dunlin::manage dunlin::runtime
   PRIVATE_DEPS ${CMAKE_DL_LIBS})
 dunlin_program(dunlin-agent
   SOURCES main.cc

@@ -6,7 +6,9 @@
 
 #include "agent/footprint.h"
 #include "agent/import.h"
-#include "agent/inputs/input.h"
+#include "agent/manage/commands.h"
+#include "agent/manage/reconciler.h"
+#include "agent/manage/settings.h"
 #include "agent/modules.h"
 #include "agent/posted.h"
 #include "agent/sampler.h"
@@ -18,11 +20,6 @@
 namespace dunlin::agent {
 
 namespace {
-
-struct ConfiguredInput {
-  std::string type;
-  std::unique_ptr<Input> input;
-};
 
 api::HttpApiOptions api_options(const runtime::NodeConfig& config, Database& database,
                                 Sampler& sampler, SharedTables* tables, std::stop_token stop) {
@@ -41,23 +38,23 @@ api::HttpApiOptions api_options(const runtime::NodeConfig& config, Database& dat
               std::bind_front(store_posted, std::ref(database), std::cref(config.database), stop)};
 }
 
-int run(const runtime::NodeConfig& config, std::vector<ConfiguredInput>& inputs,
-        std::stop_token stop) {
-  keep_heap_small();
-  Result<std::unique_ptr<Database>> database = Database::open(config.database);
-  if (!database.ok()) return runtime::fail_to_start(database.error());
+// Serves HTTP, tables and the desired state while the database is open. Returns when the program
+// stops, or when the device must open its database anew.
+Result<void> serve(Device& device, Reconciler& reconciler, const std::stop_token& stop) {
+  const runtime::NodeConfig config = device.config().node;
+  Database& database = device.database();
+  std::stop_source session = device.session();
+  const std::stop_callback on_stop(stop, [&] { session.request_stop(); });
   std::unique_ptr<SharedTables> tables;
   if (config.database.tables) {
-    auto started = load_tables((*database)->node(), config);
-    if (!started.ok()) return runtime::fail_to_start(started.error());
-    tables = *std::move(started);
+    DUNLIN_ASSIGN(tables, load_tables(database.node(), config));
   }
-  Sampler sampler(**database);
   std::unique_ptr<api::HttpApi> http;
   const auto load_http = [&]() -> Result<void> {
     if (http) return {};
-    DUNLIN_ASSIGN(http, load_http_api((*database)->node(), api_options(config, **database, sampler,
-                                                                       tables.get(), stop)));
+    DUNLIN_ASSIGN(http,
+                  load_http_api(database.node(), api_options(config, database, device.sampler(),
+                                                             tables.get(), session.get_token())));
     return {};
   };
   bool told = false;
@@ -78,19 +75,36 @@ int run(const runtime::NodeConfig& config, std::vector<ConfiguredInput>& inputs,
     return {};
   };
   start_http();
-  for (ConfiguredInput& input : inputs) sampler.start(input.type, std::move(input.input));
   drop_startup_pages();
   // A TLS handshake maps many pages of library code that are rarely needed later. Unmap them
   // whenever the agent connects, to keep its resident memory small.
-  (*database)->node().on_connection(drop_startup_pages);
-  runtime::serve_until(stop, **database, config, {http ? http->port() : 0, 0, answer_commands, [&] {
-                                                    sampler.look_after(), start_http();
-                                                  }});
-  http.reset();
-  sampler.stop();
-  tables.reset();
-  (*database)->close();
-  return 0;
+  database.node().on_connection(drop_startup_pages);
+  runtime::serve_until(session.get_token(), database, config,
+                       {.http_port = http ? http->port() : 0,
+                        .answer_commands = answer_commands,
+                        .beat = [&] { device.sampler().look_after(), start_http(); },
+                        .work = [&] { return reconciler.work(); },
+                        .wake_fd = device.wake_fd()});
+  return {};
+}
+
+int run(AgentConfig config, const std::stop_token& stop) {
+  keep_heap_small();
+  Device device(std::move(config));
+  RemoteSettings settings(device);
+  Commands commands(device);
+  Reconciler reconciler(device, {&settings, &commands});
+  while (true) {
+    Result<void> served = device.open();
+    if (served.ok()) served = serve(device, reconciler, stop);
+    const bool ends = served.ok() ? stop.stop_requested() || device.restarts()
+                                  : !settings.revert(served.error().context);
+    if (ends) device.sampler().stop();
+    device.close();
+    if (!ends) continue;
+    if (!served.ok()) return runtime::fail_to_start(served.error());
+    return stop.stop_requested() ? 0 : runtime::Program::kRestart;
+  }
 }
 
 }  // namespace
@@ -99,18 +113,10 @@ runtime::Program program() {
   return {"dunlin-agent",
           Role::agent,
           [](config::Table& root) -> runtime::Program::Run {
-            auto inputs = std::make_shared<std::vector<ConfiguredInput>>();
-            for (config::Table& table : root.tables("input")) {
-              const std::string type = table.required_text("type");
-              Result<std::unique_ptr<Input>> input = make_input(table);
-              if (!input.ok()) {
-                table.mistake(input.error());
-              } else {
-                inputs->push_back({type, *std::move(input)});
-              }
-            }
-            return [inputs](const runtime::NodeConfig& config, std::stop_token stop) {
-              return run(config, *inputs, std::move(stop));
+            const auto own = std::make_shared<AgentConfig>(read_agent_config(root));
+            return [own](const runtime::NodeConfig& config, std::stop_token stop) {
+              own->node = config;
+              return run(std::move(*own), stop);
             };
           },
           {{"import", kImportHelp, import_file}, {"stream", kStreamTypesHelp, stream_types}}};

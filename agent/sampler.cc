@@ -42,11 +42,12 @@ struct Sampler::Books {
 // An input with its thread. The thread keeps the Runner alive.
 class Sampler::Runner final : public InputSink {
  public:
-  Runner(std::string type, std::unique_ptr<Input> input, Database& database,
+  Runner(std::string type, std::string id, std::unique_ptr<Input> input, DatabaseGate& gate,
          std::shared_ptr<Books> books)
       : type_(std::move(type)),
+        id_(std::move(id)),
         input_(std::move(input)),
-        database_(database),
+        gate_(gate),
         books_(std::move(books)) {}
 
   static void start(const std::shared_ptr<Runner>& self) {
@@ -56,6 +57,7 @@ class Sampler::Runner final : public InputSink {
   void finish(Clock::time_point deadline);
 
   const std::string& type() const { return type_; }
+  const std::string& id() const { return id_; }
   void look();
   bool down();
 
@@ -71,17 +73,17 @@ class Sampler::Runner final : public InputSink {
   // Calls `append` on this thread to write to the database, unless the agent has stopped.
   // `readings` is the number of readings to report as refused if `append` fails.
   Result<void> store(const StreamSchema& schema, std::size_t readings,
-                     const std::function<Result<void>(std::stop_token)>& append);
+                     const DatabaseGate::Use& append);
   bool hangs() const { return patience_ && !storing_ && Clock::now() - since_ > *patience_; }
   void refused(const StreamSchema& schema, const Error& error, std::size_t readings);
   // Limits warnings to one a minute for each source (such as a file) and kind of error. Returns
   // nullopt to suppress this warning, else the number of warnings suppressed before it.
   std::optional<std::uint64_t> may_warn(std::string_view place, const Error& error);
 
-  const std::string type_;
+  const std::string type_, id_;
   const std::unique_ptr<Input> input_;
   // Do not use the database after the agent has abandoned this input as hanging (cut_off_).
-  Database& database_;
+  DatabaseGate& gate_;
   const std::shared_ptr<Books> books_;
   RateLimit warnings_{std::chrono::minutes(1), kPlacesMax};
   std::stop_source stop_;
@@ -107,31 +109,34 @@ Stamp Sampler::Runner::now() {
 }
 
 Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool since_boot) {
-  return store(schema, rows.size(), [&](std::stop_token stop) {
-    return since_boot ? database_.append_since_boot(schema, std::move(rows), std::move(stop))
-                      : database_.append(schema, std::move(rows), std::move(stop));
+  return store(schema, rows.size(), [&](Database& database) {
+    return since_boot ? database.append_since_boot(schema, std::move(rows), stop_.get_token())
+                      : database.append(schema, std::move(rows), stop_.get_token());
   });
 }
 
 Result<void> Sampler::Runner::append_new(const StreamSchema& schema, Rows rows) {
-  return store(schema, rows.size(), [&](std::stop_token stop) -> Result<void> {
-    DUNLIN_TRY(database_.append_new(schema, std::move(rows), std::move(stop)));
+  return store(schema, rows.size(), [&](Database& database) -> Result<void> {
+    DUNLIN_TRY(database.append_new(schema, std::move(rows), stop_.get_token()));
     return {};
   });
 }
 
 Result<void> Sampler::Runner::store(const StreamSchema& schema, std::size_t readings,
-                                    const std::function<Result<void>(std::stop_token)>& append) {
+                                    const DatabaseGate::Use& append) {
   {
     const std::lock_guard lock(mutex_);
     if (cut_off_) return {Errc::closed, "the agent has stopped"};
     storing_ = true;
   }
-  const Result<void> result = append(stop_.get_token());
-  // Flush the first reading at once, so that the person who installs the device sees that it works.
-  // Do not wait for the flush: while this thread blocks, it could miss the sensor's next readings.
-  if (result.ok() && std::exchange(first_, false))
-    (void)database_.flush(std::chrono::milliseconds(0));
+  const Result<void> result = gate_.use(stop_.get_token(), [&](Database& database) -> Result<void> {
+    DUNLIN_TRY(append(database));
+    // Flush the first reading at once, so that the person who installs the device sees that it
+    // works. Do not wait for the flush: while this thread blocks, it could miss the sensor's next
+    // readings.
+    if (std::exchange(first_, false)) (void)database.flush(std::chrono::milliseconds(0));
+    return {};
+  });
   if (!result.ok() && result.error().code != Errc::closed) {
     refused(schema, result.error(), readings);
   }
@@ -145,8 +150,14 @@ Result<void> Sampler::Runner::store(const StreamSchema& schema, std::size_t read
 // Returns the saved read position of a source, such as a file. Flushes the database first, so that
 // the position covers all readings that the input has already appended.
 Result<SourcePosition> Sampler::Runner::position(const std::string& source) {
-  DUNLIN_TRY(database_.flush(kStoredWithin));
-  return database_.position(source);
+  SourcePosition reached;
+  const auto read = [&](Database& database) -> Result<void> {
+    DUNLIN_TRY(database.flush(kStoredWithin));
+    DUNLIN_ASSIGN(reached, database.position(source));
+    return {};
+  };
+  DUNLIN_TRY(gate_.use(stop_.get_token(), read));
+  return reached;
 }
 
 void Sampler::Runner::refused(const StreamSchema& schema, const Error& error,
@@ -172,7 +183,10 @@ void Sampler::Runner::report(const std::string& where, const Error& error, std::
   }
   {
     const std::lock_guard lock(mutex_);
-    if (!cut_off_) database_.node().count_refused(times);
+    const auto count = [&](Database& database) {
+      return database.node().count_refused(times), Result<void>();
+    };
+    if (!cut_off_) (void)gate_.try_use(count);
   }
   // Strip the line number from "file:line", so that all errors in one file share a rate limit.
   const std::size_t end = where.find_last_not_of("0123456789") + 1;
@@ -256,10 +270,10 @@ void Sampler::Runner::finish(Clock::time_point deadline) {
   thread_.detach();
 }
 
-Sampler::Sampler(Database& database) : database_(database), books_(std::make_shared<Books>()) {}
+Sampler::Sampler(DatabaseGate& gate) : gate_(gate), books_(std::make_shared<Books>()) {}
 
-void Sampler::start(const std::string& type, std::unique_ptr<Input> input) {
-  const auto runner = std::make_shared<Runner>(type, std::move(input), database_, books_);
+void Sampler::start(const std::string& type, std::unique_ptr<Input> input, const std::string& id) {
+  const auto runner = std::make_shared<Runner>(type, id, std::move(input), gate_, books_);
   const std::lock_guard lock(mutex_);
   runners_.push_back(runner);
   Runner::start(runner);
@@ -270,17 +284,31 @@ void Sampler::look_after() {
   for (const auto& [type, inputs] : counts().down) {
     if (inputs > 0) failing.push_back(type);
   }
-  if (std::exchange(failing_, failing) != failing) database_.node().set_failing(failing);
+  (void)gate_.try_use([&](Database& database) {
+    return database.node().set_failing(std::move(failing)), Result<void>();
+  });
   const std::lock_guard lock(mutex_);
   for (const auto& runner : runners_) runner->look();
 }
 
 void Sampler::stop(std::chrono::milliseconds patience) {
+  stop_where([](const Runner&) { return true; }, patience);
+}
+
+void Sampler::stop_input(const std::string& id) {
+  stop_where([&](const Runner& runner) { return runner.id() == id; }, kStopPatience);
+}
+
+void Sampler::stop_where(const std::function<bool(const Runner&)>& chosen,
+                         std::chrono::milliseconds patience) {
   const std::lock_guard lock(mutex_);
-  for (const auto& runner : runners_) runner->request_stop();
+  for (const auto& runner : runners_) {
+    if (chosen(*runner)) runner->request_stop();
+  }
   const Clock::time_point deadline = Clock::now() + patience;
-  for (const auto& runner : runners_) runner->finish(deadline);
-  runners_.clear();
+  std::erase_if(runners_, [&](const auto& runner) {
+    return chosen(*runner) && (runner->finish(deadline), true);
+  });
 }
 
 api::InputCounts Sampler::counts() const {

@@ -5,9 +5,9 @@
 #include <string>
 #include <vector>
 
+#include "agent/database_gate.h"
 #include "agent/inputs/input.h"
 #include "common/api/http_api.h"
-#include "dunlin/database.h"
 
 namespace dunlin::agent {
 
@@ -17,17 +17,22 @@ namespace dunlin::agent {
 // input at once; later ones are flushed as configured.
 class Sampler {
  public:
-  explicit Sampler(Database& database);
+  static constexpr std::chrono::seconds kStopPatience{2};
+
+  explicit Sampler(DatabaseGate& gate);
   ~Sampler() { stop(); }
 
-  void start(const std::string& type, std::unique_ptr<Input> input);
+  // Starts an input. `id` names it for stop_input(); several inputs may share an id.
+  void start(const std::string& type, std::unique_ptr<Input> input, const std::string& id = {});
+  // Stops the inputs with this id, in the same way as stop().
+  void stop_input(const std::string& id);
 
   // Logs inputs that hang, and reports failing inputs to the node. Call it every few seconds.
   void look_after();
 
   // Stops all inputs. Waits up to `patience` for them and then abandons the threads of hanging
   // inputs, which can no longer touch the database or this object. Idempotent.
-  void stop(std::chrono::milliseconds patience = std::chrono::seconds(2));
+  void stop(std::chrono::milliseconds patience = kStopPatience);
 
   api::InputCounts counts() const;  // may be called from any thread
 
@@ -35,9 +40,11 @@ class Sampler {
   struct Books;
   class Runner;
 
-  Database& database_;
+  void stop_where(const std::function<bool(const Runner&)>& chosen,
+                  std::chrono::milliseconds patience);
+
+  DatabaseGate& gate_;
   std::shared_ptr<Books> books_;
-  std::vector<std::string> failing_;  // the failing inputs, as last reported to the node
   mutable std::mutex mutex_;
   std::vector<std::shared_ptr<Runner>> runners_;
 };

@@ -8,7 +8,7 @@ add_subdirectory(image)
 dunlin_library(cli COLD
   SOURCES answer.cc authority_log.cc broker.cc broker_files.cc enrol.cc fleet.cc issuer.cc tokens.cc trust.cc wifi.cc
     dashboards/grafana.cc dashboards/panels.cc dashboards/promql.cc
-  DEPS dunlin::config dunlin::http dunlin::runtime dunlin::security
+  DEPS dunlin::config dunlin::http dunlin::manage dunlin::runtime dunlin::security
   PRIVATE_DEPS dunlin_httplib OpenSSL::Crypto nlohmann_json::nlohmann_json)
 add_subdirectory(node)
 add_subdirectory(commands)

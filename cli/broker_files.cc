@@ -4,9 +4,25 @@
 #include <map>
 
 #include "common/base/host_port.h"
+#include "common/manage/desired_state.h"
 #include "common/runtime/topics.h"
 
 namespace dunlin::cli {
+
+namespace {
+
+// Returns the lines that let a member use the topics for managing the devices of one cell.
+std::string management_rights(const std::string& fleet, const std::string& cell,
+                              const security::Certificate& certificate) {
+  const security::Member& member = *certificate.member();
+  const auto desired = [&](const std::string& device) {
+    return runtime::topic_root(fleet, cell) + manage::kDesiredTopic + device + "\n";
+  };
+  if (member.is_agent()) return "topic read " + desired(certificate.node().to_string());
+  return member.may_manage() ? "topic write " + desired("+") : "";
+}
+
+}  // namespace
 
 std::string broker_configuration(const std::string& folder, const std::vector<std::string>& hosts,
                                  std::uint16_t port, const std::string& user) {
@@ -90,6 +106,7 @@ std::string broker_rights(const std::string& fleet, const NodeId& authority,
         // agent could fill the broker with retained messages for nodes that do not exist.
         for (const NodeId& each : fetching[cell]) out += "topic write " + inbox(each) + "\n";
       }
+      if (cell != kBackboneName) out += management_rights(fleet, cell, certificate);
       if (!gateway) continue;
       all(TopicClass::hello);
       all(TopicClass::gate);

@@ -6,50 +6,56 @@
 #include "common/runtime/summariser.h"
 #include "common/runtime/tables/table_service.h"
 #include "common/runtime/version.h"
+#include "gateway/device_endpoints.h"
 
 namespace {
 
 using namespace dunlin;
 
-// Runs the gateway: replicates the agents' logs and serves HTTP queries until stopped.
+api::HttpApiOptions api_options(const runtime::NodeConfig& config, const Database& database,
+                                SharedTables& tables) {
+  return {.listen = config.http_listen,
+          .database = database.path(),
+          .version = kVersion,
+          .revision = kRevision,
+          .log_level = config.log_level,
+          .log_format = config.log_format,
+          .http_exposed = config.http_exposed,
+          .http_hosts = config.http_hosts,
+          .https_listen = config.https_listen,
+          .tls = {config.member_files.certificate, config.member_files.key,
+                  config.member_files.authority, config.browser_certificate, config.browser_key},
+          .cells = config.database.cells,
+          .issuer = config.issuer,
+          .readings = config.http_readings,
+          .tables = &tables};
+}
+
+// Replicates the agents' logs, manages the devices and serves HTTP until `stop` is requested. The
+// parts end in the reverse order of their start, so each can use the earlier ones until its end.
+Result<void> serve(const runtime::NodeConfig& config, const std::stop_token& stop) {
+  DUNLIN_ASSIGN(const std::unique_ptr<Database> database, Database::open(config.database));
+  const auto tables = runtime::TableService::start(database->node(), config.database.data_dir);
+  DUNLIN_ASSIGN(const auto controller, gateway::Controller::start(*database, *tables, config));
+  api::HttpApiOptions options = api_options(config, *database, *tables);
+  options.on_event = [&](const Event& event) { controller->on_event(event); };
+  options.add_routes = [&](http::Server& server, api::Guard&) {
+    gateway::add_device_endpoints(server, *controller);
+  };
+  DUNLIN_ASSIGN(const auto http, api::HttpApi::start(database->node(), std::move(options)));
+  controller->reread_plan();  // the tables may have changed before their events had a receiver
+  const runtime::Summariser summariser(database->path());
+  const auto answer_commands = [&](FileDescriptor listener) {
+    return http->answer_commands(std::move(listener)), Result<void>();
+  };
+  runtime::serve_until(stop, *database, config,
+                       {http->port(), http->https_port(), answer_commands});
+  return {};
+}
+
 int run(const runtime::NodeConfig& config, std::stop_token stop) {
-  Result<std::unique_ptr<Database>> database = Database::open(config.database);
-  if (!database.ok()) return runtime::fail_to_start(database.error());
-  std::unique_ptr<runtime::TableService> tables =
-      runtime::TableService::start((*database)->node(), config.database.data_dir);
-  Result<std::unique_ptr<api::HttpApi>> http = api::HttpApi::start(
-      (*database)->node(),
-      {config.http_listen,
-       (*database)->path(),
-       kVersion,
-       kRevision,
-       {},
-       config.log_level,
-       config.log_format,
-       config.http_exposed,
-       config.http_hosts,
-       config.https_listen,
-       {config.member_files.certificate, config.member_files.key, config.member_files.authority,
-        config.browser_certificate, config.browser_key},
-       config.database.cells,
-       config.issuer,
-       config.http_readings,
-       tables.get()});
-  if (!http.ok()) return runtime::fail_to_start(http.error());
-  {
-    // The summariser must stop before the database closes. SQLite does not remove a WAL that still
-    // has a reader.
-    const runtime::Summariser summariser((*database)->path());
-    runtime::serve_until(stop, **database, config,
-                         {(*http)->port(), (*http)->https_port(), [&](FileDescriptor listener) {
-                            (*http)->answer_commands(std::move(listener));
-                            return Result<void>();
-                          }});
-  }
-  http->reset();
-  tables.reset();  // stop the tables first, so that a running write can still reach the log
-  (*database)->close();
-  return 0;
+  const Result<void> served = serve(config, stop);
+  return served.ok() ? 0 : runtime::fail_to_start(served.error());
 }
 
 }  // namespace

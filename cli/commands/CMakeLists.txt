@@ -2,6 +2,6 @@ dunlin_library(commands COLD
   SOURCES
     backup.cc commands.cc console.cc context.cc dashboards.cc device.cc doctor.cc enrol.cc
     examples.cc export.cc fleet.cc help.cc image.cc image_write.cc import.cc key_value.cc
-    node_command.cc passphrase.cc quarantine.cc readings.cc shell.cc sql_advice.cc status.cc
-    table.cc terminal.cc
+    node_command.cc passphrase.cc quarantine.cc readings.cc run.cc scope.cc settings.cc shell.cc
+    sql_advice.cc status.cc table.cc terminal.cc
   DEPS dunlin::agent dunlin::image dunlin::node_client)

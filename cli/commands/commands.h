@@ -37,6 +37,8 @@ void add_image_commands(CLI::App& app, Command& chosen);
 void add_table_commands(CLI::App& app, Command& chosen);
 void add_import_command(CLI::App& app, Command& chosen);
 void add_key_value_commands(CLI::App& app, Command& chosen);
+void add_settings_commands(CLI::App& app, Command& chosen);
+void add_run_commands(CLI::App& app, Command& chosen);
 void add_backup_commands(CLI::App& app, Command& chosen);
 
 // Helpers for all commands.

@@ -33,6 +33,7 @@ struct DeviceOptions {
   std::string wifi_passphrase_file;
   std::string gateway_url;
   bool nothing_counts = false;
+  bool manages = false;
 };
 
 // Returns the certificate of the only member with that node id, or else with that name.
@@ -131,7 +132,7 @@ Result<int> add(const DeviceOptions& asked) {
   }
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(asked.folder, passphrase_from(asked.passphrase_file)));
   const security::Member member{fleet.name(), asked.cell.empty() ? "default" : asked.cell,
-                                asked.role, asked.name};
+                                asked.role, asked.name, asked.manages};
   DUNLIN_ASSIGN(security::Bundle bundle, fleet.add(member, utc_now(), asked.days, asked.hosts));
   bundle.wifi = std::move(wifi);
   const std::string path = asked.out.empty() ? asked.name + ".bundle" : asked.out;
@@ -163,8 +164,15 @@ Result<security::Certificate> lasting(const DeviceOptions& asked,
   DUNLIN_ASSIGN(security::Certificate latest, fleet.member(shown.node()));
   const UtcMicros now = utc_now();
   const UtcMicros third = asked.days * UtcMicros{86'400'000'000} / 3;
-  if (now < latest.validity().until - third) return latest;
-  return fleet.admit(latest.public_key(), *latest.member(), now, asked.days, latest.hosts());
+  security::Member member = *latest.member();
+  member.manages = member.manages || asked.manages;
+  if (member.manages && member.role != "gateway")
+    return {Errc::invalid_argument, "--manage is for gateways, but " + member.name + " is none"};
+  if (member == *latest.member() && now < latest.validity().until - third) return latest;
+  // Nodes keep the certificate that expires last, so the new one must outlast the present one.
+  const auto days_left = static_cast<int>((latest.validity().until - now) / kUtcDay);
+  return fleet.admit(latest.public_key(), member, now, std::max(asked.days, days_left + 2),
+                     latest.hosts());
 }
 
 Result<int> renew_device(const DeviceOptions& asked) {
@@ -220,6 +228,9 @@ void add_device_commands(CLI::App& app, Command& chosen) {
       "Cell of the device (default: default). Gateways and readers may have several, separated by "
       "commas. Use _core for a reader of all cells, and CELL,_core for a keeper of all logs");
   add_roles(*command, asked->role);
+  constexpr const char* kManage =
+      "Let this gateway give settings, rules, commands and updates to devices";
+  command->add_flag("--manage", asked->manages, kManage)->needs("--gateway");
   command->add_option("--host", asked->hosts,
                       "Host names and addresses of the gateway, for its HTTPS certificate");
   command->add_option("--days", asked->days, "Days until its certificate expires (default: 825)")
@@ -244,6 +255,7 @@ void add_device_commands(CLI::App& app, Command& chosen) {
   command
       ->add_option("--days", asked->days, "Days until the new certificate expires (default: 825)")
       ->check(CLI::Range(1, 7300));
+  command->add_flag("--manage", asked->manages, kManage);
   command->callback([&chosen, asked] { chosen = [asked] { return renew_device(*asked); }; });
 
   command = device->add_subcommand(

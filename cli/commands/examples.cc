@@ -34,6 +34,15 @@ dunlin put config/interval 10s --wait gateways=1
 dunlin get config/interval
 dunlin del config/interval
 dunlin keys config/
+dunlin set greenhouse-7 input.host.interval=10s
+dunlin set --cell north track.samples.flush_interval=1min log.level=
+dunlin diff
+dunlin diff greenhouse-7
+dunlin run greenhouse-7 restart-input modbus --expires 1h
+dunlin run --cell north diagnose
+dunlin results 1a1f2c3d4e5f60 --output
+dunlin rollout
+dunlin rollout 1a1f2c3d4e5f60 --stop
 dunlin fleet init mountain --broker broker.example.org
 dunlin fleet show
 dunlin fleet export > authority.crt
@@ -42,7 +51,7 @@ dunlin fleet publish
 dunlin fleet token greenhouse-7 --cell north > greenhouse-7.token
 dunlin fleet serve --listen 127.0.0.1:7390
 dunlin device add greenhouse-7 --cell north
-dunlin device add gate --gateway --cell north --host gate.example.org
+dunlin device add gate --gateway --manage --cell north --host gate.example.org
 dunlin device renew greenhouse-7.bundle
 dunlin device revoke greenhouse-7
 dunlin enrol --token-file greenhouse-7.token

@@ -57,6 +57,7 @@ void print_json(const Fleet& fleet, const std::vector<security::Certificate>& me
                               {"name", member.name},
                               {"cell", member.cell},
                               {"role", member.role},
+                              {"manages", member.may_manage()},
                               {"valid_until_us", each.validity().until},
                               {"revoked", revoked.contains(each.node())}});
   }
@@ -78,7 +79,7 @@ Result<int> show(const FleetOptions& asked) {
     std::printf("%-32s  %-8s %-12s %-10s %s\n", each.node().to_string().c_str(),
                 member.role.c_str(), member.cell.c_str(),
                 revoked.contains(each.node()) ? "revoked" : day_of(each.validity().until).c_str(),
-                member.name.c_str());
+                (member.name + (member.manages ? " (manages devices)" : "")).c_str());
   }
   return kOk;
 }

@@ -14,10 +14,13 @@ struct Section {
 };
 
 // The main help begins a new section at each of these commands.
-const std::map<std::string, std::string> kSectionAt = {
-    {"status", "Watch the fleet"}, {"streams", "Readings"},
-    {"sql", "SQL and tables"},     {"fleet", "Members and certificates"},
-    {"snapshot", "Maintenance"},   {"context", "This program"}};
+const std::map<std::string, std::string> kSectionAt = {{"status", "Watch the fleet"},
+                                                       {"streams", "Readings"},
+                                                       {"sql", "SQL and tables"},
+                                                       {"set", "Manage devices"},
+                                                       {"fleet", "Members and certificates"},
+                                                       {"snapshot", "Maintenance"},
+                                                       {"context", "This program"}};
 
 // The placeholders for the values of options. Other options use the last word of their name.
 const std::map<std::string, std::string> kPlaceholders = {
@@ -25,7 +28,8 @@ const std::map<std::string, std::string> kPlaceholders = {
     {"disk", "FILE"},      {"out", "PATH"},        {"from", "TIME"},      {"to", "TIME"},
     {"as-of", "TIME"},     {"every", "LENGTH"},    {"timeout", "LENGTH"}, {"last", "COUNT"},
     {"after", "ID"},       {"wait", "gateways=N"}, {"gateway", "URL"},    {"broker", "HOST"},
-    {"listen", "ADDRESS"}, {"profiles", "DIR"},    {"programs", "DIR"},   {"cache", "DIR"}};
+    {"expires", "LENGTH"}, {"listen", "ADDRESS"},  {"profiles", "DIR"},   {"programs", "DIR"},
+    {"cache", "DIR"}};
 
 std::string capitals(std::string text) {
   for (char& c : text) c = static_cast<char>(std::toupper(c));

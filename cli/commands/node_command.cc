@@ -26,9 +26,10 @@ std::size_t gateways_in(std::string_view wait) {
 
 Result<Target> find_node(const TargetOptions& named, Needs needs) {
   if (needs == Needs::nothing) return Target();
-  DUNLIN_ASSIGN(
-      const std::vector<Target> found,
-      find_targets(named, needs == Needs::agent ? std::optional(Role::agent) : std::nullopt));
+  std::optional<Role> role;
+  if (needs == Needs::agent) role = Role::agent;
+  if (needs == Needs::gateway) role = Role::gateway;
+  DUNLIN_ASSIGN(const std::vector<Target> found, find_targets(named, role));
   const Target& node = found.front();
   if (needs != Needs::files || node.has_files()) return node;
   if (node.url.empty())

@@ -16,9 +16,9 @@ struct NodeArguments {
   bool dry_run = false;
 };
 
-// Says which node must be found before a command runs: any node, an agent, or a node whose files we
-// may read. Use `nothing` for a command that finds its node by itself.
-enum class Needs { node, agent, files, nothing };
+// Says which node must be found before a command runs: any node, an agent, a gateway, or a node
+// whose files we may read. Use `nothing` for a command that finds its node by itself.
+enum class Needs { node, agent, gateway, files, nothing };
 Result<Target> find_node(const TargetOptions& named, Needs needs);
 
 // Adds a command with the options that name a node. It finds the node before it calls `run`.

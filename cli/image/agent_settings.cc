@@ -24,6 +24,7 @@ std::string agent_settings(const Profile& profile) {
                      "\nmin_free_bytes = " + std::to_string(profile.agent.min_free_bytes) +
                      "\n\n[[track]]\nname = \"samples\"\nflush_interval = \"" +
                      std::to_string(profile.agent.flush_interval.count()) + "us\"\n";
+  text += "\n[manage]\nclass = \"" + profile.name + "\"\n";
   text += "\n[[input]]\ntype = \"host\"\ninterval = \"10s\"\ndisk_path = \"/data\"\n";
   const auto& sensors = profile.sensors;
   const auto has = [&](const char* type) {

@@ -62,6 +62,7 @@ class Serving final : public HttpApi {
   void add_routes(http::Server& server) {
     add_endpoints(server, node_, metrics_, guard_, events_, options_);
     readings_.add_routes(server);
+    if (options_.add_routes) options_.add_routes(server, guard_);
   }
 
   void wake_streams() {
@@ -74,6 +75,7 @@ class Serving final : public HttpApi {
     if (event.kind == Event::Kind::change) events_.table_changed(event.subject);
     if (event.kind == Event::Kind::conflict) events_.table_changed("conflicts");
     if (event.kind == Event::Kind::schema) events_.table_changed("sqlite_schema");
+    if (options_.on_event) options_.on_event(event);
     wake_streams();
   }
 

@@ -12,7 +12,13 @@
 #include "common/telemetry/log.h"
 #include "dunlin/tables.h"
 
+namespace dunlin::http {
+class Server;
+}
+
 namespace dunlin::api {
+
+class Guard;
 
 // Failure counts of the agent's sensor inputs, which the agent supplies for /metrics.
 struct InputCounts {
@@ -52,6 +58,9 @@ struct HttpApiOptions {
   SharedTables* tables = nullptr;  // runs SQL writes; null if the node has no shared tables
   // Stores readings durably and returns how many were new. Gateways leave this function empty.
   std::function<Result<std::size_t>(PostedReadings)> append = {};
+  // Adds further endpoints to each server. Their handlers must ask the guard before they write.
+  std::function<void(http::Server&, Guard&)> add_routes = {};
+  OnEvent on_event = {};  // also receives the events of the tables; must not block
 };
 
 // The HTTP endpoints of a node (common/doc/http.md). Serves until it is destroyed; `node` and the

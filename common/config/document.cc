@@ -78,7 +78,9 @@ Result<Document> Document::load(const Source& source) {
     DUNLIN_ASSIGN(Tree later, parse_file(path));
     merge(tree, std::move(later));
   }
-  return Document(std::move(tree), source.environment);
+  Document document(std::move(tree), source.environment);
+  apply_settings(document.state_->root, source.settings, document.state_->mistakes);
+  return document;
 }
 
 Result<Document> Document::parse(std::string_view toml, const std::string& name,

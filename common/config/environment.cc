@@ -2,6 +2,7 @@
 #include <cctype>
 #include <charconv>
 
+#include "common/config/nearest.h"
 #include "common/config/table.h"
 #include "common/config/tree.h"
 
@@ -42,6 +43,49 @@ Tree* step(Tree& tree, const std::string& key, const std::string& variable) {
   made.file = variable;
   tree.members.push_back({key, std::move(made)});
   return &tree.members.back().value;
+}
+
+Tree override_of(const std::string& origin, const std::string& value) {
+  Tree tree;
+  tree.kind = Tree::Kind::text;
+  tree.file = origin;
+  tree.text = value;
+  tree.from_environment = true;
+  return tree;
+}
+
+// Returns whether an override from `origin` may replace `node`. It may not replace a section.
+bool is_replaceable(const Tree* node, const std::string& origin) {
+  return node != nullptr && !node->is_array_of_tables() &&
+         (node->kind != Tree::Kind::table || (node->members.empty() && node->file == origin));
+}
+
+// Returns the table of [[section]] that is called `name`. Adds one if `may_add` is set.
+Result<Tree*> named_table(Tree& root, const std::string& section, const std::string& name,
+                          bool may_add) {
+  Tree* const tables = step(root, section, "setting");
+  if (tables->kind == Tree::Kind::table && tables->members.empty())
+    tables->kind = Tree::Kind::array;
+  const std::string name_key = section == "input" ? "id" : "name";
+  std::vector<std::string> names;
+  Tree* found = nullptr;
+  for (Tree& table : tables->items) {
+    const Tree* own = table.find(name_key);
+    if (own == nullptr) own = table.find("type");
+    names.push_back(own == nullptr ? "" : own->text);
+    if (names.back() != name) continue;
+    if (found != nullptr)
+      return {Errc::config, "several [[" + section + "]] are called " + name + "; give each an " +
+                                name_key + " in the device's configuration"};
+    found = &table;
+  }
+  if (found != nullptr) return found;
+  if (!may_add)
+    return {Errc::config, "no [[" + section + "]] is called " + name + did_you_mean(name, names)};
+  Tree& added = tables->items.emplace_back();
+  added.file = "setting " + section + "." + name;
+  added.members.push_back({name_key, override_of(added.file, name)});
+  return &added;
 }
 
 const std::string* lookup(const Environment& environment, std::string_view name) {
@@ -124,19 +168,39 @@ void apply_overrides(Tree& root, const Environment& environment,
     for (const std::string& key : path) {
       if (node != nullptr) node = step(*node, key, variable);
     }
-    const bool fits =
-        node != nullptr && !node->is_array_of_tables() &&
-        (node->kind != Tree::Kind::table || (node->members.empty() && node->file == variable));
-    if (!fits) {
+    if (!is_replaceable(node, variable)) {
       if (path.size() > 1) mistakes.push_back(variable + ": the configuration has no such key");
       continue;
     }
-    *node = Tree{};
-    node->kind = Tree::Kind::text;
-    node->file = variable;
-    node->text = value;
-    node->from_environment = true;
+    *node = override_of(variable, value);
     node->optional = path.size() == 1;
+  }
+}
+
+void apply_settings(Tree& root, const std::map<std::string, std::string>& settings,
+                    std::vector<std::string>& mistakes) {
+  for (const auto& [key, value] : settings) {
+    const std::string origin = "setting " + key;
+    std::vector<std::string> path(1);
+    for (const char c : key) c == '.' ? (void)path.emplace_back() : path.back().push_back(c);
+    Tree* node = &root;
+    if (path.size() > 2 && (path[0] == "input" || path[0] == "track" || path[0] == "stream")) {
+      const bool may_add = path[0] != "input" || settings.contains("input." + path[1] + ".type");
+      const Result<Tree*> table = named_table(root, path[0], path[1], may_add);
+      if (!table.ok()) {
+        mistakes.push_back(origin + ": " + table.error().context);
+        continue;
+      }
+      node = *table;
+      path.erase(path.begin(), path.begin() + 2);
+    }
+    for (const std::string& part : path) node = node == nullptr ? node : step(*node, part, origin);
+    if (!is_replaceable(node, origin)) {
+      mistakes.push_back(origin + ": the configuration has no such key");
+      continue;
+    }
+    *node = override_of(origin, value);
+    node->remote = true;
   }
 }
 

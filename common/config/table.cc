@@ -67,6 +67,10 @@ Tree* Table::ask(std::string_view key) const {
 
 std::string Table::path(std::string_view key, std::string fallback) {
   const Tree* const member = ask(key);
+  if (member != nullptr && member->remote) {
+    mistake(key, "names a file, so only the device's own configuration may set it");
+    return fallback;
+  }
   const std::string given = text(key, std::move(fallback));
   if (member == nullptr || member->from_environment || given.empty() || given.starts_with('/'))
     return given;

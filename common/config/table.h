@@ -2,6 +2,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -95,6 +96,9 @@ class Document {
   struct Source {
     std::string path;
     Environment environment;
+    // Values from another machine, by keys such as "input.host.interval". They override files and
+    // environment, and may not name a path. See apply_settings() in tree.h.
+    std::map<std::string, std::string> settings = {};
   };
   // Errors: `not_found`, `io`, or `config` for a syntax error ("file:line:column: what").
   static Result<Document> load(const Source& source);

@@ -26,6 +26,7 @@ struct Tree {
   bool boolean = false;
   // The value is the text of an environment variable. It is converted when the program reads it.
   bool from_environment = false;
+  bool remote = false;             // the value comes from Document::Source::settings
   bool optional = false;           // never report this key as unknown
   bool opened = false;             // the program has read this table, so report its unknown keys
   std::vector<Member> members;     // a table's members, in file order
@@ -59,6 +60,12 @@ void merge(Tree& onto, Tree&& later);
 // for that key.
 void apply_overrides(Tree& root, const Environment& environment,
                      std::vector<std::string>& mistakes);
+
+// Sets a.b for every setting "a.b". In [[input]], the second part of a key selects the table by its
+// `id`, or else by its `type`. In [[track]] and [[stream]], it selects the table by its `name`.
+// Adds such a table if none matches; a new [[input]] needs a setting for its `type`.
+void apply_settings(Tree& root, const std::map<std::string, std::string>& settings,
+                    std::vector<std::string>& mistakes);
 
 // Replaces ${VAR} and ${VAR:-default} in all texts that come from a file; $${ is a literal ${.
 void substitute(Tree& tree, const Environment& environment, std::vector<std::string>& mistakes);

@@ -77,7 +77,8 @@ export async function tables() {
   const { rows } = await sql<[string, string, string, number]>(`
     SELECT t.name, c.name, c.type, c.pk
     FROM pragma_table_list t, pragma_table_info(t.name, t.schema) c
-    WHERE t.schema = 'tables' AND t.strict ORDER BY t.name = 'kv', t.name, c.cid`);
+    WHERE t.schema = 'tables' AND t.strict
+    ORDER BY t.name GLOB 'fleet_*', t.name = 'kv', t.name, c.cid`);
   for (const [table, name, type, key] of rows) {
     found.set(table, [...(found.get(table) ?? []), { name, type, key: key > 0 }]);
   }

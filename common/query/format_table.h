@@ -27,6 +27,9 @@ struct Reading {
   Value time;  // UTC microseconds; NULL if the time is unknown
   std::string stream, node, name;
   std::vector<std::pair<std::string, Value>> fields = {};  // without the missing values
+  // The logical time at which the device logged the reading: milliseconds since 1970 times 65,536,
+  // plus a counter. It never goes back while the device keeps its database.
+  std::uint64_t logged = 0;
 };
 // Formats {"time":...,"stream":...,"node":...,"name":...,"fields":{...}} on one line.
 std::string format_json(const Reading& reading);

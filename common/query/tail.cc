@@ -34,6 +34,13 @@ Result<std::shared_ptr<Tail>> Tail::open(const std::string& path, std::string st
   return tail;
 }
 
+Result<std::shared_ptr<Tail>> Tail::open_track(const std::string& path, Track track) {
+  DUNLIN_ASSIGN(storage::LogFiles files, storage::open_log_files(path));
+  std::shared_ptr<Tail> tail(new Tail(std::move(files), ""));
+  tail->track_ = track;
+  return tail;
+}
+
 Result<void> Tail::skip_stored() {
   DUNLIN_TRY(feed_.changed());
   DUNLIN_ASSIGN(auto select, files_.db.prepare("SELECT node, epoch, track, state FROM logs"));
@@ -50,15 +57,13 @@ Result<void> Tail::skip_stored() {
 // node's log of metadata (its control track) has changed.
 Result<void> Tail::find_changes() {
   DUNLIN_ASSIGN(const std::vector<storage::FeedLog> logs, feed_.changed());
-  bool outdated = catalog_ == nullptr;
   for (const storage::FeedLog& log : logs) {
     const bool control = log.log.track == kControlTrack;
-    const bool new_log = taken_.try_emplace(log.log).first->second.empty();
-    outdated = outdated || control || new_log;
+    if (!control && log.log.track != track_.value_or(log.log.track)) continue;
+    if (control || taken_[log.log].empty()) catalog_.reset();
     if (!control) changed_.push_back(log);
   }
-  if (!outdated) return {};
-  DUNLIN_ASSIGN(catalog_, Catalog::load(files_.db));
+  if (catalog_ != nullptr) return {};
   for (const auto& [id, log] : std::exchange(undefined_, {})) changed_.push_back(log);
   return {};
 }
@@ -75,6 +80,9 @@ Result<std::vector<Reading>> Tail::next() {
     DUNLIN_ASSIGN(const auto segment, feed_.next(log, taken_[log.log]));
     if (!segment) continue;
     DUNLIN_ASSIGN(const std::vector<Entry> entries, segment->entries());
+    if (catalog_ == nullptr) {
+      DUNLIN_ASSIGN(catalog_, Catalog::load(files_.db));
+    }
     if (auto readings = readings_of(log.log, entries)) {
       taken_[log.log].insert(segment->fresh);
       changed_.push_back(log);
@@ -99,8 +107,12 @@ std::optional<std::vector<Reading>> Tail::readings_of(const LogId& id,
       if (entry.seq > log->last || (!stream_.empty() && shape.stream->name != stream_)) continue;
       const Rows& rows = samples->rows;
       for (std::size_t row = 0; row < rows.size(); ++row) {
-        readings.push_back(
-            {utc_of_row(*log, *samples, row), shape.stream->name, log->node, log->name});
+        readings.push_back({utc_of_row(*log, *samples, row),
+                            shape.stream->name,
+                            log->node,
+                            log->name,
+                            {},
+                            entry.hlc.value});
         for (std::size_t i = 0; i < std::min(rows.fields(), shape.fields.size()); ++i) {
           if (rows.cell(row, i).kind == Cell::Kind::missing) continue;
           readings.back().fields.emplace_back(

@@ -14,6 +14,8 @@ class Tail {
  public:
   // An empty `stream` selects all streams. Returns the errors of Reader::open().
   static Result<std::shared_ptr<Tail>> open(const std::string& path, std::string stream);
+  // Like open(), but reads only one track of each node, and begins with the stored readings.
+  static Result<std::shared_ptr<Tail>> open_track(const std::string& path, Track track);
 
   // Returns the new readings of at most one segment, and never waits.
   Result<std::vector<Reading>> next();
@@ -32,6 +34,7 @@ class Tail {
 
   storage::LogFiles files_;
   const std::string stream_;
+  std::optional<Track> track_;
   storage::Feed feed_{files_};
   std::unique_ptr<const Catalog> catalog_;
   std::map<LogId, IntervalSet> taken_;

@@ -72,9 +72,6 @@ class Forwarder {
   std::map<Key, Waiting> waiting_;
   std::size_t waiting_bytes_ = 0;
   std::set<Key> early_;  // segments that another gateway forwarded while we were storing them
-  // When the gateway last checked whether its process was suspended. Empty while it forwards
-  // nothing.
-  std::optional<Instant> looked_;
   Instant forwarded_{};
   Instant late_until_{};
 };

@@ -30,6 +30,7 @@ struct ReplicaOptions {
   Bytes certificate = {};                     // this node's certificate, if the fleet uses them
   std::uint64_t seed = 1;
   std::string version = {};  // the program's version, announced to peers; may be empty
+  std::vector<std::string> capabilities = {};  // further features to announce to peers
 };
 
 // The persistent state from which a replica starts.
@@ -88,6 +89,9 @@ class Replica {
   // Returns how many gateways are known to store an entry that this node wrote. A gateway includes
   // itself.
   std::size_t gateways_holding(const LogId& log, Seq seq) const;
+  // Returns whether a gateway has acknowledged the newest entry of this node's log on `track`.
+  bool delivered(Track track) const;
+  std::optional<UtcMicros> utc(const Moment& now) const { return context_.clock.utc(now); }
   // Returns the public key of a peer that is up, else null.
   const Bytes* key_of(const NodeId& node) const;
   // Returns the nodes known to be in `cell` (a group of nodes).

@@ -14,6 +14,8 @@ std::vector<std::string> Replica::capabilities() const {
   if (interest.scope == Interest::Scope::fleet) capabilities.emplace_back(kKeepsFleet);
   if (!interest.follows.empty()) capabilities.emplace_back(kFollows);
   if (!options_.version.empty()) capabilities.push_back("dunlin/" + options_.version);
+  capabilities.insert(capabilities.end(), options_.capabilities.begin(),
+                      options_.capabilities.end());
   return capabilities;
 }
 

@@ -65,6 +65,12 @@ bool Replica::keeps_other_cells() const {
   });
 }
 
+bool Replica::delivered(Track track) const {
+  const LogRecord* const log = context_.table.find({self(), epoch(), track});
+  if (log == nullptr || log->state.head() == 0) return false;
+  return gateways_holding(log->state.id(), log->state.head()) > 0;
+}
+
 std::size_t Replica::gateways_holding(const LogId& log, Seq seq) const {
   const AckLedger& acks = uplink_.ledger();
   if (!acks.rolled_back(log, seq))

@@ -9,8 +9,8 @@ configure_file(version.h.in ${CMAKE_BINARY_DIR}/generated/common/runtime/version
 
 dunlin_library(runtime COLD
   SOURCES
-    ack_watch.cc broker_access.cc broker_link.cc database.cc disk.cc disk_queue.cc disks.cc health.cc
-    interest.cc local_socket.cc mailbox.cc muted.cc new_rows.cc node.cc node_config.cc print_sql.cc
+    ack_watch.cc broker_access.cc broker_link.cc database.cc disk.cc disk_queue.cc disks.cc
+    extra_topics.cc health.cc interest.cc local_socket.cc mailbox.cc muted.cc new_rows.cc node.cc node_config.cc print_sql.cc
     program.cc read_ahead.cc service_manager.cc split_write.cc summariser.cc topics.cc
     tables/table_request.cc
   DEPS dunlin::replication dunlin::query dunlin::transport dunlin::security dunlin::telemetry

@@ -17,6 +17,7 @@ void BrokerLink::up() {
   const std::lock_guard lock(mutex_);
   log::info("broker_connected");
   state_.connected = true;
+  state_.connects += 1;
   state_.reason.clear();
   attempts_ = 0;
   told_at_.reset();

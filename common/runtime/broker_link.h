@@ -16,6 +16,7 @@ struct BrokerState {
   std::string reason = {};  // why the link is down; "" until the first attempt has ended
   // Number of disconnects and failed connection attempts since startup, keyed by error name.
   std::map<std::string, std::uint64_t> failures = {};
+  std::uint64_t connects = 0;  // successful connection attempts since startup
 };
 
 // Tracks the state of the broker connection. During an outage, logs the cause immediately, after a

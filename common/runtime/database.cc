@@ -84,6 +84,9 @@ Result<void> check_names(const DatabaseOptions& options) {
     if (!runtime::is_cell_name(cell))
       return {Errc::invalid_argument, "invalid cell name \"" + cell + "\""};
   }
+  const auto too_long = [](const std::string& name) { return name.size() > kNameBytesMax; };
+  if (options.capabilities.size() > 8 || std::ranges::any_of(options.capabilities, too_long))
+    return {Errc::invalid_argument, "a node announces at most 8 capabilities of 128 bytes"};
   if (options.tracks.empty()) return {Errc::invalid_argument, "a node needs at least one track"};
   for (const TrackOptions& track : options.tracks) {
     if (track.flush_readings == 0 || track.flush_readings > kEntryReadingsMax) {
@@ -184,6 +187,7 @@ Result<runtime::NodeOptions> node_options(const DatabaseOptions& options) {
     replica.cells.emplace_back(kBackboneName);
   replica.role = gateway ? Role::gateway : Role::agent;
   replica.version = kVersion;
+  replica.capabilities = options.capabilities;
   replica.seed = security::random_u64();
   replica.uplink.pushes = !gateway;
   replica.receiver.archives = gateway;

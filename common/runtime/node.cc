@@ -93,6 +93,7 @@ Node::Node(NodeOptions options, std::unique_ptr<Transport> transport, Signer& si
     : options_(std::move(options)),
       replica_(options_.replica, Nonce{security::random_u64()}, signer, verifier),
       transport_(std::move(transport)),
+      extra_topics_(transport_.get(), [this] { post([this](const Moment&) { listen(); }); }),
       mailbox_(options_.mailbox_bytes_max),
       bulk_(options_.mailbox_bytes_max / 2),
       muted_(options_.muted_for),
@@ -215,6 +216,10 @@ void Node::count_refused(std::uint64_t readings) {
 }
 
 void Node::set_failing(std::vector<std::string> types) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (std::exchange(failing_, types) == types) return;
+  }
   post([this, types = std::move(types)](const Moment& now) { replica_.set_failing(now, types); });
 }
 
@@ -285,6 +290,10 @@ std::size_t Node::gateways_holding(Epoch epoch, Seq entry) {
   return ask([&](const Moment&) { return replica_.gateways_holding(log, entry); }).value_or(0);
 }
 
+bool Node::delivered(Track track) {
+  return ask([&](const Moment&) { return replica_.delivered(track); }).value_or(false);
+}
+
 Result<bool> Node::import_segment(Bytes segment, Bytes certificate) {
   const auto result = std::make_shared<std::promise<Result<bool>>>();
   std::future<Result<bool>> done = result->get_future();
@@ -334,6 +343,7 @@ bool Node::keeps_other_cells() {
 // Returns one page of the status report: up to kReportNodes nodes, starting after `after`.
 NodeReport Node::report_after(const Moment& now, const NodeId* after) {
   NodeReport part{.now = now,
+                  .utc = replica_.utc(now),
                   .self = replica_.self(),
                   .epoch = replica_.epoch(),
                   .nodes = replica_.status(now, after, kReportNodes),
@@ -390,7 +400,7 @@ void Node::on_disconnected(const Error& reason) {
 
 void Node::on_message(std::string_view topic, ByteView payload, bool retained) {
   const std::optional<ParsedTopic> parsed = parse_topic(options_.fleet, topic);
-  if (!parsed) return;
+  if (!parsed) return extra_topics_.deliver(topic, payload);
   log::debug("received", {{"topic", topic}, {"bytes", payload.size()}});
   if (parsed->topic == TopicClass::inbox && parsed->reader != replica_.self()) return;
   const std::vector<std::string>& cells = options_.replica.cells;
@@ -696,6 +706,7 @@ void Node::listen() {
   // Fall back to wildcards if there are too many topic filters, since the broker might reject them.
   listens_narrowly_ = !muted.empty() && all.size() <= kNamedFiltersMax;
   if (!listens_narrowly_) all = all_subscriptions();
+  extra_topics_.add_to(all);
   transport_->listen(std::move(all));
 }
 

@@ -14,6 +14,7 @@
 
 #include "common/replication/replica.h"
 #include "common/runtime/disks.h"
+#include "common/runtime/extra_topics.h"
 #include "common/runtime/mailbox.h"
 #include "common/runtime/muted.h"
 #include "common/runtime/read_ahead.h"
@@ -63,6 +64,9 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   void set_failing(std::vector<std::string> types);
   // Blocks until all previously appended readings are durable.
   Result<void> flush(std::chrono::milliseconds timeout);
+  // Returns whether a gateway has acknowledged the newest entry of this node's log on `track`.
+  bool delivered(Track track);
+  ExtraTopics& extra_topics() { return extra_topics_; }
 
   LogId tables_log() override;
   Result<Seq> change(const LogId& log, UnknownOp op, const std::stop_token& stop) override;
@@ -133,6 +137,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   NodeOptions options_;
   replication::Replica replica_;
   std::unique_ptr<Transport> transport_;
+  ExtraTopics extra_topics_;
   std::unique_ptr<Disks> disks_;
 
   std::mutex stop_mutex_;
@@ -151,6 +156,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   bool stopping_ = false;   // the event loop exits once its queue is empty
   bool ended_ = false;      // the loop has ended
 
+  std::vector<std::string> failing_;  // the last argument of set_failing(); guarded by mutex_
   std::condition_variable durable_changed_;
   replication::Ticket last_ticket_ = 0;     // guarded by mutex_
   replication::Ticket durable_ticket_ = 0;  // guarded by mutex_

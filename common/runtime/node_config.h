@@ -14,6 +14,7 @@ namespace dunlin::runtime {
 
 // Settings that agent and gateway share.
 struct NodeConfig {
+  std::string file;  // path of the main configuration file
   DatabaseOptions database;
   std::optional<security::Bundle> bundle;  // credentials to install in the data directory
   std::string bundle_file;                 // path of the credentials bundle

@@ -9,8 +9,10 @@
 #include <CLI/CLI.hpp>
 #include <algorithm>
 #include <cstdio>
+#include <filesystem>
 #include <thread>
 
+#include "common/base/files.h"
 #include "common/base/stop_event.h"
 #include "common/query/format_table.h"
 #include "common/query/inspect.h"
@@ -62,6 +64,7 @@ std::optional<Loaded> load(const Program& program, const std::string& path) {
   }
   Loaded loaded;
   loaded.config = read_node_config(document->root(), program.role);
+  loaded.config.file = path;
   loaded.config.database.on_progress = tell_of_progress();
   loaded.run = program.configure(document->root());
   const std::vector<std::string> mistakes = document->mistakes();
@@ -141,8 +144,20 @@ int run(const Program& program, const std::string& path) {
     code = run_once(program, path, loaded, signals, next);
     if (code != kOk) break;
   }
-  (void)ServiceManager::from_environment().stopping();
+  if (code != Program::kRestart) (void)ServiceManager::from_environment().stopping();
   return code;
+}
+
+// Starts this program anew in the same process, so that a service manager sees no exit. Returns
+// only after a failure.
+int restart(char** argv) {
+  (void)ServiceManager::from_environment().reloading();
+  std::error_code ignored;
+  std::string program = std::filesystem::read_symlink("/proc/self/exe", ignored);
+  constexpr std::string_view kReplaced = " (deleted)";  // Linux appends this after an upgrade
+  if (program.ends_with(kReplaced)) program.resize(program.size() - kReplaced.size());
+  ::execv(program.c_str(), argv);
+  return fail_to_start({Errc::io, "cannot restart " + program + ": " + last_os_error()});
 }
 
 int fail(const Error& error, int code = kFailure) {
@@ -247,6 +262,7 @@ void serve_until(const std::stop_token& stop, Database& database, const NodeConf
   }
   AckWatch acks;
   chores.push_back({kAcksEvery, [&] { acks.look(node.report()); }});
+  if (duties.work) chores.push_back({{}, [&] { chores.back().every = duties.work(); }});
   const Result<HealthSocket> health = HealthSocket::listen(data_dir);
   if (!health.ok()) log::warn("no_healthcheck", {{"error", health.error().message()}});
   const Result<LocalSocket> commands = listen_for_commands(data_dir);
@@ -267,8 +283,10 @@ void serve_until(const std::stop_token& stop, Database& database, const NodeConf
     }
     pollfd polled[] = {{event.fd(), POLLIN, 0},
                        {health.ok() ? health->fd() : -1, POLLIN, 0},
-                       {unanswered, POLLIN, 0}};
-    if (::poll(polled, 3, wait_ms) <= 0) continue;
+                       {unanswered, POLLIN, 0},
+                       {duties.wake_fd, POLLIN, 0}};
+    if (::poll(polled, std::size(polled), wait_ms) <= 0) continue;
+    if (polled[3].revents != 0) chores.back().at = Clock::now();
     if (polled[1].revents != 0) health->answer(node, acks.warning());
     if (polled[2].revents != 0 && hand_over(*commands, duties)) unanswered = -1;
   }
@@ -330,7 +348,10 @@ int run_program(const Program& program, int argc, char** argv) {
   if (!found.ok()) return fail(found.error(), unusable);
   path = *found;
   if (check_command->parsed()) return load(program, path) ? kOk : kUsage;
-  if (run_command->parsed()) return run(program, path);
+  if (run_command->parsed()) {
+    const int code = run(program, path);
+    return code == Program::kRestart ? restart(argv) : code;
+  }
   for (const Program::Command& command : program.commands) {
     const CLI::App* parsed = app.get_subcommand(command.name);
     if (!parsed->parsed()) continue;

@@ -27,6 +27,8 @@ struct Program {
   // That function is called only if the configuration is valid. It must return an exit code once
   // `stop` is requested (SIGINT, SIGTERM).
   using Run = std::function<int(const NodeConfig& config, std::stop_token stop)>;
+  // With this code, the main function asks to replace the process with a new one of this program.
+  static constexpr int kRestart = -1;
   std::function<Run(config::Table& root)> configure;
   std::vector<Command> commands = {};
 };
@@ -45,6 +47,10 @@ struct Duties {
   // client connects, so that a node without such clients saves the memory.
   std::function<Result<void>(FileDescriptor listener)> answer_commands;
   std::function<void()> beat = {};  // called every ten seconds
+  // Called at the start, when `wake_fd` is readable, and after the pause that the last call
+  // returned. It must read `wake_fd`.
+  std::function<Duration()> work = {};
+  int wake_fd = -1;
 };
 
 // Logs that the program is ready, notifies systemd, and blocks until a stop request. Meanwhile, as

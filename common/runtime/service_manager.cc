@@ -36,6 +36,12 @@ ServiceManager ServiceManager::from_environment() {
   return ServiceManager(std::string(environment("NOTIFY_SOCKET")));
 }
 
+Result<void> ServiceManager::reboot() const {
+  if (environment("DUNLIN_SUPERVISED") == "1") return notify("X_DUNLIN_REBOOT=1");
+  return {Errc::unsupported,
+          "this agent may not reboot its machine; add a [[program]] named reboot to agent.toml"};
+}
+
 std::optional<Duration> ServiceManager::watchdog_interval() {
   const auto microseconds = number(environment("WATCHDOG_USEC"));
   if (!microseconds || *microseconds <= 0) return std::nullopt;

@@ -30,6 +30,8 @@ class ServiceManager {
   Result<void> progress() const;
   Result<void> stopping() const { return notify("STOPPING=1"); }
   Result<void> watchdog() const { return notify("WATCHDOG=1"); }
+  // Asks dunlin-supervisor to reboot the machine. Returns `unsupported` under any other manager.
+  Result<void> reboot() const;
   // Sets the line that `systemctl status` shows; `text` must not contain a newline.
   Result<void> status(std::string_view text) const { return notify("STATUS=" + std::string(text)); }
 

@@ -17,11 +17,6 @@ constexpr std::string_view kNames[] = {"hello", "gate", "authority", "gossip",
 
 constexpr char kAnyAuthority[] = "authority/+";
 
-// Returns the prefix of all topics of a cell (group of nodes).
-std::string root_of(std::string_view fleet, std::string_view cell) {
-  return std::string(kPrefix).append(fleet).append("/").append(cell).append("/");
-}
-
 std::string_view take_level(std::string_view& rest) {
   const std::size_t slash = std::min(rest.find('/'), rest.size());
   const std::string_view level = rest.substr(0, slash);
@@ -30,6 +25,10 @@ std::string_view take_level(std::string_view& rest) {
 }
 
 }  // namespace
+
+std::string topic_root(std::string_view fleet, std::string_view cell) {
+  return std::string(kPrefix).append(fleet).append("/").append(cell).append("/");
+}
 
 std::string topic_name(std::string_view fleet, std::string_view cell, TopicClass topic,
                        const NodeId& node, const NodeId& reader) {
@@ -86,7 +85,7 @@ std::vector<Transport::Subscription> subscriptions(std::string_view fleet,
                                                    const NodeId& self, bool keeps_others) {
   std::vector<Transport::Subscription> out;
   for (const std::string& cell : cells) {
-    const std::string root = root_of(fleet, cell);
+    const std::string root = topic_root(fleet, cell);
     const std::string own = self.to_string();
     // Subscribe to the topic for direct messages first, so that we miss no reply when we announce
     // ourselves to the peers.
@@ -110,7 +109,7 @@ std::vector<Transport::Subscription> subscriptions(std::string_view fleet,
 std::vector<Transport::Subscription> narrowed(std::vector<Transport::Subscription> subscriptions,
                                               std::string_view fleet, std::string_view cell,
                                               const std::vector<NodeId>& writers) {
-  const std::string root = root_of(fleet, cell);
+  const std::string root = topic_root(fleet, cell);
   std::vector<Transport::Subscription> out;
   for (Transport::Subscription& each : subscriptions) {
     const std::string& filter = each.filter;

@@ -10,6 +10,8 @@
 
 namespace dunlin::runtime {
 
+// Returns dunlin/v1/<fleet>/<cell>/, the prefix of all topics of a group of nodes.
+std::string topic_root(std::string_view fleet, std::string_view cell);
 // Builds the MQTT topic dunlin/v1/<fleet>/<cell>/<class>/<node>. A cell is a group of nodes. <node>
 // is the publisher, so broker ACLs can restrict each node to its own topics. Exceptions:
 // - .../inbox/<reader>/<node> also contains the recipient.

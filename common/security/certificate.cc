@@ -113,6 +113,7 @@ std::optional<std::string> unescaped(std::string_view text) {
 }
 
 constexpr std::string_view kScheme = "dunlin://";
+constexpr std::string_view kManages = "dunlin:manage";
 
 std::string uri_of(const Member& member) {
   std::string uri(kScheme);
@@ -195,6 +196,7 @@ Result<Bytes> subject_names(const Member& member, const std::vector<std::string>
       der.name(kDns, reinterpret_cast<const unsigned char*>(host->data()), host->size());
     }
   }
+  if (member.manages) der.name(kUri, as_bytes(kManages).data(), kManages.size());
   const std::string uri = uri_of(member);
   der.name(kUri, reinterpret_cast<const unsigned char*>(uri.data()), uri.size());
   return der.sequence();
@@ -393,6 +395,7 @@ Result<Certificate> Certificate::from_der(ByteView der) {
     const ByteView bytes(name->buf.p, name->buf.len);
     const std::string text(bytes.begin(), bytes.end());
     if (is(kUri) && !out.member_) out.member_ = member_of(text);
+    if (is(kUri) && out.member_ && text == kManages) out.member_->manages = true;
     if (is(kDns)) out.hosts_.push_back(text);
     if (is(kAddress) && bytes.size() == 4) out.hosts_.push_back(text_of_address(bytes));
   }

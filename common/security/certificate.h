@@ -21,7 +21,13 @@ struct Member {
   // One of "agent", "keeper", "gateway", "reader", "broker" and "operator".
   std::string role;
   std::string name;
+  // Whether a gateway has the right to manage devices. The certificate then has a second URI name,
+  // dunlin:manage, which older versions ignore.
+  bool manages = false;
   bool operator==(const Member&) const = default;
+
+  // Returns whether the member may give settings, rules, commands and updates to devices.
+  bool may_manage() const { return role == "operator" || (role == "gateway" && manages); }
 
   // Returns whether the member may run dunlin-agent. An operator may do so only if the certificate
   // names a cell (group of nodes).

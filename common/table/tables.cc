@@ -14,7 +14,19 @@ namespace dunlin::table {
 
 namespace {
 
-constexpr const char* kBuiltIn = "CREATE TABLE kv(key TEXT PRIMARY KEY, value)";
+// Every node has these tables from the start. Never change a definition: its hash is its identity.
+// common/doc/management.md explains the tables whose names begin with fleet_.
+constexpr const char* kBuiltIn[] = {
+    "CREATE TABLE kv(key TEXT PRIMARY KEY, value)",
+    "CREATE TABLE fleet_settings(scope TEXT, key TEXT, value TEXT, asked_by TEXT, time INTEGER,"
+    " PRIMARY KEY(scope, key)) WRITERS operator",
+    "CREATE TABLE fleet_rules(name TEXT PRIMARY KEY, condition TEXT, scope TEXT DEFAULT 'fleet',"
+    " tell TEXT, switch TEXT) WRITERS operator",
+    "CREATE TABLE fleet_commands(id TEXT, scope TEXT, name TEXT, argument TEXT, expires INTEGER,"
+    " asked_by TEXT, time INTEGER, PRIMARY KEY(id, scope)) WRITERS operator",
+    "CREATE TABLE fleet_rollouts(id TEXT PRIMARY KEY, scope TEXT, class TEXT, version TEXT,"
+    " manifest TEXT, first_percent REAL, failures_percent REAL, healthy_for INTEGER,"
+    " return_after INTEGER, stopped TEXT, asked_by TEXT, time INTEGER) WRITERS operator"};
 constexpr std::uint64_t kFoldRowsMax = 1000;  // rows to apply in one transaction, about 10 ms
 // Local statements cannot grow a table beyond this many columns.
 constexpr std::size_t kOwnColumnsMax = 500;
@@ -81,9 +93,10 @@ Result<void> Tables::prepare() {
   guard_.install(db);
   DUNLIN_TRY(begin(Scope::structure));
   DUNLIN_TRY(store_->number_of(self_.log));
-  DUNLIN_ASSIGN(const std::vector<Definition> definitions, parse_definitions(kBuiltIn, {}));
-  for (const Definition& definition : definitions) {
-    DUNLIN_TRY(store_->schema().add(definition, 0));
+  for (const char* const sql : kBuiltIn) {
+    DUNLIN_ASSIGN(const std::vector<Definition> definitions, parse_definitions(sql, {}));
+    for (const Definition& definition : definitions)
+      DUNLIN_TRY(store_->schema().add(definition, 0));
   }
   const Result<void> done = transaction_->commit();
   transaction_.reset();

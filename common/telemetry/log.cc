@@ -27,6 +27,19 @@ constexpr std::chrono::milliseconds kPatience(100);  // how long to wait for a s
 std::atomic<Format> current_format{Format::logfmt};
 std::atomic<int> output{STDERR_FILENO};
 
+// The lock keeps long lines from interleaving. A pipe guarantees that only up to 4 KiB.
+std::mutex writing;
+// Guarded by `writing`. It is a plain array, because threads may still log while the program exits.
+std::array<char, 4096> warnings;
+std::size_t warnings_size = 0;
+
+void keep_warning(std::string_view line) {
+  if (line.size() > warnings.size()) return;
+  std::string_view kept(warnings.data(), warnings_size);
+  while (kept.size() + line.size() > warnings.size()) kept.remove_prefix(kept.find('\n') + 1);
+  warnings_size = (std::string(kept) += line).copy(warnings.data(), warnings.size());
+}
+
 // Returns the length of the well-formed UTF-8 sequence at the start of `text` (Unicode 15, table
 // 3-7), or 0.
 std::size_t utf8_length(std::string_view text) {
@@ -188,6 +201,11 @@ void set_output(int fd) {
   output = fd;
 }
 
+std::string recent_warnings() {
+  const std::lock_guard lock(writing);
+  return {warnings.data(), warnings_size};
+}
+
 std::string format_line(Format format, std::int64_t time_us, Level level, std::string_view event,
                         Fields fields) {
   std::string line;
@@ -204,10 +222,9 @@ void detail::write(Level line_level, std::string_view event, Fields fields) {
   const int caller_errno = errno;
   std::string line = format_line(current_format, utc_now(), line_level, event, fields);
   line += '\n';
-  // The lock keeps long lines from interleaving. A pipe guarantees that only up to 4 KiB.
-  static std::mutex writing;
   static std::uint64_t lost = 0;  // lines dropped since the last successful write
   const std::lock_guard lock(writing);
+  if (line_level >= Level::warn) keep_warning(line);
   if (lost > 0) {
     const std::string gap =
         format_line(current_format, utc_now(), Level::warn, "log_lines_lost", {{"lines", lost}});

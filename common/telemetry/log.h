@@ -70,6 +70,8 @@ void set_level(Level level);
 void set_format(Format format);
 // Writes lines to `fd` instead of standard error. The caller keeps the ownership of `fd`.
 void set_output(int fd);
+// Returns the newest lines of the levels `warn` and `error`, at most 4 KiB.
+std::string recent_warnings();
 
 namespace detail {
 extern std::atomic<Level> level;

@@ -134,6 +134,7 @@ class Supervisor {
       return 1;
     }
     ::setenv("NOTIFY_SOCKET", address_.c_str(), 1);
+    ::setenv("DUNLIN_SUPERVISED", "1", 1);
     ::setenv("WATCHDOG_USEC", std::to_string(silence_max_.count() * 1'000'000).c_str(), 1);
     while (!stopping_ || pid_ > 0) {
       const Clock::time_point now = Clock::now();
@@ -207,6 +208,9 @@ class Supervisor {
         deadline_ = now + kStartMax;
       } else if (line == "WATCHDOG=1" && ready_) {
         deadline_ = now + silence_max_;
+      } else if (line == "X_DUNLIN_REBOOT=1") {
+        say("%s asks for a reboot", command_[0]);
+        ::kill(1, SIGTERM);  // busybox's init then stops all programs and reboots
       } else if (line.starts_with("EXTEND_TIMEOUT_USEC=")) {
         extend(line.substr(line.find('=') + 1), now);
       }

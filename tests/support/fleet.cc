@@ -291,6 +291,7 @@ Result<std::string> Fleet::admit(const Member::Options& member) {
   std::vector<std::string> args{"device", "add", member.name, "--out", bundle};
   if (member.gateway) args.push_back("--gateway");
   if (member.of_operator) args.push_back("--operator");
+  if (member.manages) args.push_back("--manage");
   if (member.keeper) args.push_back("--keeper");
   if (!member.cells.empty()) args.insert(args.end(), {"--cell", joined(member.cells, ",")});
   DUNLIN_TRY(dunlin(*authority_, std::move(args)));

@@ -69,6 +69,8 @@ const std::map<std::string, std::set<std::string>> kMayInclude = {
     {"common/config", {"common/base"}},
     {"common/telemetry", {"common/base"}},
     {"common/http", {"common/base", "common/telemetry"}},
+    {"common/manage",
+     {"common/base", "common/log", "common/codec", "common/security", "common/config"}},
     {"common/runtime",
      {"common/base", "common/log", "common/codec", "common/table", "common/replication",
       "common/security", "common/storage", "common/query", "common/transport", "common/config",
@@ -76,13 +78,16 @@ const std::map<std::string, std::set<std::string>> kMayInclude = {
     {"common/api",
      {"common/base", "common/log", "common/replication", "common/security", "common/query",
       "common/runtime", "common/telemetry", "common/http", "common/storage", "common/console"}},
-    {"agent", {"common/base", "common/runtime", "common/api", "common/config", "common/telemetry"}},
+    {"agent",
+     {"common/base", "common/codec", "common/security", "common/manage", "common/runtime",
+      "common/api", "common/config", "common/telemetry"}},
     {"cli",
      {"common/base", "common/log", "common/codec", "common/replication", "common/runtime",
       "common/security", "common/storage", "common/transport", "common/http", "common/telemetry",
-      "common/config", "common/query", "agent"}},
+      "common/config", "common/query", "common/manage", "agent"}},
     {"gateway",
-     {"common/base", "common/runtime", "common/api", "common/config", "common/telemetry"}},
+     {"common/base", "common/security", "common/storage", "common/query", "common/http",
+      "common/manage", "common/runtime", "common/api", "common/config", "common/telemetry"}},
 };
 
 // Headers that only have constants. The programs may include them, too.

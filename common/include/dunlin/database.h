@@ -67,6 +67,8 @@ struct DatabaseOptions {
   std::size_t archive_acks = 1;
   // open() calls this regularly during slow operations, for example to reset a watchdog timer.
   std::function<void()> on_progress{};
+  // Features that the node announces to its peers: at most 8 names of at most 128 bytes.
+  std::vector<std::string> capabilities{};
 };
 
 // A replicated log of readings in one folder. open() starts the node, which stores the log and

@@ -31,7 +31,7 @@ Result<std::optional<Author>> TableLogs::author_of(const LogId& log) {
   }
   const Result<security::Certificate> certificate = security::Certificate::from_der(der);
   if (!certificate.ok() || !certificate->member()) return std::optional<Author>();
-  if (certificate->member()->role == "operator")
+  if (certificate->member()->may_manage())
     return std::optional(Author{log, table::Role::fleet_operator, true});
   const bool gateway = certificate->member()->role == "gateway";
   return std::optional(Author{log, gateway ? table::Role::gateway : table::Role::agent, gateway});

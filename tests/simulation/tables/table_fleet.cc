@@ -124,7 +124,8 @@ std::string TableFleet::rows_of(std::size_t node) {
   SimTables& own = tables(node);
   std::istringstream names(own.query(
       "SELECT group_concat(name, ' ') FROM (SELECT name FROM sqlite_schema WHERE type = 'table'"
-      " AND name NOT GLOB 'dunlin_*' AND name NOT IN ('conflicts', 'kv') ORDER BY name)"));
+      " AND name NOT GLOB 'dunlin_*' AND name NOT GLOB 'fleet_*'"
+      " AND name NOT IN ('conflicts', 'kv') ORDER BY name)"));
   std::string all;
   for (std::string table; names >> table;) {
     const std::string columns = own.query(

@@ -95,6 +95,7 @@ class SamplerTest : public ::testing::Test {
     auto opened = Database::open({.name = "test", .data_dir = folder_.file("data")});
     EXPECT_TRUE(opened.ok());
     database_ = *std::move(opened);
+    gate_.open(*database_);
     EXPECT_EQ(::mkfifo(pipe_.c_str(), 0600), 0);
   }
   // Unblocks one driver that is waiting to open the pipe.
@@ -103,13 +104,14 @@ class SamplerTest : public ::testing::Test {
   test::TempDir folder_;
   const std::string pipe_ = folder_.file("sensor");
   std::unique_ptr<Database> database_;
+  DatabaseGate gate_;
   const std::shared_ptr<Seen> hanging_ = std::make_shared<Seen>();
   const std::shared_ptr<Seen> failing_ = std::make_shared<Seen>();
   const std::shared_ptr<Seen> good_ = std::make_shared<Seen>();
 };
 
 TEST_F(SamplerTest, ReportsHangingAndFailedInputsWhileOthersContinue) {
-  Sampler sampler(*database_);
+  Sampler sampler(gate_);
   sampler.start("w1", std::make_unique<Hanging>(pipe_, hanging_));
   sampler.start("serial", std::make_unique<Failing>(failing_));
   sampler.start("host", std::make_unique<Good>(good_));
@@ -139,7 +141,7 @@ TEST_F(SamplerTest, ReportsHangingAndFailedInputsWhileOthersContinue) {
 
 TEST_F(SamplerTest, AbandonsAHangingDriverSafely) {
   {
-    Sampler sampler(*database_);
+    Sampler sampler(gate_);
     sampler.start("w1", std::make_unique<Hanging>(pipe_, hanging_));
     sampler.start("host", std::make_unique<Good>(good_));
     ASSERT_TRUE(test::eventually([&] { return hanging_->runs == 1 && good_->appended > 0; }));
@@ -159,7 +161,7 @@ TEST_F(SamplerTest, AFinishedInputIsNotDown) {
   class Short final : public Input {
     Result<void> run(InputSink& sink, std::stop_token) override { return say(sink, 1); }
   };
-  Sampler sampler(*database_);
+  Sampler sampler(gate_);
   sampler.start("csv", std::make_unique<Short>());
   sampler.look_after();
   EXPECT_THAT(sampler.counts().down, ElementsAre(Pair("csv", 0)));
@@ -179,7 +181,7 @@ TEST_F(SamplerTest, OneWarningDoesNotHideAnother) {
     }
   };
   const test::LogFile log;
-  Sampler sampler(*database_);
+  Sampler sampler(gate_);
   sampler.start("csv", std::make_unique<Faulty>());
   ASSERT_TRUE(test::eventually([&] { return log.said("input_ended") == 1; }));
   EXPECT_EQ(log.said("a.csv:1 "), 1);
@@ -216,7 +218,9 @@ TEST(SamplerFlushTest, TheFirstReadingOfAnInputIsFlushedAtOnce) {
   options.data_dir = folder.file("data");
   options.tracks[0].flush_interval = std::chrono::hours(1);
   const auto database = Database::open(std::move(options)).value();
-  Sampler sampler(*database);
+  DatabaseGate gate;
+  gate.open(*database);
+  Sampler sampler(gate);
   sampler.start("talker", std::make_unique<Talker>(3));
   const auto stored = [&] {
     query::Reader reader = query::Reader::open(database->path()).value();

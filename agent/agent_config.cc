@@ -1,0 +1,65 @@
+#include "agent/agent_config.h"
+
+#include <algorithm>
+
+#include "common/runtime/topics.h"
+
+namespace dunlin::agent {
+
+namespace {
+
+void read_inputs(config::Table& root, AgentConfig& out) {
+  for (config::Table& table : root.tables("input")) {
+    const std::string type = table.required_text("type"), id = table.text("id", type);
+    if (table.has("id") && (!runtime::is_topic_level(id) || id.find('.') != id.npos))
+      table.mistake("id", "should have 1 to 64 letters, digits, '_' or '-'");
+    Result<std::unique_ptr<Input>> input = make_input(table);
+    if (input.ok()) out.inputs.push_back({type, id, *std::move(input)});
+    if (!input.ok()) table.mistake(input.error());
+  }
+}
+
+void read_programs(config::Table& root, AgentConfig& out) {
+  for (config::Table& table : root.tables("program")) {
+    AgentConfig::AllowedProgram program{table.required_text("name"), table.texts("command"),
+                                        table.duration("timeout", std::chrono::minutes(5))};
+    if (program.command.empty())
+      table.mistake("command", "should be the program and its arguments, such as [\"sync\"]");
+    if (std::ranges::count(out.programs, program.name, &AgentConfig::AllowedProgram::name) > 0)
+      table.mistake("name", "another [[program]] has this name");
+    out.programs.push_back(std::move(program));
+  }
+}
+
+}  // namespace
+
+AgentConfig read_agent_config(config::Table& root) {
+  AgentConfig out;
+  read_inputs(root, out);
+  read_programs(root, out);
+  config::Table manage = root.table("manage");
+  out.managed = manage.boolean("enabled", true);
+  out.device_class = manage.text("class");
+  if (!out.device_class.empty() && !runtime::is_topic_level(out.device_class))
+    manage.mistake("class", "should have 1 to 64 letters, digits, '_', '.' or '-'");
+  out.revert_after = manage.duration("revert_after", std::chrono::minutes(10));
+  if (out.revert_after < std::chrono::seconds(3))
+    manage.mistake("revert_after", "should be at least 3s");
+  return out;
+}
+
+Result<AgentConfig> load_agent_config(const std::string& file, const manage::Settings& settings) {
+  for (const auto& [key, value] : settings) DUNLIN_TRY(manage::check_setting_key(key));
+  DUNLIN_ASSIGN(auto document,
+                config::Document::load({file, config::process_environment(), settings}));
+  AgentConfig out = read_agent_config(document.root());
+  out.node = runtime::read_node_config(document.root(), Role::agent);
+  out.node.file = file;
+  std::string mistakes;
+  for (const std::string& mistake : document.mistakes())
+    mistakes += (mistakes.empty() ? "" : "; ") + mistake;
+  if (!mistakes.empty()) return {Errc::config, mistakes};
+  return out;
+}
+
+}  // namespace dunlin::agent

@@ -1,0 +1,43 @@
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "agent/inputs/input.h"
+#include "common/manage/desired_state.h"
+#include "common/runtime/node_config.h"
+
+namespace dunlin::agent {
+
+// The agent's whole configuration, with inputs that have not started yet.
+struct AgentConfig {
+  struct ConfiguredInput {
+    std::string type;
+    std::string id;  // the name in settings and commands; the type by default
+    std::unique_ptr<Input> input;
+  };
+  // A program that `dunlin run` may start on this device.
+  struct AllowedProgram {
+    std::string name;
+    std::vector<std::string> command;
+    Duration timeout{};
+  };
+
+  runtime::NodeConfig node;
+  std::vector<ConfiguredInput> inputs;
+  bool managed = true;       // accept settings, rules, commands and updates from gateways
+  std::string device_class;  // such as "raspberrypi-arm64"; may be empty
+  Duration revert_after{};   // revert new settings if no gateway answers within this time
+  std::vector<AllowedProgram> programs;
+};
+
+// Reads the sections that only agents have, and leaves `node` empty. Records mistakes in the
+// config::Document of `root`.
+AgentConfig read_agent_config(config::Table& root);
+
+// Reads the configuration file with `settings` on top, and checks all as `dunlin-agent check` does.
+// Returns `config` or `invalid_argument` with the mistakes.
+Result<AgentConfig> load_agent_config(const std::string& file, const manage::Settings& settings);
+
+}  // namespace dunlin::agent

@@ -1,0 +1,192 @@
+#include "agent/manage/commands.h"
+
+#include <poll.h>
+#include <unistd.h>
+
+#include "agent/inputs/child_program.h"
+#include "agent/manage/diagnosis.h"
+#include "common/base/files.h"
+#include "common/base/wall_clock.h"
+#include "common/runtime/service_manager.h"
+#include "common/security/private_file.h"
+#include "common/telemetry/log.h"
+
+namespace dunlin::agent {
+
+namespace {
+
+constexpr char kCommandsFile[] = "commands";
+
+manage::Report outcome(std::string state, std::string detail = {}, std::string output = {}) {
+  return {"command", "", std::move(state), std::move(detail), 0, std::move(output)};
+}
+
+std::string last_line(std::string_view text) {
+  while (text.ends_with('\n')) text.remove_suffix(1);
+  return std::string(text.substr(text.rfind('\n') + 1));
+}
+
+// Appends what a pipe has to `output`, and keeps only the end. Returns false after the pipe's end.
+bool drain(int pipe, std::string& output) {
+  char buffer[4096];
+  for (int reads = 0; reads < 64; ++reads) {
+    const ssize_t size = ::read(pipe, buffer, sizeof buffer);
+    if (size <= 0) return size < 0;
+    output.append(buffer, static_cast<std::size_t>(size));
+    output.erase(0, output.size() - std::min(output.size(), manage::kDataBytesMax));
+  }
+  return true;
+}
+
+manage::Report run_to_its_end(const AgentConfig::AllowedProgram& allowed,
+                              const std::stop_token& stop) {
+  Result<ChildProgram> program = ChildProgram::start(allowed.command);
+  if (!program.ok()) return outcome("failed", program.error().context);
+  const Instant deadline = steady_now() + allowed.timeout;
+  std::string output;
+  pollfd polled[] = {
+      {program->out(), POLLIN, 0}, {program->err(), POLLIN, 0}, {program->end(), POLLIN, 0}};
+  while (!stop.stop_requested() && steady_now() < deadline) {
+    (void)::poll(polled, std::size(polled), 100);
+    const std::optional<std::string> failure = program->ended();
+    for (pollfd& pipe : std::span(polled, 2)) {
+      if (pipe.fd >= 0 && !drain(pipe.fd, output)) pipe.fd = -1;
+    }
+    if (!failure) continue;
+    if (failure->empty()) return outcome("done", last_line(output), output);
+    return outcome("failed", *failure + (output.empty() ? "" : ": " + last_line(output)), output);
+  }
+  return outcome("failed", "the program did not end in time and was killed", output);
+}
+
+}  // namespace
+
+Commands::Commands(Device& device) : device_(device) {
+  const Result<void> loaded = read();
+  list_lost_ = !loaded.ok() && loaded.error().code != Errc::not_found;
+  if (list_lost_) log::error("list_of_commands_lost", {{"error", loaded.error().message()}});
+  for (const auto& [id, begun] : begun_) {
+    if (!begun.reported) cut_short_.push_back(begun.command);
+  }
+}
+
+void Commands::desire(const manage::DesiredMessage& desired) {
+  const std::vector<manage::Command>& commands = desired.state.commands;
+  waiting_.assign(commands.begin(), commands.end());
+  signed_at_ = desired.time;
+  // Forget a command only when a gateway has seen it expire, because no later message can list it.
+  std::erase_if(begun_, [&](const auto& each) {
+    return each.second.reported && each.second.command.expires < desired.time - kUtcDay &&
+           std::ranges::count(commands, each.first, &manage::Command::id) == 0;
+  });
+  if (!std::exchange(list_lost_, false)) return;
+  for (const manage::Command& command : commands)
+    tell(command,
+         outcome("interrupted", "the device lost its list of commands; this may have run"));
+}
+
+Duration Commands::work() {
+  for (const manage::Command& command : std::exchange(cut_short_, {})) {
+    const bool ends_agent = command.name == "restart" || command.name == "reboot";
+    tell(command, ends_agent ? outcome("done", "the agent has started again")
+                             : outcome("interrupted", "the agent ended while the command ran"));
+  }
+  running_.remove_if([&](Running& each) {
+    if (each.result.wait_for(Duration(0)) != std::future_status::ready) return false;
+    return tell(each.command, each.result.get()), true;
+  });
+  std::erase_if(waiting_, [&](const manage::Command& each) { return begun_.contains(each.id); });
+  if (waiting_.empty() || device_.reopening()) return kIdle;
+  const std::optional<UtcMicros> now = device_.utc();
+  if (!now) return std::chrono::seconds(1);
+  begin(waiting_.front(), std::max(*now, signed_at_));
+  return Duration(0);
+}
+
+void Commands::begin(const manage::Command& command, UtcMicros now) {
+  if (now >= command.expires) return tell(command, outcome("expired"));
+  begun_[command.id] = {command};
+  if (const Result<void> listed = write(); !listed.ok())
+    return tell(command, outcome("failed", "it did not run: " + listed.error().context));
+  const Result<std::optional<manage::Report>> result = run(command);
+  tell(command, result.ok() ? result->value_or(outcome("running"))
+                            : outcome("failed", result.error().context));
+}
+
+Result<std::optional<manage::Report>> Commands::run(const manage::Command& command) {
+  using Answer = std::optional<manage::Report>;
+  const std::string& name = command.name;
+  if (name != "restart-input" && !command.argument.empty())
+    return {Errc::invalid_argument, name + " takes no argument"};
+  std::string known = "restart-input, restart, reboot, flush, diagnose";
+  for (const AgentConfig::AllowedProgram& program : device_.config().programs) {
+    if (program.name == name) return start_program(command, program), Answer();
+    known += ", " + program.name;
+  }
+  if (name == "restart") return device_.restart(), Answer();
+  if (name == "reboot") {
+    DUNLIN_TRY(device_.database().flush(std::chrono::seconds(5)));
+    DUNLIN_TRY(ServiceManager::from_environment().reboot());
+    return Answer();
+  }
+  if (name == "diagnose") return Answer(outcome("done", "", diagnosis_of(device_)));
+  if (name == "restart-input") {
+    DUNLIN_TRY(device_.restart_input(command.argument));
+  } else if (name == "flush") {
+    DUNLIN_TRY(device_.database().flush(std::chrono::seconds(5)));
+  } else {
+    return {Errc::not_found, "this device has only the commands " + known};
+  }
+  return Answer(outcome("done"));
+}
+
+void Commands::start_program(const manage::Command& command,
+                             const AgentConfig::AllowedProgram& program) {
+  std::promise<manage::Report> result;
+  Running& running = running_.emplace_back(Running{command, result.get_future(), {}});
+  running.thread = std::jthread(
+      [this, program, result = std::move(result)](const std::stop_token& stop) mutable {
+        result.set_value(run_to_its_end(program, stop));
+        device_.wake();
+      });
+}
+
+// Reports the state of a command. The report's data begins with the request, for the audit trail.
+void Commands::tell(const manage::Command& command, manage::Report result) {
+  const bool ended = result.state != "running";
+  const std::string request = command.name + (command.argument.empty() ? "" : " ") +
+                              command.argument + ", asked by " + command.asked_by + "\n";
+  const std::size_t room = manage::kDataBytesMax - std::min(manage::kDataBytesMax, request.size());
+  result.data =
+      request + result.data.substr(result.data.size() - std::min(result.data.size(), room));
+  result.subject = command.id;
+  device_.report(std::move(result));
+  if (!ended) return;
+  begun_[command.id] = {command, true};
+  if (const Result<void> listed = write(); !listed.ok())
+    log::error("list_of_commands_not_stored", {{"error", listed.error().message()}});
+}
+
+Result<void> Commands::read() {
+  DUNLIN_ASSIGN(const std::string bytes, read_small_file(device_.file(kCommandsFile)));
+  CborReader r(as_bytes(bytes));
+  DUNLIN_ASSIGN(const std::uint64_t count, r.array());
+  for (std::uint64_t i = 0; i < count; ++i) {
+    Begun begun;
+    DUNLIN_ASSIGN(begun.command, manage::read_command(r));
+    DUNLIN_ASSIGN(begun.reported, r.boolean());
+    begun_[begun.command.id] = begun;
+  }
+  return r.finish();
+}
+
+Result<void> Commands::write() const {
+  Bytes bytes;
+  CborWriter w(bytes);
+  w.array(begun_.size());
+  for (const auto& [id, begun] : begun_)
+    manage::write_command(w, begun.command), w.boolean(begun.reported);
+  return security::write_private_file(device_.file(kCommandsFile), as_text(bytes));
+}
+
+}  // namespace dunlin::agent

@@ -1,0 +1,51 @@
+#pragma once
+
+#include <future>
+#include <list>
+#include <thread>
+
+#include "agent/manage/device.h"
+
+namespace dunlin::agent {
+
+// Runs the commands of the desired state, each once or never.
+//
+// The file `commands` lists a command before it starts, so a restart does not run it again. A
+// command waits while the device does not know the time. Programs run on threads of their own, so a
+// slow program delays no other command.
+class Commands final : public Part {
+ public:
+  explicit Commands(Device& device);
+
+  void desire(const manage::DesiredMessage& desired) override;
+  Duration work() override;
+
+ private:
+  struct Begun {
+    manage::Command command;
+    bool reported = false;  // the log has the result
+  };
+  struct Running {
+    manage::Command command;
+    std::future<manage::Report> result;
+    std::jthread thread;
+  };
+
+  Result<void> read();
+  Result<void> write() const;
+  void begin(const manage::Command& command, UtcMicros now);
+  // Returns the result, or nothing if it comes later or after a restart.
+  Result<std::optional<manage::Report>> run(const manage::Command& command);
+  void start_program(const manage::Command& command, const AgentConfig::AllowedProgram& program);
+  void tell(const manage::Command& command, manage::Report result);
+
+  Device& device_;
+  std::map<std::string, Begun> begun_;      // by id
+  std::vector<manage::Command> cut_short_;  // commands that ran when the agent last ended
+  bool list_lost_ = false;                  // the file was damaged, so any command may have run
+  std::deque<manage::Command> waiting_;
+  UtcMicros signed_at_ = 0;  // of the desired state; the time cannot be earlier
+  std::list<Running> running_;
+};
+
+}  // namespace dunlin::agent

@@ -1,0 +1,163 @@
+#include "agent/manage/device.h"
+
+#include <sys/eventfd.h>
+
+#include <set>
+
+#include "common/config/nearest.h"
+#include "common/runtime/topics.h"
+#include "common/telemetry/log.h"
+
+namespace dunlin::agent {
+
+namespace {
+
+constexpr std::size_t kUnwrittenReportsMax = 256;
+constexpr auto kReportStoredWithin = std::chrono::seconds(2);
+
+// Returns the keys that have different values in the two sets of settings.
+std::set<std::string> changed_keys(const manage::Settings& a, const manage::Settings& b) {
+  std::vector<std::pair<std::string, std::string>> different;
+  std::set_symmetric_difference(a.begin(), a.end(), b.begin(), b.end(),
+                                std::back_inserter(different));
+  std::set<std::string> keys;
+  for (const auto& [key, value] : different) keys.insert(key);
+  return keys;
+}
+
+}  // namespace
+
+Device::Device(AgentConfig config)
+    : config_(std::move(config)),
+      topic_root_(runtime::topic_root(config_.node.database.fleet, config_.node.database.cells[0])),
+      wake_(::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)) {}
+
+std::string Device::file(const std::string& name) const {
+  return config_.node.database.data_dir + "/" + name;
+}
+
+Result<void> Device::open() {
+  DatabaseOptions options = config_.node.database;
+  if (config_.managed) {
+    options.tracks.push_back({.name = manage::kReports});
+    options.stream_tracks[manage::kReports] = manage::kReports;
+    options.capabilities = {manage::kManagedCapability};
+    if (!config_.device_class.empty())
+      options.capabilities.push_back(manage::kClassCapability + config_.device_class);
+  }
+  DUNLIN_ASSIGN(database_, Database::open(std::move(options)));
+  session_ = {};
+  gate_.open(*database_);
+  for (const auto& [filter, callback] : subscriptions_)
+    database_->node().extra_topics().subscribe(filter, callback);
+  start_inputs();
+  return {};
+}
+
+void Device::close() {
+  gate_.close();
+  database_.reset();
+}
+
+void Device::start_inputs() {
+  for (AgentConfig::ConfiguredInput& each : config_.inputs) {
+    if (each.input != nullptr) sampler_.start(each.type, std::move(each.input), each.id);
+  }
+}
+
+void Device::configure(AgentConfig next, const manage::Settings& settings) {
+  std::set<std::string> changed_inputs;
+  for (const std::string& key : changed_keys(std::exchange(settings_, settings), settings)) {
+    if (key.starts_with("input.")) changed_inputs.insert(key.substr(6, key.find('.', 6) - 6));
+    if (!key.starts_with("input.")) session_.request_stop();
+  }
+  std::set<std::string> running;
+  for (const AgentConfig::ConfiguredInput& each : config_.inputs) {
+    const auto same = std::ranges::count(next.inputs, each.id, &AgentConfig::ConfiguredInput::id);
+    if (same == 0 || changed_inputs.contains(each.id)) {
+      sampler_.stop_input(each.id);
+    } else if (each.input == nullptr) {
+      running.insert(each.id);
+    }
+  }
+  for (AgentConfig::ConfiguredInput& each : next.inputs) {
+    if (running.contains(each.id)) each.input.reset();
+  }
+  next.node.database.on_progress = config_.node.database.on_progress;
+  config_ = std::move(next);
+  log::set_level(config_.node.log_level);
+  log::set_format(config_.node.log_format);
+  if (database_ != nullptr) start_inputs();
+}
+
+Result<void> Device::restart_input(const std::string& id) {
+  DUNLIN_ASSIGN(AgentConfig fresh, load_agent_config(config_.node.file, settings_));
+  std::vector<std::string> ids;
+  for (const AgentConfig::ConfiguredInput& each : fresh.inputs) ids.push_back(each.id);
+  if (std::ranges::count(ids, id) == 0)
+    return {Errc::not_found, "no input is called \"" + id + "\"" + config::did_you_mean(id, ids)};
+  sampler_.stop_input(id);
+  for (AgentConfig::ConfiguredInput& each : fresh.inputs) {
+    if (each.id == id) sampler_.start(each.type, std::move(each.input), id);
+  }
+  return {};
+}
+
+void Device::report(manage::Report report) {
+  const bool bad = report.state == "failed" || report.state == "refused" ||
+                   report.state == "reverted" || report.state == "interrupted";
+  log::event(bad ? log::Level::warn : log::Level::info, "reported",
+             {{"kind", report.kind},
+              {"subject", report.subject},
+              {"state", report.state},
+              {"detail", report.detail}});
+  if (unwritten_.size() == kUnwrittenReportsMax) {
+    log::error("report_lost", {{"kind", unwritten_.front().kind}});
+    unwritten_.pop_front();
+  }
+  unwritten_.push_back(std::move(report));
+  store_reports();
+}
+
+bool Device::store_reports() {
+  if (database_ == nullptr) return false;
+  for (; !unwritten_.empty(); unwritten_.pop_front()) {
+    if (!database_->node().disk_state().writable) return false;  // an append would block
+    const Moment now = runtime::Node::now();
+    const StreamSchema& schema = manage::report_schema();
+    Rows row = manage::report_row(unwritten_.front(),
+                                  now.synchronised ? now.utc : now.mono.time_since_epoch().count());
+    const Result<void> done = now.synchronised
+                                  ? database_->append(schema, std::move(row))
+                                  : database_->append_since_boot(schema, std::move(row));
+    if (!done.ok()) {
+      log::warn("report_not_stored", {{"error", done.error().message()}});
+      return false;
+    }
+    flushed_ = false;
+  }
+  flushed_ = flushed_ || database_->flush(kReportStoredWithin).ok();
+  return flushed_;
+}
+
+bool Device::reports_delivered() {
+  return store_reports() && database_->node().delivered(replication::track_of(manage::kReports));
+}
+
+void Device::wake() const {
+  (void)::eventfd_write(wake_.get(), 1);
+}
+
+void Device::subscribe(const std::string& topic, runtime::ExtraTopics::OnMessage callback) {
+  subscriptions_[topic_root_ + topic] = callback;
+  if (database_ != nullptr)
+    database_->node().extra_topics().subscribe(topic_root_ + topic, std::move(callback));
+}
+
+Result<void> Device::publish(const std::string& topic, ByteView payload) {
+  return gate_.try_use([&](Database& database) {
+    return database.node().extra_topics().publish(topic_root_ + topic, payload, {});
+  });
+}
+
+}  // namespace dunlin::agent

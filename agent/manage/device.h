@@ -1,0 +1,95 @@
+#pragma once
+
+#include <deque>
+#include <map>
+
+#include "agent/agent_config.h"
+#include "agent/sampler.h"
+#include "common/base/file_descriptor.h"
+#include "common/manage/report.h"
+#include "common/runtime/node.h"
+
+namespace dunlin::agent {
+
+// Carries out one part of the desired state: settings, commands, rules or updates. The agent calls
+// all functions on its main thread while the database is open, and none may block for long.
+class Part {
+ public:
+  static constexpr Duration kIdle = std::chrono::hours(1);
+  virtual ~Part() = default;
+
+  // Takes the desired state: the stored one at the start, and then each new one.
+  virtual void desire(const manage::DesiredMessage& desired) = 0;
+  // Does what is due, and returns the pause until the next call. Device::wake() ends the pause.
+  virtual Duration work() = 0;
+  // Reports the present state again, because retention deletes old reports. Called once a day, at
+  // the start, and when the device learns the time.
+  virtual void repeat_reports() {}
+};
+
+// The running agent, as the parts see it. It outlives each opening of the database. Use it on the
+// main thread only, unless a comment says otherwise.
+class Device {
+ public:
+  explicit Device(AgentConfig config);
+
+  const AgentConfig& config() const { return config_; }
+  Sampler& sampler() { return sampler_; }
+  Database& database() { return *database_; }  // exists only between open() and close()
+  // Returns the path of a file in the data directory.
+  std::string file(const std::string& name) const;
+  // Returns the time if the system clock is set or a gateway has told it.
+  std::optional<UtcMicros> utc() { return database_->node().report().utc; }
+
+  // Opens the database with the present configuration, and starts inputs that do not run yet.
+  Result<void> open();
+  // Closes the database. Running inputs wait for the next open().
+  void close();
+
+  // Changes to the configuration `next`, which has `settings` on top of the device's own files.
+  // Restarts only the inputs whose settings differ. Any other difference sets reopening().
+  void configure(AgentConfig next, const manage::Settings& settings);
+  // Stops an input and starts it anew. Returns `not_found` for an unknown id.
+  Result<void> restart_input(const std::string& id);
+  // Returns whether the agent is about to close and open the database, or to restart.
+  bool reopening() const { return session_.stop_requested(); }
+  std::stop_source session() { return session_; }  // ends when the database must close
+  // Makes the agent flush, and then replace its process with a new one.
+  void restart() { restarts_ = true, session_.request_stop(); }
+  bool restarts() const { return restarts_; }
+
+  // Writes a report to the log and waits for the disk. If that fails, keeps the report for later.
+  void report(manage::Report report);
+  // Tries again to write waiting reports. Returns whether all reports are on the disk.
+  bool store_reports();
+  // Returns whether a gateway has acknowledged all reports. After a new report, this proves that
+  // the device reaches a gateway.
+  bool reports_delivered();
+
+  // Makes the main thread call Part::work() soon. Any thread may call it.
+  void wake() const;
+  int wake_fd() const { return wake_.get(); }
+  // Subscribes to a topic below dunlin/v1/<fleet>/<cell>/, also after the database reopens. An
+  // empty callback ends the subscription.
+  void subscribe(const std::string& topic, runtime::ExtraTopics::OnMessage callback);
+  // Publishes on a topic below dunlin/v1/<fleet>/<cell>/. Any thread may call it.
+  Result<void> publish(const std::string& topic, ByteView payload);
+
+ private:
+  void start_inputs();
+
+  AgentConfig config_;
+  manage::Settings settings_;
+  const std::string topic_root_;
+  std::unique_ptr<Database> database_;
+  DatabaseGate gate_;
+  Sampler sampler_{gate_};
+  std::stop_source session_;
+  bool restarts_ = false;
+  std::deque<manage::Report> unwritten_;
+  bool flushed_ = true;
+  FileDescriptor wake_;
+  std::map<std::string, runtime::ExtraTopics::OnMessage> subscriptions_;
+};
+
+}  // namespace dunlin::agent

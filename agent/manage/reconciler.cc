@@ -1,0 +1,107 @@
+#include "agent/manage/reconciler.h"
+
+#include <sys/eventfd.h>
+
+#include "common/base/files.h"
+#include "common/base/wall_clock.h"
+#include "common/security/bundle.h"
+#include "common/security/private_file.h"
+#include "common/telemetry/log.h"
+
+namespace dunlin::agent {
+
+namespace {
+
+constexpr char kDesiredFile[] = "desired";
+constexpr std::size_t kArrivedMax = 4;
+constexpr Duration kTryAgain = std::chrono::seconds(10);
+
+}  // namespace
+
+Duration Reconciler::work() {
+  eventfd_t wakes = 0;
+  (void)::eventfd_read(device_.wake_fd(), &wakes);
+  if (!device_.config().managed) return Part::kIdle;
+  if (const Result<void> begun = self_ ? Result<void>() : begin(); !begun.ok()) {
+    log::error("not_managed", {{"error", begun.error().message()}});
+    return kTryAgain;
+  }
+  std::unique_lock lock(mutex_);
+  const std::deque<Bytes> arrived = std::exchange(arrived_, {});
+  lock.unlock();
+  for (const Bytes& bytes : arrived) {
+    const Result<void> taken = receive(bytes);
+    if (!taken.ok() && refusals_.pass(std::string(to_string(taken.error().code)), steady_now()))
+      report_received(taken.error().context);
+  }
+  Duration pause = device_.store_reports() ? Part::kIdle : kTryAgain;
+  if (desired_) {
+    // Gateways order reports by their time, so they may ignore those made without a clock.
+    const bool learned_time = !knew_time_ && (knew_time_ = device_.utc().has_value());
+    if (!knew_time_) pause = kTryAgain;
+    if (learned_time || steady_now() >= repeat_at_) {
+      repeat_at_ = steady_now() + std::chrono::hours(24);
+      report_received();
+      for (Part* const part : parts_) part->repeat_reports();
+    }
+  }
+  for (Part* const part : parts_) pause = std::min(pause, part->work());
+  return pause;
+}
+
+// Loads the stored desired state, and subscribes to new ones.
+Result<void> Reconciler::begin() {
+  const DatabaseOptions& options = device_.config().node.database;
+  DUNLIN_ASSIGN(const auto membership, security::load_membership(options.data_dir));
+  DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(device_.database().node_id()));
+  self_ = {node, options.cells[0], {}};
+  if (membership) self_->authority = membership->authority;
+  const Result<std::string> stored = read_small_file(device_.file(kDesiredFile));
+  const Result<manage::DesiredMessage> desired =
+      stored.ok() ? manage::open_message(as_bytes(*stored), *self_) : stored.error();
+  if (desired.ok()) {
+    desired_ = *desired;
+    for (Part* const part : parts_) part->desire(*desired_);
+  } else if (desired.error().code != Errc::not_found) {
+    log::warn("stored_desired_state_ignored", {{"error", desired.error().message()}});
+  }
+  const auto take = [this](std::string_view, ByteView payload) {
+    if (payload.empty() || payload.size() > manage::kDesiredBytesMax) return;
+    const std::lock_guard lock(mutex_);
+    if (arrived_.size() == kArrivedMax) arrived_.pop_front();
+    arrived_.emplace_back(payload.begin(), payload.end());
+    device_.wake();
+  };
+  device_.subscribe(manage::kDesiredTopic + node.to_string(), take);
+  return {};
+}
+
+Result<void> Reconciler::receive(ByteView bytes) {
+  DUNLIN_ASSIGN(manage::DesiredMessage message, manage::open_message(bytes, *self_));
+  runtime::Node& node = device_.database().node();
+  if (self_->authority && node.revoked(message.signer))
+    return {Errc::revoked, "the signer of the desired state was revoked"};
+  const bool differs = !desired_ || desired_->state != message.state;
+  // The revision of a revoked signer does not count. A thief could have chosen the highest one.
+  if (desired_ && message.revision <= desired_->revision && !node.revoked(desired_->signer)) {
+    // Tell the gateways our revision, so that one with a slower clock can exceed it.
+    if (differs && refusals_.pass(std::to_string(desired_->revision), steady_now()))
+      report_received();
+    return {};
+  }
+  DUNLIN_TRY(security::write_private_file(device_.file(kDesiredFile), as_text(bytes)));
+  const bool first = !desired_;
+  desired_ = std::move(message);
+  if (!differs) return {};
+  for (Part* const part : parts_) part->desire(*desired_);
+  if (!first) report_received();  // work() reports the first one
+  return {};
+}
+
+void Reconciler::report_received(const std::string& refusal) {
+  device_.report({"received", "", refusal.empty() ? "ok" : "refused", refusal,
+                  desired_ ? desired_->revision : 0,
+                  manage::digest_of(desired_ ? desired_->state : manage::DesiredState())});
+}
+
+}  // namespace dunlin::agent

@@ -1,0 +1,131 @@
+#include "agent/manage/settings.h"
+
+#include "common/base/files.h"
+#include "common/base/wall_clock.h"
+#include "common/security/private_file.h"
+#include "common/telemetry/log.h"
+
+namespace dunlin::agent {
+
+namespace {
+
+constexpr char kSettingsFile[] = "settings";
+constexpr std::uint64_t kTrialStartsMax = 3;
+
+}  // namespace
+
+RemoteSettings::RemoteSettings(Device& device) : device_(device) {
+  if (!device_.config().managed) return;
+  const Result<Stored> stored = read(device_.file(kSettingsFile));
+  if (!stored.ok() && stored.error().code != Errc::not_found)
+    log::error("stored_settings_ignored", {{"error", stored.error().message()}});
+  if (!stored.ok()) return;
+  stored_ = *stored;
+  if (!trying()) {
+    settle(stored_.state, stored_.detail);
+  } else if (++stored_.starts >= kTrialStartsMax) {
+    revert("the agent ended three times with these settings");
+  } else if (auto next = load_agent_config(device_.config().node.file, stored_.wanted);
+             !next.ok()) {
+    settle("refused", next.error().context);
+  } else if (const Result<void> written = write(stored_); !written.ok()) {
+    revert(written.error().context);
+  } else {
+    device_.configure(*std::move(next), running_ = stored_.wanted);
+    revert_at_ = steady_now() + device_.config().revert_after;
+    unreported_ = true;
+  }
+}
+
+void RemoteSettings::desire(const manage::DesiredMessage& desired) {
+  const manage::DesiredState& state = desired.state;
+  if (state.settings == stored_.wanted && state.settings_time == stored_.wanted_time) return;
+  stored_.wanted = state.settings;
+  stored_.wanted_time = state.settings_time;
+  if (stored_.wanted == stored_.good) return settle("applied", "");
+  Result<AgentConfig> next = load_agent_config(device_.config().node.file, stored_.wanted);
+  if (!next.ok()) return settle("refused", next.error().context);
+  stored_.state = "trying";
+  stored_.detail.clear();
+  stored_.starts = 0;
+  // Store the trial first, so that a crash with the new settings counts against them.
+  if (const Result<void> written = write(stored_); !written.ok())
+    return settle("refused", written.error().context);
+  device_.configure(*std::move(next), running_ = stored_.wanted);
+  revert_at_ = steady_now() + device_.config().revert_after;
+  unreported_ = true;
+}
+
+Duration RemoteSettings::work() {
+  // Only an acknowledgement over the new connection proves that the new settings work.
+  if (device_.reopening()) return kIdle;
+  if (unreported_) repeat_reports();
+  if (!trying()) return kIdle;
+  if (device_.reports_delivered()) {
+    stored_.good = stored_.wanted;
+    settle("applied", "");
+  } else if (steady_now() >= revert_at_) {
+    const runtime::BrokerState broker = device_.database().node().broker();
+    const auto seconds = device_.config().revert_after / std::chrono::seconds(1);
+    revert("no gateway answered within " + std::to_string(seconds) + " s" +
+           (broker.reason.empty() ? "" : ": " + broker.reason));
+  }
+  return std::chrono::milliseconds(unreported_ ? 0 : 250);
+}
+
+void RemoteSettings::repeat_reports() {
+  if (device_.reopening()) return (void)(unreported_ = true);
+  unreported_ = false;
+  if (stored_.wanted_time == 0 && stored_.wanted.empty()) return;
+  device_.report({"settings", "", stored_.state, stored_.detail, stored_.wanted_time,
+                  manage::settings_text(running_)});
+}
+
+bool RemoteSettings::revert(const std::string& reason) {
+  if (!trying()) return false;
+  settle("reverted", reason);
+  return true;
+}
+
+void RemoteSettings::settle(const std::string& state, const std::string& detail) {
+  stored_.state = state;
+  stored_.detail = detail;
+  unreported_ = true;
+  if (const Result<void> written = write(stored_); !written.ok())
+    log::error("settings_not_stored", {{"error", written.error().message()}});
+  // If the device's own files have changed, the good settings may no longer fit them.
+  for (const manage::Settings& settings : {stored_.good, manage::Settings()}) {
+    if (running_ == settings) return;
+    Result<AgentConfig> next = load_agent_config(device_.config().node.file, settings);
+    if (next.ok()) return device_.configure(*std::move(next), running_ = settings);
+    stored_.state = "refused";
+    stored_.detail = next.error().context;
+  }
+}
+
+Result<RemoteSettings::Stored> RemoteSettings::read(const std::string& path) {
+  DUNLIN_ASSIGN(const std::string bytes, read_small_file(path));
+  CborReader r(as_bytes(bytes));
+  Stored stored;
+  DUNLIN_TRY(r.array());  // a later version may append items
+  DUNLIN_ASSIGN(stored.good, manage::read_settings(r));
+  DUNLIN_ASSIGN(stored.wanted, manage::read_settings(r));
+  DUNLIN_ASSIGN(stored.wanted_time, r.integer());
+  DUNLIN_ASSIGN(stored.state, r.text());
+  DUNLIN_ASSIGN(const ByteView detail, r.bytes());
+  stored.detail = as_text(detail);
+  DUNLIN_ASSIGN(stored.starts, r.uint());
+  return stored;
+}
+
+Result<void> RemoteSettings::write(const Stored& stored) const {
+  Bytes bytes;
+  CborWriter w(bytes);
+  w.array(6);
+  manage::write_settings(w, stored.good), manage::write_settings(w, stored.wanted);
+  w.integer(stored.wanted_time), w.text(stored.state);
+  w.bytes(as_bytes(stored.detail)), w.uint(stored.starts);
+  return security::write_private_file(device_.file(kSettingsFile), as_text(bytes));
+}
+
+}  // namespace dunlin::agent

@@ -1,0 +1,45 @@
+#pragma once
+
+#include "agent/manage/device.h"
+
+namespace dunlin::agent {
+
+// Applies the settings of the desired state on top of the device's own configuration.
+//
+// New settings are on trial until a gateway acknowledges a report that the device made with them.
+// The last good settings return if that takes longer than AgentConfig::revert_after, or if the
+// agent starts three times during the trial. The file `settings` keeps all this across restarts.
+class RemoteSettings final : public Part {
+ public:
+  // Configures the device with the stored settings. Call it before the database opens.
+  explicit RemoteSettings(Device& device);
+
+  void desire(const manage::DesiredMessage& desired) override;
+  Duration work() override;
+  void repeat_reports() override;
+
+  // Ends a trial and returns to the last good settings. Returns false if there is no trial.
+  bool revert(const std::string& reason);
+
+ private:
+  struct Stored {
+    manage::Settings good, wanted;
+    UtcMicros wanted_time = 0;
+    std::string state = "applied";  // of `wanted`: applied, trying, refused or reverted
+    std::string detail;
+    std::uint64_t starts = 0;  // of the agent during the trial
+  };
+  static Result<Stored> read(const std::string& path);
+  Result<void> write(const Stored& stored) const;
+  bool trying() const { return stored_.state == "trying"; }
+  // Records the outcome for the wanted settings, and runs with the good ones.
+  void settle(const std::string& state, const std::string& detail);
+
+  Device& device_;
+  Stored stored_;
+  manage::Settings running_;
+  bool unreported_ = false;
+  Instant revert_at_{};
+};
+
+}  // namespace dunlin::agent

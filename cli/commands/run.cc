@@ -1,0 +1,166 @@
+// The commands run, results and rollout (docs/manage.md).
+#include <cstdio>
+
+#include "cli/commands/scope.h"
+#include "common/base/wall_clock.h"
+#include "common/config/units.h"
+#include "common/query/format_table.h"
+#include "common/runtime/print_sql.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+struct RunArguments {
+  ScopeArguments scope;
+  std::vector<std::string> words;
+  std::string expires = "1h";
+  bool output = false, stop = false;
+};
+
+bool has_ended(const SqlValues& result) {
+  return result.at(1) != SqlValue("waiting") && result.at(1) != SqlValue("running");
+}
+
+int code_of(const SqlResult& results) {
+  const auto done = [](const SqlValues& row) { return row.at(1) == SqlValue("done"); };
+  return !results.rows.empty() && std::ranges::all_of(results.rows, done) ? kOk : kFailure;
+}
+
+// Prints the result of each device as it arrives. When the time is up, prints the missing ones.
+Result<int> follow_results(const NodeArguments& asked, const std::string& id, Duration patience) {
+  const Instant deadline = steady_now() + patience;
+  const bool text = asked.format == "text";
+  std::set<SqlValue> printed;
+  while (true) {
+    DUNLIN_ASSIGN(const SqlResult results, ask_gateway(asked, "/v1/results?id=" + id));
+    const bool complete = std::ranges::all_of(results.rows, has_ended);
+    const bool last = complete || steady_now() >= deadline;
+    std::size_t width = 0;
+    for (const SqlValues& row : results.rows)
+      width = std::max(width, query::plain_text(row.at(0)).size());
+    for (const SqlValues& row : results.rows) {
+      if (!text || !(last || has_ended(row)) || !printed.insert(row.at(3)).second) continue;
+      const auto cell = [&](std::size_t i) { return query::printable(query::plain_text(row[i])); };
+      std::printf("%-*s  %-11s  %s\n", static_cast<int>(width), cell(0).c_str(), cell(1).c_str(),
+                  cell(2).c_str());
+    }
+    if (!last && !output_ended(200)) continue;
+    if (!text) DUNLIN_TRY(print_devices(results, asked.format));
+    if (results.rows.empty()) std::fputs("This gateway hears no device of that scope.\n", stderr);
+    if (!complete) std::fprintf(stderr, "`dunlin results %s` shows later results.\n", id.c_str());
+    return code_of(results);
+  }
+}
+
+Result<int> run_on_devices(const NodeArguments& asked, RunArguments given) {
+  DUNLIN_ASSIGN(const Duration expires, config::parse_duration(given.expires));
+  DUNLIN_ASSIGN(const Duration patience, config::parse_duration(asked.timeout));
+  std::vector<std::string> scopes{given.scope.of_options()};
+  if (scopes[0].empty()) {
+    DUNLIN_ASSIGN(const auto devices, find_devices(asked, given.words[0]));
+    given.words.erase(given.words.begin());
+    scopes.clear();
+    for (const NamedDevice& device : devices) scopes.push_back("device:" + device.node);
+  }
+  if (given.words.empty() || given.words.size() != (given.words[0] == "restart-input" ? 2U : 1U))
+    return {Errc::invalid_argument,
+            "name one command: restart-input INPUT, restart, reboot, flush, diagnose, or a "
+            "[[program]] of the device's configuration"};
+  given.words.resize(2);
+  const std::string id = new_id();
+  const UtcMicros now = utc_now();
+  DUNLIN_TRY(write_plan(asked,
+                        "INSERT INTO fleet_commands(id, scope, name, argument, expires, asked_by,"
+                        " time) SELECT DISTINCT ?1, value, ?3, ?4, ?5, ?6, ?7 FROM json_each(?2)",
+                        {id, nlohmann::json(scopes).dump(), given.words[0], given.words[1],
+                         now + expires.count(), asked_by(), now}));
+  std::fprintf(asked.format == "text" ? stdout : stderr, "command %s\n", id.c_str());
+  report_progress("waiting for the devices");
+  return follow_results(asked, id, patience);
+}
+
+// Prints what the devices' programs wrote, or their diagnoses.
+Result<int> print_output(SharedTables& tables, const std::string& id) {
+  DUNLIN_ASSIGN(const SqlResult outputs,
+                tables.query("SELECT name, data FROM \"stream_@reports\" WHERE kind = 'command'"
+                             " AND subject = ?1 AND state <> 'running' ORDER BY name",
+                             {id}));
+  for (const SqlValues& row : outputs.rows) {
+    std::istringstream lines("== " + query::plain_text(row.at(0)) + ": " +
+                             query::plain_text(row.at(1)));
+    for (std::string line; std::getline(lines, line);) {
+      std::ranges::replace(line, '\t', ' ');
+      std::puts(query::printable(line).c_str());
+    }
+  }
+  if (!outputs.truncated) return kOk;
+  return {Errc::too_large, "there is more output; read it with SQL from \"stream_@reports\""};
+}
+
+Result<int> print_results(const NodeArguments& asked, const RunArguments& given) {
+  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+  DUNLIN_ASSIGN(
+      const SqlResult commands,
+      tables->query("SELECT id, time, trim(name || ' ' || ifnull(argument, '')) AS command,"
+                    " iif(count(*) > 1 OR scope GLOB 'device:*', count(*) || ' named',"
+                    " scope) AS devices, asked_by FROM fleet_commands"
+                    " WHERE ?1 IN (id, '') GROUP BY id ORDER BY id DESC LIMIT 50",
+                    {asked.text.value_or("")}));
+  if (!asked.text) {
+    DUNLIN_TRY(runtime::print_result(commands, asked.format));
+    return kOk;
+  }
+  if (commands.rows.empty())
+    return {Errc::not_found, "no command has the id " + *asked.text + "; see `dunlin results`"};
+  DUNLIN_ASSIGN(const SqlResult results, ask_gateway(asked, "/v1/results?id=" + *asked.text));
+  if (given.output && std::ranges::any_of(results.rows, has_ended))
+    return print_output(*tables, *asked.text);
+  DUNLIN_TRY(print_devices(results, asked.format));
+  return code_of(results);
+}
+
+Result<int> print_rollout(const NodeArguments& asked, const RunArguments& given) {
+  if (given.stop) {
+    if (!asked.text) return {Errc::invalid_argument, "name the rollout to stop by its id"};
+    DUNLIN_TRY(write_plan(asked, "UPDATE fleet_rollouts SET stopped = ?2 WHERE id = ?1",
+                          {*asked.text, "stopped by " + asked_by()}));
+  }
+  DUNLIN_ASSIGN(const SqlResult table,
+                ask_gateway(asked, "/v1/rollouts" + (asked.text ? "?id=" + *asked.text : "")));
+  DUNLIN_TRY(print_devices(table, asked.format));
+  return kOk;
+}
+
+}  // namespace
+
+void add_run_commands(CLI::App& app, Command& chosen) {
+  const auto given = std::make_shared<RunArguments>();
+  const auto add = [&](const char* name, const char* help, auto function) {
+    const auto run = [=](const NodeArguments& asked) { return function(asked, *given); };
+    return NodeCommand(app, chosen, name, help, run, Needs::gateway).with_format();
+  };
+  NodeCommand run = add("run",
+                        "Run a command on devices, once or never. The commands are restart-input "
+                        "INPUT, restart, reboot, flush, diagnose, and each [[program]] of the "
+                        "device's configuration",
+                        run_on_devices);
+  run.app
+      ->add_option("command", given->words,
+                   "The names of the devices, separated by commas, unless an option chooses them. "
+                   "Then the command")
+      ->required();
+  given->scope.add_to(*run.app);
+  run.app->add_option("--expires", given->expires,
+                      "A device that is off for longer does not run the command (default: 1h)");
+  run.with("--timeout", &NodeArguments::timeout, "Wait so long for results (default: 30s)");
+
+  add("results", "List the latest commands, or the results of one", print_results)
+      .with_text("id", "Id of the command")
+      .app->add_flag("--output", given->output, "Print the output of programs and diagnoses");
+  add("rollout", "List the rollouts of updates, or the devices of one", print_rollout)
+      .with_text("id", "Id of the rollout")
+      .app->add_flag("--stop", given->stop, "Let no further device begin the update");
+}
+
+}  // namespace dunlin::cli

@@ -1,0 +1,38 @@
+#pragma once
+
+#include "cli/commands/node_command.h"
+
+namespace dunlin::cli {
+
+// The devices that a command addresses: one cell, one device class, the fleet, or named devices.
+struct ScopeArguments {
+  std::string cell, device_class;
+  bool fleet = false;
+
+  // Adds --cell and --fleet, and --class if `with_class` is set. `this` must outlive `command`.
+  void add_to(CLI::App& command, bool with_class = true);
+  // Returns the scope of the options, such as "cell:north"; "" if the user gave none of them.
+  std::string of_options() const;
+};
+
+struct NamedDevice {
+  std::string name, node;
+};
+// Finds devices by their names or ids, separated by commas. Returns `not_found` for a name that the
+// node has never seen, and `invalid_argument` for a name that several devices have.
+Result<std::vector<NamedDevice>> find_devices(const NodeArguments& asked, const std::string& names);
+
+// Writes rows of the tables whose names begin with fleet_, and explains a missing right.
+Result<void> write_plan(const NodeArguments& asked, const std::string& sql,
+                        const SqlValues& values);
+// Asks a gateway for a table about its devices, such as "/v1/settings".
+Result<SqlResult> ask_gateway(const NodeArguments& asked, const std::string& path);
+// Prints such a table. Leaves the column `node` out of the text format.
+Result<void> print_devices(SqlResult table, const std::string& format);
+
+// Returns USER@HOST of the person who runs this program.
+std::string asked_by();
+// Returns a new id for a command or rollout. Later ids sort after earlier ones.
+std::string new_id();
+
+}  // namespace dunlin::cli

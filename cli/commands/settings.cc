@@ -1,0 +1,104 @@
+// The commands set and diff (docs/manage.md, "Settings").
+#include <cstdio>
+
+#include "cli/commands/scope.h"
+#include "common/base/wall_clock.h"
+#include "common/manage/desired_state.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+struct SettingsArguments {
+  ScopeArguments scope;
+  std::vector<std::string> words;
+  bool all = false;
+};
+
+// Returns the settings as a JSON object. An empty value becomes null, which removes the setting.
+Result<std::string> settings_in(const std::vector<std::string>& words) {
+  nlohmann::json settings = nlohmann::json::object();
+  for (const std::string& word : words) {
+    const std::size_t equals = word.find('=');
+    if (equals == word.npos || word.find('\n') != word.npos)
+      return {Errc::invalid_argument, "write \"" + word + "\" as KEY=VALUE, on one line"};
+    const std::string key = word.substr(0, equals), value = word.substr(equals + 1);
+    if (!value.empty()) DUNLIN_TRY(manage::check_setting_key(key));
+    settings[key] = value.empty() ? nlohmann::json() : nlohmann::json(value);
+  }
+  if (settings.empty())
+    return {Errc::invalid_argument, "name a setting, such as input.host.interval=10s"};
+  return settings.dump();
+}
+
+Result<int> set_settings(const NodeArguments& asked, SettingsArguments given) {
+  std::vector<std::string> scopes{given.scope.of_options()};
+  if (scopes[0].empty()) {
+    if (given.words[0].find('=') != std::string::npos)
+      return {Errc::invalid_argument, "name a device first, or use --cell, --class or --fleet"};
+    DUNLIN_ASSIGN(const auto devices, find_devices(asked, given.words[0]));
+    given.words.erase(given.words.begin());
+    scopes.clear();
+    for (const NamedDevice& device : devices) scopes.push_back("device:" + device.name);
+  }
+  DUNLIN_ASSIGN(const std::string settings, settings_in(given.words));
+  // The time grows even if this machine's clock is behind, so that devices try the settings again.
+  DUNLIN_TRY(write_plan(asked,
+                        "REPLACE INTO fleet_settings(scope, key, value, asked_by, time)"
+                        " SELECT scope.value, setting.key, setting.value, ?3,"
+                        " max(?4, (SELECT ifnull(max(time), 0) + 1 FROM fleet_settings))"
+                        " FROM json_each(?1) scope, json_each(?2) setting",
+                        {nlohmann::json(scopes).dump(), settings, asked_by(), utc_now()}));
+  std::puts("Saved. `dunlin diff` shows whether the devices have it.");
+  return kOk;
+}
+
+Result<int> print_diff(const NodeArguments& asked, const SettingsArguments& given) {
+  std::string scope = given.scope.of_options();
+  if (asked.text) {
+    DUNLIN_ASSIGN(const auto devices, find_devices(asked, *asked.text));
+    if (!scope.empty() || devices.size() > 1)
+      return {Errc::invalid_argument, "name one device, or use one of --cell, --class and --fleet"};
+    scope = "device:" + devices[0].node;
+  }
+  DUNLIN_ASSIGN(SqlResult table,
+                ask_gateway(asked, "/v1/settings?scope=" + (scope.empty() ? "fleet" : scope)));
+  const auto applied = [](const SqlValues& row) { return row.at(5) == SqlValue("applied"); };
+  const auto total = std::ssize(table.rows);
+  const bool differs = !std::ranges::all_of(table.rows, applied);
+  if (!given.all && !asked.text) std::erase_if(table.rows, applied);
+  if (table.rows.empty() && asked.format == "text") {
+    std::puts(total == 0 ? "No setting applies to a device here."
+                         : "All devices have their settings. --all lists them.");
+  } else {
+    DUNLIN_TRY(print_devices(std::move(table), asked.format));
+  }
+  return differs ? kFailure : kOk;
+}
+
+}  // namespace
+
+void add_settings_commands(CLI::App& app, Command& chosen) {
+  const auto given = std::make_shared<SettingsArguments>();
+  const NodeCommand set(
+      app, chosen, "set",
+      "Change settings of devices. The narrowest scope wins: device, cell, class, fleet",
+      [given](const NodeArguments& asked) { return set_settings(asked, *given); });
+  set.app
+      ->add_option("settings", given->words,
+                   "The names of the devices, separated by commas, unless an option chooses them. "
+                   "Then KEY=VALUE for each setting; KEY= removes one")
+      ->required();
+  given->scope.add_to(*set.app);
+
+  NodeCommand diff(
+      app, chosen, "diff",
+      "Compare the settings that devices should have with those that they report. "
+      "Exits with 1 if they differ",
+      [given](const NodeArguments& asked) { return print_diff(asked, *given); }, Needs::gateway);
+  diff.with_text("device", "Show all settings of this device").with_format();
+  diff.app->add_flag("--all", given->all, "Also list the settings that do not differ");
+  given->scope.add_to(*diff.app);
+}
+
+}  // namespace dunlin::cli

@@ -1,0 +1,78 @@
+#pragma once
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "common/manage/desired_state.h"
+#include "common/manage/report.h"
+
+namespace dunlin::manage {
+
+// What a gateway knows about one agent.
+struct Device {
+  NodeId node;
+  std::string name = {};
+  // The next three members are empty unless the gateway has heard the agent since its own start.
+  std::string cell = {}, device_class = {}, version = {};
+  bool managed = false;  // the agent accepts a desired state
+  bool up = false;       // the agent is connected to this gateway's broker
+
+  struct Heard {
+    Report report;
+    UtcMicros logged = 0;  // when the device made the report, by its logical clock
+    Instant at = {};       // when this gateway first read a report with this state
+  };
+  // The newest report for each pair of kind and subject.
+  std::map<std::pair<std::string, std::string>, Heard> reports = {};
+
+  // Returns the newest report of a kind and subject, or null.
+  const Heard* heard(const std::string& kind, const std::string& subject = {}) const;
+  // Keeps a report unless a newer one is known. `order` is query::Reading::logged. Keeps at most
+  // 256 reports, and drops the output of commands.
+  void hear(Report report, std::uint64_t order, const Moment& now);
+
+  // Returns the scopes that include this device, from the widest to the narrowest: "fleet",
+  // "class:NAME", "cell:NAME", "device:NAME" and "device:ID".
+  std::vector<std::string> scopes() const;
+  bool is_in(const std::string& scope) const;
+};
+
+// The operator's wishes for the whole fleet: the rows of the tables whose names begin with fleet_.
+struct Plan {
+  struct Setting {
+    std::string key;
+    std::optional<std::string> value;  // nothing after the operator removed the setting
+    UtcMicros time = 0;
+  };
+  struct ScopedRule {
+    Rule rule;
+    std::string scope;
+    std::string tell;  // names of the gateways' channels, separated by commas
+  };
+  struct Rollout {
+    Update update;
+    std::string scope, device_class, version;
+    double first_percent = 0;     // the share of the devices that tries the update first
+    double failures_percent = 0;  // the rollout stops when a greater share fails
+    std::string stopped = {};     // the reason; empty while the rollout may go on
+    std::string asked_by = {};
+    UtcMicros time = 0;
+  };
+
+  std::multimap<std::string, Setting> settings;  // by scope
+  std::vector<ScopedRule> rules;
+  std::multimap<std::string, Command> commands;  // by scope
+  std::vector<Rollout> rollouts;                 // the newest first
+
+  bool empty() const;
+  // Returns the newest rollout that includes the device, or null.
+  const Rollout* rollout_for(const Device& device) const;
+  // Returns the scope that decides each of the device's settings.
+  std::map<std::string, std::string> scopes_of_settings(const Device& device) const;
+  // Returns the device's desired state without its update, which plan_rollout() decides. Leaves out
+  // commands that have expired, and commands whose result the device has reported.
+  DesiredState desired_for(const Device& device, UtcMicros now) const;
+};
+
+}  // namespace dunlin::manage

@@ -1,0 +1,35 @@
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "dunlin/sql.h"
+#include "dunlin/stream.h"
+
+namespace dunlin::manage {
+
+// A device answers its desired state with reports. A report is a reading in the device's own log,
+// so it is signed, survives outages, and SQL can read it. common/doc/management.md lists the kinds.
+
+// The name of the stream of reports, and of its track. No sensor input can make a name with '@'.
+inline constexpr char kReports[] = "@reports";
+inline constexpr std::size_t kDetailBytesMax = 1024, kDataBytesMax = 32 * 1024;
+
+struct Report {
+  std::string kind;         // "received", "settings", "command", "rule" or "update"
+  std::string subject;      // which command, rule or rollout; empty for the other kinds
+  std::string state;        // one word, such as "applied" or "failed"
+  std::string detail = {};  // a reason or result for people
+  std::int64_t number = 0;  // the meaning of `number` and `data` depends on the kind
+  std::string data = {};
+  bool operator==(const Report&) const = default;
+};
+
+const StreamSchema& report_schema();
+// Makes the reading of a report. Shortens long texts, and replaces bytes that are not UTF-8.
+Rows report_row(const Report& report, std::int64_t time_us);
+// Reads a report from the fields of a reading. Ignores fields with an unknown name or type.
+Report report_from(const std::vector<std::pair<std::string, SqlValue>>& fields);
+
+}  // namespace dunlin::manage

@@ -1,0 +1,67 @@
+#include "common/manage/rollout.h"
+
+#include <algorithm>
+#include <cmath>
+
+namespace dunlin::manage {
+
+namespace {
+
+// A device that returns to its old version needs this much time to boot and to report.
+constexpr Duration kReturnTakes = std::chrono::minutes(5);
+constexpr std::string_view kPhases[] = {"waiting", "downloading", "trying", "kept", "failed"};
+
+}  // namespace
+
+std::string_view to_string(Phase phase) {
+  return kPhases[static_cast<std::size_t>(phase)];
+}
+
+Progress progress_of(const Plan::Rollout& rollout, const Device& device, Instant now) {
+  const Device::Heard* const heard = device.heard("update", rollout.update.rollout);
+  if (heard == nullptr) return {};
+  Progress progress{Phase::waiting, heard->report.detail, Duration(heard->report.number)};
+  if (const auto* name = std::ranges::find(kPhases, heard->report.state); name != std::end(kPhases))
+    progress.phase = static_cast<Phase>(name - std::begin(kPhases));
+  if (progress.phase == Phase::trying &&
+      now > heard->at + rollout.update.return_after + kReturnTakes)
+    return {Phase::failed, "the device has not reported since it began to try the new version",
+            progress.took + (now - heard->at)};
+  return progress;
+}
+
+RolloutStep plan_rollout(const Plan& plan, const Plan::Rollout& rollout,
+                         const std::map<NodeId, Device>& devices, Instant now) {
+  RolloutStep step;
+  std::vector<NodeId> ready;  // node ids are hashes, so their order is a fair random sample
+  std::size_t own = 0, own_ended = 0, busy = 0;
+  for (const auto& [node, device] : devices) {
+    // Each gateway offers the update to the devices that it hears, but counts all results.
+    const bool is_own = device.managed && plan.rollout_for(device) == &rollout;
+    if (!is_own && device.heard("update", rollout.update.rollout) == nullptr) continue;
+    const Phase phase = progress_of(rollout, device, now).phase;
+    step.counts[phase] += 1;
+    if (!is_own) continue;
+    own += 1;
+    if (phase == Phase::waiting && device.up) ready.push_back(node);
+    if (phase == Phase::kept || phase == Phase::failed) own_ended += 1;
+    if (phase == Phase::downloading || phase == Phase::trying) step.offered.insert(node);
+    if (phase == Phase::trying || (phase == Phase::downloading && device.up)) busy += 1;
+  }
+  const auto first = std::max<std::size_t>(
+      static_cast<std::size_t>(std::ceil(static_cast<double>(own) * rollout.first_percent / 100)),
+      1);
+  const std::size_t kept = step.counts[Phase::kept], failed = step.counts[Phase::failed];
+  const std::size_t judged = std::max(first, kept + failed);
+  if (rollout.stopped.empty() &&
+      static_cast<double>(failed) * 100 > rollout.failures_percent * static_cast<double>(judged))
+    step.stop = "the update failed on " + std::to_string(failed) + " of " + std::to_string(judged) +
+                (judged == 1 ? " device" : " devices");
+  if (!rollout.stopped.empty() || !step.stop.empty()) return step.offered.clear(), step;
+  const std::size_t at_once = own_ended < first ? first - own_ended : std::max(first, kept);
+  ready.resize(std::min(ready.size(), at_once - std::min(at_once, busy)));
+  step.offered.insert(ready.begin(), ready.end());
+  return step;
+}
+
+}  // namespace dunlin::manage

@@ -1,0 +1,245 @@
+#include "gateway/controller.h"
+
+#include "common/runtime/topics.h"
+#include "common/telemetry/log.h"
+#include "gateway/plan_reader.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+using std::chrono::seconds;
+
+constexpr Duration kLookForReports = std::chrono::milliseconds(100);
+constexpr Duration kLookAtNodes = seconds(2);
+// After a connect, the gateway needs this long to learn of table changes that it has missed.
+constexpr Duration kCatchUpFirst = seconds(1);
+// The gateway waits at most this long for such changes, because their author may be gone.
+constexpr Duration kCatchUpMax = seconds(60);
+// The gateway repeats a desired state that a connected device does not confirm, with back-off.
+constexpr Duration kConfirmFirst = seconds(5), kConfirmMax = std::chrono::hours(1);
+
+void describe(const replication::NodeStatus& status, manage::Device& device) {
+  device.node = status.node;
+  device.name = status.name;
+  device.cell = status.cell;
+  device.up = status.state == replication::PeerState::up;
+  if (status.speaks == nullptr) return;
+  device.managed = false;
+  device.device_class.clear();
+  for (const std::string& capability : status.speaks->capabilities) {
+    const std::string value = capability.substr(capability.find('/') + 1);
+    if (capability == manage::kManagedCapability) device.managed = true;
+    if (capability.starts_with(manage::kClassCapability)) device.device_class = value;
+    if (capability.starts_with("dunlin/")) device.version = value;
+  }
+}
+
+}  // namespace
+
+manage::DesiredState FleetView::desired_for(const manage::Device& device, UtcMicros now) const {
+  manage::DesiredState state = plan.desired_for(device, now);
+  const manage::Plan::Rollout* const rollout = plan.rollout_for(device);
+  const auto step = rollout == nullptr ? rollouts.end() : rollouts.find(rollout->update.rollout);
+  if (step != rollouts.end() && step->second.offered.contains(device.node))
+    state.update = rollout->update;
+  return state;
+}
+
+Controller::Controller(Database& database, SharedTables& tables, const runtime::NodeConfig& config)
+    : database_(database), tables_(tables), options_(config.database) {}
+
+Result<std::unique_ptr<Controller>> Controller::start(Database& database, SharedTables& tables,
+                                                      const runtime::NodeConfig& config) {
+  std::unique_ptr<Controller> self(new Controller(database, tables, config));
+  const std::string& data_dir = config.database.data_dir;
+  DUNLIN_ASSIGN(const auto membership, security::load_membership(data_dir));
+  DUNLIN_ASSIGN(const auto key, security::NodeKey::load_or_create(security::key_file(data_dir)));
+  DUNLIN_ASSIGN(self->signer_, security::make_openssl_signer(*key));
+  if (membership) self->certificate_ = membership->certificate.der();
+  self->view_.manages = !membership || membership->certificate.member()->may_manage();
+  self->thread_ = std::jthread(std::bind_front(&Controller::run, self.get()));
+  return self;
+}
+
+void Controller::on_event(const Event& event) {
+  if (event.kind == Event::Kind::change && event.subject.starts_with("fleet_")) reread_plan();
+  if (event.kind != Event::Kind::peer_up && event.kind != Event::Kind::peer_down) return;
+  const std::lock_guard lock(mutex_);
+  peers_changed_ = true;
+}
+
+void Controller::reread_plan() {
+  const std::lock_guard lock(mutex_);
+  plan_changed_ = woken_ = true;
+  wake_.notify_all();
+}
+
+Result<void> Controller::look(const std::function<void(const FleetView&)>& read, bool fresh) {
+  const std::lock_guard lock(view_mutex_);
+  if (fresh) {
+    reread_plan();
+    unfinished_ = true;
+    DUNLIN_TRY(refresh(runtime::Node::now()));
+  }
+  read(view_);
+  return {};
+}
+
+void Controller::run(const std::stop_token& stop) {
+  while (!stop.stop_requested()) {
+    const Moment now = runtime::Node::now();
+    std::unique_lock view(view_mutex_);
+    Result<void> done = [&]() -> Result<void> {
+      DUNLIN_ASSIGN(const bool changed, refresh(now));
+      if (!view_.manages || (!changed && !unfinished_)) return {};
+      unfinished_ = true;
+      DUNLIN_TRY(publish_all(now));
+      return stop_rollouts();
+    }();
+    const bool idle = done.ok() && reports_ == nullptr;
+    const bool passes = done.ok() || done.error().code == Errc::backpressure ||
+                        done.error().code == Errc::not_connected;
+    if (!passes && warnings_.pass("controller", now.mono))
+      log::warn("devices_not_managed", {{"error", done.error().message()}});
+    view.unlock();
+    // In a large fleet a pass takes long. Pausing in proportion leaves the processor to readings.
+    const Duration took = runtime::Node::now().mono - now.mono;
+    std::unique_lock lock(mutex_);
+    wake_.wait_for(lock, stop, idle ? Duration(std::chrono::hours(1)) : kLookForReports + 4 * took,
+                   [this] { return woken_; });
+    woken_ = false;
+  }
+}
+
+Result<bool> Controller::refresh(const Moment& now) {
+  std::unique_lock lock(mutex_);
+  const bool plan = std::exchange(plan_changed_, false);
+  const bool peers = std::exchange(peers_changed_, false);
+  lock.unlock();
+  if (plan) {
+    Result<manage::Plan> read = read_plan(options_.data_dir, now.utc - kUtcDay);
+    if (!read.ok()) return lock.lock(), plan_changed_ = true, read.error();
+    view_.plan = *std::move(read);
+  }
+  if (reports_ == nullptr) {
+    if (view_.plan.empty()) return false;
+    DUNLIN_ASSIGN(reports_, query::Tail::open_track(database_.path(),
+                                                    replication::track_of(manage::kReports)));
+  }
+  const bool nodes = plan || peers || now.mono >= nodes_at_ + kLookAtNodes;
+  if (nodes) read_nodes(now);
+  const Result<bool> reports = read_reports(now);
+  if (!reports.ok()) return reports_.reset(), reports;
+  if (!nodes && !*reports) return false;
+  view_.rollouts.clear();
+  for (const manage::Plan::Rollout& rollout : view_.plan.rollouts) {
+    view_.rollouts[rollout.update.rollout] =
+        manage::plan_rollout(view_.plan, rollout, view_.devices, now.mono);
+  }
+  return true;
+}
+
+void Controller::read_nodes(const Moment& now) {
+  const runtime::NodeReport report = database_.node().report();
+  nodes_at_ = now.mono;
+  tables_behind_ = false;
+  for (const replication::NodeStatus& status : report.nodes) {
+    for (const replication::LogStatus& log : status.logs) {
+      tables_behind_ = tables_behind_ || (log.log.track == kTablesTrack && log.behind_since &&
+                                          now.mono < *log.behind_since + kCatchUpMax);
+    }
+    if (status.role == Role::agent && !status.authority && !status.revoked) {
+      describe(status, view_.devices[status.node]);
+    } else {
+      view_.devices.erase(status.node);
+    }
+  }
+}
+
+Result<bool> Controller::read_reports(const Moment& now) {
+  bool any = false;
+  do {
+    DUNLIN_ASSIGN(const std::vector<query::Reading> readings, reports_->next());
+    for (const query::Reading& reading : readings) {
+      DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(reading.node));
+      manage::Device& device = view_.devices.try_emplace(node, manage::Device{node}).first->second;
+      device.hear(manage::report_from(reading.fields), reading.logged, now);
+      any = true;
+    }
+  } while (reports_->has_more());
+  return any;
+}
+
+// Writes the reason into the row of each rollout that must stop, so that all gateways stop it and
+// later successes do not start it again.
+Result<void> Controller::stop_rollouts() {
+  for (const auto& [id, step] : view_.rollouts) {
+    if (step.stop.empty()) continue;
+    DUNLIN_ASSIGN(const SharedTables::Written written,
+                  tables_.write("UPDATE fleet_rollouts SET stopped = ?2"
+                                " WHERE id = ?1 AND ifnull(stopped, '') = ''",
+                                {id, step.stop}));
+    if (written.rows > 0) log::warn("rollout_stopped", {{"rollout", id}, {"reason", step.stop}});
+  }
+  return {};
+}
+
+Result<void> Controller::publish_all(const Moment& now) {
+  const runtime::BrokerState broker = database_.node().broker();
+  if (std::exchange(connects_, broker.connects) != broker.connects) {
+    // The broker may have restarted and lost its retained messages.
+    for (auto& [node, published] : published_) published.digest = "lost";
+    connected_at_ = now.mono;
+  }
+  if (!broker.connected || tables_behind_ || now.mono < connected_at_ + kCatchUpFirst) return {};
+  for (const auto& [node, device] : view_.devices) {
+    if (!device.managed || std::ranges::count(options_.cells, device.cell) == 0) continue;
+    manage::DesiredState state = view_.desired_for(device, now.utc);
+    if (!is_due(device, state, now)) continue;
+    const Result<void> sent = publish(device, std::move(state), now);
+    view_.unsent.erase(node);
+    if (!sent.ok() && sent.error().code != Errc::too_large) return sent;
+    if (!sent.ok()) view_.unsent[node] = sent.error().context;
+  }
+  unfinished_ = false;
+  return {};
+}
+
+bool Controller::is_due(const manage::Device& device, const manage::DesiredState& state,
+                        const Moment& now) {
+  // A device with newer settings than ours shows that this gateway has not caught up yet.
+  const manage::Device::Heard* const settings = device.heard("settings");
+  if (settings != nullptr && settings->report.number > state.settings_time &&
+      now.mono < connected_at_ + kCatchUpMax)
+    return false;
+  const manage::Device::Heard* const received = device.heard("received");
+  const auto published = published_.find(device.node);
+  if (published == published_.end()) return received != nullptr || state != manage::DesiredState();
+  const std::string digest = manage::digest_of(state);
+  if (published->second.digest != digest) return true;
+  const bool confirmed = received != nullptr && received->report.data == digest;
+  return !confirmed && device.up && now.mono >= published->second.at + published->second.patience;
+}
+
+Result<void> Controller::publish(const manage::Device& device, manage::DesiredState state,
+                                 const Moment& now) {
+  const manage::Device::Heard* const received = device.heard("received");
+  const auto found = published_.find(device.node);
+  const Published before = found == published_.end() ? Published() : found->second;
+  const std::int64_t reported =
+      received == nullptr ? 0 : std::min(received->report.number, manage::kRevisionMax - 1);
+  Published next{manage::digest_of(state), std::max({now.utc, before.revision + 1, reported + 1}),
+                 now.mono, kConfirmFirst};
+  if (next.digest == before.digest) next.patience = std::min(2 * before.patience, kConfirmMax);
+  DUNLIN_ASSIGN(const Bytes message,
+                manage::sign_message({device.node, next.revision, now.utc, std::move(state)},
+                                     *signer_, certificate_));
+  const std::string topic = runtime::topic_root(options_.fleet, device.cell) +
+                            manage::kDesiredTopic + device.node.to_string();
+  DUNLIN_TRY(database_.node().extra_topics().publish(topic, message, {.qos = 1, .retain = true}));
+  published_[device.node] = std::move(next);
+  return {};
+}
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,85 @@
+#pragma once
+
+#include <condition_variable>
+#include <mutex>
+#include <thread>
+
+#include "common/manage/rollout.h"
+#include "common/query/tail.h"
+#include "common/runtime/node.h"
+#include "common/runtime/node_config.h"
+#include "dunlin/tables.h"
+
+namespace dunlin::gateway {
+
+// What the operator wants, and what the devices report.
+struct FleetView {
+  bool manages = false;  // this gateway has the right to publish desired states
+  manage::Plan plan;
+  std::map<NodeId, manage::Device> devices;             // all agents that are not revoked
+  std::map<std::string, manage::RolloutStep> rollouts;  // by id
+  std::map<NodeId, std::string> unsent;                 // why a desired state cannot be published
+
+  manage::DesiredState desired_for(const manage::Device& device, UtcMicros now) const;
+};
+
+// Keeps a FleetView, and publishes the desired state of each device in the gateway's cells.
+//
+// Gateways need no leader for this. They read the same replicated rows, so they publish the same
+// state. The controller has one thread, which sleeps while the plan is empty.
+class Controller {
+ public:
+  // `database` and `tables` must outlive the controller.
+  static Result<std::unique_ptr<Controller>> start(Database& database, SharedTables& tables,
+                                                   const runtime::NodeConfig& config);
+
+  // Takes the node's events, to learn of changed tables and of peers. Any thread may call it.
+  void on_event(const Event& event);
+  void reread_plan();
+  // Calls `read` with the present view, while the controller waits. Any thread may call it. With
+  // `fresh`, reads the tables first, so that a client sees the rows that it has just written. The
+  // view has no devices as long as the plan has always been empty.
+  Result<void> look(const std::function<void(const FleetView&)>& read, bool fresh = false);
+
+ private:
+  struct Published {
+    std::string digest;
+    std::int64_t revision = 0;
+    Instant at{};
+    Duration patience{};  // how long to wait for the device's confirmation
+  };
+  Controller(Database& database, SharedTables& tables, const runtime::NodeConfig& config);
+
+  void run(const std::stop_token& stop);
+  // Brings the view up to date. Returns whether it has changed.
+  Result<bool> refresh(const Moment& now);
+  void read_nodes(const Moment& now);
+  Result<bool> read_reports(const Moment& now);
+  Result<void> stop_rollouts();
+  Result<void> publish_all(const Moment& now);
+  bool is_due(const manage::Device& device, const manage::DesiredState& state, const Moment& now);
+  Result<void> publish(const manage::Device& device, manage::DesiredState state, const Moment& now);
+
+  Database& database_;
+  SharedTables& tables_;
+  const DatabaseOptions options_;
+  std::unique_ptr<Signer> signer_;
+  Bytes certificate_;
+
+  std::mutex view_mutex_;  // guards the members up to `mutex_`
+  FleetView view_;
+  std::shared_ptr<query::Tail> reports_;
+  std::map<NodeId, Published> published_;
+  std::uint64_t connects_ = 0;
+  Instant connected_at_{}, nodes_at_{};
+  bool tables_behind_ = false;  // changes of the tables are still on their way to this gateway
+  bool unfinished_ = false;     // publish_all() has to run again
+  RateLimit warnings_;
+
+  std::mutex mutex_;
+  std::condition_variable_any wake_;
+  bool plan_changed_ = true, peers_changed_ = true, woken_ = false;  // guarded by mutex_
+  std::jthread thread_;
+};
+
+}  // namespace dunlin::gateway

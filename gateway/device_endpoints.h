@@ -1,0 +1,12 @@
+#pragma once
+
+#include "common/http/server.h"
+#include "gateway/controller.h"
+
+namespace dunlin::gateway {
+
+// Adds /v1/settings, /v1/results and /v1/rollouts (common/doc/management.md, "HTTP"). The
+// controller must outlive the server.
+void add_device_endpoints(http::Server& server, Controller& controller);
+
+}  // namespace dunlin::gateway
