@@ -79,11 +79,16 @@ Result<void> serve(Device& device, Reconciler& reconciler, const std::stop_token
   // A TLS handshake maps many pages of library code that are rarely needed later. Unmap them
   // whenever the agent connects, to keep its resident memory small.
   database.node().on_connection(drop_startup_pages);
+  const auto work = [&] {
+    const Duration pause = reconciler.work();
+    if (pause == Part::kIdle) drop_startup_pages();  // the code that has just run is rarely needed
+    return pause;
+  };
   runtime::serve_until(session.get_token(), database, config,
                        {.http_port = http ? http->port() : 0,
                         .answer_commands = answer_commands,
                         .beat = [&] { device.sampler().look_after(), start_http(); },
-                        .work = [&] { return reconciler.work(); },
+                        .work = work,
                         .wake_fd = device.wake_fd()});
   return {};
 }

@@ -46,6 +46,15 @@ manage::DesiredState FleetView::desired_for(const manage::Device& device, UtcMic
   return state;
 }
 
+void FleetView::plan_rollouts(Instant now) {
+  rollouts.clear();
+  std::set<std::pair<std::string, std::string>> taken;  // a newer rollout replaces older ones
+  for (const manage::Plan::Rollout& rollout : plan.rollouts) {
+    if (taken.emplace(rollout.scope, rollout.device_class).second)
+      rollouts[rollout.update.rollout] = manage::plan_rollout(plan, rollout, devices, now);
+  }
+}
+
 Controller::Controller(Database& database, SharedTables& tables, const runtime::NodeConfig& config)
     : database_(database), tables_(tables), options_(config.database) {}
 
@@ -132,11 +141,7 @@ Result<bool> Controller::refresh(const Moment& now) {
   const Result<bool> reports = read_reports(now);
   if (!reports.ok()) return reports_.reset(), reports;
   if (!nodes && !*reports) return false;
-  view_.rollouts.clear();
-  for (const manage::Plan::Rollout& rollout : view_.plan.rollouts) {
-    view_.rollouts[rollout.update.rollout] =
-        manage::plan_rollout(view_.plan, rollout, view_.devices, now.mono);
-  }
+  view_.plan_rollouts(now.mono);
   return true;
 }
 

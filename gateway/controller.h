@@ -20,6 +20,7 @@ struct FleetView {
   std::map<std::string, manage::RolloutStep> rollouts;  // by id
   std::map<NodeId, std::string> unsent;                 // why a desired state cannot be published
 
+  void plan_rollouts(Instant now);  // computes `rollouts` anew
   manage::DesiredState desired_for(const manage::Device& device, UtcMicros now) const;
 };
 

@@ -87,9 +87,35 @@ Answer results_of(const FleetView& view, const http::Request& request, const Mom
   return out;
 }
 
-SqlResult devices_of(const FleetView& view, const manage::Plan::Rollout& rollout, Instant now) {
+Answer rollouts_of(const FleetView& view, const http::Request& request, const Moment& now) {
+  using manage::Phase;
+  SqlResult out{{"rollout", "time", "version", "class", "scope", "state", "kept", "failed", "busy",
+                 "waiting", "why", "asked_by"},
+                {}};
+  const std::optional<std::string> id = request.parameter("id");
+  for (const manage::Plan::Rollout& rollout : view.plan.rollouts) {
+    if (id == rollout.update.rollout) return rollout_report(view, rollout, now.mono);
+    if (id) continue;
+    auto counts = manage::plan_rollout(view.plan, rollout, view.devices, now.mono).counts;
+    const auto count = [&](Phase phase) { return static_cast<std::int64_t>(counts[phase]); };
+    const std::int64_t busy = count(Phase::downloading) + count(Phase::trying);
+    const char* const state = !rollout.stopped.empty()                        ? "stopped"
+                              : busy + count(Phase::waiting) > 0              ? "running"
+                              : count(Phase::kept) + count(Phase::failed) > 0 ? "finished"
+                                                                              : "no devices";
+    out.rows.push_back({rollout.update.rollout, rollout.time, rollout.version, rollout.device_class,
+                        rollout.scope, state, count(Phase::kept), count(Phase::failed), busy,
+                        count(Phase::waiting), rollout.stopped, rollout.asked_by});
+  }
+  if (id) return {Errc::not_found, "no rollout has the id " + *id};
+  return out;
+}
+
+}  // namespace
+
+SqlResult rollout_report(const FleetView& view, const manage::Plan::Rollout& rollout, Instant now) {
   SqlResult out{{"device", "state", "seconds", "why", "node"}, {}};
-  const manage::RolloutStep& step = view.rollouts.at(rollout.update.rollout);
+  const manage::RolloutStep step = manage::plan_rollout(view.plan, rollout, view.devices, now);
   for (const auto& [node, device] : view.devices) {
     const bool took_part = device.heard("update", rollout.update.rollout) != nullptr;
     if (!took_part && view.plan.rollout_for(device) != &rollout) continue;
@@ -107,32 +133,6 @@ SqlResult devices_of(const FleetView& view, const manage::Plan::Rollout& rollout
   std::ranges::sort(out.rows, {}, [](const SqlValues& row) { return std::tie(row[1], row[0]); });
   return out;
 }
-
-Answer rollouts_of(const FleetView& view, const http::Request& request, const Moment& now) {
-  using manage::Phase;
-  SqlResult out{{"rollout", "time", "version", "class", "scope", "state", "kept", "failed", "busy",
-                 "waiting", "why", "asked_by"},
-                {}};
-  const std::optional<std::string> id = request.parameter("id");
-  for (const manage::Plan::Rollout& rollout : view.plan.rollouts) {
-    if (!view.rollouts.contains(rollout.update.rollout)) continue;
-    if (id == rollout.update.rollout) return devices_of(view, rollout, now.mono);
-    std::map<Phase, std::size_t> counts = view.rollouts.at(rollout.update.rollout).counts;
-    const auto count = [&](Phase phase) { return static_cast<std::int64_t>(counts[phase]); };
-    const std::int64_t busy = count(Phase::downloading) + count(Phase::trying);
-    const char* const state = !rollout.stopped.empty()                        ? "stopped"
-                              : busy + count(Phase::waiting) > 0              ? "running"
-                              : count(Phase::kept) + count(Phase::failed) > 0 ? "finished"
-                                                                              : "no devices";
-    out.rows.push_back({rollout.update.rollout, rollout.time, rollout.version, rollout.device_class,
-                        rollout.scope, state, count(Phase::kept), count(Phase::failed), busy,
-                        count(Phase::waiting), rollout.stopped, rollout.asked_by});
-  }
-  if (id) return {Errc::not_found, "no rollout has the id " + *id};
-  return out;
-}
-
-}  // namespace
 
 void add_device_endpoints(http::Server& server, Controller& controller) {
   const auto add = [&](const char* path,

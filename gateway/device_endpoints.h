@@ -5,6 +5,9 @@
 
 namespace dunlin::gateway {
 
+// Lists the devices of a rollout with their states, the time that each took, and the reasons.
+SqlResult rollout_report(const FleetView& view, const manage::Plan::Rollout& rollout, Instant now);
+
 // Adds /v1/settings, /v1/results and /v1/rollouts (common/doc/management.md, "HTTP"). The
 // controller must outlive the server.
 void add_device_endpoints(http::Server& server, Controller& controller);

@@ -45,7 +45,7 @@ Result<int> follow_results(const NodeArguments& asked, const std::string& id, Du
       std::printf("%-*s  %-11s  %s\n", static_cast<int>(width), cell(0).c_str(), cell(1).c_str(),
                   cell(2).c_str());
     }
-    if (!last && !output_ended(200)) continue;
+    if (!output_ended(last ? 0 : 200) && !last) continue;
     if (!text) DUNLIN_TRY(print_devices(results, asked.format));
     if (results.rows.empty()) std::fputs("This gateway hears no device of that scope.\n", stderr);
     if (!complete) std::fprintf(stderr, "`dunlin results %s` shows later results.\n", id.c_str());
@@ -76,6 +76,7 @@ Result<int> run_on_devices(const NodeArguments& asked, RunArguments given) {
                         {id, nlohmann::json(scopes).dump(), given.words[0], given.words[1],
                          now + expires.count(), asked_by(), now}));
   std::fprintf(asked.format == "text" ? stdout : stderr, "command %s\n", id.c_str());
+  std::fflush(stdout);
   report_progress("waiting for the devices");
   return follow_results(asked, id, patience);
 }

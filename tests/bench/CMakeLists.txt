@@ -1,7 +1,7 @@
 add_subdirectory(micro)
 add_subdirectory(pipe)
 dunlin_program(dunlin-bench
-  SOURCES beside.cc device.cc figures.cc firmware.cc fleet_run.cc flood.cc flush.cc live.cc main.cc query.cc replicate.cc replicate_dunlin.cc
+  SOURCES beside.cc device.cc figures.cc firmware.cc fleet_run.cc flood.cc flush.cc live.cc main.cc manage.cc query.cc replicate.cc replicate_dunlin.cc
           replicate_pipe.cc security.cc shards.cc tables.cc
   DEPS dunlin_bench_pipe dunlin_test_fleet dunlin_test_machine dunlin::inputs dunlin::runtime dunlin::shared_tables
        nlohmann_json::nlohmann_json OpenSSL::SSL)

@@ -10,6 +10,7 @@
 #include "tests/bench/fleet_run.h"
 #include "tests/bench/flood.h"
 #include "tests/bench/flush.h"
+#include "tests/bench/manage.h"
 #include "tests/bench/pipe/sink.h"
 #include "tests/bench/pipe/source.h"
 #include "tests/bench/query.h"
@@ -172,6 +173,8 @@ int main(int argc, char** argv) {
   run_tables_command->add_option("--updates", tables.updates, "growth: number of changed rows")
       ->check(CLI::Range(10'000, 100'000'000));
 
+  CLI::App* manage = app.add_subcommand("manage", "measure how fast settings reach a device");
+
   FirmwareOptions firmware;
   std::uint64_t live = 120, window = 3600;
   CLI::App* run_images =
@@ -237,6 +240,7 @@ int main(int argc, char** argv) {
   if (run_query->parsed()) {
     return print_all(beside_seconds > 0 ? run_beside_queries(beside_seconds) : run_queries(query));
   }
+  if (manage->parsed()) return print_all(run_manage());
   if (security->parsed()) return print_all(run_security());
   if (pipe_sink->parsed()) return pipe_sink_main(sink);
   if (run_flushes->parsed()) {

@@ -119,6 +119,7 @@ void write_fleet() {
 void write_seeds() {
   const std::filesystem::path source = DUNLIN_SOURCE_DIR;
   write_all("change", "changes.txt");
+  write_all("desired", "desired_state.txt");
   write_all("entry", "entries.txt");
   write_all("envelope", "messages.txt");
   write_all("log_state", "log_state.txt");

@@ -1,0 +1,14 @@
+// Opens the input as the desired state of a device. Encoding and opening it again must give the
+// same state.
+#include "common/manage/desired_state.h"
+#include "tests/fuzz/fuzz.h"
+
+void dunlin::fuzz::take(ByteView input) {
+  static const auto key = security::NodeKey::generate().value();
+  const manage::Recipient recipient{{{7}}, "north", {}};
+  const Result<manage::DesiredMessage> opened = manage::open_message(input, recipient);
+  if (!opened.ok()) return;
+  for (const auto& [name, value] : opened->state.settings) (void)manage::check_setting_key(name);
+  const Result<Bytes> again = manage::sign_message(*opened, *key, {});
+  DUNLIN_CHECK(again.ok() && *manage::open_message(*again, recipient) == *opened);
+}

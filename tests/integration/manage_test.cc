@@ -1,0 +1,336 @@
+// An operator changes settings and runs commands on devices. Uses real programs and a mosquitto
+// with ACLs.
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <atomic>
+#include <filesystem>
+#include <fstream>
+#include <thread>
+
+#include "common/base/files.h"
+#include "tests/support/eventually.h"
+#include "tests/support/faketime.h"
+#include "tests/support/fleet.h"
+
+namespace dunlin {
+namespace {
+
+using test::eventually;
+using test::Member;
+using testing::HasSubstr;
+using Words = std::vector<std::string>;
+
+constexpr char kSlowHost[] = "[[input]]\ntype = \"host\"\ninterval = \"1h\"\n";
+
+// The operator's view of a fleet, through a gateway that may manage devices.
+class Desk {
+ public:
+  explicit Desk(test::Fleet& fleet, Words cells = {})
+      : gateway(fleet.add_gateway({.gateway = true, .manages = true, .cells = std::move(cells)})) {}
+
+  // Runs `dunlin` until it succeeds, because the gateway may not have heard the device yet.
+  testing::AssertionResult does(const Words& words) const {
+    Member::Printed printed;
+    if (eventually([&] { return (printed = gateway.dunlin(words)).code == 0; }))
+      return testing::AssertionSuccess();
+    return testing::AssertionFailure() << printed.text << gateway.log();
+  }
+  // Runs `dunlin` until its CSV output has `part`.
+  testing::AssertionResult sees(Words words, const std::string& part) const {
+    words.insert(words.end(), {"-o", "csv"});
+    std::string text;
+    if (test::after_replication(
+            [&] { return (text = gateway.dunlin(words).text).find(part) != text.npos; }))
+      return testing::AssertionSuccess();
+    return testing::AssertionFailure() << "no " << part << " in\n" << text << gateway.log();
+  }
+  // Asks for a command without waiting for its result, and returns its id.
+  std::string asks(Words words) const {
+    words.insert(words.begin(), {"run", "--timeout", "0"});
+    std::string text;
+    eventually([&] { return (text = gateway.dunlin(words).text).starts_with("command "); });
+    return text.substr(8, 14);
+  }
+
+  Member& gateway;
+};
+
+std::string content_of(const std::string& path) {
+  const Result<std::string> text = read_small_file(path);
+  return text.ok() ? *text : "";
+}
+
+std::int64_t host_readings(const Member& member, const std::string& name) {
+  return member.sql_integer("SELECT count(*) FROM stream_host WHERE name = '" + name + "'");
+}
+
+// Returns a [[program]] that adds a line to `file`, and then runs `more`.
+std::string marking(const std::string& name, const std::string& file,
+                    const std::string& more = "") {
+  return "[[program]]\nname = '" + name + "'\ncommand = ['sh', '-c', 'echo ran >>" + file + "; " +
+         more + "']\n";
+}
+
+TEST(Settings, ReachTheirScopeAndTheNarrowestWins) {
+  DUNLIN_FLEET(fleet);
+  const Desk desk(fleet, {"north", "south"});
+  const std::string of_class = std::string(kSlowHost) + "[manage]\nclass = 'pi'\n";
+  fleet.add_agent("own", {.cells = {"north"}, .more = of_class});
+  fleet.add_agent("celled", {.cells = {"north"}, .more = of_class});
+  fleet.add_agent("classed", {.cells = {"south"}, .more = of_class});
+  const Member& plain = fleet.add_agent("plain", {.cells = {"south"}, .more = kSlowHost});
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(desk.does({"set", "own", "input.host.interval=50ms"}));
+  ASSERT_TRUE(desk.does({"set", "--cell", "north", "input.host.interval=2h"}));
+  ASSERT_TRUE(desk.does({"set", "--class", "pi", "input.host.interval=3h"}));
+  ASSERT_TRUE(desk.does({"set", "--fleet", "input.host.interval=4h"}));
+  for (const char* row : {"own,input.host.interval,50ms,50ms,device:own,applied",
+                          "celled,input.host.interval,2h,2h,cell:north,applied",
+                          "classed,input.host.interval,3h,3h,class:pi,applied",
+                          "plain,input.host.interval,4h,4h,fleet,applied"})
+    ASSERT_TRUE(desk.sees({"diff", "--all"}, row));
+  EXPECT_TRUE(eventually([&] { return host_readings(desk.gateway, "own") > 10; }));
+  EXPECT_EQ(desk.gateway.dunlin({"diff"}).code, 0);
+  EXPECT_EQ(plain.events("started").size(), 1U) << "a change of an input reopens nothing";
+  EXPECT_FALSE(std::filesystem::exists(plain.data_dir() + "/tables.db"));
+
+  ASSERT_TRUE(desk.does({"set", "own", "input.host.interval="}));
+  EXPECT_TRUE(desk.sees({"diff", "own"}, "own,input.host.interval,2h,2h,cell:north,applied"));
+}
+
+TEST(Settings, WaitForADeviceThatIsOffAndSurviveItsRestart) {
+  DUNLIN_FLEET(fleet);
+  Desk desk(fleet);
+  Member& pump = fleet.add_agent("pump", {.more = kSlowHost});
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(desk.sees({"nodes"}, "pump,agent,default,up"));
+  pump.kill();
+  ASSERT_TRUE(desk.does({"set", "pump", "input.host.interval=50ms"}));
+  ASSERT_TRUE(desk.sees({"diff"}, "waiting,the device is off"));
+  EXPECT_EQ(desk.gateway.dunlin({"diff"}).code, 1);
+  // The broker loses its retained messages, so the gateway has to publish the state again.
+  fleet.broker().kill();
+  DUNLIN_ASSERT_OK(fleet.broker().restart());
+  DUNLIN_ASSERT_OK(pump.start());
+  ASSERT_TRUE(desk.sees({"diff", "pump"}, "50ms,50ms,device:pump,applied"));
+
+  fleet.broker().kill();
+  pump.kill();
+  const std::int64_t before = host_readings(pump, "pump");
+  DUNLIN_ASSERT_OK(pump.start());
+  EXPECT_TRUE(eventually([&] { return host_readings(pump, "pump") > before + 10; })) << pump.log();
+}
+
+TEST(Settings, ThatAreWrongAreRefusedWithTheReason) {
+  DUNLIN_OPEN_FLEET(fleet);
+  const Desk desk(fleet);
+  fleet.add_agent("pump", {.more = kSlowHost});
+  fleet.add_agent("hermit", {.more = "[manage]\nenabled = false\n"});
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(desk.does({"set", "pump,hermit", "input.host.interval=2h"}));
+  ASSERT_TRUE(desk.sees({"diff", "pump"}, "2h,2h,device:pump,applied"));
+  EXPECT_TRUE(desk.sees({"diff", "hermit"}, "disables [manage]"));
+  ASSERT_TRUE(desk.does({"set", "pump", "input.host.interval=soon"}));
+  EXPECT_TRUE(desk.sees({"diff", "pump"}, "soon,2h,device:pump,refused"));
+  EXPECT_TRUE(desk.sees({"diff", "pump"}, "should be a duration"));
+  EXPECT_THAT(desk.gateway.dunlin({"set", "pmup", "log.level=warn"}).text,
+              HasSubstr("did you mean \"pump\""));
+  // The device does not rely on the command line's check.
+  EXPECT_EQ(desk.gateway.dunlin({"set", "pump", "input.x.command=sh"}).code, 2);
+  ASSERT_TRUE(desk.does({"sql",
+                         "INSERT INTO fleet_settings(scope, key, value)"
+                         " VALUES('fleet', 'input.x.command', 'sh')"}));
+  EXPECT_TRUE(desk.sees({"diff", "pump"}, "may name a program"));
+}
+
+TEST(Settings, LoseNoReadingWhileTheDatabaseReopens) {
+  DUNLIN_OPEN_FLEET(fleet);
+  const Desk desk(fleet);
+  const Member& pump = fleet.add_agent("pump");
+  DUNLIN_ASSERT_OK(fleet.start());
+  std::atomic<std::int64_t> said = 0, failed = 0;
+  std::jthread sensor([&](const std::stop_token& stop) {
+    // A socket that closes for a moment refuses the connection, because the sensor does not wait.
+    for (std::chrono::seconds patience(20); !stop.stop_requested(); patience = {})
+      ++(pump.say("air n=" + std::to_string(said) + "i\n", patience) ? said : failed);
+  });
+  for (const std::string size : {"40MiB", "50MiB", "60MiB"}) {
+    ASSERT_TRUE(desk.does({"set", "pump", "storage.max_bytes=" + size}));
+    ASSERT_TRUE(desk.sees({"diff", "pump"}, size + "," + size + ",device:pump,applied"));
+  }
+  sensor = {};
+  EXPECT_EQ(failed, 0);
+  EXPECT_EQ(pump.events("started").size(), 4U);
+  const auto stored = [&] { return desk.gateway.sql_integer("SELECT count(*) FROM stream_air"); };
+  EXPECT_TRUE(eventually([&] { return stored() == said; })) << stored() << " of " << said;
+}
+
+TEST(Settings, ThatCutTheDeviceOffRevertByThemselves) {
+  DUNLIN_FLEET(fleet);
+  const Desk desk(fleet);
+  Member& pump = fleet.add_agent("pump", {.more = "[manage]\nrevert_after = '8s'\n"});
+  DUNLIN_ASSERT_OK(fleet.start());
+  const Words cut{"set", "pump", "broker.url=mqtts://127.0.0.1:1"};
+  ASSERT_TRUE(desk.does(cut));
+  ASSERT_TRUE(desk.sees({"diff", "pump"}, "reverted,no gateway answered within 8 s")) << pump.log();
+
+  // The same setting gets another trial, and an agent that keeps crashing ends that trial, too.
+  ASSERT_TRUE(desk.does(cut));
+  ASSERT_TRUE(eventually([&] { return pump.events("started").size() == 4; })) << pump.log();
+  for (int crash = 0; crash < 3; ++crash) {
+    pump.kill();
+    DUNLIN_ASSERT_OK(pump.start());
+  }
+  EXPECT_TRUE(desk.sees({"diff", "pump"}, "reverted,the agent ended three times"));
+}
+
+TEST(Settings, NeedTheRightAndCannotBeForgedOrReplayed) {
+  DUNLIN_FLEET(fleet);
+  Desk desk(fleet);
+  const Member& other = fleet.add_gateway({.name = "other"});
+  const Member& pump = fleet.add_agent("pump", {.more = kSlowHost});
+  DUNLIN_ASSERT_OK(fleet.start());
+  EXPECT_THAT(other.dunlin({"set", "--fleet", "log.level=debug"}).text, HasSubstr("--manage"));
+  const std::string stored = pump.data_dir() + "/desired";
+  ASSERT_TRUE(desk.does({"set", "pump", "input.host.interval=2h"}));
+  ASSERT_TRUE(desk.sees({"diff", "pump"}, "2h,2h,device:pump,applied"));
+  const std::string old = content_of(stored);
+  ASSERT_TRUE(desk.does({"set", "pump", "input.host.interval=3h"}));
+  ASSERT_TRUE(desk.sees({"diff", "pump"}, "3h,3h,device:pump,applied"));
+  desk.gateway.stop();
+  const std::string present = content_of(stored);
+  std::string forged = present;
+  forged.replace(forged.find("b3h"), 3, "b4h");  // 'b' is CBOR's head of a text with two bytes
+
+  // The gateway's login may write the topic, and so stands in for a hostile broker.
+  const auto publish = [&](const std::string& message) {
+    const std::string login = desk.gateway.data_dir();
+    return test::run_program(
+        {.program = "mosquitto_pub",
+         .args = {"-h", "127.0.0.1", "-p", std::to_string(fleet.broker().port()), "--cafile",
+                  login + "/fleet.crt", "--cert", login + "/node.crt", "--key", login + "/node.key",
+                  "-q", "1", "-t", "dunlin/v1/default/default/desired/" + pump.node(), "-f",
+                  fleet.folder().write("message", message)}});
+  };
+  ASSERT_EQ(publish(old), 0);
+  ASSERT_EQ(publish(forged), 0);
+  ASSERT_TRUE(eventually([&] { return pump.log().find("\"refused\"") != std::string::npos; }));
+  EXPECT_EQ(content_of(stored), present);
+}
+
+TEST(Settings, CrossCellsAndComeFromTheOperatorsAgent) {
+  DUNLIN_FLEET(fleet);
+  const Desk north(fleet, {"north"});
+  const Member& south = fleet.add_gateway({.name = "south", .manages = true, .cells = {"south"}});
+  const Member& laptop =
+      fleet.add_agent("laptop", {.of_operator = true, .cells = {"north"}, .more = "[tables]\n"});
+  const Member& pump = fleet.add_agent("pump", {.cells = {"south"}, .more = kSlowHost});
+  DUNLIN_ASSERT_OK(fleet.start());
+  EXPECT_EQ(laptop.dunlin({"set", "--cell", "south", "input.host.interval=50ms"}).code, 0);
+  EXPECT_TRUE(test::after_replication([&] { return host_readings(pump, "pump") > 10; }))
+      << south.log();
+}
+
+TEST(Commands, RunOnManyDevicesAndTheLogTellsWhoAskedAndWhatCameOfIt) {
+  DUNLIN_FLEET(fleet);
+  const Desk desk(fleet);
+  const std::string marks = fleet.folder().file("marks");
+  const Member& pump = fleet.add_agent(
+      "pump", {.more = kSlowHost + marking("check", marks, "echo fine") +
+                       marking("slow", marks, "sleep 1000") + "timeout = '200ms'\n"});
+  fleet.add_agent("pond", {.more = marking("check", marks, "echo dry >&2; exit 3")});
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(desk.does({"run", "pump,pond", "flush"}));
+  const Member::Printed checked = desk.gateway.dunlin({"run", "--fleet", "check"});
+  EXPECT_EQ(checked.code, 1);
+  EXPECT_THAT(checked.text, testing::ContainsRegex("pump +done +fine"));
+  EXPECT_THAT(checked.text, testing::ContainsRegex("pond +failed .*3: dry"));
+  EXPECT_TRUE(desk.sees(
+      {"sql", "SELECT name, state, data GLOB 'check, asked by ?*@*' FROM \"stream_@reports\""},
+      "pump,done,1"));
+
+  ASSERT_TRUE(eventually([&] { return host_readings(pump, "pump") == 1; }));
+  EXPECT_EQ(desk.gateway.dunlin({"run", "pump", "restart-input", "host"}).code, 0);
+  EXPECT_TRUE(eventually([&] { return host_readings(pump, "pump") == 2; }));
+  const auto result = [&](Words words) {
+    words.insert(words.begin(), {"run", "pump"});
+    return desk.gateway.dunlin(words).text;
+  };
+  EXPECT_THAT(result({"restart-input", "hots"}), HasSubstr("did you mean \"host\""));
+  EXPECT_THAT(result({"sh"}), HasSubstr("has only the commands"));
+  EXPECT_THAT(result({"slow"}), HasSubstr("did not end in time"));
+  EXPECT_THAT(result({"reboot"}), HasSubstr("add a [[program]] named reboot"));
+  const std::string diagnosis = result({"diagnose"}).substr(8, 14);
+  EXPECT_THAT(desk.gateway.dunlin({"results", diagnosis, "--output"}).text,
+              testing::AllOf(HasSubstr("input host: running"), HasSubstr("did not end in time")));
+  EXPECT_THAT(result({"restart"}), HasSubstr("the agent has started again"));
+  EXPECT_EQ(pump.events("started").size(), 2U);
+}
+
+TEST(Commands, DoNotRunTwiceOrWaitForSlowOnes) {
+  DUNLIN_FLEET(fleet);
+  const Desk desk(fleet);
+  const std::string marks = fleet.folder().file("marks");
+  // The program runs as long as the agent does.
+  Member& pump = fleet.add_agent(
+      "pump", {.more = marking("slow", marks, "while kill -0 $PPID; do sleep 0.1; done")});
+  fleet.add_agent("pond");
+  DUNLIN_ASSERT_OK(fleet.start());
+  const std::string slow = desk.asks({"pump", "slow"});
+  ASSERT_TRUE(desk.sees({"results", slow}, "pump,running"));
+  EXPECT_TRUE(desk.does({"run", "pump,pond", "flush"}));
+  pump.kill();
+  DUNLIN_ASSERT_OK(pump.start());
+  EXPECT_TRUE(desk.sees({"results", slow}, "pump,interrupted"));
+
+  const std::string again = desk.asks({"pump", "slow"});
+  ASSERT_TRUE(desk.sees({"results", again}, "pump,running"));
+  ASSERT_TRUE(eventually([&] { return content_of(marks) == "ran\nran\n"; }));
+  pump.kill();
+  std::ofstream(pump.data_dir() + "/commands") << "damaged";
+  DUNLIN_ASSERT_OK(pump.start());
+  EXPECT_TRUE(desk.sees({"results", again}, "lost its list of commands"));
+  EXPECT_TRUE(desk.does({"run", "pump", "flush"}));
+  EXPECT_EQ(content_of(marks), "ran\nran\n");
+}
+
+TEST(Commands, DoNotRunAfterTheyExpireEvenOnADeviceWithoutAClock) {
+  DUNLIN_OPEN_FLEET(fleet);
+  Desk desk(fleet);
+  const std::string marks = fleet.folder().file("marks");
+  const std::string faketime = test::faketime_library(fleet.folder());
+  ASSERT_NE(faketime, "") << "install faketime";
+  Member& pump = fleet.add_agent(
+      "pump", {.more = marking("mark", marks), .environment = test::clock_of_1970(faketime)});
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(desk.does({"run", "pump", "flush"}));
+  pump.stop();
+  const std::string id = desk.asks({"pump", "mark", "--expires", "5s"});
+  const std::string topic = "dunlin/v1/default/default/desired/" + pump.node();
+  const std::string port = std::to_string(fleet.broker().port());
+  const std::string kept = fleet.folder().file("kept");
+  ASSERT_TRUE(eventually([&] {
+    std::filesystem::remove(kept);
+    test::run_program({.program = "mosquitto_sub",
+                       .args = {"-p", port, "-t", topic, "-C", "1", "-N"},
+                       .output_file = kept});
+    return content_of(kept).find(id) != std::string::npos;
+  }));
+  ASSERT_TRUE(desk.sees({"results", id}, "pump,expired"));
+
+  // The broker still shows the message from before the expiry, and no gateway tells the time.
+  desk.gateway.stop();
+  ASSERT_EQ(test::run_program({.program = "mosquitto_pub",
+                               .args = {"-p", port, "-t", topic, "-r", "-q", "1", "-f", kept}}),
+            0);
+  DUNLIN_ASSERT_OK(pump.start());
+  ASSERT_TRUE(
+      eventually([&] { return content_of(pump.data_dir() + "/desired") == content_of(kept); }));
+  DUNLIN_ASSERT_OK(desk.gateway.start());
+  EXPECT_TRUE(desk.does({"run", "pump", "flush"}));
+  EXPECT_EQ(content_of(marks), "");
+}
+
+}  // namespace
+}  // namespace dunlin

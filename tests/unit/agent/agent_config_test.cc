@@ -1,0 +1,65 @@
+#include "agent/agent_config.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "tests/support/temp_dir.h"
+
+namespace dunlin::agent {
+namespace {
+
+using testing::HasSubstr;
+
+class RemoteSettingsTest : public ::testing::Test {
+ protected:
+  std::string mistake(const manage::Settings& settings) const {
+    const Result<AgentConfig> loaded = load_agent_config(file_, settings);
+    return loaded.ok() ? "none" : loaded.error().context;
+  }
+
+  test::TempDir folder_;
+  const std::string file_ = folder_.write("agent.toml", R"(
+    node.data_dir = "data"
+    input = [{type = "host"}, {type = "model"}, {type = "model"}, {type = "host", id = "spare"},
+             {type = "exec", command = ["true"]}, {type = "csv", file = "air.csv", stream = "air"}]
+  )");
+};
+
+TEST_F(RemoteSettingsTest, OverrideKeysAndAddTracksAndInputs) {
+  const Result<AgentConfig> loaded =
+      load_agent_config(file_, {{"input.host.interval", "3s"},
+                                {"input.spare.interval", "4s"},
+                                {"input.board.type", "thermal"},
+                                {"storage.max_bytes", "2MiB"},
+                                {"track.samples.flush_readings", "7"}});
+  ASSERT_TRUE(loaded.ok()) << loaded.error().context;
+  EXPECT_EQ(loaded->node.database.bytes_max, 2U << 20);
+  EXPECT_EQ(loaded->node.database.tracks.at(0).flush_readings, 7U);
+  EXPECT_EQ(loaded->inputs.back().id, "board");
+  EXPECT_EQ(loaded->inputs.back().type, "thermal");
+}
+
+TEST_F(RemoteSettingsTest, AreCheckedLikeTheFile) {
+  EXPECT_THAT(mistake({{"input.host.interval", "soon"}}), HasSubstr("should be a duration"));
+  EXPECT_THAT(mistake({{"input.host.intervall", "1s"}}), HasSubstr("did you mean \"interval\""));
+  EXPECT_THAT(mistake({{"input.hots.interval", "1s"}}), HasSubstr("did you mean \"host\""));
+  EXPECT_THAT(mistake({{"input.model.period", "1s"}}), HasSubstr("several [[input]]"));
+  EXPECT_THAT(mistake({{"input.host", "1s"}}), HasSubstr("no such key"));
+  EXPECT_THAT(mistake({{"log.level.x", "1"}}), HasSubstr("should be a text"));
+}
+
+TEST_F(RemoteSettingsTest, GiveNoShellAndReachNoFile) {
+  EXPECT_THAT(mistake({{"input.exec.command", "sh"}}), HasSubstr("may name a program"));
+  EXPECT_THAT(mistake({{"input.exec.command.0", "sh"}}), HasSubstr("may name a program"));
+  EXPECT_THAT(mistake({{"input.x.type", "exec"}}), HasSubstr("command"));
+  EXPECT_THAT(mistake({{"input.csv.file", "/etc/shadow"}}), HasSubstr("names a file"));
+  EXPECT_THAT(mistake({{"broker.password_file", file_}}), HasSubstr("names a file"));
+  for (const char* key :
+       {"program.0.command", "manage.revert_after", "node.data_dir", "http.listen"})
+    EXPECT_THAT(mistake({{key, "x"}}), HasSubstr("cannot set")) << key;
+  const auto loaded = load_agent_config(file_, {{"broker.username", "${HOME}"}});
+  EXPECT_EQ(loaded->node.database.transport.username, "${HOME}");
+}
+
+}  // namespace
+}  // namespace dunlin::agent
