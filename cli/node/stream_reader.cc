@@ -112,8 +112,9 @@ Result<void> StreamReader::read(const Selection& selection, const Take& take) {
   DUNLIN_ASSIGN(
       const auto devices,
       all_rows(node_,
-               "SELECT DISTINCT lower(hex(s.node)), n.name FROM streams s LEFT JOIN nodes "
-               "n ON n.node = lower(hex(s.node)) WHERE s.name = ? ORDER BY 2, 1",
+               "SELECT DISTINCT id, present_name(id, n.name) FROM"
+               " (SELECT present_node(lower(hex(node))) AS id FROM streams WHERE name = ?)"
+               " LEFT JOIN nodes n ON n.node = id ORDER BY 2, 1",
                {stream_}));
   std::vector<std::string> known;
   for (const SqlValues& device : devices)

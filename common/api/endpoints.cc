@@ -8,6 +8,7 @@
 #include "common/api/key_value_endpoints.h"
 #include "common/api/queries.h"
 #include "common/api/readings.h"
+#include "common/api/replaced_nodes.h"
 #include "common/api/snapshot.h"
 #include "common/storage/quarantine.h"
 
@@ -41,8 +42,8 @@ http::Response answer(const json& body) {
   return {.body = body.dump() + "\n"};
 }
 
-http::Response status(const NodeReport& report, const OneNode& only) {
-  return {.body = FleetStatus(report, only).to_json() + "\n"};
+http::Response status(NodeReport report, const OneNode& only, const std::string& database) {
+  return {.body = FleetStatus(in_service(std::move(report), database), only).to_json() + "\n"};
 }
 
 json storage_of(const NodeStatus& node) {
@@ -52,7 +53,8 @@ json storage_of(const NodeStatus& node) {
           {"written_bytes", node.storage->written_bytes}};
 }
 
-http::Response nodes(const NodeReport& report, const OneNode& only) {
+http::Response nodes(NodeReport report, const OneNode& only, const std::string& database) {
+  const query::Replacements replaced = replacements_of(database);
   json out = json::array();
   for (const NodeStatus& node : report.nodes) {
     if (node.node != only.value_or(node.node)) continue;
@@ -76,27 +78,30 @@ http::Response nodes(const NodeReport& report, const OneNode& only) {
     json streams = json::array();
     for (const auto& [name, silent] : node.inputs.silent)
       streams.push_back({{"name", name}, {"silent_seconds", silent}});
-    out.push_back({{"node", node.node.to_string()},
-                   {"name", node.name},
-                   {"cell", node.cell},
-                   {"role", node.authority ? "authority" : name_of(node.role)},
-                   {"state", node.authority ? json() : json(name_of(node.state))},
-                   {"protocol", node.speaks ? json(protocol_text(*node.speaks)) : json()},
-                   {"capabilities", node.speaks ? json(node.speaks->capabilities) : json()},
-                   {"last_seen_us", node.last_seen},
-                   {"clock_synchronised", node.synchronised ? json(*node.synchronised) : json()},
-                   {"clock_skew_seconds", node.skew ? json(seconds(*node.skew)) : json()},
-                   {"certified_until_us", node.certified_until},
-                   {"storage", storage_of(node)},
-                   {"cloned", node.cloned},
-                   {"revoked", node.revoked},
-                   {"turned_away", node.turned_away.has_value()},
-                   {"logs", std::move(logs)},
-                   {"readings_refused", node.inputs.refused},
-                   {"failing_inputs", node.inputs.failing},
-                   {"streams", std::move(streams)},
-                   {"lag_entries", lag.entries},
-                   {"lag_seconds", seconds(lag.age)}});
+    const std::string id = node.node.to_string();
+    out.push_back(
+        {{"node", id},
+         {"name", replaced.name_of(id, node.name)},
+         {"replaced_by", replaced.present(id) == id ? json() : json(replaced.present(id))},
+         {"cell", node.cell},
+         {"role", node.authority ? "authority" : name_of(node.role)},
+         {"state", node.authority ? json() : json(name_of(node.state))},
+         {"protocol", node.speaks ? json(protocol_text(*node.speaks)) : json()},
+         {"capabilities", node.speaks ? json(node.speaks->capabilities) : json()},
+         {"last_seen_us", node.last_seen},
+         {"clock_synchronised", node.synchronised ? json(*node.synchronised) : json()},
+         {"clock_skew_seconds", node.skew ? json(seconds(*node.skew)) : json()},
+         {"certified_until_us", node.certified_until},
+         {"storage", storage_of(node)},
+         {"cloned", node.cloned},
+         {"revoked", node.revoked},
+         {"turned_away", node.turned_away.has_value()},
+         {"logs", std::move(logs)},
+         {"readings_refused", node.inputs.refused},
+         {"failing_inputs", node.inputs.failing},
+         {"streams", std::move(streams)},
+         {"lag_entries", lag.entries},
+         {"lag_seconds", seconds(lag.age)}});
   }
   return answer({{"nodes", std::move(out)}});
 }
@@ -206,19 +211,22 @@ GET  /readyz      whether it can store and replicate
 
 void add_endpoints(http::Server& server, NodeView& node, telemetry::Metrics& metrics, Guard& guard,
                    EventStream& events, const HttpApiOptions& options) {
-  const auto with_report = [&node](http::Response (*make)(const NodeReport&)) {
-    return [&node, make](const http::Request&) { return make(node.report()); };
+  const auto with_report = [&](http::Response (*make)(const NodeReport&)) {
+    return [&node, &options, make](const http::Request&) {
+      return make(in_service(node.report(), options.database));
+    };
   };
   // Makes the handler for an endpoint that reports on all nodes, or on the one node that the URL
   // parameter `node` names.
-  const auto about_nodes = [&node](http::Response (*make)(const NodeReport&, const OneNode&)) {
-    return [&node, make](const http::Request& request) {
-      const std::optional<std::string> only = request.parameter("node");
-      if (!only) return make(node.report(), {});
-      const Result<NodeId> id = NodeId::from_string(*only);
-      return id.ok() ? make(node.report(), *id) : http::problem(id.error());
-    };
-  };
+  const auto about_nodes =
+      [&](http::Response (*make)(NodeReport, const OneNode&, const std::string&)) {
+        return [&node, &options, make](const http::Request& request) {
+          const std::optional<std::string> only = request.parameter("node");
+          if (!only) return make(node.report(), {}, options.database);
+          const Result<NodeId> id = NodeId::from_string(*only);
+          return id.ok() ? make(node.report(), *id, options.database) : http::problem(id.error());
+        };
+      };
   add_console(server, kOverview);
   guard.add_routes(server);
   server.route("GET", "/v1/status", about_nodes(status));
@@ -229,7 +237,7 @@ void add_endpoints(http::Server& server, NodeView& node, telemetry::Metrics& met
   const auto readings = std::make_shared<Readings>(options.database, options.readings);
   server.route("GET", "/metrics",
                [&node, &metrics, &guard, options, readings](const http::Request&) {
-                 const NodeReport report = node.report();
+                 const NodeReport report = in_service(node.report(), options.database);
                  telemetry::Snapshot snapshot = make_snapshot(report, guard, options);
                  readings->add_to(snapshot, report.now.utc);
                  return http::Response{.content_type = telemetry::Metrics::kContentType,

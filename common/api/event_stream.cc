@@ -2,6 +2,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "common/api/replaced_nodes.h"
 #include "common/base/background_thread.h"
 
 namespace dunlin::api {
@@ -109,7 +110,7 @@ void EventStream::add_changes() {
 void EventStream::update_status(std::unique_lock<std::mutex>& lock) {
   std::shared_ptr<const FleetStatus> before = status_;
   lock.unlock();
-  const auto status = std::make_shared<const FleetStatus>(node_.report());
+  const auto status = std::make_shared<const FleetStatus>(in_service(node_.report(), database_));
   const auto changes = before ? status->changes_since(*before) : std::nullopt;
   lock.lock();
   status_ = status;

@@ -21,8 +21,8 @@ class EventStream {
   static constexpr std::size_t kClientsMax = 48;
 
   // The thread calls `wake` when clients have new events. This object must outlive its responses.
-  EventStream(runtime::NodeView& node, std::function<void()> wake)
-      : node_(node), wake_(std::move(wake)) {}
+  EventStream(runtime::NodeView& node, std::string database, std::function<void()> wake)
+      : node_(node), database_(std::move(database)), wake_(std::move(wake)) {}
 
   http::Response open();
   // Ends the thread for good.
@@ -41,6 +41,7 @@ class EventStream {
   std::string events_after(std::optional<std::uint64_t>& cursor);
 
   runtime::NodeView& node_;
+  const std::string database_;  // the path of the log
   const std::function<void()> wake_;
 
   std::mutex mutex_;

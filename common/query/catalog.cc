@@ -131,7 +131,7 @@ class Catalog::Builder {
     }
   }
 
-  Result<void> read_logs(storage::Connection& db) {
+  Result<void> read_logs(storage::Connection& db, const Replacements& replaced) {
     DUNLIN_ASSIGN(storage::Statement select,
                   db.prepare("SELECT id, node, epoch, track FROM logs"
                              " WHERE track <> 0 ORDER BY node, epoch, track"));
@@ -146,8 +146,8 @@ class Catalog::Builder {
       if (found == catalog_.definitions_.end()) continue;
       log.definitions = &found->second;
       log.boots = &catalog_.boots_[found->first];
-      log.node = log.log.node.to_string();
-      log.name = names_of_nodes_[log.node];
+      log.node = replaced.present(log.log.node.to_string());
+      log.name = replaced.name_of(log.node, names_of_nodes_[log.node]);
       log.epoch = epoch_text(log.log.epoch);
       log.last = last_that_counts(log.log);
       catalog_.logs_.push_back(std::move(log));
@@ -210,14 +210,15 @@ class Catalog::Builder {
   std::map<std::string, std::string> names_of_nodes_;
 };
 
-Result<std::unique_ptr<const Catalog>> Catalog::load(storage::Connection& db) {
+Result<std::unique_ptr<const Catalog>> Catalog::load(storage::Connection& db,
+                                                     const Replacements& replaced) {
   std::unique_ptr<Catalog> catalog(new Catalog);
   Builder builder(*catalog);
   DUNLIN_TRY(builder.read_streams(db));
   DUNLIN_TRY(builder.read_anchors(db));
   DUNLIN_TRY(builder.read_revocations(db));
   DUNLIN_TRY(builder.read_names(db));
-  DUNLIN_TRY(builder.read_logs(db));
+  DUNLIN_TRY(builder.read_logs(db, replaced));
   return std::unique_ptr<const Catalog>(std::move(catalog));
 }
 

@@ -9,6 +9,7 @@
 #include "common/base/time.h"
 #include "common/log/entry.h"
 #include "common/log/limits.h"
+#include "common/query/replacements.h"
 #include "common/storage/sqlite.h"
 
 namespace dunlin::query {
@@ -52,7 +53,8 @@ class Catalog {
   struct Log {
     std::int64_t id = 0;  // row id in the SQL table `logs`
     LogId log;
-    std::string node;   // 32 hex digits
+    // 32 hex digits. If the log's author was replaced, `node` and `name` are its successor's.
+    std::string node;
     std::string name;   // the node's display name
     std::string epoch;  // 16 hex digits
     const Definitions* definitions = nullptr;
@@ -67,7 +69,8 @@ class Catalog {
 
   // Builds the catalog from the tables `streams`, `anchors` and `logs` and the view `nodes`.
   // Returns `corrupt` when a stream definition cannot be decoded.
-  static Result<std::unique_ptr<const Catalog>> load(storage::Connection& db);
+  static Result<std::unique_ptr<const Catalog>> load(storage::Connection& db,
+                                                     const Replacements& replaced = {});
   Catalog(const Catalog&) = delete;
   Catalog& operator=(const Catalog&) = delete;
 

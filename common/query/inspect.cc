@@ -70,7 +70,8 @@ Result<Table> inspect_streams(Reader& reader, const std::string& node) {
   // With max(), SQLite takes the other columns from the row of the maximum.
   DUNLIN_ASSIGN(const Table latest,
                 reader.query("SELECT definition FROM (SELECT *, max(version) FROM streams"
-                             " WHERE ?1 IN ('', lower(hex(node))) GROUP BY name, node)"
+                             " WHERE ?1 IN ('', present_node(lower(hex(node))))"
+                             " GROUP BY name, node)"
                              " GROUP BY definition ORDER BY name, min(node)",
                              only));
   std::set<std::vector<Value>> listed;

@@ -69,6 +69,8 @@ int authorize(void* data, int action, const char* first, const char* second, con
   if (access.trusted) return SQLITE_OK;
   if (action == SQLITE_PRAGMA || (action == SQLITE_READ && sqlite3_stricmp(schema, "tables") != 0))
     access.beyond_tables = true;
+  if (action == SQLITE_FUNCTION && sqlite3_strnicmp(second, "present_", 8) == 0)
+    access.beyond_tables = true;
   switch (action) {
     case SQLITE_READ:
       // Hide the internal merge state of the replicated tables from users.
@@ -189,6 +191,8 @@ struct Reader::Impl {
   std::unique_ptr<const Catalog> catalog;
   std::string path, tables_path;
   ino_t tables_file = 0;  // inode of the attached tables.db
+  Replacements replacements;
+  std::int64_t tables_version = -1;  // the data_version of tables.db when we read the replacements
   std::optional<SummaryReader> summaries;
   SamplesContext context;
   // Member order matters: the connection must close after the statements below are destroyed, and
@@ -211,6 +215,7 @@ struct Reader::Impl {
   bool expired();
   Result<void> configure();
   void attach_tables();
+  Result<void> read_replacements();
   Result<Counts> count();
   Result<bool> catalog_is_current();
   Result<void> reload_catalog();
@@ -255,6 +260,7 @@ Result<void> Reader::Impl::configure() {
   DUNLIN_TRY(register_latest(context));
   DUNLIN_TRY(register_time_functions(db));
   DUNLIN_TRY(storage::register_regexp(db));
+  DUNLIN_TRY(register_replacements(db, replacements));
   std::string redefined = "0";
   for (const std::string& schema : context.schemas) {
     DUNLIN_ASSIGN(storage::Statement version, db.prepare("PRAGMA " + schema + ".data_version"));
@@ -278,11 +284,26 @@ void Reader::Impl::attach_tables() {
   const ino_t now = ::stat(file.c_str(), &info) == 0 ? info.st_ino : 0;
   if (now == tables_file) return;
   table_queries.clear();
+  tables_version = -1;
   if (tables_file != 0) (void)db.execute("DETACH tables");
   sqlite3_limit(db.raw(), SQLITE_LIMIT_ATTACHED, kFilesMax);
   // Ignore a failure here: a query that needs the tables will report them as missing.
   tables_file = now != 0 && storage::attach(db, file, "tables").ok() ? now : 0;
   sqlite3_limit(db.raw(), SQLITE_LIMIT_ATTACHED, 0);
+}
+
+// Makes the next transaction reload the catalog if a device was replaced since the last query.
+Result<void> Reader::Impl::read_replacements() {
+  if (tables_file == 0) return {};
+  DUNLIN_ASSIGN(const std::int64_t version, db.query_integer("PRAGMA tables.data_version"));
+  if (version == tables_version) return {};
+  DUNLIN_ASSIGN(Replacements fresh, Replacements::read(db, "tables"));
+  tables_version = version;
+  if (fresh == replacements) return {};
+  replacements = std::move(fresh);
+  data_versions.clear();
+  counts.fill(-1);
+  return {};
 }
 
 Result<Reader::Impl::Counts> Reader::Impl::count() {
@@ -322,7 +343,7 @@ Result<void> Reader::Impl::reload_catalog() {
   DUNLIN_TRY(db.execute("BEGIN"));
   const auto reload = [&]() -> Result<void> {
     DUNLIN_ASSIGN(const auto now, count());
-    DUNLIN_ASSIGN(std::unique_ptr<const Catalog> fresh, Catalog::load(db));
+    DUNLIN_ASSIGN(std::unique_ptr<const Catalog> fresh, Catalog::load(db, replacements));
     context.catalog = fresh.get();
     catalog = std::move(fresh);
     DUNLIN_TRY(update_tables());
@@ -498,6 +519,8 @@ Result<Table> Reader::Impl::query(const std::string& sql, std::span<const Value>
     summaries = SummaryReader::open(path);
     context.summaries = summaries ? &*summaries : nullptr;
   }
+  // A damaged tables.db must not hide the readings. The next query tries again.
+  (void)read_replacements();
   DUNLIN_TRY(begin_current());
   access.trusted = false;
   Result<Table> table = run(sql, parameters, limits, take);

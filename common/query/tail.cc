@@ -31,6 +31,13 @@ Result<std::shared_ptr<Tail>> Tail::open(const std::string& path, std::string st
   DUNLIN_ASSIGN(storage::LogFiles files, storage::open_log_files(path));
   std::shared_ptr<Tail> tail(new Tail(std::move(files), std::move(stream)));
   DUNLIN_TRY(tail->skip_stored());
+  if (auto replaced = Replacements::beside(path); replaced.ok()) tail->replaced_ = *replaced;
+  return tail;
+}
+
+Result<std::shared_ptr<Tail>> Tail::open_by_author(const std::string& path) {
+  DUNLIN_ASSIGN(std::shared_ptr<Tail> tail, open(path, ""));
+  tail->replaced_ = {};
   return tail;
 }
 
@@ -81,7 +88,7 @@ Result<std::vector<Reading>> Tail::next() {
     if (!segment) continue;
     DUNLIN_ASSIGN(const std::vector<Entry> entries, segment->entries());
     if (catalog_ == nullptr) {
-      DUNLIN_ASSIGN(catalog_, Catalog::load(files_.db));
+      DUNLIN_ASSIGN(catalog_, Catalog::load(files_.db, replaced_));
     }
     if (auto readings = readings_of(log.log, entries)) {
       taken_[log.log].insert(segment->fresh);

@@ -14,7 +14,9 @@ class Tail {
  public:
   // An empty `stream` selects all streams. Returns the errors of Reader::open().
   static Result<std::shared_ptr<Tail>> open(const std::string& path, std::string stream);
-  // Like open(), but reads only one track of each node, and begins with the stored readings.
+  // Like open() for all streams, but names the author of a reading even if it was replaced.
+  static Result<std::shared_ptr<Tail>> open_by_author(const std::string& path);
+  // Like open_by_author(), but reads one track of each node, and begins with the stored readings.
   static Result<std::shared_ptr<Tail>> open_track(const std::string& path, Track track);
 
   // Returns the new readings of at most one segment, and never waits.
@@ -35,6 +37,7 @@ class Tail {
   storage::LogFiles files_;
   const std::string stream_;
   std::optional<Track> track_;
+  Replacements replaced_;  // as they were at open()
   storage::Feed feed_{files_};
   std::unique_ptr<const Catalog> catalog_;
   std::map<LogId, IntervalSet> taken_;

@@ -21,7 +21,13 @@ constexpr const char* kBuiltIn[] = {
     "CREATE TABLE fleet_settings(scope TEXT, key TEXT, value TEXT, asked_by TEXT, time INTEGER,"
     " PRIMARY KEY(scope, key)) WRITERS operator",
     "CREATE TABLE fleet_rules(name TEXT PRIMARY KEY, condition TEXT, scope TEXT DEFAULT 'fleet',"
-    " tell TEXT, switch TEXT) WRITERS operator",
+    " tell TEXT, switch TEXT, asked_by TEXT, time INTEGER) WRITERS operator",
+    "CREATE TABLE fleet_alerts(rule TEXT, node TEXT, channel TEXT, state TEXT, condition TEXT,"
+    " judge TEXT, episode INTEGER, count INTEGER, began INTEGER, ended INTEGER, value TEXT,"
+    " gateway TEXT, time INTEGER, PRIMARY KEY(rule, node, channel))"
+    " WRITERS gateways MERGE versions",
+    "CREATE TABLE fleet_replacements(old_node TEXT PRIMARY KEY, new_node TEXT, name TEXT,"
+    " asked_by TEXT, time INTEGER) WRITERS operator",
     "CREATE TABLE fleet_commands(id TEXT, scope TEXT, name TEXT, argument TEXT, expires INTEGER,"
     " asked_by TEXT, time INTEGER, PRIMARY KEY(id, scope)) WRITERS operator",
     "CREATE TABLE fleet_rollouts(id TEXT PRIMARY KEY, scope TEXT, class TEXT, version TEXT,"

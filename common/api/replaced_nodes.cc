@@ -1,0 +1,30 @@
+#include "common/api/replaced_nodes.h"
+
+#include "common/base/wall_clock.h"
+#include "common/telemetry/log.h"
+#include "common/telemetry/rate_limit.h"
+
+namespace dunlin::api {
+
+query::Replacements replacements_of(const std::string& database) {
+  static RateLimit warnings;
+  Result<query::Replacements> read = query::Replacements::beside(database);
+  if (read.ok()) return *std::move(read);
+  if (warnings.pass("", steady_now()))
+    log::warn("replacements_not_read", {{"error", read.error().message()}});
+  return {};
+}
+
+runtime::NodeReport in_service(runtime::NodeReport report, const std::string& database) {
+  const query::Replacements replaced = replacements_of(database);
+  if (replaced.successors.empty()) return report;
+  std::erase_if(report.nodes, [&](const replication::NodeStatus& node) {
+    return node.state != replication::PeerState::up &&
+           replaced.successors.contains(node.node.to_string());
+  });
+  for (replication::NodeStatus& node : report.nodes)
+    node.name = replaced.name_of(node.node.to_string(), node.name);
+  return report;
+}
+
+}  // namespace dunlin::api
