@@ -42,9 +42,11 @@ void Device::hear(Report report, std::uint64_t order, const Moment& now) {
 }
 
 std::vector<std::string> Device::scopes() const {
+  if (replaced) return {};
   std::vector<std::string> all{"fleet"};
   if (!device_class.empty()) all.push_back("class:" + device_class);
   if (!cell.empty()) all.push_back("cell:" + cell);
+  all.insert(all.end(), inherited.begin(), inherited.end());
   all.insert(all.end(), {"device:" + name, "device:" + node.to_string()});
   return all;
 }
@@ -82,7 +84,9 @@ DesiredState Plan::desired_for(const Device& device, UtcMicros now) const {
     if (device.is_in(each.scope)) state.rules.push_back(each.rule);
   }
   std::map<std::string, Command> waiting;  // by id, which sorts by the time of the request
-  for_rows_of(commands, device, [&](const std::string&, const Command& command) {
+  for_rows_of(commands, device, [&](const std::string& scope, const Command& command) {
+    // A command for a former board may have run there already.
+    if (std::ranges::count(device.inherited, scope) > 0) return;
     const Device::Heard* const result = device.heard("command", command.id);
     if (command.expires > now && (result == nullptr || result->report.state == "running"))
       waiting.emplace(command.id, command);

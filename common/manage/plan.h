@@ -18,6 +18,10 @@ struct Device {
   bool managed = false;  // the agent accepts a desired state
   bool up = false;       // the agent is connected to this gateway's broker
 
+  bool replaced = false;  // another board continues this device, so no scope includes it
+  // The scopes by which the device was known before this board replaced another.
+  std::vector<std::string> inherited = {};
+
   struct Heard {
     Report report;
     UtcMicros logged = 0;  // when the device made the report, by its logical clock
@@ -33,7 +37,7 @@ struct Device {
   void hear(Report report, std::uint64_t order, const Moment& now);
 
   // Returns the scopes that include this device, from the widest to the narrowest: "fleet",
-  // "class:NAME", "cell:NAME", "device:NAME" and "device:ID".
+  // "class:NAME", "cell:NAME", the inherited scopes, "device:NAME" and "device:ID".
   std::vector<std::string> scopes() const;
   bool is_in(const std::string& scope) const;
 };
@@ -48,7 +52,8 @@ struct Plan {
   struct ScopedRule {
     Rule rule;
     std::string scope;
-    std::string tell;  // names of the gateways' channels, separated by commas
+    std::string tell;    // names of the gateways' channels, separated by commas
+    UtcMicros time = 0;  // when the operator wrote the rule; 0 if unknown
   };
   struct Rollout {
     Update update;

@@ -128,7 +128,7 @@ void write_seeds() {
   write_operations();
   write_fleet();
   for (const char* target :
-       {"csv", "http", "json", "line_protocol", "posted", "sensor", "time", "topic"}) {
+       {"csv", "http", "json", "line_protocol", "posted", "rule", "sensor", "time", "topic"}) {
     write_text(target, source / "tests/fuzz/seeds" / (std::string(target) + ".txt"));
   }
   write_text("config", source / "agent/packaging/agent.example.toml");

@@ -1,0 +1,169 @@
+#include "common/manage/condition.h"
+
+#include <algorithm>
+#include <charconv>
+#include <cmath>
+#include <cstdio>
+#include <utility>
+
+#include "common/base/utf8.h"
+#include "common/config/units.h"
+
+namespace dunlin::manage {
+
+namespace {
+
+using Test = Condition::Test;
+
+constexpr std::size_t kConditionBytesMax = 512, kValueTextBytesMax = 80;
+constexpr Duration kHoldMax = std::chrono::days(366);
+
+Error bad_condition(const std::string& why) {
+  return {Errc::invalid_argument, why};
+}
+
+bool is_control(unsigned char c) {
+  return c < ' ' || c == 0x7f;
+}
+
+std::string_view without_spaces(std::string_view text) {
+  text.remove_prefix(std::min(text.find_first_not_of(' '), text.size()));
+  return text.substr(0, text.find_last_not_of(' ') + 1);
+}
+
+// Reads "for DURATION", or an empty text.
+Result<Duration> parse_hold(std::string_view text) {
+  if (text.empty()) return Duration();
+  if (!text.starts_with("for "))
+    return bad_condition("cannot understand \"" + std::string(text) +
+                         "\"; a condition may only end with a duration, such as \"for 10m\"");
+  const Result<Duration> hold = config::parse_duration(without_spaces(text.substr(4)));
+  if (hold.ok() && *hold <= kHoldMax) return hold;
+  return bad_condition("write the duration like 30s, 10m, 2h or 1d, and at most 366d");
+}
+
+// Reads the value at the start of `rest`, and removes it from there.
+Result<FieldValue> parse_value(std::string_view& rest) {
+  if (rest.starts_with('"') || rest.starts_with('\'')) {
+    const std::size_t end = rest.find(rest[0], 1);
+    if (end == rest.npos) return bad_condition("the text has no closing quote");
+    return FieldValue(std::string(std::exchange(rest, rest.substr(end + 1)).substr(1, end - 1)));
+  }
+  const std::string_view word = rest.substr(0, rest.find(' '));
+  rest.remove_prefix(word.size());
+  if (word.empty() || word == "for") return bad_condition("a value must follow the comparison");
+  if (word == "true" || word == "false") return FieldValue(word == "true" ? 1.0 : 0.0);
+  if (std::isalpha(static_cast<unsigned char>(word[0])) != 0) return FieldValue(std::string(word));
+  double number = 0;
+  const char* const last = word.data() + word.size();
+  const auto [end, error] = std::from_chars(word.data(), last, number);
+  if (error == std::errc() && end == last && std::isfinite(number)) return FieldValue(number);
+  return bad_condition("\"" + std::string(word) +
+                       "\" is not a number; leave out the unit, or put a text in quotes");
+}
+
+Result<Condition> parse_missing(std::string_view text) {
+  constexpr std::string_view kWord = " missing";
+  const std::size_t at = text.rfind(kWord);
+  if (at == text.npos)
+    return bad_condition(
+        "write a condition like \"freezer.temperature > -15 for 10m\" or \"freezer missing for "
+        "10m\"");
+  DUNLIN_ASSIGN(const Duration hold, parse_hold(without_spaces(text.substr(at + kWord.size()))));
+  if (hold < std::chrono::seconds(1))
+    return bad_condition("say how long readings may be missing, such as \"missing for 10m\"");
+  return Condition{std::string(without_spaces(text.substr(0, at))), Test::missing, {}, hold};
+}
+
+}  // namespace
+
+std::string value_text(const FieldValue& value) {
+  if (const auto* const number = std::get_if<double>(&value)) {
+    char digits[32];
+    std::snprintf(digits, sizeof digits, "%.12g", *number);
+    return digits;
+  }
+  std::string text = std::get<std::string>(value).substr(0, kValueTextBytesMax);
+  const bool valid = is_utf8(text);
+  const auto unfit = [&](unsigned char c) { return is_control(c) || (!valid && c >= 0x80); };
+  std::replace_if(text.begin(), text.end(), unfit, '?');
+  return text;
+}
+
+Result<Condition> Condition::parse(std::string_view text) {
+  constexpr std::pair<std::string_view, Test> kSigns[] = {
+      {"<", Test::less},    {"<=", Test::less_or_equal}, {"==", Test::equal},
+      {"=", Test::equal},   {">", Test::greater},        {">=", Test::greater_or_equal},
+      {"!=", Test::unequal}};
+  if (text.size() > kConditionBytesMax || !is_utf8(text) || std::ranges::any_of(text, is_control))
+    return bad_condition("a condition is one line of at most 512 bytes of UTF-8");
+  text = without_spaces(text);
+  const std::size_t at = text.find_first_of("<>=!");
+  if (at == text.npos) return parse_missing(text);
+  const std::string_view subject = without_spaces(text.substr(0, at));
+  if (subject.size() < 3 || subject.find('.', 1) >= subject.size() - 1)
+    return bad_condition("name a stream and a field first, such as freezer.temperature");
+  const std::string_view sign = text.substr(at, text.find_first_not_of("<>=!", at) - at);
+  const auto known = std::ranges::find(kSigns, sign, [](const auto& each) { return each.first; });
+  if (known == std::end(kSigns)) return bad_condition("compare with <, <=, >, >=, == or !=");
+  std::string_view rest = without_spaces(text.substr(at + sign.size()));
+  DUNLIN_ASSIGN(FieldValue value, parse_value(rest));
+  const Test test = known->second;
+  if (std::holds_alternative<std::string>(value) && test != Test::equal && test != Test::unequal)
+    return bad_condition("compare a text with == or != only");
+  DUNLIN_ASSIGN(const Duration hold, parse_hold(without_spaces(rest)));
+  return Condition{std::string(subject), test, std::move(value), hold};
+}
+
+bool Condition::concerns(std::string_view stream) const {
+  if (!subject.starts_with(stream)) return false;
+  return subject.size() == stream.size() ? is_missing() : subject[stream.size()] == '.';
+}
+
+bool Condition::concerns(std::string_view stream, std::string_view field) const {
+  return concerns(stream) && (subject.size() == stream.size() ||
+                              std::string_view(subject).substr(stream.size() + 1) == field);
+}
+
+std::optional<bool> Condition::is_met_by(const FieldValue& reading) const {
+  const auto* const number = std::get_if<double>(&reading);
+  if (number != nullptr && std::isnan(*number)) return std::nullopt;
+  if (is_missing()) return false;
+  if (reading.index() != value.index()) return std::nullopt;
+  if (reading == value)
+    return test == Test::equal || test == Test::less_or_equal || test == Test::greater_or_equal;
+  if (test == Test::equal || test == Test::unequal) return test == Test::unequal;
+  return (reading < value) == (test == Test::less || test == Test::less_or_equal);
+}
+
+Watch::Watch(const Condition& condition, std::int64_t now, bool firing)
+    : missing_(condition.is_missing()), hold_(condition.hold.count()), firing_(firing) {
+  if (missing_) since_ = now;
+}
+
+bool Watch::take(std::int64_t time, bool met, std::int64_t now) {
+  if (time < newest_.value_or(time)) return false;
+  newest_ = time;
+  if (missing_) {
+    if (time <= now - hold_) return false;
+    since_ = std::max(*since_, time);
+  } else if (met) {
+    since_ = since_.value_or(time);
+    return pass(time);
+  } else {
+    since_.reset();
+  }
+  return std::exchange(firing_, false);
+}
+
+bool Watch::pass(std::int64_t now) {
+  const std::optional<std::int64_t> at = due();
+  if (!at || now < *at) return false;
+  return firing_ = true;
+}
+
+std::optional<std::int64_t> Watch::due() const {
+  return firing_ || !since_ ? std::nullopt : std::optional(*since_ + hold_);
+}
+
+}  // namespace dunlin::manage

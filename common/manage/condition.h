@@ -1,0 +1,69 @@
+#pragma once
+
+#include <optional>
+#include <string>
+#include <variant>
+
+#include "common/base/time.h"
+#include "dunlin/result.h"
+
+namespace dunlin::manage {
+
+// The value of one field of a reading. `true` is the number 1, and `false` is 0.
+using FieldValue = std::variant<double, std::string>;
+// Formats a value for a message. Shortens long texts, and replaces their control characters.
+std::string value_text(const FieldValue& value);
+
+// The condition of a rule (common/doc/rules.md, "Conditions").
+struct Condition {
+  enum class Test { less, less_or_equal, greater, greater_or_equal, equal, unequal, missing };
+
+  // STREAM.FIELD, or also STREAM if the test is `missing`. Both names may contain dots, so the
+  // subject is never split.
+  std::string subject;
+  Test test = Test::missing;
+  FieldValue value = {};
+  Duration hold{};  // the rule fires when the test has been true for this long
+
+  // Returns `invalid_argument` with advice if the text is not a condition.
+  static Result<Condition> parse(std::string_view text);
+
+  bool is_missing() const { return test == Test::missing; }
+  // Returns whether the subject can be this stream or one of its fields.
+  bool concerns(std::string_view stream) const;
+  bool concerns(std::string_view stream, std::string_view field) const;
+  // Tests the value of a reading. Returns nothing if the value says nothing: it is not a number
+  // (NaN), or it is a text where the condition has a number, or the reverse.
+  std::optional<bool> is_met_by(const FieldValue& reading) const;
+};
+
+// Follows one condition on one device. All times are microseconds on one clock, which the caller
+// chooses. Each function returns whether the rule has begun or ceased to fire.
+class Watch {
+ public:
+  // The silence that a `missing` condition measures begins at `now`. Set `firing` to continue an
+  // episode that began before a restart.
+  Watch(const Condition& condition, std::int64_t now, bool firing = false);
+
+  // Takes a reading and the result of its test. Ignores a reading that is older than an earlier
+  // one. A reading that is older than the condition's duration does not end a silence.
+  bool take(std::int64_t time, bool met, std::int64_t now);
+  // Lets time pass without a reading. The last reading still counts.
+  bool pass(std::int64_t now);
+
+  bool firing() const { return firing_; }
+  // Returns when the condition began to be met, or nothing if it is not met.
+  std::optional<std::int64_t> since() const { return since_; }
+  // Returns the time of the newest reading.
+  std::optional<std::int64_t> newest() const { return newest_; }
+  // Returns when pass() makes the rule fire, unless a reading comes first.
+  std::optional<std::int64_t> due() const;
+
+ private:
+  bool missing_;
+  std::int64_t hold_;
+  bool firing_;
+  std::optional<std::int64_t> since_, newest_;
+};
+
+}  // namespace dunlin::manage

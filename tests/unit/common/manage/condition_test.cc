@@ -1,0 +1,84 @@
+#include "common/manage/condition.h"
+
+#include <gmock/gmock.h>
+
+#include <cmath>
+
+namespace dunlin::manage {
+namespace {
+
+Condition condition_of(const char* text) {
+  return Condition::parse(text).value();
+}
+
+TEST(Condition, ComparesNumbersTruthAndTexts) {
+  const std::tuple<const char*, FieldValue, std::optional<bool>> cases[] = {
+      {"a.b > -15", -14.5, true},
+      {"a.b>-15", -15.0, false},
+      {"a.b >= 1e3", 1000.0, true},
+      {"a.b < 0.1", 0.0, true},
+      {"a.b <= 2", 3.0, false},
+      {"a.b != 2", 3.0, true},
+      {"a.b = 2", 3.0, false},
+      {"a.b == true", 1.0, true},
+      {"a.b == false", 1.0, false},
+      {"a.b == open for 1m", "open", true},
+      {"a.b != 'x > for 1m'", "x", true},
+      {"a.b == \"\"", "", true},
+      {"a.b > 1", "2", std::nullopt},
+      {"a.b != 1", std::nan(""), std::nullopt}};
+  for (const auto& [text, value, met] : cases)
+    EXPECT_EQ(condition_of(text).is_met_by(value), met) << text;
+}
+
+TEST(Condition, AllowsDotsAndSlashesInNames) {
+  const Condition hot = condition_of("site/a.b.nvme.Composite > 70 for 10m");
+  EXPECT_EQ(hot.hold, std::chrono::minutes(10));
+  EXPECT_TRUE(hot.concerns("site/a.b", "nvme.Composite"));
+  EXPECT_FALSE(hot.concerns("site/a.b", "nvme"));
+  EXPECT_FALSE(hot.concerns("site/a.b.nvme.Composite"));
+  EXPECT_TRUE(condition_of("a.b missing for 1s").concerns("a.b", "any"));
+  EXPECT_TRUE(condition_of("a.b missing for 1s").concerns("a", "b"));
+  EXPECT_FALSE(condition_of("air2 missing for 1s").concerns("air"));
+}
+
+TEST(Condition, ExplainsMistakes) {
+  const std::pair<const char*, const char*> cases[] = {
+      {"", "write a condition like"},     {"freezer > 1", "a stream and a field"},
+      {"a.b => 1", "compare with"},       {"a.b > for 1m", "a value must follow"},
+      {"a.b > 5C", "leave out the unit"}, {"a.b > open", "== or != only"},
+      {"a.b == 'open", "closing quote"},  {"a.b > 1 and c.d > 2", "may only end with"},
+      {"a.b > 1 for 10", "like 30s"},     {"a missing", "say how long"},
+      {"a.b > 1\n", "one line"},          {"a.b > 1e999", "not a number"}};
+  for (const auto& [text, advice] : cases) {
+    const Result<Condition> parsed = Condition::parse(text);
+    EXPECT_THAT(parsed.ok() ? "" : parsed.error().context, testing::HasSubstr(advice)) << text;
+  }
+}
+
+TEST(Watch, FiresOnlyAfterAnUnbrokenDuration) {
+  Watch watch(condition_of("a.b > 1 for 10us"), 0);
+  EXPECT_FALSE(watch.take(100, true, 100));
+  EXPECT_FALSE(watch.take(105, false, 105));
+  EXPECT_FALSE(watch.take(106, true, 106));
+  EXPECT_FALSE(watch.take(90, false, 107)) << "an older reading changes nothing";
+  EXPECT_FALSE(watch.pass(115));
+  EXPECT_TRUE(watch.pass(116));
+  EXPECT_EQ(watch.since(), 106);
+  EXPECT_FALSE(watch.take(120, true, 120));
+  EXPECT_TRUE(watch.take(121, false, 121));
+  EXPECT_FALSE(watch.firing());
+}
+
+TEST(Watch, EndsASilenceOnlyWithAFreshReading) {
+  constexpr std::int64_t kSecond = 1'000'000;
+  Watch watch(condition_of("a missing for 10s"), 0);
+  EXPECT_FALSE(watch.take(5 * kSecond, false, 5 * kSecond));
+  EXPECT_FALSE(watch.pass(14 * kSecond));
+  EXPECT_TRUE(watch.pass(15 * kSecond));
+  EXPECT_FALSE(watch.take(20 * kSecond, false, 60 * kSecond));
+  EXPECT_TRUE(watch.take(59 * kSecond, false, 60 * kSecond));
+}
+
+}  // namespace
+}  // namespace dunlin::manage

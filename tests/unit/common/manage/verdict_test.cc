@@ -1,0 +1,46 @@
+#include "common/manage/verdict.h"
+
+#include <gtest/gtest.h>
+
+namespace dunlin::manage {
+namespace {
+
+// Returns the next alert as "STATE ID", or "" if there is none.
+std::string news(const Verdict& verdict, const Alert& told) {
+  const auto alert = next_alert(verdict, told.judge, Duration(10), &told);
+  return alert ? alert->state + " " + std::to_string(alert->episode.id) : "";
+}
+
+TEST(Verdict, SurvivesItsReport) {
+  const Verdict verdict{"ok", "a.b > 1", {7, 2, 100, 200}, "0.5", "no output"};
+  EXPECT_EQ(verdict_from(report_of("warm", verdict)), verdict);
+  EXPECT_EQ(verdict_from({"rule", "warm", "ok", "", -1, "-5 x"}).episode, Episode());
+}
+
+TEST(Verdict, OfADeviceIsToldOnceAndInOrder) {
+  const Alert firing{"firing", "c", "device", {7}}, ok{"ok", "c", "device", {7}};
+  EXPECT_FALSE(next_alert({"ok", "c"}, "device", {}, nullptr));
+  EXPECT_EQ(next_alert({"ok", "c", {7}}, "device", {}, nullptr), ok);
+  EXPECT_EQ(news({"firing", "c", {7}}, firing), "");
+  EXPECT_EQ(news({"ok", "c", {7}}, firing), "ok 7");
+  EXPECT_EQ(news({"firing", "c", {8}}, firing), "ok 7");
+  EXPECT_EQ(news({"firing", "c", {8}}, ok), "firing 8");
+  EXPECT_EQ(news({"ok", "c", {9}}, ok), "ok 9");
+  EXPECT_EQ(news({"firing", "c", {7}}, ok), "") << "this gateway lags behind";
+  EXPECT_EQ(news({"ok", "c", {6}}, firing), "");
+  EXPECT_EQ(news({"waiting", "c"}, firing), "");
+  EXPECT_EQ(news({"waiting", "changed"}, firing), "withdrawn 7");
+}
+
+TEST(Verdict, OfGatewaysAgreesDespiteDifferentBeginnings) {
+  const Alert firing{"firing", "c", "gateway", {100, 1, 100}};
+  const Alert ok{"ok", "c", "gateway", {100, 1, 100, 200}};
+  EXPECT_EQ(news({"firing", "c", {130, 1, 130}}, firing), "");
+  EXPECT_EQ(news({.state = "ok", .condition = "c", .well_at = 90}, firing), "");
+  EXPECT_EQ(news({.state = "ok", .condition = "c", .well_at = 200}, firing), "ok 100");
+  EXPECT_EQ(news({"ok", "c", {130, 1, 130, 200}}, ok), "");
+  EXPECT_EQ(news({"firing", "c", {300, 2, 300}}, ok), "firing 300");
+}
+
+}  // namespace
+}  // namespace dunlin::manage
