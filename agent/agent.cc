@@ -8,6 +8,7 @@
 #include "agent/import.h"
 #include "agent/manage/commands.h"
 #include "agent/manage/reconciler.h"
+#include "agent/manage/rules.h"
 #include "agent/manage/settings.h"
 #include "agent/modules.h"
 #include "agent/posted.h"
@@ -34,8 +35,8 @@ api::HttpApiOptions api_options(const runtime::NodeConfig& config, Database& dat
           .tls = {config.member_files.certificate, {}, {}},
           .readings = config.http_readings,
           .tables = tables,
-          .append =
-              std::bind_front(store_posted, std::ref(database), std::cref(config.database), stop)};
+          .append = std::bind_front(store_posted, std::ref(database), std::cref(config.database),
+                                    sampler.on_readings(), stop)};
 }
 
 // Serves HTTP, tables and the desired state while the database is open. Returns when the program
@@ -98,7 +99,8 @@ int run(AgentConfig config, const std::stop_token& stop) {
   Device device(std::move(config));
   RemoteSettings settings(device);
   Commands commands(device);
-  Reconciler reconciler(device, {&settings, &commands});
+  Rules rules(device);
+  Reconciler reconciler(device, {&settings, &rules, &commands});
   while (true) {
     Result<void> served = device.open();
     if (served.ok()) served = serve(device, reconciler, stop);

@@ -31,12 +31,26 @@ void read_programs(config::Table& root, AgentConfig& out) {
   }
 }
 
+void read_outputs(config::Table& root, AgentConfig& out) {
+  for (config::Table& table : root.tables("output")) {
+    AgentConfig::Output output{table.required_text("name"), table.text("chip", "/dev/gpiochip0"),
+                               table.required_text("line"), table.boolean("active_low", false)};
+    for (const AgentConfig::Output& other : out.outputs) {
+      if (other.name == output.name) table.mistake("name", "another [[output]] has this name");
+      if (other.chip == output.chip && other.line == output.line)
+        table.mistake("line", "another [[output]] has this line");
+    }
+    out.outputs.push_back(std::move(output));
+  }
+}
+
 }  // namespace
 
 AgentConfig read_agent_config(config::Table& root) {
   AgentConfig out;
   read_inputs(root, out);
   read_programs(root, out);
+  read_outputs(root, out);
   config::Table manage = root.table("manage");
   out.managed = manage.boolean("enabled", true);
   out.device_class = manage.text("class");

@@ -23,6 +23,11 @@ struct AgentConfig {
     std::vector<std::string> command;
     Duration timeout{};
   };
+  // A GPIO line that rules may switch on this device.
+  struct Output {
+    std::string name, chip, line;
+    bool active_low = false;
+  };
 
   runtime::NodeConfig node;
   std::vector<ConfiguredInput> inputs;
@@ -30,6 +35,7 @@ struct AgentConfig {
   std::string device_class;  // such as "raspberrypi-arm64"; may be empty
   Duration revert_after{};   // revert new settings if no gateway answers within this time
   std::vector<AllowedProgram> programs;
+  std::vector<Output> outputs;
 };
 
 // Reads the sections that only agents have, and leaves `node` empty. Records mistakes in the

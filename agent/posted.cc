@@ -32,7 +32,8 @@ bool is_half_full(const runtime::NodeReport& report, const DatabaseOptions& opti
 }  // namespace
 
 Result<std::size_t> store_posted(Database& database, const DatabaseOptions& options,
-                                 std::stop_token stop, api::PostedReadings posted) {
+                                 const Sampler::OnReadings& on_readings, std::stop_token stop,
+                                 api::PostedReadings posted) {
   if (stream_name_from(posted.schema.name) != posted.schema.name)
     return {Errc::invalid_argument,
             "a stream cannot have this name; use " + stream_name_from(posted.schema.name)};
@@ -43,7 +44,9 @@ Result<std::size_t> store_posted(Database& database, const DatabaseOptions& opti
   const auto uptime = std::chrono::duration_cast<Duration>(now.mono.time_since_epoch()).count();
   for (std::size_t row = 0; !posted.timed && row < rows.size(); ++row)
     rows.set_time(row, now.synchronised ? now.utc : uptime);
-  if (!posted.timed && !now.synchronised) {
+  const bool since_boot = !posted.timed && !now.synchronised;
+  if (on_readings) on_readings(posted.schema, rows, since_boot);
+  if (since_boot) {
     DUNLIN_TRY(database.append_since_boot(posted.schema, std::move(rows), stop));
   } else if (posted.skip_known) {
     DUNLIN_TRY(database.flush(kDurableWithin));

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "agent/sampler.h"
 #include "common/api/http_api.h"
 #include "dunlin/database.h"
 
@@ -9,6 +10,7 @@ namespace dunlin::agent {
 // new. Refuses an import with `storage_full` while the log is half full of readings that no gateway
 // has. After `timeout` or `closed` the readings may still be stored.
 Result<std::size_t> store_posted(Database& database, const DatabaseOptions& options,
-                                 std::stop_token stop, api::PostedReadings posted);
+                                 const Sampler::OnReadings& on_readings, std::stop_token stop,
+                                 api::PostedReadings posted);
 
 }  // namespace dunlin::agent

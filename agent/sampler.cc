@@ -43,12 +43,13 @@ struct Sampler::Books {
 class Sampler::Runner final : public InputSink {
  public:
   Runner(std::string type, std::string id, std::unique_ptr<Input> input, DatabaseGate& gate,
-         std::shared_ptr<Books> books)
+         std::shared_ptr<Books> books, OnReadings on_readings)
       : type_(std::move(type)),
         id_(std::move(id)),
         input_(std::move(input)),
         gate_(gate),
-        books_(std::move(books)) {}
+        books_(std::move(books)),
+        on_readings_(std::move(on_readings)) {}
 
   static void start(const std::shared_ptr<Runner>& self) {
     self->thread_ = std::thread([self] { self->run(); });
@@ -85,6 +86,7 @@ class Sampler::Runner final : public InputSink {
   // Do not use the database after the agent has abandoned this input as hanging (cut_off_).
   DatabaseGate& gate_;
   const std::shared_ptr<Books> books_;
+  const OnReadings on_readings_;
   RateLimit warnings_{std::chrono::minutes(1), kPlacesMax};
   std::stop_source stop_;
   std::thread thread_;
@@ -110,6 +112,7 @@ Stamp Sampler::Runner::now() {
 
 Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool since_boot) {
   return store(schema, rows.size(), [&](Database& database) {
+    if (on_readings_) on_readings_(schema, rows, since_boot);
     return since_boot ? database.append_since_boot(schema, std::move(rows), stop_.get_token())
                       : database.append(schema, std::move(rows), stop_.get_token());
   });
@@ -117,6 +120,7 @@ Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool
 
 Result<void> Sampler::Runner::append_new(const StreamSchema& schema, Rows rows) {
   return store(schema, rows.size(), [&](Database& database) -> Result<void> {
+    if (on_readings_) on_readings_(schema, rows, false);
     DUNLIN_TRY(database.append_new(schema, std::move(rows), stop_.get_token()));
     return {};
   });
@@ -273,7 +277,8 @@ void Sampler::Runner::finish(Clock::time_point deadline) {
 Sampler::Sampler(DatabaseGate& gate) : gate_(gate), books_(std::make_shared<Books>()) {}
 
 void Sampler::start(const std::string& type, std::unique_ptr<Input> input, const std::string& id) {
-  const auto runner = std::make_shared<Runner>(type, id, std::move(input), gate_, books_);
+  const auto runner =
+      std::make_shared<Runner>(type, id, std::move(input), gate_, books_, on_readings_);
   const std::lock_guard lock(mutex_);
   runners_.push_back(runner);
   Runner::start(runner);

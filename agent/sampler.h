@@ -27,6 +27,12 @@ class Sampler {
   // Stops the inputs with this id, in the same way as stop().
   void stop_input(const std::string& id);
 
+  // Sets a function that sees each batch of readings before it is stored, also if storing fails.
+  // It runs on the thread of the input. Call this before you start an input.
+  using OnReadings = std::function<void(const StreamSchema&, const Rows&, bool since_boot)>;
+  void on_readings(OnReadings callback) { on_readings_ = std::move(callback); }
+  const OnReadings& on_readings() const { return on_readings_; }
+
   // Logs inputs that hang, and reports failing inputs to the node. Call it every few seconds.
   void look_after();
 
@@ -44,6 +50,7 @@ class Sampler {
                   std::chrono::milliseconds patience);
 
   DatabaseGate& gate_;
+  OnReadings on_readings_;
   std::shared_ptr<Books> books_;
   mutable std::mutex mutex_;
   std::vector<std::shared_ptr<Runner>> runners_;

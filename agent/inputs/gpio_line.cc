@@ -43,30 +43,53 @@ Result<std::uint32_t> offset_of(const GpioLine& line, int chip) {
   return Error{Errc::not_found, line.chip + " has no line " + line.line};
 }
 
-}  // namespace
-
-Result<FileDescriptor> request_gpio_line(const GpioLine& line) {
+Result<FileDescriptor> request_with(const GpioLine& line, const gpio_v2_line_config& config) {
   const FileDescriptor chip(open(line.chip.c_str(), O_RDWR | O_CLOEXEC));
   if (chip.get() < 0) return Error{Errc::io, line.chip + ": " + last_os_error()};
   gpio_v2_line_request request{};
   DUNLIN_ASSIGN(request.offsets[0], offset_of(line, chip.get()));
   request.num_lines = 1;
   strncpy(request.consumer, "dunlin-agent", sizeof request.consumer - 1);
-  request.config.flags = flags_of(line);
-  if (line.debounce_us > 0) {
-    request.config.num_attrs = 1;
-    request.config.attrs[0].mask = 1;
-    request.config.attrs[0].attr.id = GPIO_V2_LINE_ATTR_ID_DEBOUNCE;
-    request.config.attrs[0].attr.debounce_period_us = line.debounce_us;
-  }
+  request.config = config;
   if (ioctl(chip.get(), GPIO_V2_GET_LINE_IOCTL, &request) != 0) {
     return Error{Errc::io, line.chip + " line " + line.line + ": " + last_os_error()};
   }
-  FileDescriptor events(request.fd);
+  return FileDescriptor(request.fd);
+}
+
+}  // namespace
+
+Result<FileDescriptor> request_gpio_line(const GpioLine& line) {
+  gpio_v2_line_config config{};
+  config.flags = flags_of(line);
+  if (line.debounce_us > 0) {
+    config.num_attrs = 1;
+    config.attrs[0].mask = 1;
+    config.attrs[0].attr.id = GPIO_V2_LINE_ATTR_ID_DEBOUNCE;
+    config.attrs[0].attr.debounce_period_us = line.debounce_us;
+  }
+  DUNLIN_ASSIGN(FileDescriptor events, request_with(line, config));
   if (fcntl(events.get(), F_SETFL, O_NONBLOCK) != 0) {
     return Error{Errc::io, line.chip + ": " + last_os_error()};
   }
   return events;
+}
+
+Result<FileDescriptor> request_gpio_output(const GpioLine& line, bool active_low, bool on) {
+  gpio_v2_line_config config{};
+  config.flags = GPIO_V2_LINE_FLAG_OUTPUT;
+  if (active_low) config.flags |= GPIO_V2_LINE_FLAG_ACTIVE_LOW;
+  config.num_attrs = 1;
+  config.attrs[0].mask = 1;
+  config.attrs[0].attr.id = GPIO_V2_LINE_ATTR_ID_OUTPUT_VALUES;
+  config.attrs[0].attr.values = on ? 1 : 0;
+  return request_with(line, config);
+}
+
+Result<void> set_gpio_output(const FileDescriptor& output, bool on) {
+  gpio_v2_line_values values{.bits = on ? 1U : 0U, .mask = 1};
+  if (ioctl(output.get(), GPIO_V2_LINE_SET_VALUES_IOCTL, &values) == 0) return {};
+  return {Errc::io, "cannot set the line: " + last_os_error()};
 }
 
 }  // namespace dunlin::agent

@@ -25,4 +25,9 @@ struct GpioLine {
 // exist, else `io`.
 Result<FileDescriptor> request_gpio_line(const GpioLine& line);
 
+// Requests a line as an output, with the same errors. Uses only `chip` and `line` of `line`. The
+// line starts in the state `on`, and stays ours until the descriptor closes.
+Result<FileDescriptor> request_gpio_output(const GpioLine& line, bool active_low, bool on);
+Result<void> set_gpio_output(const FileDescriptor& output, bool on);
+
 }  // namespace dunlin::agent

@@ -1,0 +1,221 @@
+#include "agent/manage/rules.h"
+
+#include <cmath>
+
+#include "common/base/files.h"
+#include "common/base/wall_clock.h"
+#include "common/security/private_file.h"
+#include "common/telemetry/log.h"
+
+namespace dunlin::agent {
+
+namespace {
+
+constexpr char kVerdictsFile[] = "verdicts";
+constexpr Duration kVerdictSpacing = std::chrono::seconds(1);
+constexpr Duration kRulesRetry = std::chrono::seconds(10);
+// Older readings are history, such as an imported file. They must not sound a siren.
+constexpr Duration kReadingAgeMax = std::chrono::hours(1);
+
+std::int64_t uptime_us() {
+  return steady_now().time_since_epoch().count();
+}
+
+std::optional<manage::FieldValue> field_value(const Rows& rows, const Cell& cell,
+                                              const Field& field) {
+  if (cell.kind == Cell::Kind::missing) return std::nullopt;
+  if (cell.kind == Cell::Kind::text) return std::string(rows.text(cell));
+  if (cell.kind == Cell::Kind::boolean) return cell.boolean ? 1.0 : 0.0;
+  if (cell.kind == Cell::Kind::real) return cell.real;
+  const int decimals = cell.decimals + (field.type == FieldType::decimal ? field.decimals : 0);
+  return static_cast<double>(cell.integer) / std::pow(10, decimals);
+}
+
+}  // namespace
+
+Rules::Rules(Device& device) : device_(device), outputs_(device.config().outputs) {
+  device_.sampler().on_readings(std::bind_front(&Rules::take, this));
+}
+
+Rules::Running Rules::start(const manage::Rule& rule, const manage::Verdict* before) const {
+  Running running{rule};
+  running.verdict.condition = rule.condition;
+  const Result<manage::Condition> condition = manage::Condition::parse(rule.condition);
+  if (!condition.ok()) {
+    running.verdict.state = "broken";
+    running.trouble = condition.error().context;
+    return running;
+  }
+  running.condition = *condition;
+  // Gateways tell of missing readings. The device follows such a rule only to switch an output.
+  if (condition->is_missing() && !outputs_.has(rule.output)) return running;
+  if (before != nullptr && before->condition == rule.condition && before->state != "broken")
+    running.verdict = *before;
+  running.watch.emplace(*condition, uptime_us(), running.verdict.state == "firing");
+  return running;
+}
+
+void Rules::desire(const manage::DesiredMessage& desired) {
+  std::map<std::string, manage::Verdict> before;
+  std::int64_t first_id = desired.revision;
+  if (!std::exchange(desired_, true)) {
+    Result<std::map<std::string, manage::Verdict>> stored = read();
+    if (stored.ok()) {
+      before = *std::move(stored);
+    } else if (stored.error().code != Errc::not_found) {
+      log::error("stored_verdicts_ignored", {{"error", stored.error().message()}});
+      first_id = std::max(first_id, utc_now());  // gateways would ignore an id that they know
+    }
+  }
+  const std::lock_guard lock(mutex_);
+  first_id_ = std::max(first_id_, first_id);
+  for (const Running& each : running_) before[each.rule.name] = each.verdict;
+  std::vector<Running> next;
+  for (const manage::Rule& rule : desired.state.rules) {
+    const auto same = std::ranges::find(running_, rule, &Running::rule);
+    const auto known = before.extract(rule.name);
+    next.push_back(same != running_.end() ? *same : start(rule, known ? &known.mapped() : nullptr));
+    std::erase(removed_, rule.name);
+  }
+  for (const auto& [name, verdict] : before) removed_.push_back(name);
+  running_ = std::move(next);
+}
+
+void Rules::take(const StreamSchema& schema, const Rows& rows, bool since_boot) {
+  const std::lock_guard lock(mutex_);
+  if (running_.empty() || !rows.complete() || rows.fields() != schema.fields.size()) return;
+  const std::int64_t now = uptime_us(), clock = since_boot ? now : utc_now();
+  for (Running& running : running_) {
+    if (!running.watch || !running.condition.concerns(schema.name)) continue;
+    const auto seen_by_main_thread = [&] {
+      return std::tuple(running.verdict.state, running.verdict.episode.id, running.trouble,
+                        running.watch->due().has_value());
+    };
+    const auto before = seen_by_main_thread();
+    for (std::size_t i = 0; i < rows.fields(); ++i) {
+      if (!running.condition.concerns(schema.name, schema.fields[i].name)) continue;
+      for (std::size_t row = 0; row < rows.size(); ++row) {
+        const auto value = field_value(rows, rows.cell(row, i), schema.fields[i]);
+        const Duration age(clock - std::clamp(rows.time(row), -kLatestUtc, clock));
+        if (value) take_value(running, *value, age, now);
+      }
+    }
+    if (seen_by_main_thread() != before) device_.wake();
+  }
+}
+
+void Rules::take_value(Running& running, const manage::FieldValue& value, Duration age,
+                       std::int64_t now) const {
+  const std::optional<bool> met = running.condition.is_met_by(value);
+  if (age > kReadingAgeMax || !met) {
+    running.trouble = met ? "the last reading was more than an hour old; check the clocks"
+                          : "the last reading cannot be compared with the value of the condition";
+    return;
+  }
+  running.trouble.clear();
+  const std::int64_t time = running.condition.is_missing() ? now : now - age.count();
+  running.value = value;
+  if (running.watch->take(time, *met, now)) note_change(running, time);
+  if (running.watch->newest() == time) running.lag = Duration(now - time);
+  if (running.verdict.state == "waiting") running.verdict.state = "ok";
+}
+
+void Rules::note_change(Running& running, std::int64_t time) const {
+  manage::Episode& episode = running.verdict.episode;
+  running.verdict.value = running.condition.is_missing() ? "" : manage::value_text(running.value);
+  if (running.watch->firing()) {
+    running.verdict.state = "firing";
+    episode = {std::max(episode.id + 1, first_id_), episode.count + 1};
+    running.began = running.watch->since();
+    running.ended.reset();
+  } else {
+    running.verdict.state = "ok";
+    running.ended = time;
+  }
+}
+
+Duration Rules::judge(std::optional<UtcMicros> utc) {
+  const std::int64_t now = uptime_us();
+  Duration pause = kIdle;
+  std::set<std::string> on;
+  std::unique_lock lock(mutex_);
+  for (Running& running : running_) {
+    if (!running.watch) continue;
+    const std::int64_t late = now - running.lag.count();
+    if (running.watch->pass(late)) note_change(running, late);
+    if (running.watch->firing()) on.insert(running.rule.output);
+    if (const auto due = running.watch->due()) pause = std::min(pause, Duration(*due - late));
+    const auto convert = [&](std::optional<std::int64_t>& time, UtcMicros& out) {
+      if (time && utc) out = *utc - (now - *std::exchange(time, std::nullopt));
+      if (time) pause = std::min(pause, kRulesRetry);
+    };
+    convert(running.began, running.verdict.episode.began);
+    convert(running.ended, running.verdict.episode.ended);
+  }
+  lock.unlock();
+  return outputs_.set(on) ? pause : std::min(pause, kRulesRetry);
+}
+
+Duration Rules::work() {
+  // Only this thread changes the number of rules.
+  const Duration pause = judge(running_.empty() ? std::nullopt : device_.utc());
+  if (running_.empty() && removed_.empty()) return pause;
+  if (const Instant now = steady_now(); now < report_at_) return std::min(pause, report_at_ - now);
+  store_and_report();
+  return pause;
+}
+
+void Rules::repeat_reports() {
+  const std::lock_guard lock(mutex_);
+  for (Running& running : running_) running.reported.reset();
+}
+
+void Rules::store_and_report() {
+  std::vector<manage::Report> reports;
+  for (const std::string& name : std::exchange(removed_, {}))
+    reports.push_back(manage::report_of(name, {"removed"}));
+  Bytes bytes;
+  CborWriter w(bytes);
+  std::unique_lock lock(mutex_);
+  w.array(running_.size());
+  for (Running& running : running_) {
+    manage::Verdict verdict = running.verdict;
+    manage::Report report = manage::report_of(running.rule.name, verdict);
+    w.array(4), w.bytes(as_bytes(report.subject)), w.text(report.state);
+    w.integer(report.number), w.bytes(as_bytes(report.data));
+    verdict.problem = running.rule.output.empty() ? "" : outputs_.problem(running.rule.output);
+    if (verdict.problem.empty() || verdict.state == "broken") verdict.problem = running.trouble;
+    report.detail = verdict.problem;
+    if (std::exchange(running.reported, verdict) != verdict) reports.push_back(std::move(report));
+  }
+  lock.unlock();
+  // Store the verdicts first, so that a restart never reuses the id of a reported episode.
+  if (bytes != stored_) {
+    const Result<void> written =
+        security::write_private_file(device_.file(kVerdictsFile), as_text(bytes));
+    if (written.ok()) stored_ = std::move(bytes);
+    if (!written.ok()) log::warn("verdicts_not_stored", {{"error", written.error().message()}});
+  }
+  if (!reports.empty()) report_at_ = steady_now() + kVerdictSpacing;
+  for (manage::Report& report : reports) device_.report(std::move(report));
+}
+
+Result<std::map<std::string, manage::Verdict>> Rules::read() const {
+  DUNLIN_ASSIGN(const std::string bytes, read_small_file(device_.file(kVerdictsFile)));
+  CborReader r(as_bytes(bytes));
+  std::map<std::string, manage::Verdict> verdicts;
+  DUNLIN_ASSIGN(std::uint64_t left, r.array());
+  for (; left > 0; --left) {
+    manage::Report report;
+    DUNLIN_TRY(r.array_of(4));
+    DUNLIN_ASSIGN(const ByteView name, r.bytes());
+    DUNLIN_ASSIGN(report.state, r.text());
+    DUNLIN_ASSIGN(report.number, r.integer());
+    DUNLIN_ASSIGN(const ByteView data, r.bytes());
+    report.data = as_text(data);
+    verdicts[std::string(as_text(name))] = manage::verdict_from(report);
+  }
+  return verdicts;
+}
+
+}  // namespace dunlin::agent
