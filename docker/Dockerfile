@@ -44,6 +44,11 @@ LABEL org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.licenses="Apache-2.0"
 
 FROM runtime AS gateway
+USER root
+RUN apt-get update -q && \
+    DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends libcurl4 && \
+    rm -rf /var/lib/apt/lists/* /var/cache/apt/* /var/cache/debconf/* /var/log/*
+USER 7380:7380
 COPY --from=binaries /dunlin/bin/dunlin-gateway /usr/bin/
 COPY docker/gateway.toml /etc/dunlin/
 LABEL org.opencontainers.image.title="dunlin-gateway" \

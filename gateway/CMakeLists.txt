@@ -1,7 +1,10 @@
 dunlin_library(gateway COLD
   SOURCES
     controller.cc device_endpoints.cc plan_reader.cc
-  DEPS dunlin::api dunlin::manage dunlin::runtime dunlin::shared_tables)
+    rules/alerts.cc rules/channel.cc rules/curl_channels.cc rules/judge.cc rules/mqtt_channel.cc
+    rules/survey.cc rules/teller.cc
+  DEPS dunlin::api dunlin::manage dunlin::runtime dunlin::shared_tables
+  PRIVATE_DEPS CURL::libcurl nlohmann_json::nlohmann_json)
 dunlin_program(dunlin-gateway
   SOURCES main.cc
   DEPS dunlin::gateway)

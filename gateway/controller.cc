@@ -23,6 +23,8 @@ void describe(const replication::NodeStatus& status, manage::Device& device) {
   device.node = status.node;
   device.name = status.name;
   device.cell = status.cell;
+  device.replaced = false;
+  device.inherited.clear();
   device.up = status.state == replication::PeerState::up;
   if (status.speaks == nullptr) return;
   device.managed = false;
@@ -35,7 +37,32 @@ void describe(const replication::NodeStatus& status, manage::Device& device) {
   }
 }
 
+// Lets each board that replaces others take over their name and their scopes.
+void hand_over(const query::Replacements& replacements, std::map<NodeId, manage::Device>& devices) {
+  if (replacements.successors.empty()) return;
+  for (auto& [node, device] : devices) {
+    const std::string id = node.to_string(), name = replacements.name_of(id, device.name);
+    device.replaced = replacements.successors.contains(id);
+    if (name != device.name)
+      device.inherited.push_back("device:" + std::exchange(device.name, name));
+  }
+  for (const auto& [former, present] : replacements.successors) {
+    const Result<NodeId> node = NodeId::from_string(present);
+    if (node.ok() && devices.contains(*node))
+      devices.at(*node).inherited.push_back("device:" + former);
+  }
+}
+
 }  // namespace
+
+bool lacks_table_changes(const runtime::NodeReport& report) {
+  return std::ranges::any_of(report.nodes, [&](const replication::NodeStatus& node) {
+    return std::ranges::any_of(node.logs, [&](const replication::LogStatus& log) {
+      return log.log.track == kTablesTrack && log.behind_since &&
+             report.now.mono < *log.behind_since + kCatchUpMax;
+    });
+  });
+}
 
 manage::DesiredState FleetView::desired_for(const manage::Device& device, UtcMicros now) const {
   manage::DesiredState state = plan.desired_for(device, now);
@@ -72,7 +99,8 @@ Result<std::unique_ptr<Controller>> Controller::start(Database& database, Shared
 }
 
 void Controller::on_event(const Event& event) {
-  if (event.kind == Event::Kind::change && event.subject.starts_with("fleet_")) reread_plan();
+  const bool of_plan = event.subject.starts_with("fleet_") && event.subject != "fleet_alerts";
+  if (event.kind == Event::Kind::change && of_plan) reread_plan();
   if (event.kind != Event::Kind::peer_up && event.kind != Event::Kind::peer_down) return;
   const std::lock_guard lock(mutex_);
   peers_changed_ = true;
@@ -129,7 +157,10 @@ Result<bool> Controller::refresh(const Moment& now) {
   if (plan) {
     Result<manage::Plan> read = read_plan(options_.data_dir, now.utc - kUtcDay);
     if (!read.ok()) return lock.lock(), plan_changed_ = true, read.error();
+    Result<query::Replacements> replacements = query::Replacements::beside(database_.path());
+    if (!replacements.ok()) return lock.lock(), plan_changed_ = true, replacements.error();
     view_.plan = *std::move(read);
+    replacements_ = *std::move(replacements);
   }
   if (reports_ == nullptr) {
     if (view_.plan.empty()) return false;
@@ -148,18 +179,15 @@ Result<bool> Controller::refresh(const Moment& now) {
 void Controller::read_nodes(const Moment& now) {
   const runtime::NodeReport report = database_.node().report();
   nodes_at_ = now.mono;
-  tables_behind_ = false;
+  tables_behind_ = lacks_table_changes(report);
   for (const replication::NodeStatus& status : report.nodes) {
-    for (const replication::LogStatus& log : status.logs) {
-      tables_behind_ = tables_behind_ || (log.log.track == kTablesTrack && log.behind_since &&
-                                          now.mono < *log.behind_since + kCatchUpMax);
-    }
     if (status.role == Role::agent && !status.authority && !status.revoked) {
       describe(status, view_.devices[status.node]);
     } else {
       view_.devices.erase(status.node);
     }
   }
+  hand_over(replacements_, view_.devices);
 }
 
 Result<bool> Controller::read_reports(const Moment& now) {
@@ -199,6 +227,7 @@ Result<void> Controller::publish_all(const Moment& now) {
   }
   if (!broker.connected || tables_behind_ || now.mono < connected_at_ + kCatchUpFirst) return {};
   for (const auto& [node, device] : view_.devices) {
+    if (device.replaced) continue;
     if (!device.managed || std::ranges::count(options_.cells, device.cell) == 0) continue;
     manage::DesiredState state = view_.desired_for(device, now.utc);
     if (!is_due(device, state, now)) continue;

@@ -24,6 +24,10 @@ struct FleetView {
   manage::DesiredState desired_for(const manage::Device& device, UtcMicros now) const;
 };
 
+// Returns whether changes of the tables are still on their way to the node of the report. Gives up
+// on a change after a minute.
+bool lacks_table_changes(const runtime::NodeReport& report);
+
 // Keeps a FleetView, and publishes the desired state of each device in the gateway's cells.
 //
 // Gateways need no leader for this. They read the same replicated rows, so they publish the same
@@ -69,6 +73,7 @@ class Controller {
 
   std::mutex view_mutex_;  // guards the members up to `mutex_`
   FleetView view_;
+  query::Replacements replacements_;
   std::shared_ptr<query::Tail> reports_;
   std::map<NodeId, Published> published_;
   std::uint64_t connects_ = 0;

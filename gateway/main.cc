@@ -7,6 +7,7 @@
 #include "common/runtime/tables/table_service.h"
 #include "common/runtime/version.h"
 #include "gateway/device_endpoints.h"
+#include "gateway/rules/alerts.h"
 
 namespace {
 
@@ -33,17 +34,28 @@ api::HttpApiOptions api_options(const runtime::NodeConfig& config, const Databas
 
 // Replicates the agents' logs, manages the devices and serves HTTP until `stop` is requested. The
 // parts end in the reverse order of their start, so each can use the earlier ones until its end.
-Result<void> serve(const runtime::NodeConfig& config, const std::stop_token& stop) {
+Result<void> serve(runtime::NodeConfig config, const gateway::Channels& channels,
+                   const std::stop_token& stop) {
+  if (!channels.empty()) config.database.capabilities.push_back(gateway::capability_of(channels));
   DUNLIN_ASSIGN(const std::unique_ptr<Database> database, Database::open(config.database));
   const auto tables = runtime::TableService::start(database->node(), config.database.data_dir);
   DUNLIN_ASSIGN(const auto controller, gateway::Controller::start(*database, *tables, config));
+  gateway::Alerts alerts(*database, *tables, *controller, config, channels);
   api::HttpApiOptions options = api_options(config, *database, *tables);
-  options.on_event = [&](const Event& event) { controller->on_event(event); };
+  options.on_event = [&](const Event& event) {
+    controller->on_event(event), alerts.on_event(event);
+  };
   options.add_routes = [&](http::Server& server, api::Guard&) {
     gateway::add_device_endpoints(server, *controller);
+    server.route("GET", "/v1/rules", [&](const http::Request&) {
+      const Result<SqlResult> rules = alerts.list();
+      if (!rules.ok()) return http::problem(rules.error());
+      return http::Response{.body = query::format_json(*rules) + "\n"};
+    });
   };
   DUNLIN_ASSIGN(const auto http, api::HttpApi::start(database->node(), std::move(options)));
   controller->reread_plan();  // the tables may have changed before their events had a receiver
+  alerts.reread_tables();
   const runtime::Summariser summariser(database->path());
   const auto answer_commands = [&](FileDescriptor listener) {
     return http->answer_commands(std::move(listener)), Result<void>();
@@ -53,9 +65,12 @@ Result<void> serve(const runtime::NodeConfig& config, const std::stop_token& sto
   return {};
 }
 
-int run(const runtime::NodeConfig& config, std::stop_token stop) {
-  const Result<void> served = serve(config, stop);
-  return served.ok() ? 0 : runtime::fail_to_start(served.error());
+runtime::Program::Run configure(config::Table& root) {
+  return [channels = gateway::read_channels(root)](const runtime::NodeConfig& config,
+                                                   const std::stop_token& stop) {
+    const Result<void> served = serve(config, channels, stop);
+    return served.ok() ? 0 : runtime::fail_to_start(served.error());
+  };
 }
 
 }  // namespace
@@ -65,7 +80,6 @@ int main(int argc, char** argv) {
   // its largest response needed.
   mallopt(M_MMAP_THRESHOLD, 256 * 1024);
   mallopt(M_TRIM_THRESHOLD, 256 * 1024);
-  const runtime::Program program{"dunlin-gateway", Role::gateway,
-                                 [](config::Table&) { return run; }};
+  const runtime::Program program{"dunlin-gateway", Role::gateway, configure};
   return runtime::run_program(program, argc, argv);
 }

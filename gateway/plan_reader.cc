@@ -50,8 +50,10 @@ Result<manage::Plan> read_plan(const std::string& data_dir, UtcMicros expired_be
         plan.settings.insert({row.text(0), {row.text(1), value, row.time(3)}});
       }));
   DUNLIN_TRY(for_each_row(
-      db, "SELECT name, condition, switch, scope, tell FROM fleet_rules", [&](const PlanRow& row) {
-        plan.rules.push_back({{row.text(0), row.text(1), row.text(2)}, row.text(3), row.text(4)});
+      db, "SELECT name, condition, switch, scope, tell, time FROM fleet_rules",
+      [&](const PlanRow& row) {
+        plan.rules.push_back(
+            {{row.text(0), row.text(1), row.text(2)}, row.text(3), row.text(4), row.time(5)});
       }));
   DUNLIN_TRY(for_each_row(
       db,
@@ -78,6 +80,24 @@ Result<manage::Plan> read_plan(const std::string& data_dir, UtcMicros expired_be
              row.time(11)});
       }));
   return plan;
+}
+
+Result<ToldAlerts> read_told_alerts(const std::string& data_dir) {
+  DUNLIN_ASSIGN(auto db, storage::Connection::open(data_dir + "/tables.db", SQLITE_OPEN_READONLY));
+  ToldAlerts told;
+  DUNLIN_TRY(for_each_row(
+      db,
+      "SELECT channel, rule, node, state, condition, judge, episode, count, began, ended, value"
+      " FROM fleet_alerts",
+      [&](const PlanRow& row) {
+        told[{row.text(0), row.text(1), row.text(2)}] = {
+            row.text(3),
+            row.text(4),
+            row.text(5),
+            {row.select.integer(6), row.time(7), row.time(8), row.time(9)},
+            row.text(10)};
+      }));
+  return told;
 }
 
 }  // namespace dunlin::gateway

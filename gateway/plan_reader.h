@@ -3,11 +3,20 @@
 #include <optional>
 
 #include "common/manage/plan.h"
+#include "common/manage/verdict.h"
 
 namespace dunlin::gateway {
 
 // Reads the fleet's plan from tables.db in one transaction. Leaves out commands that expired before
 // `expired_before`. Returns `backpressure` while the file is still being built from the logs.
 Result<manage::Plan> read_plan(const std::string& data_dir, UtcMicros expired_before);
+
+struct AlertKey {
+  std::string channel, rule, node;
+  auto operator<=>(const AlertKey&) const = default;
+};
+using ToldAlerts = std::map<AlertKey, manage::Alert>;
+// Reads the table fleet_alerts. Call it only after read_plan() has succeeded.
+Result<ToldAlerts> read_told_alerts(const std::string& data_dir);
 
 }  // namespace dunlin::gateway

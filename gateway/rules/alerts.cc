@@ -1,0 +1,246 @@
+#include "gateway/rules/alerts.h"
+
+#include "common/base/wall_clock.h"
+#include "common/telemetry/log.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+using replication::NodeStatus;
+
+constexpr Duration kPassEvery = std::chrono::milliseconds(250);
+// After a connect, the gateway needs this long to learn what the others have told meanwhile.
+constexpr Duration kLearnFirst = std::chrono::seconds(2);
+constexpr std::size_t kNamesMax = 10;
+
+bool has_channel(const NodeStatus& node, const std::string& channel) {
+  return node.role == Role::gateway && !node.revoked && node.speaks != nullptr &&
+         std::ranges::any_of(node.speaks->capabilities,
+                             [&](const std::string& each) { return announces(each, channel); });
+}
+
+std::size_t rank_in(const runtime::NodeReport& report, const std::string& channel) {
+  return static_cast<std::size_t>(std::ranges::count_if(report.nodes, [&](const NodeStatus& node) {
+    return node.node < report.self && node.state != replication::PeerState::down &&
+           has_channel(node, channel);
+  }));
+}
+
+// Returns whether another gateway has changed the judge, or has withdrawn the present episode. Only
+// a gateway that hears the device may overrule that, or else the two would take turns for ever.
+bool contradicts(const Case& mine, const manage::Alert& told) {
+  return told.judge != mine.judge || (told.state == "withdrawn" && mine.judge == "device" &&
+                                      told.episode.id >= mine.verdict.episode.id);
+}
+
+std::string some_of(std::vector<std::string> names) {
+  std::ranges::sort(names);
+  std::string text;
+  for (std::size_t i = 0; i < std::min(names.size(), kNamesMax); ++i)
+    text += (i == 0 ? "" : ", ") + names[i];
+  if (names.size() > kNamesMax)
+    text += " and " + std::to_string(names.size() - kNamesMax) + " more";
+  return text;
+}
+
+}  // namespace
+
+Alerts::Alerts(Database& database, SharedTables& tables, Controller& controller,
+               const runtime::NodeConfig& config, const Channels& channels)
+    : tables_(tables),
+      options_(config.database),
+      self_(database.node_id()),
+      survey_(database, controller) {
+  for (const auto& [name, channel] : channels) tellers_.try_emplace(name, name, channel);
+  thread_ = std::jthread(std::bind_front(&Alerts::run, this));
+}
+
+void Alerts::on_event(const Event& event) {
+  if (event.kind != Event::Kind::change || !event.subject.starts_with("fleet_")) return;
+  const std::lock_guard lock(mutex_);
+  if (event.subject == "fleet_alerts") told_changed_ = true;
+  if (event.subject == "fleet_rules" || event.subject == "fleet_replacements")
+    rules_changed_ = true;
+  if (told_changed_ || rules_changed_) wake_.notify_all();
+}
+
+void Alerts::reread_tables() {
+  const std::lock_guard lock(mutex_);
+  rules_changed_ = told_changed_ = true;
+  wake_.notify_all();
+}
+
+void Alerts::run(const std::stop_token& stop) {
+  bool rules_changed = false, told_changed = false;
+  std::unique_lock lock(mutex_);
+  while (!stop.stop_requested()) {
+    rules_changed = std::exchange(rules_changed_, false) || rules_changed;
+    told_changed = std::exchange(told_changed_, false) || told_changed;
+    lock.unlock();
+    const Instant began = steady_now();
+    std::unique_lock work(work_mutex_);
+    const Result<void> done = pass(rules_changed, told_changed);
+    if (done.ok()) rules_changed = told_changed = false;
+    if (!done.ok() && done.error().code != Errc::backpressure && warnings_.pass("", began))
+      log::warn("rules_not_run", {{"error", done.error().message()}});
+    const bool idle = done.ok() && survey_.rules().empty() &&
+                      std::ranges::all_of(tellers_, [&](const auto& each) {
+                        return each.second.idle() && letters_for(each.first).empty();
+                      });
+    work.unlock();
+    // In a large fleet a pass takes long. Pausing in proportion leaves the processor to readings.
+    const Duration pause =
+        kPassEvery + std::min<Duration>(4 * (steady_now() - began), 20 * kPassEvery);
+    lock.lock();
+    wake_.wait_for(lock, stop, pause, [] { return false; });
+    if (idle) wake_.wait(lock, stop, [this] { return rules_changed_ || told_changed_; });
+  }
+  lock.unlock();
+  const std::lock_guard work(work_mutex_);
+  for (auto& [name, teller] : tellers_) teller.stop();
+  if (const Result<void> recorded = record(steady_now()); !recorded.ok())
+    log::warn("alerts_not_recorded", {{"error", recorded.error().message()}});
+}
+
+Result<void> Alerts::pass(bool rules_changed, bool told_changed) {
+  // A full disk must not silence the channels, so go on without the record.
+  const Result<void> recorded = record(steady_now());
+  DUNLIN_TRY(survey_.update(rules_changed));
+  const runtime::NodeReport& report = survey_.nodes();
+  const Instant now = report.now.mono;
+  if (told_changed) DUNLIN_TRY(reread_told(now));
+  for (const auto& [name, rule] : survey_.rules()) {
+    if (rules_changed && !rule.condition.ok() && warnings_.pass("rule " + name, now))
+      log::warn("rule_broken", {{"rule", name}, {"error", rule.condition.error().context}});
+  }
+  if (std::exchange(connects_, report.broker.connects) != report.broker.connects)
+    connected_at_ = now;
+  if (connects_ == 0 || now < connected_at_ + kLearnFirst || lacks_table_changes(report))
+    return recorded;
+  for (auto& [name, teller] : tellers_) teller.offer(letters_for(name), rank_in(report, name), now);
+  return recorded;
+}
+
+Result<void> Alerts::reread_told(Instant now) {
+  DUNLIN_ASSIGN(ToldAlerts fresh, read_told_alerts(options_.data_dir));
+  for (const auto& [key, alert] : unrecorded_) fresh[key] = alert;
+  for (const auto& [key, alert] : fresh) {
+    const auto known = told_.find(key);
+    if (tellers_.contains(key.channel) && (known == told_.end() || known->second != alert))
+      tellers_.at(key.channel).hear_of_other(now);
+  }
+  told_ = std::move(fresh);
+  return {};
+}
+
+Result<void> Alerts::record(Instant now) {
+  for (auto& [channel, teller] : tellers_) {
+    for (const auto& [key, letter] : teller.collect(now)) {
+      const AlertKey row{channel, key.first, key.second};
+      told_[row] = unrecorded_[row] = letter.alert;
+    }
+  }
+  for (; !unrecorded_.empty(); unrecorded_.erase(unrecorded_.begin())) {
+    const auto& [key, alert] = *unrecorded_.begin();
+    const manage::Episode& episode = alert.episode;
+    DUNLIN_TRY(tables_.write(
+        "REPLACE INTO fleet_alerts(channel, rule, node, state, condition, judge, episode, count,"
+        " began, ended, value, gateway, time) VALUES(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+        {key.channel, key.rule, key.node, alert.state, alert.condition, alert.judge, episode.id,
+         episode.count, episode.began, episode.ended, alert.value, self_, utc_now()}));
+  }
+  return {};
+}
+
+Teller::Letters Alerts::letters_for(const std::string& channel) const {
+  Teller::Letters letters;
+  const auto add = [&](Subject subject, const manage::Alert& alert, std::int64_t untold) {
+    letters[{subject.rule, subject.node}] = {alert, message_of(subject, alert, untold)};
+  };
+  const auto tells = [&](const SurveyedRule& rule) {
+    return rule.condition.ok() && std::ranges::count(rule.channels, channel) > 0;
+  };
+  for (const auto& [name, rule] : survey_.rules()) {
+    if (!tells(rule)) continue;
+    for (const auto& [node, each] : rule.cases) {
+      const auto found = told_.find({channel, name, node.to_string()});
+      const manage::Alert* const told = found == told_.end() ? nullptr : &found->second;
+      if (told != nullptr && !each.heard && contradicts(each, *told)) continue;
+      const auto alert = manage::next_alert(each.verdict, each.judge, rule.condition->hold, told);
+      if (!alert) continue;
+      // A channel that joins a rule needs no message about an episode that was over by then.
+      const UtcMicros ended = alert->episode.ended;
+      if (told == nullptr && ended != 0 && ended < rule.rule.time) continue;
+      const std::int64_t untold = alert->episode.count - 1 - (told ? told->episode.count : 0);
+      add({options_.fleet, name, node.to_string(), each.device}, *alert,
+          std::max<std::int64_t>(untold, 0));
+    }
+  }
+  const std::vector<NodeStatus>& nodes = survey_.nodes().nodes;
+  for (const auto& [key, told] : told_) {
+    const auto alert = key.channel == channel ? manage::withdrawal(&told) : std::nullopt;
+    const Result<NodeId> node = NodeId::from_string(key.node);
+    if (!alert || !node.ok()) continue;
+    const auto rule = survey_.rules().find(key.rule);
+    const bool in_force = rule != survey_.rules().end() && tells(rule->second);
+    if (in_force && rule->second.cases.contains(*node)) continue;
+    const auto status = std::ranges::find(nodes, *node, &NodeStatus::node);
+    const bool known = status != nodes.end();
+    if (!in_force || rule->second.excluded.contains(*node) || (known && status->revoked))
+      add({options_.fleet, key.rule, key.node, known ? status->name : key.node}, *alert, 0);
+  }
+  return letters;
+}
+
+std::vector<std::string> Alerts::problems_of(const SurveyedRule& rule) const {
+  if (!rule.condition.ok()) return {rule.condition.error().context};
+  std::vector<std::string> problems;
+  if (rule.cases.empty()) problems.push_back("no device is in the scope " + rule.rule.scope);
+  for (const std::string& channel : rule.channels) {
+    const auto has_it = [&](const NodeStatus& node) { return has_channel(node, channel); };
+    if (tellers_.contains(channel)) {
+      problems.push_back(tellers_.at(channel).problem(rule.rule.rule.name));
+    } else if (std::ranges::none_of(survey_.nodes().nodes, has_it)) {
+      problems.push_back("no gateway has a [[channel]] called " + channel);
+    }
+  }
+  std::map<std::string, std::vector<std::string>> devices;  // by problem
+  for (const auto& [node, each] : rule.cases) {
+    if (!each.verdict.problem.empty()) devices[each.verdict.problem].push_back(each.device);
+  }
+  for (const auto& [problem, names] : devices) {
+    if (problems.size() < kNamesMax) problems.push_back(some_of(names) + ": " + problem);
+  }
+  std::erase(problems, "");
+  return problems;
+}
+
+Result<SqlResult> Alerts::list() {
+  const std::lock_guard lock(work_mutex_);
+  DUNLIN_TRY(survey_.update(true));
+  SqlResult out{
+      {"rule", "condition", "scope", "tell", "switch", "state", "devices", "firing", "problems"},
+      {}};
+  for (const auto& [name, rule] : survey_.rules()) {
+    std::vector<std::string> firing;
+    std::int64_t watched = 0;
+    for (const auto& [node, each] : rule.cases) {
+      if (each.verdict.state == "firing") firing.push_back(each.device);
+      if (each.verdict.state == "firing" || each.verdict.state == "ok") ++watched;
+    }
+    const char* const state = !rule.condition.ok() ? "broken"
+                              : !firing.empty()    ? "firing"
+                              : watched > 0        ? "ok"
+                                                   : "waiting";
+    std::string problems;
+    for (const std::string& problem : problems_of(rule))
+      problems += (problems.empty() ? "" : "\n") + query::printable(problem);
+    const manage::Plan::ScopedRule& row = rule.rule;
+    out.rows.push_back({name, row.rule.condition, row.scope, row.tell, row.rule.output, state,
+                        watched, some_of(std::move(firing)), problems});
+  }
+  return out;
+}
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,52 @@
+#pragma once
+
+#include "gateway/plan_reader.h"
+#include "gateway/rules/survey.h"
+#include "gateway/rules/teller.h"
+
+namespace dunlin::gateway {
+
+// Tells the gateway's channels when a rule fires and when all is well again, and records each
+// delivery in the table fleet_alerts (common/doc/rules.md). Its thread sleeps while the fleet has
+// no rule.
+class Alerts {
+ public:
+  // All arguments but `channels` must outlive this object.
+  Alerts(Database& database, SharedTables& tables, Controller& controller,
+         const runtime::NodeConfig& config, const Channels& channels);
+
+  // Takes the node's events, to learn of changed tables. Any thread may call it.
+  void on_event(const Event& event);
+  void reread_tables();
+  // Returns one row for each rule: where it fires, and what is wrong. Any thread may call it.
+  Result<SqlResult> list();
+
+ private:
+  void run(const std::stop_token& stop);
+  Result<void> pass(bool rules_changed, bool told_changed);
+  Result<void> reread_told(Instant now);
+  // Writes the deliveries of this gateway into the table.
+  Result<void> record(Instant now);
+  Teller::Letters letters_for(const std::string& channel) const;
+  std::vector<std::string> problems_of(const SurveyedRule& rule) const;
+
+  SharedTables& tables_;
+  const DatabaseOptions& options_;
+  const std::string self_;
+
+  std::mutex work_mutex_;  // guards the members up to `mutex_`
+  Survey survey_;
+  std::map<std::string, Teller> tellers_;  // by channel
+  ToldAlerts told_;                        // includes `unrecorded_`
+  ToldAlerts unrecorded_;                  // delivered, but not in the table yet
+  std::uint64_t connects_ = 0;
+  Instant connected_at_{};
+  RateLimit warnings_;
+
+  std::mutex mutex_;
+  std::condition_variable_any wake_;
+  bool rules_changed_ = true, told_changed_ = true;  // guarded by mutex_
+  std::jthread thread_;
+};
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,95 @@
+#include "gateway/rules/channel.h"
+
+#include <nlohmann/json.hpp>
+
+#include "common/base/sha256.h"
+#include "common/base/wall_clock.h"
+#include "common/query/format_table.h"
+#include "common/runtime/topics.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+constexpr char kChannelsCapability[] = "channels/";
+constexpr std::size_t kCapabilityBytesMax = 128;
+
+std::string second_of(UtcMicros time) {
+  const std::string text = utc_text(time);
+  return text.substr(0, text.find('.')) + "Z";
+}
+
+std::string sentence_of(const Subject& subject, const manage::Alert& alert, std::int64_t untold) {
+  const manage::Episode& episode = alert.episode;
+  const std::string what = subject.rule + " on " + subject.device + ": " + alert.condition + ".";
+  std::string text = alert.state == "firing" ? "FIRING " + what
+                     : alert.state == "ok"
+                         ? "OK " + what + " All is well again."
+                         : "WITHDRAWN " + what + " The rule changed or no longer applies.";
+  if (episode.began != 0) text += " It began at " + second_of(episode.began) + ".";
+  if (episode.ended != 0) text += " It ended at " + second_of(episode.ended) + ".";
+  if (!alert.value.empty()) text += " The value is " + alert.value + ".";
+  if (untold > 0) text += " Earlier episodes without a message: " + std::to_string(untold) + ".";
+  return query::printable(text);
+}
+
+}  // namespace
+
+Message message_of(const Subject& subject, const manage::Alert& alert, std::int64_t untold) {
+  using nlohmann::json;
+  const std::string identity = subject.rule + "\n" + subject.node + "\n" + alert.condition + "\n" +
+                               std::to_string(alert.episode.id);
+  const std::string episode = to_hex(sha256(as_bytes(identity))).substr(0, 24);
+  const auto time = [](UtcMicros utc) { return utc == 0 ? json() : json(utc_text(utc)); };
+  Message message{episode + "-" + alert.state, sentence_of(subject, alert, untold), {}};
+  message.json = json{
+      {"id", message.id},
+      {"episode", episode},
+      {"state", alert.state},
+      {"text", message.text},
+      {"fleet", subject.fleet},
+      {"rule", subject.rule},
+      {"condition", alert.condition},
+      {"device", subject.device},
+      {"node", subject.node},
+      {"value", alert.value.empty() ? json() : json(alert.value)},
+      {"began", time(alert.episode.began)},
+      {"ended", time(alert.episode.ended)},
+      {"untold_episodes",
+       untold}}.dump(-1, ' ', false, json::error_handler_t::replace);
+  return message;
+}
+
+Channels read_channels(config::Table& root) {
+  Channels channels;
+  for (config::Table& table : root.tables("channel")) {
+    const std::string name = table.required_text("name"), type = table.required_text("type");
+    ConfiguredChannel made{.timeout = table.duration("timeout", std::chrono::seconds(10))};
+    if (made.timeout < std::chrono::seconds(1) || made.timeout > std::chrono::minutes(5))
+      table.mistake("timeout", "should be between 1s and 5min");
+    if (type == "webhook") made.channel = make_webhook_channel(table, made.timeout);
+    if (type == "mail") made.channel = make_mail_channel(table, made.timeout);
+    if (type == "mqtt") made.channel = make_mqtt_channel(table, made.timeout);
+    if (!made.channel && !type.empty()) table.mistake("type", "should be webhook, mail or mqtt");
+    if (!name.empty() && !runtime::is_topic_level(name))
+      table.mistake("name", "should have 1 to 64 letters, digits, '_', '.' or '-'");
+    if (!channels.emplace(name, std::move(made)).second)
+      table.mistake("name", "another [[channel]] has this name");
+    if (capability_of(channels).size() > kCapabilityBytesMax)
+      table.mistake("name", "the names of all channels are too long together; shorten some");
+  }
+  return channels;
+}
+
+std::string capability_of(const Channels& channels) {
+  std::string capability = std::string(kChannelsCapability) + ",";
+  for (const auto& [name, channel] : channels) capability += name + ",";
+  return capability;
+}
+
+bool announces(const std::string& capability, const std::string& channel) {
+  return capability.starts_with(kChannelsCapability) &&
+         capability.find("," + channel + ",") != capability.npos;
+}
+
+}  // namespace dunlin::gateway

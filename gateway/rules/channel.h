@@ -1,0 +1,54 @@
+#pragma once
+
+#include <map>
+#include <memory>
+#include <stop_token>
+#include <string>
+
+#include "common/config/table.h"
+#include "common/manage/verdict.h"
+
+namespace dunlin::gateway {
+
+// An alert, ready for a channel.
+struct Message {
+  std::string id;    // the same on every gateway and in every attempt
+  std::string text;  // one line for people
+  std::string json;  // all facts, including `id` and `text`
+};
+
+struct Subject {
+  std::string fleet, rule, node, device;
+};
+// `untold` is the number of earlier episodes about which the channel gets no message.
+Message message_of(const Subject& subject, const manage::Alert& alert, std::int64_t untold);
+
+// Delivers messages to one destination. Only one thread at a time uses a channel.
+class Channel {
+ public:
+  virtual ~Channel() = default;
+  // Returns once the destination has accepted the message, or after the channel's timeout. An error
+  // contains neither the URL nor a password.
+  virtual Result<void> deliver(const Message& message, const std::stop_token& stop) = 0;
+};
+
+struct ConfiguredChannel {
+  std::shared_ptr<Channel> channel;
+  Duration timeout{};  // of one delivery
+};
+using Channels = std::map<std::string, ConfiguredChannel>;  // by name
+
+// Reads the [[channel]] sections, and records mistakes in the config::Document of `root`. Connects
+// to nothing.
+Channels read_channels(config::Table& root);
+
+// A gateway announces the names of its channels as one capability, such as "channels/,mail,ops,".
+std::string capability_of(const Channels& channels);
+bool announces(const std::string& capability, const std::string& channel);
+
+// Each of these functions reads the keys of one type of channel.
+std::shared_ptr<Channel> make_webhook_channel(config::Table& table, Duration timeout);
+std::shared_ptr<Channel> make_mail_channel(config::Table& table, Duration timeout);
+std::shared_ptr<Channel> make_mqtt_channel(config::Table& table, Duration timeout);
+
+}  // namespace dunlin::gateway

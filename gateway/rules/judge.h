@@ -1,0 +1,59 @@
+#pragma once
+
+#include <map>
+#include <set>
+
+#include "common/manage/condition.h"
+#include "common/manage/verdict.h"
+#include "common/query/format_table.h"
+
+namespace dunlin::gateway {
+
+// Judges rules for one device from the readings that reach a gateway. It does no I/O.
+//
+// After an outage, a device's newest readings arrive before its backlog. So the judge collects
+// readings while the device is behind, and then tests them in the order of their times.
+class Judge {
+ public:
+  // What the gateway knows about the device at this moment.
+  struct Sight {
+    Moment now;
+    bool up = false;         // the device is connected
+    bool behind = false;     // the gateway knows of readings that it does not have yet
+    bool listening = false;  // the gateway has had its broker and all readings since the last call
+  };
+
+  // Sets the conditions to follow, as texts. Forgets all others, and ignores invalid ones.
+  void follow(const std::set<std::string>& conditions, const Moment& now);
+  // Notes that the device has this stream. A stream that it never had cannot be missing.
+  void expect(std::string_view stream);
+  // Takes a reading. `skew` is the device's clock minus the gateway's.
+  void take(const query::Reading& reading, Duration skew, const Moment& now);
+  // Brings the verdicts up to date. Take all stored readings first.
+  void decide(const Sight& sight);
+  // Returns the verdict for a condition that the judge follows.
+  const manage::Verdict& verdict(const std::string& condition) const;
+
+ private:
+  struct Sample {
+    UtcMicros time = 0;
+    manage::FieldValue value;
+  };
+  struct Followed {
+    manage::Condition condition;
+    manage::Watch watch;  // uses monotonic time for `missing`, and UTC otherwise
+    manage::Verdict verdict;
+    bool expected = false;
+    std::vector<Sample> waiting = {};
+    manage::FieldValue value = {};  // of the last reading
+  };
+  static void note_change(Followed& followed, UtcMicros time);
+  static void decide_missing(Followed& followed, const Sight& sight);
+  void decide_comparison(Followed& followed, const Sight& sight) const;
+
+  std::map<std::string, Followed> followed_;  // by condition
+  std::optional<Instant> behind_since_;
+  std::optional<Instant> current_since_;  // since when both ends have been connected
+};
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,150 @@
+#include "gateway/rules/survey.h"
+
+#include <sstream>
+
+#include "common/base/wall_clock.h"
+#include "common/telemetry/log.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+constexpr Duration kReadAtMost = std::chrono::seconds(2);
+constexpr Duration kStreamsEvery = std::chrono::minutes(1);
+
+std::vector<std::string> channels_in(const std::string& tell) {
+  std::vector<std::string> names;
+  std::istringstream list(tell);
+  for (std::string name; std::getline(list >> std::ws, name, ',');) {
+    name.erase(name.find_last_not_of(' ') + 1);
+    if (!name.empty() && std::ranges::count(names, name) == 0) names.push_back(name);
+  }
+  return names;
+}
+
+// Returns nothing if the rule does not apply to the device. Leaves a gateway's verdict open.
+std::optional<Case> case_of(const SurveyedRule& surveyed, const manage::Device& device) {
+  const manage::Rule& rule = surveyed.rule.rule;
+  const manage::Device::Heard* const report = device.heard("rule", rule.name);
+  manage::Verdict said = report ? manage::verdict_from(report->report) : manage::Verdict();
+  const bool runs = said.condition == rule.condition;
+  if (!runs) said = {.condition = rule.condition};
+  Case out{device.name, "gateway", std::move(said), !device.version.empty()};
+  if (!surveyed.condition->is_missing() && (out.heard ? device.managed : runs))
+    out.judge = "device";
+  // A gateway knows neither cell nor class of a device that it does not hear, but gets its reports.
+  const bool by_report = out.judge == "device" && !out.heard && !device.replaced;
+  if (!by_report && !device.is_in(surveyed.rule.scope)) return std::nullopt;
+  if (out.judge == "device" && !runs)
+    out.verdict.problem = "the device has not confirmed the rule yet";
+  if (out.heard && !device.managed) {
+    out.verdict.problem =
+        rule.output.empty() ? "" : "the device accepts no rules, so it cannot switch an output";
+  }
+  return out;
+}
+
+}  // namespace
+
+void Survey::list_cases(const FleetView& view, const Moment& now) {
+  rules_.clear();
+  for (const manage::Plan::ScopedRule& each : view.plan.rules) {
+    rules_.emplace(each.rule.name, SurveyedRule{each, manage::Condition::parse(each.rule.condition),
+                                                channels_in(each.tell)});
+  }
+  std::erase_if(judges_, [&](const auto& each) { return !view.devices.contains(each.first); });
+  for (const auto& [node, device] : view.devices) {
+    std::set<std::string> conditions;
+    for (auto& [name, rule] : rules_) {
+      std::optional<Case> found = rule.condition.ok() ? case_of(rule, device) : std::nullopt;
+      if (!found && (device.replaced || !device.version.empty())) rule.excluded.insert(node);
+      if (!found) continue;
+      if (found->judge == "gateway") conditions.insert(rule.rule.rule.condition);
+      rule.cases.emplace(node, *std::move(found));
+    }
+    if (conditions.empty()) judges_.erase(node);
+    if (!conditions.empty()) judges_[node].follow(conditions, now);
+  }
+}
+
+Result<void> Survey::update(bool fresh) {
+  const Moment now = runtime::Node::now();
+  if (fresh) streams_at_ = {};
+  DUNLIN_TRY(controller_.look([&](const FleetView& view) { list_cases(view, now); }, fresh));
+  if (judges_.empty()) {
+    readings_.reset();
+    nodes_ = database_.node().report();
+    return {};
+  }
+  if (const Result<void> judged = judge(now); !judged.ok()) return readings_.reset(), judged;
+  for (auto& [name, rule] : rules_) {
+    for (auto& [node, each] : rule.cases) {
+      if (each.judge != "gateway") continue;
+      const std::string of_device = each.verdict.problem;
+      each.verdict = judges_.at(node).verdict(rule.rule.rule.condition);
+      if (!of_device.empty()) each.verdict.problem = of_device;
+    }
+  }
+  return {};
+}
+
+Result<void> Survey::judge(const Moment& now) {
+  const bool began = readings_ == nullptr;
+  if (began) {
+    DUNLIN_ASSIGN(readings_, query::Tail::open_by_author(database_.path()));
+  }
+  if (began || now.mono >= streams_at_) DUNLIN_TRY(read_streams());
+  // The report shows any gap before the readings so far. The second read then gets the backlog that
+  // has closed a gap in the meantime.
+  DUNLIN_TRY(read_readings());
+  nodes_ = database_.node().report();
+  DUNLIN_ASSIGN(const bool read_all, read_readings());
+  if (!read_all && warnings_.pass("behind", now.mono))
+    log::warn("rules_behind", {{"error", "readings arrive faster than rules can test them"}});
+  const bool stayed = std::exchange(connects_, nodes_.broker.connects) == nodes_.broker.connects;
+  Judge::Sight sight{.now = runtime::Node::now(),
+                     .listening = nodes_.broker.connected && stayed && read_all && !began};
+  for (const replication::NodeStatus& node : nodes_.nodes) {
+    if (!judges_.contains(node.node)) continue;
+    skews_[node.node] = node.skew.value_or(Duration());
+    sight.up = node.state == replication::PeerState::up;
+    sight.behind = !read_all || std::ranges::any_of(node.logs, [](const auto& log) {
+      return log.missing_entries > 0;
+    });
+    judges_.at(node.node).decide(sight);
+  }
+  return {};
+}
+
+Result<bool> Survey::read_readings() {
+  const Instant until = steady_now() + kReadAtMost;
+  do {
+    DUNLIN_ASSIGN(const std::vector<query::Reading> readings, readings_->next());
+    if (readings.empty()) continue;
+    DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(readings[0].node));
+    const auto judge = judges_.find(node);
+    if (judge == judges_.end()) continue;
+    const Moment now = runtime::Node::now();
+    for (const query::Reading& reading : readings) judge->second.take(reading, skews_[node], now);
+  } while (readings_->has_more() && steady_now() < until);
+  return !readings_->has_more();
+}
+
+// Tells the judges which streams their devices have had. A board inherits the streams of the boards
+// that it replaces.
+Result<void> Survey::read_streams() {
+  DUNLIN_ASSIGN(const query::Replacements replaced, query::Replacements::beside(database_.path()));
+  DUNLIN_ASSIGN(storage::LogFiles files, storage::open_log_files(database_.path()));
+  DUNLIN_ASSIGN(storage::Statement select,
+                files.db.prepare("SELECT DISTINCT lower(hex(node)), name FROM streams"));
+  while (true) {
+    DUNLIN_ASSIGN(const bool more, select.step());
+    if (!more) break;
+    const auto node = NodeId::from_string(replaced.present(std::string(select.text(0))));
+    if (node.ok() && judges_.contains(*node)) judges_.at(*node).expect(select.text(1));
+  }
+  streams_at_ = steady_now() + kStreamsEvery;
+  return {};
+}
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,56 @@
+#pragma once
+
+#include "common/query/tail.h"
+#include "gateway/controller.h"
+#include "gateway/rules/judge.h"
+
+namespace dunlin::gateway {
+
+// The state of one rule on one device.
+struct Case {
+  std::string device;  // the name
+  std::string judge;   // "device" or "gateway"
+  manage::Verdict verdict = {};
+  bool heard = false;  // this gateway hears the device itself, so it knows who has to judge
+};
+
+struct SurveyedRule {
+  manage::Plan::ScopedRule rule;
+  Result<manage::Condition> condition;
+  std::vector<std::string> channels = {};
+  std::map<NodeId, Case> cases = {};
+  std::set<NodeId> excluded = {};  // devices to which the rule certainly does not apply
+};
+
+// Finds the state of every rule on every device. It takes a device's own verdict if the device runs
+// the rule, and judges the readings itself otherwise. Not thread-safe.
+class Survey {
+ public:
+  Survey(Database& database, Controller& controller)
+      : database_(database), controller_(controller) {}
+
+  // Brings rules() and nodes() up to date. With `fresh`, reads the table of rules first.
+  Result<void> update(bool fresh);
+  const std::map<std::string, SurveyedRule>& rules() const { return rules_; }  // by name
+  const runtime::NodeReport& nodes() const { return nodes_; }
+
+ private:
+  void list_cases(const FleetView& view, const Moment& now);
+  // Returns whether it has read all stored readings.
+  Result<bool> read_readings();
+  Result<void> read_streams();
+  Result<void> judge(const Moment& now);
+
+  Database& database_;
+  Controller& controller_;
+  std::map<std::string, SurveyedRule> rules_;
+  runtime::NodeReport nodes_;
+  std::map<NodeId, Judge> judges_;
+  std::map<NodeId, Duration> skews_;
+  std::shared_ptr<query::Tail> readings_;  // null while the gateway judges nothing
+  Instant streams_at_{};                   // when to ask again which devices have which streams
+  std::uint64_t connects_ = 0;
+  RateLimit warnings_;
+};
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,87 @@
+#include "gateway/rules/teller.h"
+
+#include <algorithm>
+
+#include "common/base/wall_clock.h"
+#include "common/telemetry/log.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+constexpr Duration kRetryFirst = std::chrono::seconds(1), kRetryMax = std::chrono::minutes(1);
+// Deliveries stop this often, so that the other gateways learn of the progress.
+constexpr Duration kBatchTime = std::chrono::milliseconds(500);
+constexpr std::size_t kBatchLettersMax = 200;
+// A gateway leaves a letter to busy gateways for at most this long, because they may not know it.
+constexpr Duration kYieldMax = std::chrono::minutes(10);
+
+}  // namespace
+
+Teller::Letters Teller::collect(Instant now) {
+  if (!outcome_.valid() || outcome_.wait_for(Duration()) != std::future_status::ready) return {};
+  Outcome outcome = outcome_.get();
+  for (const auto& [key, letter] : outcome.delivered) {
+    waiting_.erase(key);
+    log::info("alert_told",
+              {{"channel", name_}, {"id", letter.message.id}, {"text", letter.message.text}});
+  }
+  if (!outcome.delivered.empty()) back_off_ = {};
+  if (outcome.failure) {
+    const auto& [key, error] = *outcome.failure;
+    back_off_ = std::clamp(2 * back_off_, kRetryFirst, kRetryMax);
+    retry_at_ = now + back_off_;
+    error_ = error.context;
+    waiting_[key].failed = true;
+    waiting_[key].tried_at = now;
+    log::warn("alert_not_told", {{"channel", name_},
+                                 {"rule", key.first},
+                                 {"error", error.message()},
+                                 {"waiting", waiting_.size()},
+                                 {"again_in_seconds", back_off_ / std::chrono::seconds(1)}});
+  }
+  return std::move(outcome.delivered);
+}
+
+void Teller::offer(const Letters& letters, std::size_t rank, Instant now) {
+  std::erase_if(waiting_, [&](const auto& each) { return !letters.contains(each.first); });
+  const Duration turn = channel_.timeout * 3 / 2;
+  std::vector<std::pair<Instant, const Letters::value_type*>> due;
+  for (const Letters::value_type& letter : letters) {
+    Waiting& waiting = waiting_[letter.first];
+    if (waiting.id != letter.second.message.id) waiting = {letter.second.message.id, now};
+    // A withdrawal waits one turn more, because this gateway's tables may not be complete yet.
+    const auto turns = static_cast<int>(rank) + (letter.second.alert.state == "withdrawn" ? 1 : 0);
+    if (now >= std::clamp(other_at_, waiting.since, waiting.since + kYieldMax) + turns * turn)
+      due.emplace_back(waiting.tried_at, &letter);
+  }
+  if (due.empty() || outcome_.valid() || now < retry_at_) return;
+  // A letter that the destination refuses goes to the end, so that it holds up no other.
+  std::ranges::stable_sort(due, {}, [](const auto& each) { return each.first; });
+  due.resize(std::min(due.size(), kBatchLettersMax));
+  std::vector<Letters::value_type> batch;
+  for (const auto& [tried_at, letter] : due) batch.push_back(*letter);
+  std::packaged_task<Outcome(std::stop_token)> deliver(
+      [channel = channel_.channel, batch = std::move(batch)](const std::stop_token& stop) {
+        Outcome outcome;
+        const Instant until = steady_now() + kBatchTime;
+        for (const auto& [key, letter] : batch) {
+          const Result<void> delivered = channel->deliver(letter.message, stop);
+          if (delivered.ok()) outcome.delivered.emplace(key, letter);
+          if (!delivered.ok()) outcome.failure = {key, delivered.error()};
+          if (!delivered.ok() || stop.stop_requested() || steady_now() >= until) break;
+        }
+        return outcome;
+      });
+  outcome_ = deliver.get_future();
+  thread_ = std::jthread(std::move(deliver));
+}
+
+std::string Teller::problem(const std::string& rule) const {
+  const auto failed = std::ranges::any_of(waiting_, [&](const auto& each) {
+    return each.first.first == rule && (each.second.failed || back_off_ > Duration());
+  });
+  return failed ? "the channel " + name_ + " fails, and the gateway keeps trying: " + error_ : "";
+}
+
+}  // namespace dunlin::gateway

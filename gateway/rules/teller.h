@@ -1,0 +1,63 @@
+#pragma once
+
+#include <future>
+
+#include "gateway/rules/channel.h"
+
+namespace dunlin::gateway {
+
+// Decides when this gateway delivers the messages of one channel, and delivers them on a thread of
+// its own, so that a slow channel delays no other. Not thread-safe.
+//
+// Gateways with the same channel take turns by rank. A message is cancelled when another gateway
+// records it first.
+class Teller {
+ public:
+  using Key = std::pair<std::string, std::string>;  // the rule's name and the device's id
+  struct Letter {
+    manage::Alert alert;
+    Message message;
+  };
+  using Letters = std::map<Key, Letter>;
+
+  Teller(std::string name, ConfiguredChannel channel)
+      : name_(std::move(name)), channel_(std::move(channel)) {}
+
+  // Returns the letters that were delivered since the last call.
+  Letters collect(Instant now);
+  // Sets the letters that nobody has delivered yet, and begins to deliver those that are due.
+  // `rank` is the number of connected gateways that have this channel and try before this one.
+  void offer(const Letters& letters, std::size_t rank, Instant now);
+  // Notes that another gateway has delivered a letter, and so is probably busy with the others.
+  void hear_of_other(Instant now) { other_at_ = now; }
+
+  // Ends the delivery in progress early and waits for it, so that collect() has its outcome.
+  void stop() { thread_ = {}; }
+
+  bool idle() const { return waiting_.empty() && !outcome_.valid(); }
+  // Returns why deliveries of this rule fail, or "".
+  std::string problem(const std::string& rule) const;
+
+ private:
+  struct Waiting {
+    std::string id;  // of the message
+    Instant since{};
+    bool failed = false;
+    Instant tried_at{};
+  };
+  struct Outcome {
+    Letters delivered;
+    std::optional<std::pair<Key, Error>> failure;
+  };
+
+  const std::string name_;
+  const ConfiguredChannel channel_;
+  std::map<Key, Waiting> waiting_;
+  Instant other_at_{}, retry_at_{};
+  Duration back_off_{};
+  std::string error_;  // of the last failed delivery
+  std::future<Outcome> outcome_;
+  std::jthread thread_;
+};
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,80 @@
+#include "gateway/rules/judge.h"
+
+#include <gtest/gtest.h>
+
+namespace dunlin::gateway {
+namespace {
+
+class JudgeTest : public testing::Test {
+ protected:
+  static Moment at(int minute) {
+    const Duration time = std::chrono::minutes(minute);
+    return {Instant(time), kEarliestPlausibleUtc + time.count()};
+  }
+  void follow(const std::string& condition) { judge_.follow({condition_ = condition}, at(0)); }
+  // Hands over a reading that the device made at the minute `made`, by its own clock.
+  void arrives(int now, int made, double value, Duration skew = {}) {
+    judge_.take({at(made).utc, "air", "", "", {{"t", value}}}, skew, at(now));
+  }
+  std::string state(int now, Judge::Sight sight = {.up = true, .listening = true}) {
+    sight.now = at(now);
+    judge_.decide(sight);
+    return judge_.verdict(condition_).state;
+  }
+  const manage::Episode& episode() { return judge_.verdict(condition_).episode; }
+
+  Judge judge_;
+  std::string condition_;
+};
+
+TEST_F(JudgeTest, WaitsForTheBacklogBeforeItBridgesAnOutage) {
+  follow("air.t > 5 for 10m");
+  arrives(1, 1, 9);
+  EXPECT_EQ(state(1), "ok");
+  EXPECT_EQ(state(30, {.listening = true}), "ok") << "the device is off";
+  arrives(60, 60, 9);
+  EXPECT_EQ(state(60, {.up = true, .behind = true, .listening = true}), "ok");
+  arrives(60, 55, 0);
+  EXPECT_EQ(state(60), "ok");
+  EXPECT_EQ(episode().count, 0);
+  EXPECT_EQ(state(71), "firing") << "the last reading of a connected device still counts";
+  EXPECT_EQ(episode().began, at(60).utc);
+}
+
+TEST_F(JudgeTest, DoesNotBridgeAGapThatStays) {
+  follow("air.t > 5 for 10m");
+  const Judge::Sight behind{.up = true, .behind = true, .listening = true};
+  arrives(1, 1, 9);
+  EXPECT_EQ(state(1, {.listening = true}), "ok");
+  arrives(60, 60, 9);
+  EXPECT_EQ(state(60, behind), "ok");
+  EXPECT_EQ(state(63, behind), "ok");
+  arrives(70, 70, 9);
+  EXPECT_EQ(state(70, behind), "firing");
+}
+
+TEST_F(JudgeTest, FindsAnEpisodeInTheBacklog) {
+  follow("air.t > 5 for 10m");
+  arrives(60, 60, 0);
+  EXPECT_EQ(state(60, {.up = true, .behind = true}), "waiting");
+  arrives(60, 10, 9), arrives(60, 25, 9), arrives(60, 30, 0);
+  EXPECT_EQ(state(60), "ok");
+  EXPECT_EQ(episode(), (manage::Episode{at(10).utc, 1, at(10).utc, at(30).utc}));
+}
+
+TEST_F(JudgeTest, CountsSilenceOnlyWhileItListens) {
+  follow("air missing for 10m");
+  EXPECT_EQ(state(20), "waiting") << "the device never had this stream";
+  arrives(21, 21, 0);
+  EXPECT_EQ(state(21), "ok");
+  EXPECT_EQ(state(60, {}), "ok");
+  EXPECT_EQ(state(69), "ok");
+  EXPECT_EQ(state(70), "firing");
+  arrives(71, 40, 0);
+  EXPECT_EQ(state(71), "firing") << "a late backlog is no sign of life";
+  arrives(72, 12, 0, -std::chrono::hours(1));
+  EXPECT_EQ(state(72), "ok") << "the device's clock is an hour behind";
+}
+
+}  // namespace
+}  // namespace dunlin::gateway
