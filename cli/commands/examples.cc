@@ -38,6 +38,10 @@ dunlin set greenhouse-7 input.host.interval=10s
 dunlin set --cell north track.samples.flush_interval=1min log.level=
 dunlin diff
 dunlin diff greenhouse-7
+dunlin rule add warm "freezer.temperature > -15 for 10m" --tell ops --switch siren
+dunlin rule add silent "freezer missing for 10m" --tell ops,mail --cell north
+dunlin rule remove warm
+dunlin rule list
 dunlin run greenhouse-7 restart-input modbus --expires 1h
 dunlin run --cell north diagnose
 dunlin results 1a1f2c3d4e5f60 --output
@@ -54,6 +58,8 @@ dunlin device add greenhouse-7 --cell north
 dunlin device add gate --gateway --manage --cell north --host gate.example.org
 dunlin device renew greenhouse-7.bundle
 dunlin device revoke greenhouse-7
+dunlin device replace greenhouse-7 spare-3
+dunlin device replace greenhouse-7 --undo
 dunlin enrol --token-file greenhouse-7.token
 dunlin renew --now
 dunlin image build raspberrypi-arm64 --bundle pond.bundle --out pond.img.xz

@@ -1,0 +1,106 @@
+// The command rule (docs/rules.md).
+#include <cstdio>
+
+#include "cli/commands/scope.h"
+#include "common/base/wall_clock.h"
+#include "common/config/nearest.h"
+#include "common/manage/condition.h"
+#include "common/query/format_table.h"
+#include "common/runtime/topics.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+struct RuleArguments {
+  ScopeArguments scope;
+  std::string name, condition, device, output;
+  std::vector<std::string> channels;
+};
+
+Result<int> add_rule(const NodeArguments& asked, const RuleArguments& given) {
+  std::string tell;
+  for (const std::string& channel : given.channels) tell += (tell.empty() ? "" : ",") + channel;
+  if (!runtime::is_topic_level(given.name))
+    return {Errc::invalid_argument, "a rule's name has 1 to 64 letters, digits, '_', '.' or '-'"};
+  DUNLIN_TRY(manage::Condition::parse(given.condition));
+  std::string scope = given.scope.of_options();
+  if (!given.device.empty()) {
+    DUNLIN_ASSIGN(const auto devices, find_devices(asked, given.device));
+    if (!scope.empty() || devices.size() > 1)
+      return {Errc::invalid_argument, "name one device, or use one of --cell, --class and --fleet"};
+    scope = "device:" + devices[0].name;
+  }
+  DUNLIN_TRY(write_plan(asked,
+                        "REPLACE INTO fleet_rules(name, condition, scope, tell, switch, asked_by,"
+                        " time) VALUES(?, ?, ?, ?, ?, ?, ?)",
+                        {given.name, given.condition, scope.empty() ? "fleet" : scope, tell,
+                         given.output, asked_by(), utc_now()}));
+  std::puts("Saved. `dunlin rule list` shows where it runs, and what is wrong.");
+  return kOk;
+}
+
+Result<int> remove_rule(const NodeArguments& asked, const std::string& name) {
+  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+  DUNLIN_ASSIGN(const SqlResult rules, tables->query("SELECT name FROM fleet_rules"));
+  std::vector<std::string> names;
+  for (const SqlValues& row : rules.rows) names.push_back(query::plain_text(row.at(0)));
+  if (std::ranges::count(names, name) == 0)
+    return {Errc::not_found, "no rule is called " + name + config::did_you_mean(name, names)};
+  DUNLIN_TRY(write_plan(asked, "DELETE FROM fleet_rules WHERE name = ?", {name}));
+  std::puts("Removed. Devices switch its output off when they learn of it.");
+  return kOk;
+}
+
+Result<int> list_rules(const NodeArguments& asked) {
+  DUNLIN_ASSIGN(SqlResult table, ask_gateway(asked, "/v1/rules"));
+  std::string problems;
+  if (asked.format == "text") {
+    if (table.rows.empty()) return std::puts("The fleet has no rules."), kOk;
+    table.columns.resize(8);
+    for (SqlValues& row : table.rows) {
+      std::istringstream lines(query::plain_text(row.at(8)));
+      for (std::string line; std::getline(lines, line);)
+        problems += query::printable(query::plain_text(row[0]) + ": " + line) + "\n";
+      row.resize(8);
+    }
+  }
+  DUNLIN_TRY(print_devices(std::move(table), asked.format));
+  if (!problems.empty()) std::fputs(("\n" + coloured(Colour::yellow, problems)).c_str(), stdout);
+  return kOk;
+}
+
+}  // namespace
+
+void add_rule_commands(CLI::App& app, Command& chosen) {
+  const auto given = std::make_shared<RuleArguments>();
+  CLI::App& rule = *app.add_subcommand("rule", "Watch readings, send alerts and switch outputs")
+                        ->require_subcommand(1);
+  const NodeCommand add(
+      rule, chosen, "add",
+      "Add a rule, or change the rule with this name. It applies to all devices by default",
+      [given](const NodeArguments& asked) { return add_rule(asked, *given); });
+  add.app->add_option("name", given->name, "Name of the rule")->required();
+  add.app
+      ->add_option("condition", given->condition,
+                   "Such as \"freezer.temperature > -15 for 10m\" or \"freezer missing for 10m\"")
+      ->required();
+  add.app->add_option("--tell", given->channels, "Tell these [[channel]]s of the gateways")
+      ->delimiter(',')
+      ->allow_extra_args(false);
+  add.app->add_option("--switch", given->output,
+                      "Keep this [[output]] of the device on while the rule fires");
+  add.app->add_option("--device", given->device, "Address this device");
+  given->scope.add_to(*add.app);
+
+  const NodeCommand remove(
+      rule, chosen, "remove", "Remove a rule",
+      [given](const NodeArguments& asked) { return remove_rule(asked, given->name); });
+  remove.app->add_option("name", given->name, "Name of the rule")->required();
+
+  NodeCommand(rule, chosen, "list", "List the rules, where they fire, and what is wrong with them",
+              list_rules, Needs::gateway)
+      .with_format();
+}
+
+}  // namespace dunlin::cli

@@ -1,0 +1,108 @@
+// A new board continues a broken one. Uses real programs and mosquitto.
+#include <gmock/gmock.h>
+
+#include "common/base/wall_clock.h"
+#include "common/query/summary_file.h"
+#include "common/storage/sqlite.h"
+#include "tests/integration/desk.h"
+#include "tests/integration/receivers.h"
+
+namespace dunlin {
+namespace {
+
+using test::Desk;
+using test::eventually;
+using test::Member;
+using testing::HasSubstr;
+
+// Stores a reading in the first hour of the day before yesterday, and waits for the gateway.
+bool stores_old_reading(const Member& agent, const Member& gateway, int value) {
+  const UtcMicros time = (utc_now() / kUtcDay - 2) * kUtcDay + value;
+  const std::string number = std::to_string(value);
+  return agent.say("air t=" + number + "i " + std::to_string(time) + "\n") &&
+         test::after_replication([&] {
+           return gateway.sql_integer("SELECT count(*) FROM stream_air WHERE t = " + number) == 1;
+         });
+}
+
+bool has_summaries_of_two_logs(const Member& gateway) {
+  auto db =
+      storage::Connection::open(query::summary_file(gateway.database()), SQLITE_OPEN_READONLY);
+  if (!db.ok()) return false;
+  const auto logs = db->query_integer(
+      "SELECT count(DISTINCT log) FROM days JOIN fields ON id = field WHERE stream = 'air'");
+  return logs.ok() && *logs == 2;
+}
+
+TEST(Replace, ANewBoardContinuesSeriesSettingsAndRules) {
+  DUNLIN_FLEET(fleet);
+  const test::Webhook webhook;
+  const Desk desk(fleet);
+  Member& gateway = desk.gateway;
+  gateway.configure([&](Member::Options& options) { options.more = webhook.channel("ops"); });
+  Member &old = fleet.add_agent("pond"), &spare = fleet.add_agent("spare");
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(stores_old_reading(old, gateway, 1) && stores_old_reading(spare, gateway, 2));
+  ASSERT_EQ(gateway.stop(), 0);
+  DUNLIN_ASSERT_OK(gateway.start());
+  ASSERT_TRUE(eventually([&] { return has_summaries_of_two_logs(gateway); }));
+  ASSERT_TRUE(desk.does({"set", "pond", "log.level=debug"}));
+  ASSERT_TRUE(desk.does({"sql",
+                         "INSERT INTO fleet_rules(name, condition, scope, tell) VALUES"
+                         "('silent', 'air missing for 1s', 'device:" +
+                             old.node() + "', 'ops')"}));
+  old.kill();
+  ASSERT_TRUE(eventually([&] { return webhook.heard() == "silent firing on pond; "; }));
+  ASSERT_TRUE(eventually([&] { return gateway.get_json("/v1/status")["attention"] == 1; }));
+  const std::string series = "/v1/series?stream=air&bucket=1h&format=csv&values=count,mean";
+  EXPECT_THAT(gateway.get(series).body, HasSubstr("spare"));
+
+  EXPECT_THAT(gateway.dunlin({"device", "replace", "pond", "spare"}).text,
+              HasSubstr("dunlin device revoke " + old.node()));
+  const std::string device = spare.node() + ",pond,";
+  EXPECT_THAT(gateway.get(series).body, HasSubstr(device + "t,2,1.5"));
+  EXPECT_TRUE(desk.sees({"sql", "SELECT node, name, count(*) FROM stream_air GROUP BY 1, 2"},
+                        device + "2"));
+  EXPECT_TRUE(
+      desk.sees({"sql", "SELECT node, name, count(*), value FROM latest('air')"}, device + "1,2"));
+  EXPECT_THAT(gateway.dunlin({"export", "air", "--device", "pond"}).text,
+              testing::ContainsRegex("pond,1.*pond,2"));
+  EXPECT_TRUE(eventually([&] {
+    return gateway.dunlin({"status"}).text.starts_with("1 device reports; nothing needs attention");
+  }));
+  EXPECT_TRUE(desk.sees({"diff", "pond"}, "pond,log.level,debug,debug,device:pond,applied"));
+  // The rule now watches the new board, and no longer the broken one.
+  ASSERT_TRUE(eventually([&] { return webhook.alerts().size() == 3; })) << webhook.heard();
+  std::map<std::string, std::string> states;
+  for (const nlohmann::json& alert : webhook.alerts()) states[alert["node"]] = alert["state"];
+  EXPECT_EQ(states[old.node()], "withdrawn");
+  EXPECT_EQ(states[spare.node()], "firing");
+
+  EXPECT_THAT(gateway.dunlin({"device", "replace", old.node(), "pond"}).text,
+              HasSubstr("replaced already"));
+  ASSERT_TRUE(desk.does({"device", "replace", "pond", "--undo"}));
+  EXPECT_THAT(gateway.get(series).body, HasSubstr(spare.node() + ",spare,t,1,2"));
+  EXPECT_EQ(gateway.get_json("/v1/status")["devices"], 2);
+}
+
+TEST(Replace, TellsBoardsWithOneNameApartAndFollowsChains) {
+  DUNLIN_OPEN_FLEET(fleet);
+  const Desk desk(fleet);
+  Member& board = fleet.add_agent("pond");
+  for (int number = 1; number <= 3; ++number) {
+    board.configure([&](Member::Options& options) {
+      options.data_dir = fleet.folder().file("board" + std::to_string(number));
+    });
+    DUNLIN_ASSERT_OK(fleet.start());
+    ASSERT_TRUE(stores_old_reading(board, desk.gateway, number));
+    if (number > 1) {
+      ASSERT_TRUE(desk.does({"device", "replace", "pond", "pond"}));
+    }
+    ASSERT_EQ(board.stop(), 0);
+  }
+  EXPECT_TRUE(desk.sees({"sql", "SELECT node, name, count(*) FROM stream_air GROUP BY 1, 2"},
+                        board.node() + ",pond,3"));
+}
+
+}  // namespace
+}  // namespace dunlin

@@ -1,0 +1,267 @@
+// Rules fire, switch and tell. Uses real programs, mosquitto, and servers for HTTP and SMTP.
+#include <gmock/gmock.h>
+
+#include "common/base/files.h"
+#include "common/base/wall_clock.h"
+#include "tests/integration/desk.h"
+#include "tests/integration/receivers.h"
+#include "tests/support/faketime.h"
+
+namespace dunlin {
+namespace {
+
+using test::Desk;
+using test::eventually;
+using test::Member;
+using test::Webhook;
+using testing::HasSubstr;
+
+#define DUNLIN_HEARS(webhook, wanted)                                                 \
+  ASSERT_TRUE(test::after_replication([&] { return (webhook).heard() == (wanted); })) \
+      << (webhook).heard() << "\n"                                                    \
+      << fleet.gateway().log()
+
+std::string file_text(const std::string& path) {
+  const Result<std::string> text = read_small_file(path);
+  return text.ok() ? *text : "";
+}
+
+void add_sections(Member& member, const std::string& sections) {
+  member.configure([&](Member::Options& options) { options.more += sections; });
+}
+
+std::string mail_channel(const std::string& name, const test::MailServer& server) {
+  return "[[channel]]\nname = '" + name + "'\ntype = 'mail'\ntimeout = '5min'\nurl = '" +
+         server.url +
+         "'\nfrom = 'dunlin@example.org'\nto = ['ada@example.org', 'bo@example.org']\n";
+}
+
+// Returns a reading of a freezer, in line protocol, from `ago` seconds ago.
+std::string freezer_line(int temperature, int ago = 0) {
+  return "freezer temperature=" + std::to_string(temperature) + " " +
+         std::to_string(utc_now() - ago * std::int64_t{1'000'000}) + "\n";
+}
+
+bool has_reported(const Member& agent, const std::string& state, int times = 1) {
+  return eventually([&] {
+    return agent.sql_integer(
+               "SELECT count(*) FROM 'stream_@reports' WHERE kind = 'rule' AND state = '" + state +
+               "'") >= times;
+  });
+}
+
+TEST(Rules, TellByWebhookMailAndMqttAndASlowChannelDelaysNoOther) {
+  DUNLIN_FLEET(fleet);
+  DUNLIN_START_MOSQUITTO(other_broker);
+  const Webhook webhook;
+  const test::MailServer mail, mute(false);
+  const Desk desk(fleet);
+  add_sections(desk.gateway, mail_channel("hanging", mute) + mail_channel("mail", mail) +
+                                 webhook.channel("ops") + "token_file = '" +
+                                 fleet.folder().write("token", "open-sesame\n") +
+                                 "'\n[[channel]]\nname = 'bus'\ntype = 'mqtt'\nurl = '" +
+                                 other_broker->url() + "'\ntopic = 'plant/alerts'\n");
+  const std::string published = fleet.folder().file("published");
+  const auto subscriber = test::ChildProcess::start(
+      {.program = "mosquitto_sub",
+       .args = {"-h", "127.0.0.1", "-p", std::to_string(other_broker->port()), "-t", "plant/#"},
+       .output_file = published});
+  Member& agent = fleet.add_agent("pond");
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(desk.does({"rule", "add", "warm", "freezer.temperature > -15 for 1s", "--tell",
+                         "hanging,ops,mail,bus"}));
+  ASSERT_TRUE(has_reported(agent, "waiting"));
+
+  ASSERT_TRUE(agent.say(freezer_line(-9)));
+  DUNLIN_HEARS(webhook, "warm firing on pond; ");
+  EXPECT_TRUE(desk.sees({"rule", "list"}, "firing,1,pond,"));
+  const nlohmann::json firing = webhook.alerts()[0];
+  EXPECT_EQ(firing["value"], "-9");
+  EXPECT_EQ(firing["authorization"], "Bearer open-sesame");
+  EXPECT_TRUE(firing["began"].is_string());
+  EXPECT_TRUE(eventually(
+      [&] { return file_text(published).find(firing.value("id", "?")) != std::string::npos; }));
+  ASSERT_TRUE(eventually([&] { return mail.dialogue().find("QUIT") != std::string::npos; }));
+  for (const char* part : {"MAIL FROM:<dunlin@example.org>", "RCPT TO:<bo@example.org>",
+                           "\r\nSubject: FIRING warm on pond\r\n", "\r\n\r\nFIRING warm on pond: "})
+    EXPECT_THAT(mail.dialogue(), HasSubstr(part));
+
+  ASSERT_EQ(agent.dunlin({"append", "freezer", "temperature=-18.5"}).code, 0);
+  DUNLIN_HEARS(webhook, "warm firing on pond; warm ok on pond; ");
+  EXPECT_EQ(webhook.alerts()[1]["episode"], firing["episode"]);
+  EXPECT_EQ(webhook.alerts()[1]["value"], "-18.5");
+  EXPECT_EQ(desk.gateway.stop(), 0);
+  EXPECT_THAT(desk.gateway.log(), testing::Not(testing::ContainsRegex("secret-path|open-sesame")));
+}
+
+TEST(Rules, TwoGatewaysTellOnceAndOneTakesOver) {
+  DUNLIN_FLEET(fleet);
+  Webhook webhook;
+  const Desk desk(fleet);
+  Member& second = fleet.add_gateway({.name = "second", .more = webhook.channel("ops")});
+  add_sections(desk.gateway, webhook.channel("ops"));
+  Member& agent = fleet.add_agent("pond");
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(desk.does({"rule", "add", "warm", "freezer.temperature > -15", "--tell", "ops"}));
+  ASSERT_TRUE(has_reported(agent, "waiting"));
+  Member& leader = desk.gateway.node() < second.node() ? desk.gateway : second;
+  Member& follower = &leader == &second ? desk.gateway : second;
+  const auto knows = [](const Member& gateway, const std::string& state) {
+    return test::after_replication([&] {
+      return gateway.sql_integer("SELECT count(*) FROM fleet_alerts WHERE state = '" + state +
+                                 "'") == 1;
+    });
+  };
+  ASSERT_TRUE(agent.say(freezer_line(0)));
+  ASSERT_TRUE(knows(leader, "firing") && knows(follower, "firing"));
+
+  // The follower tells in place of a gateway that is still connected but hangs.
+  leader.process().kill(SIGSTOP);
+  ASSERT_TRUE(agent.say(freezer_line(-20)));
+  ASSERT_TRUE(knows(follower, "ok"));
+  leader.kill();
+  DUNLIN_ASSERT_OK(leader.start());
+  ASSERT_TRUE(knows(leader, "ok"));
+
+  webhook.status = 503;
+  ASSERT_TRUE(agent.say(freezer_line(1)));
+  EXPECT_TRUE(eventually([&] {
+    return leader.dunlin({"rule", "list"}).text.find("the server answered 503") !=
+           std::string::npos;
+  }));
+  EXPECT_FALSE(leader.events("alert_not_told").empty());
+  follower.kill();
+  webhook.status = 200;
+  ASSERT_TRUE(knows(leader, "firing"));
+  EXPECT_EQ(webhook.heard(), "warm firing on pond; warm ok on pond; warm firing on pond; ");
+}
+
+TEST(Rules, ADeviceWithoutLinkOrClockSwitchesAndIsHeardLater) {
+  if (std::getenv("DUNLIN_TEST_PROGRAMS") != nullptr) GTEST_SKIP() << "preloads native libraries";
+  DUNLIN_FLEET(fleet);
+  const Webhook webhook;
+  const Desk desk(fleet);
+  add_sections(desk.gateway, webhook.channel("ops"));
+  const std::string chip = fleet.folder().write("gpiochip", "");
+  std::vector<std::string> environment = test::clock_of_1970(
+      test::built_program("test-gpio-chip.so") + " " + test::faketime_library(fleet.folder()));
+  environment.push_back("ASAN_OPTIONS=verify_asan_link_order=0");
+  Member& agent = fleet.add_agent(
+      "pond", {.more = "[[output]]\nname = 'siren'\nline = '17'\nactive_low = true\nchip = '" +
+                       chip + "'\n",
+               .environment = environment});
+  std::string levels;
+  const auto switches = [&](const char* level) {
+    levels += std::string("17 ") + level + "\n";
+    return eventually([&] { return file_text(chip) == levels; });
+  };
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(switches("high")) << agent.log();
+  ASSERT_TRUE(desk.does({"rule", "add", "warm", "freezer.temperature > -15 for 1s", "--tell", "ops",
+                         "--switch", "siren", "--device", "pond"}));
+  ASSERT_TRUE(has_reported(agent, "waiting"));
+  fleet.broker().stop();
+
+  ASSERT_TRUE(agent.say("freezer temperature=3\n"));
+  ASSERT_TRUE(switches("low")) << agent.log();
+  ASSERT_TRUE(has_reported(agent, "firing"));
+  ASSERT_EQ(agent.stop(), 0);
+  ASSERT_TRUE(switches("high"));
+  DUNLIN_ASSERT_OK(agent.start());
+  ASSERT_TRUE(switches("low")) << "the episode continues after a restart";
+  ASSERT_TRUE(agent.say("freezer temperature=-20\n"));
+  ASSERT_TRUE(switches("high"));
+  ASSERT_TRUE(has_reported(agent, "ok"));
+
+  ASSERT_EQ(desk.gateway.stop(), 0);
+  DUNLIN_ASSERT_OK(fleet.broker().restart());
+  DUNLIN_ASSERT_OK(desk.gateway.start());
+  ASSERT_TRUE(test::after_replication([&] { return webhook.heard().ends_with("ok on pond; "); }));
+  const std::string heard = webhook.heard();
+  EXPECT_THAT(heard, testing::MatchesRegex("(warm firing on pond; )?warm ok on pond; "));
+
+  ASSERT_TRUE(agent.say("freezer temperature=3\n"));
+  ASSERT_TRUE(switches("low"));
+  DUNLIN_HEARS(webhook, heard + "warm firing on pond; ");
+  ASSERT_TRUE(desk.does({"rule", "remove", "warm"}));
+  EXPECT_TRUE(switches("high"));
+  DUNLIN_HEARS(webhook, heard + "warm firing on pond; warm withdrawn on pond; ");
+}
+
+TEST(Rules, GatewaysJudgeMissingReadingsAndDevicesThatRunNoRules) {
+  DUNLIN_FLEET(fleet);
+  const Webhook webhook, silence;
+  const Desk desk(fleet);
+  add_sections(desk.gateway, webhook.channel("ops") + silence.channel("silence"));
+  Member& agent = fleet.add_agent("old", {.more = "[manage]\nenabled = false\n"});
+  fleet.add_agent("no-freezer");
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(
+      desk.does({"rule", "add", "warm", "freezer.temperature > -15 for 10m", "--tell", "ops"}));
+  ASSERT_TRUE(desk.sees({"rule", "list"}, "waiting"));
+  ASSERT_TRUE(agent.say(freezer_line(0, 700) + freezer_line(1, 50)));
+  DUNLIN_HEARS(webhook, "warm firing on old; ");
+
+  // The gateway forgets the episode in a restart, and still tells of its end.
+  ASSERT_TRUE(desk.does({"rule", "add", "silent", "freezer missing for 3s", "--tell", "silence",
+                         "--cell", "default"}));
+  DUNLIN_HEARS(silence, "silent firing on old; ");
+  ASSERT_EQ(desk.gateway.stop(), 0);
+  DUNLIN_ASSERT_OK(desk.gateway.start());
+  ASSERT_TRUE(desk.sees({"rule", "list"}, "waiting"));
+  {
+    const std::jthread sensor([&](const std::stop_token& stop) {
+      eventually([&] { return !agent.say(freezer_line(-20)) || stop.stop_requested(); },
+                 std::chrono::minutes(3));
+    });
+    DUNLIN_HEARS(webhook, "warm firing on old; warm ok on old; ");
+    DUNLIN_HEARS(silence, "silent firing on old; silent ok on old; ");
+  }
+  // A device that dies while the gateway is off is missed, too.
+  ASSERT_EQ(desk.gateway.stop(), 0);
+  agent.kill();
+  DUNLIN_ASSERT_OK(desk.gateway.start());
+  DUNLIN_HEARS(silence, "silent firing on old; silent ok on old; silent firing on old; ");
+}
+
+TEST(Rules, AClockThatIsAheadCutsNoDurationShort) {
+  DUNLIN_FLEET(fleet);
+  const Desk desk(fleet);
+  Member& agent = fleet.add_agent("pond");
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(desk.does({"rule", "add", "a", "freezer.temperature > -15 for 10m"}));
+  ASSERT_TRUE(has_reported(agent, "waiting"));
+  ASSERT_TRUE(agent.say(freezer_line(0, 1800)));
+  EXPECT_TRUE(has_reported(agent, "ok"));
+  ASSERT_TRUE(agent.say(freezer_line(0, 1190)));
+  EXPECT_TRUE(has_reported(agent, "firing"));
+}
+
+TEST(Rules, TheListSaysWhatIsWrong) {
+  DUNLIN_FLEET(fleet);
+  const Desk desk(fleet);
+  Member& agent = fleet.add_agent(
+      "pond", {.more = "[[output]]\nname = 'fan'\nline = '4'\nchip = '/dev/null'\n"});
+  DUNLIN_ASSERT_OK(fleet.start());
+  EXPECT_THAT(desk.gateway.dunlin({"rule", "add", "a", "air.t > 5C"}).text,
+              HasSubstr("leave out the unit"));
+  ASSERT_TRUE(desk.does({"rule", "add", "a", "air.t > 5", "--tell", "pager", "--switch", "siren"}));
+  ASSERT_TRUE(desk.does({"rule", "add", "b", "air.t > 5", "--switch", "fan"}));
+  ASSERT_TRUE(desk.does({"rule", "add", "c", "air.t == warm"}));
+  ASSERT_TRUE(
+      desk.does({"sql", "INSERT INTO fleet_rules(name, condition) VALUES('d', 'air.t >> 5')"}));
+  ASSERT_TRUE(has_reported(agent, "broken"));
+  ASSERT_TRUE(agent.say("air t=4\n"));
+  for (const char* problem : {"no gateway has a [[channel]] called pager",
+                              "pond: the device's configuration has no [[output]] called siren",
+                              "pond: cannot switch fan: /dev/null",
+                              "pond: the last reading cannot be compared", "broken,0"})
+    EXPECT_TRUE(desk.sees({"rule", "list"}, problem));
+  EXPECT_THAT(desk.gateway.dunlin({"rule", "list"}).text, HasSubstr("\nd: compare with <"));
+  EXPECT_THAT(desk.gateway.dunlin({"set", "pond", "output.fan.line=5"}).text,
+              HasSubstr("cannot set"));
+  EXPECT_EQ(desk.gateway.dunlin({"rule", "remove", "e"}).code, 1);
+}
+
+}  // namespace
+}  // namespace dunlin
