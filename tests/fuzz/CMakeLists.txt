@@ -30,6 +30,7 @@ dunlin_fuzz(json DEPS dunlin::inputs dunlin::replication)
 dunlin_fuzz(line_protocol DEPS dunlin::inputs dunlin::replication)
 dunlin_fuzz(log_state DEPS dunlin::codec)
 dunlin_fuzz(posted DEPS dunlin::api)
+dunlin_fuzz(release DEPS dunlin::update)
 dunlin_fuzz(replica SOURCES ${light_keys} ${light_store}
   DEPS dunlin::replication dunlin::security dunlin::storage)
 dunlin_fuzz(request DEPS dunlin::security OpenSSL::Crypto)

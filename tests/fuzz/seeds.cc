@@ -123,6 +123,7 @@ void write_seeds() {
   write_all("entry", "entries.txt");
   write_all("envelope", "messages.txt");
   write_all("log_state", "log_state.txt");
+  write_all("release", "release.txt");
   write_all("segment", "segments.txt");
   write_columns();
   write_operations();

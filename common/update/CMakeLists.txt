@@ -1,0 +1,8 @@
+dunlin_library(update COLD
+  SOURCES blobs.cc files.cc handover.cc release.cc transfer.cc
+  DEPS dunlin::codec dunlin::manage dunlin::security)
+# A library of its own keeps zstd's code for patches out of agents and gateways.
+dunlin_library(patch COLD
+  SOURCES patch.cc
+  DEPS dunlin::base
+  PRIVATE_DEPS zstd::libzstd_static)
