@@ -1,11 +1,12 @@
 add_subdirectory(inputs)
+add_subdirectory(updater)
 dunlin_library(agent COLD
   SOURCES
     agent.cc agent_config.cc database_gate.cc footprint.cc import.cc import_time.cc modules.cc
     posted.cc sampler.cc stream_types.cc
     manage/commands.cc manage/device.cc manage/diagnosis.cc manage/reconciler.cc manage/settings.cc
-    manage/outputs.cc manage/rules.cc
-  DEPS dunlin::inputs dunlin::manage dunlin::runtime
+    manage/outputs.cc manage/rules.cc manage/updates.cc
+  DEPS dunlin::inputs dunlin::manage dunlin::runtime dunlin::update
   PRIVATE_DEPS ${CMAKE_DL_LIBS})
 dunlin_program(dunlin-agent
   SOURCES main.cc

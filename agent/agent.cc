@@ -10,6 +10,7 @@
 #include "agent/manage/reconciler.h"
 #include "agent/manage/rules.h"
 #include "agent/manage/settings.h"
+#include "agent/manage/updates.h"
 #include "agent/modules.h"
 #include "agent/posted.h"
 #include "agent/sampler.h"
@@ -100,7 +101,8 @@ int run(AgentConfig config, const std::stop_token& stop) {
   RemoteSettings settings(device);
   Commands commands(device);
   Rules rules(device);
-  Reconciler reconciler(device, {&settings, &rules, &commands});
+  Updates updates(device);
+  Reconciler reconciler(device, {&settings, &rules, &commands, &updates});
   while (true) {
     Result<void> served = device.open();
     if (served.ok()) served = serve(device, reconciler, stop);

@@ -61,6 +61,7 @@ class Sampler::Runner final : public InputSink {
   const std::string& id() const { return id_; }
   void look();
   bool down();
+  std::optional<Clock::time_point> stored_at();
 
   Stamp now() override;
   Result<void> append(const StreamSchema& schema, Rows rows, bool since_boot) override;
@@ -96,9 +97,10 @@ class Sampler::Runner final : public InputSink {
   std::mutex mutex_;
   std::condition_variable changed_;
   std::optional<std::chrono::microseconds> patience_;  // set while the input waits for its sensor
-  Clock::time_point since_;  // when the input began to wait for its sensor
-  bool told_ = false;        // the hang was logged
-  bool failed_ = false;      // the input failed and waits for its restart
+  Clock::time_point since_;                     // when the input began to wait for its sensor
+  bool told_ = false;                           // the hang was logged
+  bool failed_ = false;                         // the input failed and waits for its restart
+  std::optional<Clock::time_point> stored_at_;  // of the latest reading
   bool storing_ = false;
   bool ended_ = false;
   bool cut_off_ = false;
@@ -147,6 +149,7 @@ Result<void> Sampler::Runner::store(const StreamSchema& schema, std::size_t read
   const std::lock_guard lock(mutex_);
   storing_ = false;
   since_ = Clock::now();
+  if (result.ok()) stored_at_ = since_;
   changed_.notify_all();
   return result;
 }
@@ -225,6 +228,11 @@ void Sampler::Runner::look() {
 bool Sampler::Runner::down() {
   const std::lock_guard lock(mutex_);
   return failed_ || hangs();
+}
+
+std::optional<Clock::time_point> Sampler::Runner::stored_at() {
+  const std::lock_guard lock(mutex_);
+  return stored_at_;
 }
 
 void Sampler::Runner::run() {
@@ -314,6 +322,19 @@ void Sampler::stop_where(const std::function<bool(const Runner&)>& chosen,
   std::erase_if(runners_, [&](const auto& runner) {
     return chosen(*runner) && (runner->finish(deadline), true);
   });
+}
+
+std::map<std::string, std::chrono::microseconds> Sampler::working() const {
+  std::map<std::string, std::chrono::microseconds> ages;
+  const std::lock_guard lock(mutex_);
+  for (const auto& runner : runners_) {
+    const std::optional<Clock::time_point> stored = runner->stored_at();
+    if (!stored || runner->down()) continue;
+    const auto age = std::chrono::duration_cast<std::chrono::microseconds>(Clock::now() - *stored);
+    auto& youngest = ages.try_emplace(runner->id(), age).first->second;
+    youngest = std::min(youngest, age);
+  }
+  return ages;
 }
 
 api::InputCounts Sampler::counts() const {

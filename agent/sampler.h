@@ -40,6 +40,10 @@ class Sampler {
   // inputs, which can no longer touch the database or this object. Idempotent.
   void stop(std::chrono::milliseconds patience = kStopPatience);
 
+  // Returns the ids of the inputs that have stored a reading, and neither hang nor have failed.
+  // Each comes with the time since its latest reading.
+  std::map<std::string, std::chrono::microseconds> working() const;
+
   api::InputCounts counts() const;  // may be called from any thread
 
  private:

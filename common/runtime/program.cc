@@ -156,6 +156,8 @@ int restart(char** argv) {
   std::string program = std::filesystem::read_symlink("/proc/self/exe", ignored);
   constexpr std::string_view kReplaced = " (deleted)";  // Linux appends this after an upgrade
   if (program.ends_with(kReplaced)) program.resize(program.size() - kReplaced.size());
+  // In an archive for any Linux, /proc/self/exe is only the loader, and a script starts it.
+  if (const char* const launcher = std::getenv("DUNLIN_LAUNCHER")) program = launcher;
   ::execv(program.c_str(), argv);
   return fail_to_start({Errc::io, "cannot restart " + program + ": " + last_os_error()});
 }

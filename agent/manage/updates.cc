@@ -1,0 +1,287 @@
+#include "agent/manage/updates.h"
+
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include <filesystem>
+
+#include "common/base/files.h"
+#include "common/base/wall_clock.h"
+#include "common/runtime/service_manager.h"
+#include "common/telemetry/log.h"
+
+namespace dunlin::agent {
+
+namespace {
+
+constexpr Duration kLookAtStatus = std::chrono::milliseconds(250);
+constexpr Duration kUpdaterTakesMax = std::chrono::minutes(30);
+// Before the switch, the agent waits this long for a gateway to get its report.
+constexpr Duration kTellGatewayWithin = std::chrono::seconds(10);
+constexpr std::size_t kPiecesWaitingMax = 8;
+constexpr int kDamagedMax = 3;
+constexpr char kProgressFile[] = "/progress";
+
+std::string variable(const char* name) {
+  const char* const value = std::getenv(name);
+  return value == nullptr ? "" : value;
+}
+
+std::string text_or_nothing(const std::string& path) {
+  Result<std::string> text = read_small_file(path);
+  return text.ok() ? *std::move(text) : "";
+}
+
+}  // namespace
+
+Updates::Updates(Device& device)
+    : device_(device),
+      updater_(variable("DUNLIN_UPDATER")),
+      status_file_(variable("DUNLIN_UPDATE_STATUS")),
+      blobs_(device.file(update::kDownloadFolder)) {
+  manage::Settings lines = manage::settings_from(text_or_nothing(blobs_.folder() + kProgressFile));
+  progress_ = {lines["rollout"],
+               lines["state"],
+               lines["detail"],
+               std::atoll(lines["began"].c_str()),
+               std::atoll(lines["took"].c_str()),
+               lines["inputs"]};
+}
+
+void Updates::desire(const manage::DesiredMessage& desired) {
+  wanted_ = desired.state.update;
+  signed_at_ = desired.time;
+  active_ = true;
+}
+
+void Updates::repeat_reports() {
+  if (progress_.state.empty()) return;
+  device_.report({"update", progress_.rollout, progress_.state, progress_.detail, progress_.took});
+}
+
+void Updates::tell(const std::string& state, const std::string& detail) {
+  progress_.state = state, progress_.detail = detail;
+  if (const std::optional<UtcMicros> now = device_.utc(); now && progress_.began > 0)
+    progress_.took = std::max(progress_.took, *now - progress_.began);
+  if (state != "downloading" && state != "trying") end_download(), blobs_.keep_only({});
+  (void)::mkdir(blobs_.folder().c_str(), 0750);
+  const Result<void> stored =
+      update::replace_file(blobs_.folder() + kProgressFile,
+                           manage::settings_text({{"rollout", progress_.rollout},
+                                                  {"state", state},
+                                                  {"detail", detail},
+                                                  {"began", std::to_string(progress_.began)},
+                                                  {"took", std::to_string(progress_.took)},
+                                                  {"inputs", progress_.inputs}}));
+  if (!stored.ok()) log::warn("update_not_noted", {{"error", stored.error().message()}});
+  repeat_reports();
+}
+
+Duration Updates::work() {
+  if (!active_) return kIdle;
+  const update::Status status = update::read_status(text_or_nothing(status_file_));
+  const Result<Duration> pause = advance(status);
+  if (pause.ok()) return *pause;
+  if (status.state != "trying") return tell("failed", pause.error().context), Duration();
+  log::error("update_not_kept", {{"error", pause.error().message()}});
+  asked_.clear();  // ask again until the trial's time is up
+  return std::chrono::seconds(10);
+}
+
+Result<Duration> Updates::advance(const update::Status& status) {
+  if (status.state == "starting") return kLookAtStatus;
+  if (status.state == "installed" || status.state == "trying") {
+    if (progress_.rollout != status.rollout) progress_ = {status.rollout};
+    return status.state == "trying" ? prove_health(status) : switch_over(status);
+  }
+  const bool running = progress_.state == "downloading" || progress_.state == "trying";
+  if (running && status.rollout == progress_.rollout && status.state != "planned")
+    tell(status.state, status.detail);
+  if (asked_ == "install" && !has_ended()) {  // it is too late to withdraw the update
+    DUNLIN_TRY(check_updater());
+    return kLookAtStatus;
+  }
+  if (!wanted_ || (wanted_->rollout == progress_.rollout && has_ended())) {
+    if (running && !has_ended()) tell("withdrawn");
+    active_ = false;
+    return kIdle;
+  }
+  if (wanted_->rollout == progress_.rollout && progress_.state == "downloading")
+    return fetch(status);
+  end_download();
+  progress_ = {wanted_->rollout, {}, {}, device_.utc().value_or(signed_at_)};
+  tell("downloading");
+  return Duration();
+}
+
+Result<Duration> Updates::fetch(const update::Status& status) {
+  if (updater_.empty() || status_file_.empty())
+    return {Errc::unsupported,
+            "this agent does not run from an image or an archive; update it as you installed it"};
+  if (!update::is_rollout_id(wanted_->rollout))
+    return {Errc::malformed, "the id of a rollout must have 1 to 64 printable characters"};
+  update::Request request{
+      "plan", wanted_->rollout, {}, wanted_->healthy_for, wanted_->return_after};
+  DUNLIN_ASSIGN(request.manifest, update::hash_from(wanted_->manifest));
+  if (!blobs_.size(request.manifest))
+    return download({request.manifest, update::kManifestBytesMax});
+  if (status.rollout != request.rollout) {
+    DUNLIN_TRY(ask(request));
+    return kLookAtStatus;
+  }
+  std::set<Hash> needed{request.manifest};
+  const update::Blob* next = nullptr;
+  std::uint64_t total = 0, missing = 0;
+  for (const update::Blob& blob : status.needs) {
+    needed.insert(blob.hash), total += blob.size;
+    if (blobs_.size(blob.hash)) continue;
+    missing += blob.size - std::min(blob.size, blobs_.received(blob.hash));
+    if (next == nullptr) next = &blob;
+  }
+  if (progress_.detail.empty()) {
+    blobs_.keep_only(needed);
+    tell("downloading", std::to_string(total + *blobs_.size(request.manifest)) + " bytes");
+  }
+  struct statvfs disk {};
+  if (next != nullptr && ::statvfs(blobs_.folder().c_str(), &disk) == 0 &&
+      std::uint64_t{disk.f_bavail} * disk.f_frsize <
+          missing + device_.config().node.database.disk_free_min)
+    return {Errc::storage_full, "the data directory has no room for a download of " +
+                                    std::to_string(total) + " bytes above min_free_bytes"};
+  if (next != nullptr) return download(*next);
+  if (device_.database().node().revoked(status.signer))
+    return {Errc::revoked, "the key that signed the release was revoked"};
+  end_download();
+  request.step = "install";
+  DUNLIN_TRY(ask(request));
+  return kLookAtStatus;
+}
+
+Result<Duration> Updates::download(const update::Blob& blob) {
+  const std::string self = device_.database().node_id();
+  if (!std::exchange(subscribed_, true)) {
+    device_.subscribe(update::kPieceTopic + self, [this](std::string_view, ByteView payload) {
+      const std::lock_guard lock(mutex_);
+      if (payload.size() > update::kTransferBytesMax || arrived_.size() == kPiecesWaitingMax)
+        return;
+      arrived_.emplace_back(payload.begin(), payload.end());
+      device_.wake();
+    });
+  }
+  std::unique_lock lock(mutex_);
+  const std::deque<Bytes> arrived = std::exchange(arrived_, {});
+  lock.unlock();
+  for (const Bytes& message : arrived) {
+    const Result<update::Piece> piece = update::read_piece(message);
+    const Result<void> taken = piece.ok() ? download_.take(*piece) : Result<void>();
+    if (!taken.ok() && (taken.error().code != Errc::bad_hash || ++damaged_ == kDamagedMax))
+      return taken.error();
+  }
+  if (blobs_.size(blob.hash)) return Duration();
+  const Instant now = steady_now();
+  // A request that cannot be sent is repeated like one that is lost.
+  if (const std::optional<update::Piece> request = download_.request(blob, now))
+    (void)device_.publish(update::kWantTopic + self, update::write_piece(*request));
+  return download_.due() - now;
+}
+
+void Updates::end_download() {
+  if (std::exchange(subscribed_, false))
+    device_.subscribe(update::kPieceTopic + device_.database().node_id(), {});
+  asked_.clear();
+  damaged_ = 0;
+}
+
+Duration Updates::switch_over(const update::Status& status) {
+  const Instant now = steady_now();
+  if (!switch_at_) {
+    switch_at_ = now + kTellGatewayWithin;
+    // An input that delivers seldom may stay silent during the trial without being broken.
+    const Duration recently = (status.return_after - status.healthy_for) / 2;
+    progress_.inputs.clear();
+    for (const auto& [id, age] : device_.sampler().working()) {
+      if (age <= recently) progress_.inputs += id + ",";
+    }
+    tell("trying", "the device restarts with the new version");
+  }
+  if (now < *switch_at_ && !device_.reports_delivered()) return kLookAtStatus;
+  if (!ServiceManager::from_environment().reboot().ok()) device_.restart();
+  active_ = false;
+  return kIdle;
+}
+
+// Returns why the device is not healthy now, or "".
+std::string Updates::ailment() {
+  const std::map<std::string, Duration> working = device_.sampler().working();
+  for (const AgentConfig::ConfiguredInput& input : device_.config().inputs) {
+    const bool worked = ("," + progress_.inputs).find("," + input.id + ",") != std::string::npos;
+    if (worked && !working.contains(input.id))
+      return "the input " + input.id + " delivers no readings";
+  }
+  if (working.empty()) return "no input delivers readings";
+  runtime::Node& node = device_.database().node();
+  if (!node.disk_state().writable) return "the agent cannot store readings";
+  if (!node.broker().connected) return "the agent cannot reach the broker";
+  return "";
+}
+
+Result<Duration> Updates::prove_health(const update::Status& status) {
+  const Instant now = steady_now();
+  update::Request request{"wait", status.rollout, {}, {}, {}, ailment()};
+  if (!request.detail.empty()) {
+    healthy_since_.reset(), confirming_ = false;
+  } else if (!healthy_since_) {
+    healthy_since_ = now;
+  }
+  if (healthy_since_ && now < *healthy_since_ + status.healthy_for) {
+    request.detail = "its agent hung or crashed, or became healthy too late";
+  } else if (healthy_since_) {
+    if (!std::exchange(confirming_, true)) tell("trying", "the new version is healthy");
+    if (device_.reports_delivered()) {
+      request.step = "keep", request.detail = "its updater did not keep it";
+      DUNLIN_TRY(ask(request));
+      return kLookAtStatus;
+    }
+    request.detail = "no gateway answers the agent";
+  }
+  // The updater reads the last of these requests when the time is up, and reports its reason.
+  if (asked_.empty() && said_ != request.detail) {
+    DUNLIN_TRY(write_request(request));
+    said_ = request.detail;
+  }
+  return kLookAtStatus;
+}
+
+Result<void> Updates::write_request(const update::Request& request) {
+  (void)::mkdir(blobs_.folder().c_str(), 0750);
+  return update::replace_file(blobs_.folder() + "/" + update::kRequestFile,
+                              update::write_request(request));
+}
+
+Result<void> Updates::ask(const update::Request& request) {
+  if (asked_ == request.step) return check_updater();
+  DUNLIN_TRY(write_request(request));
+  std::error_code failed;
+  const std::string data_dir = std::filesystem::absolute(device_.file(""), failed);
+  child_.reset();
+  DUNLIN_ASSIGN(ChildProgram child, ChildProgram::start({updater_, "step", data_dir}));
+  child_.emplace(std::move(child));
+  asked_ = request.step, asked_at_ = steady_now();
+  return {};
+}
+
+Result<void> Updates::check_updater() {
+  if (steady_now() > asked_at_ + kUpdaterTakesMax)
+    return {Errc::timeout, "the updater has not answered for 30 minutes; see the device's console"};
+  const std::optional<std::string> ended = child_ ? child_->ended() : std::nullopt;
+  if (!ended) return {};
+  char said[256];
+  const ssize_t size = ::read(child_->err(), said, sizeof said);
+  child_.reset();
+  if (ended->empty()) return {};
+  const std::string_view text(said, static_cast<std::size_t>(std::max<ssize_t>(size, 0)));
+  return {Errc::io, "the updater " + *ended + ": " + std::string(text.substr(0, text.find('\n')))};
+}
+
+}  // namespace dunlin::agent

@@ -1,0 +1,38 @@
+#pragma once
+
+#include <map>
+#include <string>
+
+namespace dunlin::updater {
+
+// The texts on an image's boot partition that say which slot boots. `dunlin image build` writes
+// them first, and dunlin-updater changes them. Each text fits into one sector and keeps its length,
+// so a change in place is atomic.
+
+enum class Loader { u_boot, uefi, raspberrypi };
+
+// The file in a slot's folder with the kernel arguments that do not depend on the device.
+inline constexpr char kArgumentsFile[] = "arguments";
+// The file in the root file system that says which releases fit, such as "image/qemu-arm64".
+inline constexpr char kTargetFile[] = "etc/dunlin/target";
+// The file on the boot partition with the state of the latest update. It always has this size.
+inline constexpr char kRecordFile[] = "update.txt";
+inline constexpr std::size_t kRecordBytes = 512;
+
+struct BootFiles {
+  using Texts = std::map<std::string, std::string>;  // by path on the boot partition
+
+  Loader loader = Loader::u_boot;
+  std::string slot;       // "a" or "b"
+  std::string arguments;  // the content of the slot's kArgumentsFile
+  std::string serial;     // of the boot partition, "1234-ABCD"; the initrd finds its disk by it
+
+  // Returns the files in the slot's folder that belong to this device, and not to a release.
+  Texts of_slot() const;
+  // Returns the files that make the slot boot every time.
+  Texts chosen() const;
+  // Returns the files that make the slot boot once.
+  Texts tried() const;
+};
+
+}  // namespace dunlin::updater

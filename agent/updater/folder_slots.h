@@ -1,0 +1,38 @@
+#pragma once
+
+#include "agent/updater/slots.h"
+#include "common/base/file_descriptor.h"
+
+namespace dunlin::updater {
+
+// The slots of an unpacked archive: the folders a/ and b/ beside the link `current`. While an
+// update is unfinished, the file `trial` exists and names the agent's data directory.
+class FolderSlots final : public Slots {
+ public:
+  // `own` is the folder of the running slot, such as /opt/dunlin/a.
+  struct Paths {
+    std::string own, data_dir;
+  };
+  explicit FolderSlots(const Paths& paths);
+
+  const std::string& top() const { return top_; }
+  // Keeps other processes from changing the slots, until the result is closed.
+  Result<FileDescriptor> lock() const;
+
+  std::string running() const override { return running_; }
+  Result<std::string> target() const override;
+  // Takes the authority from the data directory, because agent and updater run as the same user.
+  Result<NodeId> authority() const override;
+  Result<update::MappedFile> read(const std::string& name) const override;
+  Result<void> prepare(const update::Release& release) override;
+  Result<void> write(const update::Release::File& file, ByteView content) override;
+  Result<void> try_other() override { return {}; }  // record() has made the file `trial`
+  Result<void> choose(const std::string& slot) override;
+  update::Status status() const override;
+  Result<void> record(const update::Status& status) override;
+
+ private:
+  std::string top_, running_, data_dir_;
+};
+
+}  // namespace dunlin::updater

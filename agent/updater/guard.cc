@@ -1,0 +1,121 @@
+#include "agent/updater/guard.h"
+
+#include <signal.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include <cstdio>
+
+#include "common/base/files.h"
+#include "common/base/wall_clock.h"
+
+namespace dunlin::updater {
+
+namespace {
+
+constexpr Duration kStopTakesMax = std::chrono::seconds(10);
+
+// Replaces this process with the agent of a slot. Returns only after a failure.
+void become_agent(const std::string& folder, std::vector<std::string> arguments) {
+  std::string program = folder + "/bin/dunlin-agent";
+  std::vector<char*> argv{program.data()};
+  for (std::string& each : arguments) argv.push_back(each.data());
+  argv.push_back(nullptr);
+  sigset_t none;
+  sigemptyset(&none);
+  sigprocmask(SIG_SETMASK, &none, nullptr);
+  ::execv(program.c_str(), argv.data());
+  std::fprintf(stderr, "updater: %s: %s\n", program.c_str(), last_os_error().c_str());
+}
+
+// The agent on trial.
+class Child {
+ public:
+  Child(const std::string& folder, const std::vector<std::string>& arguments) {
+    sigemptyset(&signals_);
+    for (const int each : {SIGCHLD, SIGTERM, SIGINT, SIGHUP, SIGUSR1, SIGUSR2})
+      sigaddset(&signals_, each);
+    ::signal(SIGCHLD, SIG_DFL);
+    sigprocmask(SIG_BLOCK, &signals_, nullptr);
+    pid_ = ::fork();
+    if (pid_ < 0) end_ = "could not start: " + last_os_error();
+    if (pid_ != 0) return;
+    (void)::prctl(PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0);  // an orphan would lock the database
+    ::setenv("DUNLIN_LAUNCHER", (folder + "/bin/dunlin-agent").c_str(), 1);
+    become_agent(folder, arguments);
+    ::_exit(127);
+  }
+
+  // Says how the agent has ended; empty while it runs.
+  const std::string& end() const { return end_; }
+  bool must_stop() const { return must_stop_; }
+
+  // Waits for a moment, and passes signals on to the agent.
+  void wait() {
+    const timespec moment{0, 200'000'000};
+    const int received = ::sigtimedwait(&signals_, nullptr, &moment);
+    if (received == SIGTERM || received == SIGINT) must_stop_ = true;
+    if (received > 0 && received != SIGCHLD) ::kill(pid_, received);
+    int status = 0;
+    if (::waitpid(pid_, &status, WNOHANG) != pid_) return;
+    end_ = WIFSIGNALED(status) ? "ended by signal " + std::to_string(WTERMSIG(status))
+                               : "ended with code " + std::to_string(WEXITSTATUS(status));
+  }
+
+  void stop() {
+    const Instant deadline = steady_now() + kStopTakesMax;
+    if (end_.empty()) ::kill(pid_, SIGTERM), ::kill(pid_, SIGCONT);
+    for (; end_.empty(); wait()) {
+      if (steady_now() >= deadline) ::kill(pid_, SIGKILL);
+    }
+  }
+
+ private:
+  sigset_t signals_;
+  pid_t pid_ = -1;
+  std::string end_;
+  bool must_stop_ = false;
+};
+
+// Runs the trial if one is due. Sets `stopped` if a signal asks this process to end.
+Result<void> run_trial(FolderSlots& slots, Installer& installer,
+                       const std::vector<std::string>& arguments, bool& stopped) {
+  DUNLIN_ASSIGN(FileDescriptor lock, slots.lock());
+  const update::Status before = slots.status();
+  // A power cut may have come between switching the link and recording it.
+  if (before.state == "trying" && before.slot == slots.running()) {
+    update::Status kept = before;
+    kept.state = "kept";
+    return slots.record(kept);
+  }
+  DUNLIN_TRY(installer.start(before.state == "installed" ? slots.other() : slots.running()));
+  if (slots.status().state != "trying") return slots.record(slots.status());
+  lock.reset();
+  const Instant deadline = steady_now() + before.return_after;
+  Child agent(slots.top() + "/" + slots.other(), arguments);
+  while (agent.end().empty() && !agent.must_stop() && steady_now() < deadline &&
+         slots.status().state == "trying")
+    agent.wait();
+  const std::string end = agent.end();
+  agent.stop();
+  stopped = agent.must_stop();
+  DUNLIN_ASSIGN(lock, slots.lock());
+  if (stopped) return installer.give_up("the agent was stopped during the trial");
+  return end.empty() ? installer.expire() : installer.give_up("the new agent " + end);
+}
+
+}  // namespace
+
+int guard(FolderSlots& slots, Installer& installer, std::vector<std::string> arguments) {
+  bool stopped = false;
+  if (const Result<void> done = run_trial(slots, installer, arguments, stopped); !done.ok()) {
+    std::fprintf(stderr, "updater: %s\n", done.error().context.c_str());
+    ::unsetenv("DUNLIN_UPDATE_STATUS");  // the agent would act on a state that is out of date
+  }
+  if (stopped) return 0;
+  become_agent(slots.top() + "/current", std::move(arguments));
+  return 1;
+}
+
+}  // namespace dunlin::updater
