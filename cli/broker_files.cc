@@ -6,6 +6,7 @@
 #include "common/base/host_port.h"
 #include "common/manage/desired_state.h"
 #include "common/runtime/topics.h"
+#include "common/update/transfer.h"
 
 namespace dunlin::cli {
 
@@ -20,6 +21,22 @@ std::string management_rights(const std::string& fleet, const std::string& cell,
   };
   if (member.is_agent()) return "topic read " + desired(certificate.node().to_string());
   return member.may_manage() ? "topic write " + desired("+") : "";
+}
+
+// Returns the lines that let a member download releases in one cell, or serve them.
+std::string release_rights(const std::string& fleet, const std::string& cell,
+                           const security::Certificate& certificate) {
+  const auto line = [&](const std::string& right, const char* topic, const std::string& node) {
+    return "topic " + right + " " + runtime::topic_root(fleet, cell) + topic + node + "\n";
+  };
+  const bool agent = certificate.member()->is_agent();
+  const std::string self = certificate.node().to_string();
+  std::string out;
+  if (agent != (cell == kBackboneName))
+    out = line("write", update::kWantTopic, self) + line("read", update::kPieceTopic, self);
+  if (!agent)
+    out += line("read", update::kWantTopic, "+") + line("write", update::kPieceTopic, "+");
+  return out;
 }
 
 }  // namespace
@@ -107,6 +124,7 @@ std::string broker_rights(const std::string& fleet, const NodeId& authority,
         for (const NodeId& each : fetching[cell]) out += "topic write " + inbox(each) + "\n";
       }
       if (cell != kBackboneName) out += management_rights(fleet, cell, certificate);
+      out += release_rights(fleet, cell, certificate);
       if (!gateway) continue;
       all(TopicClass::hello);
       all(TopicClass::gate);

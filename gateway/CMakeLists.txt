@@ -1,9 +1,9 @@
 dunlin_library(gateway COLD
   SOURCES
-    controller.cc device_endpoints.cc plan_reader.cc
+    controller.cc device_endpoints.cc plan_reader.cc releases.cc
     rules/alerts.cc rules/channel.cc rules/curl_channels.cc rules/judge.cc rules/mqtt_channel.cc
     rules/survey.cc rules/teller.cc
-  DEPS dunlin::api dunlin::manage dunlin::runtime dunlin::shared_tables
+  DEPS dunlin::api dunlin::manage dunlin::runtime dunlin::shared_tables dunlin::update
   PRIVATE_DEPS CURL::libcurl nlohmann_json::nlohmann_json)
 dunlin_program(dunlin-gateway
   SOURCES main.cc

@@ -7,6 +7,7 @@
 #include "common/runtime/tables/table_service.h"
 #include "common/runtime/version.h"
 #include "gateway/device_endpoints.h"
+#include "gateway/releases.h"
 #include "gateway/rules/alerts.h"
 
 namespace {
@@ -41,11 +42,14 @@ Result<void> serve(runtime::NodeConfig config, const gateway::Channels& channels
   const auto tables = runtime::TableService::start(database->node(), config.database.data_dir);
   DUNLIN_ASSIGN(const auto controller, gateway::Controller::start(*database, *tables, config));
   gateway::Alerts alerts(*database, *tables, *controller, config, channels);
+  DUNLIN_ASSIGN(const auto releases, gateway::Releases::start(*database, config));
   api::HttpApiOptions options = api_options(config, *database, *tables);
   options.on_event = [&](const Event& event) {
     controller->on_event(event), alerts.on_event(event);
+    if (event.subject == "fleet_rollouts") releases->reread_rollouts();
   };
-  options.add_routes = [&](http::Server& server, api::Guard&) {
+  options.add_routes = [&](http::Server& server, api::Guard& guard) {
+    releases->add_endpoints(server, guard);
     gateway::add_device_endpoints(server, *controller);
     server.route("GET", "/v1/rules", [&](const http::Request&) {
       const Result<SqlResult> rules = alerts.list();
@@ -56,6 +60,7 @@ Result<void> serve(runtime::NodeConfig config, const gateway::Channels& channels
   DUNLIN_ASSIGN(const auto http, api::HttpApi::start(database->node(), std::move(options)));
   controller->reread_plan();  // the tables may have changed before their events had a receiver
   alerts.reread_tables();
+  releases->reread_rollouts();
   const runtime::Summariser summariser(database->path());
   const auto answer_commands = [&](FileDescriptor listener) {
     return http->answer_commands(std::move(listener)), Result<void>();

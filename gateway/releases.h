@@ -1,0 +1,63 @@
+#pragma once
+
+#include <condition_variable>
+#include <mutex>
+#include <thread>
+
+#include "common/api/guard.h"
+#include "common/runtime/node.h"
+#include "common/runtime/node_config.h"
+#include "common/update/transfer.h"
+#include "dunlin/tables.h"
+
+namespace dunlin::gateway {
+
+// Keeps the releases of the fleet's rollouts in the folder `releases` of the data directory, and
+// serves them to devices and to other gateways (common/doc/updates.md).
+//
+// The operator uploads a release to one gateway. Each other gateway downloads it as soon as it sees
+// the rollout. One thread does this work, and sleeps while there is none.
+class Releases {
+ public:
+  // `database` must outlive the result.
+  static Result<std::unique_ptr<Releases>> start(Database& database,
+                                                 const runtime::NodeConfig& config);
+  ~Releases();
+
+  // Makes the thread read the table of rollouts again. Any thread may call it.
+  void reread_rollouts();
+  // Adds /v1/release. This object and the guard must outlive the server.
+  void add_endpoints(http::Server& server, api::Guard& guard);
+
+ private:
+  Releases(Database& database, const runtime::NodeConfig& config);
+
+  void run(const std::stop_token& stop);
+  // Finds the blobs that this gateway lacks, and deletes those that no rollout needs.
+  Result<void> take_stock();
+  Result<void> take(const std::string& topic, ByteView payload);
+  // Asks for the next missing blob. Returns when to call it again.
+  Instant ask(Instant now);
+  Result<std::string> upload(const http::Request& request);
+
+  Database& database_;
+  const DatabaseOptions options_;
+  NodeId self_;
+  std::optional<NodeId> authority_;  // nothing in a fleet without certificates
+  std::vector<std::string> filters_;
+  RateLimit warnings_;
+
+  std::mutex blobs_mutex_;  // guards changes to the folder, and the next two members
+  update::Blobs blobs_;
+  update::Download download_{blobs_};
+  std::deque<update::Blob> missing_;
+  int unanswered_ = 0;  // requests for the first missing blob since the last answer
+
+  std::mutex mutex_;
+  std::condition_variable_any wake_;
+  std::map<std::string, Bytes> arrived_;  // the latest message of each topic; guarded by mutex_
+  bool stale_ = true;                     // guarded by mutex_
+  std::jthread thread_;
+};
+
+}  // namespace dunlin::gateway
