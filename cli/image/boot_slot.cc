@@ -4,6 +4,7 @@
 #include <cctype>
 #include <filesystem>
 
+#include "agent/updater/boot_files.h"
 #include "cli/image/command.h"
 #include "cli/image/files.h"
 
@@ -12,8 +13,6 @@ namespace dunlin::image {
 namespace {
 
 namespace fs = std::filesystem;
-
-constexpr const char* kSlot = "a";
 
 void replace(std::string& text, const std::string& what, const std::string& by) {
   for (std::size_t at = 0; (at = text.find(what, at)) != std::string::npos; at += by.size())
@@ -27,14 +26,21 @@ std::string uefi_loader(const std::string& architecture) {
 
 }  // namespace
 
-std::string BootSlot::arguments(const std::string& slot) const {
-  std::string text = "console=" + profile.console;
-  for (const std::string& each : recipe.arguments) text += " " + each;
-  return text + " dunlin.boot=" + serial + " dunlin.slot=" + slot;
-}
-
 Result<void> BootSlot::write(Stage& stage) const {
+  using updater::Loader;
   DUNLIN_TRY(stage.add_file("boot/vmlinuz-" + release, "a/kernel"));
+  std::string arguments = "console=" + profile.console;
+  for (const std::string& each : recipe.arguments) arguments += " " + each;
+  const Loader loader = recipe.boot == Boot::u_boot ? Loader::u_boot
+                        : recipe.boot == Boot::uefi ? Loader::uefi
+                                                    : Loader::raspberrypi;
+  const updater::BootFiles files{loader, "a", arguments, serial};
+  updater::BootFiles::Texts texts = files.chosen();
+  texts.merge(files.of_slot());
+  if (loader == Loader::raspberrypi) texts.merge(updater::BootFiles{loader, "b", {}, {}}.tried());
+  texts[std::string("a/") + updater::kArgumentsFile] = arguments + "\n";
+  texts[updater::kRecordFile] = std::string(updater::kRecordBytes, '\n');
+  for (const auto& [name, text] : texts) DUNLIN_TRY(write_file(stage.path(name), text));
   switch (recipe.boot) {
     case Boot::u_boot:
       return write_u_boot(stage);
@@ -55,8 +61,7 @@ Result<void> BootSlot::write_u_boot(Stage& stage) const {
   DUNLIN_TRY(run({{"mkimage", "-T", "script", "-C", "none", "-A", is_64_bit ? "arm64" : "arm", "-n",
                    "dunlin", "-d", source, stage.path("boot.scr")},
                   {"SOURCE_DATE_EPOCH=" + std::to_string(stage.newest())}}));
-  DUNLIN_TRY(write_file(stage.path("slot.env"), "slot=a\ntry=none\n"));
-  return write_file(stage.path("a/arguments.env"), "bootargs=" + arguments(kSlot) + "\n");
+  return {};
 }
 
 Result<void> BootSlot::write_uefi(Stage& stage) const {
@@ -65,16 +70,9 @@ Result<void> BootSlot::write_uefi(Stage& stage) const {
   for (char& each : upper) each = static_cast<char>(std::toupper(each));
   DUNLIN_TRY(stage.add_file("usr/lib/systemd/boot/efi/systemd-boot" + name + ".efi",
                             "EFI/BOOT/BOOT" + upper + ".EFI"));
-  DUNLIN_TRY(write_file(stage.path("loader/loader.conf"),
-                        "default dunlin-a.conf\ntimeout 0\neditor no\n"));
-  return write_file(stage.path("loader/entries/dunlin-a.conf"),
-                    "title Dunlin, slot a\nlinux /a/kernel\ninitrd /a/initrd\noptions " +
-                        arguments(kSlot) + "\n");
+  return write_file(stage.path("loader/loader.conf"), "default dunlin-*\ntimeout 0\neditor no\n");
 }
 
-// Writes the boot files of a Raspberry Pi. The setting os_prefix in config.txt selects the folder
-// with the kernel, a/ or b/. To try an update once, a special reboot makes the firmware read
-// tryboot.txt instead of config.txt.
 Result<void> BootSlot::write_raspberrypi(Stage& stage) const {
   // Copy only the standard Raspberry Pi firmware, not its debug, camera or low-memory variants.
   for (const char* each : {"bootcode.bin", "start.elf", "fixup.dat", "start4.elf", "fixup4.dat"})
@@ -85,12 +83,7 @@ Result<void> BootSlot::write_raspberrypi(Stage& stage) const {
     const std::string name = each.path().filename().string();
     DUNLIN_TRY(stage.add_file(trees + name, "a/" + name));
   }
-  const std::string common =
-      "arm_64bit=1\nkernel=kernel\ninitramfs initrd followkernel\n"
-      "upstream_kernel=1\nenable_uart=1\ndtparam=watchdog=on\n";
-  DUNLIN_TRY(write_file(stage.path("config.txt"), common + "os_prefix=a/\n"));
-  DUNLIN_TRY(write_file(stage.path("tryboot.txt"), common + "os_prefix=b/\n"));
-  return write_file(stage.path("a/cmdline.txt"), arguments(kSlot) + "\n");
+  return {};
 }
 
 Result<void> make_fat(const std::string& file, const std::string& folder, const Fat& fat) {

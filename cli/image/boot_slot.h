@@ -18,7 +18,6 @@ struct BootSlot {
   std::string release;   // the kernel's release
   std::string serial;    // serial of the file system, "1234-ABCD"; identifies the disk
 
-  std::string arguments(const std::string& slot) const;
   // Writes the boot partition's files, except the initrd. Fills only slot a of the A/B update
   // scheme; a later update fills slot b.
   Result<void> write(Stage& stage) const;

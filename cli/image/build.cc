@@ -7,6 +7,7 @@
 #include <map>
 #include <optional>
 
+#include "agent/updater/boot_files.h"
 #include "cli/image/agent_settings.h"
 #include "cli/image/boot_slot.h"
 #include "cli/image/command.h"
@@ -27,7 +28,8 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr const char* kPrograms[] = {"dunlin-agent", "dunlin", "dunlin-supervisor"};
+constexpr const char* kPrograms[] = {"dunlin-agent", "dunlin", "dunlin-supervisor",
+                                     "dunlin-updater"};
 
 // Returns the kernel's release: the name of the only folder in lib/modules.
 Result<std::string> release_in(const Packages& packages) {
@@ -123,6 +125,7 @@ class Build {
     DUNLIN_TRY(root_.add_applets(recipe_.applets));
     DUNLIN_TRY(root_.add_tree(base("root")));
     DUNLIN_TRY(write_file(root_.path("etc/dunlin/agent.toml"), agent_settings(profile_)));
+    DUNLIN_TRY(write_file(root_.path(updater::kTargetFile), "image/" + profile_.name + "\n"));
     fs::create_symlink("/run/resolv.conf", root_.path("etc/resolv.conf"));
     fs::create_symlink("/run/openntpd", root_.path("var/lib/openntpd"));
     return {};
@@ -219,8 +222,9 @@ class Build {
   Result<void> make_root() {
     DUNLIN_TRY(add_licences());
     DUNLIN_TRY(root_.set_times(manifest_.time));
+    // Without compression a small change of a program gives a small patch (common/doc/adr/0009).
     DUNLIN_TRY(run({{"mksquashfs", root_.folder(), work_.file("root.squashfs"), "-all-root",
-                     "-noappend", "-no-xattrs", "-comp", "zstd", "-quiet", "-no-progress"},
+                     "-noappend", "-no-xattrs", "-noI", "-noD", "-noF", "-quiet", "-no-progress"},
                     environment()}));
     return {};
   }

@@ -65,7 +65,7 @@ Result<std::uint64_t> size_of(const std::string& path) {
   return static_cast<std::uint64_t>(status.st_size);
 }
 
-Result<std::string> hash_of(const std::string& path, Extent extent) {
+Result<std::string> read_file(const std::string& path, Extent extent) {
   DUNLIN_ASSIGN(const std::uint64_t size, size_of(path));
   if (extent.offset > size || extent.size > size - extent.offset)
     return {Errc::truncated, path + " ends before byte " + std::to_string(extent.offset) + " + " +
@@ -74,6 +74,11 @@ Result<std::string> hash_of(const std::string& path, Extent extent) {
   std::ifstream in(path, std::ios::binary);
   in.seekg(static_cast<std::streamoff>(extent.offset));
   if (!in.read(content.data(), static_cast<std::streamsize>(content.size()))) return io(path);
+  return content;
+}
+
+Result<std::string> hash_of(const std::string& path, Extent extent) {
+  DUNLIN_ASSIGN(const std::string content, read_file(path, extent));
   return to_hex(sha256(as_bytes(content)));
 }
 

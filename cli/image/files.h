@@ -15,11 +15,12 @@ Result<void> write_file(const std::string& path, std::string_view content, unsig
 Result<void> copy_file(const std::string& from, const std::string& to, unsigned mode = 0644);
 Result<void> make_folder(const std::string& path);
 
-// Returns the SHA-256 in hex of `size` bytes from `offset` on; `truncated` when the file is
+// Return `size` bytes from `offset` on, or their SHA-256 in hex; `truncated` when the file is
 // shorter.
 struct Extent {
   std::uint64_t offset = 0, size = 0;
 };
+Result<std::string> read_file(const std::string& path, Extent extent);
 Result<std::string> hash_of(const std::string& path, Extent extent);
 Result<std::string> hash_of(const std::string& path);
 Result<std::uint64_t> size_of(const std::string& path);

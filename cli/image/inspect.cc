@@ -38,6 +38,8 @@ Result<Inspected::Slot> inspect_slot(const std::string& disk, const Extent& root
   return slot;
 }
 
+}  // namespace
+
 Result<Inspected> inspect_disk(const std::string& disk, const std::string& boot) {
   Inspected inspected;
   DUNLIN_ASSIGN(inspected.layout, read_layout(disk));
@@ -64,8 +66,6 @@ Result<Inspected> inspect_disk(const std::string& disk, const std::string& boot)
       inspected.settings.push_back(each.path().filename().string());
   return inspected;
 }
-
-}  // namespace
 
 Result<Inspected> inspect(const std::string& image) {
   DUNLIN_ASSIGN(const WorkFolder work, WorkFolder::make());

@@ -30,6 +30,8 @@ struct Inspected {
 
 // Returns `malformed` when the file is not a Dunlin image. The result never contains secrets.
 Result<Inspected> inspect(const std::string& image);
+// Inspects a disk that is not compressed. Leaves a copy of its boot partition in the folder `boot`.
+Result<Inspected> inspect_disk(const std::string& disk, const std::string& boot);
 
 // Returns the name of the profile for which a disk was made.
 Result<std::string> profile_of(const std::string& disk);

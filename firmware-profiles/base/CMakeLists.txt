@@ -2,7 +2,7 @@
 dunlin_program(dunlin-supervisor SOURCES supervisor.cc)
 
 # The component `firmware` holds what a device needs.
-install(TARGETS dunlin dunlin-agent dunlin-agent-http dunlin-agent-tables dunlin-supervisor
+install(TARGETS dunlin dunlin-agent dunlin-agent-http dunlin-agent-tables dunlin-supervisor dunlin-updater
   RUNTIME DESTINATION bin COMPONENT firmware EXCLUDE_FROM_ALL
   LIBRARY DESTINATION lib/dunlin COMPONENT firmware EXCLUDE_FROM_ALL)
 

@@ -71,8 +71,8 @@ TEST_P(EveryClass, ImageContainsTheBootFiles) {
           : cpu == "arm64" ? "AA64"
                            : "ARM") +
          ".EFI");
-    EXPECT_TRUE(has("loader/loader.conf", "default dunlin-a.conf\n"));
-    arguments = "loader/entries/dunlin-a.conf";
+    EXPECT_TRUE(has("loader/loader.conf", "default dunlin-*\n"));
+    arguments = "loader/entries/dunlin-kept.conf";
   } else {
     ASSERT_EQ(manifest.boot, "raspberrypi");
     for (const char* each : {"bootcode.bin", "start.elf", "fixup.dat", "start4.elf", "fixup4.dat"})

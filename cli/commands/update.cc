@@ -1,0 +1,144 @@
+// The command update (docs/updates.md).
+#include <charconv>
+#include <cstdio>
+
+#include "cli/commands/scope.h"
+#include "cli/node/publisher.h"
+#include "common/base/wall_clock.h"
+#include "common/config/units.h"
+#include "common/query/format_table.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+// A release gets patches from so many earlier releases that devices have taken.
+constexpr int kEarlierReleases = 3;
+
+struct UpdateArguments {
+  std::string devices, device_class, folder;
+  ScopeArguments scope;
+  std::vector<std::string> from;
+  std::string first = "5%", failures = "10%", healthy_for = "2m", return_after = "10m";
+  bool downgrade = false;
+};
+
+Result<double> percent_in(const std::string& text, const std::string& option) {
+  double percent = -1;
+  const char* const end = std::from_chars(text.data(), text.data() + text.size(), percent).ptr;
+  if (std::string_view(end) == "%" && percent >= 0 && percent <= 100) return percent;
+  return {Errc::invalid_argument, option + " needs a share from 0% to 100%, such as 5%"};
+}
+
+Result<std::string> scope_of_update(const NodeArguments& asked, const UpdateArguments& given) {
+  const std::string scope = given.scope.of_options();
+  if (scope.empty() == given.devices.empty() || given.devices.find(',') != std::string::npos)
+    return {Errc::invalid_argument, "name one device, or use --cell or --fleet"};
+  if (!scope.empty()) return scope;
+  DUNLIN_ASSIGN(const auto devices, find_devices(asked, given.devices));
+  return "device:" + devices[0].node;
+}
+
+// Tells the publisher of the latest releases that devices of this class run, or are about to run.
+Result<void> add_earlier_releases(const NodeArguments& asked, const std::string& device_class,
+                                  Publisher& publisher) {
+  DUNLIN_ASSIGN(const SqlResult rollouts, ask_gateway(asked, "/v1/rollouts"));
+  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+  int found = 0;
+  for (const SqlValues& row : rollouts.rows) {
+    const auto cell = [&](const char* column) {
+      const auto at = std::ranges::find(rollouts.columns, column) - rollouts.columns.begin();
+      return query::plain_text(row.at(static_cast<std::size_t>(at)));
+    };
+    if (cell("class") != device_class || (cell("kept") == "0" && cell("busy") == "0")) continue;
+    DUNLIN_ASSIGN(
+        const SqlResult manifests,
+        tables->query("SELECT manifest FROM fleet_rollouts WHERE id = ?1", {cell("rollout")}));
+    for (const SqlValues& each : manifests.rows)
+      DUNLIN_TRY(publisher.add_earlier(query::plain_text(each.at(0))));
+    if (++found == kEarlierReleases) break;
+  }
+  return {};
+}
+
+Result<int> roll_out(const NodeArguments& asked, const UpdateArguments& given) {
+  DUNLIN_ASSIGN(const double first, percent_in(given.first, "--first"));
+  DUNLIN_ASSIGN(const double failures, percent_in(given.failures, "--failures"));
+  DUNLIN_ASSIGN(const Duration healthy_for, config::parse_duration(given.healthy_for));
+  DUNLIN_ASSIGN(const Duration return_after, config::parse_duration(given.return_after));
+  if (return_after <= healthy_for || return_after > std::chrono::hours(7 * 24))
+    return {Errc::invalid_argument,
+            "--return-after must exceed --healthy-for by the time of a boot, and be at most 7d"};
+  DUNLIN_ASSIGN(const std::string scope, scope_of_update(asked, given));
+  // A write that changes nothing shows a missing right before the long upload.
+  DUNLIN_TRY(write_plan(asked, "DELETE FROM fleet_rollouts WHERE id = ''", {}));
+  std::string folder = given.folder.empty() ? asked.node.credentials : given.folder;
+  if (folder.empty()) folder = default_fleet_folder();
+  DUNLIN_ASSIGN(Publisher publisher, Publisher::open(asked.node, folder));
+  report_progress("reading " + asked.file);
+  DUNLIN_ASSIGN(const image::ReleaseFiles files, image::read_release_files(asked.file));
+  std::string device_class = given.device_class;
+  if (device_class.empty() && files.target.starts_with("image/"))
+    device_class = files.target.substr(files.target.find('/') + 1);
+  for (const std::string& path : given.from) {
+    DUNLIN_ASSIGN(image::ReleaseFiles base, image::read_release_files(path));
+    if (base.target != files.target)
+      return {Errc::invalid_argument, path + " is for " + base.target + ", not " + files.target};
+    publisher.add_base(std::move(base));
+  }
+  DUNLIN_TRY(add_earlier_releases(asked, device_class, publisher));
+  report_progress("making patches and uploading them");
+  DUNLIN_ASSIGN(const auto published, publisher.publish(files, given.downgrade));
+  const std::string id = new_id();
+  DUNLIN_TRY(
+      write_plan(asked,
+                 "INSERT INTO fleet_rollouts(id, scope, class, version, manifest, first_percent,"
+                 " failures_percent, healthy_for, return_after, asked_by, time)"
+                 " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11)",
+                 {id, scope, device_class, files.version, published.manifest, first, failures,
+                  std::int64_t{healthy_for.count()}, std::int64_t{return_after.count()}, asked_by(),
+                  utc_now()}));
+  const auto megabytes = [](std::uint64_t bytes) { return static_cast<double>(bytes) / 1e6; };
+  std::printf("rollout %s\nVersion %s for %s. A device downloads ", id.c_str(),
+              query::printable(files.version).c_str(), query::printable(files.target).c_str());
+  if (published.patch_bytes) std::printf("%.2f to ", megabytes(*published.patch_bytes));
+  std::printf("%s%.2f MB.\n`dunlin rollout %s` shows the progress.\n",
+              published.patch_bytes ? "" : "up to ", megabytes(published.whole_bytes), id.c_str());
+  return kOk;
+}
+
+}  // namespace
+
+void add_update_command(CLI::App& app, Command& chosen) {
+  const auto given = std::make_shared<UpdateArguments>();
+  NodeCommand command(
+      app, chosen, "update",
+      "Sign a new image or archive, and roll it out. A device keeps the new version only if it "
+      "works, and otherwise returns to the old one",
+      [given](const NodeArguments& asked) { return roll_out(asked, *given); }, Needs::gateway);
+  command.with("file", &NodeArguments::file,
+               "An image from `dunlin image build`, or an archive from `./package portable`");
+  CLI::App& options = *command.app;
+  options.add_option("device", given->devices, "The name of one device, unless an option chooses");
+  given->scope.add_to(options, false);
+  options.add_option("--class", given->device_class,
+                     "Update only devices with this [manage] class (default: the image's class; "
+                     "for an archive, devices without a class)");
+  options.add_option("--first", given->first,
+                     "This share of the devices tries the update first (default: 5%)");
+  options.add_option("--failures", given->failures,
+                     "Stop the rollout when a greater share fails (default: 10%)");
+  options.add_option("--healthy-for", given->healthy_for,
+                     "A device keeps a version that is healthy for so long (default: 2m)");
+  options.add_option("--return-after", given->return_after,
+                     "Otherwise it returns to the old version after so long (default: 10m)");
+  options
+      .add_option("--from", given->from,
+                  "The image or archive that devices were installed from, so that they download "
+                  "only what changed. May be repeated")
+      ->allow_extra_args(false);
+  options.add_flag("--downgrade", given->downgrade, "Also replace a higher version");
+  add_folder(&options, given->folder);
+}
+
+}  // namespace dunlin::cli
