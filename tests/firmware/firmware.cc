@@ -57,8 +57,8 @@ void Firmware::begin(const std::string& profile) {
   // The device reaches this machine at 10.0.2.2, and the gateway reaches it at 127.0.0.1.
   ASSERT_TRUE(fleet({"fleet", "init", "coast", "--broker", "10.0.2.2", "127.0.0.1", "--port",
                      std::to_string(port_)}));
-  ASSERT_TRUE(
-      fleet({"device", "add", "gate", "--gateway", "--host", "10.0.2.2", "--out", bundle("gate")}));
+  ASSERT_TRUE(fleet({"device", "add", "gate", "--gateway", "--manage", "--host", "10.0.2.2",
+                     "--out", bundle("gate")}));
   ASSERT_TRUE(fleet({"device", "add", "device", "--out", bundle("device")}));
   DUNLIN_ASSERT_OK(start_broker());
   gateway_ = std::make_unique<Member>(
@@ -115,7 +115,7 @@ std::int64_t Firmware::epochs() const {
     EXPECT_FALSE(log["forked"]) << log;
     EXPECT_EQ(log["lost_entries"], 0) << log;
   }
-  return static_cast<std::int64_t>(logs().size());
+  return std::ranges::count_if(logs(), [](const nlohmann::json& log) { return log["track"] == 1; });
 }
 
 std::string Firmware::explain() const {

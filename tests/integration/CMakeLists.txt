@@ -9,6 +9,7 @@ target_link_libraries(test-gpio-chip PRIVATE ${CMAKE_DL_LIBS})
 set_target_properties(test-gpio-chip PROPERTIES PREFIX ""
   LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 if(TARGET integration_tests)
-  add_dependencies(integration_tests dunlin dunlin-agent dunlin-gateway test-appender test-gpio-chip
+  add_dependencies(integration_tests dunlin dunlin-agent dunlin-gateway dunlin-updater
+    test-appender test-gpio-chip
     example-inventory example-leaderboard example-notes example-sensor)
 endif()
