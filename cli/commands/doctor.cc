@@ -6,7 +6,7 @@
 #include <cstdio>
 #include <filesystem>
 
-#include "agent/inputs/input.h"
+#include "agent/agent_config.h"
 #include "cli/broker.h"
 #include "cli/commands/node_command.h"
 #include "common/base/files.h"
@@ -31,11 +31,9 @@ ReadConfig read_config_as(const std::string& path, Role role) {
   auto document = config::Document::load({path, config::process_environment()});
   if (!document.ok()) return {{}, {document.error().context}};
   runtime::NodeConfig config = runtime::read_node_config(document->root(), role);
-  if (role == Role::agent) {
-    for (config::Table& table : document->root().tables("input")) {
-      if (const auto input = agent::make_input(table); !input.ok()) table.mistake(input.error());
-    }
-  }
+  if (role == Role::agent) (void)agent::read_agent_config(document->root());
+  // Only `dunlin-gateway check` looks into the channels, because this program has no libcurl.
+  if (role == Role::gateway) (void)document->root().has("channel");
   return {std::move(config), document->mistakes()};
 }
 

@@ -261,6 +261,13 @@ TEST(Rules, TheListSaysWhatIsWrong) {
   EXPECT_THAT(desk.gateway.dunlin({"set", "pond", "output.fan.line=5"}).text,
               HasSubstr("cannot set"));
   EXPECT_EQ(desk.gateway.dunlin({"rule", "remove", "e"}).code, 1);
+
+  const Webhook webhook;
+  add_sections(desk.gateway, webhook.channel("ops"));
+  for (const Member* member : {&desk.gateway, &agent}) {
+    EXPECT_THAT(member->run("dunlin", {"doctor", "--config", member->config()}).text,
+                testing::ContainsRegex("ok +configuration"));
+  }
 }
 
 }  // namespace
