@@ -207,7 +207,7 @@ struct Reader::Impl {
   using Counts = std::array<std::int64_t, 5>;
   Counts counts{-1};
   std::vector<storage::Statement> select_data_version;
-  storage::Statement select_counts, select_names;
+  storage::Statement select_counts, select_names, select_tables_version;
   // Caches statements that read only replicated tables, keyed by their SQL. Such statements do not
   // need the catalog of streams.
   std::map<std::string, UserStatement> table_queries;
@@ -285,6 +285,7 @@ void Reader::Impl::attach_tables() {
   if (now == tables_file) return;
   table_queries.clear();
   tables_version = -1;
+  select_tables_version = {};
   if (tables_file != 0) (void)db.execute("DETACH tables");
   sqlite3_limit(db.raw(), SQLITE_LIMIT_ATTACHED, kFilesMax);
   // Ignore a failure here: a query that needs the tables will report them as missing.
@@ -295,7 +296,12 @@ void Reader::Impl::attach_tables() {
 // Makes the next transaction reload the catalog if a device was replaced since the last query.
 Result<void> Reader::Impl::read_replacements() {
   if (tables_file == 0) return {};
-  DUNLIN_ASSIGN(const std::int64_t version, db.query_integer("PRAGMA tables.data_version"));
+  if (!select_tables_version.prepared()) {
+    DUNLIN_ASSIGN(select_tables_version, db.prepare("PRAGMA tables.data_version"));
+  }
+  DUNLIN_TRY(select_tables_version.step());
+  const std::int64_t version = select_tables_version.integer(0);
+  select_tables_version.reset();
   if (version == tables_version) return {};
   DUNLIN_ASSIGN(Replacements fresh, Replacements::read(db, "tables"));
   tables_version = version;
