@@ -56,7 +56,7 @@ TEST(Help, ThreeShellsCompleteCommands) {
   EXPECT_THAT(
       run_shell(home,
                 R"(fish -c 'dunlin completion fish | source; complete -C "dunlin device re"')"),
-      testing::EndsWith("renew\nrevoke\n"));
+      testing::EndsWith("renew\nreplace\nrevoke\n"));
   home.write("type.zsh", R"zsh(zmodload zsh/zpty
       zpty shell zsh -fi
       zpty -w shell 'autoload compinit; compinit -u; source <(dunlin completion zsh)'
