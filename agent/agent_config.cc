@@ -63,7 +63,11 @@ AgentConfig read_agent_config(config::Table& root) {
 }
 
 Result<AgentConfig> load_agent_config(const std::string& file, const manage::Settings& settings) {
-  for (const auto& [key, value] : settings) DUNLIN_TRY(manage::check_setting_key(key));
+  for (const auto& [key, value] : settings) {
+    DUNLIN_TRY(manage::check_setting_key(key));
+    if (std::ranges::any_of(value, [](unsigned char c) { return c < ' ' && c != '\t'; }))
+      return {Errc::invalid_argument, "cannot set " + key + ": the value has a control character"};
+  }
   DUNLIN_ASSIGN(auto document,
                 config::Document::load({file, config::process_environment(), settings}));
   AgentConfig out = read_agent_config(document.root());

@@ -135,7 +135,7 @@ Result<void> Sampler::Runner::store(const StreamSchema& schema, std::size_t read
     if (cut_off_) return {Errc::closed, "the agent has stopped"};
     storing_ = true;
   }
-  const Result<void> result = gate_.use(stop_.get_token(), [&](Database& database) -> Result<void> {
+  Result<void> result = gate_.use(stop_.get_token(), [&](Database& database) -> Result<void> {
     DUNLIN_TRY(append(database));
     // Flush the first reading at once, so that the person who installs the device sees that it
     // works. Do not wait for the flush: while this thread blocks, it could miss the sensor's next
@@ -143,6 +143,9 @@ Result<void> Sampler::Runner::store(const StreamSchema& schema, std::size_t read
     if (std::exchange(first_, false)) (void)database.flush(std::chrono::milliseconds(0));
     return {};
   });
+  // Inputs end for good on `closed`. But if only the database reopens, this input must go on.
+  if (!result.ok() && result.error().code == Errc::closed && !stop_.stop_requested())
+    result = {Errc::io, "the database closed while these readings waited for the disk"};
   if (!result.ok() && result.error().code != Errc::closed) {
     refused(schema, result.error(), readings);
   }

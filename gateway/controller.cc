@@ -19,6 +19,9 @@ constexpr Duration kCatchUpMax = seconds(60);
 // The gateway repeats a desired state that a connected device does not confirm, with back-off.
 constexpr Duration kConfirmFirst = seconds(5), kConfirmMax = std::chrono::hours(1);
 
+// The gateway can list the devices that have not answered a command this long after its expiry.
+constexpr UtcMicros kResultsFor = 30 * kUtcDay;
+
 void describe(const replication::NodeStatus& status, manage::Device& device) {
   device.node = status.node;
   device.name = status.name;
@@ -73,7 +76,7 @@ manage::DesiredState FleetView::desired_for(const manage::Device& device, UtcMic
   return state;
 }
 
-void FleetView::plan_rollouts(Instant now) {
+void FleetView::plan_rollouts(const Moment& now) {
   rollouts.clear();
   std::set<std::pair<std::string, std::string>> taken;  // a newer rollout replaces older ones
   for (const manage::Plan::Rollout& rollout : plan.rollouts) {
@@ -115,9 +118,8 @@ void Controller::reread_plan() {
 Result<void> Controller::look(const std::function<void(const FleetView&)>& read, bool fresh) {
   const std::lock_guard lock(view_mutex_);
   if (fresh) {
-    reread_plan();
     unfinished_ = true;
-    DUNLIN_TRY(refresh(runtime::Node::now()));
+    DUNLIN_TRY(refresh(runtime::Node::now(), true));
   }
   read(view_);
   return {};
@@ -128,13 +130,19 @@ void Controller::run(const std::stop_token& stop) {
     const Moment now = runtime::Node::now();
     std::unique_lock view(view_mutex_);
     Result<void> done = [&]() -> Result<void> {
+      // The broker takes only some messages at a time. Go on with them before anything else.
+      if (resume_at_ != NodeId() && now.mono < nodes_at_ + kLookAtNodes) return publish_all(now);
       DUNLIN_ASSIGN(const bool changed, refresh(now));
       if (!view_.manages || (!changed && !unfinished_)) return {};
       unfinished_ = true;
+      const Result<void> stopped = stop_rollouts();
       DUNLIN_TRY(publish_all(now));
-      return stop_rollouts();
+      return stopped;
     }();
-    const bool idle = done.ok() && reports_ == nullptr;
+    Duration pause = kLookForReports;
+    if (done.ok() && reports_ == nullptr) pause = std::chrono::hours(1);
+    if (!done.ok() && done.error().code == Errc::backpressure && resume_at_ != NodeId())
+      pause = std::chrono::milliseconds(1);
     const bool passes = done.ok() || done.error().code == Errc::backpressure ||
                         done.error().code == Errc::not_connected;
     if (!passes && warnings_.pass("controller", now.mono))
@@ -143,19 +151,18 @@ void Controller::run(const std::stop_token& stop) {
     // In a large fleet a pass takes long. Pausing in proportion leaves the processor to readings.
     const Duration took = runtime::Node::now().mono - now.mono;
     std::unique_lock lock(mutex_);
-    wake_.wait_for(lock, stop, idle ? Duration(std::chrono::hours(1)) : kLookForReports + 4 * took,
-                   [this] { return woken_; });
+    wake_.wait_for(lock, stop, pause + 4 * took, [this] { return woken_; });
     woken_ = false;
   }
 }
 
-Result<bool> Controller::refresh(const Moment& now) {
+Result<bool> Controller::refresh(const Moment& now, bool fresh) {
   std::unique_lock lock(mutex_);
-  const bool plan = std::exchange(plan_changed_, false);
+  const bool plan = std::exchange(plan_changed_, false) || fresh;
   const bool peers = std::exchange(peers_changed_, false);
   lock.unlock();
   if (plan) {
-    Result<manage::Plan> read = read_plan(options_.data_dir, now.utc - kUtcDay);
+    Result<manage::Plan> read = read_plan(options_.data_dir, now.utc - kResultsFor);
     if (!read.ok()) return lock.lock(), plan_changed_ = true, read.error();
     Result<query::Replacements> replacements = query::Replacements::beside(database_.path());
     if (!replacements.ok()) return lock.lock(), plan_changed_ = true, replacements.error();
@@ -167,12 +174,14 @@ Result<bool> Controller::refresh(const Moment& now) {
     DUNLIN_ASSIGN(reports_, query::Tail::open_track(database_.path(),
                                                     replication::track_of(manage::kReports)));
   }
-  const bool nodes = plan || peers || now.mono >= nodes_at_ + kLookAtNodes;
+  const std::size_t known = view_.devices.size();
+  const bool reports = read_reports(now);
+  // Reports may come from revoked devices, which read_nodes() removes.
+  const bool nodes =
+      plan || peers || known != view_.devices.size() || now.mono >= nodes_at_ + kLookAtNodes;
   if (nodes) read_nodes(now);
-  const Result<bool> reports = read_reports(now);
-  if (!reports.ok()) return reports_.reset(), reports;
-  if (!nodes && !*reports) return false;
-  view_.plan_rollouts(now.mono);
+  if (!nodes && !reports) return false;
+  view_.plan_rollouts(now);
   return true;
 }
 
@@ -190,12 +199,16 @@ void Controller::read_nodes(const Moment& now) {
   hand_over(replacements_, view_.devices);
 }
 
-Result<bool> Controller::read_reports(const Moment& now) {
+bool Controller::read_reports(const Moment& now) {
   bool any = false;
   do {
-    DUNLIN_ASSIGN(const std::vector<query::Reading> readings, reports_->next());
-    for (const query::Reading& reading : readings) {
-      DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(reading.node));
+    const Result<std::vector<query::Reading>> readings = reports_->next();
+    // One damaged log must not keep the gateway from managing all other devices.
+    if (!readings.ok() && warnings_.pass("reports", now.mono))
+      log::warn("reports_not_read", {{"error", readings.error().message()}});
+    if (!readings.ok()) continue;
+    for (const query::Reading& reading : *readings) {
+      const NodeId node = NodeId::from_string(reading.node).value();
       manage::Device& device = view_.devices.try_emplace(node, manage::Device{node}).first->second;
       device.hear(manage::report_from(reading.fields), reading.logged, now);
       any = true;
@@ -226,17 +239,19 @@ Result<void> Controller::publish_all(const Moment& now) {
     connected_at_ = now.mono;
   }
   if (!broker.connected || tables_behind_ || now.mono < connected_at_ + kCatchUpFirst) return {};
-  for (const auto& [node, device] : view_.devices) {
+  const NodeId first = std::exchange(resume_at_, {});
+  for (auto each = view_.devices.lower_bound(first); each != view_.devices.end(); ++each) {
+    const auto& [node, device] = *each;
     if (device.replaced) continue;
     if (!device.managed || std::ranges::count(options_.cells, device.cell) == 0) continue;
     manage::DesiredState state = view_.desired_for(device, now.utc);
     if (!is_due(device, state, now)) continue;
     const Result<void> sent = publish(device, std::move(state), now);
     view_.unsent.erase(node);
-    if (!sent.ok() && sent.error().code != Errc::too_large) return sent;
+    if (!sent.ok() && sent.error().code != Errc::too_large) return resume_at_ = node, sent;
     if (!sent.ok()) view_.unsent[node] = sent.error().context;
   }
-  unfinished_ = false;
+  unfinished_ = first != NodeId();  // the devices before `first` may have changed meanwhile
   return {};
 }
 
@@ -245,7 +260,7 @@ bool Controller::is_due(const manage::Device& device, const manage::DesiredState
   // A device with newer settings than ours shows that this gateway has not caught up yet.
   const manage::Device::Heard* const settings = device.heard("settings");
   if (settings != nullptr && settings->report.number > state.settings_time &&
-      now.mono < connected_at_ + kCatchUpMax)
+      now.mono < std::max(connected_at_, settings->at) + kCatchUpMax)
     return false;
   const manage::Device::Heard* const received = device.heard("received");
   const auto published = published_.find(device.node);
@@ -261,10 +276,10 @@ Result<void> Controller::publish(const manage::Device& device, manage::DesiredSt
   const manage::Device::Heard* const received = device.heard("received");
   const auto found = published_.find(device.node);
   const Published before = found == published_.end() ? Published() : found->second;
-  const std::int64_t reported =
-      received == nullptr ? 0 : std::min(received->report.number, manage::kRevisionMax - 1);
-  Published next{manage::digest_of(state), std::max({now.utc, before.revision + 1, reported + 1}),
-                 now.mono, kConfirmFirst};
+  const std::int64_t reported = received == nullptr ? 0 : received->report.number;
+  const std::int64_t highest = manage::highest_revision_after(reported);
+  const std::int64_t known = std::min(std::max(before.revision, reported), highest - 1);
+  Published next{manage::digest_of(state), std::max(now.utc, known + 1), now.mono, kConfirmFirst};
   if (next.digest == before.digest) next.patience = std::min(2 * before.patience, kConfirmMax);
   DUNLIN_ASSIGN(const Bytes message,
                 manage::sign_message({device.node, next.revision, now.utc, std::move(state)},

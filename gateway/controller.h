@@ -20,7 +20,7 @@ struct FleetView {
   std::map<std::string, manage::RolloutStep> rollouts;  // by id
   std::map<NodeId, std::string> unsent;                 // why a desired state cannot be published
 
-  void plan_rollouts(Instant now);  // computes `rollouts` anew
+  void plan_rollouts(const Moment& now);  // computes `rollouts` anew
   manage::DesiredState desired_for(const manage::Device& device, UtcMicros now) const;
 };
 
@@ -57,9 +57,9 @@ class Controller {
 
   void run(const std::stop_token& stop);
   // Brings the view up to date. Returns whether it has changed.
-  Result<bool> refresh(const Moment& now);
+  Result<bool> refresh(const Moment& now, bool fresh = false);
   void read_nodes(const Moment& now);
-  Result<bool> read_reports(const Moment& now);
+  bool read_reports(const Moment& now);
   Result<void> stop_rollouts();
   Result<void> publish_all(const Moment& now);
   bool is_due(const manage::Device& device, const manage::DesiredState& state, const Moment& now);
@@ -80,6 +80,7 @@ class Controller {
   Instant connected_at_{}, nodes_at_{};
   bool tables_behind_ = false;  // changes of the tables are still on their way to this gateway
   bool unfinished_ = false;     // publish_all() has to run again
+  NodeId resume_at_;            // publish_all() was interrupted at this device
   RateLimit warnings_;
 
   std::mutex mutex_;

@@ -18,7 +18,7 @@ std::string why_waiting(const FleetView& view, const Device& device) {
   if (!device.up) return "the device is off; it gets the change when it returns";
   if (received != nullptr && received->report.state == "refused") return received->report.detail;
   if (!view.manages) return "unless another gateway may manage devices, give this one --manage";
-  return "the device has not confirmed it yet; if this lasts, check the broker's access list";
+  return "the device has not confirmed it yet; if this lasts, check its disk and the broker's ACL";
 }
 
 SqlValue value_in(const manage::Settings& settings, const std::string& key) {
@@ -94,9 +94,9 @@ Answer rollouts_of(const FleetView& view, const http::Request& request, const Mo
                 {}};
   const std::optional<std::string> id = request.parameter("id");
   for (const manage::Plan::Rollout& rollout : view.plan.rollouts) {
-    if (id == rollout.update.rollout) return rollout_report(view, rollout, now.mono);
+    if (id == rollout.update.rollout) return rollout_report(view, rollout, now);
     if (id) continue;
-    auto counts = manage::plan_rollout(view.plan, rollout, view.devices, now.mono).counts;
+    auto counts = manage::plan_rollout(view.plan, rollout, view.devices, now).counts;
     const auto count = [&](Phase phase) { return static_cast<std::int64_t>(counts[phase]); };
     const std::int64_t busy = count(Phase::downloading) + count(Phase::trying);
     const char* const state = !rollout.stopped.empty()                        ? "stopped"
@@ -113,13 +113,14 @@ Answer rollouts_of(const FleetView& view, const http::Request& request, const Mo
 
 }  // namespace
 
-SqlResult rollout_report(const FleetView& view, const manage::Plan::Rollout& rollout, Instant now) {
+SqlResult rollout_report(const FleetView& view, const manage::Plan::Rollout& rollout,
+                         const Moment& now) {
   SqlResult out{{"device", "state", "seconds", "why", "node"}, {}};
   const manage::RolloutStep step = manage::plan_rollout(view.plan, rollout, view.devices, now);
   for (const auto& [node, device] : view.devices) {
     const bool took_part = device.heard("update", rollout.update.rollout) != nullptr;
     if (!took_part && view.plan.rollout_for(device) != &rollout) continue;
-    manage::Progress progress = manage::progress_of(rollout, device, now);
+    manage::Progress progress = manage::progress_of(rollout, device, now.mono);
     const bool is_next = step.offered.contains(node) || !device.up || !device.managed;
     if (progress.phase == manage::Phase::waiting) {
       progress.detail = !rollout.stopped.empty() ? "the rollout has stopped"
@@ -139,8 +140,12 @@ void add_device_endpoints(http::Server& server, Controller& controller) {
                        Answer (*make)(const FleetView&, const http::Request&, const Moment&)) {
     server.route("GET", path, [&controller, make](const http::Request& request) {
       Answer answer = SqlResult();
-      const Result<void> seen = controller.look(
-          [&](const FleetView& view) { answer = make(view, request, runtime::Node::now()); }, true);
+      const auto read = [&](const FleetView& view) {
+        answer = make(view, request, runtime::Node::now());
+      };
+      // Clients poll for results. The plan matters to them only until it has their command.
+      const bool polls = make == results_of && controller.look(read).ok() && !answer->rows.empty();
+      const Result<void> seen = polls ? Result<void>() : controller.look(read, true);
       if (!seen.ok()) return http::problem(seen.error());
       if (!answer.ok()) return http::problem(answer.error());
       return http::Response{.body = query::format_json(*answer) + "\n"};

@@ -6,7 +6,8 @@
 namespace dunlin::gateway {
 
 // Lists the devices of a rollout with their states, the time that each took, and the reasons.
-SqlResult rollout_report(const FleetView& view, const manage::Plan::Rollout& rollout, Instant now);
+SqlResult rollout_report(const FleetView& view, const manage::Plan::Rollout& rollout,
+                         const Moment& now);
 
 // Adds /v1/settings, /v1/results and /v1/rollouts (common/doc/management.md, "HTTP"). The
 // controller must outlive the server.

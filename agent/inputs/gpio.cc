@@ -107,7 +107,7 @@ std::unique_ptr<Input> make_gpio_input(
 Result<std::unique_ptr<Input>> make_gpio_input(config::Table& table) {
   using namespace std::chrono_literals;
   GpioLine line;
-  line.chip = table.text("chip", "/dev/gpiochip0");
+  line.chip = table.path("chip", "/dev/gpiochip0");
   const std::string edge = table.choice("edge", "rising", {"rising", "falling", "both"});
   if (edge == "falling") line.edge = GpioLine::Edge::falling;
   if (edge == "both") line.edge = GpioLine::Edge::both;

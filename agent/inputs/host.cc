@@ -216,8 +216,8 @@ class HostInput final : public Input {
 Result<std::unique_ptr<Input>> make_host_input(config::Table& table) {
   HostInput::Options options;
   options.stream = stream_key(table, "host");
-  options.proc = table.text("proc", "/proc");
-  options.disk_path = table.text("disk_path", "/");
+  options.proc = table.path("proc", "/proc");
+  options.disk_path = table.path("disk_path", "/");
   options.interval = interval_key(table, std::chrono::seconds(10));
   return std::unique_ptr<Input>(std::make_unique<HostInput>(std::move(options)));
 }

@@ -60,7 +60,7 @@ void read_hwmon(const std::string& sys,
 }
 
 Result<std::unique_ptr<Input>> make_hwmon_input(config::Table& table) {
-  const std::string sys = table.text("sys", "/sys");
+  const std::string sys = table.path("sys", "/sys");
   std::vector<std::string> kinds = table.texts("kinds");
   for (const std::string& kind : kinds) {
     const bool known = std::any_of(std::begin(kKinds), std::end(kKinds),

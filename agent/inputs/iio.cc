@@ -189,7 +189,7 @@ std::optional<std::int64_t> to_mantissa(const IioValue& value, std::uint8_t deci
 }
 
 Result<std::unique_ptr<Input>> make_iio_input(config::Table& table) {
-  const std::string devices = table.text("sys", "/sys") + "/bus/iio/devices";
+  const std::string devices = table.path("sys", "/sys") + "/bus/iio/devices";
   return make_sensor_input({stream_key(table, "iio"), devices,
                             interval_key(table, std::chrono::seconds(10)), names_key(table)},
                            [devices](Sensors& sensors) {

@@ -55,7 +55,7 @@ void set(const SerialPort& port, termios& settings) {
 
 SerialPort SerialPort::from(config::Table& table) {
   SerialPort port;
-  port.path = table.required_text("port");
+  if (!table.required_text("port").empty()) port.path = table.path("port");
   port.baud = static_cast<int>(table.integer("baud", 9600, 300, 921600));
   if (speed_of(port.baud) == nullptr) {
     table.mistake("baud",

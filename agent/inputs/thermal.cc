@@ -35,7 +35,7 @@ void read_thermal(const std::string& sys, bool hwmon, Sensors& sensors) {
 }  // namespace
 
 Result<std::unique_ptr<Input>> make_thermal_input(config::Table& table) {
-  const std::string sys = table.text("sys", "/sys");
+  const std::string sys = table.path("sys", "/sys");
   const bool hwmon = table.boolean("hwmon", true);
   return make_sensor_input({stream_key(table, "thermal"), sys + "/class/thermal",
                             interval_key(table, std::chrono::seconds(10))},

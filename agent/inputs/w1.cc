@@ -78,7 +78,7 @@ Result<std::int64_t> parse_w1_slave(std::string_view text) {
 }
 
 Result<std::unique_ptr<Input>> make_w1_input(config::Table& table) {
-  const std::string devices = table.text("sys", "/sys") + "/bus/w1/devices";
+  const std::string devices = table.path("sys", "/sys") + "/bus/w1/devices";
   SensorNames names = names_key(table);
   for (const auto& [id, name] : names)
     if (!is_thermometer(id))

@@ -66,18 +66,29 @@ Commands::Commands(Device& device) : device_(device) {
   list_lost_ = !loaded.ok() && loaded.error().code != Errc::not_found;
   if (list_lost_) log::error("list_of_commands_lost", {{"error", loaded.error().message()}});
   for (const auto& [id, begun] : begun_) {
-    if (!begun.reported) cut_short_.push_back(begun.command);
+    if (begun.state.empty()) cut_short_.push_back(begun.command);
   }
 }
 
 void Commands::desire(const manage::DesiredMessage& desired) {
   const std::vector<manage::Command>& commands = desired.state.commands;
   waiting_.assign(commands.begin(), commands.end());
+  gateway_is_there_ = false;
   signed_at_ = desired.time;
+  for (const manage::Command& command : commands) {
+    // A gateway that lists an ended command anew has never got its result, or has deleted it.
+    const auto begun = begun_.find(command.id);
+    if (begun == begun_.end() || begun->second.state.empty() || listed_.contains(command.id) ||
+        std::exchange(begun->second.repeated, true))
+      continue;
+    tell(command, outcome(begun->second.state, begun->second.detail));
+  }
+  listed_.clear();
+  for (const manage::Command& command : commands) listed_.insert(command.id);
   // Forget a command only when a gateway has seen it expire, because no later message can list it.
   std::erase_if(begun_, [&](const auto& each) {
-    return each.second.reported && each.second.command.expires < desired.time - kUtcDay &&
-           std::ranges::count(commands, each.first, &manage::Command::id) == 0;
+    return !each.second.state.empty() && each.second.command.expires < desired.time - kUtcDay &&
+           !listed_.contains(each.first);
   });
   if (!std::exchange(list_lost_, false)) return;
   for (const manage::Command& command : commands)
@@ -98,7 +109,11 @@ Duration Commands::work() {
   std::erase_if(waiting_, [&](const manage::Command& each) { return begun_.contains(each.id); });
   if (waiting_.empty() || device_.reopening()) return kIdle;
   const std::optional<UtcMicros> now = device_.utc();
-  if (!now) return std::chrono::seconds(1);
+  // The broker may have kept the message for weeks, and the device's clock may be slow. A gateway
+  // that answers would have withdrawn expired commands by now.
+  gateway_is_there_ = gateway_is_there_ || device_.reports_delivered();
+  if (!now || !gateway_is_there_)
+    return std::chrono::milliseconds(device_.database().node().broker().connected ? 200 : 5000);
   begin(waiting_.front(), std::max(*now, signed_at_));
   return Duration(0);
 }
@@ -160,9 +175,10 @@ void Commands::tell(const manage::Command& command, manage::Report result) {
   result.data =
       request + result.data.substr(result.data.size() - std::min(result.data.size(), room));
   result.subject = command.id;
-  device_.report(std::move(result));
+  device_.report(result);
   if (!ended) return;
-  begun_[command.id] = {command, true};
+  Begun& begun = begun_[command.id];
+  begun = {command, result.state, result.detail.substr(0, 100), begun.repeated};
   if (const Result<void> listed = write(); !listed.ok())
     log::error("list_of_commands_not_stored", {{"error", listed.error().message()}});
 }
@@ -174,7 +190,9 @@ Result<void> Commands::read() {
   for (std::uint64_t i = 0; i < count; ++i) {
     Begun begun;
     DUNLIN_ASSIGN(begun.command, manage::read_command(r));
-    DUNLIN_ASSIGN(begun.reported, r.boolean());
+    DUNLIN_ASSIGN(begun.state, r.text());
+    DUNLIN_ASSIGN(const ByteView detail, r.bytes());
+    begun.detail = as_text(detail);
     begun_[begun.command.id] = begun;
   }
   return r.finish();
@@ -185,7 +203,7 @@ Result<void> Commands::write() const {
   CborWriter w(bytes);
   w.array(begun_.size());
   for (const auto& [id, begun] : begun_)
-    manage::write_command(w, begun.command), w.boolean(begun.reported);
+    manage::write_command(w, begun.command), w.text(begun.state), w.bytes(as_bytes(begun.detail));
   return security::write_private_file(device_.file(kCommandsFile), as_text(bytes));
 }
 

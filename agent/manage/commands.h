@@ -2,6 +2,7 @@
 
 #include <future>
 #include <list>
+#include <set>
 #include <thread>
 
 #include "agent/manage/device.h"
@@ -11,8 +12,8 @@ namespace dunlin::agent {
 // Runs the commands of the desired state, each once or never.
 //
 // The file `commands` lists a command before it starts, so a restart does not run it again. A
-// command waits while the device does not know the time. Programs run on threads of their own, so a
-// slow program delays no other command.
+// command waits until the device knows the time and reaches a gateway. Programs run on threads of
+// their own, so a slow program delays no other command.
 class Commands final : public Part {
  public:
   explicit Commands(Device& device);
@@ -23,7 +24,8 @@ class Commands final : public Part {
  private:
   struct Begun {
     manage::Command command;
-    bool reported = false;  // the log has the result
+    std::string state = {}, detail = {};  // the result; empty until the command has ended
+    bool repeated = false;                // this process has reported the result a second time
   };
   struct Running {
     manage::Command command;
@@ -44,7 +46,9 @@ class Commands final : public Part {
   std::vector<manage::Command> cut_short_;  // commands that ran when the agent last ended
   bool list_lost_ = false;                  // the file was damaged, so any command may have run
   std::deque<manage::Command> waiting_;
-  UtcMicros signed_at_ = 0;  // of the desired state; the time cannot be earlier
+  std::set<std::string> listed_;   // ids of the commands in the desired state
+  bool gateway_is_there_ = false;  // a gateway has answered since the desired state arrived
+  UtcMicros signed_at_ = 0;        // of the desired state; the time cannot be earlier
   std::list<Running> running_;
 };
 

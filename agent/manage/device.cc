@@ -39,7 +39,13 @@ std::string Device::file(const std::string& name) const {
 Result<void> Device::open() {
   DatabaseOptions options = config_.node.database;
   if (config_.managed) {
-    options.tracks.push_back({.name = manage::kReports});
+    // If all other tracks refuse to delete, a full log would otherwise delete only reports.
+    const auto refuses = [](const TrackOptions& each) {
+      return each.overflow == Overflow::refuse_new;
+    };
+    const bool keeps = std::ranges::any_of(options.tracks, refuses);
+    options.tracks.push_back({.name = manage::kReports,
+                              .overflow = keeps ? Overflow::refuse_new : Overflow::drop_oldest});
     options.stream_tracks[manage::kReports] = manage::kReports;
     options.capabilities = {manage::kManagedCapability};
     if (!config_.device_class.empty())
@@ -127,9 +133,10 @@ bool Device::store_reports() {
     const StreamSchema& schema = manage::report_schema();
     Rows row = manage::report_row(unwritten_.front(),
                                   now.synchronised ? now.utc : now.mono.time_since_epoch().count());
+    const std::stop_token stop = session_.get_token();
     const Result<void> done = now.synchronised
-                                  ? database_->append(schema, std::move(row))
-                                  : database_->append_since_boot(schema, std::move(row));
+                                  ? database_->append(schema, std::move(row), stop)
+                                  : database_->append_since_boot(schema, std::move(row), stop);
     if (!done.ok()) {
       log::warn("report_not_stored", {{"error", done.error().message()}});
       return false;

@@ -81,6 +81,8 @@ Result<void> Reconciler::receive(ByteView bytes) {
   runtime::Node& node = device_.database().node();
   if (self_->authority && node.revoked(message.signer))
     return {Errc::revoked, "the signer of the desired state was revoked"};
+  if (message.revision > manage::highest_revision_after(desired_ ? desired_->revision : 0))
+    return {Errc::malformed, "the revision of the desired state is too far ahead"};
   const bool differs = !desired_ || desired_->state != message.state;
   // The revision of a revoked signer does not count. A thief could have chosen the highest one.
   if (desired_ && message.revision <= desired_->revision && !node.revoked(desired_->signer)) {

@@ -60,7 +60,8 @@ Duration RemoteSettings::work() {
   // Only an acknowledgement over the new connection proves that the new settings work.
   if (device_.reopening()) return kIdle;
   if (unreported_) repeat_reports();
-  if (!trying()) return kIdle;
+  if (!trying() && stuck_) return_to_good();
+  if (!trying()) return stuck_ ? std::chrono::seconds(10) : kIdle;
   if (device_.reports_delivered()) {
     stored_.good = stored_.wanted;
     settle("applied", "");
@@ -93,14 +94,23 @@ void RemoteSettings::settle(const std::string& state, const std::string& detail)
   unreported_ = true;
   if (const Result<void> written = write(stored_); !written.ok())
     log::error("settings_not_stored", {{"error", written.error().message()}});
-  // If the device's own files have changed, the good settings may no longer fit them.
-  for (const manage::Settings& settings : {stored_.good, manage::Settings()}) {
+  return_to_good();
+}
+
+void RemoteSettings::return_to_good() {
+  // If the device's own files have changed, the good settings may no longer fit them. Then keep at
+  // least the settings that lead to the broker, so that the operator can correct the others.
+  manage::Settings of_broker = stored_.good;
+  std::erase_if(of_broker, [](const auto& each) { return !each.first.starts_with("broker."); });
+  stuck_ = false;
+  for (const manage::Settings& settings : {stored_.good, of_broker, manage::Settings()}) {
     if (running_ == settings) return;
     Result<AgentConfig> next = load_agent_config(device_.config().node.file, settings);
     if (next.ok()) return device_.configure(*std::move(next), running_ = settings);
     stored_.state = "refused";
     stored_.detail = next.error().context;
   }
+  stuck_ = true;
 }
 
 Result<RemoteSettings::Stored> RemoteSettings::read(const std::string& path) {

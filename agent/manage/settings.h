@@ -34,11 +34,13 @@ class RemoteSettings final : public Part {
   bool trying() const { return stored_.state == "trying"; }
   // Records the outcome for the wanted settings, and runs with the good ones.
   void settle(const std::string& state, const std::string& detail);
+  void return_to_good();
 
   Device& device_;
   Stored stored_;
   manage::Settings running_;
   bool unreported_ = false;
+  bool stuck_ = false;  // the good settings cannot return, because the device's own file is broken
   Instant revert_at_{};
 };
 

@@ -83,10 +83,12 @@ Result<int> run_on_devices(const NodeArguments& asked, RunArguments given) {
 
 // Prints what the devices' programs wrote, or their diagnoses.
 Result<int> print_output(SharedTables& tables, const std::string& id) {
-  DUNLIN_ASSIGN(const SqlResult outputs,
-                tables.query("SELECT name, data FROM \"stream_@reports\" WHERE kind = 'command'"
-                             " AND subject = ?1 AND state <> 'running' ORDER BY name",
-                             {id}));
+  DUNLIN_ASSIGN(
+      const SqlResult outputs,
+      tables.query(
+          "SELECT name, data, max(length(data)) FROM \"stream_@reports\" WHERE kind = 'command'"
+          " AND subject = ?1 AND state <> 'running' GROUP BY node ORDER BY name",
+          {id}));
   for (const SqlValues& row : outputs.rows) {
     std::istringstream lines("== " + query::plain_text(row.at(0)) + ": " +
                              query::plain_text(row.at(1)));

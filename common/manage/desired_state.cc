@@ -160,7 +160,7 @@ Result<void> check_setting_key(std::string_view key) {
   const auto refuse = [&](const char* why) {
     return Error{Errc::invalid_argument, "cannot set " + std::string(key) + ": " + why};
   };
-  const auto forbidden = [](unsigned char c) { return c <= ' ' || c == '='; };
+  const auto forbidden = [](unsigned char c) { return c <= ' ' || c == '=' || c == '@'; };
   if (key.ends_with('.') || key.find("..") != key.npos || std::ranges::any_of(key, forbidden))
     return refuse("write a key like input.host.interval");
   if (std::ranges::none_of(kSections, [&](auto section) { return key.starts_with(section); }))

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <map>
 #include <optional>
 #include <string>
@@ -18,6 +19,11 @@ namespace dunlin::manage {
 inline constexpr char kDesiredTopic[] = "desired/";
 inline constexpr std::size_t kDesiredBytesMax = 64 * 1024;
 inline constexpr std::int64_t kRevisionMax = std::int64_t{1} << 62;
+// Returns the highest revision that a device accepts after `present`. Without this bound, one
+// message with kRevisionMax could lock all later ones out.
+constexpr std::int64_t highest_revision_after(std::int64_t present) {
+  return std::min(std::clamp(present, kLatestUtc, kRevisionMax) + (1 << 30), kRevisionMax);
+}
 // An agent announces these capabilities: that it accepts a desired state, and its device class.
 inline constexpr char kManagedCapability[] = "managed";
 inline constexpr char kClassCapability[] = "class/";

@@ -33,7 +33,9 @@ void Device::hear(Report report, std::uint64_t order, const Moment& now) {
   const UtcMicros plausible = now.utc + kUtcDay;
   if (logged < known.logged && (known.logged <= plausible || logged > plausible)) return;
   if (report.kind == "command") report.data.clear();
-  const Instant at = known.report.state == report.state ? known.at : now.mono;
+  const Instant at = known.report.state == report.state && known.report.number == report.number
+                         ? known.at
+                         : now.mono;
   known = {std::move(report), logged, at};
   if (reports.size() <= kReportsMax) return;
   reports.erase(std::ranges::min_element(reports, {}, [](const auto& each) {
@@ -87,8 +89,9 @@ DesiredState Plan::desired_for(const Device& device, UtcMicros now) const {
   for_rows_of(commands, device, [&](const std::string& scope, const Command& command) {
     // A command for a former board may have run there already.
     if (std::ranges::count(device.inherited, scope) > 0) return;
+    if (command.expires <= now) return;
     const Device::Heard* const result = device.heard("command", command.id);
-    if (command.expires > now && (result == nullptr || result->report.state == "running"))
+    if (result == nullptr || result->report.state == "running")
       waiting.emplace(command.id, command);
   });
   for (auto& [id, command] : waiting) {

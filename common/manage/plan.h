@@ -25,7 +25,7 @@ struct Device {
   struct Heard {
     Report report;
     UtcMicros logged = 0;  // when the device made the report, by its logical clock
-    Instant at = {};       // when this gateway first read a report with this state
+    Instant at = {};       // when this gateway first read a report with this state and number
   };
   // The newest report for each pair of kind and subject.
   std::map<std::pair<std::string, std::string>, Heard> reports = {};

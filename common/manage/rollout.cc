@@ -9,6 +9,10 @@ namespace {
 
 // A device that returns to its old version needs this much time to boot and to report.
 constexpr Duration kReturnTakes = std::chrono::minutes(5);
+// Devices that do not begin an update within this time pass their places on to others.
+constexpr Duration kOfferLasts = std::chrono::minutes(10);
+// A download that reports nothing for this long no longer keeps other devices waiting.
+constexpr Duration kDownloadCounts = std::chrono::hours(24);
 constexpr std::string_view kPhases[] = {"waiting", "downloading", "trying", "kept", "failed"};
 
 }  // namespace
@@ -31,7 +35,7 @@ Progress progress_of(const Plan::Rollout& rollout, const Device& device, Instant
 }
 
 RolloutStep plan_rollout(const Plan& plan, const Plan::Rollout& rollout,
-                         const std::map<NodeId, Device>& devices, Instant now) {
+                         const std::map<NodeId, Device>& devices, const Moment& now) {
   RolloutStep step;
   std::vector<NodeId> ready;  // node ids are hashes, so their order is a fair random sample
   std::size_t own = 0, own_ended = 0, busy = 0;
@@ -39,14 +43,17 @@ RolloutStep plan_rollout(const Plan& plan, const Plan::Rollout& rollout,
     // Each gateway offers the update to the devices that it hears, but counts all results.
     const bool is_own = device.managed && plan.rollout_for(device) == &rollout;
     if (!is_own && device.heard("update", rollout.update.rollout) == nullptr) continue;
-    const Phase phase = progress_of(rollout, device, now).phase;
+    const Phase phase = progress_of(rollout, device, now.mono).phase;
     step.counts[phase] += 1;
     if (!is_own) continue;
     own += 1;
     if (phase == Phase::waiting && device.up) ready.push_back(node);
     if (phase == Phase::kept || phase == Phase::failed) own_ended += 1;
     if (phase == Phase::downloading || phase == Phase::trying) step.offered.insert(node);
-    if (phase == Phase::trying || (phase == Phase::downloading && device.up)) busy += 1;
+    const bool downloads =
+        phase == Phase::downloading && device.up &&
+        now.mono < device.heard("update", rollout.update.rollout)->at + kDownloadCounts;
+    if (phase == Phase::trying || downloads) busy += 1;
   }
   const auto first = std::max<std::size_t>(
       static_cast<std::size_t>(std::ceil(static_cast<double>(own) * rollout.first_percent / 100)),
@@ -59,8 +66,11 @@ RolloutStep plan_rollout(const Plan& plan, const Plan::Rollout& rollout,
                 (judged == 1 ? " device" : " devices");
   if (!rollout.stopped.empty() || !step.stop.empty()) return step.offered.clear(), step;
   const std::size_t at_once = own_ended < first ? first - own_ended : std::max(first, kept);
-  ready.resize(std::min(ready.size(), at_once - std::min(at_once, busy)));
-  step.offered.insert(ready.begin(), ready.end());
+  const std::size_t places = std::min(ready.size(), at_once - std::min(at_once, busy));
+  const auto turn = static_cast<std::uint64_t>(std::max<UtcMicros>(now.utc - rollout.time, 0) /
+                                               kOfferLasts.count());
+  for (std::size_t i = 0; i < places; ++i)
+    step.offered.insert(ready[static_cast<std::size_t>((turn * places + i) % ready.size())]);
   return step;
 }
 

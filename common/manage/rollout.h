@@ -30,8 +30,8 @@ struct RolloutStep {
 // gateway can restart at any time, and the simulator runs the same code.
 //
 // A first group of devices updates alone. After that, as many devices may update at a time as have
-// succeeded. A device that is off does not hold the others up.
+// succeeded. A device that is off, or that does not answer, does not hold the others up.
 RolloutStep plan_rollout(const Plan& plan, const Plan::Rollout& rollout,
-                         const std::map<NodeId, Device>& devices, Instant now);
+                         const std::map<NodeId, Device>& devices, const Moment& now);
 
 }  // namespace dunlin::manage

@@ -1,5 +1,6 @@
 #include "common/runtime/extra_topics.h"
 
+#include "common/telemetry/log.h"
 #include "common/transport/topic_filter.h"
 
 namespace dunlin::runtime {
@@ -19,8 +20,22 @@ Result<void> ExtraTopics::publish(const std::string& topic, ByteView payload,
   return transport_->publish(topic, payload, options);
 }
 
+void ExtraTopics::on_disconnected(const Error& reason) {
+  std::unique_lock lock(mutex_);
+  const bool refused = !callbacks_.empty() && reason.code == Errc::untrusted &&
+                       reason.context.find("subscription to ") != std::string::npos;
+  if (std::exchange(suspended_, refused) == refused) return;
+  lock.unlock();
+  if (refused) {
+    log::error("management_topics_refused",
+               {{"error", reason.context}, {"next", "update the access list of the broker"}});
+  }
+  changed_();
+}
+
 void ExtraTopics::add_to(std::vector<Transport::Subscription>& subscriptions) const {
   const std::lock_guard lock(mutex_);
+  if (suspended_) return;
   for (const auto& [filter, callback] : callbacks_) subscriptions.push_back({filter, 1});
 }
 

@@ -26,7 +26,11 @@ class ExtraTopics {
   // Sends a message and never blocks. After `not_connected` or `backpressure` nothing was sent.
   Result<void> publish(const std::string& topic, ByteView payload, PublishOptions options);
 
-  // The node calls these two functions.
+  // The node calls the functions below.
+  //
+  // A broker that refuses a subscription ends the connection. Readings must flow even if its access
+  // list lacks these topics, so the next connection does without them. Later ones try them again.
+  void on_disconnected(const Error& reason);
   void add_to(std::vector<Transport::Subscription>& subscriptions) const;
   void deliver(std::string_view topic, ByteView payload) const;
 
@@ -35,6 +39,7 @@ class ExtraTopics {
   const std::function<void()> changed_;
   mutable std::mutex mutex_;
   std::map<std::string, OnMessage> callbacks_;
+  bool suspended_ = false;
 };
 
 }  // namespace dunlin::runtime

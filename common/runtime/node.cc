@@ -391,6 +391,7 @@ void Node::on_connected() {
 }
 
 void Node::on_disconnected(const Error& reason) {
+  extra_topics_.on_disconnected(reason);
   post([this, reason](const Moment& now) {
     if (on_event_) on_event_({Event::Kind::error, "", "no broker: " + reason.context});
     link_.down(reason, now.mono);

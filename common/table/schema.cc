@@ -150,6 +150,9 @@ Result<void> Schema::check(const Definition& definition) {
     return {Errc::invalid_argument, table->name + " has 1900 columns already"};
   }
   if (index == nullptr) return {};
+  // Any gateway may define an index, and a UNIQUE one would let it block the operator's writes.
+  if (index->unique && table->time == 0 && table->name != "kv")
+    return {Errc::invalid_argument, table->name + " is built in, and takes no UNIQUE index"};
   for (const std::string& name : index->columns) {
     if (!is_key(name) && !table->column(name)) {
       return {Errc::not_found, "an index of an unknown column"};

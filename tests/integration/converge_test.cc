@@ -182,8 +182,9 @@ TEST_F(ConvergeTest, ReportsItsStatusOverHttp) {
     EXPECT_EQ(node["lag_entries"], 0);
     EXPECT_EQ(node["lag_seconds"], 0.0);
     EXPECT_EQ(node["protocol"], "1.2");
-    EXPECT_EQ(node["capabilities"],
-              json::array({"columns", "zstd", std::string("dunlin/") + kVersion}));
+    json capabilities = json::array({"columns", "zstd", std::string("dunlin/") + kVersion});
+    if (node["role"] == "agent") capabilities.push_back("managed");
+    EXPECT_EQ(node["capabilities"], capabilities);
     if (node["role"] == "gateway") continue;
     EXPECT_EQ(node["cell"], "default");
     EXPECT_EQ(node["state"], "up");

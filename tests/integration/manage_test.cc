@@ -154,6 +154,21 @@ TEST(Settings, ThatCutTheDeviceOffRevertByThemselves) {
   EXPECT_TRUE(desk.sees({"diff", "pump"}, "reverted,the agent ended three times"));
 }
 
+TEST(Settings, KeepTheWayToTheBrokerWhenOthersNoLongerFit) {
+  DUNLIN_OPEN_FLEET(fleet);
+  const Desk desk(fleet);
+  Member& pump = fleet.add_agent("pump", {.more = kSlowHost});
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(
+      desk.does({"set", "pump", "broker.url=" + fleet.broker().url(), "input.host.interval=2h"}));
+  ASSERT_TRUE(desk.sees({"diff", "pump"}, "2h,2h,device:pump,applied"));
+  pump.stop();
+  pump.configure(
+      [](Member::Options& own) { own.more = "", own.broker_url = "mqtt://127.0.0.1:1"; });
+  DUNLIN_ASSERT_OK(pump.start());
+  EXPECT_TRUE(desk.sees({"diff", "pump"}, "no [[input]] is called host"));
+}
+
 TEST(Settings, NeedTheRightAndCannotBeForgedOrReplayed) {
   DUNLIN_FLEET(fleet);
   Desk desk(fleet);
@@ -161,6 +176,8 @@ TEST(Settings, NeedTheRightAndCannotBeForgedOrReplayed) {
   const Member& pump = fleet.add_agent("pump", {.more = kSlowHost});
   DUNLIN_ASSERT_OK(fleet.start());
   EXPECT_THAT(other.dunlin({"set", "--fleet", "log.level=debug"}).text, HasSubstr("--manage"));
+  EXPECT_THAT(other.dunlin({"sql", "CREATE UNIQUE INDEX one ON fleet_settings(value)"}).text,
+              HasSubstr("built in"));
   const std::string stored = pump.data_dir() + "/desired";
   ASSERT_TRUE(desk.does({"set", "pump", "input.host.interval=2h"}));
   ASSERT_TRUE(desk.sees({"diff", "pump"}, "2h,2h,device:pump,applied"));
@@ -264,14 +281,18 @@ TEST(Commands, DoNotRunTwiceOrWaitForSlowOnes) {
   EXPECT_EQ(content_of(marks), "ran\nran\n");
 }
 
-TEST(Commands, DoNotRunAfterTheyExpireEvenOnADeviceWithoutAClock) {
+// Lets a command expire while its device is off. `clock` is the device's time, as faketime takes
+// it.
+void expect_that_an_expired_command_does_not_run(const std::string& clock) {
   DUNLIN_OPEN_FLEET(fleet);
   Desk desk(fleet);
   const std::string marks = fleet.folder().file("marks");
   const std::string faketime = test::faketime_library(fleet.folder());
   ASSERT_NE(faketime, "") << "install faketime";
-  Member& pump = fleet.add_agent(
-      "pump", {.more = marking("mark", marks), .environment = test::clock_of_1970(faketime)});
+  Member& pump =
+      fleet.add_agent("pump", {.more = marking("mark", marks),
+                               .environment = {"LD_PRELOAD=" + faketime, "FAKETIME=" + clock,
+                                               "FAKETIME_DONT_FAKE_MONOTONIC=1"}});
   DUNLIN_ASSERT_OK(fleet.start());
   ASSERT_TRUE(desk.does({"run", "pump", "flush"}));
   pump.stop();
@@ -299,6 +320,14 @@ TEST(Commands, DoNotRunAfterTheyExpireEvenOnADeviceWithoutAClock) {
   DUNLIN_ASSERT_OK(desk.gateway.start());
   EXPECT_TRUE(desk.does({"run", "pump", "flush"}));
   EXPECT_EQ(content_of(marks), "");
+}
+
+TEST(Commands, DoNotRunAfterTheyExpireOnADeviceWithoutAClock) {
+  expect_that_an_expired_command_does_not_run("@1970-01-02 00:00:00");
+}
+
+TEST(Commands, DoNotRunAfterTheyExpireOnADeviceWithASlowClock) {
+  expect_that_an_expired_command_does_not_run("-14d");
 }
 
 }  // namespace

@@ -34,7 +34,7 @@ class SimulatedRollout {
   // Runs until no device waits or works, or until an hour after a stop.
   void run() {
     for (Instant end(24h); now_ < end; now_ += 1min) {
-      view_.plan_rollouts(now_);
+      view_.plan_rollouts(moment());
       manage::RolloutStep step = view_.rollouts.at("r1");
       if (!step.stop.empty()) rollout().stopped = step.stop, end = now_ + 1h;
       if (step.counts[Phase::kept] + step.counts[Phase::failed] == kDevices) return;
@@ -53,7 +53,7 @@ class SimulatedRollout {
   // Returns how many devices it lists in each state.
   std::map<std::string, std::size_t> checked_report() {
     std::map<std::string, std::size_t> states;
-    for (const SqlValues& row : gateway::rollout_report(view_, rollout(), now_).rows) {
+    for (const SqlValues& row : gateway::rollout_report(view_, rollout(), moment()).rows) {
       const auto text = [&](std::size_t column) { return std::get<std::string>(row[column]); };
       const Board& board = boards_.at(NodeId::from_string(text(4)).value());
       states[text(1)] += 1;
@@ -82,6 +82,7 @@ class SimulatedRollout {
     std::optional<manage::Report> unsent = {};
   };
 
+  Moment moment() const { return {now_, now_.time_since_epoch().count()}; }
   bool arrives() { return random_.below(100) >= 5; }
 
   void live(Board& board, manage::Device& device, bool offered) {
@@ -105,7 +106,7 @@ class SimulatedRollout {
       board.fails ? enter(Phase::failed, {}, "the agent crashed") : enter(Phase::kept, {});
     }
     if (board.unsent && arrives())
-      device.hear(*std::exchange(board.unsent, {}), ++order_, {now_, kEarliestPlausibleUtc});
+      device.hear(*std::exchange(board.unsent, {}), ++order_, moment());
   }
 
   Random random_{23};

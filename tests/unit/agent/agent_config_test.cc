@@ -57,6 +57,10 @@ TEST_F(RemoteSettingsTest, GiveNoShellAndReachNoFile) {
   for (const char* key :
        {"program.0.command", "manage.revert_after", "node.data_dir", "http.listen"})
     EXPECT_THAT(mistake({{key, "x"}}), HasSubstr("cannot set")) << key;
+  EXPECT_THAT(mistake({{"input.host.proc", "/etc"}}), HasSubstr("names a file"));
+  EXPECT_THAT(mistake({{"input.x.type", "serial"}, {"input.x.port", "/dev/watchdog"}}),
+              HasSubstr("names a file"));
+  EXPECT_THAT(mistake({{"input.host.stream", "a\nb"}}), HasSubstr("control character"));
   const auto loaded = load_agent_config(file_, {{"broker.username", "${HOME}"}});
   EXPECT_EQ(loaded->node.database.transport.username, "${HOME}");
 }

@@ -157,6 +157,22 @@ TEST_F(SamplerTest, AbandonsAHangingDriverSafely) {
   EXPECT_EQ(good_->appended, taken);
 }
 
+TEST_F(SamplerTest, AnInputOutlivesADatabaseThatClosesUnderIt) {
+  struct Once final : Input {
+    Result<void> run(InputSink& sink, std::stop_token) override {
+      return unless_closed(say(sink, 1));
+    }
+  };
+  database_->close();
+  Sampler sampler(gate_);
+  sampler.start("host", std::make_unique<Once>());
+  ASSERT_TRUE(test::eventually([&] { return sampler.counts().down.at("host") == 1; }));
+  const auto other = Database::open({.name = "test", .data_dir = folder_.file("other")}).value();
+  gate_.open(*other);
+  EXPECT_TRUE(test::eventually([&] { return other->query("SELECT * FROM stream_numbers").ok(); }));
+  sampler.stop();
+}
+
 TEST_F(SamplerTest, AFinishedInputIsNotDown) {
   class Short final : public Input {
     Result<void> run(InputSink& sink, std::stop_token) override { return say(sink, 1); }

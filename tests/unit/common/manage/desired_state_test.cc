@@ -105,6 +105,13 @@ TEST_F(DesiredStateTest, AStateAboveTheLimitIsNotSigned) {
   EXPECT_EQ(sign_message(message, *key_, {}).error().code, Errc::too_large);
 }
 
+TEST(RevisionTest, NoSingleMessageLeavesTheNextOneWithoutRoom) {
+  const std::int64_t stolen = highest_revision_after(0);
+  EXPECT_GT(highest_revision_after(stolen), stolen);
+  EXPECT_LT(stolen, kRevisionMax / 8);
+  EXPECT_EQ(highest_revision_after(std::numeric_limits<std::int64_t>::max()), kRevisionMax);
+}
+
 TEST(ReportTest, ARowHoldsOnlyShortUtf8) {
   std::string umlauts = "x";
   while (umlauts.size() < 2000) umlauts += "ä";

@@ -81,11 +81,12 @@ class RolloutTest : public ::testing::Test {
     devices_.at({{device}}).hear({"update", "r1", state}, ++order_, kPlanNow);
   }
   RolloutStep step(Duration later = {}) const {
-    return plan_rollout(plan_, plan_.rollouts.back(), devices_, kPlanNow.mono + later);
+    return plan_rollout(plan_, plan_.rollouts.back(), devices_,
+                        {kPlanNow.mono + later, later.count()});
   }
-  std::vector<int> offered() const {
+  std::vector<int> offered(Duration later = {}) const {
     std::vector<int> numbers;
-    for (const NodeId& node : step().offered) numbers.push_back(node.bytes[0]);
+    for (const NodeId& node : step(later).offered) numbers.push_back(node.bytes[0]);
     return numbers;
   }
 
@@ -110,6 +111,14 @@ TEST_F(RolloutTest, SkipsDevicesThatAreOffOrOfAnotherClassOrCell) {
   devices_.at({{3}}).cell = "south";
   devices_.at({{4}}).managed = false;
   EXPECT_THAT(offered(), ElementsAre(5, 6));
+}
+
+TEST_F(RolloutTest, DevicesThatNeverBeginOrNeverFinishTheirDownloadPassTheirPlacesOn) {
+  EXPECT_THAT(offered(9min), ElementsAre(1, 2));
+  EXPECT_THAT(offered(10min), ElementsAre(3, 4));
+  reports(1, "downloading"), reports(2, "downloading");
+  EXPECT_THAT(offered(23h), ElementsAre(1, 2));
+  EXPECT_EQ(offered(25h).size(), 4U);
 }
 
 TEST_F(RolloutTest, ADeviceThatFallsSilentCountsAsFailed) {

@@ -7,6 +7,8 @@
 
 #include "common/transport/topic_filter.h"
 
+#include "common/runtime/extra_topics.h"
+
 namespace dunlin::runtime {
 namespace {
 
@@ -113,6 +115,23 @@ TEST(Topics, LevelsAreBounded) {
                                  std::string("#"), std::string("a b"), std::string(65, 'x')}) {
     EXPECT_FALSE(is_topic_level(bad)) << bad;
   }
+}
+
+TEST(ExtraTopicsTest, OneConnectionDoesWithoutTopicsThatTheBrokerRefused) {
+  int renewals = 0;
+  ExtraTopics topics(nullptr, [&] { ++renewals; });
+  const auto filters = [&] {
+    std::vector<Transport::Subscription> all;
+    return topics.add_to(all), all.size();
+  };
+  topics.subscribe("desired/a", [](std::string_view, ByteView) {});
+  topics.on_disconnected({Errc::untrusted, "broker refused: not authorised"});
+  EXPECT_EQ(filters(), 1U);
+  topics.on_disconnected({Errc::untrusted, "broker: subscription to desired/a refused"});
+  EXPECT_EQ(filters(), 0U);
+  topics.on_disconnected({Errc::not_connected, "connection lost"});
+  EXPECT_EQ(filters(), 1U);
+  EXPECT_EQ(renewals, 3);
 }
 
 }  // namespace
