@@ -10,19 +10,18 @@ namespace dunlin::update {
 
 namespace {
 
-// Few devices need whole files, so they are compressed quickly. Patches get more effort.
-constexpr int kWholeLevel = 7, kPatchLevel = 12;
+constexpr int kQuickLevel = 3, kThoroughLevel = 17;
+// A thorough patch is half as large as a quick one, but takes 10 s for a root file system.
+constexpr std::size_t kQuickPatchBytesMax = 256 * 1024;
 
-}  // namespace
-
-Result<Bytes> make_patch(ByteView content, Patching from) {
+Result<Bytes> compress(ByteView content, Patching from, int level) {
   const std::unique_ptr<ZSTD_CCtx, decltype(&ZSTD_freeCCtx)> context(ZSTD_createCCtx(),
                                                                      ZSTD_freeCCtx);
   if (!context) return {Errc::io, "no memory to make a patch"};
   const auto set = [&](ZSTD_cParameter name, int value) {
     ZSTD_CCtx_setParameter(context.get(), name, value);
   };
-  set(ZSTD_c_compressionLevel, from.base.empty() ? kWholeLevel : kPatchLevel);
+  set(ZSTD_c_compressionLevel, level);
   if (!from.base.empty()) {
     // The window must reach from the end of the content back to the start of the base.
     const auto bits = static_cast<int>(std::bit_width(from.base.size() + content.size()));
@@ -36,6 +35,15 @@ Result<Bytes> make_patch(ByteView content, Patching from) {
   if (ZSTD_isError(size) != 0) return {Errc::io, std::string("zstd: ") + ZSTD_getErrorName(size)};
   patch.resize(size);
   return patch;
+}
+
+}  // namespace
+
+// Few devices need whole files, so only patches get the thorough level.
+Result<Bytes> make_patch(ByteView content, Patching from) {
+  DUNLIN_ASSIGN(Bytes quick, compress(content, from, kQuickLevel));
+  if (from.base.empty() || quick.size() <= kQuickPatchBytesMax) return quick;
+  return compress(content, from, kThoroughLevel);
 }
 
 Result<Bytes> apply_patch(ByteView patch, Patching from, std::size_t size) {

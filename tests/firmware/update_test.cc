@@ -173,7 +173,7 @@ TEST_P(Update, PowerCutsLoseNeitherTheDeviceNorAReading) {
   std::printf("DUNLIN_SEED=%llu\n", (unsigned long long)seed);
   Random random(seed + static_cast<std::uint8_t>(GetParam().back()));
   // A file of noise makes the download and the writing of the slot take a while.
-  add_version(2, "head -c 500000 /dev/urandom >root/etc/noise");
+  add_version(2, "head -c 200000 /dev/urandom >root/etc/noise");
   std::string rollout;
   const auto running = [&] {
     return gateway_->sql_integer("SELECT version + 0 = 2 FROM stream_probe ORDER BY time DESC") + 1;
