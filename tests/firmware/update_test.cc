@@ -26,14 +26,15 @@ class Update : public Firmware, public ::testing::WithParamInterface<std::string
 
   std::string version(int number) const { return folder_.file(std::to_string(number) + ".img"); }
   // Builds an image whose input `probe` reads the version's number. The shell runs `change` in the
-  // folder firmware-profiles/base first.
+  // folder firmware-profiles/base first. The console shows each request to the updater.
   bool build_version(int number, const std::string& change) {
     profiles_ = folder_.file("profiles");
     const Result<std::string> changed =
         image::run({{"sh", "-ec",
                      R"(rm -rf "$0"; cp -r "$1" "$0"; cd "$0/base"; probe=root/usr/lib/dunlin/probe
-printf '#!/bin/sh\necho %s\n' "$2" >$probe; chmod +x $probe; )" +
-                         change,
+printf '#!/bin/sh\necho %s\n' "$2" >$probe; chmod +x $probe
+sed -i 's|^step() { |&cat /data/agent/update/request; |' root/usr/lib/dunlin/update
+)" + change,
                      profiles_, std::string(DUNLIN_SOURCE_DIR) + "/firmware-profiles",
                      std::to_string(number)}});
     EXPECT_TRUE(changed.ok()) << changed.error().message();
@@ -175,35 +176,43 @@ TEST_P(Update, PowerCutsLoseNeitherTheDeviceNorAReading) {
   // A file of noise makes the download and the writing of the slot take a while.
   add_version(2, "head -c 200000 /dev/urandom >root/etc/noise");
   std::string rollout;
-  const auto running = [&] {
-    return gateway_->sql_integer("SELECT version + 0 = 2 FROM stream_probe ORDER BY time DESC") + 1;
+  // Each cut comes a random time after a text on the console that begins a phase. The time of a
+  // boot is the measure, because phases take longer on a busy machine.
+  struct Phase {
+    std::string text;
+    double boots;
   };
-  for (int cut = 0; cut < 17; ++cut) {
-    if (rollout.empty() || has_ended(rollout)) rollout = roll_out(3 - static_cast<int>(running()));
-    // Wait for a line on the console that begins a phase, and then for a random time.
-    const char* const phases[] = {"kind=settings", "state=downloading", "asks for a reboot",
-                                  "the new version is healthy"};
-    const std::uint64_t delays_ms[] = {300, 6000, 10000, 1000};
-    const auto phase = static_cast<std::size_t>(cut % 4);
-    const std::size_t seen = on_console(phases[phase]);
-    if (phase == 0) {
+  const Phase set{"kind=settings", 0.03}, plan{"step=plan", 0.4}, write{"step=install", 1},
+      reboot{"asks for a reboot", 1}, keep{"the new version is healthy", 0.1};
+  std::size_t boot_began = 0;
+  std::chrono::duration<double> boot = std::chrono::seconds(10);
+  int cut = 0;
+  for (const Phase& phase : {set, plan, set, write, plan, set, write, reboot, set, plan, write, set,
+                             plan, set, write, keep, set}) {
+    if (rollout.empty() || has_ended(rollout)) {
+      const char* const latest = "SELECT version + 0 = 2 FROM stream_probe ORDER BY time DESC";
+      rollout = roll_out(gateway_->sql_integer(latest) == 1 ? 1 : 2);
+    }
+    const std::size_t from = phase.text == set.text ? machine_->console().size() : boot_began;
+    if (phase.text == set.text) {
       ASSERT_TRUE(dunlin({"set", "device", "input.host.interval=" + std::to_string(cut + 2) + "s",
-                          "storage.min_free_bytes=" + std::to_string(cut % 8 + 2) + "MiB",
                           "--data-dir", gateway_->data_dir()}));
     }
     ASSERT_TRUE(in_time([&] {
-      return on_console(phases[phase]) > seen || has_ended(rollout) ||
-             (phase == 1 && !report(rollout).empty());
+      return machine_->console().find(phase.text, from) != std::string::npos || has_ended(rollout);
     })) << explain();
-    std::this_thread::sleep_for(std::chrono::milliseconds(random.below(delays_ms[phase])));
+    std::this_thread::sleep_for(boot * phase.boots * static_cast<double>(random.below(100)) / 100);
     machine_->cut_power();
-    std::printf("cut %d after \"%s\", at \"%s\"\n", cut, phases[phase], report(rollout).c_str());
+    std::printf("cut %d after %s; %s\n", ++cut, phase.text.c_str(), report(rollout).c_str());
     std::fflush(stdout);
     // The gateway acknowledges only readings that it has, and they must be on the device's disk.
     const std::int64_t acknowledged = readings();
     EXPECT_GE(machine_->readings_on_disk(folder_).value(), acknowledged) << "cut " << cut;
+    boot_began = machine_->console().size();
+    const auto began = std::chrono::steady_clock::now();
     DUNLIN_ASSERT_OK(machine_->start());
     ASSERT_TRUE(samples(0)) << "cut " << cut;
+    boot = std::chrono::steady_clock::now() - began;
   }
   ASSERT_TRUE(in_time([&] { return has_ended(rollout); })) << explain();
   ASSERT_TRUE(ends(roll_out(2), "kept"));
