@@ -11,8 +11,9 @@ namespace dunlin::bench {
 
 namespace {
 
-// Returns a line of /proc/PID/status, such as "VmRSS:", in bytes.
-double status_bytes(test::Member& member, const std::string& line) {
+// Returns the memory of a process that the kernel cannot drop: its heap, stacks and data.
+double anonymous_bytes(test::Member& member) {
+  const std::string line = "RssAnon:";
   const std::string status =
       read_small_file("/proc/" + std::to_string(member.process().pid()) + "/status").value();
   return 1024 * std::atof(status.c_str() + status.find(line) + line.size());
@@ -60,14 +61,11 @@ Result<Figures> run_manage() {
                    .mode = key,
                    .bound = 1000.0});
   }
-  for (const char* const line : {"VmRSS:", "RssAnon:"}) {
-    out.push_back({.figure = "memory_for_the_desired_state",
-                   .value = status_bytes(managed, line) - status_bytes(unmanaged, line),
-                   .unit = "B",
-                   .system = "dunlin",
-                   .mode = line,
-                   .bound = 300'000.0});
-  }
+  out.push_back({.figure = "memory_for_the_desired_state",
+                 .value = anonymous_bytes(managed) - anonymous_bytes(unmanaged),
+                 .unit = "B",
+                 .system = "dunlin",
+                 .bound = 300'000.0});
   return out;
 }
 

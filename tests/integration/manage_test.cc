@@ -265,7 +265,7 @@ TEST(Commands, DoNotRunTwiceOrWaitForSlowOnes) {
   DUNLIN_ASSERT_OK(fleet.start());
   const std::string slow = desk.asks({"pump", "slow"});
   ASSERT_TRUE(desk.sees({"results", slow}, "pump,running"));
-  EXPECT_TRUE(desk.does({"run", "pump,pond", "flush"}));
+  ASSERT_TRUE(eventually([&] { return content_of(marks) == "ran\n"; }));
   pump.kill();
   DUNLIN_ASSERT_OK(pump.start());
   EXPECT_TRUE(desk.sees({"results", slow}, "pump,interrupted"));
@@ -273,6 +273,7 @@ TEST(Commands, DoNotRunTwiceOrWaitForSlowOnes) {
   const std::string again = desk.asks({"pump", "slow"});
   ASSERT_TRUE(desk.sees({"results", again}, "pump,running"));
   ASSERT_TRUE(eventually([&] { return content_of(marks) == "ran\nran\n"; }));
+  EXPECT_TRUE(desk.does({"run", "pump,pond", "flush"}));
   pump.kill();
   std::ofstream(pump.data_dir() + "/commands") << "damaged";
   DUNLIN_ASSERT_OK(pump.start());
