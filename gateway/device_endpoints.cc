@@ -15,10 +15,10 @@ std::string why_waiting(const FleetView& view, const Device& device) {
   if (device.cell.empty()) return "this gateway does not hear the device; ask one of its cell";
   if (!device.managed) return "the agent is too old, or its configuration disables [manage]";
   if (view.unsent.contains(device.node)) return view.unsent.at(device.node);
-  if (!device.up) return "the device is off; it gets the change when it returns";
+  if (!device.up) return "the device is not connected";
   if (received != nullptr && received->report.state == "refused") return received->report.detail;
   if (!view.manages) return "unless another gateway may manage devices, give this one --manage";
-  return "the device has not confirmed it yet; if this lasts, check its disk and the broker's ACL";
+  return "on its way; if this takes minutes, check the device's disk and the broker's ACL";
 }
 
 SqlValue value_in(const manage::Settings& settings, const std::string& key) {
@@ -43,6 +43,8 @@ void add_settings(const FleetView& view, const Device& device, UtcMicros now, Sq
       state = report.state, why = report.detail;
     } else if (should != has) {
       state = "waiting", why = why_waiting(view, device);
+      if (!device.up && key.starts_with("broker."))
+        why += "; if this setting has cut it off, it returns by itself";
     }
     out.rows.push_back({device.name, key, should, has, scope, state, why, device.node.to_string()});
   }
@@ -51,10 +53,23 @@ void add_settings(const FleetView& view, const Device& device, UtcMicros now, Sq
 Answer settings_of(const FleetView& view, const http::Request& request, const Moment& now) {
   SqlResult out{{"device", "key", "wanted", "reported", "scope", "state", "why", "node"}, {}};
   const std::string scope = request.parameter("scope").value_or("fleet");
+  std::set<std::string> used;
   for (const auto& [node, device] : view.devices) {
+    for (std::string& each : device.scopes()) used.insert(std::move(each));
     // The settings of a device are unknown without its cell, unless the client asks for it by name.
     if (device.is_in(scope) && (!device.cell.empty() || scope.starts_with("device:")))
       add_settings(view, device, now.utc, out);
+  }
+  for (const auto& [of, setting] : view.plan.settings) {
+    if (!setting.value || used.contains(of) || (scope != "fleet" && scope != of)) continue;
+    out.rows.push_back({{},
+                        setting.key,
+                        *setting.value,
+                        {},
+                        of,
+                        "unused",
+                        "this gateway hears no device in this scope",
+                        {}});
   }
   std::ranges::sort(out.rows);
   return out;

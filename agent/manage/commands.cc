@@ -144,7 +144,10 @@ Result<std::optional<manage::Report>> Commands::run(const manage::Command& comma
     DUNLIN_TRY(ServiceManager::from_environment().reboot());
     return Answer();
   }
-  if (name == "diagnose") return Answer(outcome("done", "", diagnosis_of(device_)));
+  if (name == "diagnose") {
+    return Answer(outcome("done", "read it with: dunlin results " + command.id + " --output",
+                          diagnosis_of(device_)));
+  }
   if (name == "restart-input") {
     DUNLIN_TRY(device_.restart_input(command.argument));
   } else if (name == "flush") {

@@ -12,6 +12,11 @@ namespace {
 constexpr char kSettingsFile[] = "settings";
 constexpr std::uint64_t kTrialStartsMax = 3;
 
+manage::Settings of_broker(manage::Settings settings) {
+  std::erase_if(settings, [](const auto& each) { return !each.first.starts_with("broker."); });
+  return settings;
+}
+
 }  // namespace
 
 RemoteSettings::RemoteSettings(Device& device) : device_(device) {
@@ -24,7 +29,7 @@ RemoteSettings::RemoteSettings(Device& device) : device_(device) {
   if (!trying()) {
     settle(stored_.state, stored_.detail);
   } else if (++stored_.starts >= kTrialStartsMax) {
-    revert("the agent ended three times with these settings");
+    revert("the agent restarted three times with these settings");
   } else if (auto next = load_agent_config(device_.config().node.file, stored_.wanted);
              !next.ok()) {
     settle("refused", next.error().context);
@@ -40,9 +45,15 @@ RemoteSettings::RemoteSettings(Device& device) : device_(device) {
 void RemoteSettings::desire(const manage::DesiredMessage& desired) {
   const manage::DesiredState& state = desired.state;
   if (state.settings == stored_.wanted && state.settings_time == stored_.wanted_time) return;
+  // A change of another key must not cut the device off a second time.
+  const bool cuts_again = stored_.state == "reverted" && state.settings != stored_.wanted &&
+                          of_broker(state.settings) == of_broker(stored_.wanted) &&
+                          of_broker(state.settings) != of_broker(stored_.good);
   stored_.wanted = state.settings;
   stored_.wanted_time = state.settings_time;
   if (stored_.wanted == stored_.good) return settle("applied", "");
+  if (cuts_again)
+    return settle("reverted", "its broker settings cut the device off; correct or remove them");
   Result<AgentConfig> next = load_agent_config(device_.config().node.file, stored_.wanted);
   if (!next.ok()) return settle("refused", next.error().context);
   stored_.state = "trying";
@@ -100,10 +111,9 @@ void RemoteSettings::settle(const std::string& state, const std::string& detail)
 void RemoteSettings::return_to_good() {
   // If the device's own files have changed, the good settings may no longer fit them. Then keep at
   // least the settings that lead to the broker, so that the operator can correct the others.
-  manage::Settings of_broker = stored_.good;
-  std::erase_if(of_broker, [](const auto& each) { return !each.first.starts_with("broker."); });
   stuck_ = false;
-  for (const manage::Settings& settings : {stored_.good, of_broker, manage::Settings()}) {
+  for (const manage::Settings& settings :
+       {stored_.good, of_broker(stored_.good), manage::Settings()}) {
     if (running_ == settings) return;
     Result<AgentConfig> next = load_agent_config(device_.config().node.file, settings);
     if (next.ok()) return device_.configure(*std::move(next), running_ = settings);

@@ -191,6 +191,7 @@ Result<int> renew_device(const DeviceOptions& asked) {
   std::printf("%s%s: valid until %s\n",
               renewed ? "" : "no need to renew yet: ", latest.member()->name.c_str(),
               day_of(latest.validity().until).c_str());
+  if (asked.manages) std::puts("The gateway may manage devices once it restarts with this file.");
   return kOk;
 }
 

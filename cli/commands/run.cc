@@ -47,7 +47,6 @@ Result<int> follow_results(const NodeArguments& asked, const std::string& id, Du
     }
     if (!output_ended(last ? 0 : 200) && !last) continue;
     if (!text) DUNLIN_TRY(print_devices(results, asked.format));
-    if (results.rows.empty()) std::fputs("This gateway hears no device of that scope.\n", stderr);
     if (!complete) std::fprintf(stderr, "`dunlin results %s` shows later results.\n", id.c_str());
     return code_of(results);
   }
@@ -75,6 +74,7 @@ Result<int> run_on_devices(const NodeArguments& asked, RunArguments given) {
                         " time) SELECT DISTINCT ?1, value, ?3, ?4, ?5, ?6, ?7 FROM json_each(?2)",
                         {id, nlohmann::json(scopes).dump(), given.words[0], given.words[1],
                          now + expires.count(), asked_by(), now}));
+  note_empty_scope(asked, given.scope);
   std::fprintf(asked.format == "text" ? stdout : stderr, "command %s\n", id.c_str());
   std::fflush(stdout);
   report_progress("waiting for the devices");
@@ -102,6 +102,8 @@ Result<int> print_output(SharedTables& tables, const std::string& id) {
 }
 
 Result<int> print_results(const NodeArguments& asked, const RunArguments& given) {
+  if (given.output && !asked.text)
+    return {Errc::invalid_argument, "--output needs the id of a command"};
   DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
   DUNLIN_ASSIGN(
       const SqlResult commands,

@@ -5,6 +5,8 @@
 
 #include "common/base/wall_clock.h"
 #include "common/config/nearest.h"
+#include "common/manage/desired_state.h"
+#include "common/query/format_table.h"
 #include "common/runtime/print_sql.h"
 #include "common/security/keys.h"
 
@@ -25,6 +27,27 @@ std::string ScopeArguments::of_options() const {
   return fleet ? "fleet" : "";
 }
 
+void note_empty_scope(const NodeArguments& asked, const ScopeArguments& scope) {
+  if (scope.cell.empty() && scope.device_class.empty()) return;
+  const auto node = NodeClient::open(asked.node);
+  const Result<nlohmann::json> report = node.ok() ? (*node)->ask("/v1/nodes") : node.error();
+  if (!report.ok()) return;  // a stopped node knows of no devices
+  std::vector<std::string> known;
+  for (const nlohmann::json& each : report->at("nodes")) {
+    if (each.at("role") != "agent") continue;
+    known.push_back("cell:" + each.at("cell").get<std::string>());
+    for (const nlohmann::json& capability : each.at("capabilities")) {
+      if (const std::string name = capability; name.starts_with(manage::kClassCapability))
+        known.push_back("class:" + name.substr(name.find('/') + 1));
+    }
+  }
+  const std::string chosen = scope.of_options();
+  if (std::ranges::count(known, chosen) > 0) return;
+  const std::string note =
+      "Note: this node hears no device in " + chosen + config::did_you_mean(chosen, known);
+  std::fprintf(stderr, "%s\n", query::printable(note).c_str());
+}
+
 Result<std::vector<NamedDevice>> find_devices(const NodeArguments& asked,
                                               const std::string& names) {
   DUNLIN_ASSIGN(const auto node, NodeClient::open(asked.node));
@@ -33,16 +56,18 @@ Result<std::vector<NamedDevice>> find_devices(const NodeArguments& asked,
   std::istringstream list(names);
   for (std::string name; std::getline(list, name, ',');) {
     std::vector<std::string> known;
+    std::string hint;
     const std::size_t before = found.size();
     for (const nlohmann::json& each : report.at("nodes")) {
       if (each.at("role") != "agent" || each.at("revoked") == true) continue;
+      if (each.at("cell") == name) hint = "; for the cell, write --cell " + name;
       known.push_back(each.at("name"));
       if (each.at("node") == name || each.at("name") == name)
         found.push_back({name, each.at("node")});
     }
     if (found.size() == before)
       return {Errc::not_found, asked.node.describe() + " knows no device \"" + name + "\"" +
-                                   config::did_you_mean(name, known)};
+                                   (hint.empty() ? config::did_you_mean(name, known) : hint)};
     if (found.size() > before + 1)
       return {Errc::invalid_argument,
               "several devices are called " + name + "; use an id from `dunlin nodes`"};
@@ -56,18 +81,25 @@ Result<void> write_plan(const NodeArguments& asked, const std::string& sql,
   DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
   const Result<SharedTables::Written> written = tables->write(sql, values);
   if (written.ok()) return {};
+  if (written.error().context.find("or an agent with [tables]") != std::string::npos)
+    return {written.error().code,
+            "run this command on a gateway that is running, or name one with --url or --context"};
   if (written.error().context.find("only the operator writes") == std::string::npos)
     return written.error();
   return {Errc::untrusted,
           asked.node.describe() +
               " has no right to manage devices; give it to a gateway with `dunlin device renew "
-              "BUNDLE --manage`, and install the new bundle there"};
+              "BUNDLE --manage`, install the new bundle there, and restart it"};
 }
 
 Result<SqlResult> ask_gateway(const NodeArguments& asked, const std::string& path) {
   DUNLIN_ASSIGN(const auto node, NodeClient::open(asked.node));
-  DUNLIN_ASSIGN(const nlohmann::json answer, node->ask(path));
-  return rows_from(answer);
+  const Result<nlohmann::json> answer = node->ask(path);
+  if (answer.ok()) return rows_from(*answer);
+  if (answer.error().context.find("not found: /v1/") == std::string::npos) return answer.error();
+  return {Errc::not_found, "only a gateway of version 0.2 or later can show this, and " +
+                               asked.node.describe() +
+                               " is none; name one with --url or --context"};
 }
 
 Result<void> print_devices(SqlResult table, const std::string& format) {

@@ -15,6 +15,10 @@ struct ScopeArguments {
   std::string of_options() const;
 };
 
+// Prints a note if the node knows no device of the chosen cell or class, because that may be a
+// typo.
+void note_empty_scope(const NodeArguments& asked, const ScopeArguments& scope);
+
 struct NamedDevice {
   std::string name, node;
 };

@@ -21,7 +21,9 @@ Result<std::string> settings_in(const std::vector<std::string>& words) {
   for (const std::string& word : words) {
     const std::size_t equals = word.find('=');
     if (equals == word.npos || word.find('\n') != word.npos)
-      return {Errc::invalid_argument, "write \"" + word + "\" as KEY=VALUE, on one line"};
+      return {
+          Errc::invalid_argument,
+          "write \"" + word + "\" as KEY=VALUE on one line, and join names of devices with commas"};
     const std::string key = word.substr(0, equals), value = word.substr(equals + 1);
     if (!value.empty()) DUNLIN_TRY(manage::check_setting_key(key));
     settings[key] = value.empty() ? nlohmann::json() : nlohmann::json(value);
@@ -49,6 +51,7 @@ Result<int> set_settings(const NodeArguments& asked, SettingsArguments given) {
                         " max(?4, (SELECT ifnull(max(time), 0) + 1 FROM fleet_settings))"
                         " FROM json_each(?1) scope, json_each(?2) setting",
                         {nlohmann::json(scopes).dump(), settings, asked_by(), utc_now()}));
+  note_empty_scope(asked, given.scope);
   std::puts("Saved. `dunlin diff` shows whether the devices have it.");
   return kOk;
 }
@@ -65,7 +68,10 @@ Result<int> print_diff(const NodeArguments& asked, const SettingsArguments& give
                 ask_gateway(asked, "/v1/settings?scope=" + (scope.empty() ? "fleet" : scope)));
   const auto applied = [](const SqlValues& row) { return row.at(5) == SqlValue("applied"); };
   const auto total = std::ssize(table.rows);
-  const bool differs = !std::ranges::all_of(table.rows, applied);
+  // An unused scope may belong to the cells of another gateway, so it is no difference.
+  const bool differs = std::ranges::any_of(table.rows, [&](const SqlValues& row) {
+    return !applied(row) && row.at(5) != SqlValue("unused");
+  });
   if (!given.all && !asked.text) std::erase_if(table.rows, applied);
   if (table.rows.empty() && asked.format == "text") {
     std::puts(total == 0 ? "No setting applies to a device here."

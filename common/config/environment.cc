@@ -185,7 +185,12 @@ void apply_settings(Tree& root, const std::map<std::string, std::string>& settin
     for (const char c : key) c == '.' ? (void)path.emplace_back() : path.back().push_back(c);
     Tree* node = &root;
     if (path.size() > 2 && (path[0] == "input" || path[0] == "track" || path[0] == "stream")) {
-      const bool may_add = path[0] != "input" || settings.contains("input." + path[1] + ".type");
+      const auto sends_there = [&](const auto& each) {
+        return each.first.starts_with("stream.") && each.second == path[1];
+      };
+      bool may_add = path[0] == "stream" || settings.contains("input." + path[1] + ".type");
+      if (path[0] == "track")
+        may_add = path[1] == "samples" || std::ranges::any_of(settings, sends_there);
       const Result<Tree*> table = named_table(root, path[0], path[1], may_add);
       if (!table.ok()) {
         mistakes.push_back(origin + ": " + table.error().context);

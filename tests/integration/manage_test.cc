@@ -76,7 +76,7 @@ TEST(Settings, WaitForADeviceThatIsOffAndSurviveItsRestart) {
   ASSERT_TRUE(desk.sees({"nodes"}, "pump,agent,default,up"));
   pump.kill();
   ASSERT_TRUE(desk.does({"set", "pump", "input.host.interval=50ms"}));
-  ASSERT_TRUE(desk.sees({"diff"}, "waiting,the device is off"));
+  ASSERT_TRUE(desk.sees({"diff"}, "waiting,the device is not connected"));
   EXPECT_EQ(desk.gateway.dunlin({"diff"}).code, 1);
   // The broker loses its retained messages, so the gateway has to publish the state again.
   fleet.broker().kill();
@@ -105,6 +105,9 @@ TEST(Settings, ThatAreWrongAreRefusedWithTheReason) {
   EXPECT_TRUE(desk.sees({"diff", "pump"}, "should be a duration"));
   EXPECT_THAT(desk.gateway.dunlin({"set", "pmup", "log.level=warn"}).text,
               HasSubstr("did you mean \"pump\""));
+  EXPECT_THAT(desk.gateway.dunlin({"set", "--cell", "defualt", "log.level=warn"}).text,
+              HasSubstr("did you mean \"cell:default\""));
+  EXPECT_TRUE(desk.sees({"diff"}, "cell:defualt,unused"));
   // The device does not rely on the command line's check.
   EXPECT_EQ(desk.gateway.dunlin({"set", "pump", "input.x.command=sh"}).code, 2);
   ASSERT_TRUE(desk.does({"sql",
@@ -144,6 +147,10 @@ TEST(Settings, ThatCutTheDeviceOffRevertByThemselves) {
   ASSERT_TRUE(desk.does(cut));
   ASSERT_TRUE(desk.sees({"diff", "pump"}, "reverted,no gateway answered within 8 s")) << pump.log();
 
+  ASSERT_TRUE(desk.does({"set", "pump", "log.level=debug"}));
+  ASSERT_TRUE(desk.sees({"diff", "pump"}, "correct or remove them"));
+  EXPECT_EQ(pump.events("started").size(), 3U);
+
   // The same setting gets another trial, and an agent that keeps crashing ends that trial, too.
   ASSERT_TRUE(desk.does(cut));
   ASSERT_TRUE(eventually([&] { return pump.events("started").size() == 4; })) << pump.log();
@@ -151,7 +158,7 @@ TEST(Settings, ThatCutTheDeviceOffRevertByThemselves) {
     pump.kill();
     DUNLIN_ASSERT_OK(pump.start());
   }
-  EXPECT_TRUE(desk.sees({"diff", "pump"}, "reverted,the agent ended three times"));
+  EXPECT_TRUE(desk.sees({"diff", "pump"}, "reverted,the agent restarted three times"));
 }
 
 TEST(Settings, KeepTheWayToTheBrokerWhenOthersNoLongerFit) {
@@ -248,6 +255,7 @@ TEST(Commands, RunOnManyDevicesAndTheLogTellsWhoAskedAndWhatCameOfIt) {
   EXPECT_THAT(result({"slow"}), HasSubstr("did not end in time"));
   EXPECT_THAT(result({"reboot"}), HasSubstr("add a [[program]] named reboot"));
   const std::string diagnosis = result({"diagnose"}).substr(8, 14);
+  EXPECT_THAT(desk.gateway.dunlin({"results", diagnosis}).text, HasSubstr("--output"));
   EXPECT_THAT(desk.gateway.dunlin({"results", diagnosis, "--output"}).text,
               testing::AllOf(HasSubstr("input host: running"), HasSubstr("did not end in time")));
   EXPECT_THAT(result({"restart"}), HasSubstr("the agent has started again"));

@@ -44,6 +44,9 @@ TEST_F(RemoteSettingsTest, AreCheckedLikeTheFile) {
   EXPECT_THAT(mistake({{"input.host.intervall", "1s"}}), HasSubstr("did you mean \"interval\""));
   EXPECT_THAT(mistake({{"input.hots.interval", "1s"}}), HasSubstr("did you mean \"host\""));
   EXPECT_THAT(mistake({{"input.model.period", "1s"}}), HasSubstr("several [[input]]"));
+  EXPECT_THAT(mistake({{"track.sample.flush_interval", "1s"}}),
+              HasSubstr("no [[track]] is called"));
+  EXPECT_EQ(mistake({{"track.slow.flush_interval", "1h"}, {"stream.air.track", "slow"}}), "none");
   EXPECT_THAT(mistake({{"input.host", "1s"}}), HasSubstr("no such key"));
   EXPECT_THAT(mistake({{"log.level.x", "1"}}), HasSubstr("should be a text"));
 }
