@@ -44,10 +44,9 @@ void describe(const replication::NodeStatus& status, manage::Device& device) {
 void hand_over(const query::Replacements& replacements, std::map<NodeId, manage::Device>& devices) {
   if (replacements.successors.empty()) return;
   for (auto& [node, device] : devices) {
-    const std::string id = node.to_string(), name = replacements.name_of(id, device.name);
+    const std::string id = node.to_string();
     device.replaced = replacements.successors.contains(id);
-    if (name != device.name)
-      device.inherited.push_back("device:" + std::exchange(device.name, name));
+    device.name = replacements.name_of(id, device.name);
   }
   for (const auto& [former, present] : replacements.successors) {
     const Result<NodeId> node = NodeId::from_string(present);
@@ -58,13 +57,17 @@ void hand_over(const query::Replacements& replacements, std::map<NodeId, manage:
 
 }  // namespace
 
-bool lacks_table_changes(const runtime::NodeReport& report) {
-  return std::ranges::any_of(report.nodes, [&](const replication::NodeStatus& node) {
+bool TableWait::lasts(const runtime::NodeReport& report) {
+  const Instant now = report.now.mono;
+  const bool lacks = std::ranges::any_of(report.nodes, [&](const replication::NodeStatus& node) {
+    if (gateways_only_ && node.role != Role::gateway) return false;
     return std::ranges::any_of(node.logs, [&](const replication::LogStatus& log) {
       return log.log.track == kTablesTrack && log.behind_since &&
-             report.now.mono < *log.behind_since + kCatchUpMax;
+             now < *log.behind_since + kCatchUpMax;
     });
   });
+  since_ = lacks ? std::optional(since_.value_or(now)) : std::nullopt;
+  return since_ && now < *since_ + kCatchUpMax;
 }
 
 manage::DesiredState FleetView::desired_for(const manage::Device& device, UtcMicros now) const {
@@ -167,7 +170,7 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
     Result<query::Replacements> replacements = query::Replacements::beside(database_.path());
     if (!replacements.ok()) return lock.lock(), plan_changed_ = true, replacements.error();
     view_.plan = *std::move(read);
-    replacements_ = *std::move(replacements);
+    view_.replacements = *std::move(replacements);
   }
   if (reports_ == nullptr) {
     if (view_.plan.empty()) return false;
@@ -188,7 +191,7 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
 void Controller::read_nodes(const Moment& now) {
   const runtime::NodeReport report = database_.node().report();
   nodes_at_ = now.mono;
-  tables_behind_ = lacks_table_changes(report);
+  tables_behind_ = table_wait_.lasts(report);
   for (const replication::NodeStatus& status : report.nodes) {
     if (status.role == Role::agent && !status.authority && !status.revoked) {
       describe(status, view_.devices[status.node]);
@@ -196,7 +199,7 @@ void Controller::read_nodes(const Moment& now) {
       view_.devices.erase(status.node);
     }
   }
-  hand_over(replacements_, view_.devices);
+  hand_over(view_.replacements, view_.devices);
 }
 
 bool Controller::read_reports(const Moment& now) {
@@ -242,7 +245,6 @@ Result<void> Controller::publish_all(const Moment& now) {
   const NodeId first = std::exchange(resume_at_, {});
   for (auto each = view_.devices.lower_bound(first); each != view_.devices.end(); ++each) {
     const auto& [node, device] = *each;
-    if (device.replaced) continue;
     if (!device.managed || std::ranges::count(options_.cells, device.cell) == 0) continue;
     manage::DesiredState state = view_.desired_for(device, now.utc);
     if (!is_due(device, state, now)) continue;

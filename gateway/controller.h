@@ -16,6 +16,7 @@ namespace dunlin::gateway {
 struct FleetView {
   bool manages = false;  // this gateway has the right to publish desired states
   manage::Plan plan;
+  query::Replacements replacements;
   std::map<NodeId, manage::Device> devices;             // all agents that are not revoked
   std::map<std::string, manage::RolloutStep> rollouts;  // by id
   std::map<NodeId, std::string> unsent;                 // why a desired state cannot be published
@@ -24,9 +25,18 @@ struct FleetView {
   manage::DesiredState desired_for(const manage::Device& device, UtcMicros now) const;
 };
 
-// Returns whether changes of the tables are still on their way to the node of the report. Gives up
-// on a change after a minute.
-bool lacks_table_changes(const runtime::NodeReport& report);
+// Decides whether a gateway waits for changes of the tables that are still on their way to it.
+class TableWait {
+ public:
+  // With `gateways_only`, the changes of agents do not count.
+  explicit TableWait(bool gateways_only) : gateways_only_(gateways_only) {}
+  // Returns whether to wait. One wait lasts at most a minute, even if new gaps keep appearing.
+  bool lasts(const runtime::NodeReport& report);
+
+ private:
+  const bool gateways_only_;
+  std::optional<Instant> since_;
+};
 
 // Keeps a FleetView, and publishes the desired state of each device in the gateway's cells.
 //
@@ -73,7 +83,7 @@ class Controller {
 
   std::mutex view_mutex_;  // guards the members up to `mutex_`
   FleetView view_;
-  query::Replacements replacements_;
+  TableWait table_wait_{false};
   std::shared_ptr<query::Tail> reports_;
   std::map<NodeId, Published> published_;
   std::uint64_t connects_ = 0;

@@ -87,15 +87,13 @@ Result<ToldAlerts> read_told_alerts(const std::string& data_dir) {
   ToldAlerts told;
   DUNLIN_TRY(for_each_row(
       db,
-      "SELECT channel, rule, node, state, condition, judge, episode, count, began, ended, value"
-      " FROM fleet_alerts",
+      "SELECT channel, rule, node, state, condition, judge, episode, count, began, ended, value,"
+      " time FROM fleet_alerts",
       [&](const PlanRow& row) {
         told[{row.text(0), row.text(1), row.text(2)}] = {
-            row.text(3),
-            row.text(4),
-            row.text(5),
-            {row.select.integer(6), row.time(7), row.time(8), row.time(9)},
-            row.text(10)};
+            row.text(3),  row.text(4),
+            row.text(5),  {row.select.integer(6), row.time(7), row.time(8), row.time(9)},
+            row.text(10), row.time(11)};
       }));
   return told;
 }

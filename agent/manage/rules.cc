@@ -16,6 +16,8 @@ constexpr Duration kVerdictSpacing = std::chrono::seconds(1);
 constexpr Duration kRulesRetry = std::chrono::seconds(10);
 // Older readings are history, such as an imported file. They must not sound a siren.
 constexpr Duration kReadingAgeMax = std::chrono::hours(1);
+// Converting a timestamp to monotonic time is off by up to this much, because it reads two clocks.
+constexpr Duration kConversionJitter = std::chrono::milliseconds(50);
 
 std::int64_t uptime_us() {
   return steady_now().time_since_epoch().count();
@@ -37,9 +39,15 @@ Rules::Rules(Device& device) : device_(device), outputs_(device.config().outputs
   device_.sampler().on_readings(std::bind_front(&Rules::take, this));
 }
 
+std::int64_t Rules::new_id() const {
+  return std::max(revision_, utc_now());
+}
+
 Rules::Running Rules::start(const manage::Rule& rule, const manage::Verdict* before) const {
   Running running{rule};
   running.verdict.condition = rule.condition;
+  // A new id tells the gateways that an episode which this device has forgotten is over.
+  running.verdict.episode.id = new_id();
   const Result<manage::Condition> condition = manage::Condition::parse(rule.condition);
   if (!condition.ok()) {
     running.verdict.state = "broken";
@@ -57,18 +65,16 @@ Rules::Running Rules::start(const manage::Rule& rule, const manage::Verdict* bef
 
 void Rules::desire(const manage::DesiredMessage& desired) {
   std::map<std::string, manage::Verdict> before;
-  std::int64_t first_id = desired.revision;
   if (!std::exchange(desired_, true)) {
     Result<std::map<std::string, manage::Verdict>> stored = read();
     if (stored.ok()) {
       before = *std::move(stored);
     } else if (stored.error().code != Errc::not_found) {
       log::error("stored_verdicts_ignored", {{"error", stored.error().message()}});
-      first_id = std::max(first_id, utc_now());  // gateways would ignore an id that they know
     }
   }
   const std::lock_guard lock(mutex_);
-  first_id_ = std::max(first_id_, first_id);
+  revision_ = std::max(revision_, desired.revision);
   for (const Running& each : running_) before[each.rule.name] = each.verdict;
   std::vector<Running> next;
   for (const manage::Rule& rule : desired.state.rules) {
@@ -113,7 +119,9 @@ void Rules::take_value(Running& running, const manage::FieldValue& value, Durati
     return;
   }
   running.trouble.clear();
-  const std::int64_t time = running.condition.is_missing() ? now : now - age.count();
+  std::int64_t time = running.condition.is_missing() ? now : now - age.count();
+  const std::int64_t newest = running.watch->newest().value_or(time);
+  if (time < newest && newest - time <= kConversionJitter.count()) time = newest;
   running.value = value;
   if (running.watch->take(time, *met, now)) note_change(running, time);
   if (running.watch->newest() == time) running.lag = Duration(now - time);
@@ -125,7 +133,7 @@ void Rules::note_change(Running& running, std::int64_t time) const {
   running.verdict.value = running.condition.is_missing() ? "" : manage::value_text(running.value);
   if (running.watch->firing()) {
     running.verdict.state = "firing";
-    episode = {std::max(episode.id + 1, first_id_), episode.count + 1};
+    episode = {std::max(episode.id + 1, new_id()), episode.count + 1};
     running.began = running.watch->since();
     running.ended.reset();
   } else {
@@ -140,7 +148,8 @@ Duration Rules::judge(std::optional<UtcMicros> utc) {
   std::set<std::string> on;
   std::unique_lock lock(mutex_);
   for (Running& running : running_) {
-    if (!running.watch) continue;
+    // A stream that has had no reading on this device cannot be missing.
+    if (!running.watch || running.verdict.state == "waiting") continue;
     const std::int64_t late = now - running.lag.count();
     if (running.watch->pass(late)) note_change(running, late);
     if (running.watch->firing()) on.insert(running.rule.output);

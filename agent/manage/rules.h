@@ -39,6 +39,8 @@ class Rules final : public Part {
     std::optional<std::int64_t> began = {}, ended = {};
   };
 
+  // Returns an id above those of earlier episodes, even if the device has forgotten them.
+  std::int64_t new_id() const;
   Running start(const manage::Rule& rule, const manage::Verdict* before) const;
   // Runs on the threads that append.
   void take(const StreamSchema& schema, const Rows& rows, bool since_boot);
@@ -59,7 +61,7 @@ class Rules final : public Part {
 
   std::mutex mutex_;  // guards the members below
   std::vector<Running> running_;
-  std::int64_t first_id_ = 0;  // for the first episode of a rule
+  std::int64_t revision_ = 0;  // the highest one of a desired state
 };
 
 }  // namespace dunlin::agent

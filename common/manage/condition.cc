@@ -83,7 +83,11 @@ std::string value_text(const FieldValue& value) {
     std::snprintf(digits, sizeof digits, "%.12g", *number);
     return digits;
   }
-  std::string text = std::get<std::string>(value).substr(0, kValueTextBytesMax);
+  const std::string& whole = std::get<std::string>(value);
+  std::size_t size = std::min(whole.size(), kValueTextBytesMax);
+  // Cut before a character of UTF-8, which has at most three continuation bytes.
+  while (size > kValueTextBytesMax - 3 && (whole[size] & 0xc0) == 0x80) --size;
+  std::string text = whole.substr(0, size);
   const bool valid = is_utf8(text);
   const auto unfit = [&](unsigned char c) { return is_control(c) || (!valid && c >= 0x80); };
   std::replace_if(text.begin(), text.end(), unfit, '?');

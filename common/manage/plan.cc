@@ -48,8 +48,9 @@ std::vector<std::string> Device::scopes() const {
   std::vector<std::string> all{"fleet"};
   if (!device_class.empty()) all.push_back("class:" + device_class);
   if (!cell.empty()) all.push_back("cell:" + cell);
+  all.push_back("device:" + name);
   all.insert(all.end(), inherited.begin(), inherited.end());
-  all.insert(all.end(), {"device:" + name, "device:" + node.to_string()});
+  all.push_back("device:" + node.to_string());
   return all;
 }
 
@@ -78,6 +79,8 @@ std::map<std::string, std::string> Plan::scopes_of_settings(const Device& device
 
 DesiredState Plan::desired_for(const Device& device, UtcMicros now) const {
   DesiredState state;
+  if (const Device::Heard* const kept = device.replaced ? device.heard("settings") : nullptr)
+    return {settings_from(kept->report.data), kept->report.number};
   for_rows_of(settings, device, [&](const std::string&, const Setting& setting) {
     if (setting.value) state.settings[setting.key] = *setting.value;
     state.settings_time = std::max(state.settings_time, setting.time);

@@ -19,7 +19,7 @@ struct Device {
   bool up = false;       // the agent is connected to this gateway's broker
 
   bool replaced = false;  // another board continues this device, so no scope includes it
-  // The scopes by which the device was known before this board replaced another.
+  // The scopes "device:ID" of the boards that this one replaces.
   std::vector<std::string> inherited = {};
 
   struct Heard {
@@ -37,7 +37,7 @@ struct Device {
   void hear(Report report, std::uint64_t order, const Moment& now);
 
   // Returns the scopes that include this device, from the widest to the narrowest: "fleet",
-  // "class:NAME", "cell:NAME", the inherited scopes, "device:NAME" and "device:ID".
+  // "class:NAME", "cell:NAME", "device:NAME", the inherited scopes and "device:ID".
   std::vector<std::string> scopes() const;
   bool is_in(const std::string& scope) const;
 };
@@ -76,7 +76,8 @@ struct Plan {
   // Returns the scope that decides each of the device's settings.
   std::map<std::string, std::string> scopes_of_settings(const Device& device) const;
   // Returns the device's desired state without its update, which plan_rollout() decides. Leaves out
-  // commands that have expired, and commands whose result the device has reported.
+  // commands that have expired, and commands whose result the device has reported. A replaced
+  // board keeps the settings that it has reported, and gets nothing else.
   DesiredState desired_for(const Device& device, UtcMicros now) const;
 };
 

@@ -38,7 +38,7 @@ std::optional<Alert> withdrawal(const Alert* told) {
 }
 
 std::optional<Alert> next_alert(const Verdict& verdict, const std::string& judge, Duration hold,
-                                const Alert* told) {
+                                const Alert* told, UtcMicros horizon) {
   if (told != nullptr && (told->condition != verdict.condition || told->judge != judge)) {
     if (told->state == "firing") return withdrawal(told);
     told = nullptr;
@@ -47,13 +47,19 @@ std::optional<Alert> next_alert(const Verdict& verdict, const std::string& judge
   if (!firing && verdict.state != "ok") return std::nullopt;
   Alert alert{verdict.state, verdict.condition, judge, verdict.episode, verdict.value};
   const auto only_if = [&](bool due) { return due ? std::optional(alert) : std::nullopt; };
-  if (told == nullptr) return only_if(verdict.episode.id != 0);
+  const auto in_future = [&](const Episode& episode) {
+    return judge == "gateway" && std::max({episode.id, episode.began, episode.ended}) > horizon;
+  };
+  if (in_future(verdict.episode)) return std::nullopt;
+  const bool has_fired = verdict.episode.count != 0;
+  if (told == nullptr) return only_if(has_fired);
+  if (in_future(told->episode)) return only_if(has_fired || told->state == "firing");
   if (told->state == "withdrawn" && firing) return alert;
   // A device numbers its episodes, so its clock does not matter.
   if (judge == "device") {
     if (verdict.episode.id == told->episode.id) return only_if(told->state == "firing" && !firing);
     if (verdict.episode.id < told->episode.id) return std::nullopt;
-    if (told->state != "firing") return alert;
+    if (told->state != "firing") return only_if(has_fired);
     return Alert{"ok", told->condition, judge, told->episode};  // its end was never reported
   }
   // Gateways that started at different times give one episode different ids, so compare times.

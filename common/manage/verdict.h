@@ -10,8 +10,8 @@ namespace dunlin::manage {
 
 // An episode is one period in which a rule fires on one device.
 struct Episode {
-  std::int64_t id = 0;     // grows with each episode; 0 if the rule has never fired
-  std::int64_t count = 0;  // how many episodes the judge has seen, including this one
+  std::int64_t id = 0;     // grows with each episode
+  std::int64_t count = 0;  // how many episodes the judge has seen, including this one; may be 0
   // When the condition began and ceased to be met. 0 means that the time is unknown or yet to come.
   UtcMicros began = 0, ended = 0;
   bool operator==(const Episode&) const = default;
@@ -42,14 +42,16 @@ struct Alert {
   std::string judge;  // "device" or "gateway"
   Episode episode = {};
   std::string value = {};
+  UtcMicros recorded = 0;  // when a gateway recorded the delivery; 0 before that
   bool operator==(const Alert&) const = default;
 };
 
 // Returns the message that a channel has to get next, if any. `told` is the last one that any
 // gateway has delivered, or null. A verdict that is older than `told` never gives a message, so a
-// gateway that lags behind the others stays silent.
+// gateway that lags behind the others stays silent. If gateways judge, a time after `horizon` comes
+// from a wrong clock, and holds no message back.
 std::optional<Alert> next_alert(const Verdict& verdict, const std::string& judge, Duration hold,
-                                const Alert* told);
+                                const Alert* told, UtcMicros horizon = kLatestUtc);
 // Returns the message for a rule that no longer applies, if the channel believes that it fires.
 std::optional<Alert> withdrawal(const Alert* told);
 

@@ -12,6 +12,8 @@ using replication::NodeStatus;
 constexpr Duration kPassEvery = std::chrono::milliseconds(250);
 // After a connect, the gateway needs this long to learn what the others have told meanwhile.
 constexpr Duration kLearnFirst = std::chrono::seconds(2);
+// A time in the table fleet_alerts may be this far ahead of the clocks of all gateways.
+constexpr Duration kAheadAtMost = std::chrono::minutes(5);
 constexpr std::size_t kNamesMax = 10;
 
 bool has_channel(const NodeStatus& node, const std::string& channel) {
@@ -25,6 +27,17 @@ std::size_t rank_in(const runtime::NodeReport& report, const std::string& channe
     return node.node < report.self && node.state != replication::PeerState::down &&
            has_channel(node, channel);
   }));
+}
+
+// Returns the latest time that a gateway can have recorded. A connected gateway whose clock is
+// ahead counts too, or else it and this gateway would overrule each other for ever.
+UtcMicros horizon_of(const runtime::NodeReport& report) {
+  Duration ahead{};
+  for (const NodeStatus& node : report.nodes) {
+    if (node.role == Role::gateway && node.state != replication::PeerState::down)
+      ahead = std::max(ahead, node.skew.value_or(Duration()));
+  }
+  return report.now.utc + (ahead + kAheadAtMost).count();
 }
 
 // Returns whether another gateway has changed the judge, or has withdrawn the present episode. Only
@@ -52,7 +65,12 @@ Alerts::Alerts(Database& database, SharedTables& tables, Controller& controller,
       options_(config.database),
       self_(database.node_id()),
       survey_(database, controller) {
-  for (const auto& [name, channel] : channels) tellers_.try_emplace(name, name, channel);
+  const auto wake = [this] {
+    const std::lock_guard lock(mutex_);
+    delivered_ = true;
+    wake_.notify_all();
+  };
+  for (const auto& [name, channel] : channels) tellers_.try_emplace(name, name, channel, wake);
   thread_ = std::jthread(std::bind_front(&Alerts::run, this));
 }
 
@@ -77,6 +95,7 @@ void Alerts::run(const std::stop_token& stop) {
   while (!stop.stop_requested()) {
     rules_changed = std::exchange(rules_changed_, false) || rules_changed;
     told_changed = std::exchange(told_changed_, false) || told_changed;
+    delivered_ = false;
     lock.unlock();
     const Instant began = steady_now();
     std::unique_lock work(work_mutex_);
@@ -93,7 +112,7 @@ void Alerts::run(const std::stop_token& stop) {
     const Duration pause =
         kPassEvery + std::min<Duration>(4 * (steady_now() - began), 20 * kPassEvery);
     lock.lock();
-    wake_.wait_for(lock, stop, pause, [] { return false; });
+    wake_.wait_for(lock, stop, pause, [this] { return delivered_; });
     if (idle) wake_.wait(lock, stop, [this] { return rules_changed_ || told_changed_; });
   }
   lock.unlock();
@@ -116,7 +135,7 @@ Result<void> Alerts::pass(bool rules_changed, bool told_changed) {
   }
   if (std::exchange(connects_, report.broker.connects) != report.broker.connects)
     connected_at_ = now;
-  if (connects_ == 0 || now < connected_at_ + kLearnFirst || lacks_table_changes(report))
+  if (table_wait_.lasts(report) || connects_ == 0 || now < connected_at_ + kLearnFirst)
     return recorded;
   for (auto& [name, teller] : tellers_) teller.offer(letters_for(name), rank_in(report, name), now);
   return recorded;
@@ -138,7 +157,9 @@ Result<void> Alerts::record(Instant now) {
   for (auto& [channel, teller] : tellers_) {
     for (const auto& [key, letter] : teller.collect(now)) {
       const AlertKey row{channel, key.first, key.second};
-      told_[row] = unrecorded_[row] = letter.alert;
+      manage::Alert alert = letter.alert;
+      alert.recorded = utc_now();
+      told_[row] = unrecorded_[row] = alert;
     }
   }
   for (; !unrecorded_.empty(); unrecorded_.erase(unrecorded_.begin())) {
@@ -148,16 +169,17 @@ Result<void> Alerts::record(Instant now) {
         "REPLACE INTO fleet_alerts(channel, rule, node, state, condition, judge, episode, count,"
         " began, ended, value, gateway, time) VALUES(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
         {key.channel, key.rule, key.node, alert.state, alert.condition, alert.judge, episode.id,
-         episode.count, episode.began, episode.ended, alert.value, self_, utc_now()}));
+         episode.count, episode.began, episode.ended, alert.value, self_, alert.recorded}));
   }
   return {};
 }
 
 Teller::Letters Alerts::letters_for(const std::string& channel) const {
   Teller::Letters letters;
-  const auto add = [&](Subject subject, const manage::Alert& alert, std::int64_t untold) {
-    letters[{subject.rule, subject.node}] = {alert, message_of(subject, alert, untold)};
+  const auto add = [&](Subject subject, const manage::Alert& alert, const manage::Alert* told) {
+    letters[{subject.rule, subject.node}] = {alert, message_of(subject, alert, told)};
   };
+  const UtcMicros horizon = horizon_of(survey_.nodes());
   const auto tells = [&](const SurveyedRule& rule) {
     return rule.condition.ok() && std::ranges::count(rule.channels, channel) > 0;
   };
@@ -167,17 +189,17 @@ Teller::Letters Alerts::letters_for(const std::string& channel) const {
       const auto found = told_.find({channel, name, node.to_string()});
       const manage::Alert* const told = found == told_.end() ? nullptr : &found->second;
       if (told != nullptr && !each.heard && contradicts(each, *told)) continue;
-      const auto alert = manage::next_alert(each.verdict, each.judge, rule.condition->hold, told);
+      const auto alert =
+          manage::next_alert(each.verdict, each.judge, rule.condition->hold, told, horizon);
       if (!alert) continue;
       // A channel that joins a rule needs no message about an episode that was over by then.
       const UtcMicros ended = alert->episode.ended;
       if (told == nullptr && ended != 0 && ended < rule.rule.time) continue;
-      const std::int64_t untold = alert->episode.count - 1 - (told ? told->episode.count : 0);
-      add({options_.fleet, name, node.to_string(), each.device}, *alert,
-          std::max<std::int64_t>(untold, 0));
+      add({options_.fleet, name, node.to_string(), each.device}, *alert, told);
     }
   }
-  const std::vector<NodeStatus>& nodes = survey_.nodes().nodes;
+  std::map<NodeId, const NodeStatus*> nodes;
+  for (const NodeStatus& node : survey_.nodes().nodes) nodes[node.node] = &node;
   for (const auto& [key, told] : told_) {
     const auto alert = key.channel == channel ? manage::withdrawal(&told) : std::nullopt;
     const Result<NodeId> node = NodeId::from_string(key.node);
@@ -185,10 +207,10 @@ Teller::Letters Alerts::letters_for(const std::string& channel) const {
     const auto rule = survey_.rules().find(key.rule);
     const bool in_force = rule != survey_.rules().end() && tells(rule->second);
     if (in_force && rule->second.cases.contains(*node)) continue;
-    const auto status = std::ranges::find(nodes, *node, &NodeStatus::node);
-    const bool known = status != nodes.end();
-    if (!in_force || rule->second.excluded.contains(*node) || (known && status->revoked))
-      add({options_.fleet, key.rule, key.node, known ? status->name : key.node}, *alert, 0);
+    const NodeStatus* const status = nodes[*node];
+    if (!in_force || rule->second.excluded.contains(*node) || (status && status->revoked))
+      add({options_.fleet, key.rule, key.node, status ? survey_.name_of(*status) : key.node},
+          *alert, &told);
   }
   return letters;
 }

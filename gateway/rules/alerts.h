@@ -41,11 +41,13 @@ class Alerts {
   ToldAlerts unrecorded_;                  // delivered, but not in the table yet
   std::uint64_t connects_ = 0;
   Instant connected_at_{};
+  TableWait table_wait_{true};  // only gateways write the table fleet_alerts
   RateLimit warnings_;
 
   std::mutex mutex_;
   std::condition_variable_any wake_;
   bool rules_changed_ = true, told_changed_ = true;  // guarded by mutex_
+  bool delivered_ = false;  // a teller has ended a batch; guarded by mutex_
   std::jthread thread_;
 };
 

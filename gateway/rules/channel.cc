@@ -35,13 +35,18 @@ std::string sentence_of(const Subject& subject, const manage::Alert& alert, std:
 
 }  // namespace
 
-Message message_of(const Subject& subject, const manage::Alert& alert, std::int64_t untold) {
+Message message_of(const Subject& subject, const manage::Alert& alert, const manage::Alert* told) {
   using nlohmann::json;
+  const std::int64_t untold =
+      std::max<std::int64_t>(alert.episode.count - 1 - (told ? told->episode.count : 0), 0);
   const std::string identity = subject.rule + "\n" + subject.node + "\n" + alert.condition + "\n" +
                                std::to_string(alert.episode.id);
   const std::string episode = to_hex(sha256(as_bytes(identity))).substr(0, 24);
   const auto time = [](UtcMicros utc) { return utc == 0 ? json() : json(utc_text(utc)); };
   Message message{episode + "-" + alert.state, sentence_of(subject, alert, untold), {}};
+  // One episode can be withdrawn and fire again several times. Each of those messages needs an id.
+  if (told != nullptr && told->episode.id == alert.episode.id && alert.state != "ok")
+    message.id += "-" + std::to_string(told->recorded);
   message.json = json{
       {"id", message.id},
       {"episode", episode},

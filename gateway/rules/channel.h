@@ -20,8 +20,8 @@ struct Message {
 struct Subject {
   std::string fleet, rule, node, device;
 };
-// `untold` is the number of earlier episodes about which the channel gets no message.
-Message message_of(const Subject& subject, const manage::Alert& alert, std::int64_t untold);
+// `told` is null, or the channel's last message about this rule and device.
+Message message_of(const Subject& subject, const manage::Alert& alert, const manage::Alert* told);
 
 // Delivers messages to one destination. Only one thread at a time uses a channel.
 class Channel {

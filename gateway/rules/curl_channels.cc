@@ -42,13 +42,13 @@ struct Destination {
   Destination(config::Table& table, const std::string& scheme, Duration timeout);
 
   // Runs one request, whose other options `prepare` sets. Returns the server's last status code.
-  Result<long> request(const std::stop_token& stop,
-                       const std::function<void(CURL*)>& prepare) const;
+  Result<long> request(const std::stop_token& stop, const std::function<void(CURL*)>& prepare);
 
   std::string url, username, password, ca_file;
   Duration patience;
-  bool local = false;     // the server is on this machine
-  bool needs_tls = true;  // false for this machine, and with plain = true
+  bool local = false;                      // the server is on this machine
+  bool needs_tls = true;                   // false for this machine, and with plain = true
+  std::unique_ptr<CURL, CurlFree> handle;  // keeps the connection between requests
 };
 
 Destination::Destination(config::Table& table, const std::string& scheme, Duration timeout)
@@ -77,8 +77,8 @@ Destination::Destination(config::Table& table, const std::string& scheme, Durati
 }
 
 Result<long> Destination::request(const std::stop_token& stop,
-                                  const std::function<void(CURL*)>& prepare) const {
-  const std::unique_ptr<CURL, CurlFree> handle(curl_easy_init());
+                                  const std::function<void(CURL*)>& prepare) {
+  if (handle == nullptr) handle.reset(curl_easy_init());
   CURL* const curl = handle.get();
   if (curl == nullptr) return {Errc::io, "libcurl has no memory"};
   const curl_xferinfo_callback stopped = [](void* token, curl_off_t, curl_off_t, curl_off_t,
@@ -101,6 +101,7 @@ Result<long> Destination::request(const std::stop_token& stop,
   const CURLcode code = curl_easy_perform(curl);
   long status = 0;
   curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
+  curl_easy_reset(curl);  // the options point to data of this request
   if (code == CURLE_OK) return status;
   // libcurl's detailed messages may quote the URL, which is a secret for many webhooks.
   return {code == CURLE_OPERATION_TIMEDOUT ? Errc::timeout : Errc::io,
@@ -129,7 +130,7 @@ class WebhookChannel final : public Channel {
   }
 
  private:
-  const Destination destination_;
+  Destination destination_;
   const std::string token_;
 };
 
@@ -164,7 +165,10 @@ class MailChannel final : public Channel {
       curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers.get());
       curl_easy_setopt(curl, CURLOPT_MAIL_FROM, from_.c_str());
       curl_easy_setopt(curl, CURLOPT_MAIL_RCPT, recipients.get());
-      if (destination_.needs_tls) curl_easy_setopt(curl, CURLOPT_USE_SSL, long{CURLUSESSL_ALL});
+      // Closing an idle connection later would wait for the server, and delay the gateway's stop.
+      curl_easy_setopt(curl, CURLOPT_FORBID_REUSE, 1L);
+      const long tls = destination_.needs_tls ? CURLUSESSL_ALL : CURLUSESSL_TRY;
+      if (!destination_.local) curl_easy_setopt(curl, CURLOPT_USE_SSL, tls);
     };
     DUNLIN_TRY(destination_.request(stop, prepare));
     return {};
@@ -190,7 +194,7 @@ class MailChannel final : public Channel {
             "Auto-Submitted: auto-generated"};
   }
 
-  const Destination destination_;
+  Destination destination_;
   const std::string from_;
   const std::vector<std::string> to_;
 };

@@ -11,6 +11,9 @@ constexpr Duration kBacklogPatience = std::chrono::minutes(2);
 constexpr std::size_t kSamplesWaitingMax = 20'000;
 // Readings of a connected device may take this long to arrive, and its clock may be off by as much.
 constexpr Duration kSlack = std::chrono::minutes(1);
+// A reading that was older than this when its device logged it is history, such as an imported
+// file.
+constexpr Duration kLagMax = std::chrono::hours(1);
 
 std::int64_t micros_of(Instant mono) {
   return mono.time_since_epoch().count();
@@ -26,6 +29,8 @@ manage::FieldValue field_value_of(const SqlValue& value) {
 }  // namespace
 
 void Judge::follow(const std::set<std::string>& conditions, const Moment& now) {
+  const Duration offset(now.utc - micros_of(now.mono));
+  if (std::chrono::abs(offset - clock_offset_) > kSlack) followed_.clear(), clock_offset_ = offset;
   std::erase_if(followed_, [&](const auto& each) { return !conditions.contains(each.first); });
   for (const std::string& text : conditions) {
     if (followed_.contains(text)) continue;
@@ -41,20 +46,28 @@ void Judge::expect(std::string_view stream) {
 }
 
 void Judge::take(const query::Reading& reading, Duration skew, const Moment& now) {
+  if (!now.synchronised) return;
   expect(reading.stream);
   const auto* const stamp = std::get_if<std::int64_t>(&reading.time);
   UtcMicros time = stamp == nullptr ? now.utc : std::clamp<UtcMicros>(*stamp, 0, kLatestUtc);
   if (stamp != nullptr && std::chrono::abs(skew) > kSlack) time -= skew.count();
   if (time > now.utc + kSlack.count()) time = now.utc;
+  // A device that does not know the time has no useful logical clock either.
+  const auto by_device = static_cast<UtcMicros>(reading.logged >> 16) * 1000;
+  const UtcMicros logged = stamp == nullptr ? now.utc : std::min(by_device - skew.count(), now.utc);
+  const Duration lag(std::max<UtcMicros>(logged - time, 0));
   for (auto& [text, followed] : followed_) {
     for (const auto& [field, value] : reading.fields) {
       if (!followed.condition.concerns(reading.stream, field)) continue;
-      Sample sample{time, field_value_of(value)};
-      if (followed.condition.is_met_by(sample.value).has_value()) {
+      const bool missing = followed.condition.is_missing();
+      Sample sample{missing ? logged : time, field_value_of(value), lag};
+      if (!followed.condition.is_met_by(sample.value).has_value()) {
+        followed.verdict.problem = "a reading cannot be compared with the value of the condition";
+      } else if (!missing && lag > kLagMax) {
+        followed.verdict.problem = "the last reading was more than an hour old; check the clocks";
+      } else {
         followed.verdict.problem.clear();
         followed.waiting.push_back(std::move(sample));
-      } else {
-        followed.verdict.problem = "a reading cannot be compared with the value of the condition";
       }
     }
   }
@@ -81,7 +94,7 @@ void Judge::decide_missing(Followed& followed, const Sight& sight) {
       note_change(followed, sample.time);
     if (!watch.firing()) verdict.state = "ok";
   }
-  if (!watch.pass(mono)) return;
+  if (!sight.read_all || !watch.pass(mono)) return;
   note_change(followed, verdict.well_at != 0 ? verdict.well_at : *watch.since() + utc_minus_mono);
 }
 
@@ -102,10 +115,11 @@ void Judge::decide_comparison(Followed& followed, const Sight& sight) const {
     if (!met) followed.verdict.well_at = std::max(followed.verdict.well_at, sample.time);
     if (watch.take(sample.time, met, sight.now.utc))
       note_change(followed, watch.since().value_or(sample.time));
+    if (watch.newest() == sample.time) followed.lag = sample.lag;
     if (!watch.firing()) followed.verdict.state = "ok";
   }
   if (current_since_ && sight.now.mono >= *current_since_ + kSlack &&
-      watch.pass(sight.now.utc - kSlack.count()))
+      watch.pass(sight.now.utc - (kSlack + followed.lag).count()))
     note_change(followed, *watch.since());
 }
 
@@ -114,10 +128,15 @@ void Judge::decide(const Sight& sight) {
     time = holds ? std::optional(time.value_or(sight.now.mono)) : std::nullopt;
   };
   since(behind_since_, sight.behind);
-  since(current_since_, sight.up && sight.listening);
+  since(current_since_, sight.up && sight.listening && sight.read_all);
   for (auto& [text, followed] : followed_) {
-    if (followed.condition.is_missing()) decide_missing(followed, sight);
-    if (!followed.condition.is_missing()) decide_comparison(followed, sight);
+    if (!sight.now.synchronised) {
+      followed.verdict.problem = "this gateway cannot judge the rule until its clock is set";
+    } else if (followed.condition.is_missing()) {
+      decide_missing(followed, sight);
+    } else {
+      decide_comparison(followed, sight);
+    }
   }
 }
 

@@ -20,10 +20,12 @@ class Judge {
     Moment now;
     bool up = false;         // the device is connected
     bool behind = false;     // the gateway knows of readings that it does not have yet
-    bool listening = false;  // the gateway has had its broker and all readings since the last call
+    bool listening = false;  // the gateway has had its broker since the last call
+    bool read_all = true;    // the judge has got all readings that the gateway has stored
   };
 
   // Sets the conditions to follow, as texts. Forgets all others, and ignores invalid ones.
+  // Begins anew after the gateway's clock has jumped, and judges nothing while that is not set.
   void follow(const std::set<std::string>& conditions, const Moment& now);
   // Notes that the device has this stream. A stream that it never had cannot be missing.
   void expect(std::string_view stream);
@@ -38,6 +40,7 @@ class Judge {
   struct Sample {
     UtcMicros time = 0;
     manage::FieldValue value;
+    Duration lag{};  // how old the reading was when the device logged it
   };
   struct Followed {
     manage::Condition condition;
@@ -46,12 +49,14 @@ class Judge {
     bool expected = false;
     std::vector<Sample> waiting = {};
     manage::FieldValue value = {};  // of the last reading
+    Duration lag{};  // of the newest reading; without a new one, time passes this much later
   };
   static void note_change(Followed& followed, UtcMicros time);
   static void decide_missing(Followed& followed, const Sight& sight);
   void decide_comparison(Followed& followed, const Sight& sight) const;
 
   std::map<std::string, Followed> followed_;  // by condition
+  Duration clock_offset_{};                   // UTC minus monotonic time, when the judge began
   std::optional<Instant> behind_since_;
   std::optional<Instant> current_since_;  // since when both ends have been connected
 };

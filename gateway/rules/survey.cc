@@ -48,6 +48,7 @@ std::optional<Case> case_of(const SurveyedRule& surveyed, const manage::Device& 
 
 void Survey::list_cases(const FleetView& view, const Moment& now) {
   rules_.clear();
+  replacements_ = view.replacements;
   for (const manage::Plan::ScopedRule& each : view.plan.rules) {
     rules_.emplace(each.rule.name, SurveyedRule{each, manage::Condition::parse(each.rule.condition),
                                                 channels_in(each.tell)});
@@ -65,6 +66,10 @@ void Survey::list_cases(const FleetView& view, const Moment& now) {
     if (conditions.empty()) judges_.erase(node);
     if (!conditions.empty()) judges_[node].follow(conditions, now);
   }
+}
+
+std::string Survey::name_of(const replication::NodeStatus& board) const {
+  return replacements_.name_of(replacements_.present(board.node.to_string()), board.name);
 }
 
 Result<void> Survey::update(bool fresh) {
@@ -103,7 +108,8 @@ Result<void> Survey::judge(const Moment& now) {
     log::warn("rules_behind", {{"error", "readings arrive faster than rules can test them"}});
   const bool stayed = std::exchange(connects_, nodes_.broker.connects) == nodes_.broker.connects;
   Judge::Sight sight{.now = runtime::Node::now(),
-                     .listening = nodes_.broker.connected && stayed && read_all && !began};
+                     .listening = nodes_.broker.connected && stayed && !began,
+                     .read_all = read_all};
   for (const replication::NodeStatus& node : nodes_.nodes) {
     if (!judges_.contains(node.node)) continue;
     skews_[node.node] = node.skew.value_or(Duration());
@@ -133,14 +139,13 @@ Result<bool> Survey::read_readings() {
 // Tells the judges which streams their devices have had. A board inherits the streams of the boards
 // that it replaces.
 Result<void> Survey::read_streams() {
-  DUNLIN_ASSIGN(const query::Replacements replaced, query::Replacements::beside(database_.path()));
   DUNLIN_ASSIGN(storage::LogFiles files, storage::open_log_files(database_.path()));
   DUNLIN_ASSIGN(storage::Statement select,
                 files.db.prepare("SELECT DISTINCT lower(hex(node)), name FROM streams"));
   while (true) {
     DUNLIN_ASSIGN(const bool more, select.step());
     if (!more) break;
-    const auto node = NodeId::from_string(replaced.present(std::string(select.text(0))));
+    const auto node = NodeId::from_string(replacements_.present(std::string(select.text(0))));
     if (node.ok() && judges_.contains(*node)) judges_.at(*node).expect(select.text(1));
   }
   streams_at_ = steady_now() + kStreamsEvery;

@@ -33,6 +33,8 @@ class Survey {
   Result<void> update(bool fresh);
   const std::map<std::string, SurveyedRule>& rules() const { return rules_; }  // by name
   const runtime::NodeReport& nodes() const { return nodes_; }
+  // Returns the name of the device that a board is or was part of.
+  std::string name_of(const replication::NodeStatus& board) const;
 
  private:
   void list_cases(const FleetView& view, const Moment& now);
@@ -45,6 +47,7 @@ class Survey {
   Controller& controller_;
   std::map<std::string, SurveyedRule> rules_;
   runtime::NodeReport nodes_;
+  query::Replacements replacements_;
   std::map<NodeId, Judge> judges_;
   std::map<NodeId, Duration> skews_;
   std::shared_ptr<query::Tail> readings_;  // null while the gateway judges nothing

@@ -56,6 +56,8 @@ void Teller::offer(const Letters& letters, std::size_t rank, Instant now) {
       due.emplace_back(waiting.tried_at, &letter);
   }
   if (due.empty() || outcome_.valid() || now < retry_at_) return;
+  // Begin at the other end than the first gateway, which may still be working through the letters.
+  if (rank > 0) std::ranges::reverse(due);
   // A letter that the destination refuses goes to the end, so that it holds up no other.
   std::ranges::stable_sort(due, {}, [](const auto& each) { return each.first; });
   due.resize(std::min(due.size(), kBatchLettersMax));
@@ -74,7 +76,10 @@ void Teller::offer(const Letters& letters, std::size_t rank, Instant now) {
         return outcome;
       });
   outcome_ = deliver.get_future();
-  thread_ = std::jthread(std::move(deliver));
+  thread_ = std::jthread([this, task = std::move(deliver)](const std::stop_token& stop) mutable {
+    task(stop);
+    on_outcome_();
+  });
 }
 
 std::string Teller::problem(const std::string& rule) const {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <future>
 
 #include "gateway/rules/channel.h"
@@ -20,8 +21,9 @@ class Teller {
   };
   using Letters = std::map<Key, Letter>;
 
-  Teller(std::string name, ConfiguredChannel channel)
-      : name_(std::move(name)), channel_(std::move(channel)) {}
+  // The teller's thread calls `on_outcome` when collect() has something new.
+  Teller(std::string name, ConfiguredChannel channel, std::function<void()> on_outcome)
+      : name_(std::move(name)), channel_(std::move(channel)), on_outcome_(std::move(on_outcome)) {}
 
   // Returns the letters that were delivered since the last call.
   Letters collect(Instant now);
@@ -52,6 +54,7 @@ class Teller {
 
   const std::string name_;
   const ConfiguredChannel channel_;
+  const std::function<void()> on_outcome_;
   std::map<Key, Waiting> waiting_;
   Instant other_at_{}, retry_at_{};
   Duration back_off_{};

@@ -56,6 +56,11 @@ TEST(Condition, ExplainsMistakes) {
   }
 }
 
+TEST(Condition, ShortensAValueBetweenCharacters) {
+  const std::string start = "\u00e4" + std::string(77, 'x');
+  EXPECT_EQ(value_text(start + "\u00e4"), start);
+}
+
 TEST(Watch, FiresOnlyAfterAnUnbrokenDuration) {
   Watch watch(condition_of("a.b > 1 for 10us"), 0);
   EXPECT_FALSE(watch.take(100, true, 100));

@@ -36,6 +36,24 @@ TEST(PlanTest, TheNarrowestScopeWins) {
   EXPECT_EQ(plan.desired_for(pump, 0), (DesiredState{{{"k", "cell:north"}}, 7}));
 }
 
+TEST(PlanTest, TheIdOfAFormerBoardIsNarrowerThanTheName) {
+  Plan plan;
+  Device pump = device_in_north();
+  pump.inherited = {"device:02"};
+  plan.settings = {{"device:pump", {"k", "name", 9}}, {"device:02", {"k", "id", 9}}};
+  EXPECT_THAT(plan.desired_for(pump, 0).settings, ElementsAre(Pair("k", "id")));
+}
+
+TEST(PlanTest, AReplacedBoardKeepsOnlyItsSettings) {
+  Plan plan;
+  plan.settings = {{"fleet", {"k", "new", 9}}};
+  plan.rules = {{{"warm", "a.b > 1", "siren"}, "fleet", ""}};
+  Device pump = device_in_north();
+  pump.replaced = true;
+  pump.hear({"settings", "", "applied", "", 5, settings_text({{"k", "old"}})}, 1, kPlanNow);
+  EXPECT_EQ(plan.desired_for(pump, 0), (DesiredState{{{"k", "old"}}, 5}));
+}
+
 TEST(PlanTest, ACommandStaysUntilItExpiresOrHasAResult) {
   Plan plan;
   Device pump = device_in_north();

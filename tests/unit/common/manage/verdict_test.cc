@@ -18,14 +18,14 @@ TEST(Verdict, SurvivesItsReport) {
 }
 
 TEST(Verdict, OfADeviceIsToldOnceAndInOrder) {
-  const Alert firing{"firing", "c", "device", {7}}, ok{"ok", "c", "device", {7}};
+  const Alert firing{"firing", "c", "device", {7}}, ok{"ok", "c", "device", {7, 1}};
   EXPECT_FALSE(next_alert({"ok", "c"}, "device", {}, nullptr));
-  EXPECT_EQ(next_alert({"ok", "c", {7}}, "device", {}, nullptr), ok);
+  EXPECT_EQ(next_alert({"ok", "c", {7, 1}}, "device", {}, nullptr), ok);
   EXPECT_EQ(news({"firing", "c", {7}}, firing), "");
   EXPECT_EQ(news({"ok", "c", {7}}, firing), "ok 7");
   EXPECT_EQ(news({"firing", "c", {8}}, firing), "ok 7");
-  EXPECT_EQ(news({"firing", "c", {8}}, ok), "firing 8");
-  EXPECT_EQ(news({"ok", "c", {9}}, ok), "ok 9");
+  EXPECT_EQ(news({"firing", "c", {8, 2}}, ok), "firing 8");
+  EXPECT_EQ(news({"ok", "c", {9, 3}}, ok), "ok 9");
   EXPECT_EQ(news({"firing", "c", {7}}, ok), "") << "this gateway lags behind";
   EXPECT_EQ(news({"ok", "c", {6}}, firing), "");
   EXPECT_EQ(news({"waiting", "c"}, firing), "");
@@ -40,6 +40,25 @@ TEST(Verdict, OfGatewaysAgreesDespiteDifferentBeginnings) {
   EXPECT_EQ(news({.state = "ok", .condition = "c", .well_at = 200}, firing), "ok 100");
   EXPECT_EQ(news({"ok", "c", {130, 1, 130, 200}}, ok), "");
   EXPECT_EQ(news({"firing", "c", {300, 2, 300}}, ok), "firing 300");
+}
+
+TEST(Verdict, OfADeviceThatForgotItsEpisodeOnlyEndsThatEpisode) {
+  const Verdict fresh{"ok", "c", {9, 0}};
+  EXPECT_EQ(news(fresh, {"firing", "c", "device", {7, 1}}), "ok 7");
+  EXPECT_EQ(news(fresh, {"ok", "c", "device", {7, 1}}), "");
+  EXPECT_FALSE(next_alert(fresh, "device", {}, nullptr));
+}
+
+TEST(Verdict, ARecordFromTheFutureHoldsNoMessageBack) {
+  const Alert firing{"firing", "c", "gateway", {9000, 1, 9000}};
+  const Alert ok{"ok", "c", "gateway", {9000, 1, 9000, 9100}};
+  const auto state = [](const Verdict& verdict, const Alert& told) {
+    return next_alert(verdict, "gateway", {}, &told, 1000).value_or(Alert()).state;
+  };
+  EXPECT_EQ(state({"firing", "c", {300, 1, 300}}, ok), "firing");
+  EXPECT_EQ(state({"ok", "c"}, firing), "ok");
+  EXPECT_EQ(state({"ok", "c"}, ok), "");
+  EXPECT_EQ(state({"firing", "c", firing.episode}, firing), "") << "this would repeat for ever";
 }
 
 }  // namespace

@@ -2,6 +2,9 @@
 
 #include <gmock/gmock.h>
 
+#include "gateway/controller.h"
+#include "gateway/rules/teller.h"
+
 namespace dunlin::gateway {
 namespace {
 
@@ -29,10 +32,51 @@ TEST(Channel, RefusesUnsafeSettingsWithoutQuotingSecrets) {
 
 TEST(Channel, AMessageKeepsItsIdAndHasOneLine) {
   const manage::Alert alert{"firing", "a.b > 1", "device", {7}, "2"};
-  const Message message = message_of({"f", "warm", "01", "pond\r\nBcc: x"}, alert, 0);
-  EXPECT_EQ(message.id, message_of({"f", "warm", "01", "renamed"}, alert, 3).id);
-  EXPECT_NE(message.id, message_of({"f", "warm", "02", "pond"}, alert, 0).id);
+  const Message message = message_of({"f", "warm", "01", "pond\r\nBcc: x"}, alert, nullptr);
+  EXPECT_EQ(message.id, message_of({"f", "warm", "01", "renamed"}, alert, nullptr).id);
+  EXPECT_NE(message.id, message_of({"f", "warm", "02", "pond"}, alert, nullptr).id);
   EXPECT_EQ(message.text.find_first_of("\r\n"), std::string::npos);
+}
+
+TEST(Channel, AnEpisodeThatFiresAgainAfterAWithdrawalGetsANewId) {
+  const Subject subject{"f", "warm", "01", "pond"};
+  const manage::Alert firing{"firing", "c", "device", {7}};
+  const manage::Alert withdrawn{"withdrawn", "c", "device", {7}, "", 100};
+  EXPECT_NE(message_of(subject, firing, &withdrawn).id, message_of(subject, firing, nullptr).id);
+}
+
+TEST(Teller, ALaterGatewayBeginsWithTheLastLetterAndReportsItsOutcome) {
+  struct Recorder : Channel {
+    Result<void> deliver(const Message& message, const std::stop_token&) override {
+      return ids += message.id, Result<void>();
+    }
+    std::string ids;
+  };
+  const auto recorder = std::make_shared<Recorder>();
+  std::promise<void> ended;
+  Teller teller("ops", {recorder, {}}, [&] { ended.set_value(); });
+  teller.offer({{{"r", "1"}, {{}, {"a", "", ""}}}, {{"r", "2"}, {{}, {"b", "", ""}}}}, 1, {});
+  ASSERT_EQ(ended.get_future().wait_for(std::chrono::minutes(1)), std::future_status::ready);
+  EXPECT_THAT(recorder->ids, testing::StartsWith("b"));
+  EXPECT_FALSE(teller.collect({}).empty());
+}
+
+TEST(TableWait, EndsAfterAMinuteOfNewGapsAndMayIgnoreAgents) {
+  const auto gap_at = [](int second, Role role) {
+    runtime::NodeReport report;
+    report.now.mono = Instant(std::chrono::seconds(second));
+    report.nodes.emplace_back().role = role;
+    replication::LogStatus& log = report.nodes[0].logs.emplace_back();
+    log.log.track = kTablesTrack;
+    log.behind_since = report.now.mono;
+    return report;
+  };
+  TableWait of_all(false), of_gateways(true);
+  EXPECT_TRUE(of_all.lasts(gap_at(0, Role::agent)));
+  EXPECT_TRUE(of_all.lasts(gap_at(59, Role::agent)));
+  EXPECT_FALSE(of_all.lasts(gap_at(60, Role::agent)));
+  EXPECT_FALSE(of_gateways.lasts(gap_at(0, Role::agent)));
+  EXPECT_TRUE(of_gateways.lasts(gap_at(1, Role::gateway)));
 }
 
 }  // namespace

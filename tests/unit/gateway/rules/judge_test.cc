@@ -12,9 +12,11 @@ class JudgeTest : public testing::Test {
     return {Instant(time), kEarliestPlausibleUtc + time.count()};
   }
   void follow(const std::string& condition) { judge_.follow({condition_ = condition}, at(0)); }
-  // Hands over a reading that the device made at the minute `made`, by its own clock.
-  void arrives(int now, int made, double value, Duration skew = {}) {
-    judge_.take({at(made).utc, "air", "", "", {{"t", value}}}, skew, at(now));
+  // Hands over a reading that the device made at the minute `made`, by its own clock. The device
+  // logged it `lag` minutes later.
+  void arrives(int now, int made, double value, Duration skew = {}, int lag = 0) {
+    const std::uint64_t logged = static_cast<std::uint64_t>(at(made + lag).utc / 1000) << 16;
+    judge_.take({at(made).utc, "air", "", "", {{"t", value}}, logged}, skew, at(now));
   }
   std::string state(int now, Judge::Sight sight = {.up = true, .listening = true}) {
     sight.now = at(now);
@@ -74,6 +76,39 @@ TEST_F(JudgeTest, CountsSilenceOnlyWhileItListens) {
   EXPECT_EQ(state(71), "firing") << "a late backlog is no sign of life";
   arrives(72, 12, 0, -std::chrono::hours(1));
   EXPECT_EQ(state(72), "ok") << "the device's clock is an hour behind";
+}
+
+TEST_F(JudgeTest, ASlowPassOnlyPostponesASilence) {
+  follow("air missing for 10m");
+  arrives(1, 1, 0);
+  EXPECT_EQ(state(1), "ok");
+  EXPECT_EQ(state(11, {.up = true, .listening = true, .read_all = false}), "ok");
+  EXPECT_EQ(state(12), "firing");
+}
+
+TEST_F(JudgeTest, AReadingWithAnOldTimestampIsNotMissing) {
+  follow("air missing for 10m");
+  arrives(200, 20, 0, {}, 180);
+  EXPECT_EQ(state(200), "ok");
+}
+
+TEST_F(JudgeTest, NeitherHistoryNorALaggingTimestampCutsADurationShort) {
+  follow("air.t > 5 for 10m");
+  arrives(100, 1, 9, {}, 99), arrives(100, 20, 9, {}, 80);
+  EXPECT_EQ(state(100), "waiting");
+  arrives(102, 72, 9, {}, 30);
+  EXPECT_EQ(state(102), "ok");
+  EXPECT_EQ(state(113), "firing");
+}
+
+TEST_F(JudgeTest, JudgesNothingWithoutAClockAndBeginsAnewWhenTheClockJumps) {
+  follow("air missing for 10m");
+  judge_.expect("air");
+  judge_.decide({.now = {at(20).mono, 0, false}, .listening = true});
+  EXPECT_EQ(judge_.verdict(condition_).state, "waiting");
+  EXPECT_EQ(state(20), "firing");
+  judge_.follow({condition_}, {at(21).mono, at(5).utc});
+  EXPECT_EQ(judge_.verdict(condition_).state, "waiting");
 }
 
 }  // namespace
