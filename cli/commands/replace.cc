@@ -1,4 +1,4 @@
-// The command `device replace` (docs/replace.md).
+// The command `device replace` (docs/manage.md, "Replace a broken board").
 #include <cstdio>
 
 #include "cli/commands/scope.h"
@@ -16,19 +16,26 @@ struct ReplaceArguments {
 };
 
 struct Board {
-  std::string node, name, replaced_by;
+  std::string node, name, cell, replaced_by;
   bool up = false, revoked = false;
 };
 
 Result<std::vector<Board>> boards_of(const NodeArguments& asked) {
   DUNLIN_ASSIGN(const auto node, NodeClient::open(asked.node));
   DUNLIN_ASSIGN(const nlohmann::json report, node->ask("/v1/nodes"));
+  // An agent knows no other devices. Only a gateway has this list.
+  if (const auto rollouts = ask_gateway(asked, "/v1/rollouts");
+      !rollouts.ok() && rollouts.error().code == Errc::not_found)
+    return {Errc::invalid_argument,
+            asked.node.describe() +
+                " is no gateway; run this command on a gateway, or name one with --context"};
   std::vector<Board> boards;
   for (const nlohmann::json& each : report.at("nodes")) {
     if (each.at("role") != "agent") continue;
     const nlohmann::json successor = each.value("replaced_by", nlohmann::json());
-    boards.push_back({each.at("node"), each.at("name"), successor.is_null() ? "" : successor,
-                      each.at("state") == "up", each.at("revoked")});
+    boards.push_back({each.at("node"), each.at("name"), each.at("cell"),
+                      successor.is_null() ? "" : successor, each.at("state") == "up",
+                      each.at("revoked")});
   }
   return boards;
 }
@@ -61,6 +68,9 @@ Result<void> check_boards(const std::vector<Board>& boards, const Board& old, co
   if (next.revoked) return refuse("the new board " + next.node + " is revoked");
   if (!old.replaced_by.empty())
     return refuse(old.node + " was replaced already; replace its successor " + old.replaced_by);
+  if (old.up && !next.up)
+    return refuse(old.name + " is connected and " + next.name +
+                  " is not; name the broken board first, or start the new one");
   // A repaired board may return to its own device, but one board cannot continue two devices.
   if (next.replaced_by == old.node) return {};
   if (!next.replaced_by.empty() || std::ranges::count(boards, next.node, &Board::replaced_by) > 0)
@@ -84,6 +94,10 @@ Result<int> replace_board(const NodeArguments& asked, const ReplaceArguments& gi
   std::printf("The board %s now continues %s, with its readings, settings and rules.\n",
               next.node.c_str(), query::printable(old.name).c_str());
   if (old.up) std::puts("The old board is still connected. Its readings join the same series.");
+  if (!old.cell.empty() && !next.cell.empty() && old.cell != next.cell)
+    std::printf("The new board stays in the cell %s, so settings and rules for %s do not apply.\n",
+                query::printable(next.cell).c_str(), query::printable(old.cell).c_str());
+  std::printf("`dunlin device replace %s --undo` takes this back.\n", next.node.c_str());
   if (!old.revoked)
     std::printf("The old board's key stays valid until you run `dunlin device revoke %s`.\n",
                 old.node.c_str());

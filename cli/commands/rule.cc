@@ -18,37 +18,83 @@ struct RuleArguments {
   std::vector<std::string> channels;
 };
 
+// Warns if no device has sent the stream or field of a condition, which may be a typing mistake.
+void check_subject(const NodeArguments& asked, const manage::Condition& condition) {
+  const Result<SqlResult> fields = ask_gateway(asked, "/v1/fields");
+  if (!fields.ok()) return;  // the rule is saved, and this is only advice
+  std::vector<std::string> known;
+  for (const SqlValues& row : fields->rows) {
+    const std::string stream = query::plain_text(row.at(0)), field = query::plain_text(row.at(1));
+    if (condition.concerns(stream, field)) return;
+    known.push_back(stream + "." + field);
+    if (condition.is_missing()) known.push_back(stream);
+  }
+  const std::string note =
+      "The rule waits, because no device has sent " + condition.subject + " yet";
+  const std::string hint = config::did_you_mean(condition.subject, known);
+  std::puts(coloured(Colour::yellow, query::printable(note + (hint.empty() ? "." : hint))).c_str());
+}
+
+// Says what a rule has lost because it was added again. `before` is its earlier row.
+void explain_change(const SqlValues& before, const std::string& condition) {
+  const auto text = [&](std::size_t i) {
+    return query::printable(query::plain_text(before.at(i)));
+  };
+  std::string options = "the scope " + text(1);
+  if (!text(2).empty()) options += ", --tell " + text(2);
+  if (!text(3).empty()) options += ", --switch " + text(3);
+  std::printf("This replaces the whole earlier rule, which had %s.\n", options.c_str());
+  if (text(0) != condition)
+    std::puts("The condition is new, so a firing alert is withdrawn until new readings meet it.");
+}
+
 Result<int> add_rule(const NodeArguments& asked, const RuleArguments& given) {
   std::string tell;
   for (const std::string& channel : given.channels) tell += (tell.empty() ? "" : ",") + channel;
   if (!runtime::is_topic_level(given.name))
     return {Errc::invalid_argument, "a rule's name has 1 to 64 letters, digits, '_', '.' or '-'"};
-  DUNLIN_TRY(manage::Condition::parse(given.condition));
+  DUNLIN_ASSIGN(const manage::Condition condition, manage::Condition::parse(given.condition));
   std::string scope = given.scope.of_options();
+  if (given.device.find(',') != std::string::npos)
+    return {Errc::invalid_argument,
+            "a rule takes only one --device; add a rule with its own name for each device, or use "
+            "--cell or --class"};
   if (!given.device.empty()) {
     DUNLIN_ASSIGN(const auto devices, find_devices(asked, given.device));
-    if (!scope.empty() || devices.size() > 1)
+    if (!scope.empty())
       return {Errc::invalid_argument, "name one device, or use one of --cell, --class and --fleet"};
     scope = "device:" + devices[0].name;
   }
+  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+  DUNLIN_ASSIGN(
+      const SqlResult before,
+      tables->query("SELECT condition, scope, tell, switch FROM fleet_rules WHERE name = ?",
+                    {given.name}));
   DUNLIN_TRY(write_plan(asked,
                         "REPLACE INTO fleet_rules(name, condition, scope, tell, switch, asked_by,"
                         " time) VALUES(?, ?, ?, ?, ?, ?, ?)",
                         {given.name, given.condition, scope.empty() ? "fleet" : scope, tell,
                          given.output, asked_by(), utc_now()}));
   std::puts("Saved. `dunlin rule list` shows where it runs, and what is wrong.");
+  if (!before.rows.empty()) explain_change(before.rows[0], given.condition);
+  if (tell.empty() && given.output.empty())
+    std::puts("Without --tell or --switch, only that list shows when the rule fires.");
+  check_subject(asked, condition);
   return kOk;
 }
 
 Result<int> remove_rule(const NodeArguments& asked, const std::string& name) {
   DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
-  DUNLIN_ASSIGN(const SqlResult rules, tables->query("SELECT name FROM fleet_rules"));
+  DUNLIN_ASSIGN(const SqlResult rules, tables->query("SELECT name, switch FROM fleet_rules"));
   std::vector<std::string> names;
   for (const SqlValues& row : rules.rows) names.push_back(query::plain_text(row.at(0)));
-  if (std::ranges::count(names, name) == 0)
+  const auto index = static_cast<std::size_t>(std::ranges::find(names, name) - names.begin());
+  if (index == names.size())
     return {Errc::not_found, "no rule is called " + name + config::did_you_mean(name, names)};
   DUNLIN_TRY(write_plan(asked, "DELETE FROM fleet_rules WHERE name = ?", {name}));
-  std::puts("Removed. Devices switch its output off when they learn of it.");
+  const bool switches = !query::plain_text(rules.rows[index].at(1)).empty();
+  std::puts(switches ? "Removed. Devices switch its output off when they learn of it."
+                     : "Removed.");
   return kOk;
 }
 
@@ -78,7 +124,7 @@ void add_rule_commands(CLI::App& app, Command& chosen) {
                         ->require_subcommand(1);
   const NodeCommand add(
       rule, chosen, "add",
-      "Add a rule, or change the rule with this name. It applies to all devices by default",
+      "Add a rule, or replace the rule with this name. It applies to all devices by default",
       [given](const NodeArguments& asked) { return add_rule(asked, *given); });
   add.app->add_option("name", given->name, "Name of the rule")->required();
   add.app
@@ -90,7 +136,7 @@ void add_rule_commands(CLI::App& app, Command& chosen) {
       ->allow_extra_args(false);
   add.app->add_option("--switch", given->output,
                       "Keep this [[output]] of the device on while the rule fires");
-  add.app->add_option("--device", given->device, "Address this device");
+  add.app->add_option("--device", given->device, "Address this one device");
   given->scope.add_to(*add.app);
 
   const NodeCommand remove(
