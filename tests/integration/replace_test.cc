@@ -57,6 +57,10 @@ TEST(Replace, ANewBoardContinuesSeriesSettingsAndRules) {
   const std::string series = "/v1/series?stream=air&bucket=1h&format=csv&values=count,mean";
   EXPECT_THAT(gateway.get(series).body, HasSubstr("spare"));
 
+  EXPECT_THAT(gateway.dunlin({"device", "replace", "spare", "pond"}).text,
+              HasSubstr("name the broken board first"));
+  EXPECT_THAT(spare.dunlin({"device", "replace", "pond", "spare"}).text, HasSubstr("no gateway"));
+  ASSERT_TRUE(desk.does({"set", "spare", "log.format=json"}));
   EXPECT_THAT(gateway.dunlin({"device", "replace", "pond", "spare"}).text,
               HasSubstr("dunlin device revoke " + old.node()));
   const std::string device = spare.node() + ",pond,";
@@ -71,18 +75,39 @@ TEST(Replace, ANewBoardContinuesSeriesSettingsAndRules) {
     return gateway.dunlin({"status"}).text.starts_with("1 device reports; nothing needs attention");
   }));
   EXPECT_TRUE(desk.sees({"diff", "pond"}, "pond,log.level,debug,debug,device:pond,applied"));
+  EXPECT_THAT(gateway.dunlin({"diff", "pond"}).text, testing::Not(HasSubstr("device:spare")));
   // The rule now watches the new board, and no longer the broken one.
   ASSERT_TRUE(eventually([&] { return webhook.alerts().size() == 3; })) << webhook.heard();
   std::map<std::string, std::string> states;
   for (const nlohmann::json& alert : webhook.alerts()) states[alert["node"]] = alert["state"];
   EXPECT_EQ(states[old.node()], "withdrawn");
   EXPECT_EQ(states[spare.node()], "firing");
+  ASSERT_TRUE(desk.does({"rule", "remove", "silent"}));
+  ASSERT_TRUE(eventually([&] { return webhook.alerts().size() == 4; })) << webhook.heard();
+  EXPECT_THAT(webhook.heard(), testing::EndsWith("silent withdrawn on pond; "));
 
   EXPECT_THAT(gateway.dunlin({"device", "replace", old.node(), "pond"}).text,
               HasSubstr("replaced already"));
   ASSERT_TRUE(desk.does({"device", "replace", "pond", "--undo"}));
   EXPECT_THAT(gateway.get(series).body, HasSubstr(spare.node() + ",spare,t,1,2"));
   EXPECT_EQ(gateway.get_json("/v1/status")["devices"], 2);
+}
+
+TEST(Replace, ABoardThatStillRunsLosesItsRules) {
+  DUNLIN_FLEET(fleet);
+  const Desk desk(fleet);
+  Member &old = fleet.add_agent("pond"), &spare = fleet.add_agent("spare");
+  DUNLIN_ASSERT_OK(fleet.start());
+  const auto reports = [](const Member& board, const std::string& state) {
+    return eventually([&] {
+      return board.sql_integer("SELECT count(*) FROM 'stream_@reports' WHERE state = '" + state +
+                               "'") > 0;
+    });
+  };
+  ASSERT_TRUE(desk.does({"rule", "add", "warm", "air.t > 5"}));
+  ASSERT_TRUE(reports(old, "waiting") && reports(spare, "waiting"));
+  ASSERT_TRUE(desk.does({"device", "replace", "pond", "spare"}));
+  EXPECT_TRUE(reports(old, "removed"));
 }
 
 TEST(Replace, TellsBoardsWithOneNameApartAndFollowsChains) {

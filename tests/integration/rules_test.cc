@@ -1,6 +1,8 @@
 // Rules fire, switch and tell. Uses real programs, mosquitto, and servers for HTTP and SMTP.
 #include <gmock/gmock.h>
 
+#include <filesystem>
+
 #include "common/base/files.h"
 #include "common/base/wall_clock.h"
 #include "tests/integration/desk.h"
@@ -237,6 +239,54 @@ TEST(Rules, AClockThatIsAheadCutsNoDurationShort) {
   EXPECT_TRUE(has_reported(agent, "firing"));
 }
 
+TEST(Rules, ADeviceMissesOnlyStreamsThatItHadAndToleratesJitter) {
+  DUNLIN_FLEET(fleet);
+  const Desk desk(fleet);
+  Member& agent = fleet.add_agent(
+      "pond", {.more = "[[output]]\nname = 'fan'\nline = '4'\nchip = '/dev/null'\n"});
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(desk.does({"rule", "add", "never", "pump missing for 1s", "--switch", "fan"}));
+  ASSERT_TRUE(desk.does({"rule", "add", "gone", "air missing for 2s", "--switch", "fan"}));
+  ASSERT_TRUE(desk.does({"rule", "add", "warm", "air.t > 5"}));
+  ASSERT_TRUE(has_reported(agent, "waiting", 3));
+  const UtcMicros time = utc_now();
+  ASSERT_TRUE(agent.say("air t=0 " + std::to_string(time) + "\n"));
+  ASSERT_TRUE(has_reported(agent, "firing"));
+  ASSERT_TRUE(agent.say("air t=9 " + std::to_string(time - 1000) + "\n"));
+  const auto firings = [&](const std::string& rule) {
+    return agent.sql_integer(
+        "SELECT count(*) FROM 'stream_@reports' WHERE state = 'firing' AND subject = '" + rule +
+        "'");
+  };
+  EXPECT_TRUE(eventually([&] { return firings("warm") == 1; }));
+  EXPECT_EQ(firings("never"), 0);
+}
+
+TEST(Rules, ADeviceThatLostItsVerdictsEndsItsEpisodeAndFiresAgain) {
+  DUNLIN_FLEET(fleet);
+  const Webhook webhook;
+  const Desk desk(fleet);
+  add_sections(desk.gateway, webhook.channel("ops"));
+  const std::string data_dir = fleet.folder().file("board");
+  Member& agent = fleet.add_agent("pond");
+  agent.configure([&](Member::Options& options) { options.data_dir = data_dir; });
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(desk.does({"rule", "add", "warm", "freezer.temperature > -15", "--tell", "ops"}));
+  ASSERT_TRUE(has_reported(agent, "waiting"));
+  std::string heard;
+  for (const auto& [temperature, state] : {std::pair(0, "firing"), {-20, "ok"}, {0, "firing"}}) {
+    ASSERT_TRUE(agent.say(freezer_line(temperature)));
+    heard += std::string("warm ") + state + " on pond; ";
+    DUNLIN_HEARS(webhook, heard);
+    ASSERT_EQ(agent.stop(), 0);
+    ASSERT_TRUE(std::filesystem::remove(data_dir + "/verdicts"));
+    const auto waited =
+        agent.sql_integer("SELECT count(*) FROM 'stream_@reports' WHERE state = 'waiting'");
+    DUNLIN_ASSERT_OK(agent.start());
+    ASSERT_TRUE(has_reported(agent, "waiting", static_cast<int>(waited) + 1));
+  }
+}
+
 TEST(Rules, TheListSaysWhatIsWrong) {
   DUNLIN_FLEET(fleet);
   const Desk desk(fleet);
@@ -261,6 +311,14 @@ TEST(Rules, TheListSaysWhatIsWrong) {
   EXPECT_THAT(desk.gateway.dunlin({"set", "pond", "output.fan.line=5"}).text,
               HasSubstr("cannot set"));
   EXPECT_EQ(desk.gateway.dunlin({"rule", "remove", "e"}).code, 1);
+  ASSERT_TRUE(desk.sees({"sql", "SELECT count(*) FROM stream_air"}, "1"));
+  const std::string added = desk.gateway.dunlin({"rule", "add", "a", "aor.t > 5"}).text;
+  for (const char* note :
+       {"did you mean \"air.t\"?", "--tell pager, --switch siren", "withdrawn", "Without --tell"})
+    EXPECT_THAT(added, HasSubstr(note));
+  EXPECT_EQ(desk.gateway.dunlin({"rule", "remove", "a"}).text, "Removed.\n");
+  EXPECT_THAT(desk.gateway.dunlin({"rule", "add", "a", "air.t > 5", "--device", "pond,barn"}).text,
+              HasSubstr("only one --device"));
 
   const Webhook webhook;
   add_sections(desk.gateway, webhook.channel("ops"));
