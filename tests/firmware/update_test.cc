@@ -20,8 +20,17 @@ class Update : public Firmware, public ::testing::WithParamInterface<std::string
     ASSERT_TRUE(build_version(1, "true"));
     std::filesystem::rename(image(), version(1));
     machine_ = std::make_unique<Machine>(folder_, version(1));
-    DUNLIN_ASSERT_OK(machine_->start());
-    ASSERT_TRUE(samples(1));
+    ASSERT_TRUE(boots(1));
+  }
+
+  // Switches the machine on, and measures how long it takes to sample.
+  testing::AssertionResult boots(int number) {
+    const auto began = std::chrono::steady_clock::now();
+    if (const Result<void> started = machine_->start(); !started.ok())
+      return testing::AssertionFailure() << started.error().message();
+    const testing::AssertionResult sampled = samples(number);
+    boot_ = std::chrono::ceil<std::chrono::seconds>(std::chrono::steady_clock::now() - began);
+    return sampled;
   }
 
   std::string version(int number) const { return folder_.file(std::to_string(number) + ".img"); }
@@ -108,12 +117,14 @@ sed -i 's|^step() { |&cat /data/agent/update/request; |' root/usr/lib/dunlin/upd
     return gateway_->sql_integer("SELECT max(time) FROM stream_probe");
   }
   void returns_from(int number, const std::string& fault, const std::string& reason,
-                    const std::string& return_after = "40s") {
+                    std::chrono::seconds return_after) {
     SCOPED_TRACE(fault);
     add_version(number, fault);
-    ASSERT_TRUE(ends(roll_out(number, return_after), reason));
+    ASSERT_TRUE(ends(roll_out(number, std::to_string(return_after.count()) + "s"), reason));
     ASSERT_TRUE(samples(1));
   }
+
+  std::chrono::seconds boot_{};
 };
 
 TEST_P(Update, GoodVersionsAreKeptAfterOneBootEach) {
@@ -132,8 +143,7 @@ TEST_P(Update, GoodVersionsAreKeptAfterOneBootEach) {
 
   ASSERT_TRUE(ends(roll_out(1), "kept"));
   machine_->cut_power();
-  DUNLIN_ASSERT_OK(machine_->start());
-  ASSERT_TRUE(samples(1));
+  ASSERT_TRUE(boots(1));
   EXPECT_EQ(epochs(), 1);
 }
 
@@ -143,13 +153,14 @@ TEST_P(Update, BrokenAgentsReturnToTheOldVersion) {
     return "echo 'killall -" + signal + " dunlin-agent' >>$probe";
   };
   const std::pair<std::string, const char*> faults[] = {
-      {hit_by("SEGV"), "not healthy within 40 s"},
-      {hit_by("STOP"), "not healthy within 40 s"},
+      {hit_by("SEGV"), "not healthy within"},
+      {hit_by("STOP"), "not healthy within"},
       {"rm $probe", "the input probe delivers no readings"},
       {"sed -i /network/d root/etc/inittab", "cannot reach the broker"}};
   int number = 1;
   for (const auto& [fault, reason] : faults)
-    ASSERT_NO_FATAL_FAILURE(returns_from(++number, fault, reason));
+    ASSERT_NO_FATAL_FAILURE(
+        returns_from(++number, fault, reason, boot_ + std::chrono::seconds(20)));
   EXPECT_EQ(epochs(), 1);
 }
 
@@ -158,12 +169,14 @@ TEST_P(Update, TheWatchdogEndsABootThatHangs) {
   const auto in_initrd = [](const std::string& commands) {
     return "sed -i '/^exec switch_root/i " + commands + "' initrd/init";
   };
-  ASSERT_NO_FATAL_FAILURE(returns_from(2, in_initrd("sleep 9999"), "did not start", "1h"));
+  ASSERT_NO_FATAL_FAILURE(
+      returns_from(2, in_initrd("sleep 9999"), "did not start", std::chrono::hours(1)));
   EXPECT_EQ(on_console("the boot hangs"), 1U);
   if (GetParam() == "qemu-armhf") return;  // its watchdog is part of the kernel
   const std::string stop_kernel =
       "echo 0 >/root/proc/sys/kernel/panic; echo c >/root/proc/sysrq-trigger";
-  ASSERT_NO_FATAL_FAILURE(returns_from(3, in_initrd(stop_kernel), "did not start", "1h"));
+  ASSERT_NO_FATAL_FAILURE(
+      returns_from(3, in_initrd(stop_kernel), "did not start", std::chrono::hours(1)));
   EXPECT_EQ(on_console("end Kernel panic"), 1U);
 }
 
@@ -185,7 +198,6 @@ TEST_P(Update, PowerCutsLoseNeitherTheDeviceNorAReading) {
   const Phase set{"kind=settings", 0.03}, plan{"step=plan", 0.4}, write{"step=install", 1},
       reboot{"asks for a reboot", 1}, keep{"the new version is healthy", 0.1};
   std::size_t boot_began = 0;
-  std::chrono::duration<double> boot = std::chrono::seconds(10);
   int cut = 0;
   for (const Phase& phase : {set, plan, set, write, plan, set, write, reboot, set, plan, write, set,
                              plan, set, write, keep, set}) {
@@ -201,7 +213,7 @@ TEST_P(Update, PowerCutsLoseNeitherTheDeviceNorAReading) {
     ASSERT_TRUE(in_time([&] {
       return machine_->console().find(phase.text, from) != std::string::npos || has_ended(rollout);
     })) << explain();
-    std::this_thread::sleep_for(boot * phase.boots * static_cast<double>(random.below(100)) / 100);
+    std::this_thread::sleep_for(boot_ * phase.boots * static_cast<double>(random.below(100)) / 100);
     machine_->cut_power();
     std::printf("cut %d after %s; %s\n", ++cut, phase.text.c_str(), report(rollout).c_str());
     std::fflush(stdout);
@@ -209,10 +221,7 @@ TEST_P(Update, PowerCutsLoseNeitherTheDeviceNorAReading) {
     const std::int64_t acknowledged = readings();
     EXPECT_GE(machine_->readings_on_disk(folder_).value(), acknowledged) << "cut " << cut;
     boot_began = machine_->console().size();
-    const auto began = std::chrono::steady_clock::now();
-    DUNLIN_ASSERT_OK(machine_->start());
-    ASSERT_TRUE(samples(0)) << "cut " << cut;
-    boot = std::chrono::steady_clock::now() - began;
+    ASSERT_TRUE(boots(0)) << "cut " << cut;
   }
   ASSERT_TRUE(in_time([&] { return has_ended(rollout); })) << explain();
   ASSERT_TRUE(ends(roll_out(2), "kept"));
