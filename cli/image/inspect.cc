@@ -45,14 +45,15 @@ Result<Inspected> inspect_disk(const std::string& disk, const std::string& boot)
   DUNLIN_ASSIGN(inspected.layout, read_layout(disk));
   DUNLIN_TRY(unpack_boot(disk, inspected.layout, boot));
   const Layout::Partition roots[] = {Layout::root_a, Layout::root_b};
+  Error damage{Errc::malformed, "the image has no system to boot"};
   for (const char* name : {"a", "b"}) {
-    if (!fs::exists(boot + "/" + name)) continue;
-    DUNLIN_ASSIGN(
-        Inspected::Slot slot,
-        inspect_slot(disk, inspected.layout.partitions[roots[name[0] - 'a']], boot + "/" + name));
-    inspected.slots.push_back(std::move(slot));
+    Result<Inspected::Slot> slot =
+        inspect_slot(disk, inspected.layout.partitions[roots[name[0] - 'a']], boot + "/" + name);
+    // A power cut during an update may leave the other slot without a readable manifest.
+    if (slot.ok()) inspected.slots.push_back(*std::move(slot));
+    if (!slot.ok() && slot.error().code != Errc::not_found) damage = slot.error();
   }
-  if (inspected.slots.empty()) return {Errc::malformed, "the image has no system to boot"};
+  if (inspected.slots.empty()) return damage;
   if (fs::exists(boot + "/" + kBundleFile)) {
     DUNLIN_ASSIGN(const std::string text, read_file(boot + "/" + kBundleFile));
     DUNLIN_ASSIGN(const security::Bundle bundle, security::read_bundle(text));
