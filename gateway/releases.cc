@@ -68,7 +68,8 @@ void Releases::run(const std::stop_token& stop) {
     const std::map<std::string, Bytes> arrived = std::exchange(arrived_, {});
     lock.unlock();
     const auto check = [&](const Result<void>& done) {
-      if (!done.ok() && warnings_.pass(std::string(to_string(done.error().code)), steady_now()))
+      const bool passes = done.ok() || done.error().code == Errc::backpressure;
+      if (!passes && warnings_.pass(std::string(to_string(done.error().code)), steady_now()))
         log::warn("release_not_shared", {{"error", done.error().message()}});
       return done.ok();
     };
