@@ -2,6 +2,8 @@
 
 #include <charconv>
 
+#include <filesystem>
+
 #include "common/base/wall_clock.h"
 #include "common/runtime/topics.h"
 #include "common/security/bundle.h"
@@ -29,6 +31,14 @@ Result<std::uint64_t> number_parameter(const http::Request& request, const std::
   const auto [end, problem] = std::from_chars(text.data(), text.data() + text.size(), number);
   if (problem == std::errc() && *end == '\0' && number <= update::kFileBytesMax) return number;
   return {Errc::invalid_argument, name + " must be a number of bytes, at most 256 MiB"};
+}
+
+// Keeps releases from taking the free space that min_free_bytes reserves.
+Result<void> check_room(const std::filesystem::path& folder, std::uint64_t free_min) {
+  std::error_code unknown;
+  const std::uintmax_t free = std::filesystem::space(folder.parent_path(), unknown).available;
+  if (free >= free_min) return {};
+  return {Errc::storage_full, "the gateway's disk has no room for a release above min_free_bytes"};
 }
 
 }  // namespace
@@ -104,14 +114,16 @@ Result<void> Releases::take_stock() {
   }
   const std::lock_guard lock(blobs_mutex_);
   std::set<Hash> kept;
-  std::map<std::string, int> of_class;
+  // Stopped rollouts count separately, so that they cannot push out the release that devices run.
+  std::map<std::pair<std::string, bool>, int> of_class;
   std::set<std::pair<std::string, std::string>> scopes;
   missing_.clear();
   for (const manage::Plan::Rollout& rollout : plan.rollouts) {
     const bool offered =
         scopes.emplace(rollout.scope, rollout.device_class).second && rollout.stopped.empty();
     const Result<Hash> hash = update::hash_from(rollout.update.manifest);
-    if ((++of_class[rollout.device_class] > kReleasesOfClass && !offered) || !hash.ok()) continue;
+    const int newer = of_class[{rollout.device_class, rollout.stopped.empty()}]++;
+    if ((newer >= kReleasesOfClass && !offered) || !hash.ok()) continue;
     std::vector<update::Blob> blobs{{*hash, update::kManifestBytesMax}};
     const auto manifest = update::read_part(blobs_.path(*hash), {0, update::kManifestBytesMax});
     if (manifest.ok()) {
@@ -134,6 +146,7 @@ Result<void> Releases::take(const std::string& topic, ByteView payload) {
   if (topic == filters_[0]) {
     const std::lock_guard lock(blobs_mutex_);
     unanswered_ = 0;
+    DUNLIN_TRY(check_room(blobs_.folder(), options_.disk_free_min));
     return download_.take(piece);
   }
   const Result<update::Piece> reply = update::answer(piece, blobs_, self_);
@@ -173,6 +186,7 @@ Result<std::string> Releases::upload(const http::Request& request) {
   DUNLIN_ASSIGN(blob.size, number_parameter(request, "size"));
   DUNLIN_ASSIGN(const std::uint64_t offset, number_parameter(request, "offset"));
   const std::lock_guard lock(blobs_mutex_);
+  DUNLIN_TRY(check_room(blobs_.folder(), options_.disk_free_min));
   DUNLIN_TRY(blobs_.append(blob, offset, as_bytes(request.body)));
   const std::optional<std::uint64_t> size = blobs_.size(blob.hash);
   return "{\"complete\":" + std::string(size ? "true" : "false") +

@@ -153,6 +153,8 @@ Result<Duration> Updates::fetch(const update::Status& status) {
   if (device_.database().node().revoked(status.signer))
     return {Errc::revoked, "the key that signed the release was revoked"};
   end_download();
+  // Store the list now, because the agent may restart before it learns that the install has ended.
+  if (note_working_inputs(status)) tell("downloading", progress_.detail);
   request.step = "install";
   DUNLIN_TRY(ask(request));
   return kLookAtStatus;
@@ -193,16 +195,25 @@ void Updates::end_download() {
   damaged_ = 0;
 }
 
+bool Updates::note_working_inputs(const update::Status& status) {
+  // An input that delivers seldom may stay silent during the trial without being broken.
+  const Duration recently = (status.return_after - status.healthy_for) / 2;
+  const std::size_t before = progress_.inputs.size();
+  for (const auto& [id, age] : device_.sampler().working()) {
+    if (age <= recently && !has_worked(id)) progress_.inputs += id + ",";
+  }
+  return progress_.inputs.size() != before;
+}
+
+bool Updates::has_worked(const std::string& input) const {
+  return ("," + progress_.inputs).find("," + input + ",") != std::string::npos;
+}
+
 Duration Updates::switch_over(const update::Status& status) {
   const Instant now = steady_now();
   if (!switch_at_) {
     switch_at_ = now + kTellGatewayWithin;
-    // An input that delivers seldom may stay silent during the trial without being broken.
-    const Duration recently = (status.return_after - status.healthy_for) / 2;
-    progress_.inputs.clear();
-    for (const auto& [id, age] : device_.sampler().working()) {
-      if (age <= recently) progress_.inputs += id + ",";
-    }
+    note_working_inputs(status);
     tell("trying", "the device restarts with the new version");
   }
   if (now < *switch_at_ && !device_.reports_delivered()) return kLookAtStatus;
@@ -215,8 +226,7 @@ Duration Updates::switch_over(const update::Status& status) {
 std::string Updates::ailment() {
   const std::map<std::string, Duration> working = device_.sampler().working();
   for (const AgentConfig::ConfiguredInput& input : device_.config().inputs) {
-    const bool worked = ("," + progress_.inputs).find("," + input.id + ",") != std::string::npos;
-    if (worked && !working.contains(input.id))
+    if (has_worked(input.id) && !working.contains(input.id))
       return "the input " + input.id + " delivers no readings";
   }
   if (working.empty()) return "no input delivers readings";

@@ -37,6 +37,10 @@ class Updates final : public Part {
   Result<Duration> fetch(const update::Status& status);
   Result<Duration> download(const update::Blob& blob);
   void end_download();
+  // Adds the inputs that deliver now to those that the new version must read. Returns whether the
+  // list has grown.
+  bool note_working_inputs(const update::Status& status);
+  bool has_worked(const std::string& input) const;
   Duration switch_over(const update::Status& status);
   Result<Duration> prove_health(const update::Status& status);
   std::string ailment();

@@ -9,9 +9,12 @@ std::string command_line(const BootFiles& files) {
          " dunlin.slot=" + files.slot + "\n";
 }
 
+// Empty lines fill the entry's sector, so that longer kernel arguments do not make the file grow.
 std::string uefi_entry(const BootFiles& files) {
-  return "title Dunlin, slot " + files.slot + "\nlinux /" + files.slot + "/kernel\ninitrd /" +
-         files.slot + "/initrd\noptions " + command_line(files);
+  std::string entry = "title Dunlin, slot " + files.slot + "\nlinux /" + files.slot +
+                      "/kernel\ninitrd /" + files.slot + "/initrd\noptions " + command_line(files);
+  if (entry.size() < kSectorBytes) entry.resize(kSectorBytes, '\n');
+  return entry;
 }
 
 // The setting os_prefix selects the folder with the kernel.

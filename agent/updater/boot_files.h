@@ -17,7 +17,7 @@ inline constexpr char kArgumentsFile[] = "arguments";
 inline constexpr char kTargetFile[] = "etc/dunlin/target";
 // The file on the boot partition with the state of the latest update. It always has this size.
 inline constexpr char kRecordFile[] = "update.txt";
-inline constexpr std::size_t kRecordBytes = 512;
+inline constexpr std::size_t kSectorBytes = 512, kRecordBytes = kSectorBytes;
 
 struct BootFiles {
   using Texts = std::map<std::string, std::string>;  // by path on the boot partition

@@ -130,6 +130,10 @@ Result<void> ImageSlots::write_texts(const BootFiles::Texts& texts) const {
 
 Result<void> ImageSlots::try_other() {
   DUNLIN_ASSIGN(const BootFiles files, boot_files(other()));
+  for (const auto& [name, text] : files.chosen()) {
+    if (text.size() > kSectorBytes)
+      return {Errc::too_large, "the kernel arguments are too long for an atomic change of " + name};
+  }
   DUNLIN_TRY(write_texts(files.of_slot()));
   DUNLIN_TRY(write_texts(files.tried()));
   if (loader_ == Loader::raspberrypi) DUNLIN_TRY(update::replace_file(run("tryboot"), ""));

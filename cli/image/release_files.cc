@@ -16,6 +16,9 @@ Result<void> add_folder(const std::filesystem::path& folder, bool with_modes, Re
   std::error_code missing;
   for (const auto& each : fs::recursive_directory_iterator(folder, missing)) {
     if (!each.is_regular_file()) continue;
+    // A link could otherwise send any file of this machine to the devices, such as a key.
+    if (!fs::canonical(each.path()).string().starts_with(fs::canonical(folder).string() + "/"))
+      return {Errc::malformed, each.path().filename().string() + " links out of the release"};
     ReleaseFiles::File& file = out.files[each.path().lexically_relative(folder)];
     DUNLIN_ASSIGN(file.content, read_file(each.path()));
     file.executable =
