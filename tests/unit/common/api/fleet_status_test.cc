@@ -101,7 +101,7 @@ class EventStreamTest : public FleetStatusTest {
     EXPECT_TRUE(test::eventually([&] { return !(text = client.more(false).value()).empty(); }));
     return text;
   }
-  EventStream events_{node_, [] {}};
+  EventStream events_{node_, "", [] {}};
 };
 
 TEST_F(EventStreamTest, SendsTheStatusAndThenChanges) {
