@@ -7,6 +7,7 @@ import { Page } from "../page";
 import { editRow, textOf } from "./row_editor";
 
 const PAGE_ROWS = 50, CONFLICTS_SHOWN = 20;
+const BUILT_IN = /^fleet_(alerts|commands|replacements|rollouts|rules|settings)$/;
 
 const show = (literal: string) => (literal === "NULL" ? muted("NULL") : textOf(literal));
 
@@ -62,7 +63,9 @@ export function browse(page: Page) {
     name ||= [...all.keys()][0] ?? "";
     columns = all.get(name) ?? [];
     toolbar.hidden = !columns.length;
-    update(tabs, [...all.keys()].map(each =>
+    // The tables that manage devices have commands of their own, so they get a tab only by a link.
+    const shown = [...all.keys()].filter(each => each === name || !BUILT_IN.test(each));
+    update(tabs, shown.map(each =>
       h("a", { href: `#/tables?table=${each}`, "aria-current": each === name && "page" }, each)));
     if (!columns.length) {
       return update(list, all.size ? placeholder(`There is no table ${name}`)
