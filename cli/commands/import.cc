@@ -16,7 +16,7 @@ namespace dunlin::cli {
 
 namespace {
 
-constexpr std::size_t kImportValuesMax = 2000;  // most values in one INSERT
+constexpr std::size_t kImportValuesMax = 2000;  // maximum number of values in one INSERT
 constexpr std::size_t kRecordBytesMax = 128 * 1024;
 
 // Converts an unquoted CSV field to an SQL value. It becomes a number only if the conversion

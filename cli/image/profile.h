@@ -19,7 +19,8 @@ struct Profile {
   std::string cpu;
   std::uint64_t ram = 0;
   std::uint64_t flash = 0;
-  std::uint64_t wear_per_day = 0;    // most bytes to write a day without wearing out the flash
+  // The maximum number of bytes to write a day without wearing out the flash.
+  std::uint64_t wear_per_day = 0;
   std::string console;               // the kernel's console device: "ttyAMA0"
   std::vector<std::string> sensors;  // the types of [[input]] that suit this hardware
 

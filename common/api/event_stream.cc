@@ -18,7 +18,8 @@ constexpr auto kStatusSpacing = 500ms;
 // computation waits kStatusRests * 100 ms.
 constexpr int kStatusRests = 20;
 constexpr std::size_t kEventBytesMax = 128 << 10;  // size of the buffer for slow clients
-constexpr std::size_t kNamedNodesMax = 200;        // most nodes that one event about readings lists
+// The maximum number of nodes to list in one event about new readings.
+constexpr std::size_t kNamedNodesMax = 200;
 
 std::string event_text(const char* name, std::string data) {
   data.insert(0, std::string("event: ") + name + "\ndata: ").append("\n\n");

@@ -23,9 +23,10 @@ inline constexpr std::size_t kAuthorityLogBytesMax = kAuthorityMessageBytesMax -
 // one.
 inline constexpr std::uint64_t kSeqMax = 1ULL << 62;
 
-inline constexpr std::size_t kFieldsMax = 256;     // most fields in a stream
+inline constexpr std::size_t kFieldsMax = 256;     // maximum number of fields in a stream
 inline constexpr std::size_t kNameBytesMax = 128;  // longest name of a node, stream, field or unit
 inline constexpr std::size_t kEntryReadingsMax = 1000;
-inline constexpr std::size_t kRevokedLogsMax = 256;  // most logs that one revocation can list
+// The maximum number of logs that one revocation can list.
+inline constexpr std::size_t kRevokedLogsMax = 256;
 
 }  // namespace dunlin

@@ -24,10 +24,11 @@ constexpr int kLooksMax = 8;
 // To compare a subtree of the hash trie with a peer, a node lists the subtree's logs if there are
 // at most this many. Otherwise it sends the hashes of the subtree's children.
 constexpr std::size_t kListedMax = 8;
-// The most logs that we list when we reply to a peer's list for one subtree of the hash trie. For a
-// larger subtree we send the hashes of its children instead.
+// The maximum number of logs that we list when we reply to a peer's list for one subtree of the
+// hash trie. For a larger subtree we send the hashes of its children instead.
 constexpr std::size_t kCountedMax = 64;
-constexpr std::size_t kListedGapsMax = 64;  // most gaps that a message lists for one log
+// The maximum number of gaps that a message lists for one log.
+constexpr std::size_t kListedGapsMax = 64;
 
 std::size_t size_of(const Digest& digest) {
   std::size_t bytes = 64 + digest.places.size() * 170;

@@ -33,7 +33,7 @@ class BranchCheck {
   std::optional<bool> on_read_finished(const ReadFinished& finished);
 
  private:
-  static constexpr std::size_t kEndsMax = 64;  // most hashes to cache for one log
+  static constexpr std::size_t kEndsMax = 64;  // maximum number of hashes to cache for one log
   static constexpr std::int64_t kReadsPerSecond = 10, kReadsBurst = 256;
   struct Reading {
     LogId log;

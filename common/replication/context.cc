@@ -6,7 +6,7 @@ namespace dunlin::replication {
 
 namespace {
 
-constexpr std::size_t kGapsMax = 256;  // most gaps to report for one log
+constexpr std::size_t kGapsMax = 256;  // maximum number of gaps to report for one log
 
 // Describes a log to a peer by its newest entry and its gaps. `room` is the number of gaps that
 // still fit into the message. If the log has more gaps, the description ends before the first one

@@ -16,7 +16,7 @@ constexpr Duration kFetchTimeout = std::chrono::seconds(3);
 // If a peer delivers none of the requested entries for this long, we may ask other peers for them.
 constexpr Duration kPatience = std::chrono::seconds(10);
 constexpr Duration kFetchBackoffMax = std::chrono::seconds(300);
-// The most ranges of entries that one request asks for in one log.
+// The maximum number of ranges of entries that one request asks for in one log.
 constexpr std::size_t kWantIntervalsMax = 512;
 
 // Returns at most `max` intervals: the newest ones, and the oldest one because the log's author may

@@ -22,7 +22,8 @@ struct ReceiverOptions {
   std::uint64_t chunk_bytes = 128 * 1024;
   std::size_t sessions_max = 16;  // peers to fetch from at the same time
   std::size_t logs_max = 100'000;
-  std::size_t pieces_max = 4096;  // most separate ranges of stored or lost entries in a log
+  // The maximum number of separate ranges of stored or lost entries in a log.
+  std::size_t pieces_max = 4096;
   // Limits how many bytes of refused segments this node quarantines for each peer. Otherwise one
   // peer could wear out the flash and push other peers' segments out of the quarantine.
   std::int64_t quarantine_per_second = 16 * 1024;

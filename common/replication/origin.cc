@@ -26,8 +26,8 @@ constexpr std::size_t kWriteBytes = 64 * 1024;
 constexpr Duration kLate = seconds(1);
 constexpr Duration kRetryFirst = seconds(1);
 constexpr Duration kRetryMax = seconds(30);
-// After losing its database, a node closes the old logs that only gateways still store. Each one
-// counts against the number of logs that peers accept per node, so the node stops at this many.
+// After losing its database, a node closes the old logs that only gateways still store. It closes
+// at most this many, because peers accept only a limited number of logs from one node.
 constexpr std::ptrdiff_t kLogsNamedMax = 192;
 
 }  // namespace

@@ -20,8 +20,9 @@ constexpr std::uint64_t kTrimShare = 32;
 // The overflow policy drop_alternate thins out a log by deleting every other range of entries. Each
 // range is 1/16 of the log.
 constexpr std::uint64_t kStretches = 16;
-constexpr std::uint64_t kNearShare = 8;     // storage is nearly full when 1/8 of its limit is left
-constexpr std::size_t kLostRangesMax = 64;  // most ranges in one report of lost entries
+constexpr std::uint64_t kNearShare = 8;  // storage is nearly full when 1/8 of its limit is left
+// The maximum number of ranges in one report of lost entries.
+constexpr std::size_t kLostRangesMax = 64;
 
 bool is_near(std::uint64_t used, std::uint64_t bound) {
   return bound > 0 && used > bound - bound / kNearShare;

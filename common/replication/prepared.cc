@@ -11,8 +11,8 @@ namespace dunlin::replication {
 
 namespace {
 
-// The most signatures that we check in advance for one message. Unrequested messages have few
-// segments. In longer messages, the hash chain lets one signature prove several segments.
+// The maximum number of signatures that we check in advance for one message. Unrequested messages
+// have few segments. In longer messages, the hash chain lets one signature prove several segments.
 constexpr std::size_t kChecksMax = 16;
 
 }  // namespace

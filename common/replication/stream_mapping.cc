@@ -12,7 +12,8 @@ namespace dunlin::replication {
 
 namespace {
 
-constexpr std::size_t kRowOverhead = 12;  // most bytes for a row's array header and timestamp
+// The maximum number of bytes for a row's array header and timestamp.
+constexpr std::size_t kRowOverhead = 12;
 
 std::size_t cell_bytes(const Cell& cell) {
   switch (cell.kind) {
@@ -29,8 +30,8 @@ std::size_t cell_bytes(const Cell& cell) {
   return 1;
 }
 
-// The most bytes that a decimal number takes in an entry after it is scaled to its field's number
-// of decimal places. A number that overflows an int64 is stored as text.
+// The maximum number of bytes that a decimal number takes in an entry after it is scaled to its
+// field's number of decimal places. A number that overflows an int64 is stored as text.
 constexpr std::size_t kScaledBytesMax = 24;
 
 // Ranks field types. A field's type changes only to a higher rank when a value does not fit. Text

@@ -8,7 +8,8 @@ namespace {
 constexpr Duration kFollowPeriod = std::chrono::seconds(30);
 constexpr Duration kFollowPeriodMax = std::chrono::seconds(300);
 
-// The most logs for which an agent tracks whether a gateway's table changes have arrived.
+// The maximum number of logs for which an agent tracks whether a gateway's table changes have
+// arrived.
 constexpr std::size_t kAwaitedMax = 100'000;
 
 }  // namespace

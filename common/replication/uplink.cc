@@ -20,7 +20,8 @@ constexpr Duration kProbeFirst = seconds(2);
 constexpr Duration kVectorPeriod = seconds(30);
 constexpr Duration kVectorPeriodMax = seconds(300);
 constexpr std::size_t kPushMessageBytes = 64 * 1024;
-constexpr std::size_t kGatewaysAsked = 16;  // most gateways to ask for acknowledgements at once
+// The maximum number of gateways to ask for acknowledgements at once.
+constexpr std::size_t kGatewaysAsked = 16;
 
 // Returns the entries that the gateway reports holding.
 IntervalSet held_there(const Vector::Item& item, const LogState& state) {

@@ -9,7 +9,8 @@ namespace dunlin::storage {
 namespace {
 
 constexpr std::size_t kWindow = 512;
-constexpr std::size_t kDeletesMax = 128;  // most segments to delete in one compaction step
+// The maximum number of segments to delete in one compaction step.
+constexpr std::size_t kDeletesMax = 128;
 
 // The entries of neighbouring segments, joined as far as they fit into one segment.
 struct Run {

@@ -139,8 +139,8 @@ Result<void> LocalChange::check(const Row& row) const {
   }
   if (table.definition.rule != RowRule::gateways || self_.role != Role::agent) return {};
   // In this table, a gateway's write beats an agent's, so refuse an agent's write that would have
-  // no effect. Deletes and MAX or MIN columns always count. Counters do too, unless this node last
-  // added to the counter while it was a gateway.
+  // no effect. The agent may always delete the row, and write MAX and MIN columns. It may also add
+  // to a counter, except if its own last addition came from a time when it was a gateway.
   for (const CellState& cell : row.state.cells) {
     if (cell.stamp.time < kGatewayStamps) continue;
     const auto loses = [&](const Write& write) {

@@ -9,7 +9,7 @@ namespace dunlin::table {
 
 namespace {
 
-constexpr std::size_t kStatementsMax = 100;  // most prepared statements to cache
+constexpr std::size_t kStatementsMax = 100;  // maximum number of prepared statements to cache
 
 struct DeleteSession {
   void operator()(sqlite3_session* session) const { sqlite3session_delete(session); }

@@ -23,7 +23,8 @@ using namespace replication;
 constexpr Epoch kOwnEpoch{1};
 constexpr std::size_t kWritingBytesMax = 4096;
 constexpr std::size_t kWaitingBytesMax = 2048;
-constexpr int kOutputsMax = 2000;  // most outputs that the replica may produce for one operation
+// The maximum number of outputs that the replica may produce for one operation.
+constexpr int kOutputsMax = 2000;
 constexpr int kDeadlinesAtOnceMax = 200;
 // Once the storage works again, all readings must become durable within this many rounds.
 constexpr int kPatience = 400;

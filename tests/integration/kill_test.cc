@@ -24,8 +24,8 @@ using test::Talker;
 constexpr unsigned kSeed = 20260101;
 constexpr int kRounds = 14;
 
-// Returns how many log entries with readings of `node` the `member` reports. `what` selects the
-// stored entries or the acknowledged ones.
+// Asks `member` how many log entries it has with the readings of `node`. `what` selects the stored
+// entries or the acknowledged ones.
 std::int64_t entries(const Member& member, const std::string& node, const std::string& what) {
   std::int64_t sum = 0;
   const auto printed = member.command({"status", "--json"});

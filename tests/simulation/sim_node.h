@@ -47,7 +47,7 @@ struct SimNodeOptions {
   bool light = false;             // use an in-memory store and fake signatures
   bool real_store = false;        // use SQLite even if the option `light` is set
   Duration space_every{0};        // how often the replica learns its disk usage; 0 = never
-  std::size_t outputs_max = 400;  // most outputs that one step may produce
+  std::size_t outputs_max = 400;  // maximum number of outputs that one step may produce
 };
 
 // Tells the cluster about events of a node.

@@ -19,7 +19,7 @@ constexpr std::chrono::milliseconds kHandshakePoll{1};
 constexpr int kHandshakePolls = 100;
 // Buffer space for pings, acks and kernel overhead.
 constexpr std::size_t kSocketReserve = 32 << 10;
-constexpr std::size_t kFiltersMax = 64;  // most topic filters in one SUBSCRIBE
+constexpr std::size_t kFiltersMax = 64;  // maximum number of topic filters in one SUBSCRIBE
 constexpr int kReasonRefused = 0x80;     // this and higher MQTT 5 reason codes are failures
 
 // Allows the ciphers of TLS 1.2 and 1.3. Paho has no option for the oldest TLS version, and the

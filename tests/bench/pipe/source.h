@@ -31,9 +31,11 @@ struct PipeSourceOptions {
   std::int64_t readings = 0;          // number of readings to append in this run
   std::size_t rows_per_commit = 100;  // ignored in the mode `trickle`, which commits each row
   std::size_t readings_per_message = 100;
-  std::size_t window = 100;           // most messages that may await the broker's acknowledgement
-  std::size_t unconfirmed_max = 400;  // most messages that may await the receiver's confirmation
-  std::uint64_t seed = 1;             // seed of the simulated readings
+  // The maximum number of messages that may await the broker's acknowledgement.
+  std::size_t window = 100;
+  // The maximum number of messages that may await the receiver's confirmation.
+  std::size_t unconfirmed_max = 400;
+  std::uint64_t seed = 1;  // seed of the simulated readings
   std::chrono::milliseconds trickle_period{100};
   std::chrono::seconds time_limit{600};
   std::FILE* out = stdout;

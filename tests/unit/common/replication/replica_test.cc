@@ -421,7 +421,7 @@ class Credulous final : public Verifier {
 
 class PeerTableTest : public PresenceTest {
  protected:
-  // The most peers that a node tracks, as documented in replication.md.
+  // The maximum number of peers that a node tracks, as documented in replication.md.
   static constexpr std::size_t kPeers = 16'384;
 
   PeerTableTest() { verifier_ = std::make_unique<Credulous>(); }
