@@ -1,6 +1,6 @@
 dunlin_library(gateway COLD
   SOURCES
-    controller.cc device_endpoints.cc plan_reader.cc releases.cc
+    controller.cc device_endpoints.cc plan_reader.cc releases.cc remote_server.cc
     rules/alerts.cc rules/channel.cc rules/curl_channels.cc rules/judge.cc rules/mqtt_channel.cc
     rules/survey.cc rules/teller.cc
   DEPS dunlin::api dunlin::manage dunlin::runtime dunlin::shared_tables dunlin::update

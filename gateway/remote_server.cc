@@ -1,0 +1,155 @@
+#include "gateway/remote_server.h"
+
+#include "common/base/files.h"
+#include "common/base/host_port.h"
+#include "common/security/private_file.h"
+#include "gateway/curl_list.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+// Splits "http://a,http://b" into its URLs. Other commas belong to a URL.
+std::vector<std::string> split_urls(const std::vector<std::string>& texts,
+                                    const std::string& scheme) {
+  std::vector<std::string> urls;
+  for (std::string text : texts) {
+    for (std::size_t comma; (comma = text.find("," + scheme)) != text.npos;) {
+      urls.push_back(text.substr(0, comma));
+      text.erase(0, comma + 1);
+    }
+    urls.push_back(std::move(text));
+  }
+  return urls;
+}
+
+// Returns the host of a URL, or nothing if the URL is invalid or has another scheme.
+std::optional<std::string> host_of_url(const std::string& url, const std::string& scheme) {
+  const std::unique_ptr<CURLU, decltype(&curl_url_cleanup)> parsed(curl_url(), curl_url_cleanup);
+  char* host = nullptr;
+  if ((!url.starts_with(scheme + "://") && !url.starts_with(scheme + "s://")) ||
+      curl_url_set(parsed.get(), CURLUPART_URL, url.c_str(), 0) != CURLUE_OK ||
+      curl_url_get(parsed.get(), CURLUPART_HOST, &host, 0) != CURLUE_OK)
+    return std::nullopt;
+  const std::unique_ptr<char, decltype(&curl_free)> owner(host, curl_free);
+  return host;
+}
+
+Errc errc_of(CURLcode code) {
+  if (code == CURLE_COULDNT_CONNECT || code == CURLE_COULDNT_RESOLVE_HOST)
+    return Errc::not_connected;
+  if (code == CURLE_ABORTED_BY_CALLBACK) return Errc::closed;
+  return code == CURLE_OPERATION_TIMEDOUT ? Errc::timeout : Errc::io;
+}
+
+}  // namespace
+
+std::string secret_in(config::Table& table, const char* key) {
+  const std::string path = table.path(key);
+  if (path.empty()) return "";
+  const Result<std::string> text = read_small_file(security::find_private_file(path));
+  if (text.ok()) return text->substr(0, text->find_first_of("\r\n"));
+  table.mistake(key, "cannot be read: " + text.error().context);
+  return "";
+}
+
+RemoteServer::Handle::~Handle() {
+  curl_easy_cleanup(curl);
+}
+
+RemoteServer::RemoteServer(config::Table& table, const std::string& scheme, Duration timeout)
+    : username_(table.text("username")),
+      password_(secret_in(table, "password_file")),
+      token_(scheme == "http" ? secret_in(table, "token_file") : ""),
+      ca_file_(security::find_private_file(table.path("ca_file"))),
+      timeout_(timeout) {
+  static const CURLcode initialised = curl_global_init(CURL_GLOBAL_DEFAULT);
+  if (initialised != CURLE_OK) table.mistake("type", "libcurl cannot start");
+  const bool plain = table.boolean("plain", false), in_file = table.has("url_file");
+  const char* const key = in_file ? "url_file" : "url";
+  urls_ =
+      split_urls(in_file ? std::vector{secret_in(table, key)} : table.text_or_texts(key), scheme);
+  if (urls_.empty()) urls_.push_back(table.required_text(key));
+  for (const std::string& url : urls_) {
+    const std::optional<std::string> host = host_of_url(url, scheme);
+    if (!host) {
+      table.mistake(key,
+                    "should be a URL that begins with " + scheme + "s:// or " + scheme + "://");
+      return;
+    }
+    if (HostPort::parse(*host).value_or(HostPort()).is_loopback()) continue;
+    local_ = false;
+    if (!plain && url.starts_with("http://"))
+      table.mistake(key, "is not encrypted; use https://, or allow it with plain = true");
+  }
+  needs_tls_ = !plain && !local_;
+}
+
+Result<long> RemoteServer::request(const std::stop_token& stop,
+                                   const std::function<void(void*)>& prepare) {
+  if (handle_.curl == nullptr) handle_.curl = curl_easy_init();
+  CURL* const curl = handle_.curl;
+  if (curl == nullptr) return {Errc::io, "libcurl has no memory"};
+  const curl_xferinfo_callback stopped = [](void* token, curl_off_t, curl_off_t, curl_off_t,
+                                            curl_off_t) {
+    return static_cast<const std::stop_token*>(token)->stop_requested() ? 1 : 0;
+  };
+  const curl_write_callback discard = [](char*, std::size_t, std::size_t n, void*) { return n; };
+  curl_easy_setopt(curl, CURLOPT_URL, url().c_str());
+  curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
+  curl_easy_setopt(curl, CURLOPT_USERAGENT, "dunlin-gateway");
+  curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, static_cast<long>(timeout_.count() / 1000));
+  curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
+  curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, stopped);
+  curl_easy_setopt(curl, CURLOPT_XFERINFODATA, &stop);
+  curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, discard);
+  if (local_) curl_easy_setopt(curl, CURLOPT_NOPROXY, "*");
+  if (!ca_file_.empty()) curl_easy_setopt(curl, CURLOPT_CAINFO, ca_file_.c_str());
+  if (!username_.empty()) curl_easy_setopt(curl, CURLOPT_USERNAME, username_.c_str());
+  if (!password_.empty()) curl_easy_setopt(curl, CURLOPT_PASSWORD, password_.c_str());
+  prepare(curl);
+  const CURLcode code = curl_easy_perform(curl);
+  long status = 0;
+  curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
+  curl_easy_reset(curl);  // the options point to data of this request
+  if (code == CURLE_OK) return status;
+  use_next_url();
+  // libcurl's detailed messages may quote the URL, which is a secret for many webhooks.
+  return {errc_of(code),
+          curl_easy_strerror(code) +
+              (status < 400 ? "" : "; the server answered " + std::to_string(status))};
+}
+
+Result<RemoteServer::Answer> RemoteServer::post(const Post& post, const std::stop_token& stop) {
+  std::vector<std::string> headers = post.headers;
+  headers.emplace_back("Expect:");
+  if (!token_.empty()) headers.push_back("Authorization: Bearer " + token_);
+  const CurlList list = curl_list_of(headers);
+  std::string address = url();
+  if (address.ends_with('/') && post.path.starts_with('/')) address.pop_back();
+  address += post.path;
+  struct Received {
+    std::size_t bytes_max;
+    std::string body = {};
+    bool too_large = false;
+  } received{post.answer_bytes_max};
+  const curl_write_callback keep = [](char* bytes, std::size_t, std::size_t size, void* to) {
+    Received& out = *static_cast<Received*>(to);
+    out.too_large = size > out.bytes_max - out.body.size();
+    if (!out.too_large) out.body.append(bytes, size);
+    return out.too_large ? 0 : size;
+  };
+  const Result<long> status = request(stop, [&](CURL* curl) {
+    curl_easy_setopt(curl, CURLOPT_URL, address.c_str());
+    curl_easy_setopt(curl, CURLOPT_HTTPHEADER, list.get());
+    curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE, static_cast<curl_off_t>(post.body.size()));
+    curl_easy_setopt(curl, CURLOPT_POSTFIELDS, post.body.empty() ? "" : post.body.data());
+    curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, keep);
+    curl_easy_setopt(curl, CURLOPT_WRITEDATA, &received);
+  });
+  if (received.too_large) return {Errc::too_large, "the server's answer is too long"};
+  if (!status.ok()) return status.error();
+  return Answer{*status, std::move(received.body)};
+}
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,66 @@
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <stop_token>
+#include <string>
+#include <vector>
+
+#include "common/base/time.h"
+#include "common/config/table.h"
+
+namespace dunlin::gateway {
+
+// Reads the first line of the file that `key` names. Returns "" if the key is absent.
+std::string secret_in(config::Table& table, const char* key);
+
+// A server that the gateway reaches with libcurl, and how to sign in there. It may have several
+// URLs, such as the nodes of a cluster. One thread at a time may use it; a copy has a connection of
+// its own. Errors contain neither a URL nor a password, because both may be secrets.
+class RemoteServer {
+ public:
+  // Reads the keys url or url_file, username, password_file, token_file, ca_file and plain.
+  // `scheme` is "http" or "smtp"; a URL may also have that scheme with an "s". Connects to nothing.
+  RemoteServer(config::Table& table, const std::string& scheme, Duration timeout);
+
+  struct Post {
+    std::string path = {};  // appended to the URL
+    std::vector<std::string> headers = {};
+    std::string_view body = {};
+    std::size_t answer_bytes_max = 64 << 20;  // a longer answer is the error `too_large`
+  };
+  struct Answer {
+    long status = 0;
+    std::string body;
+  };
+  // Sends one HTTP request. Any status is an answer. After `not_connected` the server has received
+  // nothing. After `timeout`, `closed` (by `stop`) and `io` it may have acted on the request.
+  Result<Answer> post(const Post& post, const std::stop_token& stop);
+  // Runs one request, whose other options `prepare` sets on libcurl's handle. Returns the server's
+  // last status code, or the errors of post().
+  Result<long> request(const std::stop_token& stop, const std::function<void(void*)>& prepare);
+
+  // Makes later requests use the next URL. A request that gets no answer does this by itself.
+  void use_next_url() { current_ = (current_ + 1) % urls(); }
+  std::size_t urls() const { return urls_.empty() ? 1 : urls_.size(); }
+  const std::string& url() const { return urls_.at(current_); }
+  bool local() const { return local_; }          // all URLs name this machine
+  bool needs_tls() const { return needs_tls_; }  // false for this machine, and with plain = true
+
+ private:
+  // Owns libcurl's handle, which keeps the connection between requests. A copy begins empty.
+  struct Handle {
+    Handle() = default;
+    Handle(const Handle&) {}
+    Handle& operator=(const Handle&) = delete;
+    ~Handle();
+    void* curl = nullptr;
+  } handle_;
+  std::vector<std::string> urls_;
+  std::size_t current_ = 0;
+  std::string username_, password_, token_, ca_file_;
+  Duration timeout_;
+  bool local_ = true, needs_tls_ = true;
+};
+
+}  // namespace dunlin::gateway
