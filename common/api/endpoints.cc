@@ -240,6 +240,7 @@ void add_endpoints(http::Server& server, NodeView& node, telemetry::Metrics& met
                  const NodeReport report = in_service(node.report(), options.database);
                  telemetry::Snapshot snapshot = make_snapshot(report, guard, options);
                  readings->add_to(snapshot, report.now.utc);
+                 if (options.add_metrics) options.add_metrics(snapshot);
                  return http::Response{.content_type = telemetry::Metrics::kContentType,
                                        .body = metrics.render(snapshot)};
                });

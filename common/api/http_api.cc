@@ -24,6 +24,7 @@ class Serving final : public HttpApi {
       metrics_.observe_replication_latency(latency);
     });
     node.on_readings([this](const NodeId& origin, UtcMicros earliest) {
+      if (options_.on_readings) options_.on_readings();
       events_.readings_stored(origin, earliest);
       if (readings_.followed()) wake_streams();
     });

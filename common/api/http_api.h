@@ -16,6 +16,10 @@ namespace dunlin::http {
 class Server;
 }
 
+namespace dunlin::telemetry {
+struct Snapshot;
+}
+
 namespace dunlin::api {
 
 class Guard;
@@ -60,6 +64,10 @@ struct HttpApiOptions {
   std::function<Result<std::size_t>(PostedReadings)> append = {};
   // Adds further endpoints to each server. Their handlers must ask the guard before they write.
   std::function<void(http::Server&, Guard&)> add_routes = {};
+  // Adds the state of further parts to /metrics.
+  std::function<void(telemetry::Snapshot&)> add_metrics = {};
+  // Runs when queries can see new readings; must not block.
+  std::function<void()> on_readings = {};
   OnEvent on_event = {};  // also receives the events of the tables; must not block
 };
 

@@ -88,8 +88,8 @@ const std::map<std::string, std::set<std::string>> kMayInclude = {
       "common/telemetry", "common/config", "common/query", "common/manage", "agent"}},
     {"gateway",
      {"common/update", "common/base", "common/security", "common/storage", "common/query",
-      "common/http", "common/manage", "common/runtime", "common/api", "common/config",
-      "common/telemetry"}},
+      "common/http", "common/manage", "common/runtime", "common/api", "common/config", "common/log",
+      "common/codec", "common/telemetry"}},
 };
 
 // Headers that only have constants. The programs may include them, too.

@@ -1,0 +1,42 @@
+#include "gateway/sinks/batch.h"
+
+#include <algorithm>
+
+#include "common/base/sha256.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+constexpr std::size_t kIdentifierMax = 48, kIdentifierHashDigits = 10;
+
+bool fits_identifier(char c) {
+  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' ||
+         c == '-';
+}
+
+std::string identifier_with_hash(std::string_view name) {
+  std::string plain(name.substr(0, kIdentifierMax - kIdentifierHashDigits - 2));
+  std::ranges::replace_if(plain, std::not_fn(fits_identifier), '_');
+  return plain + "__" + to_hex(sha256(as_bytes(name))).substr(0, kIdentifierHashDigits);
+}
+
+}  // namespace
+
+// Only names that we derive contain "__", so no device can choose one of them.
+std::string identifier(std::string_view name) {
+  const bool fits = !name.empty() && name.size() <= kIdentifierMax &&
+                    name.find("__") == name.npos && std::ranges::all_of(name, fits_identifier);
+  return fits ? std::string(name) : identifier_with_hash(name);
+}
+
+std::string column_of_field(std::string_view field) {
+  // The second line has the names that PostgreSQL keeps for itself.
+  constexpr std::string_view kTaken[] = {"time",     "node", "name", "epoch", "track", "seq",
+                                         "row",  //
+                                         "tableoid", "xmin", "xmax", "cmin",  "cmax",  "ctid"};
+  const bool taken = std::ranges::find(kTaken, field) != std::end(kTaken);
+  return taken ? std::string(field) + "__field" : identifier(field);
+}
+
+}  // namespace dunlin::gateway

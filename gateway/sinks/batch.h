@@ -1,0 +1,66 @@
+#pragma once
+
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "common/log/interval_set.h"
+#include "common/query/segment_rows.h"
+#include "dunlin/sql.h"
+
+namespace dunlin::gateway {
+
+// Names some entries of some logs.
+using Entries = std::map<LogId, IntervalSet>;
+
+// Readings of one stream that a device appended together. They are the rows [part.begin, part.end)
+// of part.columns. The log's id, part.seq and row() identify a reading on every gateway.
+struct Block {
+  const query::Catalog::Log* log = nullptr;
+  query::SegmentRows::Part part;
+
+  const std::vector<Field>& fields() const { return part.columns->shape->fields; }
+  // Returns the values of fields()[field], or null if the block has none. A value may have another
+  // type than its field.
+  const query::FieldColumn* values(std::size_t field) const {
+    return field < part.columns->fields.size() ? &part.columns->fields[field] : nullptr;
+  }
+  std::uint64_t row(std::size_t at) const { return part.row + (at - part.begin); }
+};
+
+// Whole log entries on their way to an engine. Devices chose the names, texts and times in a batch,
+// so expect any bytes and any number. A reading may also have no time.
+struct Batch {
+  // The readings that pass the sink's filter, by stream. Blocks of one log are in its order.
+  std::map<std::string, std::vector<Block>> streams;
+  Entries entries;  // includes entries whose readings the filter removed
+  std::size_t readings = 0;
+
+  // The blocks point into these objects.
+  std::shared_ptr<const query::Catalog> catalog;
+  std::vector<std::unique_ptr<query::SegmentRows>> segments;
+};
+
+// All present rows of a replicated table.
+struct TableCopy {
+  enum class Type { integer, real, text, blob, any };
+  struct Column {
+    std::string name;
+    Type type = Type::any;  // each value has this type or is NULL
+    bool key = false;       // the column is part of the primary key
+  };
+  std::string name;
+  std::vector<Column> columns;
+  std::vector<SqlValues> rows;
+};
+
+// Returns the name of a stream, field, table or column in an engine. It has at most 48 letters,
+// digits, '_' and '-'. A name that had to change gets a hash as its suffix, so names stay distinct.
+std::string identifier(std::string_view name);
+// Like identifier(), but never returns the name of a column that every table of readings has.
+std::string column_of_field(std::string_view field);
+// If a field has both numbers and texts, the texts go to a column with this suffix.
+inline constexpr char kTextSuffix[] = "__text";
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,106 @@
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <stop_token>
+
+#include "common/config/table.h"
+#include "gateway/sinks/batch.h"
+
+namespace dunlin::gateway {
+
+// One connection to the system that a sink feeds (common/doc/sinks.md). One thread uses it, and
+// destroys it after any error but `exists` from write(). Each call ends soon after a stop request,
+// and gives up when the system does not answer. Errors say what to do and contain no secret.
+class Engine {
+ public:
+  virtual ~Engine() = default;
+
+  // Another gateway that feeds the same engine.
+  struct Feeder {
+    std::string id;
+    bool behind = false;  // it is still working on a backlog
+  };
+  struct Beat {
+    std::vector<Feeder> others = {};  // those that called beat() within kFeederTimeout
+    bool rewound = false;  // the engine has lost writes, for example because of a restore
+  };
+  // Says that this gateway is alive. The sink calls it first, and then about once a second, so it
+  // also creates the tables for bookkeeping. Returns `config` if a living gateway feeds the same
+  // engine with another filter.
+  virtual Result<Beat> beat(bool /*behind*/) { return Beat{}; }
+
+  // Returns which entries of these logs the engine holds; of all logs if `logs` is empty. Returns
+  // nothing if the engine keeps no cursors. The sink then trusts its own copy, which it saves every
+  // few seconds, so after a crash it sends some entries again.
+  virtual Result<std::optional<Entries>> cursors(const std::vector<LogId>& /*logs*/) {
+    return {std::nullopt};
+  }
+
+  // Readings that the engine will never take.
+  struct Refused {
+    std::uint64_t readings = 0;
+    std::string reason = {};
+  };
+  // Stores the readings and adds batch.entries to the cursors. No reading may make this call fail,
+  // or one device could stop the sink. Returns `exists`, and stores nothing, if another gateway
+  // has delivered one of the entries.
+  virtual Result<Refused> write(const Batch& batch) = 0;
+  // Removes entries from the cursors, and their readings if the engine can delete.
+  virtual Result<void> erase(const Entries&) { return {}; }
+  // Replaces the engine's copy of a replicated table.
+  virtual Result<void> write_table(const TableCopy&) { return {}; }
+
+  // The next two functions only read. They get a connection of their own, without a beat().
+
+  // Counts the stored readings of these entries, by log. Returns nothing if the engine cannot.
+  using Counts = std::map<LogId, std::uint64_t>;
+  virtual Result<std::optional<Counts>> count(const Entries&) { return {std::nullopt}; }
+
+  // Asks for the totals of some fields in time buckets, which count from 1970.
+  struct Question {
+    std::string stream;
+    std::vector<std::string> fields;
+    std::vector<std::string> nodes;  // ids in hex; empty: all
+    std::int64_t bucket = 0;         // microseconds
+    UtcMicros from = 0, to = 0;      // `to` is the first time that does not count
+    std::size_t lines_max = 0;
+  };
+  struct Line {
+    UtcMicros time = 0;  // the start of the bucket
+    std::string node, name, field;
+    std::uint64_t count = 0;  // of numbers and booleans; never 0
+    double min = 0, max = 0, sum = 0;
+  };
+  // Returns at most `lines_max` lines in any order, and none for an unknown stream or field.
+  virtual Result<std::vector<Line>> series(const Question&) { return std::vector<Line>(); }
+};
+
+// A gateway counts as gone when its last beat() is this old, by the engine's clock.
+inline constexpr std::chrono::seconds kFeederTimeout{5};
+
+// Tells an engine who connects.
+struct EngineUser {
+  std::string sink;    // the sink's name
+  std::string feeder;  // identifies this sink of this gateway, also across restarts
+  std::string filter;  // a hash of the sink's filter, in hex
+  std::string folder;  // exists, and belongs to this sink; engines may keep files there
+  std::stop_token stop;
+};
+
+// A configured engine, and how it wants to be fed.
+struct EngineConfig {
+  // Any thread may call it.
+  std::function<Result<std::unique_ptr<Engine>>(const EngineUser&)> connect;
+  std::size_t batch_readings = 50'000;  // a batch ends with the segment that reaches this number
+  Duration gather{0};                   // the least time between two batches that are not full
+  bool in_order = false;                // live readings must not overtake the backlog of their log
+  bool takes_tables = false;            // the engine implements write_table()
+  bool answers_series = false;          // the engine implements series()
+};
+
+// Each of these functions reads the keys of one type of [[sink]]. They record mistakes in the
+// table's document, and connect to nothing. `timeout` limits the wait for one answer.
+EngineConfig read_postgresql(config::Table& table, Duration timeout);
+
+}  // namespace dunlin::gateway
