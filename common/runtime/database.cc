@@ -224,6 +224,7 @@ void bound_storage(const DatabaseOptions& options, storage::LogStore::Options& f
   }
   if (gateway) {
     node.disk.free_min = options.disk_free_min;
+    node.disk.may_expire = options.may_expire;
     node.disk.retires_for_room = std::none_of(
         options.tracks.begin(), options.tracks.end(),
         [](const TrackOptions& track) { return track.overflow == Overflow::refuse_new; });

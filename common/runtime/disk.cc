@@ -384,6 +384,9 @@ void Disk::retire(const Held& here, const Held& all, std::uint64_t room) {
     const auto age = options_.retain_age.find(id.track);
     if (age != options_.retain_age.end()) add(store_->held_for(id, age->second));
   }
+  std::erase_if(due, [&](const OldSegment& old) {
+    return options_.may_expire && !options_.may_expire(old.release.log, old.release.interval);
+  });
   const bool aged = ask(Retire::Reason::age);
   for (const auto& [track, bound] : options_.retain_track_bytes) {
     add(store_->overtaken(track));

@@ -39,6 +39,7 @@ struct DiskOptions {
   std::map<Track, std::uint64_t> retain_track_bytes;
   // Age limit for each kind of log (track). A track that is not listed has no age limit.
   std::map<Track, Duration> retain_age;
+  std::function<bool(const LogId&, const Interval&)> may_expire;  // see DatabaseOptions
   std::uint64_t look_bytes = 512 * 1024;  // bytes written between two checks of the space
 };
 

@@ -18,6 +18,8 @@
 
 namespace dunlin {
 
+struct Interval;
+struct LogId;
 namespace runtime {
 class Node;
 }
@@ -69,6 +71,8 @@ struct DatabaseOptions {
   std::function<void()> on_progress{};
   // Features that the node announces to its peers: at most 8 names of at most 128 bytes.
   std::vector<std::string> capabilities{};
+  // Internal API: retention by age keeps entries while this returns false. It must not block.
+  std::function<bool(const LogId&, const Interval&)> may_expire{};
 };
 
 // A replicated log of readings in one folder. open() starts the node, which stores the log and
