@@ -42,8 +42,9 @@ http::Response answer(const json& body) {
   return {.body = body.dump() + "\n"};
 }
 
-http::Response status(NodeReport report, const OneNode& only, const std::string& database) {
-  return {.body = FleetStatus(in_service(std::move(report), database), only).to_json() + "\n"};
+http::Response status(NodeReport report, const OneNode& only, const HttpApiOptions& options) {
+  const FleetStatus fleet(in_service(std::move(report), options.database), only, options.sinks);
+  return {.body = fleet.to_json() + "\n"};
 }
 
 json storage_of(const NodeStatus& node) {
@@ -53,8 +54,8 @@ json storage_of(const NodeStatus& node) {
           {"written_bytes", node.storage->written_bytes}};
 }
 
-http::Response nodes(NodeReport report, const OneNode& only, const std::string& database) {
-  const query::Replacements replaced = replacements_of(database);
+http::Response nodes(NodeReport report, const OneNode& only, const HttpApiOptions& options) {
+  const query::Replacements replaced = replacements_of(options.database);
   json out = json::array();
   for (const NodeStatus& node : report.nodes) {
     if (node.node != only.value_or(node.node)) continue;
@@ -219,12 +220,12 @@ void add_endpoints(http::Server& server, NodeView& node, telemetry::Metrics& met
   // Makes the handler for an endpoint that reports on all nodes, or on the one node that the URL
   // parameter `node` names.
   const auto about_nodes =
-      [&](http::Response (*make)(NodeReport, const OneNode&, const std::string&)) {
+      [&](http::Response (*make)(NodeReport, const OneNode&, const HttpApiOptions&)) {
         return [&node, &options, make](const http::Request& request) {
           const std::optional<std::string> only = request.parameter("node");
-          if (!only) return make(node.report(), {}, options.database);
+          if (!only) return make(node.report(), {}, options);
           const Result<NodeId> id = NodeId::from_string(*only);
-          return id.ok() ? make(node.report(), *id, options.database) : http::problem(id.error());
+          return id.ok() ? make(node.report(), *id, options) : http::problem(id.error());
         };
       };
   add_console(server, kOverview);
@@ -240,11 +241,12 @@ void add_endpoints(http::Server& server, NodeView& node, telemetry::Metrics& met
                  const NodeReport report = in_service(node.report(), options.database);
                  telemetry::Snapshot snapshot = make_snapshot(report, guard, options);
                  readings->add_to(snapshot, report.now.utc);
+                 if (options.sinks) snapshot.sinks = options.sinks();
                  if (options.add_metrics) options.add_metrics(snapshot);
                  return http::Response{.content_type = telemetry::Metrics::kContentType,
                                        .body = metrics.render(snapshot)};
                });
-  const auto queries = std::make_shared<Queries>(options.database);
+  const auto queries = std::make_shared<Queries>(options.database, options.history);
   server.route("POST", "/v1/sql",
                [queries, &guard, tables = options.tables](const http::Request& request) {
                  return queries->sql(request, guard, tables);

@@ -21,8 +21,12 @@ class EventStream {
   static constexpr std::size_t kClientsMax = 48;
 
   // The thread calls `wake` when clients have new events. This object must outlive its responses.
-  EventStream(runtime::NodeView& node, std::string database, std::function<void()> wake)
-      : node_(node), database_(std::move(database)), wake_(std::move(wake)) {}
+  EventStream(runtime::NodeView& node, std::string database, std::function<void()> wake,
+              telemetry::SinkStates sinks = {})
+      : node_(node),
+        database_(std::move(database)),
+        wake_(std::move(wake)),
+        sinks_(std::move(sinks)) {}
 
   http::Response open();
   // Ends the thread for good.
@@ -43,6 +47,7 @@ class EventStream {
   runtime::NodeView& node_;
   const std::string database_;  // the path of the log
   const std::function<void()> wake_;
+  const telemetry::SinkStates sinks_;
 
   std::mutex mutex_;
   std::condition_variable_any changed_;

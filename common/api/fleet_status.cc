@@ -50,10 +50,24 @@ json most_urgent(std::vector<NodeProblem> all) {
   return out;
 }
 
+json sinks_of(const std::vector<telemetry::Snapshot::Sink>& sinks) {
+  json out = json::array();
+  for (const telemetry::Snapshot::Sink& sink : sinks) {
+    out.push_back({{"name", sink.name},
+                   {"type", sink.type},
+                   {"up", sink.up},
+                   {"lag_seconds", sink.lag / std::chrono::seconds(1)},
+                   {"replay_entries", sink.replay_entries}});
+  }
+  return out;
+}
+
 }  // namespace
 
-FleetStatus::FleetStatus(const runtime::NodeReport& report, const std::optional<NodeId>& only)
+FleetStatus::FleetStatus(const runtime::NodeReport& report, const std::optional<NodeId>& only,
+                         const telemetry::SinkStates& sink_states)
     : time_(report.now.utc) {
+  const auto sinks = sink_states ? sink_states() : std::vector<telemetry::Snapshot::Sink>();
   // The readings of some nodes reach this gateway only through another gateway. If no other gateway
   // is online, count these nodes as offline.
   const bool relayed = std::ranges::any_of(report.nodes, [&](const NodeStatus& node) {
@@ -72,7 +86,7 @@ FleetStatus::FleetStatus(const runtime::NodeReport& report, const std::optional<
         all.emplace_back(&node, std::move(problem));
       }
     };
-    if (node.node == report.self) add(own_problems(report));
+    if (node.node == report.self) add(own_problems(report)), add(sink_problems(sinks));
     if (!node.revoked) add(problems_of(node, offline, report));
     if (node.role == Role::agent && !node.revoked) devices += 1, reporting += up ? 1U : 0U;
     attention += troubled ? 1U : 0U;
@@ -86,6 +100,7 @@ FleetStatus::FleetStatus(const runtime::NodeReport& report, const std::optional<
                      {"devices", devices},
                      {"reporting", reporting},
                      {"attention", attention},
+                     {"sinks", sinks_of(sinks)},
                      {"problems_total", total},
                      {"problems", most_urgent(std::move(all))}});
 }

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "common/runtime/node_view.h"
+#include "common/telemetry/snapshot.h"
 
 namespace dunlin::api {
 
@@ -15,7 +16,8 @@ class FleetStatus {
   static constexpr std::size_t kProblemsMax = 100;
 
   // With `only`, the status covers that one node.
-  explicit FleetStatus(const runtime::NodeReport& report, const std::optional<NodeId>& only = {});
+  explicit FleetStatus(const runtime::NodeReport& report, const std::optional<NodeId>& only = {},
+                       const telemetry::SinkStates& sink_states = {});
 
   std::string to_json() const;
   // Returns JSON that lists only the nodes that differ from `before`; nothing if all is the same.

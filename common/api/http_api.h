@@ -8,16 +8,14 @@
 
 #include "common/base/file_descriptor.h"
 #include "common/http/tls.h"
+#include "common/query/history.h"
 #include "common/runtime/node_view.h"
 #include "common/telemetry/log.h"
+#include "common/telemetry/snapshot.h"
 #include "dunlin/tables.h"
 
 namespace dunlin::http {
 class Server;
-}
-
-namespace dunlin::telemetry {
-struct Snapshot;
 }
 
 namespace dunlin::api {
@@ -66,6 +64,8 @@ struct HttpApiOptions {
   std::function<void(http::Server&, Guard&)> add_routes = {};
   // Adds the state of further parts to /metrics.
   std::function<void(telemetry::Snapshot&)> add_metrics = {};
+  telemetry::SinkStates sinks = {};  // for /metrics and /v1/status; may be empty
+  query::History history = {};  // lets /v1/series ask an engine for older readings; may be empty
   // Runs when queries can see new readings; must not block.
   std::function<void()> on_readings = {};
   OnEvent on_event = {};  // also receives the events of the tables; must not block

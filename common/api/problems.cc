@@ -116,6 +116,28 @@ Problems own_problems(const runtime::NodeReport& report) {
   return out;
 }
 
+Problems sink_problems(const std::vector<telemetry::Snapshot::Sink>& sinks) {
+  Problems out;
+  for (const telemetry::Snapshot::Sink& sink : sinks) {
+    const std::string subject = "The sink " + sink.name;
+    if (!sink.error.empty()) {
+      out.push_back({warning, "sink_down", subject + " is down: " + sink.error,
+                     "Check its engine. The gateway keeps the readings as long as it has room."});
+    } else if (sink.lag > kLagMax) {
+      out.push_back({warning, "sink_behind", subject + " is more than ten minutes behind.",
+                     "Run `dunlin sink list`, and check the load of its engine."});
+    }
+    if (!sink.problem.empty())
+      out.push_back({warning, "sink_problem", subject + " reports: " + sink.problem,
+                     "Run `dunlin sink check` to see which devices this concerns."});
+    if (sink.lost_entries > 0)
+      out.push_back({notice, "sink_lost",
+                     subject + " has lost readings, because the gateway had to delete them first.",
+                     "Run `dunlin sink check` to see the devices. Give the gateway more room."});
+  }
+  return out;
+}
+
 Problems problems_of(const NodeStatus& node, bool offline, const runtime::NodeReport& report) {
   Problems out;
   check_identity(node, report.now.utc, out);

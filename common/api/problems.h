@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "common/runtime/node_view.h"
+#include "common/telemetry/snapshot.h"
 
 namespace dunlin::api {
 
@@ -21,6 +22,7 @@ struct Problem {
 
 // Returns the problems of the node that made the report: with its broker, disk and quarantine.
 std::vector<Problem> own_problems(const runtime::NodeReport& report);
+std::vector<Problem> sink_problems(const std::vector<telemetry::Snapshot::Sink>& sinks);
 
 // Returns the problems of any node of the report. `offline` says that the node does not report.
 std::vector<Problem> problems_of(const replication::NodeStatus& node, bool offline,

@@ -6,8 +6,11 @@
 #include <future>
 #include <nlohmann/json.hpp>
 #include <set>
+#include <sstream>
 
+#include "common/api/replaced_nodes.h"
 #include "common/base/background_thread.h"
+#include "common/base/wall_clock.h"
 #include "common/query/day_totals.h"
 #include "common/query/format_table.h"
 #include "common/query/inspect.h"
@@ -43,22 +46,12 @@ Result<Value> parameter_of(const json& value) {
           R"(a parameter is null, a bool, a number, a text or {"blob": HEX})"};
 }
 
-// Returns a time in microseconds, from a number or a text such as "2026-11-22 10:30".
-Result<std::int64_t> time_of(query::Reader& reader, const std::string& text) {
-  const bool number =
-      !text.empty() && std::ranges::all_of(text, [](char c) { return c >= '0' && c <= '9'; });
-  const Value value[] = {text};
-  DUNLIN_ASSIGN(const query::Table table,
-                reader.query(number ? "SELECT CAST(? AS INTEGER)" : "SELECT time_of(?)", value));
-  return std::get<std::int64_t>(table.rows[0][0]);
-}
-
-std::string in_list(const char* column, const http::Request& request, std::vector<Value>& values) {
-  const auto [begin, end] = request.query.equal_range(column);
+std::string in_list(const char* column, const std::vector<std::string>& texts,
+                    std::vector<Value>& values) {
   std::string list;
-  for (auto it = begin; it != end; ++it) {
+  for (const std::string& text : texts) {
     list += list.empty() ? "?" : ", ?";
-    values.emplace_back(it->second);
+    values.emplace_back(text);
   }
   return list.empty() ? "" : std::string(" AND ") + column + " IN (" + list + ")";
 }
@@ -73,10 +66,10 @@ Result<query::Reader::Span> range_of(query::Reader& reader, const http::Request&
     range = all.value_or(range);
   }
   if (from) {
-    DUNLIN_ASSIGN(range.first, time_of(reader, *from));
+    DUNLIN_ASSIGN(range.first, query::time_of(reader, *from));
   }
   if (to) {
-    DUNLIN_ASSIGN(range.last, time_of(reader, *to));
+    DUNLIN_ASSIGN(range.last, query::time_of(reader, *to));
   }
   // Refuse times more than 73,000 years from 1970, so that their differences cannot overflow.
   constexpr std::int64_t kFarthest = std::int64_t{1} << 61;
@@ -111,6 +104,36 @@ Result<std::string> values_of(const http::Request& request) {
       return {Errc::invalid_argument, "values are count, mean, min, max, sum, first and last"};
   }
   return wanted;
+}
+
+// Splits a list at its commas, and removes the blanks around each item.
+std::vector<std::string> items_of(const std::string& list) {
+  std::vector<std::string> items;
+  std::istringstream in(list);
+  for (std::string item; std::getline(in >> std::ws, item, ',');)
+    items.push_back(item.substr(0, item.find_last_not_of(" \t") + 1));
+  return items;
+}
+
+std::vector<std::string> parameters_named(const http::Request& request, const char* name) {
+  std::vector<std::string> values;
+  for (const auto& [key, value] : request.query)
+    if (key == name) values.push_back(value);
+  return values;
+}
+
+// Keeps the first four columns of a series, and then those that `wanted` lists.
+void select_values(query::Table& table, const std::string& wanted) {
+  std::vector<std::size_t> kept{0, 1, 2, 3};
+  for (const std::string& name : items_of(wanted))
+    kept.push_back(
+        static_cast<std::size_t>(std::ranges::find(table.columns, name) - table.columns.begin()));
+  const auto select = [&](auto& row) {
+    const auto all = std::exchange(row, {});
+    for (const std::size_t index : kept) row.push_back(all[index]);
+  };
+  select(table.columns);
+  for (SqlValues& row : table.rows) select(row);
 }
 
 // Executes an SQL write. `body` may have the keys dry_run and wait_gateways.
@@ -250,28 +273,65 @@ http::Response Queries::series(const http::Request& request) {
   if (stream.empty() || (format != "json" && format != "csv") || (bucket && points))
     return http::problem(400, "invalid_argument", "Bad Request",
                          "name a stream; give bucket or points, not both; format is json or csv");
-  const auto ask = [&](query::Reader& reader) -> Result<query::Table> {
-    DUNLIN_ASSIGN(const query::Reader::Span range, range_of(reader, request, stream));
-    std::string length = bucket.value_or("1h");
-    if (points) {
-      DUNLIN_ASSIGN(length, bucket_for(*points, range));
-    }
-    DUNLIN_ASSIGN(const std::string columns, values_of(request));
-    std::vector<Value> values{stream, request.parameter("fields").value_or("*"), length};
-    std::string fill;
-    if (const auto wanted = request.parameter("fill")) fill = ", ?", values.emplace_back(*wanted);
-    // series() selects time buckets by their start. Begin one bucket early, to include the bucket
-    // in which the requested range begins.
-    DUNLIN_ASSIGN(const std::int64_t micros, query::bucket_length(length));
-    values.emplace_back(range.first - micros);
-    values.emplace_back(range.last);
-    const std::string devices = in_list("node", request, values) + in_list("name", request, values);
-    return reader.query("SELECT time, node, name, field, " + columns + " FROM series(?, ?, ?" +
-                            fill + ") WHERE time > ? AND time <= ?" + devices +
-                            " ORDER BY time, name, node",
-                        values, {.rows_max = kSeriesRowsMax});
-  };
-  return answer(ask, format == "csv");
+  std::string incomplete;
+  http::Response response =
+      answer([&](query::Reader& reader) { return read_series(reader, request, incomplete); },
+             format == "csv");
+  if (incomplete.empty() || response.status != 200) return response;
+  std::ranges::replace_if(
+      incomplete, [](unsigned char c) { return c < ' ' || c > '~'; }, '?');
+  response.headers.emplace_back("Dunlin-Incomplete", incomplete);
+  if (format == "json") response.body.insert(1, "\"incomplete\":" + json(incomplete).dump() + ",");
+  return response;
+}
+
+Result<query::Table> Queries::read_series(query::Reader& reader, const http::Request& request,
+                                          std::string& incomplete) const {
+  const std::string stream = *request.parameter("stream");
+  const std::string fields = request.parameter("fields").value_or("*");
+  const auto points = request.parameter("points"), fill = request.parameter("fill");
+  const auto nodes = parameters_named(request, "node"), names = parameters_named(request, "name");
+  DUNLIN_ASSIGN(const query::Reader::Span range, range_of(reader, request, stream));
+  std::string length = request.parameter("bucket").value_or("1h");
+  if (points) {
+    DUNLIN_ASSIGN(length, bucket_for(*points, range));
+  }
+  DUNLIN_ASSIGN(const std::string wanted, values_of(request));
+  const bool ends = wanted.find("first") != wanted.npos || wanted.find("last") != wanted.npos;
+  const bool merges = history_ && !fill && !ends;
+  std::vector<Value> values{stream, fields, length};
+  if (fill) values.emplace_back(*fill);
+  // series() selects time buckets by their start. Begin one bucket early, to include the bucket
+  // in which the requested range begins.
+  DUNLIN_ASSIGN(const std::int64_t micros, query::bucket_length(length));
+  values.emplace_back(range.first - micros);
+  values.emplace_back(range.last);
+  std::string sql = "SELECT time, node, name, field, " +
+                    (merges ? "count, mean, min, max, sum" : wanted) + " FROM series(?, ?, ?" +
+                    (fill ? ", ?" : "") + ") WHERE time > ? AND time <= ?";
+  sql += in_list("node", nodes, values);
+  sql += in_list("name", names, values) + " ORDER BY time, name, node";
+  DUNLIN_ASSIGN(query::Table table, reader.query(sql, values, {.rows_max = kSeriesRowsMax}));
+  if (!history_) return table;
+  const UtcMicros from = request.parameter("from") || points ? range.first : 0;
+  if (!merges) {
+    DUNLIN_ASSIGN(const UtcMicros complete, query::complete_since(reader));
+    if (from < complete) incomplete = "first, last and fill cover only the gateway's own readings";
+    return table;
+  }
+  const query::HistoryQuestion question{
+      stream,
+      fields == "*" ? std::vector<std::string>() : items_of(fields),
+      nodes,
+      micros,
+      from,
+      (request.parameter("to") || points ? range.last : std::max(range.last, utc_now())) + 1,
+      kSeriesRowsMax};
+  const Result<void> added =
+      query::add_history(table, reader, history_, replacements_of(path_), question, names);
+  if (!added.ok()) incomplete = "older readings may be missing, because " + added.error().context;
+  select_values(table, wanted);
+  return table;
 }
 
 }  // namespace dunlin::api

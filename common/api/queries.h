@@ -8,7 +8,7 @@
 
 #include "common/api/guard.h"
 #include "common/http/message.h"
-#include "common/query/query.h"
+#include "common/query/history.h"
 #include "dunlin/tables.h"
 
 namespace dunlin::api {
@@ -18,7 +18,9 @@ namespace dunlin::api {
 // Thread-safe.
 class Queries {
  public:
-  explicit Queries(std::string path) : path_(std::move(path)) {}
+  // `history` may be empty.
+  explicit Queries(std::string path, query::History history = {})
+      : path_(std::move(path)), history_(std::move(history)) {}
 
   // Runs an SQL statement. A write gets an error response if `tables` is null or `guard` refuses.
   http::Response sql(const http::Request& request, Guard& guard, SharedTables* tables);
@@ -36,8 +38,12 @@ class Queries {
   // Waits until no other query runs, then computes the response in a background thread.
   http::Response answer(const Ask& ask, bool csv = false);
   http::Response run(const Ask& ask, bool csv);
+  // Sets `incomplete` to the reason if the result may lack readings that only an engine has.
+  Result<query::Table> read_series(query::Reader& reader, const http::Request& request,
+                                   std::string& incomplete) const;
 
   const std::string path_;
+  const query::History history_;
   std::mutex mutex_;
   std::condition_variable free_;
   bool busy_ = false;

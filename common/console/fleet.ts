@@ -15,9 +15,12 @@ export interface Problem {
   node: string; name: string; severity: "critical" | "warning" | "notice"; code: string;
   cause: string; advice: string; since_us: number;
 }
+export interface Sink {
+  name: string; type: string; up: boolean; lag_seconds: number; replay_entries: number;
+}
 export interface Status {
   self: string; time_us: number; devices: number; reporting: number; attention: number;
-  problems: Problem[]; problems_total: number;
+  problems: Problem[]; problems_total: number; sinks: Sink[];
   complete: boolean; nodes: [string, string, string, string, Condition, number][];
 }
 export interface Events {

@@ -45,6 +45,7 @@ export class Series {
   private rows: Row[] = [];
   private loaded: Range = [0, 0];
   private staleFrom = 0;
+  incomplete = "";  // why older readings may be missing
 
   // Marks cached points as outdated after an event that announces new readings. Returns whether
   // those readings may come from any of `nodes`.
@@ -65,15 +66,18 @@ export class Series {
     // The URL's comma-separated list of fields cannot hold names with commas or surrounding blanks.
     // Request all fields in that case.
     const odd = selection.fields.some(name => /,|^\s|\s$/.test(name));
-    const { rows, truncated } = await request<Rows<Row>>("GET", "v1/series?" + new URLSearchParams([
+    const query = new URLSearchParams([
       ["stream", selection.stream], ["fields", odd ? "*" : selection.fields.join(",")],
       ["from", `${start}000`], ["to", `${Math.ceil(to)}000`], ["bucket", `${bucket}ms`],
       ...selection.nodes.map(node => ["node", node]),
-    ]));
+    ]);
+    const { rows, truncated, incomplete = "" } =
+      await request<Rows<Row> & { incomplete?: string }>("GET", `v1/series?${query}`);
     if (truncated) throw new Error("The answer is too large. Choose fewer devices.");
     const earlier = ([time]: Row) => kept && time / 1000 > from - bucket && time / 1000 < start;
     this.rows = this.rows.filter(earlier).concat(rows);
-    this.key = key;
+    this.incomplete = incomplete;
+    if (!incomplete) this.key = key;  // otherwise the next load asks for the older readings again
     this.loaded = [from, to];
   }
 

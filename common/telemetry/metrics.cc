@@ -365,6 +365,32 @@ void add_trouble(Page& page, const Snapshot& s) {
       .add_all("input", s.inputs_down);
 }
 
+void add_sinks(Page& page, const std::vector<Snapshot::Sink>& sinks) {
+  using Sink = Snapshot::Sink;
+  if (sinks.empty()) return;
+  const auto add = [&](MetricType type, const char* name, const char* help, auto value) {
+    Family family = page.family(type, name, help);
+    for (const Sink& sink : sinks) family.add(std::invoke(value, sink), {{"sink", sink.name}});
+  };
+  add(kGauge, "dunlin_sink_up", "1 while the sink's engine answers.", &Sink::up);
+  add(kGauge, "dunlin_sink_gateways", "Gateways that feed the sink's engine.", &Sink::gateways);
+  add(kGauge, "dunlin_sink_lag_seconds",
+      "How long the log furthest behind has waited for the sink.",
+      [](const Sink& sink) { return seconds(sink.lag); });
+  add(kGauge, "dunlin_sink_waiting_entries", "Entries that the sink has to send, without replays.",
+      &Sink::waiting_entries);
+  add(kGauge, "dunlin_sink_replay_entries", "Entries of replays that the sink has to send.",
+      &Sink::replay_entries);
+  add(kGauge, "dunlin_sink_lost_entries", "Entries that were deleted before the engine had them.",
+      &Sink::lost_entries);
+  add(kCounter, "dunlin_sink_readings_total", "Readings that the sink has delivered.",
+      &Sink::readings);
+  add(kCounter, "dunlin_sink_refused_readings_total", "Readings that the engine will never take.",
+      &Sink::refused_readings);
+  add(kCounter, "dunlin_sink_failures_total", "Failed attempts to reach the engine or to write.",
+      &Sink::failures);
+}
+
 }  // namespace
 
 struct Metrics::Impl {
@@ -399,6 +425,7 @@ std::string Metrics::render(const Snapshot& snapshot) const {
   add_traffic(page, snapshot);
   add_storage(page, snapshot);
   add_trouble(page, snapshot);
+  add_sinks(page, snapshot.sinks);
   add_process(page, snapshot);
   add_readings(page, snapshot);
   return page.text();

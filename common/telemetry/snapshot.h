@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -58,6 +59,18 @@ struct Snapshot {
     std::uint64_t total = 0;
   };
 
+  // A gateway's connection to an engine (common/doc/sinks.md).
+  struct Sink {
+    std::string name, type;
+    bool up = false;
+    std::string error = {};      // why the sink is down; "" until its first attempt has ended
+    std::string problem = {};    // why it has recently failed to deliver some readings or a table
+    std::uint64_t gateways = 0;  // that feed the engine, including this one
+    Duration lag{0};
+    std::uint64_t waiting_entries = 0, replay_entries = 0, skipped_entries = 0, lost_entries = 0;
+    std::uint64_t readings = 0, refused_readings = 0, failures = 0;
+  };
+
   // The newest value of a field of a device.
   struct Reading {
     std::string node;  // 32 hex digits
@@ -109,6 +122,8 @@ struct Snapshot {
   // How many configured values or fields the /metrics page leaves out, by reason.
   std::vector<Total> newest_unlisted;
 
+  std::vector<Sink> sinks;
+
   UtcMicros certified_until = 0;  // 0 = no certificate
   Process process;
   bool broker_connected = false;
@@ -117,5 +132,8 @@ struct Snapshot {
   bool http_exposed = false;
   bool store_writable = false;
 };
+
+// Returns the present state of all sinks. Any thread may call it.
+using SinkStates = std::function<std::vector<Snapshot::Sink>()>;
 
 }  // namespace dunlin::telemetry

@@ -1,7 +1,7 @@
 // The Home page: the overall health of the fleet, its open problems, and a map of all nodes.
 import { button, fill, h, muted, placeholder, prose, update } from "../dom";
-import { Problem, ago, linkTo, members, nameOf, status } from "../fleet";
-import { SECOND, count, number } from "../format";
+import { Problem, Sink, ago, linkTo, members, nameOf, status } from "../fleet";
+import { SECOND, count, duration, number } from "../format";
 import { Page } from "../page";
 import { nodeMap } from "./node_map";
 
@@ -18,6 +18,15 @@ export function problemList(problems: Problem[]) {
           problem.code === "quarantine" && [" ", h("a", { href: "#/events" }, "Open Events")])))));
 }
 
+function sinkLine({ name, type, up, lag_seconds, replay_entries }: Sink) {
+  const behind = lag_seconds > 0;
+  return h("li", {},
+    h("span", { class: `badge ${up ? "notice" : "warning"}` }, up ? "Up" : "Down"),
+    h("p", {}, h("b", {}, name), ` (${type}) `,
+      behind ? `is ${duration(lag_seconds * SECOND)} behind.` : "has no readings waiting.",
+      replay_entries > 0 && ` A replay has ${count(replay_entries, "entry", "entries")} left.`));
+}
+
 function verdict(remote: number) {
   const { devices, reporting, attention } = status;
   const reports = devices ? count(reporting, "device reports", "devices report") : "No devices yet";
@@ -29,7 +38,7 @@ function verdict(remote: number) {
 
 export function home(page: Page) {
   const title = h("h1", { "aria-live": "polite" }), about = h("p", { class: "muted" });
-  const sign = h("i"), attention = h("section");
+  const sign = h("i"), attention = h("section"), sinks = h("section");
   let expanded = false;
 
   function show() {
@@ -43,6 +52,8 @@ export function home(page: Page) {
     update(about, "Seen from ", h("b", {}, nameOf(self)), ".",
       remote > 0 && " Only their own gateways know whether nodes of other cells are online.",
       devices > 0 && [" ", h("a", { href: "#/readings" }, "See the readings")]);
+    update(sinks, status.sinks.length > 0 &&
+      [h("h2", {}, "Sinks"), h("ul", { class: "card problems" }, status.sinks.map(sinkLine))]);
     update(attention,
       shown.length > 0 && h("h2", {}, status.attention ? "Needs attention" : "Worth knowing"),
       problemList(shown),
@@ -55,7 +66,7 @@ export function home(page: Page) {
 
   show();
   fill(page.root, h("div", { class: "verdict" }, sign, h("div", {}, title, about)), attention,
-    nodeMap(page));
+    nodeMap(page), sinks);
   page.on("nodes", show);
   page.every(30 * SECOND, show);
 }

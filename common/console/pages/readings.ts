@@ -76,7 +76,9 @@ export function readings(page: Page) {
     charts.forEach((chart, index) => chart.draw(lines[index].slice(0, LINES_MAX), range));
     drawnAt = Date.now();
     update(controls, window.controls());
-    update(caption, lines[0]?.length > LINES_MAX && `Only ${LINES_MAX} lines fit a chart. `,
+    const incomplete = [...series.values()].find(each => each.incomplete)?.incomplete;
+    update(caption, incomplete && h("b", {}, `Note: ${incomplete}. `),
+      lines[0]?.length > LINES_MAX && `Only ${LINES_MAX} lines fit a chart. `,
       window.live ? "" : `From ${moment(range[0])} to ${moment(range[1])}. `,
       `Each point is the mean of ${duration(bucket)}. Drag across a chart to zoom in.`);
   }
