@@ -6,9 +6,11 @@ dunlin_library(gateway COLD
   DEPS dunlin::api dunlin::manage dunlin::runtime dunlin::shared_tables dunlin::update
   PRIVATE_DEPS CURL::libcurl nlohmann_json::nlohmann_json)
 dunlin_library(sinks
-  SOURCES sinks/batch.cc
-  DEPS dunlin::gateway
-  PRIVATE_DEPS nlohmann_json::nlohmann_json)
+  SOURCES
+    sinks/backlog.cc sinks/batch.cc sinks/pg_connection.cc sinks/pg_rows.cc sinks/pg_stream_table.cc
+    sinks/postgresql.cc sinks/progress.cc sinks/sink.cc sinks/sink_check.cc sinks/sink_config.cc
+    sinks/sinks.cc sinks/stored_logs.cc sinks/table_copies.cc
+  DEPS dunlin::gateway PostgreSQL::PostgreSQL)
 dunlin_program(dunlin-gateway
   SOURCES main.cc
   DEPS dunlin::sinks)

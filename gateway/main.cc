@@ -9,6 +9,7 @@
 #include "gateway/device_endpoints.h"
 #include "gateway/releases.h"
 #include "gateway/rules/alerts.h"
+#include "gateway/sinks/sinks.h"
 
 namespace {
 
@@ -36,8 +37,11 @@ api::HttpApiOptions api_options(const runtime::NodeConfig& config, const Databas
 // Replicates the agents' logs, manages the devices and serves HTTP until `stop` is requested. The
 // parts end in the reverse order of their start, so each can use the earlier ones until its end.
 Result<void> serve(runtime::NodeConfig config, const gateway::Channels& channels,
+                   const std::vector<gateway::SinkConfig>& sink_configs,
                    const std::stop_token& stop) {
   if (!channels.empty()) config.database.capabilities.push_back(gateway::capability_of(channels));
+  gateway::Sinks sinks(sink_configs, config.database.data_dir);
+  config.database.may_expire = std::bind_front(&gateway::Sinks::are_settled, &sinks);
   DUNLIN_ASSIGN(const std::unique_ptr<Database> database, Database::open(config.database));
   const auto tables = runtime::TableService::start(database->node(), config.database.data_dir);
   DUNLIN_ASSIGN(const auto controller, gateway::Controller::start(*database, *tables, config));
@@ -57,10 +61,12 @@ Result<void> serve(runtime::NodeConfig config, const gateway::Channels& channels
       return http::Response{.body = query::format_json(*rules) + "\n"};
     });
   };
+  sinks.add_to(options);
   DUNLIN_ASSIGN(const auto http, api::HttpApi::start(database->node(), std::move(options)));
   controller->reread_plan();  // the tables may have changed before their events had a receiver
   alerts.reread_tables();
   releases->reread_rollouts();
+  const std::vector<std::jthread> feeding = sinks.start(database->node_id());
   const runtime::Summariser summariser(database->path());
   const auto answer_commands = [&](FileDescriptor listener) {
     return http->answer_commands(std::move(listener)), Result<void>();
@@ -71,9 +77,9 @@ Result<void> serve(runtime::NodeConfig config, const gateway::Channels& channels
 }
 
 runtime::Program::Run configure(config::Table& root) {
-  return [channels = gateway::read_channels(root)](const runtime::NodeConfig& config,
-                                                   const std::stop_token& stop) {
-    const Result<void> served = serve(config, channels, stop);
+  return [channels = gateway::read_channels(root), sinks = gateway::read_sinks(root)](
+             const runtime::NodeConfig& config, const std::stop_token& stop) {
+    const Result<void> served = serve(config, channels, sinks, stop);
     return served.ok() ? 0 : runtime::fail_to_start(served.error());
   };
 }

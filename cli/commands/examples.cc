@@ -42,6 +42,9 @@ dunlin rule add warm "freezer.temperature > -15 for 10m" --tell ops --switch sir
 dunlin rule add silent "freezer missing for 10m" --tell ops,mail --cell north
 dunlin rule remove warm
 dunlin rule list
+dunlin sink list
+dunlin sink check warehouse --from 7d
+dunlin sink replay warehouse --from 2026-01-01
 dunlin run greenhouse-7 restart-input modbus --expires 1h
 dunlin run --cell north diagnose
 dunlin results 1a1f2c3d4e5f60 --output

@@ -6,7 +6,7 @@ library_packages=(
   libpaho-mqttpp-dev libpaho-mqtt-dev libssl-dev libsqlite3-dev libmbedtls-dev libcbor-dev
   libzstd-dev prometheus-cpp-dev libcurl4-openssl-dev zlib1g-dev nlohmann-json3-dev
   libtomlplusplus-dev libcli11-dev libcpp-httplib-dev libmodbus-dev libgtest-dev libgmock-dev
-  librapidcheck-dev libbenchmark-dev libjs-dygraphs
+  librapidcheck-dev libbenchmark-dev libjs-dygraphs libpq-dev
 )
 build_packages=(
   g++ cmake ninja-build ccache pkg-config git ca-certificates esbuild "${library_packages[@]}"
@@ -17,6 +17,11 @@ deb_packages=(dpkg-dev file)
 fleet_packages=(mosquitto mosquitto-clients curl jq xz-utils)
 # Programs that tests run. promtool is part of Debian's prometheus.
 test_packages=(openssl faketime mtools zstd fdisk e2fsprogs nats-server prometheus zsh fish groff-base)
+# The engines that ./check engines feeds.
+engine_packages=(
+  postgresql clickhouse-server clickhouse-client zookeeper victoria-metrics prometheus etcd-server
+  etcd-client zstd
+)
 # Needed by ./check docker in addition.
 docker_packages=(docker.io docker-compose mmdebstrap iproute2 util-linux)
 # Needed to build firmware for other processors, and to run its tests in an emulator.

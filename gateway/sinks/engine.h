@@ -5,13 +5,15 @@
 #include <stop_token>
 
 #include "common/config/table.h"
+#include "common/query/history.h"
 #include "gateway/sinks/batch.h"
 
 namespace dunlin::gateway {
 
 // One connection to the system that a sink feeds (common/doc/sinks.md). One thread uses it, and
-// destroys it after any error but `exists` from write(). Each call ends soon after a stop request,
-// and gives up when the system does not answer. Errors say what to do and contain no secret.
+// destroys it after any error but `exists` or `invalid_argument` from a write. Each call ends soon
+// after a stop request, and gives up when the system does not answer. Errors say what to do and
+// contain no secret.
 class Engine {
  public:
   virtual ~Engine() = default;
@@ -42,9 +44,10 @@ class Engine {
     std::uint64_t readings = 0;
     std::string reason = {};
   };
-  // Stores the readings and adds batch.entries to the cursors. No reading may make this call fail,
-  // or one device could stop the sink. Returns `exists`, and stores nothing, if another gateway
-  // has delivered one of the entries.
+  // Stores the readings and adds batch.entries to the cursors. Returns `exists`, and stores
+  // nothing, if another gateway has delivered one of the entries. Returns `invalid_argument` if the
+  // engine objects to the contents. The sink then looks for the device at fault, lets its entries
+  // wait, and goes on with the others.
   virtual Result<Refused> write(const Batch& batch) = 0;
   // Removes entries from the cursors, and their readings if the engine can delete.
   virtual Result<void> erase(const Entries&) { return {}; }
@@ -57,21 +60,8 @@ class Engine {
   using Counts = std::map<LogId, std::uint64_t>;
   virtual Result<std::optional<Counts>> count(const Entries&) { return {std::nullopt}; }
 
-  // Asks for the totals of some fields in time buckets, which count from 1970.
-  struct Question {
-    std::string stream;
-    std::vector<std::string> fields;
-    std::vector<std::string> nodes;  // ids in hex; empty: all
-    std::int64_t bucket = 0;         // microseconds
-    UtcMicros from = 0, to = 0;      // `to` is the first time that does not count
-    std::size_t lines_max = 0;
-  };
-  struct Line {
-    UtcMicros time = 0;  // the start of the bucket
-    std::string node, name, field;
-    std::uint64_t count = 0;  // of numbers and booleans; never 0
-    double min = 0, max = 0, sum = 0;
-  };
+  using Question = query::HistoryQuestion;
+  using Line = query::HistoryLine;
   // Returns at most `lines_max` lines in any order, and none for an unknown stream or field.
   virtual Result<std::vector<Line>> series(const Question&) { return std::vector<Line>(); }
 };

@@ -1,0 +1,135 @@
+// The command sink (docs/sinks.md).
+#include <cstdio>
+
+#include "cli/commands/scope.h"
+#include "cli/node/stream_reader.h"
+#include "common/config/nearest.h"
+#include "common/query/format_table.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+struct SinkArguments {
+  std::string name, from;
+  bool again = false;
+};
+
+// Returns the URL parameters for the sink that the user named, or else for the gateway's only sink.
+Result<std::string> sink_parameters(const NodeArguments& asked, SinkArguments& given) {
+  DUNLIN_ASSIGN(const SqlResult sinks, ask_gateway(asked, "/v1/sinks"));
+  std::vector<std::string> names;
+  for (const SqlValues& row : sinks.rows) names.push_back(query::plain_text(row.at(0)));
+  if (names.empty()) return {Errc::not_found, "the gateway has no [[sink]] in its configuration"};
+  if (given.name.empty() && names.size() > 1)
+    return {Errc::invalid_argument, "name one of the sinks that `dunlin sink list` shows"};
+  if (given.name.empty()) given.name = names[0];
+  if (std::ranges::count(names, given.name) == 0)
+    return {Errc::not_found,
+            "no sink is called " + given.name + config::did_you_mean(given.name, names)};
+  if (given.from.empty()) return "?name=" + given.name;
+  DUNLIN_ASSIGN(const auto node, open_tables(asked.node));
+  DUNLIN_ASSIGN(const UtcMicros from, time_from(*node, given.from));
+  return "?name=" + given.name + "&from=" + std::to_string(std::max<UtcMicros>(from, 0));
+}
+
+Result<int> list_sinks(const NodeArguments& asked) {
+  DUNLIN_ASSIGN(SqlResult table, ask_gateway(asked, "/v1/sinks"));
+  std::string problems;
+  if (asked.format == "text") {
+    if (table.rows.empty()) return std::puts("The gateway has no [[sink]]."), kOk;
+    table.columns = {"sink",    "type",      "state",   "gateways", "lag_seconds",
+                     "waiting", "replaying", "skipped", "lost"};
+    for (SqlValues& row : table.rows) {
+      const std::string problem = query::plain_text(row.at(9));
+      if (!problem.empty())
+        problems += query::printable(query::plain_text(row[0]) + ": " + problem) + "\n";
+      row.resize(table.columns.size());
+    }
+  }
+  DUNLIN_TRY(print_devices(std::move(table), asked.format));
+  if (!problems.empty()) std::fputs(("\n" + coloured(Colour::yellow, problems)).c_str(), stdout);
+  return kOk;
+}
+
+Result<int> check_one_sink(const NodeArguments& asked, SinkArguments given) {
+  DUNLIN_ASSIGN(const std::string parameters, sink_parameters(asked, given));
+  DUNLIN_ASSIGN(SqlResult table, ask_gateway(asked, "/v1/sinks/check" + parameters));
+  std::map<std::string, std::int64_t> sums;
+  for (const SqlValues& row : table.rows) {
+    for (std::size_t i = 0; i < std::min(row.size(), table.columns.size()); ++i)
+      if (const auto* count = std::get_if<std::int64_t>(&row[i])) sums[table.columns[i]] += *count;
+  }
+  const bool counted = table.rows.empty() || sums.contains("missing");
+  const bool faulty = sums["missing"] + sums["surplus"] + sums["lost_entries"] > 0;
+  DUNLIN_TRY(print_devices(std::move(table), asked.format));
+  if (asked.format != "text") return faulty ? kFailure : kOk;
+  const std::string replay = "`dunlin sink replay " + given.name + " --from TIME";
+  const auto say = [&](const char* column, Colour colour, const std::string& text) {
+    if (sums[column] > 0) std::puts(coloured(colour, std::to_string(sums[column]) + text).c_str());
+  };
+  std::puts("");
+  if (counted && sums["missing"] + sums["surplus"] == 0)
+    std::printf("The engine has each of the %lld delivered readings once.\n",
+                static_cast<long long>(sums["delivered"]));
+  if (!counted)
+    std::puts(
+        "This engine cannot count its readings, so the table shows only what the gateway sent.");
+  say("waiting", Colour::yellow, " readings are still on their way.");
+  say("skipped", Colour::yellow, " readings are older than the sink. " + replay + "` sends them.");
+  say("missing", Colour::red,
+      " delivered readings are gone. " + replay + " --again` sends them anew.");
+  say("surplus", Colour::red, " rows are too many. " + replay + " --again` replaces them.");
+  say("lost_entries", Colour::red,
+      " log entries are lost: the gateway had to delete them before the engine took them.");
+  return faulty ? kFailure : kOk;
+}
+
+Result<int> replay_sink(const NodeArguments& asked, SinkArguments given) {
+  DUNLIN_ASSIGN(const std::string parameters, sink_parameters(asked, given));
+  DUNLIN_ASSIGN(const auto node, NodeClient::open(asked.node));
+  DUNLIN_ASSIGN(const nlohmann::json answer,
+                node->ask("/v1/sinks/replay" + parameters + (given.again ? "&again=true" : ""),
+                          nlohmann::json::object()));
+  const std::string entries = query::plain_text(rows_from(answer).rows.at(0).at(0));
+  if (entries == "0") {
+    std::puts(given.again ? "The gateway has no delivered or skipped readings from that time on."
+                          : "The sink has skipped nothing from that time on. --again sends "
+                            "delivered readings anew.");
+  } else {
+    std::printf(
+        "The gateway now sends %s log entries. `dunlin sink list` shows how many are left.\n",
+        entries.c_str());
+  }
+  return kOk;
+}
+
+}  // namespace
+
+void add_sink_commands(CLI::App& app, Command& chosen) {
+  const auto given = std::make_shared<SinkArguments>();
+  const char* const name = "Name of the [[sink]]; not needed if the gateway has only one";
+  CLI::App& sink = *app.add_subcommand("sink", "Look after the engines that a gateway feeds")
+                        ->require_subcommand(1);
+  NodeCommand(sink, chosen, "list", "List the sinks, and how many log entries each has to send",
+              list_sinks, Needs::gateway)
+      .with_format();
+
+  NodeCommand check(
+      sink, chosen, "check", "Compare the gateway's readings with the rows of an engine",
+      [given](const NodeArguments& asked) { return check_one_sink(asked, *given); },
+      Needs::gateway);
+  check.with_format().app->add_option("name", given->name, name);
+  check.app->add_option("--from", given->from, "Begin at this time, or so long ago, such as 7d");
+
+  const NodeCommand replay(
+      sink, chosen, "replay", "Send readings that the gateway stored before the sink was added",
+      [given](const NodeArguments& asked) { return replay_sink(asked, *given); }, Needs::gateway);
+  replay.app->add_option("name", given->name, name);
+  replay.app->add_option("--from", given->from, "Begin at this time, or so long ago, such as 7d")
+      ->required();
+  replay.app->add_flag("--again", given->again,
+                       "Also replace the readings that the engine has from this gateway's logs");
+}
+
+}  // namespace dunlin::cli

@@ -1,0 +1,196 @@
+#include "gateway/sinks/pg_stream_table.h"
+
+#include <algorithm>
+#include <cstdlib>
+
+namespace dunlin::gateway {
+
+namespace {
+
+// Returns a month such as "2026-11".
+std::string month_text(int month) {
+  return std::to_string(month / 12) + (month % 12 < 9 ? "-0" : "-") +
+         std::to_string(month % 12 + 1);
+}
+
+std::string month_start(int month) {
+  return "'" + month_text(month) + "-01 00:00+00'";
+}
+
+// Returns the type that holds the numbers of a column of type `present` and those of `kinds`.
+// Leaves a type alone that a user has chosen.
+std::string wider_type(const std::string& present, const ValueKinds& kinds, bool was_wide) {
+  const bool none = present.empty() || present == "text" || present == "boolean";
+  if (!none && present != "bigint" && present != "double precision") return present;
+  if (kinds.fractions || present == "double precision")
+    return kinds.wide || was_wide ? "numeric" : "double precision";
+  return kinds.integers || present == "bigint" ? "bigint" : "boolean";
+}
+
+// Converts a time for SQL. An interval in microseconds would be rounded.
+std::string pg_time(UtcMicros time) {
+  constexpr UtcMicros kYear1 = -62'135'596'800'000'000, kYear10000 = 253'402'300'800'000'000;
+  time = std::clamp(time, kYear1, kYear10000);
+  return "(to_timestamp(" + std::to_string(time / 1'000'000) + ") + interval '" +
+         std::to_string(time % 1'000'000) + " microseconds')";
+}
+
+}  // namespace
+
+std::string PgStreamTable::type_of(const std::string& column) const {
+  const auto found = types_.find(column);
+  return found == types_.end() ? "" : found->second;
+}
+
+Result<void> PgStreamTable::read_columns() {
+  DUNLIN_ASSIGN(const auto rows,
+                db_.run("SELECT attname, atttypid::regtype FROM pg_attribute WHERE attnum > 0"
+                        " AND NOT attisdropped AND attrelid = to_regclass(" +
+                        pg_literal(quoted()) + ")"));
+  types_.clear();
+  for (const auto& row : rows) types_[row.at(0)] = row.at(1);
+  return {};
+}
+
+std::string PgStreamTable::column_changes(const std::string& field, const ValueKinds& kinds,
+                                          bool was_wide) const {
+  const std::string column = column_of_field(field), alter = "ALTER TABLE " + quoted();
+  const std::string name = pg_name(column), aside = pg_name(column + kTextSuffix);
+  const std::string present = type_of(column);
+  const std::string wanted = kinds.numbers()   ? wider_type(present, kinds, was_wide)
+                             : present.empty() ? "text"
+                                               : present;
+  std::string sql;
+  if (present == "text" && wanted != "text")
+    sql += alter + " RENAME " + name + " TO " + aside + ";";
+  if (present != wanted && (present.empty() || present == "text")) {
+    sql += alter + " ADD " + name + " " + wanted + ";";
+  } else if (present != wanted) {
+    // A double goes through its text, because a cast to numeric keeps only 15 digits.
+    sql += alter + " ALTER " + name + " TYPE " + wanted + " USING " + name +
+           (present == "boolean" ? "::int::" : "::text::") + wanted + ";";
+  }
+  if (kinds.texts && wanted != "text" && present != "text" && type_of(column + kTextSuffix).empty())
+    sql += alter + " ADD " + aside + " text;";
+  for (const std::string& unit : kinds.units) {
+    if (units_.contains({field, unit})) continue;
+    sql += "INSERT INTO " + schema_ + ".dunlin_fields VALUES (" + pg_literal(stream_) + "," +
+           pg_literal(field) + "," + pg_literal(unit) + "," + pg_literal(name_) + "," +
+           pg_literal(column) + ") ON CONFLICT DO NOTHING;";
+  }
+  if (sql.empty() || *kinds.units.rbegin() == "") return sql;
+  return sql + "COMMENT ON COLUMN " + quoted() + "." + name + " IS " +
+         pg_literal(*kinds.units.rbegin()) + ";";
+}
+
+Result<void> PgStreamTable::change(const TableNeeds& needs) {
+  DUNLIN_TRY(db_.run(kPgBeginChange));
+  DUNLIN_TRY(read_columns());
+  std::string sql;
+  if (types_.empty()) {
+    // The check keeps rows out of the default partition that would later block their month.
+    sql = "CREATE TABLE " + quoted() +
+          " (time timestamptz, node text COLLATE \"C\" NOT NULL, name text NOT NULL, epoch text "
+          "NOT NULL,"
+          " track bigint NOT NULL, seq bigint NOT NULL, \"row\" integer NOT NULL)"
+          " PARTITION BY RANGE (time); CREATE INDEX ON " +
+          quoted() +
+          " (node, time);"
+          " CREATE TABLE " +
+          quoted("__other") + " PARTITION OF " + quoted() + " (CHECK (time IS NULL OR time < " +
+          month_start(kFirstPartitionYear * 12) +
+          " OR time >= " + month_start(kEndPartitionYear * 12) + ")) DEFAULT;";
+  }
+  for (const auto& [field, kinds] : needs.fields) {
+    const std::string column = column_of_field(field);
+    bool was_wide = false;
+    if (type_of(column) == "bigint" && kinds.fractions) {
+      DUNLIN_ASSIGN(const auto rows,
+                    db_.run("SELECT 1 FROM " + quoted() + " WHERE " + pg_name(column) +
+                            " NOT BETWEEN -9007199254740992 AND 9007199254740992 LIMIT 1"));
+      was_wide = !rows.empty();
+    }
+    sql += column_changes(field, kinds, was_wide);
+  }
+  for (const int month : needs.months) {
+    if (months_.contains(month)) continue;
+    std::string suffix = "__" + month_text(month);
+    std::erase(suffix, '-');
+    sql += "CREATE TABLE IF NOT EXISTS " + quoted(suffix) + " PARTITION OF " + quoted() +
+           " FOR VALUES FROM (" + month_start(month) + ") TO (" + month_start(month + 1) + ");";
+  }
+  DUNLIN_TRY(db_.run(sql + "COMMIT"));
+  months_.insert(needs.months.begin(), needs.months.end());
+  for (const auto& [field, kinds] : needs.fields)
+    for (const std::string& unit : kinds.units) units_.emplace(field, unit);
+  return read_columns();
+}
+
+Result<void> PgStreamTable::prepare(const std::vector<Block>& blocks) {
+  const TableNeeds needs = needs_of(blocks);
+  const bool fits = !types_.empty() && std::ranges::includes(months_, needs.months) &&
+                    std::ranges::all_of(needs.fields, [&](const auto& field) {
+                      return column_changes(field.first, field.second, false).empty();
+                    });
+  if (!fits) DUNLIN_TRY(change(needs));
+  copy_columns_.clear();
+  copy_names_ = "node, name, epoch, track, seq, \"row\", time";
+  for (const auto& [field, kinds] : needs.fields) {
+    const std::string column = column_of_field(field);
+    const bool text = type_of(column) == "text";
+    copy_columns_.push_back({field, !text, text});
+    copy_names_ += ", " + pg_name(column);
+    if (text || !kinds.texts) continue;
+    copy_columns_.push_back({field, false, true});
+    copy_names_ += ", " + pg_name(column + kTextSuffix);
+  }
+  return {};
+}
+
+Result<void> PgStreamTable::copy(const std::vector<Block>& blocks, const std::string& before) {
+  DUNLIN_TRY(db_.run(before + "COPY " + quoted() + " (" + copy_names_ + ") FROM STDIN"));
+  DUNLIN_TRY(format_copy(blocks, copy_columns_, std::bind_front(&PgConnection::copy, &db_)));
+  return db_.end_copy();
+}
+
+Result<std::vector<query::HistoryLine>> PgStreamTable::series(
+    const query::HistoryQuestion& question) {
+  DUNLIN_TRY(read_columns());
+  std::string values, nodes;
+  for (std::size_t i = 0; i < question.fields.size(); ++i) {
+    const std::string column = column_of_field(question.fields[i]), type = type_of(column);
+    if (type.empty() || type == "text") continue;
+    values += (values.empty() ? "(" : ", (") + std::to_string(i) + ", t." + pg_name(column) +
+              (type == "boolean" ? "::int::float8)" : "::float8)");
+  }
+  std::vector<query::HistoryLine> lines;
+  if (values.empty()) return lines;
+  for (const std::string& node : question.nodes)
+    nodes += (nodes.empty() ? "" : ", ") + pg_literal(node);
+  // The server must not go on with a query that the gateway no longer waits for.
+  DUNLIN_ASSIGN(
+      const auto rows,
+      db_.run("SET LOCAL statement_timeout = '15s'; SELECT (extract(epoch FROM bucket) * "
+              "1000000)::bigint,"
+              " node, name, field, count, min, max, sum FROM (SELECT date_bin('" +
+              std::to_string(question.bucket / 1000) +
+              " ms', t.time, 'epoch') AS bucket, t.node,"
+              " max(t.name) AS name, v.field, count(*), min(v.value), max(v.value), sum(v.value) "
+              "FROM " +
+              quoted() + " t, LATERAL (VALUES " + values +
+              ") v (field, value) WHERE v.value <> 'NaN'"
+              " AND t.time >= " +
+              pg_time(question.from) + " AND t.time < " + pg_time(question.to) +
+              (nodes.empty() ? "" : " AND t.node IN (" + nodes + ")") + " GROUP BY 1, 2, 4 LIMIT " +
+              std::to_string(question.lines_max) + ") buckets"));
+  for (const auto& row : rows) {
+    const auto real = [&](std::size_t i) { return std::strtod(row.at(i).c_str(), nullptr); };
+    const auto field = static_cast<std::size_t>(std::atoll(row.at(3).c_str()));
+    if (field >= question.fields.size()) continue;
+    lines.push_back({std::atoll(row.at(0).c_str()), row.at(1), row.at(2), question.fields[field],
+                     static_cast<std::uint64_t>(real(4)), real(5), real(6), real(7)});
+  }
+  return lines;
+}
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,49 @@
+#pragma once
+
+#include "common/query/history.h"
+#include "gateway/sinks/pg_connection.h"
+#include "gateway/sinks/pg_rows.h"
+
+namespace dunlin::gateway {
+
+// Begins a transaction that changes the tables of a sink. Gateways take turns with such changes,
+// and give up soon if a reader is in the way, because further readers would queue behind them.
+inline constexpr char kPgBeginChange[] =
+    "BEGIN; SELECT pg_advisory_xact_lock(1145982030); SET LOCAL lock_timeout = '2s';"
+    " SET LOCAL idle_in_transaction_session_timeout = '10s';";
+
+// The table of one stream in PostgreSQL (common/doc/sinks.md, "PostgreSQL"). It remembers what the
+// table has, so destroy it after an error. Errors are those of PgConnection.
+class PgStreamTable {
+ public:
+  // `schema` is quoted. `db` must outlive this object.
+  PgStreamTable(PgConnection& db, const std::string& schema, const std::string& stream)
+      : db_(db), schema_(schema), stream_(stream), name_("stream_" + identifier(stream)) {}
+
+  // Creates the table, columns and partitions that the blocks need, in a transaction of its own.
+  Result<void> prepare(const std::vector<Block>& blocks);
+  // Copies the blocks of the last prepare(). `before` is SQL that runs first.
+  Result<void> copy(const std::vector<Block>& blocks, const std::string& before);
+  Result<std::vector<query::HistoryLine>> series(const query::HistoryQuestion& question);
+
+ private:
+  std::string quoted(const std::string& suffix = {}) const {
+    return schema_ + "." + pg_name(name_ + suffix);
+  }
+  std::string type_of(const std::string& column) const;
+  Result<void> read_columns();
+  Result<void> change(const TableNeeds& needs);
+  // Returns the statements that make the columns of a field fit; "" if they do.
+  std::string column_changes(const std::string& field, const ValueKinds& kinds,
+                             bool was_wide) const;
+
+  PgConnection& db_;
+  const std::string schema_, stream_, name_;
+  std::map<std::string, std::string> types_;  // of the columns; empty if the table is unknown
+  std::set<int> months_;
+  std::set<std::pair<std::string, std::string>> units_;  // field and unit in dunlin_fields
+  std::vector<CopyColumn> copy_columns_;
+  std::string copy_names_;
+};
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,96 @@
+#include "gateway/sinks/progress.h"
+
+#include "common/codec/log_state_codec.h"
+#include "common/storage/row_values.h"
+#include "common/storage/set_aside.h"
+#include "common/telemetry/log.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+// The column `entries` holds these sets, one after the other.
+constexpr IntervalSet Progress::*kSavedSets[] = {&Progress::taken, &Progress::skipped,
+                                                 &Progress::replayed, &Progress::to_erase};
+
+}  // namespace
+
+IntervalSet without(IntervalSet a, const IntervalSet& b) {
+  if (!b.empty()) a.erase(b);
+  return a;
+}
+
+IntervalSet both(IntervalSet a, const IntervalSet& b) {
+  a.erase(without(a, b));
+  return a;
+}
+
+Result<ProgressFile> ProgressFile::open(const std::string& path, ProgressByLog& progress) {
+  Result<ProgressFile> file = open_once(path, progress);
+  if (file.ok() || file.error().code != Errc::corrupt) return file;
+  DUNLIN_ASSIGN(const std::string kept, storage::set_aside(path));
+  log::error("sink_progress_damaged", {{"error", file.error().message()}, {"set_aside", kept}});
+  progress.clear();
+  return open_once(path, progress);
+}
+
+Result<ProgressFile> ProgressFile::open_once(const std::string& path, ProgressByLog& progress) {
+  DUNLIN_ASSIGN(auto db,
+                storage::Connection::open(path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE));
+  DUNLIN_TRY(db.execute("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL"));
+  DUNLIN_ASSIGN(const std::int64_t version, db.query_integer("PRAGMA user_version"));
+  if (version > 1) return {Errc::unsupported, "a newer version of Dunlin wrote " + path};
+  ProgressFile file(std::move(db));
+  if (version == 1) {
+    DUNLIN_ASSIGN(progress, file.read_rows());
+    return file;
+  }
+  DUNLIN_ASSIGN(auto transaction, storage::Transaction::begin(file.db_));
+  DUNLIN_TRY(
+      file.db_.execute("CREATE TABLE logs(node BLOB, epoch INTEGER, track INTEGER, rollbacks"
+                       " INTEGER, entries BLOB, PRIMARY KEY(node, epoch, track)) WITHOUT ROWID;"
+                       " PRAGMA user_version = 1"));
+  DUNLIN_TRY(file.write_rows(progress));
+  DUNLIN_TRY(transaction.commit());
+  return file;
+}
+
+Result<void> ProgressFile::save(const ProgressByLog& changed) {
+  DUNLIN_ASSIGN(auto transaction, storage::Transaction::begin(db_));
+  DUNLIN_TRY(write_rows(changed));
+  return transaction.commit();
+}
+
+Result<void> ProgressFile::write_rows(const ProgressByLog& changed) {
+  DUNLIN_ASSIGN(auto replace, db_.prepare("REPLACE INTO logs VALUES(?, ?, ?, ?, ?)"));
+  for (const auto& [log, progress] : changed) {
+    Bytes entries;
+    CborWriter writer(entries);
+    for (const auto set : kSavedSets) encode_intervals(writer, progress.*set);
+    replace.bind(1, ByteView(log.node.bytes)).bind(2, storage::stored(log.epoch.value));
+    replace.bind(3, storage::stored(log.track.value)).bind(4, storage::stored(progress.rollbacks));
+    DUNLIN_TRY(replace.bind(5, ByteView(entries)).run());
+  }
+  return {};
+}
+
+Result<ProgressByLog> ProgressFile::read_rows() {
+  DUNLIN_ASSIGN(auto select,
+                db_.prepare("SELECT node, epoch, track, rollbacks, entries FROM logs"));
+  ProgressByLog all;
+  while (true) {
+    DUNLIN_ASSIGN(const bool more, select.step());
+    if (!more) return all;
+    DUNLIN_ASSIGN(const LogId log, storage::read_log_id(select, 0));
+    Progress& progress = all[log];
+    progress.rollbacks = storage::loaded(select.integer(3));
+    CborReader reader(select.blob(4));
+    for (const auto set : kSavedSets) {
+      Result<IntervalSet> entries = decode_intervals(reader);
+      if (!entries.ok()) return storage::as_corrupt(entries.error());
+      progress.*set = *std::move(entries);
+    }
+  }
+}
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,45 @@
+#pragma once
+
+#include "gateway/sinks/stored_logs.h"
+
+namespace dunlin::gateway {
+
+// The entries of `a` that are also in `b`, and those that are not.
+IntervalSet both(IntervalSet a, const IntervalSet& b);
+IntervalSet without(IntervalSet a, const IntervalSet& b);
+
+// How far a sink has delivered one log. The sink saves this in its ProgressFile.
+struct Progress {
+  IntervalSet taken;            // the last known cursor of the engine
+  IntervalSet skipped;          // stored before the sink was added, and not asked for by a replay
+  IntervalSet replayed;         // asked for by a replay; these entries give way to all others
+  IntervalSet to_erase;         // the engine must delete these entries before it gets them again
+  std::uint64_t rollbacks = 0;  // how often the log was rolled back
+
+  bool operator==(const Progress&) const = default;
+  // Returns those of `entries` that the engine should have, but lacks.
+  IntervalSet undelivered(const IntervalSet& entries) const {
+    return without(without(entries, skipped), without(taken, to_erase));
+  }
+};
+using ProgressByLog = std::map<LogId, Progress>;
+
+// The SQLite file in which a sink keeps its progress (common/doc/sinks.md). Not thread-safe.
+class ProgressFile {
+ public:
+  // Opens the file and reads it into `progress`. A new file instead gets the contents of
+  // `progress`. A damaged file is set aside and logged, and `progress` is then empty.
+  static Result<ProgressFile> open(const std::string& path, ProgressByLog& progress);
+  // Replaces the rows of these logs, durably and in one transaction.
+  Result<void> save(const ProgressByLog& changed);
+
+ private:
+  explicit ProgressFile(storage::Connection db) : db_(std::move(db)) {}
+  static Result<ProgressFile> open_once(const std::string& path, ProgressByLog& progress);
+  Result<void> write_rows(const ProgressByLog& changed);
+  Result<ProgressByLog> read_rows();
+
+  storage::Connection db_;
+};
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,344 @@
+#include "gateway/sinks/sink.h"
+
+#include <filesystem>
+
+#include "common/base/wall_clock.h"
+#include "common/telemetry/log.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+using namespace std::chrono_literals;
+
+constexpr Duration kBeatEvery = 1s;
+constexpr Duration kScanEvery = 5s;  // also the interval in which the sink saves its progress
+constexpr Duration kFirstRetry = 250ms, kLastRetry = 4s;
+constexpr Duration kComplaintShownFor = 2 * Backlog::kSetAsideFor;
+// While live readings arrive, other batches are smaller, so that a live reading waits less. A
+// replay then also rests several times as long as it works.
+constexpr Duration kLiveFor = 10s;
+constexpr std::size_t kBacklogShare = 4, kReplayShare = 10;
+constexpr int kReplayRest = 9, kTableRest = 10;
+
+const Error kSinkStarts{Errc::backpressure, "the sink is starting; try again"};
+
+}  // namespace
+
+Sink::Sink(SinkConfig config, const std::string& data_dir)
+    : config_(std::move(config)),
+      log_path_(data_dir + "/log.db"),
+      folder_(data_dir + "/sinks/" + config_.name),
+      tables_(data_dir + "/tables.db", config_.filter.tables),
+      state_{.name = config_.name, .type = config_.type} {
+  if (storage::database_exists(folder_ + "/progress.db")) return;
+  // If the logs cannot be read now, the sink skips nothing.
+  const auto logs = StoredLogs::open(log_path_, {});
+  const auto stored = logs.ok() ? (*logs)->changed(true) : logs.error();
+  if (!stored.ok()) return;
+  for (const StoredLog& log : *stored) {
+    Progress& progress = at_start_[log.feed.log];
+    progress = {.skipped = log.held, .rollbacks = log.feed.rollbacks.times};
+    progress.skipped.insert(log.released);
+  }
+}
+
+void Sink::run(const std::string& gateway, const std::stop_token& stop) {
+  std::unique_lock lock(mutex_);
+  feeder_ = gateway + "/" + config_.name;
+  lock.unlock();
+  for (Duration pause = kFirstRetry; !stop.stop_requested();) {
+    const Result<void> done = step(stop);
+    if (done.ok()) {
+      pause = kFirstRetry;
+      wait(stop);
+      continue;
+    }
+    if (stop.stop_requested()) break;
+    engine_.reset();
+    if (const auto repeated = warnings_.pass("failed", steady_now())) {
+      log::warn(
+          "sink_failed",
+          {{"sink", config_.name}, {"error", done.error().message()}, {"repeated", *repeated}});
+    }
+    lock.lock();
+    state_.up = false;
+    state_.error = done.error().context;
+    state_.failures += 1;
+    if (backlog_) backlog_->set_others({});
+    wake_.wait_for(lock, stop, pause, [] { return false; });
+    lock.unlock();
+    pause = std::min(2 * pause, kLastRetry);
+  }
+  engine_.reset();
+  if (const Result<void> saved = file_ ? save() : Result<void>(); !saved.ok())
+    complain(saved.error().message());
+}
+
+Result<void> Sink::step(const std::stop_token& stop) {
+  if (!file_) DUNLIN_TRY(open());
+  DUNLIN_TRY(look(steady_now() >= next_scan_));
+  if (engine_ == nullptr) {
+    review();
+    DUNLIN_ASSIGN(engine_, connect(stop));
+    cursors_read_ = false;
+  }
+  if (!cursors_read_ || steady_now() >= next_beat_) DUNLIN_TRY(beat());
+  const std::size_t full = config_.engine.batch_readings;
+  if (steady_now() >= next_live_) DUNLIN_TRY(send(Lane::live, full));
+  const bool live = steady_now() - last_live_ < kLiveFor;
+  DUNLIN_TRY(send(Lane::backlog, live ? full / kBacklogShare : full));
+  if (const Instant began = steady_now(); began >= next_replay_) {
+    DUNLIN_TRY(send(Lane::replay, live ? full / kReplayShare : full));
+    if (live) next_replay_ = steady_now() + kReplayRest * (steady_now() - began);
+  }
+  return copy_tables();
+}
+
+void Sink::wait(const std::stop_token& stop) {
+  std::unique_lock lock(mutex_);
+  Instant until = backlog_->has_work(Lane::backlog) ? Instant() : next_beat_;
+  if (backlog_->has_work(Lane::live)) until = std::min(until, next_live_);
+  if (backlog_->has_work(Lane::replay)) until = std::min(until, next_replay_);
+  const Instant now = steady_now();
+  // While the engine wants us to gather readings, new ones need not wake us.
+  if (now < next_live_ && stored_) until = std::min(until, next_live_);
+  const bool gathers = now < next_live_ && stored_;
+  if (until > now) wake_.wait_for(lock, stop, until - now, [&] { return stored_ && !gathers; });
+}
+
+Result<void> Sink::open() {
+  std::error_code failed;
+  std::filesystem::create_directories(folder_, failed);
+  if (failed) return {Errc::io, "cannot create " + folder_ + ": " + failed.message()};
+  DUNLIN_ASSIGN(ProgressFile file, ProgressFile::open(folder_ + "/progress.db", at_start_));
+  const std::scoped_lock lock(save_mutex_, mutex_);
+  file_.emplace(std::move(file));
+  backlog_.emplace(feeder_, std::exchange(at_start_, {}));
+  return {};
+}
+
+// Tells the backlog what the gateway stores.
+Result<void> Sink::look(bool all) {
+  const bool first = logs_ == nullptr;
+  if (first) {
+    DUNLIN_ASSIGN(logs_, StoredLogs::open(log_path_, config_.filter));
+  }
+  locked([&](Backlog&) { stored_ = false; });
+  const std::uint64_t version = logs_->catalog_version();
+  const Result<std::vector<StoredLog>> changed = logs_->changed(all || first);
+  if (!changed.ok()) return logs_.reset(), changed.error();
+  const Instant now = steady_now();
+  locked([&](Backlog& backlog) {
+    for (const StoredLog& log : *changed) backlog.stored(log, !first, now);
+    if (version != logs_->catalog_version()) backlog.retry();
+  });
+  if (!all) return {};
+  next_scan_ = now + kScanEvery;
+  // A full disk must not stop the sink, whose work may make room.
+  if (const Result<void> saved = save(); !saved.ok())
+    complain("cannot save the sink's progress: " + saved.error().context);
+  return {};
+}
+
+Result<void> Sink::save() {
+  const std::lock_guard lock(save_mutex_);
+  const ProgressByLog changed = locked([](Backlog& backlog) { return backlog.unsaved(); });
+  if (changed.empty()) return {};
+  DUNLIN_TRY(file_->save(changed));
+  locked([&](Backlog& backlog) { backlog.saved(changed); });
+  return {};
+}
+
+// Learns who else feeds the engine and what the engine holds, and makes it erase what is invalid.
+Result<void> Sink::beat() {
+  const bool behind = locked([](Backlog& backlog) { return backlog.has_work(Lane::backlog); });
+  DUNLIN_ASSIGN(const Engine::Beat beat, engine_->beat(behind));
+  next_beat_ = steady_now() + kBeatEvery;
+  if (beat.rewound) log::warn("sink_rewound", {{"sink", config_.name}});
+  const bool regrouped = locked([&](Backlog& backlog) { return backlog.set_others(beat.others); });
+  if (!cursors_read_ || beat.rewound || regrouped) {
+    DUNLIN_TRY(read_cursors({}));
+    tables_.changed("");
+    cursors_read_ = true;
+  }
+  const Instant now = steady_now();
+  const auto shared = locked([&](Backlog& backlog) { return backlog.logs_to_verify(now); });
+  if (!shared.empty()) DUNLIN_TRY(read_cursors(shared));
+  const Entries invalid = locked([&](Backlog& backlog) {
+    backlog.verified(shared, now);
+    return backlog.to_erase();
+  });
+  if (!invalid.empty()) {
+    DUNLIN_TRY(engine_->erase(invalid));
+    locked([&](Backlog& backlog) { backlog.erased(invalid); });
+    log::info("sink_erased", {{"sink", config_.name}, {"logs", invalid.size()}});
+    DUNLIN_TRY(save());
+  }
+  review();
+  const std::lock_guard lock(mutex_);
+  if (!state_.up || regrouped) {
+    log::info("sink_connected", {{"sink", config_.name},
+                                 {"gateways", beat.others.size() + 1},
+                                 {"skipped_entries", state_.skipped_entries}});
+  }
+  state_.up = true;
+  state_.gateways = beat.others.size() + 1;
+  return {};
+}
+
+Result<void> Sink::read_cursors(const std::vector<LogId>& logs) {
+  DUNLIN_ASSIGN(const std::optional<Entries> cursors, engine_->cursors(logs));
+  if (cursors) locked([&](Backlog& backlog) { backlog.set_cursors(*cursors, logs); });
+  return {};
+}
+
+void Sink::review() {
+  const std::lock_guard lock(mutex_);
+  const Backlog::Totals totals = backlog_->review(steady_now());
+  if (totals.lost > state_.lost_entries && warnings_.pass("lost", steady_now()))
+    log::error("sink_lost_entries", {{"sink", config_.name}, {"entries", totals.lost}});
+  state_.waiting_entries = totals.waiting;
+  state_.replay_entries = totals.replaying;
+  state_.skipped_entries = totals.skipped;
+  state_.lost_entries = totals.lost;
+  waits_since_ = totals.waits_since;
+}
+
+// Sends one batch of a lane, if the lane has entries.
+Result<void> Sink::send(Lane lane, std::size_t weight_max) {
+  // For some engines live entries only announce work, which the backlog then does in order.
+  const bool announces = lane == Lane::live && config_.engine.in_order;
+  Batch batch;
+  std::set<LogId> seen;
+  for (std::size_t weight = 0; weight < weight_max;) {
+    auto request = locked([&](Backlog& backlog) { return backlog.next(lane); });
+    if (!request) break;
+    const LogId& log = request->log.log;
+    const auto put_back = [&](Backlog& backlog) { backlog.put_back(log, lane); };
+    if (announces) {
+      next_live_ = steady_now() + config_.engine.gather;
+      locked(put_back);
+      continue;
+    }
+    const bool alone = suspects_.contains(log);
+    if (!seen.insert(log).second || (alone && !batch.entries.empty())) {
+      locked(put_back);
+      break;
+    }
+    request->weight_max = weight_max - weight;
+    DUNLIN_ASSIGN(const StoredLogs::Collected found, logs_->collect(*request, batch));
+    weight += found.weight;
+    if (found.more) locked(put_back);
+    locked([&](Backlog& backlog) {
+      backlog.set_aside(log, found.unready, steady_now());
+      state_.refused_readings += found.undefined;
+    });
+    if (!found.damage.empty()) complain("cannot read " + found.damage);
+    if (found.undefined > 0) complain("readings of " + log.to_string() + " have no known stream");
+    if (alone) break;
+  }
+  return batch.entries.empty() ? Result<void>() : write(batch, lane);
+}
+
+Result<void> Sink::write(const Batch& batch, Lane lane) {
+  const Result<Engine::Refused> refused = engine_->write(batch);
+  if (lane == Lane::live)
+    last_live_ = steady_now(), next_live_ = last_live_ + config_.engine.gather;
+  std::vector<LogId> logs;
+  for (const auto& [log, entries] : batch.entries) logs.push_back(log);
+  if (refused.ok()) {
+    for (const LogId& log : logs) suspects_.erase(log);
+    locked([&](Backlog& backlog) {
+      backlog.delivered(batch.entries);
+      state_.readings += batch.readings - refused->readings;
+      state_.refused_readings += refused->readings;
+    });
+    if (refused->readings > 0)
+      complain(std::to_string(refused->readings) + " readings were refused: " + refused->reason);
+    return {};
+  }
+  const Error& error = refused.error();
+  if (error.code != Errc::exists && error.code != Errc::invalid_argument) return error;
+  if (error.code == Errc::exists) DUNLIN_TRY(read_cursors(logs));
+  // Find the device whose readings the engine refuses, so that it does not hold up the others.
+  if (error.code == Errc::invalid_argument) suspects_.insert(logs.begin(), logs.end());
+  const bool found = error.code == Errc::invalid_argument && logs.size() == 1;
+  if (found) complain("readings of " + logs_->name_of(logs[0].node) + " wait: " + error.context);
+  locked([&](Backlog& backlog) {
+    for (const auto& [log, entries] : batch.entries) {
+      if (error.code == Errc::exists) backlog.collided(log);
+      if (found) backlog.set_aside(log, entries, steady_now());
+      backlog.put_back(log, lane);
+    }
+  });
+  return {};
+}
+
+Result<void> Sink::copy_tables() {
+  const Instant began = steady_now();
+  if (!config_.engine.takes_tables || began < next_table_) return {};
+  const Result<bool> copied = tables_.copy_one(*engine_, [&](const std::string& table) {
+    return locked([&](Backlog& backlog) { return backlog.owns(table); });
+  });
+  if (copied.ok() && !*copied) return {};
+  next_table_ = steady_now() + kTableRest * (steady_now() - began);
+  if (copied.ok()) return {};
+  if (copied.error().code != Errc::invalid_argument) return copied.error();
+  next_table_ += kScanEvery;
+  return complain(copied.error().context), Result<void>();
+}
+
+void Sink::complain(const std::string& what) {
+  if (const auto repeated = warnings_.pass("problem", steady_now()))
+    log::warn("sink_problem", {{"sink", config_.name}, {"error", what}, {"repeated", *repeated}});
+  const std::lock_guard lock(mutex_);
+  state_.problem = what;
+  complained_at_ = steady_now();
+}
+
+void Sink::readings_stored() {
+  const std::lock_guard lock(mutex_);
+  if (!std::exchange(stored_, true)) wake_.notify_one();
+}
+
+telemetry::Snapshot::Sink Sink::state() const {
+  const std::lock_guard lock(mutex_);
+  telemetry::Snapshot::Sink state = state_;
+  const Instant now = steady_now();
+  state.lag = now - waits_since_.value_or(now);
+  if (state.up) state.error.clear();
+  if (now - complained_at_ > kComplaintShownFor) state.problem.clear();
+  return state;
+}
+
+bool Sink::is_settled(const LogId& log, const Interval& entries) const {
+  const std::lock_guard lock(mutex_);
+  return backlog_ && backlog_->is_settled(log, entries);
+}
+
+Result<ProgressByLog> Sink::progress() const {
+  const std::lock_guard lock(mutex_);
+  if (!backlog_) return kSinkStarts;
+  return backlog_->progress();
+}
+
+Result<std::uint64_t> Sink::replay(const Entries& entries, bool again) {
+  std::unique_lock lock(mutex_);
+  if (!backlog_) return kSinkStarts;
+  const std::uint64_t count = backlog_->replay(entries, again);
+  state_.replay_entries += count;
+  lock.unlock();
+  DUNLIN_TRY(save());
+  return count;
+}
+
+Result<std::unique_ptr<Engine>> Sink::connect(const std::stop_token& stop) const {
+  std::unique_lock lock(mutex_);
+  if (!backlog_) return kSinkStarts;
+  const EngineUser user{config_.name, feeder_, config_.filter.hash(), folder_, stop};
+  lock.unlock();
+  return config_.engine.connect(user);
+}
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,87 @@
+#pragma once
+
+#include <condition_variable>
+#include <mutex>
+
+#include "common/telemetry/rate_limit.h"
+#include "common/telemetry/snapshot.h"
+#include "gateway/sinks/backlog.h"
+#include "gateway/sinks/table_copies.h"
+
+namespace dunlin::gateway {
+
+// Feeds one engine from the gateway's logs (common/doc/sinks.md). One thread calls run(); any
+// thread may call the other functions, and none of them waits for the engine.
+class Sink {
+ public:
+  // Create the sink before the gateway opens its database. A new sink skips the entries that are
+  // stored at that moment.
+  Sink(SinkConfig config, const std::string& data_dir);
+
+  // Feeds the engine until `stop` is requested. Logs errors and tries again.
+  void run(const std::string& gateway, const std::stop_token& stop);
+  void readings_stored();
+  void table_changed(const std::string& table) { tables_.changed(table); }
+
+  const SinkConfig& config() const { return config_; }
+  telemetry::Snapshot::Sink state() const;
+  // Returns whether the engine has these entries, or is not to get them.
+  bool is_settled(const LogId& log, const Interval& entries) const;
+
+  // The next functions return `backpressure` until run() has read the sink's progress.
+
+  Result<ProgressByLog> progress() const;
+  // See Backlog::replay(). The request is durable when this function returns.
+  Result<std::uint64_t> replay(const Entries& entries, bool again);
+  // Opens another connection to the engine, for reading.
+  Result<std::unique_ptr<Engine>> connect(const std::stop_token& stop) const;
+
+ private:
+  using Lane = Backlog::Lane;
+  Result<void> step(const std::stop_token& stop);
+  Result<void> open();
+  Result<void> look(bool all);
+  Result<void> beat();
+  Result<void> read_cursors(const std::vector<LogId>& logs);
+  void review();
+  Result<void> save();
+  Result<void> send(Lane lane, std::size_t weight_max);
+  Result<void> write(const Batch& batch, Lane lane);
+  Result<void> copy_tables();
+  void wait(const std::stop_token& stop);
+  // Logs that some readings or a table cannot be delivered, and shows it in state() for a while.
+  void complain(const std::string& what);
+  // Calls a function of the backlog, with the mutex held.
+  template <typename Call>
+  auto locked(Call call) {
+    const std::lock_guard lock(mutex_);
+    return call(*backlog_);
+  }
+
+  const SinkConfig config_;
+  const std::string log_path_, folder_;
+  TableCopies tables_;
+
+  // Only the thread of run() uses these members.
+  ProgressByLog at_start_;  // the progress of a new sink
+  std::unique_ptr<StoredLogs> logs_;
+  std::unique_ptr<Engine> engine_;
+  bool cursors_read_ = false;  // the backlog has the cursors of this connection
+  std::set<LogId> suspects_;   // logs of a batch that the engine refused; each is now sent alone
+  Instant next_beat_{}, next_scan_{}, next_table_{}, next_replay_{}, next_live_{}, last_live_{};
+  RateLimit warnings_;
+
+  std::mutex save_mutex_;             // lock it before mutex_
+  std::optional<ProgressFile> file_;  // guarded by save_mutex_
+
+  mutable std::mutex mutex_;  // guards the members below
+  std::condition_variable_any wake_;
+  bool stored_ = false;  // the gateway has stored readings since the last look
+  std::string feeder_;
+  std::optional<Backlog> backlog_;
+  telemetry::Snapshot::Sink state_;
+  std::optional<Instant> waits_since_;
+  Instant complained_at_{};
+};
+
+}  // namespace dunlin::gateway

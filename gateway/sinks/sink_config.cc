@@ -1,0 +1,68 @@
+#include "gateway/sinks/sink_config.h"
+
+#include <fnmatch.h>
+
+#include <algorithm>
+
+#include "common/base/sha256.h"
+#include "common/runtime/topics.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+const std::map<std::string, EngineConfig (*)(config::Table&, Duration)> kEngineTypes = {
+    {"postgresql", read_postgresql},
+};
+
+void read_patterns(config::Table& table, const char* key, Patterns& out) {
+  if (!table.has(key)) return;
+  out.patterns = table.text_or_texts(key);
+  if (!out.patterns.empty() && out.patterns[0].starts_with('!'))
+    out.patterns.insert(out.patterns.begin(), "*");
+}
+
+}  // namespace
+
+bool Patterns::matches(const std::string& name) const {
+  bool selected = false;
+  for (const std::string& pattern : patterns) {
+    const bool excludes = pattern.starts_with('!');
+    if (::fnmatch(pattern.c_str() + excludes, name.c_str(), 0) == 0) selected = !excludes;
+  }
+  return selected;
+}
+
+std::string SinkFilter::hash() const {
+  std::string text;
+  for (const Patterns* const part : {&streams, &devices, &tables}) {
+    for (const std::string& pattern : part->patterns) text += pattern + '\0';
+    text += '\n';
+  }
+  return to_hex(sha256(as_bytes(text))).substr(0, 16);
+}
+
+std::vector<SinkConfig> read_sinks(config::Table& root) {
+  std::vector<std::string> types;
+  for (const auto& [type, read] : kEngineTypes) types.push_back(type);
+  std::vector<SinkConfig> sinks;
+  for (config::Table& table : root.tables("sink")) {
+    SinkConfig sink{.name = table.required_text("name"), .type = table.choice("type", "", types)};
+    if (!table.has("type")) (void)table.required_text("type");
+    if (!sink.name.empty() && (!runtime::is_topic_level(sink.name) || sink.name[0] == '.'))
+      table.mistake("name", "should have 1 to 64 letters, digits, '_', '.' or '-'");
+    if (std::ranges::count(sinks, sink.name, &SinkConfig::name) > 0)
+      table.mistake("name", "another [[sink]] has this name");
+    read_patterns(table, "streams", sink.filter.streams);
+    read_patterns(table, "devices", sink.filter.devices);
+    read_patterns(table, "tables", sink.filter.tables);
+    const Duration timeout = table.duration("timeout", std::chrono::seconds(30));
+    if (timeout < std::chrono::seconds(1) || timeout > std::chrono::hours(24))
+      table.mistake("timeout", "should be between 1s and 24h");
+    if (!sink.type.empty()) sink.engine = kEngineTypes.at(sink.type)(table, timeout);
+    sinks.push_back(std::move(sink));
+  }
+  return sinks;
+}
+
+}  // namespace dunlin::gateway

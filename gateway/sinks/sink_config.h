@@ -1,0 +1,30 @@
+#pragma once
+
+#include "gateway/sinks/engine.h"
+
+namespace dunlin::gateway {
+
+// Selects names by shell patterns, such as "north-*". A pattern that begins with '!' excludes
+// names. The last pattern that matches decides.
+struct Patterns {
+  std::vector<std::string> patterns = {"*"};
+  bool matches(const std::string& name) const;
+};
+
+struct SinkFilter {
+  Patterns streams, devices, tables = {{"*", "!fleet_*", "!conflicts"}};
+  // Returns a hash in hex, which differs for filters with other patterns.
+  std::string hash() const;
+};
+
+struct SinkConfig {
+  std::string name, type;
+  SinkFilter filter;
+  EngineConfig engine;
+};
+
+// Reads the [[sink]] sections, and records mistakes in the config::Document of `root`. Connects to
+// nothing.
+std::vector<SinkConfig> read_sinks(config::Table& root);
+
+}  // namespace dunlin::gateway

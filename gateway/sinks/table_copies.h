@@ -1,0 +1,35 @@
+#pragma once
+
+#include <mutex>
+#include <set>
+
+#include "gateway/sinks/sink_config.h"
+
+namespace dunlin::gateway {
+
+// Keeps an engine's copies of the replicated tables up to date. It copies a whole table after each
+// change, so a copy is always a state that the gateway's table has had.
+class TableCopies {
+ public:
+  // `path` names the file tables.db.
+  TableCopies(std::string path, Patterns filter)
+      : path_(std::move(path)), filter_(std::move(filter)) {}
+
+  // Notes that a table has changed; "" stands for all tables. Any thread may call it.
+  void changed(const std::string& table);
+  // Copies one changed table that `owns` accepts. Returns whether it has tried one. After an error
+  // the table counts as changed again.
+  Result<bool> copy_one(Engine& engine, const std::function<bool(const std::string&)>& owns);
+
+ private:
+  Result<std::string> next_table();
+  Result<TableCopy> read(const std::string& table) const;
+
+  const std::string path_;
+  const Patterns filter_;
+  std::string last_;  // the table that was copied last; tables take turns
+  std::mutex mutex_;
+  std::set<std::string> changed_{""};  // guarded by mutex_
+};
+
+}  // namespace dunlin::gateway
