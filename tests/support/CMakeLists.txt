@@ -1,4 +1,4 @@
-add_library(dunlin_test_support STATIC bridged_mosquittos.cc http_client.cc mosquitto.cc nats_cluster.cc process.cc)
+add_library(dunlin_test_support STATIC bridged_mosquittos.cc http_client.cc mosquitto.cc nats_cluster.cc postgres.cc process.cc)
 target_link_libraries(dunlin_test_support PUBLIC dunlin_options dunlin::base Threads::Threads)
 target_compile_definitions(dunlin_test_support PRIVATE DUNLIN_BIN_DIR="${CMAKE_RUNTIME_OUTPUT_DIRECTORY}")
 

@@ -1,0 +1,324 @@
+#include "tests/support/postgres.h"
+
+#include <gmock/gmock.h>
+#include <signal.h>
+
+#include "tests/engines/feeding.h"
+
+namespace dunlin::test {
+namespace {
+
+using testing::HasSubstr;
+using testing::Not;
+
+TEST(Postgres, HasEachReadingOnceAfterKillsAndARestore) {
+  PostgresServer server;
+  DUNLIN_START_ENGINE(server);
+  expect_exactly_once(server);
+}
+
+TEST(Postgres, HasEachReadingOnceAfterALongSeriesOfFaults) {
+  PostgresServer server;
+  DUNLIN_START_ENGINE(server);
+  expect_exactly_once(server, 24);
+}
+
+// One gateway with a sink, and one agent.
+class PostgresSink : public testing::Test {
+ protected:
+  void SetUp() override {
+    DUNLIN_START_ENGINE(server_);
+    auto broker = Mosquitto::start();
+    ASSERT_TRUE(broker.ok()) << broker.error().message();
+    fleet_.emplace(*std::move(broker));
+    gateway_ = &fleet_->add_gateway({.more = sink_section(server_)});
+    agent_ = &fleet_->add_agent("north");
+  }
+  // Returns the last answer, which is `wanted` unless that does not come in time.
+  std::string await_sql(const std::string& sql, const std::string& wanted) {
+    std::string answer;
+    eventually([&] { return (answer = server_.sql(sql)) == wanted; }, std::chrono::seconds(40));
+    return answer;
+  }
+  // Takes readings of `air` with the numbers [from, to), one each second from a day in 2026.
+  static void count(const Member& agent, int from, int to) {
+    std::string lines;
+    for (int n = from; n < to; ++n)
+      lines += "air n=" + std::to_string(n) + "i " + std::to_string(kDay + n) + "000000\n";
+    ASSERT_TRUE(agent.say(lines));
+  }
+  void restart_gateway(const std::function<void(Member::Options&)>& change) {
+    ASSERT_EQ(gateway_->stop(), 0);
+    gateway_->configure(change);
+    DUNLIN_ASSERT_OK(gateway_->start());
+  }
+  bool await_metric(const std::string& metric, double least) {
+    return eventually([&] { return sink_metric(*gateway_, metric) >= least; },
+                      std::chrono::seconds(40));
+  }
+
+  static constexpr std::int64_t kDay = 1'780'272'000;  // 2026-06-01
+  PostgresServer server_;
+  std::optional<Fleet> fleet_;
+  Member *gateway_ = nullptr, *agent_ = nullptr;
+};
+
+#define EXPECT_SQL(sql, wanted) EXPECT_EQ(await_sql(sql, wanted), wanted) << gateway_->log()
+
+TEST_F(PostgresSink, MakesTypedColumnsAndPartitionsAndWidensThem) {
+  DUNLIN_ASSERT_OK(fleet_->start());
+  const std::string types =
+      "SELECT string_agg(attname || ' ' || atttypid::regtype, ', ' ORDER BY attname) FROM "
+      "pg_attribute"
+      " WHERE attrelid = 'dunlin.stream_air'::regclass AND attnum > 7";
+  ASSERT_TRUE(
+      agent_->say("air a=1i,b=true,c=\"off\",d=-0.05,e=9007199254740993i 1780272000123456\n"));
+  EXPECT_SQL(types, "a bigint, b boolean, c text, d double precision, e bigint");
+  EXPECT_SQL("SELECT time, name, tableoid::regclass FROM dunlin.stream_air",
+             "2026-06-01 00:00:00.123456+00|north|dunlin.stream_air__202606");
+  ASSERT_TRUE(agent_->say("air a=1.5,b=7i,c=3i,d=\"n/a\",e=0.5,f=2i 1782864000000000\n"));
+  EXPECT_SQL(types,
+             "a double precision, b bigint, c bigint, c__text text, d double precision, "
+             "d__text text, e numeric, f bigint");
+  EXPECT_SQL(
+      "SELECT a, b, c, c__text, d, d__text, e, f, tableoid::regclass FROM dunlin.stream_air ORDER "
+      "BY time",
+      "1|1||off|-0.05||9007199254740993||dunlin.stream_air__202606\n"
+      "1.5|7|3|||n/a|0.5|2|dunlin.stream_air__202607");
+}
+
+TEST_F(PostgresSink, TakesUnitsAndHostileNamesTextsAndTimes) {
+  DUNLIN_ASSERT_OK(fleet_->start());
+  const std::string stream = "Air--" + std::string(90, 'x');
+  const nlohmann::json body = {
+      {"stream", stream},
+      {"columns", {"time", "seq", std::string(60, 'L'), "xmin", "t"}},
+      {"units", {{"t", "Cel'\\"}}},
+      {"rows",
+       {{-100'000'000'000'000'000, 1, std::string("a\tb\\N\n\0'", 8), 2, 21.5},
+        {5, 2, "\\.", 3, nullptr}}}};
+  const HttpReply posted = http_post(agent_->http_port(), "/v1/readings", body.dump()).value();
+  ASSERT_EQ(posted.status, 200) << posted.body;
+  EXPECT_SQL(
+      "SELECT field, unit, column_name FROM dunlin.dunlin_fields WHERE length(field) < 60 ORDER BY "
+      "1",
+      "seq||seq__field\nt|Cel'\\|t\nxmin||xmin__field");
+  const std::string table =
+      "dunlin.\"" + server_.sql("SELECT min(table_name) FROM dunlin.dunlin_fields") + '"';
+  const std::string text =
+      server_.sql("SELECT column_name FROM dunlin.dunlin_fields WHERE length(field) = 60");
+  EXPECT_SQL("SELECT time, to_json(\"" + text + "\"), t FROM " + table + " ORDER BY seq__field",
+             "|\"a\\tb\\\\N\\n\xef\xbf\xbd'\"|21.5\n1970-01-01 00:00:00.000005+00|\"\\\\.\"|");
+  EXPECT_SQL("SELECT description FROM pg_description WHERE objoid = '" + table + "'::regclass",
+             "Cel'\\");
+}
+
+TEST_F(PostgresSink, CopiesReplicatedTablesAndObeysItsFilter) {
+  gateway_->configure([&](auto& options) {
+    options.more = sink_section(server_, "streams = [\"!secret*\"]\ndevices = \"n*\"");
+  });
+  Member& south = fleet_->add_agent("south");
+  DUNLIN_ASSERT_OK(fleet_->start());
+  ASSERT_TRUE(south.say("air n=2i\n") && agent_->say("secrets n=1i\nair n=1i\n"));
+  const auto write = [&](const std::string& sql) {
+    ASSERT_EQ(gateway_->dunlin({"sql", sql}).code, 0) << sql;
+  };
+  write("CREATE TABLE stock(item TEXT PRIMARY KEY, amount INTEGER, photo BLOB)");
+  write("INSERT INTO stock VALUES('fuse', 3, x'00ff'), ('wire', NULL, NULL)");
+  EXPECT_SQL("SELECT * FROM dunlin.table_stock ORDER BY 1", "fuse|3|\\x00ff\nwire||");
+  write("ALTER TABLE stock ADD COLUMN price REAL DEFAULT 0.25");
+  write("DELETE FROM stock WHERE item = 'wire'");
+  EXPECT_SQL("SELECT * FROM dunlin.table_stock", "fuse|3|\\x00ff|0.25");
+  EXPECT_SQL("SELECT count(*) FROM dunlin.dunlin_cursors", "2");
+  EXPECT_SQL("SELECT name, n FROM dunlin.stream_air", "north|1");
+  EXPECT_SQL("SELECT to_regclass('dunlin.stream_secrets'), to_regclass('dunlin.table_fleet_rules')",
+             "|");
+
+  // A second filter for the same cursors would lose readings.
+  Member& other = fleet_->add_gateway({.name = "other", .more = sink_section(server_)});
+  DUNLIN_ASSERT_OK(other.start());
+  EXPECT_TRUE(eventually([&] {
+    return other.dunlin({"sink", "list"}).text.find("same filter") != std::string::npos;
+  }));
+}
+
+TEST_F(PostgresSink, ReplaysOlderReadingsAndFindsAndMendsMissingRows) {
+  gateway_->configure([](auto& options) { options.more = ""; });
+  DUNLIN_ASSERT_OK(fleet_->start());
+  count(*agent_, 0, 100);
+  ASSERT_EQ(fleet_->converge(), "");
+  count(*agent_, 100, 200);
+  ASSERT_TRUE(eventually([&] { return gateway_->readings() == 200; }));
+  restart_gateway([&](auto& options) { options.more = sink_section(server_); });
+  count(*agent_, 200, 210);
+  EXPECT_SQL("SELECT count(*), min(n) FROM dunlin.stream_air", "10|200");
+  EXPECT_THAT(gateway_->dunlin({"sink", "check"}).text,
+              HasSubstr("200 readings are older than the sink"));
+  EXPECT_THAT(gateway_->dunlin({"sink", "replay", "--from", "2026-06-02"}).text,
+              HasSubstr("skipped nothing"));
+
+  // A replay survives a restart, and an engine that is away.
+  server_.kill(0);
+  EXPECT_EQ(gateway_->dunlin({"sink", "replay", "store", "--from", "2026-06-01"}).code, 0);
+  gateway_->kill();
+  DUNLIN_ASSERT_OK(gateway_->start());
+  DUNLIN_ASSERT_OK(server_.start());
+  EXPECT_EQ(await_numbers(server_, 210), "");
+
+  server_.sql("DELETE FROM dunlin.stream_air WHERE n < 7");
+  const auto check = gateway_->dunlin({"sink", "check"});
+  EXPECT_EQ(check.code, 1);
+  EXPECT_THAT(check.text, HasSubstr("7 delivered readings are gone"));
+  EXPECT_EQ(gateway_->dunlin({"sink", "replay", "--from", "2026-01-01", "--again"}).code, 0);
+  EXPECT_EQ(await_numbers(server_, 210), "");
+  EXPECT_THAT(gateway_->dunlin({"sink", "check"}).text, HasSubstr("each of the 210 delivered"));
+}
+
+TEST_F(PostgresSink, NoticesARestoreThatKeepsItsConnection) {
+  DUNLIN_ASSERT_OK(fleet_->start());
+  count(*agent_, 0, 10);
+  ASSERT_EQ(await_numbers(server_, 10), "");
+  DUNLIN_ASSERT_OK(server_.run("pg_dump", {"--clean", "--if-exists", "-f", server_.file("dump")}));
+  const std::string beats = server_.sql("SELECT beats FROM dunlin.dunlin_feeders");
+  count(*agent_, 10, 20);
+  ASSERT_EQ(await_numbers(server_, 20), "");
+  EXPECT_SQL("SELECT beats > " + beats + " FROM dunlin.dunlin_feeders", "t");
+  DUNLIN_ASSERT_OK(server_.run(
+      "psql", {"-Xq1", "-c", "DROP SCHEMA dunlin CASCADE", "-f", server_.file("dump")}));
+  EXPECT_EQ(await_numbers(server_, 20), "");
+}
+
+TEST_F(PostgresSink, TwoGatewaysShareTheWorkAndOneTakesOver) {
+  Member& second = fleet_->add_gateway({.name = "second", .more = sink_section(server_)});
+  for (int i = 0; i < 19; ++i) fleet_->add_agent("device-" + std::to_string(i));
+  DUNLIN_ASSERT_OK(fleet_->start());
+  ASSERT_TRUE(await_metric("gateways", 2) &&
+              eventually([&] { return sink_metric(second, "gateways") == 2; }));
+  int n = 0;
+  for (const auto& agent : fleet_->agents()) count(*agent, n, n + 5), n += 5;
+  ASSERT_EQ(await_numbers(server_, n), "");
+  const auto sent = [](const Member& gateway) { return sink_metric(gateway, "readings_total"); };
+  EXPECT_TRUE(eventually([&] { return sent(*gateway_) + sent(second) == n; }));
+  EXPECT_GT(std::min(sent(*gateway_), sent(second)), 0);
+  EXPECT_THAT(server_.log(), Not(HasSubstr("ERROR")));
+
+  second.process().kill(SIGSTOP);
+  for (const auto& agent : fleet_->agents()) count(*agent, n, n + 5), n += 5;
+  EXPECT_EQ(await_numbers(server_, n), "");
+  second.process().kill(SIGCONT);
+  ASSERT_EQ(fleet_->converge(), "");
+  EXPECT_TRUE(eventually([&] {
+    return second.dunlin({"sink", "check"}).text.find("each of the 200") != std::string::npos;
+  }));
+}
+
+TEST_F(PostgresSink, ASilentEngineDelaysNobodyElseAndShowsItsLag) {
+  PostgresServer healthy;
+  DUNLIN_START_ENGINE(healthy);
+  gateway_->configure([&](auto& options) {
+    options.more = sink_section(server_, "timeout = \"2s\"") + sink_section(healthy, "", "healthy");
+  });
+  DUNLIN_ASSERT_OK(fleet_->start());
+  ASSERT_TRUE(await_metric("up", 1));
+  server_.signal(SIGSTOP);
+  count(*agent_, 0, 50);
+  EXPECT_EQ(await_numbers(healthy, 50), "");
+  EXPECT_TRUE(await_metric("failures_total", 1) && await_metric("lag_seconds", 1) &&
+              await_metric("waiting_entries", 1));
+  EXPECT_EQ(sink_metric(*gateway_, "up"), 0);
+  EXPECT_THAT(gateway_->get("/v1/status").body, HasSubstr("The sink store is down"));
+  server_.signal(SIGCONT);
+  EXPECT_EQ(await_numbers(server_, 50), "");
+  EXPECT_TRUE(eventually([&] { return sink_metric(*gateway_, "lag_seconds") == 0; }));
+  EXPECT_THAT(gateway_->log(), Not(HasSubstr(PostgresServer::kPassword)));
+}
+
+TEST_F(PostgresSink, OneDeviceThatTheEngineRefusesDoesNotHoldUpTheOthers) {
+  Member& south = fleet_->add_agent("south");
+  DUNLIN_ASSERT_OK(fleet_->start());
+  count(*agent_, 0, 1);
+  ASSERT_EQ(await_numbers(server_, 1), "");
+  server_.sql("ALTER TABLE dunlin.stream_air ADD CONSTRAINT no_south CHECK (name <> 'south')");
+  server_.kill(0);  // both devices then come in one batch
+  count(south, 5, 10), count(*agent_, 1, 5);
+  ASSERT_TRUE(eventually([&] { return gateway_->readings() == 10; }));
+  DUNLIN_ASSERT_OK(server_.start());
+  EXPECT_EQ(await_numbers(server_, 5), "");
+  EXPECT_TRUE(eventually([&] {
+    return gateway_->dunlin({"sink", "list"}).text.find("readings of south wait") !=
+           std::string::npos;
+  }));
+  server_.sql("ALTER TABLE dunlin.stream_air DROP CONSTRAINT no_south");
+  restart_gateway([](auto&) {});
+  EXPECT_EQ(await_numbers(server_, 10), "");
+}
+
+TEST_F(PostgresSink, KeepsReadingsBeyondTheirAgeUntilTheEngineHasThemAndThenAsksTheEngine) {
+  gateway_->configure([](auto& options) { options.track_keys = "max_age = \"1s\"\n"; });
+  server_.kill(0);
+  DUNLIN_ASSERT_OK(fleet_->start());
+  count(*agent_, 0, 120);
+  ASSERT_TRUE(eventually([&] { return gateway_->readings() == 120; }));
+  ASSERT_TRUE(await_metric("lag_seconds", 12));  // retention has looked at least once since
+  EXPECT_EQ(gateway_->readings(), 120);
+  const std::string series =
+      "/v1/"
+      "series?stream=air&bucket=1m&from=2026-05-01&to=2026-06-02&name=north&values=max,count,mean";
+  const nlohmann::json before = gateway_->get_json(series);
+  EXPECT_THAT(before.value("incomplete", ""), HasSubstr("the sink store did not answer"));
+  ASSERT_EQ(before["rows"].size(), 2U) << before;
+
+  DUNLIN_ASSERT_OK(server_.start());
+  ASSERT_EQ(await_numbers(server_, 120), "");
+  ASSERT_TRUE(eventually([&] { return gateway_->readings() == 0; }, std::chrono::seconds(60)));
+  const nlohmann::json after = gateway_->get_json(series);
+  EXPECT_EQ(after["rows"], before["rows"]) << after;
+  EXPECT_EQ(after["columns"], before["columns"]);
+  EXPECT_FALSE(after.contains("incomplete"));
+  EXPECT_EQ(gateway_->get_json("/v1/series?stream=air&bucket=1s")["rows"].size(), 120U);
+  EXPECT_EQ(gateway_->get_json("/v1/series?stream=air&name=south")["rows"].size(), 0U);
+  EXPECT_EQ(sink_metric(*gateway_, "lost_entries"), 0);
+}
+
+TEST_F(PostgresSink, ReportsWhatTheDiskBoundTookAndDeliversTheRest) {
+  gateway_->configure([](auto& options) { options.track_keys = "max_bytes = \"256KiB\"\n"; });
+  server_.kill(0);
+  DUNLIN_ASSERT_OK(fleet_->start());
+  std::mt19937_64 random(1);
+  std::string lines;
+  for (int n = 0; n < 100'000; ++n)
+    lines += "air n=" + std::to_string(n) + "i,noise=" + std::to_string(random() >> 2) + "i\n";
+  ASSERT_TRUE(agent_->say(lines));
+  ASSERT_TRUE(await_metric("lost_entries", 1)) << gateway_->log();
+  ASSERT_TRUE(
+      eventually([&] { return gateway_->sql_integer("SELECT max(n) FROM stream_air") == 99'999; }));
+  DUNLIN_ASSERT_OK(server_.start());
+  // Each entry is in the engine or counted as lost.
+  const std::int64_t entries = gateway_->sql_integer("SELECT max(seq) FROM stream_air");
+  EXPECT_TRUE(eventually([&] {
+    const std::string delivered = server_.sql("SELECT count(DISTINCT seq) FROM dunlin.stream_air");
+    return std::atof(delivered.c_str()) + sink_metric(*gateway_, "lost_entries") ==
+           static_cast<double>(entries);
+  }));
+  const auto check = gateway_->dunlin({"sink", "check"});
+  EXPECT_EQ(check.code, 1);
+  EXPECT_THAT(check.text, HasSubstr("log entries are lost"));
+  EXPECT_FALSE(gateway_->events("sink_lost_entries").empty());
+}
+
+TEST_F(PostgresSink, SaysWhichRightIsMissing) {
+  server_.sql("ALTER DATABASE fleet OWNER TO postgres");
+  DUNLIN_ASSERT_OK(fleet_->start());
+  ASSERT_TRUE(await_metric("failures_total", 1));
+  EXPECT_THAT(gateway_->dunlin({"sink", "list"}).text,
+              HasSubstr("CREATE SCHEMA name AUTHORIZATION user"));
+  const auto check = gateway_->dunlin({"sink", "check"});
+  EXPECT_EQ(check.code, 1);
+  EXPECT_THAT(check.text, HasSubstr("permission denied"));
+  server_.sql("CREATE SCHEMA dunlin AUTHORIZATION dunlin");
+  count(*agent_, 0, 3);
+  EXPECT_EQ(await_numbers(server_, 3), "");
+}
+
+}  // namespace
+}  // namespace dunlin::test
