@@ -138,6 +138,7 @@ std::uint64_t Backlog::replay(const Entries& entries, bool again) {
     progress.skipped.erase(added);
     progress.replayed.insert(added);
     count += added.count();
+    queue(Lane::replay).logs.insert(id);
   }
   return count;
 }

@@ -328,6 +328,8 @@ Result<std::uint64_t> Sink::replay(const Entries& entries, bool again) {
   if (!backlog_) return kSinkStarts;
   const std::uint64_t count = backlog_->replay(entries, again);
   state_.replay_entries += count;
+  stored_ = true;
+  wake_.notify_one();
   lock.unlock();
   DUNLIN_TRY(save());
   return count;

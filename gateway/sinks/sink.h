@@ -76,7 +76,7 @@ class Sink {
 
   mutable std::mutex mutex_;  // guards the members below
   std::condition_variable_any wake_;
-  bool stored_ = false;  // the gateway has stored readings since the last look
+  bool stored_ = false;  // there are new readings, or a new replay, since the last look
   std::string feeder_;
   std::optional<Backlog> backlog_;
   telemetry::Snapshot::Sink state_;

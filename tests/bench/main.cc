@@ -17,6 +17,7 @@
 #include "tests/bench/replicate.h"
 #include "tests/bench/security.h"
 #include "tests/bench/shards.h"
+#include "tests/bench/sinks.h"
 #include "tests/bench/tables.h"
 
 namespace {
@@ -175,6 +176,17 @@ int main(int argc, char** argv) {
 
   CLI::App* manage = app.add_subcommand("manage", "measure how fast settings reach a device");
 
+  SinksOptions sinks;
+  CLI::App* feed = app.add_subcommand("sinks", "measure how fast a gateway feeds an engine");
+  feed->add_option("--engine", sinks.engine)->check(CLI::IsMember({"postgresql"}));
+  feed->add_option("--parts", sinks.parts, "parts to measure, comma-separated (default: all)")
+      ->delimiter(',')
+      ->check(CLI::IsMember({"rate", "latency"}));
+  feed->add_option("--readings", sinks.readings, "rate: readings in each round")
+      ->check(CLI::PositiveNumber);
+  feed->add_option("--replay", sinks.replay, "latency: readings to replay")
+      ->check(CLI::PositiveNumber);
+
   FirmwareOptions firmware;
   std::uint64_t live = 120, window = 3600;
   CLI::App* run_images =
@@ -228,6 +240,7 @@ int main(int argc, char** argv) {
     flood.duration = std::chrono::seconds(flood_seconds);
     return flood_main(flood);
   }
+  if (feed->parsed()) return print_all(run_sinks(sinks));
   if (run_shards_command->parsed()) return print_all(run_shards(shards));
   if (run_tables_command->parsed()) return print_all(run_tables(tables));
   if (run_real_fleet->parsed()) return print_all(run_fleet(fleet));

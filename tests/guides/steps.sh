@@ -27,6 +27,10 @@ three_greenhouses() {
   inside systemctl stop greenhouse-2
 }
 
+postgresql_installed() {
+  inside pg_createcluster --start "$(ls /usr/lib/postgresql)" guide --port 5432
+}
+
 # ---- checks ----
 
 # arrives STREAM [DEVICE]: waits for a reading.

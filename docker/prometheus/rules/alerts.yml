@@ -33,6 +33,25 @@ groups:
           description: >-
             The disk is full, read-only or broken; the log names the error. The gateway acknowledges nothing,
             so agents keep their readings. Make room or replace the disk, then start the gateway again.
+      - alert: DunlinSinkBehind
+        expr: dunlin_sink_up == 0 or dunlin_sink_lag_seconds > 600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The sink {{ $labels.sink }} of {{ $labels.instance }} is down or behind"
+          description: >-
+            `dunlin sink list` gives the reason. Check that the engine runs, and its load. The gateway keeps the
+            readings until its disk bound is reached.
+      - alert: DunlinSinkLosing
+        expr: >
+          dunlin_sink_lost_entries - min_over_time(dunlin_sink_lost_entries[1h]) > 0
+          or increase(dunlin_sink_refused_readings_total[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Readings do not reach the engine of the sink {{ $labels.sink }} of {{ $labels.instance }}"
+          description: >-
+            The gateway deleted them before the engine took them, or the engine refused them. `dunlin sink list`
+            says which. Bring the engine back, or give the gateway more room.
       - alert: DunlinDiskFilling
         expr: >
           dunlin_disk_free_bytes{program!="agent"} < 1024 * 1024 * 1024
