@@ -1,4 +1,4 @@
-# Builds the images dunlin-gateway, dunlin-agent and dunlin-tools:
+# Builds the images dunlin-gateway, dunlin-agent, dunlin-tools and dunlin-postgresql:
 #   docker build -f docker/Dockerfile --target gateway .
 # By default this compiles the programs. With --build-arg BINARIES=prebuilt it copies them from
 # docker/prebuilt/amd64 (arm64 and so on), where `cmake --install --prefix` has put them.
@@ -72,6 +72,25 @@ HEALTHCHECK --interval=30s --timeout=10s --start-period=30s \
   CMD ["dunlin-agent", "healthcheck", "--config", "/etc/dunlin/agent.toml"]
 ENTRYPOINT ["dunlin-agent"]
 CMD ["run", "--config", "/etc/dunlin/agent.toml"]
+
+FROM runtime AS postgresql
+USER root
+RUN mkdir -p /etc/postgresql-common && \
+    echo 'create_main_cluster = false' >/etc/postgresql-common/createcluster.conf && \
+    apt-get update -q && \
+    DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends \
+      -o Dpkg::Options::=--force-confold postgresql-15 && \
+    rm -rf /var/lib/apt/lists/* /var/cache/apt/* /var/cache/debconf/* /var/log/*
+USER 7380:7380
+COPY docker/postgresql /usr/bin/dunlin-postgresql
+LABEL org.opencontainers.image.title="dunlin-postgresql" \
+      org.opencontainers.image.description="Debian's PostgreSQL with a database for a sink"
+ENV PATH=/usr/lib/postgresql/15/bin:$PATH PGHOST=/tmp PGDATABASE=fleet
+VOLUME /var/lib/dunlin
+EXPOSE 5432
+STOPSIGNAL SIGINT
+HEALTHCHECK --interval=30s --timeout=10s --start-period=30s CMD ["pg_isready"]
+CMD ["dunlin-postgresql"]
 
 FROM runtime AS tools
 COPY --from=binaries /dunlin/bin/dunlin /usr/bin/

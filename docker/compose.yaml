@@ -1,6 +1,7 @@
 # Runs a fleet on one machine: a broker with TLS and access rights, two gateways and four agents.
 #   docker-compose up -d                    # the fleet
 #   docker-compose --profile watch up -d    # with Prometheus and Grafana
+#   docker-compose --profile engine up -d   # with PostgreSQL, a gateway that feeds it, and its console
 # README.md explains the next steps. Works with docker-compose 1.29 and Compose v2.
 
 x-logging: &logging
@@ -64,11 +65,13 @@ services:
       - broker:/fleet/broker
       - gateway-1:/nodes/gateway-1
       - gateway-2:/nodes/gateway-2
+      - gateway-engine:/nodes/gateway-engine
       - agent-1:/nodes/agent-1
       - agent-2:/nodes/agent-2
       - agent-3:/nodes/agent-3
       - agent-4:/nodes/agent-4
       - prometheus:/nodes/prometheus
+      - password:/password
 
   # Runs `dunlin`, for example: docker-compose run --rm tools fleet show
   tools:
@@ -96,6 +99,35 @@ services:
     <<: *gateway
     ports: ["${DUNLIN_LISTEN:-127.0.0.1}:${DUNLIN_GATEWAY_2_PORT:-7444}:7443"]
     volumes: [gateway-2:/var/lib/dunlin]
+
+  # Feeds PostgreSQL and keeps only recent readings. Its console gets older ones from the engine.
+  gateway-engine:
+    <<: *gateway
+    profiles: [engine]
+    environment:
+      DUNLIN_SINK__0__NAME: postgresql
+      DUNLIN_SINK__0__TYPE: postgresql
+      DUNLIN_SINK__0__URL: postgresql://dunlin@postgresql/fleet
+      DUNLIN_SINK__0__PASSWORD_FILE: /password/postgresql
+      DUNLIN_SINK__0__PLAIN: "true"  # the connection stays in Docker's network
+      DUNLIN_TRACK__0__NAME: samples
+      DUNLIN_TRACK__0__MAX_AGE: 30d
+      DUNLIN_STORAGE__MAX_BYTES: 2GiB
+      DUNLIN_HTTP__LISTEN: 0.0.0.0:7380
+      DUNLIN_HTTP__PLAIN: "true"  # only this machine can reach the console
+    ports: ["127.0.0.1:${DUNLIN_CONSOLE_PORT:-7380}:7380"]
+    volumes: [gateway-engine:/var/lib/dunlin, "password:/password:ro"]
+
+  postgresql:
+    <<: *service
+    profiles: [engine]
+    image: ${DUNLIN_POSTGRESQL_IMAGE:-dunlin-postgresql:0.2.0}
+    build: {<<: *build, target: postgresql}
+    depends_on: *made
+    ports: ["127.0.0.1:${DUNLIN_POSTGRESQL_PORT:-15432}:5432"]
+    tmpfs: [/tmp]
+    volumes: [postgresql:/var/lib/dunlin, "password:/password:ro"]
+    mem_limit: 1g
 
   # These agents send generated readings.
   agent-1:
@@ -153,6 +185,9 @@ volumes:
   broker:
   gateway-1:
   gateway-2:
+  gateway-engine:
+  postgresql:
+  password:
   agent-1:
   agent-2:
   agent-3:
