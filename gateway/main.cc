@@ -40,7 +40,7 @@ Result<void> serve(runtime::NodeConfig config, const gateway::Channels& channels
                    const std::vector<gateway::SinkConfig>& sink_configs,
                    const std::stop_token& stop) {
   if (!channels.empty()) config.database.capabilities.push_back(gateway::capability_of(channels));
-  gateway::Sinks sinks(sink_configs, config.database.data_dir);
+  gateway::Sinks sinks(sink_configs, config.database);
   config.database.may_expire = std::bind_front(&gateway::Sinks::are_settled, &sinks);
   DUNLIN_ASSIGN(const std::unique_ptr<Database> database, Database::open(config.database));
   const auto tables = runtime::TableService::start(database->node(), config.database.data_dir);

@@ -117,10 +117,9 @@ Result<Engine::Beat> Postgres::beat(bool behind) {
   Beat beat;
   for (const auto& row : others) {
     if (row.at(2) != user_.filter)
-      return {Errc::config,
-              "the sink " + query::printable(row.at(0)) +
-                  " feeds this schema with other"
-                  " streams, devices or tables; use the same filter, or another schema"};
+      return {Errc::config, "the sink " + query::printable(row.at(0)) +
+                                " feeds this schema for another fleet, or with another filter; use "
+                                "the same filter, or another schema"};
     beat.others.push_back({row.at(0), row.at(1) == "t"});
   }
   DUNLIN_ASSIGN(

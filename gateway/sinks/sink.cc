@@ -25,11 +25,12 @@ const Error kSinkStarts{Errc::backpressure, "the sink is starting; try again"};
 
 }  // namespace
 
-Sink::Sink(SinkConfig config, const std::string& data_dir)
+Sink::Sink(SinkConfig config, const DatabaseOptions& gateway)
     : config_(std::move(config)),
-      log_path_(data_dir + "/log.db"),
-      folder_(data_dir + "/sinks/" + config_.name),
-      tables_(data_dir + "/tables.db", config_.filter.tables),
+      log_path_(gateway.data_dir + "/log.db"),
+      folder_(gateway.data_dir + "/sinks/" + config_.name),
+      filter_hash_(config_.filter.hash(gateway.fleet)),
+      tables_(gateway.data_dir + "/tables.db", config_.filter.tables),
       state_{.name = config_.name, .type = config_.type} {
   if (storage::database_exists(folder_ + "/progress.db")) return;
   // If the logs cannot be read now, the sink skips nothing.
@@ -338,7 +339,7 @@ Result<std::uint64_t> Sink::replay(const Entries& entries, bool again) {
 Result<std::unique_ptr<Engine>> Sink::connect(const std::stop_token& stop) const {
   std::unique_lock lock(mutex_);
   if (!backlog_) return kSinkStarts;
-  const EngineUser user{config_.name, feeder_, config_.filter.hash(), folder_, stop};
+  const EngineUser user{config_.name, feeder_, filter_hash_, folder_, stop};
   lock.unlock();
   return config_.engine.connect(user);
 }

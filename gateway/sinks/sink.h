@@ -5,6 +5,7 @@
 
 #include "common/telemetry/rate_limit.h"
 #include "common/telemetry/snapshot.h"
+#include "dunlin/database.h"
 #include "gateway/sinks/backlog.h"
 #include "gateway/sinks/table_copies.h"
 
@@ -16,7 +17,7 @@ class Sink {
  public:
   // Create the sink before the gateway opens its database. A new sink skips the entries that are
   // stored at that moment.
-  Sink(SinkConfig config, const std::string& data_dir);
+  Sink(SinkConfig config, const DatabaseOptions& gateway);
 
   // Feeds the engine until `stop` is requested. Logs errors and tries again.
   void run(const std::string& gateway, const std::stop_token& stop);
@@ -59,7 +60,7 @@ class Sink {
   }
 
   const SinkConfig config_;
-  const std::string log_path_, folder_;
+  const std::string log_path_, folder_, filter_hash_;
   TableCopies tables_;
 
   // Only the thread of run() uses these members.

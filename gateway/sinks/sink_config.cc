@@ -33,8 +33,8 @@ bool Patterns::matches(const std::string& name) const {
   return selected;
 }
 
-std::string SinkFilter::hash() const {
-  std::string text;
+std::string SinkFilter::hash(const std::string& fleet) const {
+  std::string text = fleet + '\n';
   for (const Patterns* const part : {&streams, &devices, &tables}) {
     for (const std::string& pattern : part->patterns) text += pattern + '\0';
     text += '\n';

@@ -13,8 +13,8 @@ struct Patterns {
 
 struct SinkFilter {
   Patterns streams, devices, tables = {{"*", "!fleet_*", "!conflicts"}};
-  // Returns a hash in hex, which differs for filters with other patterns.
-  std::string hash() const;
+  // Returns a hash in hex, which differs for other patterns and for another fleet.
+  std::string hash(const std::string& fleet) const;
 };
 
 struct SinkConfig {

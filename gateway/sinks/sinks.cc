@@ -39,10 +39,10 @@ http::Response response_of(const Result<SqlResult>& table) {
 
 }  // namespace
 
-Sinks::Sinks(const std::vector<SinkConfig>& configs, const std::string& data_dir)
-    : log_path_(data_dir + "/log.db") {
+Sinks::Sinks(const std::vector<SinkConfig>& configs, const DatabaseOptions& gateway)
+    : log_path_(gateway.data_dir + "/log.db") {
   for (const SinkConfig& config : configs)
-    sinks_.push_back(std::make_unique<Sink>(config, data_dir));
+    sinks_.push_back(std::make_unique<Sink>(config, gateway));
 }
 
 std::vector<std::jthread> Sinks::start(const std::string& gateway) {

@@ -12,7 +12,7 @@ namespace dunlin::gateway {
 // database opens, and destroy it after the database has closed.
 class Sinks {
  public:
-  Sinks(const std::vector<SinkConfig>& configs, const std::string& data_dir);
+  Sinks(const std::vector<SinkConfig>& configs, const DatabaseOptions& gateway);
 
   // Starts one thread for each sink. Destroy the threads before the database closes.
   std::vector<std::jthread> start(const std::string& gateway);

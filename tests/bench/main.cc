@@ -181,7 +181,9 @@ int main(int argc, char** argv) {
   feed->add_option("--engine", sinks.engine)->check(CLI::IsMember({"postgresql"}));
   feed->add_option("--parts", sinks.parts, "parts to measure, comma-separated (default: all)")
       ->delimiter(',')
-      ->check(CLI::IsMember({"rate", "latency"}));
+      ->check(CLI::IsMember({"rate", "latency", "fleet"}));
+  feed->add_option("--devices", sinks.devices, "fleet: number of devices")
+      ->check(CLI::PositiveNumber);
   feed->add_option("--readings", sinks.readings, "rate: readings in each round")
       ->check(CLI::PositiveNumber);
   feed->add_option("--replay", sinks.replay, "latency: readings to replay")

@@ -8,9 +8,12 @@
 #include <thread>
 
 #include "common/base/wall_clock.h"
+#include "common/telemetry/log.h"
 #include "dunlin/database.h"
 #include "tests/support/eventually.h"
+#include "tests/support/peer.h"
 #include "tests/support/postgres.h"
+#include "tests/support/publisher.h"
 
 namespace dunlin::bench {
 
@@ -73,7 +76,14 @@ Result<Figures> postgres_rate(std::int64_t readings) {
     DUNLIN_TRY(run("COPY dunlin.stream_air FROM" + file));
     rounds.emplace_back(ours, static_cast<double>(readings) / seconds_since_instant(began));
   }
-  return rate_figures("postgresql", "COPY", rounds);
+  Figures figures = rate_figures("postgresql", "COPY", rounds);
+  const std::string bytes = server.sql(
+      "SELECT sum(pg_total_relation_size(relid)) FROM pg_partition_tree('dunlin.stream_air')");
+  figures.push_back({.figure = "disk_bytes_per_reading",
+                     .value = std::atof(bytes.c_str()) / static_cast<double>(readings),
+                     .unit = "B",
+                     .system = "postgresql"});
+  return figures;
 }
 
 // Measures the time from an append on a device until PostgreSQL has committed the row.
@@ -159,6 +169,60 @@ Result<Figures> postgres_latency(std::int64_t replay) {
                  figure("replayed_beside_live_readings", rate, "1/s")};
 }
 
+// Many devices each flush one reading at a time, through a real broker, as slow sensors do.
+Result<Figures> postgres_fleet(std::size_t devices) {
+  constexpr std::size_t kRounds = 5, kWindow = 2000;
+  test::PostgresServer server;
+  DUNLIN_TRY(server.start());
+  DUNLIN_ASSIGN(auto broker, test::Mosquitto::start());
+  test::Fleet fleet(std::move(broker));
+  test::Member& gateway =
+      fleet.add_gateway({.more = "[[sink]]\nname = 'a'\n" + server.sink_keys()});
+  DUNLIN_TRY(fleet.start());
+  test::Publisher publisher(fleet.broker().url(), "devices");
+  const auto say = [&](const char* kind, const test::Peer& peer, const Bytes& payload) {
+    publisher.say("dunlin/v1/default/default/" + (kind + ("/" + peer.node().to_string())), payload);
+  };
+  std::vector<test::Peer> peers(devices);
+  std::vector<Bytes> flushes;
+  for (test::Peer& peer : peers) {
+    say("hello", peer, peer.hello());
+    say("live", peer, peer.segments({peer.open(), peer.define(1)}));
+  }
+  for (std::size_t i = 0; i < kRounds * devices; ++i)
+    flushes.push_back(peers[i % devices].segments({peers[i % devices].samples()}));
+  const auto delivered = [&] {
+    return std::strtoull(
+        server.sql("SELECT sum(upper(dunlin_entries) - 1) FROM dunlin.dunlin_cursors").c_str(),
+        nullptr, 10);
+  };
+  const auto has_rows = [&](std::size_t rows) {
+    return test::eventually([&] { return delivered() >= rows; });
+  };
+  const Instant began = steady_now();
+  for (std::size_t i = 0; i < flushes.size(); ++i) {
+    say("live", peers[i % devices], flushes[i]);
+    if (i % kWindow == 0 && i > kWindow && !has_rows(i - kWindow)) break;
+  }
+  if (!has_rows(flushes.size())) return {Errc::timeout, "not all readings arrived"};
+  const double rate = static_cast<double>(flushes.size()) / seconds_since_instant(began);
+  const double cpu = gateway.metric("process_cpu_seconds_total");
+  std::this_thread::sleep_for(std::chrono::seconds(20));  // the time in which idle CPU is measured
+  return Figures{{.figure = "single_flushes_per_second",
+                  .value = rate,
+                  .unit = "1/s",
+                  .system = "postgresql",
+                  .higher_is_better = true},
+                 {.figure = "idle_cpu",
+                  .value = (gateway.metric("process_cpu_seconds_total") - cpu) / 20,
+                  .unit = "cores",
+                  .system = "gateway"},
+                 {.figure = "peak_memory",
+                  .value = static_cast<double>(gateway.peak_rss()),
+                  .unit = "B",
+                  .system = "gateway"}};
+}
+
 }  // namespace
 
 Result<std::unique_ptr<FilledGateway>> FilledGateway::make(std::int64_t readings) {
@@ -231,10 +295,12 @@ Figures rate_figures(const std::string& engine, const std::string& rival,
 }
 
 Result<Figures> run_sinks(const SinksOptions& options) {
+  log::set_level(log::Level::warn);
   Figures all;
   for (const std::string& part : options.parts) {
-    DUNLIN_ASSIGN(const Figures figures, part == "rate" ? postgres_rate(options.readings)
-                                                        : postgres_latency(options.replay));
+    DUNLIN_ASSIGN(const Figures figures, part == "rate"    ? postgres_rate(options.readings)
+                                         : part == "fleet" ? postgres_fleet(options.devices)
+                                                           : postgres_latency(options.replay));
     all.insert(all.end(), figures.begin(), figures.end());
   }
   return all;

@@ -7,7 +7,8 @@ namespace dunlin::bench {
 
 struct SinksOptions {
   std::string engine = "postgresql";
-  std::vector<std::string> parts = {"rate", "latency"};
+  std::vector<std::string> parts = {"rate", "latency", "fleet"};
+  std::size_t devices = 10'000;       // of the part `fleet`
   std::int64_t readings = 2'000'000;  // for the rate
   std::int64_t replay = 10'000'000;   // readings that are replayed beside live ones
 };

@@ -1,0 +1,138 @@
+#include "gateway/sinks/backlog.h"
+
+#include <gmock/gmock.h>
+
+#include "tests/support/intervals.h"
+#include "tests/support/log_file.h"
+
+namespace dunlin::gateway {
+namespace {
+
+class BacklogTest : public testing::Test {
+ protected:
+  using enum Backlog::Lane;
+  static IntervalSet entries(Seq first, Seq last) { return test::set_of({{first, last}}); }
+
+  void store(Seq last, bool is_live, Seq released = 0) {
+    backlog_.stored(
+        {{1, log_}, entries(released + 1, last), released ? entries(1, released) : IntervalSet()},
+        is_live, now_);
+  }
+  IntervalSet next(Backlog::Lane lane) {
+    const auto request = backlog_.next(lane);
+    return request ? request->wanted : IntervalSet();
+  }
+  // Lets time pass, and does what a sink does at a beat while the engine has `taken`.
+  Backlog::Totals beat(std::chrono::seconds later, const IntervalSet& taken = {}) {
+    const std::vector<LogId> logs = backlog_.logs_to_verify(now_ += later);
+    if (!logs.empty()) backlog_.set_cursors({{log_, taken}}, logs);
+    backlog_.verified(logs, now_);
+    return backlog_.review(now_);
+  }
+  // Adds another gateway that owns the log.
+  void share(bool behind) {
+    for (int i = 0; i == 0 || backlog_.owns(log_.node.to_string()); ++i)
+      backlog_.set_others({{"other" + std::to_string(i), behind}});
+  }
+
+  const LogId log_{{}, Epoch{1}, kSamplesTrack};
+  Instant now_{std::chrono::hours(1)};
+  Backlog backlog_{"self", {{log_, {.skipped = entries(1, 10)}}}};
+};
+
+TEST_F(BacklogTest, KeepsLiveEntriesBacklogAndReplaysApart) {
+  store(20, false), store(22, true);
+  EXPECT_EQ(backlog_.replay({{log_, entries(6, 22)}}, false), 5U);
+  EXPECT_EQ(next(live), entries(21, 22));
+  backlog_.delivered({{log_, entries(21, 22)}});
+  EXPECT_EQ(next(backlog), entries(11, 20));
+  EXPECT_EQ(next(replay), entries(6, 10));
+  const Backlog::Totals totals = beat(std::chrono::seconds(1));
+  EXPECT_EQ(std::tuple(totals.waiting, totals.replaying, totals.skipped), std::tuple(10U, 5U, 5U));
+}
+
+TEST_F(BacklogTest, CountsAsLostOnlyWhatTheEngineShouldHaveHad) {
+  store(30, false);
+  backlog_.delivered({{log_, entries(11, 15)}});
+  EXPECT_TRUE(backlog_.is_settled(log_, {1, 15}));
+  EXPECT_FALSE(backlog_.is_settled(log_, {1, 16}));
+  store(30, false, 20);
+  EXPECT_EQ(beat(std::chrono::seconds(1)).lost, 5U);
+  backlog_.set_cursors({}, {});  // an empty engine replaces the old one
+  EXPECT_EQ(beat(std::chrono::seconds(1)).lost, 10U);
+}
+
+TEST_F(BacklogTest, SendsForAnotherGatewayOnlyWhatThatLeavesUnsent) {
+  share(false);
+  store(20, true);
+  beat(Backlog::kAdoptAfter);
+  store(30, true);
+  EXPECT_EQ(beat(Backlog::kAdoptAfter, entries(11, 20)).waiting, 0U);
+  EXPECT_EQ(next(backlog), IntervalSet());
+  share(true);
+  beat(Backlog::kAdoptAfter, entries(11, 20));
+  EXPECT_EQ(beat(Backlog::kAdoptAfter, entries(11, 20)).waiting, 0U)
+      << "the owner is still at work";
+  share(false);
+  beat(Backlog::kAdoptAfter, entries(11, 20));
+  EXPECT_EQ(beat(Backlog::kAdoptAfter, entries(11, 20)).waiting, 10U);
+  EXPECT_EQ(next(backlog), entries(21, 30));
+}
+
+TEST_F(BacklogTest, EntriesThatWereSetAsideReturnAsOverdue) {
+  store(12, true);
+  backlog_.set_aside(log_, next(live), now_);
+  EXPECT_EQ(beat(Backlog::kSetAsideFor / 2).waiting, 2U);
+  EXPECT_EQ(next(backlog), IntervalSet());
+  beat(Backlog::kSetAsideFor / 2);
+  EXPECT_EQ(backlog_.next(backlog).value().overdue, entries(11, 12));
+}
+
+TEST(SinkProgress, HasTheDocumentedBytesAndSurvivesDamage) {
+  const test::TempDir folder;
+  const test::LogFile log;
+  const std::string path = folder.file("progress.db");
+  const ProgressByLog saved{
+      {{}, {.taken = test::set_of({{11, 15}}), .skipped = test::set_of({{1, 10}})}}};
+  ProgressByLog progress = saved;
+  ASSERT_TRUE(ProgressFile::open(path, progress).ok());
+  ASSERT_TRUE(ProgressFile::open(path, progress = {}).ok());
+  EXPECT_EQ(progress, saved);
+  {
+    auto db = storage::Connection::open(path, SQLITE_OPEN_READWRITE).value();
+    EXPECT_EQ(db.query_text("SELECT hex(entries) FROM logs").value(), "820B048201098080");
+    ASSERT_TRUE(db.execute("UPDATE logs SET entries = x'82'").ok());
+  }
+  ASSERT_TRUE(ProgressFile::open(path, progress).ok());
+  EXPECT_TRUE(progress.empty());
+  EXPECT_EQ(log.said("sink_progress_damaged"), 1);
+}
+
+TEST(SinkConfig, NamesMistakesWithoutQuotingSecrets) {
+  const auto mistakes = [](const std::string& keys) {
+    auto document = config::Document::parse("[[sink]]\nname = 'a'\n" + keys, "g.toml", {}).value();
+    read_sinks(document.root());
+    return testing::PrintToString(document.mistakes());
+  };
+  using testing::HasSubstr;
+  EXPECT_EQ(mistakes("type = 'postgresql'\nurl = 'postgresql://u@one,two/db'\ntables = []"), "{}");
+  EXPECT_THAT(mistakes("type = 'postgres'"), HasSubstr("postgresql"));
+  EXPECT_THAT(mistakes(""), HasSubstr("type"));
+  EXPECT_THAT(mistakes("type = 'postgresql'\nurl = 'postgresql://u:secret@[/db'"),
+              testing::AllOf(HasSubstr("should look like"), testing::Not(HasSubstr("secret"))));
+}
+
+TEST(SinkNames, StayDistinctAndShort) {
+  const std::string long_name(200, 'a');
+  std::set<std::string> columns;
+  for (const std::string& name :
+       {std::string("a b"), std::string("a_b"), std::string("time"), std::string("time__field"),
+        long_name, long_name + "b", identifier("a b"), std::string()}) {
+    EXPECT_TRUE(columns.insert(column_of_field(name)).second) << name;
+    EXPECT_THAT(column_of_field(name), testing::MatchesRegex("[-A-Za-z0-9_]{1,48}"));
+  }
+  EXPECT_EQ(column_of_field("AirTC_Avg"), "AirTC_Avg");
+}
+
+}  // namespace
+}  // namespace dunlin::gateway
