@@ -50,7 +50,7 @@ Error refusal_in(const Target& target, int status, const std::string& body) {
     return {Errc::malformed, target.describe() + " answers HTTP " + std::to_string(status) +
                                  " and seems to be no node of Dunlin; check the address"};
   if (code == "busy") return {Errc::backpressure, detail};
-  for (int known = 0; known <= static_cast<int>(Errc::compacted); ++known) {
+  for (int known = 0; known <= static_cast<int>(Errc::stale); ++known) {
     if (to_string(static_cast<Errc>(known)) == code) return {static_cast<Errc>(known), detail};
   }
   return {status == 401 || status == 403 ? Errc::untrusted : Errc::io, detail};

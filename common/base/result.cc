@@ -49,6 +49,8 @@ std::string_view to_string(Errc code) {
       return "closed";
     case Errc::compacted:
       return "compacted";
+    case Errc::stale:
+      return "stale";
   }
   return "unknown";
 }

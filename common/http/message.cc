@@ -21,6 +21,7 @@ int status_of(Errc code) {
     case Errc::compacted:
       return 404;
     case Errc::exists:
+    case Errc::stale:
       return 409;
     case Errc::too_large:
       return 413;

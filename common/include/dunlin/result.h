@@ -33,6 +33,7 @@ enum class Errc {
   config,     // a mistake in a configuration file
   closed,     // the object has been shut down
   compacted,  // the history that the caller asked for was deleted
+  stale,      // a row has another revision than the write expects
 };
 
 std::string_view to_string(Errc code);
