@@ -46,7 +46,8 @@ Statement statement_of(std::string_view sql) {
   const auto is_one_of = [&](std::initializer_list<std::string_view> words) {
     return std::ranges::find(words, word) != words.end();
   };
-  if (is_one_of({"insert", "update", "delete", "replace"})) out.kind = Statement::Kind::writes;
+  if (is_one_of({"insert", "update", "delete", "replace", "consensus"}))
+    out.kind = Statement::Kind::writes;
   if (is_one_of({"create", "alter", "drop"})) out.kind = Statement::Kind::defines;
   return out;
 }

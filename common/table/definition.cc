@@ -14,6 +14,7 @@ enum class Part : std::uint8_t { table, column, index };  // the numbers are par
 constexpr std::size_t kIdentifierBytesMax = 64;
 constexpr std::size_t kKeyColumnsMax = 16;
 constexpr std::size_t kFallbackBytesMax = 1024;
+constexpr std::size_t kChecksMax = 16, kCheckBytesMax = 1024;
 constexpr std::size_t kIdDigits = 16;
 
 Error invalid(std::string reason) {
@@ -65,6 +66,17 @@ Result<void> check_exact(const ColumnDefinition& column) {
   return {};
 }
 
+Result<void> check_agreed(const TableDefinition& table) {
+  if (table.writers != Writers::gateways)
+    return invalid(table.name + ": MERGE agreed takes no WRITERS; every gateway writes the table");
+  if (table.checks.size() > kChecksMax) return invalid(table.name + ": more than 16 CHECKs");
+  for (const std::string& check : table.checks) {
+    if (check.size() > kCheckBytesMax || !is_utf8(check) || !is_plain_expression(check))
+      return invalid(table.name + ": a CHECK is one expression of at most 1 KiB, without a query");
+  }
+  return {};
+}
+
 struct Checker {
   Result<void> operator()(const TableDefinition& table) const {
     DUNLIN_TRY(check_name(table.name));
@@ -84,7 +96,7 @@ struct Checker {
     if (table.writers == Writers::owner && !node) {
       return invalid(table.name + ": WRITERS owner needs a column `node TEXT` in the key");
     }
-    return {};
+    return table.agreed() ? check_agreed(table) : Result<void>();
   }
   Result<void> operator()(const ColumnDefinition& column) const {
     DUNLIN_TRY(check_name(column.name));
@@ -132,7 +144,12 @@ struct Encoder {
     number(Part::table);
     w.text(table.name);
     number(table.rule);
-    number(table.writers);
+    if (table.agreed()) {
+      w.array(table.checks.size());
+      for (const std::string& check : table.checks) w.text(check);
+    } else {
+      number(table.writers);
+    }
     for (const TableDefinition::Key& key : table.key) {
       w.text(key.name);
       number(key.type);
@@ -175,8 +192,16 @@ Result<Definition> read_table(CborReader& r, std::uint64_t items) {
   TableDefinition table;
   if (items < 6 || items % 2 != 0) return r.error(Errc::malformed, "a table without a key");
   DUNLIN_ASSIGN(table.name, read_string(r));
-  DUNLIN_TRY(read_enum(r, table.rule, RowRule::gateways));
-  DUNLIN_TRY(read_enum(r, table.writers, Writers::owner));
+  DUNLIN_TRY(read_enum(r, table.rule, RowRule::agreed));
+  if (table.agreed()) {
+    table.writers = Writers::gateways;
+    DUNLIN_ASSIGN(const std::uint64_t checks, r.array());
+    while (table.checks.size() < checks) {
+      DUNLIN_ASSIGN(table.checks.emplace_back(), read_string(r));
+    }
+  } else {
+    DUNLIN_TRY(read_enum(r, table.writers, Writers::owner));
+  }
   for (std::uint64_t i = 4; i < items; i += 2) {
     TableDefinition::Key& key = table.key.emplace_back();
     DUNLIN_ASSIGN(key.name, read_string(r));

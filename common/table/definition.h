@@ -20,7 +20,8 @@ enum class Rule : std::uint8_t { latest, counter, max, min };
 // - `columns`: each column merges separately.
 // - `versions`: the row with the higher version number wins as a whole.
 // - `gateways`: like `columns`, but a gateway's write beats any agent's.
-enum class RowRule : std::uint8_t { columns, versions, gateways };
+// - `agreed`: etcd puts all writes in one order, so none are concurrent (gateway/consensus).
+enum class RowRule : std::uint8_t { columns, versions, gateways, agreed };
 enum class Writers : std::uint8_t { everybody, gateways, fleet_operator, owner };
 
 // The first 8 bytes of SHA-256 over the canonical CBOR of a definition.
@@ -37,8 +38,14 @@ struct TableDefinition {
   std::vector<Key> key;
   RowRule rule = RowRule::columns;
   Writers writers = Writers::everybody;
+  std::vector<std::string> checks = {};  // the expressions of CHECK; only agreed tables have any
+
+  bool agreed() const { return rule == RowRule::agreed; }
   bool operator==(const TableDefinition&) const = default;
 };
+
+// Every agreed table has this column. It holds the number of the write that last changed the row.
+inline constexpr std::string_view kRevisionColumn = "revision";
 
 struct ColumnDefinition {
   DefinitionId table = 0;
@@ -83,10 +90,23 @@ struct KnownTable {
 // Splits SQL into statements, and strips the semicolons and surrounding comments.
 std::vector<std::string_view> split_statements(std::string_view sql);
 
+// Returns whether SQL can stand in parentheses as one expression, and has no subquery.
+bool is_plain_expression(std::string_view sql);
+
+// One statement, split at a final `IF REVISION 7` or `IF REVISION ?2`.
+struct Conditional {
+  std::string_view statement;
+  std::optional<std::string_view> revision = {};  // the text after IF REVISION
+};
+Conditional split_condition(std::string_view statement);
+
+// Returns the lower-case words after CONSENSUS, if the SQL begins with that word.
+std::optional<std::string> consensus_command(std::string_view sql);
+
 // Parses CREATE TABLE, CREATE INDEX or ALTER TABLE ... ADD COLUMN. Returns `invalid_argument` for
 // SQL features that replicated tables do not support. Accepts two extensions:
 // - COUNTER, MAX or MIN in a column's type selects its merge rule.
-// - `WRITERS gateways|operator|owner` and `MERGE versions|gateways` may follow the column list.
+// - `WRITERS gateways|operator|owner` and `MERGE versions|gateways|agreed` may follow the columns.
 Result<std::vector<Definition>> parse_definitions(std::string_view sql,
                                                   std::span<const KnownTable> known);
 

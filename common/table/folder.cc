@@ -157,16 +157,22 @@ Result<void> Folder::fold_row(const Change& change, const Change::Row& row, cons
     DUNLIN_ASSIGN(values, store_.read_values(table, row.key));
     before = values;
   }
+  const bool later = in.generation > state.generation;
   std::vector<Loss> losses;
   const bool changed = merge_row(store_.rules(table), in, state, values, losses);
-  if (!losses.empty()) DUNLIN_TRY(list_losses(table, row.key, losses));
+  // An agreed table has no conflicts. Its rows only arrive late, or from several gateways.
+  const bool agreed = table.definition.agreed();
+  if (!losses.empty() && !agreed) DUNLIN_TRY(list_losses(table, row.key, losses));
   if (!changed) return {};
+  if (agreed && store_.on_agreed_row && (later || (existed && values != before)))
+    store_.on_agreed_row(table, key);
   ++rows_;
   DUNLIN_TRY(store_.write_state(table, key, state));
   if (existed || state.exists()) DUNLIN_TRY(store_.write_values(table, row.key, values, state));
   DUNLIN_TRY(list_change(change, row, table, existed ? &before : nullptr,
                          state.exists() ? &values : nullptr));
-  return state.exists() && !in.restated ? list_twins(table, row.key, state) : Result<void>();
+  return state.exists() && !in.restated && !agreed ? list_twins(table, row.key, state)
+                                                   : Result<void>();
 }
 
 Result<void> Folder::list_change(const Change& change, const Change::Row& row, const Table& table,

@@ -24,7 +24,20 @@ std::string_view view(const char* text) {
 
 }  // namespace
 
-void Guard::install(sqlite3* db) {
+Error needs_consensus() {
+  return {
+      Errc::unsupported,
+      "agreed tables need a gateway with [consensus] for this statement, and nothing was written;"
+      " send it to one, with `dunlin sql` on its machine or with POST /v1/sql"};
+}
+
+Error mixes_tables() {
+  return {Errc::invalid_argument,
+          "a write that has IF REVISION or changes an agreed table cannot change other tables"};
+}
+
+void Guard::install(sqlite3* db, Schema& schema) {
+  schema_ = &schema;
   sqlite3_set_authorizer(db, authorize, this);
   sqlite3_progress_handler(db, kOperationsEach, progress, this);
   // Disable double-quoted strings. SQLite would take a mistyped "column name" for a text, and a
@@ -34,7 +47,8 @@ void Guard::install(sqlite3* db) {
   sqlite3_limit(db, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, kPatternBytesMax);
 }
 
-void Guard::enter(sqlite3_session* session) {
+void Guard::enter(sqlite3_session* session, bool agreed) {
+  agreed_ = agreed;
   session_ = session;
   deadline_ = steady_time() + time_max_;
   reason_.reset();
@@ -71,13 +85,27 @@ const char* Guard::refuse(int action, std::string_view first, std::string_view s
   }
 }
 
+std::optional<Error> Guard::refuse_table(int action, std::string_view name,
+                                         std::string_view column) const {
+  if (action != SQLITE_INSERT && action != SQLITE_UPDATE && action != SQLITE_DELETE) return {};
+  const Table* const table = schema_->find_name(name);
+  if (table == nullptr) return {};
+  if (table->definition.agreed() != agreed_) return agreed_ ? mixes_tables() : needs_consensus();
+  if (!agreed_ || column != kRevisionColumn) return {};
+  return Error{Errc::invalid_argument,
+               "the gateway sets the revision; end the statement with IF REVISION to compare it"};
+}
+
 int Guard::authorize(void* guard, int action, const char* first, const char* second, const char*,
                      const char*) {
   auto& self = *static_cast<Guard*>(guard);
   if (self.session_ == nullptr) return SQLITE_OK;
   const char* reason = self.refuse(action, view(first), view(second));
-  if (reason == nullptr) return SQLITE_OK;
-  self.reason_ = Error{Errc::invalid_argument, reason};
+  std::optional<Error> error = reason != nullptr
+                                   ? Error{Errc::invalid_argument, reason}
+                                   : self.refuse_table(action, view(first), view(second));
+  if (!error) return SQLITE_OK;
+  self.reason_ = std::move(error);
   return SQLITE_DENY;
 }
 

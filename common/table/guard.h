@@ -6,11 +6,17 @@
 #include <string_view>
 
 #include "common/base/time.h"
+#include "common/table/schema.h"
 #include "dunlin/result.h"
 
 struct sqlite3_session;
 
 namespace dunlin::table {
+
+// The error of a write that only a gateway with [consensus] can make.
+Error needs_consensus();
+// The error of a write that changes both agreed tables and others.
+Error mixes_tables();
 
 // Restricts user-supplied SQL to reading, and to modifying rows of user tables. Aborts statements
 // that run too long or change too much data.
@@ -20,10 +26,11 @@ class Guard {
   explicit Guard(Duration time_max) : time_max_(time_max) {}
 
   // Installs the guard's hooks and size limits on `db`, which must not outlive the guard.
-  void install(sqlite3* db);
+  void install(sqlite3* db, Schema& schema);
 
   // Enforces the restrictions on all statements until leave(). `session` records their changes.
-  void enter(sqlite3_session* session);
+  // The statements may change only agreed tables if `agreed`, and otherwise only the other tables.
+  void enter(sqlite3_session* session, bool agreed);
   void leave() { session_ = nullptr; }
   // Returns the guard's reason if the guard stopped the statement, and otherwise `error`.
   Error explain(const Error& error) const { return reason_.value_or(error); }
@@ -33,7 +40,11 @@ class Guard {
                        const char* schema, const char* trigger);
   static int progress(void* guard);
   const char* refuse(int action, std::string_view first, std::string_view second) const;
+  std::optional<Error> refuse_table(int action, std::string_view name,
+                                    std::string_view column) const;
 
+  Schema* schema_ = nullptr;
+  bool agreed_ = false;
   sqlite3_session* session_ = nullptr;
   const Duration time_max_;
   Duration deadline_{};  // a time on the steady clock

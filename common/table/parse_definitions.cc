@@ -113,9 +113,11 @@ Result<void> take_suffix(std::string& sql, const std::vector<Word>& words, Table
       table.rule = RowRule::versions;
     } else if (!writers && value == "gateways") {
       table.rule = RowRule::gateways;
+    } else if (!writers && value == "agreed") {
+      table.rule = RowRule::agreed;
     } else if (value != (writers ? "everybody" : "columns")) {
       return cannot_merge(writers ? "WRITERS is everybody, gateways, operator or owner"
-                                  : "MERGE is columns, versions or gateways");
+                                  : "MERGE is columns, versions, gateways or agreed");
     }
     for (std::size_t i = words[at].begin; i < words[at + 1].end; ++i) sql[i] = ' ';
     ++at;
@@ -123,10 +125,22 @@ Result<void> take_suffix(std::string& sql, const std::vector<Word>& words, Table
   return {};
 }
 
-// Rejects unsupported clauses, such as CHECK, that SQLite's PRAGMAs do not report.
+// Returns the expression of each CHECK in a statement that SQLite has accepted.
+std::vector<std::string> checks_in(std::string_view sql, const std::vector<Word>& words) {
+  std::vector<std::string> checks;
+  for (std::size_t open = 1; open < words.size(); ++open) {
+    if (!is(words, open - 1, "check")) continue;
+    std::size_t close = open + 1;
+    while (close < words.size() && words[close].depth > words[open].depth) ++close;
+    const std::size_t begin = words[std::min(open + 1, close - 1)].begin;
+    checks.emplace_back(sql.substr(begin, words[close - 1].end - begin));
+  }
+  return checks;
+}
+
+// Rejects unsupported clauses, such as COLLATE, that SQLite's PRAGMAs do not report.
 Result<void> refuse_clauses(const std::vector<Word>& words) {
   constexpr std::pair<const char*, const char*> kClauses[] = {
-      {"check", "CHECK is not supported: other nodes may write rows that break it"},
       {"references", "foreign keys do not merge: another node may delete the row they name"},
       {"collate", "COLLATE is not supported in a definition; write it in the query"},
   };
@@ -274,6 +288,22 @@ Result<void> read_indexes(Connection& db, const std::string& table, DefinitionId
   }
 }
 
+// Adds what MERGE agreed implies: the writers, the checks, and the column of the revision.
+Result<void> complete_agreed(TableDefinition& table, TableInfo& info,
+                             std::vector<std::string> checks) {
+  const auto is_revision = [](const auto& column) { return column.name == kRevisionColumn; };
+  if (std::any_of(info.key.begin(), info.key.end(), is_revision) ||
+      std::any_of(info.columns.begin(), info.columns.end(), is_revision))
+    return cannot_merge(table.name + ": MERGE agreed adds the column 'revision'; rename yours");
+  if (table.writers == Writers::everybody) table.writers = Writers::gateways;
+  table.checks = std::move(checks);
+  info.columns.push_back({.name = std::string(kRevisionColumn),
+                          .type = Type::integer,
+                          .required = true,
+                          .fallback = 0});
+  return {};
+}
+
 Result<std::vector<Definition>> parse_table(Connection& db, std::string sql,
                                             const std::vector<Word>& words) {
   TableDefinition table;
@@ -294,9 +324,10 @@ Result<std::vector<Definition>> parse_table(Connection& db, std::string sql,
                         ": AUTOINCREMENT does not merge: two nodes would take one number."
                         " Leave the word out; an INTEGER PRIMARY KEY gets an id that is unique");
   }
-  DUNLIN_ASSIGN(const TableInfo info, read_table_info(db, table.name, {}));
+  DUNLIN_ASSIGN(TableInfo info, read_table_info(db, table.name, {}));
   if (info.key.empty()) return cannot_merge(table.name + ": a table needs a PRIMARY KEY");
   table.key = info.key;
+  if (table.agreed()) DUNLIN_TRY(complete_agreed(table, info, checks_in(sql, words)));
   const DefinitionId id = id_of(table);
   std::vector<Definition> out{std::move(table)};
   for (ColumnDefinition column : info.columns) {
@@ -363,6 +394,37 @@ std::vector<std::string_view> split_statements(std::string_view sql) {
   return statements;
 }
 
+bool is_plain_expression(std::string_view sql) {
+  // The added parenthesis ends up as the last word, unless a comment or a quote swallows it.
+  const std::string closed = "(" + std::string(sql) + ")";
+  const std::vector<Word> words = words_of(closed);
+  if (words.size() < 3 || words.back().begin + 1 != closed.size() || words.back().depth != 0 ||
+      sql.find('\0') != sql.npos)
+    return false;
+  for (std::size_t i = 1; i + 1 < words.size(); ++i) {
+    if (words[i].depth < 1 || is(words, i, "select") || is(words, i, "values") || is(words, i, ";"))
+      return false;
+  }
+  return true;
+}
+
+Conditional split_condition(std::string_view statement) {
+  const std::vector<Word> words = words_of(statement);
+  for (std::size_t i = 1; i + 2 < words.size(); ++i) {
+    if (is(words, i, "if") && is(words, i + 1, "revision"))
+      return {statement.substr(0, words[i - 1].end), statement.substr(words[i + 2].begin)};
+  }
+  return {statement};
+}
+
+std::optional<std::string> consensus_command(std::string_view sql) {
+  const std::vector<Word> words = words_of(sql);
+  if (!is(words, 0, "consensus")) return std::nullopt;
+  std::string command;
+  for (std::size_t i = 1; i < words.size(); ++i) command += (i == 1 ? "" : " ") + words[i].text;
+  return command;
+}
+
 Result<std::vector<Definition>> parse_definitions(std::string_view sql,
                                                   std::span<const KnownTable> known) {
   const std::vector<Word> words = words_of(sql);
@@ -384,6 +446,12 @@ Result<std::vector<Definition>> parse_definitions(std::string_view sql,
     out = parse_column(db, text, words, known);
   }
   if (!out.ok()) return out;
+  const auto* table = out->empty() ? nullptr : std::get_if<TableDefinition>(&out->front());
+  if ((table == nullptr || !table->agreed()) && !checks_in(sql, words).empty()) {
+    return cannot_merge(
+        "CHECK is not supported: other nodes may write rows that break it; only CREATE TABLE with"
+        " MERGE agreed takes one");
+  }
   for (const Definition& definition : *out) DUNLIN_TRY(check_definition(definition));
   return out;
 }

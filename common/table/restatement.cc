@@ -52,6 +52,13 @@ class Restatement::Builder {
     cells.insert(after, {index, std::move(value), time});
   }
 
+  // Starts a new operation unless the present one has room for a whole row with these values.
+  void make_room(std::size_t key_size, const std::vector<Value>& values) {
+    std::size_t bytes = key_size + 5 * kNumberBytes;
+    for (const Value& value : values) bytes += value.bytes.size() + 4 * kNumberBytes;
+    if (!fits_in(bytes)) finish();
+  }
+
   void finish() {
     if (bytes_ == 0) return;
     bytes_ = rows_ = 0;
@@ -104,7 +111,11 @@ Restatement::Builder& Restatement::builder_of(const LogId& log) {
 }
 
 Result<std::optional<UnknownOp>> Restatement::step() {
-  if (!std::exchange(begun_, true) && self_.may_define) DUNLIN_TRY(add_definitions());
+  if (!std::exchange(begun_, true) && self_.may_define) {
+    // An older node cannot read an operation that defines an agreed table. So these definitions get
+    // operations of their own.
+    for (const bool agreed : {false, true}) DUNLIN_TRY(add_definitions(agreed));
+  }
   if (!read_all_) DUNLIN_TRY(read_rows());
   if (ready_.empty()) return std::optional<UnknownOp>();
   std::optional<UnknownOp> op = std::move(ready_.front());
@@ -114,7 +125,8 @@ Result<std::optional<UnknownOp>> Restatement::step() {
 
 // Adds the schema definitions of all nodes, because the store does not record their authors. Skips
 // the built-in definitions, which have time 0.
-Result<void> Restatement::add_definitions() {
+Result<void> Restatement::add_definitions(bool agreed) {
+  builder_of(self_.log).finish();
   DUNLIN_ASSIGN(storage::Statement select,
                 store_.db().prepare("SELECT definition, time FROM dunlin_definitions WHERE time > 0"
                                     " ORDER BY number"));
@@ -124,6 +136,7 @@ Result<void> Restatement::add_definitions() {
     CborReader reader(select.blob(0));
     Result<Definition> definition = decode_definition(reader);
     if (!definition.ok()) return storage::as_corrupt(definition.error());
+    if (store_.schema().is_agreed(*definition) != agreed) continue;
     builder_of(self_.log).add(*std::move(definition), select.integer(1));
   }
 }
@@ -164,6 +177,8 @@ Result<void> Restatement::add_row(RowState& state, std::uint32_t log) {
   DUNLIN_ASSIGN(const std::vector<Value> key, decode_key(key_));
   DUNLIN_ASSIGN(const std::vector<Value> values, store_.read_values(*table, key));
   Builder& out = builder_of(store_.logs()[log]);
+  // A reader must never see a part of an agreed row.
+  if (table->definition.agreed()) out.make_room(key_.size(), values);
   const CellState* const row = state.find(0, &log);
   out.add_row(*table, key, key_.size(), state.generation, row != nullptr ? row->stamp.time : 0);
   for (std::size_t i = 0; i < table->columns.size(); ++i) {

@@ -26,7 +26,7 @@ class Restatement {
  private:
   class Builder;
   Builder& builder_of(const LogId& log);
-  Result<void> add_definitions();
+  Result<void> add_definitions(bool agreed);
   Result<void> read_rows();
   Result<void> add_row(RowState& state, std::uint32_t log);
 

@@ -101,6 +101,14 @@ Table* Schema::find_name(std::string_view sql_name) {
   return nullptr;
 }
 
+bool Schema::is_agreed(const Definition& definition) {
+  if (const auto* table = std::get_if<TableDefinition>(&definition)) return table->agreed();
+  const auto* column = std::get_if<ColumnDefinition>(&definition);
+  const Table* table =
+      find(column != nullptr ? column->table : std::get<IndexDefinition>(definition).table);
+  return table != nullptr && table->definition.agreed();
+}
+
 std::vector<KnownTable> Schema::known() const {
   std::vector<KnownTable> out;
   for (const auto& table : tables_) {
@@ -141,10 +149,10 @@ Result<void> Schema::check(const Definition& definition) {
     return {Errc::invalid_argument, table->name + "." + column->name + " is in the key"};
   }
   if (column != nullptr && column->rule != Rule::latest &&
-      table->definition.rule == RowRule::versions) {
-    return {Errc::invalid_argument, table->name + "." + column->name +
-                                        ": MERGE versions decides whole rows, so a column has no"
-                                        " rule of its own"};
+      (table->definition.rule == RowRule::versions || table->definition.agreed())) {
+    return {Errc::invalid_argument, table->name + "." + column->name + ": MERGE " +
+                                        (table->definition.agreed() ? "agreed" : "versions") +
+                                        " decides whole rows, so a column has no rule of its own"};
   }
   if (column != nullptr && table->columns.size() >= kColumnsMax) {
     return {Errc::invalid_argument, table->name + " has 1900 columns already"};

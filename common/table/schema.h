@@ -59,6 +59,9 @@ class Schema {
   Table* find_number(std::uint32_t number);
   Table* find_name(std::string_view sql_name);
   std::vector<KnownTable> known() const;
+  const std::vector<std::unique_ptr<Table>>& tables() const { return tables_; }
+  // Returns whether a definition is that of an agreed table, or belongs to a known agreed table.
+  bool is_agreed(const Definition& definition);
 
  private:
   struct Named;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <map>
 #include <memory>
 
@@ -60,6 +61,9 @@ class Store {
   // Records an event of the open transaction. Ignores duplicates.
   void note(Event::Kind kind, const std::string& subject, const std::string& detail = {});
   std::vector<Event> take_events() { return std::exchange(events_, {}); }
+
+  // If set, runs for each row of an agreed table that a log changes. `key` is from encode_key().
+  std::function<void(const Table& table, const Bytes& key)> on_agreed_row;
 
  private:
   explicit Store(storage::Connection db) : db_(std::move(db)), schema_(db_), changes_(db_) {}

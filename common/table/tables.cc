@@ -43,8 +43,8 @@ Result<void> check_own(Schema& schema, const Definition& definition) {
   if (const auto* table = std::get_if<TableDefinition>(&definition)) {
     const Table* known = schema.find_name(table->name);
     if (known == nullptr || known->id == id_of(definition)) return {};
-    return {Errc::exists,
-            "the table '" + table->name + "' exists with another key, MERGE or WRITERS"};
+    return {Errc::exists, "the table '" + table->name + "' exists with another key, MERGE or " +
+                              (table->agreed() ? "CHECK" : "WRITERS")};
   }
   const auto* column = std::get_if<ColumnDefinition>(&definition);
   const Table* owner = column == nullptr ? nullptr : schema.find(column->table);
@@ -96,7 +96,7 @@ Result<void> Tables::prepare() {
     return storage::sqlite_error(db, "cannot add dunlin_id()");
   }
   DUNLIN_TRY(storage::register_regexp(store_->db()));
-  guard_.install(db);
+  guard_.install(db, store_->schema());
   DUNLIN_TRY(begin(Scope::structure));
   DUNLIN_TRY(store_->number_of(self_.log));
   for (const char* const sql : kBuiltIn) {
@@ -214,12 +214,25 @@ Result<Change> Tables::apply_definitions(std::string_view sql, UtcMicros now) {
       // Skip a definition that exists already, so that its creation time stays the same on all
       // nodes.
       if (known) continue;
+      if (schema.is_agreed(definition) != rehearsing_)
+        return rehearsing_ ? mixes_tables() : needs_consensus();
       DUNLIN_TRY(schema.add(definition, change.time));
       change.definitions.push_back({definition, change.time});
     }
   }
   store_->note(Event::Kind::schema, self_.log.node.to_string());
   return change;
+}
+
+Result<Written> Tables::adopt(const Change& change) {
+  DUNLIN_TRY(check_complete());
+  DUNLIN_TRY(begin(change.definitions.empty() ? Scope::rows : Scope::structure));
+  if (!change.definitions.empty()) statements_.clear();
+  const UnknownOp op = encode_change(change);
+  const Result<Folder::Outcome> outcome = Folder(*store_, self_).fold({.cbor = op.cbor});
+  if (!outcome.ok()) return finish(outcome.error());
+  if (*outcome == Folder::Outcome::folded) return finish(change);
+  return finish(Error{Errc::malformed, "a row or a definition does not fit its table"});
 }
 
 Result<Written> Tables::restate(const RestatePolicy& policy) {

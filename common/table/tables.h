@@ -1,5 +1,6 @@
 #pragma once
 
+#include <any>
 #include <map>
 #include <memory>
 #include <optional>
@@ -96,6 +97,7 @@ class Tables {
   // - `exists`: a UNIQUE constraint is violated.
   // - `too_large`: the change exceeds 1,000 rows or 47 KiB.
   // - `invalid_argument`: the SQL is invalid or forbidden.
+  // - `unsupported`: the write concerns agreed tables, so it needs a gateway with [consensus].
   Result<Written> write(std::span<const Sql> statements, UtcMicros now);
   Result<Written> write(const Sql& statement, UtcMicros now) { return write({&statement, 1}, now); }
   // Describes the uncommitted write as a result set with the columns `table`, `key` and `change`.
@@ -104,6 +106,16 @@ class Tables {
   // commit fails, do not retry the write (see the class comment).
   Result<void> commit(Seq seq);
   void roll_back();
+
+  // ---- For gateway/consensus, which writes the agreed tables. ----
+
+  // Like define() or write(), but changes only agreed tables. The caller must roll_back().
+  Result<Written> rehearse(const Sql& sql, bool defines, UtcMicros now);
+  // Applies a change that etcd has decided. Handle the result as for write().
+  Result<Written> adopt(const Change& change);
+  Store& store() { return *store_; }
+  // Holds what the caller knows about this open file, and is destroyed with it.
+  std::any& attachment() { return attachment_; }
 
   // Returns which entries of a log have been applied to the tables.
   Result<LogCursor> cursor(const LogId& log) { return store_->cursor(log); }
@@ -146,6 +158,8 @@ class Tables {
 
   Author self_;
   OnEvent on_event_;
+  std::any attachment_;
+  bool rehearsing_ = false;
   // Generates integer keys for INSERTs that omit them. The keys increase with time and are unlikely
   // to collide with those of other nodes.
   struct Ids {

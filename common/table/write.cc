@@ -35,12 +35,34 @@ std::string_view without_blanks(std::string_view sql) {
   return first == std::string_view::npos ? "" : sql.substr(first);
 }
 
+// Returns whether SQL has words that only a gateway with [consensus] understands.
+bool speaks_of_consensus(const Sql& sql) {
+  const std::vector<std::string_view> statements = split_statements(sql.text);
+  return consensus_command(sql.text) ||
+         std::any_of(statements.begin(), statements.end(), [](std::string_view each) {
+           return split_condition(each).revision.has_value();
+         });
+}
+
 }  // namespace
 
 Result<Written> Tables::write(std::span<const Sql> statements, UtcMicros now) {
   DUNLIN_TRY(check_complete());
   DUNLIN_TRY(begin(Scope::rows));
-  return finish(record(statements, now));
+  const Result<Change> change = record(statements, now);
+  if (!change.ok() && std::any_of(statements.begin(), statements.end(), speaks_of_consensus))
+    return finish(needs_consensus());
+  return finish(change);
+}
+
+Result<Written> Tables::rehearse(const Sql& sql, bool defines, UtcMicros now) {
+  // The guard judges a statement when it is prepared, so the two kinds of writes share none.
+  auto others = std::exchange(statements_, {});
+  rehearsing_ = true;
+  Result<Written> written = defines ? define(sql.text, now) : write(sql, now);
+  rehearsing_ = false;
+  statements_ = std::move(others);
+  return written;
 }
 
 Result<Change> Tables::record(std::span<const Sql> statements, UtcMicros now) {
@@ -55,7 +77,7 @@ Result<Change> Tables::record(std::span<const Sql> statements, UtcMicros now) {
   sqlite3session_attach(made, nullptr);
 
   ids_.now = now;
-  guard_.enter(made);
+  guard_.enter(made, rehearsing_);
   Result<void> done;
   for (const Sql& sql : statements) {
     done = run(sql);

@@ -26,12 +26,19 @@ table::Value value_of(const SqlValue& value) {
 
 }  // namespace
 
-std::unique_ptr<TableService> TableService::start(ChangeLog& log, const std::string& data_dir) {
+std::unique_ptr<TableService> TableService::start(ChangeLog& log, const std::string& data_dir,
+                                                  const StartAgreement& agreement) {
   std::unique_ptr<TableService> service(new TableService(log, data_dir));
+  const auto run_step = [s = service.get()](TableStep step) -> Result<Written> {
+    DUNLIN_ASSIGN(const Outcome outcome, s->submit(std::move(step), false));
+    return outcome.written;
+  };
+  if (agreement) service->agreement_ = agreement(run_step);
   log.on_event([s = service.get()](const Event& event) { s->on_node_event(event); });
   service->thread_ =
       std::jthread([s = service.get()](const std::stop_token& stop) { s->run(stop); });
-  const Result<void> socket = service->socket_.listen(data_dir);
+  const Result<void> socket =
+      service->socket_.listen(data_dir, 1 + (agreement ? Agreement::kWaitingMax : 0));
   if (!socket.ok()) log::warn("no_table_socket", {{"error", socket.error().message()}});
   return service;
 }
@@ -40,16 +47,31 @@ TableService::~TableService() {
   log_.on_event({});
   events_.set({});
   socket_.stop();
+  agreement_.reset();
   thread_.request_stop();
   thread_.join();
   for (const std::shared_ptr<Job>& job : jobs_)
     job->done.set_value({Errc::closed, "the program stops; nothing was written"});
 }
 
-Result<TableService::Outcome> TableService::submit(const std::string& sql, const SqlValues& values,
-                                                   bool dry) {
-  const auto job = std::make_shared<Job>(Job{{sql, {}}, dry});
-  for (const SqlValue& value : values) job->sql.values.push_back(value_of(value));
+Result<TableService::Outcome> TableService::execute(const std::string& text,
+                                                    const SqlValues& values, bool dry) {
+  const auto sql = std::make_shared<table::Sql>(table::Sql{text});
+  for (const SqlValue& value : values) sql->values.push_back(value_of(value));
+  const bool defines = query::statement_of(text).kind == query::Statement::Kind::defines;
+  const auto step = [sql, defines](table::Tables& tables) {
+    return defines ? tables.define(sql->text, utc_now()) : tables.write(*sql, utc_now());
+  };
+  Result<Outcome> outcome = submit(step, dry);
+  if (!outcome.ok() && outcome.error().code == Errc::unsupported && agreement_)
+    outcome = agreement_->write(*sql, dry);
+  if (!outcome.ok() && !dry)
+    publish({Event::Kind::refused, log_.tables_log().node.to_string(), outcome.error().context});
+  return outcome;
+}
+
+Result<TableService::Outcome> TableService::submit(TableStep step, bool dry) {
+  const auto job = std::make_shared<Job>(Job{std::move(step), dry});
   std::future<Result<Outcome>> done = job->done.get_future();
   {
     const std::lock_guard lock(mutex_);
@@ -67,12 +89,12 @@ Result<TableService::Outcome> TableService::submit(const std::string& sql, const
 }
 
 Result<SharedTables::Written> TableService::write(const std::string& sql, const SqlValues& values) {
-  DUNLIN_ASSIGN(const Outcome outcome, submit(sql, values, false));
+  DUNLIN_ASSIGN(const Outcome outcome, execute(sql, values, false));
   return outcome.written;
 }
 
 Result<SqlResult> TableService::dry_run(const std::string& sql, const SqlValues& values) {
-  DUNLIN_ASSIGN(Outcome outcome, submit(sql, values, true));
+  DUNLIN_ASSIGN(Outcome outcome, execute(sql, values, true));
   return std::move(outcome.changes);
 }
 
@@ -118,12 +140,8 @@ void TableService::run(const std::stop_token& stop) {
       feed_.reset();
     }
     const bool busy = more.ok() && (restate(stop) || *more);
-    if (const std::shared_ptr<Job> job = next_job(stop, busy)) {
-      Result<Outcome> outcome = run_job(*job, stop);
-      if (!outcome.ok() && !job->dry && feed_)
-        publish({Event::Kind::refused, feed_->self().node.to_string(), outcome.error().context});
-      job->done.set_value(std::move(outcome));
-    }
+    if (const std::shared_ptr<Job> job = next_job(stop, busy))
+      job->done.set_value(run_job(*job, stop));
   }
 }
 
@@ -175,15 +193,13 @@ std::shared_ptr<TableService::Job> TableService::next_job(const std::stop_token&
 }
 
 Result<TableService::Outcome> TableService::run_job(const Job& job, const std::stop_token& stop) {
-  const bool defines = query::statement_of(job.sql.text).kind == query::Statement::Kind::defines;
   while (true) {
     if (!feed_) DUNLIN_TRY(open_feed());
     if (const Result<void> folded = feed_->complete_own(stop); !folded.ok()) {
       if (folded.error().code != Errc::backpressure) feed_.reset();
       return folded.error();
     }
-    const Result<table::Written> written = defines ? feed_->tables().define(job.sql.text, utc_now())
-                                                   : feed_->tables().write(job.sql, utc_now());
+    const Result<table::Written> written = job.step(feed_->tables());
     if (!written.ok() && written.error().code == Errc::corrupt) {
       // tables.db is damaged. Rebuild it now, because the background work may never read the
       // damaged page and so would never start a rebuild.

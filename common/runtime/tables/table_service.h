@@ -8,6 +8,7 @@
 #include <string>
 #include <thread>
 
+#include "common/runtime/tables/agreement.h"
 #include "common/runtime/tables/change_log.h"
 #include "common/runtime/tables/event_thread.h"
 #include "common/runtime/tables/table_feed.h"
@@ -22,8 +23,10 @@ namespace dunlin::runtime {
 class TableService final : public SharedTables {
  public:
   // Starts the worker thread, which opens tables.db and retries on failure. `log` must belong to
-  // the node that uses `data_dir`, and must outlive the service.
-  static std::unique_ptr<TableService> start(ChangeLog& log, const std::string& data_dir);
+  // the node that uses `data_dir`, and must outlive the service. Without `agreement`, the service
+  // refuses writes to agreed tables.
+  static std::unique_ptr<TableService> start(ChangeLog& log, const std::string& data_dir,
+                                             const StartAgreement& agreement = {});
   // Stops the worker thread. A write that is blocked by a full disk returns `closed`.
   ~TableService() override;
 
@@ -33,19 +36,17 @@ class TableService final : public SharedTables {
   Result<void> on_event(OnEvent callback) override;
 
  private:
-  struct Outcome {
-    Written written;
-    SqlResult changes = {};  // what a dry run would change
-  };
+  using Outcome = WriteOutcome;
   struct Job {
-    table::Sql sql;
+    TableStep step;
     bool dry = false;
     std::promise<Result<Outcome>> done = {};
   };
   TableService(ChangeLog& log, const std::string& data_dir)
       : SharedTables(data_dir), log_(log), socket_(*this, log) {}
 
-  Result<Outcome> submit(const std::string& sql, const SqlValues& values, bool dry);
+  Result<Outcome> execute(const std::string& text, const SqlValues& values, bool dry);
+  Result<Outcome> submit(TableStep step, bool dry);
   void on_node_event(const Event& event);
   void publish(const Event& event);
   void warn(std::string_view name, const Error& error);
@@ -72,6 +73,7 @@ class TableService final : public SharedTables {
   // tables. Guarded by mutex_.
   std::optional<Event> caught_up_;
   EventThread events_;
+  std::unique_ptr<Agreement> agreement_;  // may be null
   TableSocket socket_;
   std::jthread thread_;
 };

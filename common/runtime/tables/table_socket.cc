@@ -47,10 +47,11 @@ SqlValues message_of(const SqlResult& changes) {
 
 }  // namespace
 
-Result<void> TableSocket::listen(const std::string& data_dir) {
+Result<void> TableSocket::listen(const std::string& data_dir, std::size_t threads) {
   DUNLIN_ASSIGN(LocalSocket made, LocalSocket::listen(data_dir, kTablesSocket));
-  thread_ = std::jthread(
-      [this, socket = std::move(made)](const std::stop_token& stop) { run(socket, stop); });
+  const auto socket = std::make_shared<const LocalSocket>(std::move(made));
+  while (threads_.size() < threads)
+    threads_.emplace_back([this, socket](const std::stop_token& stop) { run(*socket, stop); });
   return {};
 }
 
@@ -92,6 +93,7 @@ Result<SqlValues> TableSocket::handle(const SqlValues& request) {
   if (verb == "holding")
     return SqlValues{"ok", stored(log_.gateways_holding(Epoch{number(2)}, number(1)))};
   if (verb == "import") {
+    const std::lock_guard lock(import_mutex_);
     DUNLIN_ASSIGN(const bool fresh,
                   log_.import_segment(item_of<Bytes>(request, 1), item_of<Bytes>(request, 2)));
     return SqlValues{"ok", std::int64_t{fresh}};

@@ -10,14 +10,14 @@
 namespace dunlin::runtime {
 
 // Serves local clients, such as SharedTables::connect(), on the Unix socket `tables.sock` in the
-// data directory. Handles requests sequentially on one thread.
+// data directory. Each of its threads handles one request at a time.
 class TableSocket {
  public:
   // `tables` and `log` must outlive the socket.
   TableSocket(SharedTables& tables, ChangeLog& log) : tables_(tables), log_(log) {}
-  Result<void> listen(const std::string& data_dir);
-  // Completes the current request and stops accepting new ones.
-  void stop() { thread_ = {}; }
+  Result<void> listen(const std::string& data_dir, std::size_t threads);
+  // Completes the current requests and stops accepting new ones.
+  void stop() { threads_.clear(); }
 
   // Sends an event to all subscribed clients. Never blocks. Thread-safe.
   void publish(const Event& event);
@@ -37,7 +37,8 @@ class TableSocket {
   ChangeLog& log_;
   std::mutex mutex_;
   std::vector<Listener> listeners_;  // guarded by mutex_
-  std::jthread thread_;
+  std::mutex import_mutex_;          // imports must not overlap
+  std::vector<std::jthread> threads_;
 };
 
 }  // namespace dunlin::runtime

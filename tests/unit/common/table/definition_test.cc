@@ -85,7 +85,7 @@ TEST(Definition, RefusesWhatCannotMergeAndSaysWhy) {
       {"CREATE TABLE t(a, b PRIMARY KEY)", "b: write the columns of the key first"},
       {"CREATE TABLE t(a, b, PRIMARY KEY(b, a))", "a: write the columns of the key first"},
       {"CREATE TABLE t(a PRIMARY KEY) WRITERS nobody", "WRITERS is everybody, gateways"},
-      {"CREATE TABLE t(a PRIMARY KEY) MERGE", "MERGE is columns, versions or gateways"},
+      {"CREATE TABLE t(a PRIMARY KEY) MERGE", "MERGE is columns, versions, gateways or agreed"},
       {"CREATE TABLE t(a PRIMARY KEY) WRITERS owner", "needs a column `node TEXT` in the key"},
       {"CREATE TABLE t AS SELECT 1 AS a", "a table needs a list of columns"},
       {"CREATE TABLE \"a b\"(a PRIMARY KEY)", "must have 1 to 64 letters"},

@@ -1,9 +1,11 @@
 #include "common/table/folder.h"
 
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include "common/log/limits.h"
 #include "tests/unit/common/table/replica.h"
+#include "tests/vectors/golden.h"
 
 namespace dunlin::table {
 namespace {
@@ -177,6 +179,83 @@ TEST(Folder, AFullDiskIsNoRefusal) {
   }
   EXPECT_GT(full, 0);
   EXPECT_LT(full, 20);
+}
+
+// ---- Agreed tables, as far as every node knows them. tests/engines has the tests with etcd. ----
+
+constexpr const char* kSpares =
+    "CREATE TABLE spares(item TEXT PRIMARY KEY, n INTEGER CHECK(n >= 0)) MERGE agreed";
+
+Change spares_defined() {
+  Change change{.time = kNow};
+  const std::vector<Definition> definitions = parse_definitions(kSpares, {}).value();
+  for (const Definition& each : definitions) change.definitions.push_back({each, kNow});
+  return change;
+}
+
+Change fuses_at(std::uint64_t revision, int n) {
+  const Change defined = spares_defined();
+  const auto id = [&](std::size_t i) { return id_of(defined.definitions[i].definition); };
+  const Change::Row row{
+      .generation = 2 * revision + 1, .key = {"fuse"}, .cells = {{0, n}, {1, revision}}};
+  return {.time = kNow, .parts = {{id(0), {id(1), id(2)}, {row}}}};
+}
+
+TEST(AgreedTable, HasGoldenBytes) {
+  const Bytes defined = encode_change(spares_defined()).cbor;
+  dunlin::test::expect_golden(
+      "agreed.txt", "Changes of agreed tables (common/doc/tables.md).",
+      {{"definitions", kSpares, defined},
+       {"row", "three fuses at revision 2", encode_change(fuses_at(2, 3)).cbor}});
+  EXPECT_EQ(decode_change(defined).value(), spares_defined());
+  for (std::size_t size = 0; size < defined.size(); ++size)
+    EXPECT_FALSE(decode_change(ByteView(defined).first(size)).ok()) << size;
+}
+
+TEST(AgreedTable, RefusesWhatItCannotKeep) {
+  for (const std::string columns : {"b COUNTER)", "revision)", "b) WRITERS operator"}) {
+    Replica gateway(1, Role::gateway);
+    const Sql sql{"CREATE TABLE t(a PRIMARY KEY, " + columns + " MERGE agreed"};
+    EXPECT_FALSE(gateway.tables().rehearse(sql, true, kNow).ok()) << columns;
+  }
+  EXPECT_TRUE(is_plain_expression("(a > 0) OR b IN ('select', ')')"));
+  for (const char* sql : {"", "1) OR (1", "(1", "1 --", "'1", "(SELECT 1)", "1; 2"})
+    EXPECT_FALSE(is_plain_expression(sql)) << sql;
+}
+
+TEST(AgreedTable, TakesTheHighestRevisionFromGatewaysAndNothingFromAgents) {
+  Replica north(1, Role::gateway), south(2, Role::gateway), van(3), forger(4);
+  north.keep(north.tables().adopt(spares_defined()));
+  south.pull(north);
+  north.keep(north.tables().adopt(fuses_at(3, 1)));
+  south.keep(south.tables().adopt(fuses_at(2, 9)));
+  forger.append(encode_change(fuses_at(4, 100)));
+  van.pull(north), van.pull(south);
+  EXPECT_EQ(van.pull(forger).refused, 1U);
+  EXPECT_EQ(van.query("SELECT *, (SELECT count(*) FROM conflicts) FROM spares"), "fuse|1|3|0\n");
+  for (Replica* node : {&van, &north}) {
+    for (const char* sql : {"DELETE FROM spares", "DELETE FROM spares IF REVISION 3"})
+      EXPECT_THAT(node->refusal(sql), testing::HasSubstr("a gateway with [consensus]"));
+  }
+  EXPECT_EQ(north.tables().define("CREATE UNIQUE INDEX i ON spares(n)", 1).error().code,
+            Errc::unsupported);
+}
+
+// An older node lets an operation wait if it defines an agreed table, as if it never had arrived.
+TEST(AgreedTable, IsRestatedApartFromTheTablesThatOlderNodesRead) {
+  Replica gateway(1, Role::gateway), older(2), newer(3);
+  gateway.keep(gateway.tables().adopt(spares_defined()));
+  gateway.keep(gateway.tables().adopt(fuses_at(2, 3)));
+  gateway.define("CREATE TABLE notes(text TEXT PRIMARY KEY)");
+  gateway.write("INSERT INTO notes VALUES('hello')");
+  gateway.restate();
+  newer.pull(gateway);
+  EXPECT_EQ(newer.query("SELECT * FROM spares"), "fuse|3|2\n");
+  std::erase_if(gateway.log(), [](const Entry& entry) {
+    return as_text(change_in(entry.ops[0])->cbor).find("spares") != std::string_view::npos;
+  });
+  EXPECT_EQ(older.pull(gateway).waiting, 1U);
+  EXPECT_EQ(older.query("SELECT * FROM notes"), "hello\n");
 }
 
 }  // namespace
