@@ -62,6 +62,8 @@ RemoteServer::RemoteServer(config::Table& table, const std::string& scheme, Dura
       password_(secret_in(table, "password_file")),
       token_(scheme == "http" ? secret_in(table, "token_file") : ""),
       ca_file_(security::find_private_file(table.path("ca_file"))),
+      cert_file_(security::find_private_file(table.path("cert_file"))),
+      key_file_(security::find_private_file(table.path("key_file"))),
       timeout_(timeout) {
   static const CURLcode initialised = curl_global_init(CURL_GLOBAL_DEFAULT);
   if (initialised != CURLE_OK) table.mistake("type", "libcurl cannot start");
@@ -105,17 +107,23 @@ Result<long> RemoteServer::request(const std::stop_token& stop,
   curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, discard);
   if (local_) curl_easy_setopt(curl, CURLOPT_NOPROXY, "*");
   if (!ca_file_.empty()) curl_easy_setopt(curl, CURLOPT_CAINFO, ca_file_.c_str());
+  if (!cert_file_.empty()) curl_easy_setopt(curl, CURLOPT_SSLCERT, cert_file_.c_str());
+  if (!key_file_.empty()) curl_easy_setopt(curl, CURLOPT_SSLKEY, key_file_.c_str());
   if (!username_.empty()) curl_easy_setopt(curl, CURLOPT_USERNAME, username_.c_str());
   if (!password_.empty()) curl_easy_setopt(curl, CURLOPT_PASSWORD, password_.c_str());
   prepare(curl);
   const CURLcode code = curl_easy_perform(curl);
   long status = 0;
   curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
+  // If a kept connection breaks, libcurl connects again. The server may have the request already.
+  long bytes_sent = 0;
+  curl_easy_getinfo(curl, CURLINFO_REQUEST_SIZE, &bytes_sent);
+  const bool sent_before = bytes_sent > 0 && errc_of(code) == Errc::not_connected;
   curl_easy_reset(curl);  // the options point to data of this request
   if (code == CURLE_OK) return status;
   use_next_url();
   // libcurl's detailed messages may quote the URL, which is a secret for many webhooks.
-  return {errc_of(code),
+  return {sent_before ? Errc::io : errc_of(code),
           curl_easy_strerror(code) +
               (status < 400 ? "" : "; the server answered " + std::to_string(status))};
 }

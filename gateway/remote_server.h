@@ -19,8 +19,9 @@ std::string secret_in(config::Table& table, const char* key);
 // its own. Errors contain neither a URL nor a password, because both may be secrets.
 class RemoteServer {
  public:
-  // Reads the keys url or url_file, username, password_file, token_file, ca_file and plain.
-  // `scheme` is "http" or "smtp"; a URL may also have that scheme with an "s". Connects to nothing.
+  // Reads the keys url or url_file, username, password_file, token_file, ca_file, cert_file,
+  // key_file and plain. `scheme` is "http" or "smtp"; a URL may also have that scheme with an "s".
+  // Connects to nothing.
   RemoteServer(config::Table& table, const std::string& scheme, Duration timeout);
 
   struct Post {
@@ -58,7 +59,7 @@ class RemoteServer {
   } handle_;
   std::vector<std::string> urls_;
   std::size_t current_ = 0;
-  std::string username_, password_, token_, ca_file_;
+  std::string username_, password_, token_, ca_file_, cert_file_, key_file_;
   Duration timeout_;
   bool local_ = true, needs_tls_ = true;
 };
