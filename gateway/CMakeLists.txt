@@ -11,8 +11,9 @@ dunlin_library(sinks
     sinks/postgresql.cc sinks/progress.cc sinks/sink.cc sinks/sink_check.cc sinks/sink_config.cc
     sinks/sinks.cc sinks/stored_logs.cc sinks/table_copies.cc
   DEPS dunlin::gateway PostgreSQL::PostgreSQL)
+add_subdirectory(consensus)
 dunlin_program(dunlin-gateway
   SOURCES main.cc
-  DEPS dunlin::sinks)
+  DEPS dunlin::consensus dunlin::sinks)
 install(TARGETS dunlin-gateway RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT gateway)
 add_subdirectory(packaging)

@@ -6,6 +6,7 @@
 #include "common/runtime/summariser.h"
 #include "common/runtime/tables/table_service.h"
 #include "common/runtime/version.h"
+#include "gateway/consensus/consensus.h"
 #include "gateway/device_endpoints.h"
 #include "gateway/releases.h"
 #include "gateway/rules/alerts.h"
@@ -38,16 +39,23 @@ api::HttpApiOptions api_options(const runtime::NodeConfig& config, const Databas
 // parts end in the reverse order of their start, so each can use the earlier ones until its end.
 Result<void> serve(runtime::NodeConfig config, const gateway::Channels& channels,
                    const std::vector<gateway::SinkConfig>& sink_configs,
-                   const std::stop_token& stop) {
+                   const std::optional<gateway::Etcd>& etcd, const std::stop_token& stop) {
   if (!channels.empty()) config.database.capabilities.push_back(gateway::capability_of(channels));
   gateway::Sinks sinks(sink_configs, config.database);
   config.database.may_expire = std::bind_front(&gateway::Sinks::are_settled, &sinks);
   DUNLIN_ASSIGN(const std::unique_ptr<Database> database, Database::open(config.database));
-  const auto tables = runtime::TableService::start(database->node(), config.database.data_dir);
+  gateway::ConsensusHealth consensus;
+  const auto tables = runtime::TableService::start(
+      database->node(), config.database.data_dir,
+      gateway::consensus_through(etcd, config.database.fleet, consensus));
   DUNLIN_ASSIGN(const auto controller, gateway::Controller::start(*database, *tables, config));
   gateway::Alerts alerts(*database, *tables, *controller, config, channels);
   DUNLIN_ASSIGN(const auto releases, gateway::Releases::start(*database, config));
   api::HttpApiOptions options = api_options(config, *database, *tables);
+  if (etcd) options.agreed_writes_max = runtime::Agreement::kWaitingMax;
+  options.add_metrics = [&](telemetry::Snapshot& snapshot) {
+    if (etcd) snapshot.consensus = consensus.snapshot();
+  };
   options.on_event = [&](const Event& event) {
     controller->on_event(event), alerts.on_event(event);
     if (event.subject == "fleet_rollouts") releases->reread_rollouts();
@@ -77,9 +85,10 @@ Result<void> serve(runtime::NodeConfig config, const gateway::Channels& channels
 }
 
 runtime::Program::Run configure(config::Table& root) {
-  return [channels = gateway::read_channels(root), sinks = gateway::read_sinks(root)](
-             const runtime::NodeConfig& config, const std::stop_token& stop) {
-    const Result<void> served = serve(config, channels, sinks, stop);
+  return [channels = gateway::read_channels(root), sinks = gateway::read_sinks(root),
+          etcd = gateway::Etcd::read(root)](const runtime::NodeConfig& config,
+                                            const std::stop_token& stop) {
+    const Result<void> served = serve(config, channels, sinks, etcd, stop);
     return served.ok() ? 0 : runtime::fail_to_start(served.error());
   };
 }

@@ -246,7 +246,8 @@ void add_endpoints(http::Server& server, NodeView& node, telemetry::Metrics& met
                  return http::Response{.content_type = telemetry::Metrics::kContentType,
                                        .body = metrics.render(snapshot)};
                });
-  const auto queries = std::make_shared<Queries>(options.database, options.history);
+  const auto queries =
+      std::make_shared<Queries>(options.database, options.history, options.agreed_writes_max);
   server.route("POST", "/v1/sql",
                [queries, &guard, tables = options.tables](const http::Request& request) {
                  return queries->sql(request, guard, tables);

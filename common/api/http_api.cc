@@ -83,7 +83,7 @@ class Serving final : public HttpApi {
   Result<void> start_servers() {
     if (!options_.listen.empty()) DUNLIN_TRY(listen(options_.listen));
     if (options_.https_listen.empty()) return {};
-    http::ServerOptions members_only;
+    http::ServerOptions members_only{.threads = threads_};
     DUNLIN_ASSIGN(members_only.tls, http::TlsContext::load(options_.tls));
     members_only.guard = [this](const http::Request& request) {
       return guard_.https_refusal(request);
@@ -104,8 +104,11 @@ class Serving final : public HttpApi {
   // Set once the servers have started. Only then may other threads use the HTTPS server.
   std::atomic<bool> started_ = false;
   ReadingEndpoints readings_{guard_, options_};
-  http::Server http_{{.guard = std::bind_front(&Guard::http_refusal, &guard_)}};
-  http::Server local_;  // needs no guard: the Unix socket's permissions control access
+  const std::size_t threads_ = http::ServerOptions().threads + options_.agreed_writes_max;
+  http::Server http_{
+      {.threads = threads_, .guard = std::bind_front(&Guard::http_refusal, &guard_)}};
+  // This server needs no guard, because the Unix socket's permissions control access.
+  http::Server local_{{.threads = threads_}};
   std::unique_ptr<http::Server> https_;
   int port_ = 0, https_port_ = 0;
 };

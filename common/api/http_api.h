@@ -58,6 +58,8 @@ struct HttpApiOptions {
   // Maps a stream's name to the fields whose newest values appear in /metrics.
   std::map<std::string, std::vector<std::string>> readings = {};
   SharedTables* tables = nullptr;  // runs SQL writes; null if the node has no shared tables
+  // This many writes may wait for etcd at a time. They get threads of their own.
+  std::size_t agreed_writes_max = 0;
   // Stores readings durably and returns how many were new. Gateways leave this function empty.
   std::function<Result<std::size_t>(PostedReadings)> append = {};
   // Adds further endpoints to each server. Their handlers must ask the guard before they write.

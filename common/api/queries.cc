@@ -136,6 +136,18 @@ void select_values(query::Table& table, const std::string& wanted) {
   for (SqlValues& row : table.rows) select(row);
 }
 
+// Describes a refused write. If the error ends with a row of an agreed table, the response also has
+// that row as the member `present`.
+http::Response refused_write(const Error& error) {
+  constexpr std::string_view kBeforeRow = "; the present row is ";
+  http::Response response = http::problem(error);
+  const std::size_t at = error.context.find(kBeforeRow);
+  if (response.status != 409 || at == std::string::npos) return response;
+  const std::string row = error.context.substr(at + kBeforeRow.size());
+  if (json::accept(row)) response.body.insert(response.body.size() - 1, ",\"present\":" + row);
+  return response;
+}
+
 // Executes an SQL write. `body` may have the keys dry_run and wait_gateways.
 http::Response change_tables(SharedTables& tables, const json& body, const std::string& sql,
                              const SqlValues& parameters) {
@@ -150,11 +162,11 @@ http::Response change_tables(SharedTables& tables, const json& body, const std::
          "a write has the keys sql, params, dry_run (true or false) and wait_gateways (a number)"});
   if (has_dry && dry->get<bool>()) {
     const Result<SqlResult> changes = tables.dry_run(sql, parameters);
-    if (!changes.ok()) return http::problem(changes.error());
+    if (!changes.ok()) return refused_write(changes.error());
     return {.body = query::format_json(*changes) + "\n"};
   }
   const Result<SharedTables::Written> written = tables.write(sql, parameters);
-  if (!written.ok()) return http::problem(written.error());
+  if (!written.ok()) return refused_write(written.error());
   const bool held =
       !has_wait ||
       tables.wait_for_gateways(*written, wait->get<std::size_t>(), kWaitForGateways).ok();
@@ -224,7 +236,7 @@ http::Response Queries::no_tables() {
 http::Response Queries::write(const std::function<http::Response()>& handler) {
   {
     const std::lock_guard lock(mutex_);
-    if (writes_ == kWritesMax)
+    if (writes_ == kWritesMax + agreed_writes_max_)
       return http::problem({Errc::backpressure, "other writes are under way; try again"});
     writes_ += 1;
   }
@@ -257,6 +269,11 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
     if (std::optional<http::Response> refused = guard.write_refusal(request)) return *refused;
     if (tables == nullptr) return no_tables();
     return write([&] { return change_tables(*tables, body, sql, parameters); });
+  }
+  if (const auto current = body.find("current"); current != body.end() && *current != false) {
+    if (tables == nullptr) return no_tables();
+    const Result<SharedTables::Written> refreshed = tables->write("CONSENSUS REFRESH");
+    if (!refreshed.ok()) return http::problem(refreshed.error());
   }
   return answer([&](query::Reader& reader) { return reader.query(sql, parameters); });
 }

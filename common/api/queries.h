@@ -18,15 +18,17 @@ namespace dunlin::api {
 // Thread-safe.
 class Queries {
  public:
-  // `history` may be empty.
-  explicit Queries(std::string path, query::History history = {})
-      : path_(std::move(path)), history_(std::move(history)) {}
+  // See HttpApiOptions for `history` and `agreed_writes_max`.
+  explicit Queries(std::string path, query::History history = {}, std::size_t agreed_writes_max = 0)
+      : path_(std::move(path)),
+        history_(std::move(history)),
+        agreed_writes_max_(agreed_writes_max) {}
 
   // Runs an SQL statement. A write gets an error response if `tables` is null or `guard` refuses.
   http::Response sql(const http::Request& request, Guard& guard, SharedTables* tables);
   http::Response series(const http::Request& request);
   http::Response fields(const http::Request& request);
-  // Runs a handler that writes to the tables, or answers `backpressure` if two are running already.
+  // Runs a handler that writes to the tables, or answers `backpressure` if too many are running.
   // Writes can block on a full disk, and without this limit they could occupy all server threads.
   http::Response write(const std::function<http::Response()>& handler);
   // Returns the error response for a node on which shared tables are disabled.
@@ -44,6 +46,7 @@ class Queries {
 
   const std::string path_;
   const query::History history_;
+  const std::size_t agreed_writes_max_;
   std::mutex mutex_;
   std::condition_variable free_;
   bool busy_ = false;

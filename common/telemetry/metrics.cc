@@ -290,6 +290,18 @@ void add_storage(Page& page, const Snapshot& s) {
       .add(s.store_writable);
 }
 
+void add_consensus(Page& page, const Snapshot::Consensus& s) {
+  page.family(kGauge, "dunlin_consensus_available", "1 while this gateway can write agreed tables.")
+      .add(s.available);
+  page.family(kGauge, "dunlin_consensus_halted",
+              "1 while agreed tables wait for CONSENSUS RECOVER, because etcd has lost writes.")
+      .add(s.halted);
+  page.family(kGauge, "dunlin_consensus_revision", "The last agreed write that this gateway has.")
+      .add(s.revision);
+  page.family(kCounter, "dunlin_consensus_writes_total", "Writes to agreed tables, by outcome.")
+      .add_all("outcome", s.writes);
+}
+
 void add_process(Page& page, const Snapshot& s) {
   auto items =
       page.family(kGauge, "dunlin_queue_items", "Waiting messages and disk requests, by queue.");
@@ -426,6 +438,7 @@ std::string Metrics::render(const Snapshot& snapshot) const {
   add_storage(page, snapshot);
   add_trouble(page, snapshot);
   add_sinks(page, snapshot.sinks);
+  if (snapshot.consensus) add_consensus(page, *snapshot.consensus);
   add_process(page, snapshot);
   add_readings(page, snapshot);
   return page.text();

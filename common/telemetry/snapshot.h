@@ -123,6 +123,13 @@ struct Snapshot {
   std::vector<Total> newest_unlisted;
 
   std::vector<Sink> sinks;
+  // The state of a gateway's agreed tables.
+  struct Consensus {
+    bool available = false, halted = false;
+    std::uint64_t revision = 0;
+    std::vector<Total> writes = {};  // by outcome
+  };
+  std::optional<Consensus> consensus;
 
   UtcMicros certified_until = 0;  // 0 = no certificate
   Process process;

@@ -119,6 +119,7 @@ void write_fleet() {
 void write_seeds() {
   const std::filesystem::path source = DUNLIN_SOURCE_DIR;
   write_all("change", "changes.txt");
+  write_all("change", "agreed.txt");
   write_all("desired", "desired_state.txt");
   write_all("entry", "entries.txt");
   write_all("envelope", "messages.txt");
@@ -128,8 +129,8 @@ void write_seeds() {
   write_columns();
   write_operations();
   write_fleet();
-  for (const char* target :
-       {"csv", "http", "json", "line_protocol", "posted", "rule", "sensor", "time", "topic"}) {
+  for (const char* target : {"csv", "etcd", "http", "json", "line_protocol", "posted", "rule",
+                             "sensor", "time", "topic"}) {
     write_text(target, source / "tests/fuzz/seeds" / (std::string(target) + ".txt"));
   }
   write_text("config", source / "agent/packaging/agent.example.toml");

@@ -89,7 +89,7 @@ const std::map<std::string, std::set<std::string>> kMayInclude = {
     {"gateway",
      {"common/update", "common/base", "common/security", "common/storage", "common/query",
       "common/http", "common/manage", "common/runtime", "common/api", "common/config", "common/log",
-      "common/codec", "common/telemetry"}},
+      "common/codec", "common/table", "common/telemetry"}},
 };
 
 // Headers that only have constants. The programs may include them, too.

@@ -52,6 +52,23 @@ groups:
           description: >-
             The gateway deleted them before the engine took them, or the engine refused them. `dunlin sink list`
             says which. Bring the engine back, or give the gateway more room.
+      - alert: DunlinConsensusAway
+        expr: dunlin_consensus_available == 0 unless dunlin_consensus_halted == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write agreed tables"
+          description: >-
+            etcd has no quorum, is out of reach, or refuses the gateway. The log line consensus_unavailable
+            has the reason. Readings and other tables go on.
+      - alert: DunlinConsensusHalted
+        expr: dunlin_consensus_halted == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has halted the writes to agreed tables"
+          description: >-
+            etcd was restored or replaced, and may lack writes. Let all gateways replicate, then run
+            dunlin sql 'CONSENSUS RECOVER' on one of them.
       - alert: DunlinDiskFilling
         expr: >
           dunlin_disk_free_bytes{program!="agent"} < 1024 * 1024 * 1024

@@ -71,6 +71,27 @@ tests:
         eval_time: 8m
         exp_samples: []
 
+  - name: etcd is away, and returns from a snapshot
+    interval: 1m
+    input_series:
+      - {series: 'dunlin_consensus_available{instance="gateway-1:7380", job="dunlin"}', values: '1x2 0x15'}
+      - {series: 'dunlin_consensus_halted{instance="gateway-1:7380", job="dunlin"}', values: '0x9 1x8'}
+    promql_expr_test:
+      - expr: ALERTS{alertname="DunlinConsensusAway", alertstate="firing"}
+        eval_time: 8m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="DunlinConsensusAway", alertstate="firing", severity="critical", instance="gateway-1:7380", job="dunlin"}', value: 1}
+      - expr: ALERTS{alertname="DunlinConsensusHalted", alertstate="firing"}
+        eval_time: 8m
+        exp_samples: []
+      - expr: ALERTS{alertname="DunlinConsensusAway", alertstate="firing"}
+        eval_time: 14m
+        exp_samples: []
+      - expr: ALERTS{alertname="DunlinConsensusHalted", alertstate="firing"}
+        eval_time: 14m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="DunlinConsensusHalted", alertstate="firing", severity="critical", instance="gateway-1:7380", job="dunlin"}', value: 1}
+
   - name: a gateway makes room on a full disk
     interval: 1m
     input_series:

@@ -1,0 +1,65 @@
+#pragma once
+
+#include "common/table/change.h"
+#include "gateway/consensus/etcd.h"
+
+namespace dunlin::gateway {
+
+// Names one state of all agreed tables. Every write replaces the head in etcd.
+struct Head {
+  std::uint64_t revision = 0;  // the number of the write; 0 if etcd has no head
+  std::uint64_t token = 0;     // a random number that tells writes with one revision apart
+  std::string cluster = {};    // the id of the etcd cluster that took the write
+  bool halted = false;         // etcd has lost writes, so nobody may write
+
+  std::string text() const;  // returns the value in etcd, which is empty for the revision 0
+  static Result<Head> parse(std::string_view text);
+  bool operator==(const Head&) const = default;
+};
+
+// One write, as the journal in etcd has it.
+struct Decision {
+  Head head;
+  table::Change change;
+
+  std::string encode() const;
+  static Result<Decision> decode(std::string_view value);
+};
+
+// Keeps the agreed tables in etcd: the head, the definitions, the rows, and a journal of the newest
+// writes (common/doc/tables.md, "Agreed tables"). Has the errors of Etcd, and `malformed` for
+// values that no gateway wrote. One thread at a time may use it.
+class Ledger {
+ public:
+  static constexpr std::size_t kRowsMax = 100;  // etcd takes 128 operations in a transaction
+
+  Ledger(Etcd etcd, const std::string& fleet, std::stop_token stop);
+  Duration timeout() const { return etcd_.timeout(); }
+
+  // What etcd holds, compared with a head that the caller knows.
+  struct News {
+    Head head;
+    std::string cluster;              // the id of the cluster that answered
+    std::uint64_t etcd_revision = 0;  // read_state() reads at this revision
+    // The writes from the known head to `head`. Absent if the journal does not lead there.
+    std::optional<std::vector<table::Change>> changes = {};
+    bool written = false;  // etcd has taken the write of append()
+  };
+  Result<News> news_since(const Head& known);
+  // Makes a write in one transaction, if `known` is still the head.
+  Result<News> append(const Head& known, const Decision& write);
+  // Reads all definitions and then all rows, as they were at `news`, and hands them over in pages.
+  Result<void> read_state(const News& news,
+                          const std::function<Result<void>(std::vector<table::Change>)>& take);
+
+ private:
+  std::string numbered(const char* folder, std::uint64_t revision) const;
+  Etcd::Txn compare_with(const Head& known) const;
+  Result<News> news_in(const Etcd::Answer& answer, const Head& known, const Head* own) const;
+
+  Etcd etcd_;
+  const std::string prefix_;
+  const std::stop_token stop_;
+};
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,241 @@
+#include "gateway/consensus/proposal.h"
+
+#include <bit>
+#include <nlohmann/json.hpp>
+
+#include "common/base/wall_clock.h"
+#include "common/query/statement.h"
+#include "gateway/consensus/ledger.h"
+#include "gateway/consensus/local_copy.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+using table::Table;
+using table::Value;
+
+// A write stays well below the size of a log's entry, because gateways encode its rows again.
+constexpr std::size_t kWriteBytesMax = 32 << 10;
+
+// Records the rows that statements address, even if they leave a row as it is or fail at it.
+// Triggers report the rows through the SQL function dunlin_touch(table, key...). Before each
+// statement, dunlin_expect() says which revision these rows must have.
+class Touches {
+ public:
+  struct Row {
+    std::uint32_t table = 0;
+    std::vector<Value> key;
+  };
+  struct Condition {
+    Value revision;
+    std::vector<Row> rows = {};
+  };
+  std::vector<Condition> conditions;  // one for each statement with IF REVISION
+  std::optional<Row> last;
+
+  // Starts to record for the calling thread. Creates the functions and triggers that are missing.
+  Result<void> start(table::Store& store) {
+    sqlite3* const db = store.db().raw();
+    if (!store.db().prepare("SELECT dunlin_expect()").ok() &&
+        (sqlite3_create_function(db, "dunlin_touch", -1, SQLITE_UTF8, {}, touch, {}, {}) != 0 ||
+         sqlite3_create_function(db, "dunlin_expect", -1, SQLITE_UTF8, {}, expect, {}, {}) != 0))
+      return storage::sqlite_error(db, "cannot add the functions for IF REVISION");
+    for (const auto& table : store.schema().tables()) {
+      if (table->definition.agreed()) DUNLIN_TRY(store.db().execute(triggers_of(*table).c_str()));
+    }
+    recording_ = this;
+    return {};
+  }
+  ~Touches() { recording_ = nullptr; }
+
+ private:
+  static std::string triggers_of(const Table& table) {
+    const std::string number = std::to_string(table.number);
+    std::string sql;
+    for (const std::string action : {"INSERT", "UPDATE", "DELETE"}) {
+      sql += "CREATE TEMP TRIGGER IF NOT EXISTS dunlin_" + action + number + " BEFORE " + action +
+             " ON main.\"" + table.name + "\" BEGIN SELECT dunlin_touch(" + number;
+      for (const table::TableDefinition::Key& key : table.definition.key)
+        sql += (action == "INSERT" ? ", NEW.\"" : ", OLD.\"") + key.name + '"';
+      sql += "); END;";
+    }
+    return sql;
+  }
+
+  static void touch(sqlite3_context* context, int count, sqlite3_value** values) {
+    if (recording_ == nullptr || count == 0) return;
+    Row& row = recording_->last.emplace();
+    row.table = static_cast<std::uint32_t>(sqlite3_value_int(values[0]));
+    for (int i = 1; i < count; ++i) row.key.push_back(table::read_value(values[i]));
+    if (!recording_->conditional_) return;
+    std::vector<Row>& rows = recording_->conditions.back().rows;
+    if (rows.size() < Ledger::kRowsMax) return rows.push_back(row);
+    sqlite3_result_error(context, "a statement with IF REVISION addresses over 100 rows", -1);
+  }
+
+  static void expect(sqlite3_context*, int count, sqlite3_value** values) {
+    if (recording_ == nullptr) return;
+    recording_->conditional_ = count > 0;
+    if (count > 0) recording_->conditions.push_back({table::read_value(values[0])});
+  }
+
+  // The triggers outlive this object, and also fire when the thread folds logs.
+  static inline thread_local Touches* recording_ = nullptr;
+  bool conditional_ = false;
+};
+
+// Replaces each IF REVISION with a call of dunlin_expect() before its statement.
+Result<table::Sql> with_expectations(const table::Sql& sql) {
+  table::Sql out{"", sql.values};
+  for (const std::string_view statement : table::split_statements(sql.text)) {
+    const table::Conditional parts = table::split_condition(statement);
+    const std::string revision(parts.revision.value_or(""));
+    const std::size_t digits = revision.starts_with('?') ? 1 : 0;
+    if (parts.revision && (revision.size() == digits ||
+                           revision.find_first_not_of("0123456789", digits) != revision.npos)) {
+      return {Errc::invalid_argument,
+              "IF REVISION ends a statement, with a number or a numbered parameter such as ?2"};
+    }
+    out.text += "SELECT dunlin_expect(" + revision + ");" + std::string(parts.statement) + ";";
+  }
+  return out;
+}
+
+nlohmann::ordered_json json_of_value(const Value& value) {
+  if (value.kind == Value::Kind::integer) return value.number;
+  if (value.kind == Value::Kind::real) return std::bit_cast<double>(value.number);
+  if (value.kind == Value::Kind::text) return value.bytes;
+  if (value.kind == Value::Kind::blob) return to_hex(as_bytes(value.bytes));
+  return nullptr;
+}
+
+// Returns the end of an error's text. POST /v1/sql finds the row by these words.
+std::string present_row(const AgreedRow& row) {
+  nlohmann::ordered_json out;
+  for (std::size_t i = 0; row.exists && i < row.key.size(); ++i)
+    out[row.table->definition.key[i].name] = json_of_value(row.key[i]);
+  for (std::size_t i = 0; i < row.values.size(); ++i)
+    out[row.table->sql_columns[i].name] = json_of_value(row.values[i]);
+  return "; the present row is " +
+         out.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace);
+}
+
+Result<AgreedRow> read_touched(table::Store& store, Touches::Row row) {
+  Table* const table = store.schema().find_number(row.table);
+  if (table == nullptr || !table->definition.agreed() ||
+      row.key.size() != table->definition.key.size())
+    return {Errc::invalid_argument, "functions whose names begin with dunlin_ are internal"};
+  for (std::size_t i = 0; i < row.key.size(); ++i) {
+    if (table->definition.key[i].type == table::Type::real) row.key[i] = table::as_real(row.key[i]);
+  }
+  return AgreedRow::read(store, *table, std::move(row.key));
+}
+
+// Checks one IF REVISION against the rows as they were before the write. `finished` says that the
+// statement ran to its end.
+Result<void> check_condition(table::Store& store, const Touches::Condition& condition,
+                             bool finished) {
+  if (condition.revision.kind != Value::Kind::integer)
+    return {Errc::invalid_argument, "IF REVISION needs an integer"};
+  const std::string stale =
+      "the write is stale: it expects revision " + table::to_text(condition.revision);
+  if (condition.rows.empty() && finished)
+    return {Errc::stale, stale + ", but no row matches; the present row is null"};
+  for (const Touches::Row& touched : condition.rows) {
+    DUNLIN_ASSIGN(const AgreedRow row, read_touched(store, touched));
+    if (Value(row.exists ? row.revision : 0) != condition.revision)
+      return {Errc::stale, stale + " in " + row.table->name + present_row(row)};
+  }
+  return {};
+}
+
+// Checks the CHECKs of a table on the row with this key, or on all rows if `key` is empty.
+Result<void> check_checks(table::Store& store, const Table& table, const std::vector<Value>& key) {
+  for (const std::string& check : table.definition.checks) {
+    DUNLIN_ASSIGN(storage::Statement broken,
+                  store.db().prepare("SELECT 1 FROM \"" + table.name + "\" WHERE " +
+                                     (key.empty() ? "1" : table.key_condition()) + " AND NOT (" +
+                                     check + ")"));
+    for (std::size_t i = 0; i < key.size(); ++i)
+      table::bind_value(broken.raw(), static_cast<int>(i + 1), key[i]);
+    DUNLIN_ASSIGN(const bool found, broken.step());
+    if (found) {
+      return {Errc::invalid_argument, table.name + " [" + table::key_text(key) +
+                                          "]: the write breaks CHECK(" + check + ")"};
+    }
+  }
+  return {};
+}
+
+// Checks that the present rows satisfy a new definition.
+Result<void> check_defined(table::Store& store, const table::Definition& definition) {
+  if (std::holds_alternative<table::TableDefinition>(definition))
+    return check_checks(store, *store.schema().find(table::id_of(definition)), {});
+  const auto* const index = std::get_if<table::IndexDefinition>(&definition);
+  if (index == nullptr || !index->unique) return {};
+  const std::string& name = store.schema().find(index->table)->name;
+  std::string filled = "1", columns;
+  for (const std::string& column : index->columns) {
+    filled += " AND \"" + column + "\" NOT NULL";
+    columns += (columns.empty() ? "\"" : ", \"") + column + '"';
+  }
+  DUNLIN_ASSIGN(
+      const std::int64_t twins,
+      store.db().query_integer("SELECT EXISTS(SELECT 1 FROM \"" + name + "\" WHERE " + filled +
+                               " GROUP BY " + columns + " HAVING count(*) > 1)"));
+  if (twins == 0) return {};
+  return {Errc::exists, "rows of " + name + " have equal values in " + columns};
+}
+
+// Reads the outcome of a rehearsal, whose transaction is still open.
+Result<Proposal> read_rehearsal(table::Store& store, const table::Written& written,
+                                std::uint64_t revision) {
+  if (!written.op) return Proposal{};
+  if (written.rows > Ledger::kRowsMax)
+    return {Errc::too_large, "a write changes at most 100 rows of agreed tables; split it"};
+  DUNLIN_ASSIGN(const table::Change change, table::decode_change(written.op->cbor));
+  for (const table::Change::Defined& defined : change.definitions)
+    DUNLIN_TRY(check_defined(store, defined.definition));
+  std::vector<AgreedRow> rows;
+  for (const table::Change::Part& part : change.parts) {
+    Table& table = *store.schema().find(part.table);
+    for (const table::Change::Row& row : part.rows) {
+      DUNLIN_TRY(check_checks(store, table, row.key));
+      DUNLIN_ASSIGN(rows.emplace_back(), AgreedRow::read(store, table, row.key));
+      rows.back().set_revision(revision);
+    }
+  }
+  Proposal proposal{change_with(rows), rows.size()};
+  proposal.change.definitions = change.definitions;
+  if (table::encode_change(proposal.change).cbor.size() <= kWriteBytesMax) return proposal;
+  return {Errc::too_large, "the changed rows of agreed tables take more than 32 KiB together"};
+}
+
+}  // namespace
+
+Result<Proposal> propose(table::Tables& tables, const table::Sql& sql, std::uint64_t revision,
+                         bool describe) {
+  table::Store& store = tables.store();
+  const bool defines = query::statement_of(sql.text).kind == query::Statement::Kind::defines;
+  Touches touches;
+  DUNLIN_TRY(touches.start(store));
+  DUNLIN_ASSIGN(const table::Sql plain, defines ? sql : with_expectations(sql));
+  const Result<table::Written> written = tables.rehearse(plain, defines, utc_now());
+  Result<Proposal> proposal =
+      written.ok() ? read_rehearsal(store, *written, revision) : written.error();
+  if (proposal.ok() && describe) proposal->description = tables.describe(*written);
+  tables.roll_back();
+  // A stale revision explains any other error, so it comes first.
+  for (const Touches::Condition& condition : touches.conditions) {
+    const bool finished = written.ok() || &condition != &touches.conditions.back();
+    DUNLIN_TRY(check_condition(store, condition, finished));
+  }
+  // SQLite itself checks only the primary key, and stops at the row that it touched last.
+  if (proposal.ok() || !touches.last || !proposal.error().context.starts_with("UNIQUE constraint"))
+    return proposal;
+  DUNLIN_ASSIGN(const AgreedRow row, read_touched(store, *touches.last));
+  return {Errc::exists, "a row of " + row.table->name + " has this key already" + present_row(row)};
+}
+
+}  // namespace dunlin::gateway
