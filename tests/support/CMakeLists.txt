@@ -5,3 +5,6 @@ target_compile_definitions(dunlin_test_support PRIVATE DUNLIN_BIN_DIR="${CMAKE_R
 # Runs fleets of real programs, and reads their databases with Dunlin's query library.
 add_library(dunlin_test_fleet STATIC certificates.cc fleet.cc prometheus.cc)
 target_link_libraries(dunlin_test_fleet PUBLIC dunlin_test_support dunlin::query nlohmann_json::nlohmann_json)
+
+add_library(dunlin_test_etcd STATIC etcd_cluster.cc)
+target_link_libraries(dunlin_test_etcd PUBLIC dunlin_test_support nlohmann_json::nlohmann_json)
