@@ -9,6 +9,8 @@ find_package(zstd REQUIRED)
 find_package(OpenSSL REQUIRED)
 find_package(CURL REQUIRED)
 find_package(PostgreSQL REQUIRED)
+find_package(Snappy REQUIRED)
+find_package(ZLIB REQUIRED)
 
 # Mbed TLS 2.28 and libcbor 0.8 ship neither CMake configuration nor (Mbed TLS) a .pc file.
 find_path(MBEDTLS_INCLUDE_DIR mbedtls/ecdsa.h REQUIRED)

@@ -5,3 +5,8 @@ dunlin_library(query
     segment_scan.cc series.cc series_table.cc statement.cc summary_file.cc summary_reader.cc summary_writer.cc table_function.cc tail.cc time_functions.cc time_scan.cc
   DEPS dunlin::storage
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
+# A library of its own, so that an agent does not load zlib for it.
+dunlin_library(export_format
+  SOURCES export_format.cc
+  DEPS dunlin::query
+  PRIVATE_DEPS ZLIB::ZLIB zstd::libzstd_static)
