@@ -46,7 +46,8 @@ LABEL org.opencontainers.image.version="${VERSION}" \
 FROM runtime AS gateway
 USER root
 RUN apt-get update -q && \
-    DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends libcurl4 libpq5 && \
+    DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends \
+      libcurl4 libpq5 libsnappy1v5 && \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/* /var/cache/debconf/* /var/log/*
 USER 7380:7380
 COPY --from=binaries /dunlin/bin/dunlin-gateway /usr/bin/

@@ -5,12 +5,20 @@ dunlin_library(gateway COLD
     rules/survey.cc rules/teller.cc
   DEPS dunlin::api dunlin::manage dunlin::runtime dunlin::shared_tables dunlin::update
   PRIVATE_DEPS CURL::libcurl nlohmann_json::nlohmann_json)
+dunlin_library(engines
+  SOURCES
+    sinks/batch.cc sinks/engine_parts.cc sinks/files.cc sinks/home_assistant.cc sinks/journal.cc
+    sinks/clickhouse/client.cc sinks/clickhouse/cursors.cc sinks/clickhouse/engine.cc
+    sinks/clickhouse/readings.cc sinks/clickhouse/schema.cc
+    sinks/prometheus/engine.cc sinks/prometheus/markers.cc sinks/prometheus/samples.cc
+  DEPS dunlin::gateway
+  PRIVATE_DEPS dunlin::export_format nlohmann_json::nlohmann_json Snappy::snappy)
 dunlin_library(sinks
   SOURCES
-    sinks/backlog.cc sinks/batch.cc sinks/pg_connection.cc sinks/pg_rows.cc sinks/pg_stream_table.cc
+    sinks/backlog.cc sinks/pg_connection.cc sinks/pg_rows.cc sinks/pg_stream_table.cc
     sinks/postgresql.cc sinks/progress.cc sinks/sink.cc sinks/sink_check.cc sinks/sink_config.cc
     sinks/sinks.cc sinks/stored_logs.cc sinks/table_copies.cc
-  DEPS dunlin::gateway PostgreSQL::PostgreSQL)
+  DEPS dunlin::engines PostgreSQL::PostgreSQL)
 add_subdirectory(consensus)
 dunlin_program(dunlin-gateway
   SOURCES main.cc

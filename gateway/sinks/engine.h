@@ -91,6 +91,10 @@ struct EngineConfig {
 
 // Each of these functions reads the keys of one type of [[sink]]. They record mistakes in the
 // table's document, and connect to nothing. `timeout` limits the wait for one answer.
+EngineConfig read_clickhouse(config::Table& table, Duration timeout);
+EngineConfig read_files(config::Table& table, Duration timeout);
+EngineConfig read_home_assistant(config::Table& table, Duration timeout);
+EngineConfig read_prometheus(config::Table& table, Duration timeout);
 EngineConfig read_postgresql(config::Table& table, Duration timeout);
 
 }  // namespace dunlin::gateway

@@ -12,7 +12,9 @@ namespace dunlin::gateway {
 namespace {
 
 const std::map<std::string, EngineConfig (*)(config::Table&, Duration)> kEngineTypes = {
-    {"postgresql", read_postgresql},
+    {"clickhouse", read_clickhouse},         {"files", read_files},
+    {"home_assistant", read_home_assistant}, {"postgresql", read_postgresql},
+    {"prometheus", read_prometheus},
 };
 
 void read_patterns(config::Table& table, const char* key, Patterns& out) {

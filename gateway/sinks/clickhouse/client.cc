@@ -1,0 +1,134 @@
+#include "gateway/sinks/clickhouse/client.h"
+
+#include <utility>
+
+#include "gateway/sinks/engine_parts.h"
+
+namespace dunlin::gateway::clickhouse {
+
+namespace {
+
+// - A Distributed table must not acknowledge rows that only wait in its queue.
+// - ClickHouse remembers the blocks that it has stored, and would drop those that we send again
+//   after a restore.
+// - All queries use the same replica of a shard while it lives, so they see our own writes.
+// - An error must come as a status, and not in the middle of an answer.
+constexpr char kSettings[] =
+    "/?insert_distributed_sync=1&insert_deduplicate=0&load_balancing=in_order&wait_end_of_query=1";
+
+std::string in_quotes(std::string_view text, char quote) {
+  std::string out(1, quote);
+  for (const char c : text) {
+    if (c == quote || c == '\\') out += '\\';
+    out += c;
+  }
+  return out + quote;
+}
+
+}  // namespace
+
+void NativeBlock::Column::add_text(std::string_view text) {
+  append_varint(data, text.size());
+  data += text;
+}
+
+void NativeBlock::Column::pad(std::size_t count) {
+  const std::size_t missing = count - nulls.size();
+  data.append(missing * (type == "Nullable(String)" ? 1 : 8), '\0');
+  nulls.append(missing, '\1');
+}
+
+NativeBlock::Column& NativeBlock::add(std::string name, std::string type) {
+  return columns.emplace_back(Column{std::move(name), std::move(type)});
+}
+
+std::string NativeBlock::encode(std::string head) {
+  Column out{.data = std::move(head)};
+  std::size_t bytes = out.data.size();
+  for (Column& column : columns) {
+    if (column.type.starts_with("Nullable")) column.pad(rows);
+    bytes += column.nulls.size() + column.data.size() + 100;
+  }
+  out.data.reserve(bytes);
+  append_varint(out.data, columns.size());
+  append_varint(out.data, rows);
+  for (const Column& column : columns) {
+    out.add_text(column.name);
+    out.add_text(column.type);
+    out.data.append(column.nulls).append(column.data);
+  }
+  return std::move(out.data);
+}
+
+Result<std::string> Row::unhex(std::size_t cell) const {
+  std::string digits = cells[cell];
+  for (char& c : digits) c = c >= 'A' && c <= 'F' ? static_cast<char>(c - 'A' + 'a') : c;
+  DUNLIN_ASSIGN(const Bytes bytes, from_hex(digits));
+  return std::string(as_text(bytes));
+}
+
+Result<std::vector<Row>> rows_of(std::string_view answer, std::size_t width) {
+  std::vector<Row> rows;
+  Row row;
+  for (std::size_t end; (end = answer.find_first_of("\t\n")) != answer.npos;) {
+    row.cells.emplace_back(answer.substr(0, end));
+    if ((answer[end] == '\n') != (row.cells.size() == width)) break;
+    if (answer[end] == '\n') rows.push_back(std::exchange(row, {}));
+    answer.remove_prefix(end + 1);
+  }
+  if (answer.empty() && row.cells.empty()) return rows;
+  return {Errc::malformed, "the answer is not ClickHouse's; let url name its HTTP port, 8123"};
+}
+
+std::string literal(std::string_view text) {
+  return in_quotes(text, '\'');
+}
+
+std::string sql_name(std::string_view name) {
+  return in_quotes(name, '`');
+}
+
+std::string joined(const std::vector<std::string>& parts, std::string_view separator) {
+  std::string out;
+  for (const std::string& part : parts) out.append(out.empty() ? "" : separator).append(part);
+  return out;
+}
+
+std::string Client::table(std::string_view name) const {
+  return sql_name(database_) + "." + sql_name(name);
+}
+
+Result<std::string> Client::post(std::string_view body) {
+  const RemoteServer::Post request{.path = kSettings,
+                                   .headers = {"Content-Type: application/octet-stream"},
+                                   .body = body,
+                                   .answer_bytes_max = 1 << 30};
+  Result<RemoteServer::Answer> answer = server_.post(request, stop_);
+  const auto is_down = [&] { return !answer.ok() && answer.error().code == Errc::not_connected; };
+  for (std::size_t tried = 1; tried < server_.urls() && is_down(); ++tried)
+    answer = server_.post(request, stop_);
+  if (!answer.ok())
+    return {answer.error().code, "no answer from ClickHouse: " + answer.error().context};
+  if (answer->status != 200) return refusal_of("ClickHouse", *answer);
+  return std::move(answer->body);
+}
+
+Result<void> Client::run(const std::string& sql) {
+  DUNLIN_TRY(post(sql));
+  return {};
+}
+
+Result<std::vector<Row>> Client::select(const std::string& sql, std::size_t width) {
+  DUNLIN_ASSIGN(const std::string answer, post(sql + " FORMAT TabSeparated"));
+  return rows_of(answer, width);
+}
+
+Result<void> Client::insert(const std::string& name, NativeBlock& block) {
+  if (block.rows == 0) return {};
+  std::vector<std::string> names;
+  for (const NativeBlock::Column& column : block.columns) names.push_back(sql_name(column.name));
+  return run(
+      block.encode("INSERT INTO " + table(name) + " (" + joined(names) + ") FORMAT Native\n"));
+}
+
+}  // namespace dunlin::gateway::clickhouse

@@ -1,0 +1,93 @@
+#pragma once
+
+#include <bit>
+#include <charconv>
+#include <list>
+
+#include "gateway/remote_server.h"
+
+namespace dunlin::gateway::clickhouse {
+
+// Rows in ClickHouse's format Native, which holds one column after the other. ClickHouse stores the
+// rows of one block that go to one partition of one shard atomically.
+class NativeBlock {
+ public:
+  struct Column {
+    std::string name, type;
+    std::string nulls = {};  // one byte for each row, if the type is Nullable
+    std::string data = {};
+
+    template <typename Number>
+    void add(Number number) {
+      static_assert(std::endian::native == std::endian::little);
+      data.append(reinterpret_cast<const char*>(&number), sizeof number);
+    }
+    void add_text(std::string_view text);
+    // Fills a Nullable column of texts or of 64-bit numbers with NULL until it has `count` rows.
+    void pad(std::size_t count);
+    // Makes the next value that is added the value of `row` in such a column.
+    Column& at(std::size_t row) {
+      if (nulls.size() < row) pad(row);
+      nulls += '\0';
+      return *this;
+    }
+  };
+  // Adds a column, which lives as long as the block.
+  Column& add(std::string name, std::string type);
+  // Returns `head` and the block's bytes. Nullable columns that end early are filled with NULL.
+  std::string encode(std::string head);
+
+  std::list<Column> columns;
+  std::size_t rows = 0;
+};
+
+// The cells of one row of an answer, as ClickHouse prints them in the format TabSeparated.
+struct Row {
+  std::vector<std::string> cells;
+
+  // Returns `malformed` if the cell is not such a number.
+  template <typename Number>
+  Result<Number> number(std::size_t cell) const {
+    Number out{};
+    const char* const end = cells[cell].data() + cells[cell].size();
+    const std::from_chars_result read = std::from_chars(cells[cell].data(), end, out);
+    if (read.ec == std::errc() && read.ptr == end) return out;
+    return {Errc::malformed, "ClickHouse's answer has a text in the place of a number"};
+  }
+  // Decodes a cell that the query made with hex().
+  Result<std::string> unhex(std::size_t cell) const;
+};
+// Splits an answer into rows. Returns `malformed` unless each row has `width` cells.
+Result<std::vector<Row>> rows_of(std::string_view answer, std::size_t width);
+
+// Quotes a text for SQL.
+std::string literal(std::string_view text);
+// Quotes the name of a table or column for SQL.
+std::string sql_name(std::string_view name);
+// Returns the parts with `separator` between them.
+std::string joined(const std::vector<std::string>& parts, std::string_view separator = ", ");
+
+// Sends SQL to ClickHouse's HTTP interface.
+class Client {
+ public:
+  Client(const RemoteServer& server, std::string database, std::stop_token stop)
+      : server_(server), database_(std::move(database)), stop_(std::move(stop)) {}
+
+  Result<void> run(const std::string& sql);
+  Result<std::vector<Row>> select(const std::string& sql, std::size_t width);
+  // Returns once each shard has stored its rows. `table` is a name without quotes.
+  Result<void> insert(const std::string& table, NativeBlock& block);
+
+  const std::string& database() const { return database_; }
+  // Returns the quoted name of a table with its database.
+  std::string table(std::string_view name) const;
+
+ private:
+  Result<std::string> post(std::string_view body);
+
+  RemoteServer server_;
+  const std::string database_;
+  const std::stop_token stop_;
+};
+
+}  // namespace dunlin::gateway::clickhouse

@@ -1,0 +1,293 @@
+#include "gateway/sinks/clickhouse/readings.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "common/base/wall_clock.h"
+#include "common/query/aggregate.h"
+#include "gateway/sinks/clickhouse/cursors.h"
+
+namespace dunlin::gateway::clickhouse {
+
+namespace {
+
+constexpr std::size_t kStreamsMax = 1000;
+constexpr std::size_t kCellsInBlockMax = 4'000'000;
+constexpr std::size_t kRangesInQueryMax = 300;
+
+std::string table_of_stream(const std::string& stream) {
+  return "stream_" + identifier(stream);
+}
+
+std::string number_column(const std::string& field) {
+  return safe_column(column_of_field(field));
+}
+
+// Converts a time to the range that ClickHouse's DateTime has in all versions.
+std::uint32_t date_time(UtcMicros time) {
+  return static_cast<std::uint32_t>(std::clamp<UtcMicros>(time / 1'000'000, 0, 4'000'000'000));
+}
+
+// Writes a number in full, which a double would round.
+std::string exact_text(std::int64_t mantissa, std::size_t decimals) {
+  std::string digits = std::to_string(mantissa).substr(mantissa < 0 ? 1 : 0);
+  if (digits.size() <= decimals) digits.insert(0, decimals + 1 - digits.size(), '0');
+  if (decimals > 0) digits.insert(digits.size() - decimals, ".");
+  return (mantissa < 0 ? "-" : "") + digits;
+}
+
+// Collects readings of one stream for one insert.
+class ReadingsBlock {
+ public:
+  // `known` has the columns of fields that the table has so far.
+  explicit ReadingsBlock(std::set<std::string> known) : known_(std::move(known)) {}
+
+  // Returns false if the table has no room for one of the fields, which is then left out.
+  bool add(const Block& block) {
+    const query::SegmentRows::Part& part = block.part;
+    const std::string author = block.log->log.node.to_string();
+    for (std::size_t at = part.begin; at < part.end; ++at) {
+      const std::optional<UtcMicros> time = part.time(at);
+      if (time) micros_.at(native.rows + at - part.begin).add(*time);
+      time_.add(date_time(time.value_or(0)));
+      odd_.data += !time || *time < now_ - 1826 * kUtcDay || *time > now_ + 31 * kUtcDay;
+      node_.data += author, name_.add_text(block.log->name), epoch_.data += block.log->epoch;
+      track_.add(block.log->log.track.value), seq_.add(part.seq), row_.add(block.row(at));
+    }
+    std::vector<Place*>& places = places_of_shape_[part.columns->shape];
+    for (std::size_t i = places.size(); i < block.fields().size(); ++i)
+      places.push_back(place_of(block.fields()[i].name));
+    for (std::size_t i = 0; i < places.size(); ++i) {
+      // A schema may name a field twice. Its first value counts.
+      if (places[i] == nullptr || block.values(i) == nullptr || places[i]->end > native.rows)
+        continue;
+      add_values(*block.values(i), block.fields()[i], part, *places[i]);
+      places[i]->end = native.rows + part.end - part.begin;
+    }
+    native.rows += part.end - part.begin;
+    return std::ranges::count(places, nullptr) == 0;
+  }
+
+  NativeBlock native;
+  std::set<std::string> columns;  // of the fields that have a value
+
+ private:
+  struct Place {
+    std::string name;
+    NativeBlock::Column *numbers = nullptr, *texts = nullptr;
+    std::size_t end = 0;  // the rows before this one are filled
+  };
+
+  Place* place_of(const std::string& field) {
+    const std::string name = number_column(field);
+    if (!known_.contains(name) && !known_.contains(name + kTextSuffix)) {
+      if (known_.size() >= query::Catalog::kColumnsMax) return nullptr;
+      known_.insert(name);
+    }
+    return &places_.try_emplace(name, Place{name}).first->second;
+  }
+
+  NativeBlock::Column& column(Place& place, bool text) {
+    NativeBlock::Column*& made = text ? place.texts : place.numbers;
+    if (made != nullptr) return *made;
+    made = text ? &native.add(place.name + kTextSuffix, "Nullable(String)")
+                : &native.add(place.name, "Nullable(Float64)");
+    columns.insert(made->name);
+    return *made;
+  }
+
+  void add_values(const query::FieldColumn& values, const Field& field,
+                  const query::SegmentRows::Part& part, Place& place) {
+    const std::uint8_t decimals = field.type == FieldType::decimal ? field.decimals : 0;
+    const std::int64_t exact_max = decimals == 0 ? 1LL << 53 : 999'999'999'999'999;
+    for (std::size_t at = part.begin, row = native.rows; at < part.end; ++at, ++row) {
+      const CellTag tag = values.tag(at);
+      if (tag == CellTag::integer) {
+        const std::int64_t mantissa = values.integer(at);
+        column(place, false).at(row).add(query::decimal_value(mantissa, decimals));
+        if (mantissa > exact_max || mantissa < -exact_max)
+          column(place, true).at(row).add_text(exact_text(mantissa, decimals));
+      } else if (tag == CellTag::text) {
+        column(place, true).at(row).add_text(values.text(at));
+        // A decimal with more digits than its field allows was stored as text.
+        const query::Value value = query::value_of(values, at, field);
+        if (const double* number = std::get_if<double>(&value))
+          column(place, false).at(row).add(*number);
+      } else if (tag != CellTag::missing) {
+        const double flag = tag == CellTag::yes ? 1 : 0;
+        column(place, false).at(row).add(tag == CellTag::real ? values.real(at) : flag);
+      }
+    }
+  }
+
+  const UtcMicros now_ = utc_now();
+  std::set<std::string> known_;
+  std::map<std::string, Place> places_;
+  std::map<const query::Catalog::Shape*, std::vector<Place*>> places_of_shape_;
+  NativeBlock::Column &time_ = native.add("time", "DateTime"),
+                      &micros_ = native.add("time__us", "Nullable(Int64)"),
+                      &odd_ = native.add("time__odd", "UInt8"),
+                      &node_ = native.add("node", "FixedString(32)"),
+                      &name_ = native.add("name", "String"),
+                      &epoch_ = native.add("epoch", "FixedString(16)"),
+                      &track_ = native.add("track", "UInt64"), &seq_ = native.add("seq", "UInt64"),
+                      &row_ = native.add("row", "UInt64");
+};
+
+// Returns conditions in SQL that together select the readings of these entries, each once.
+std::vector<std::string> conditions_of(const Entries& entries) {
+  std::vector<std::string> conditions;
+  std::size_t ranges = 0;
+  for (const auto& [log, set] : entries) {
+    const std::string id = log.to_string();
+    for (const Interval& range : set.intervals()) {
+      if (ranges++ % kRangesInQueryMax == 0) conditions.emplace_back();
+      conditions.back() += std::string(conditions.back().empty() ? "" : " OR ") + "(node = '" +
+                           id.substr(0, 32) + "' AND epoch = '" + id.substr(33, 16) +
+                           "' AND track = " + id.substr(50) +
+                           " AND seq >= " + std::to_string(range.first) +
+                           " AND seq <= " + std::to_string(range.last) + ")";
+    }
+  }
+  return conditions;
+}
+
+Result<Engine::Line> line_of(const Row& row, const std::string& field) {
+  Engine::Line line{.node = row.cells[1], .field = field};
+  DUNLIN_ASSIGN(line.time, row.number<UtcMicros>(0));
+  DUNLIN_ASSIGN(line.name, row.unhex(2));
+  DUNLIN_ASSIGN(line.count, row.number<std::uint64_t>(3));
+  DUNLIN_ASSIGN(line.min, row.number<double>(4));
+  DUNLIN_ASSIGN(line.max, row.number<double>(5));
+  DUNLIN_ASSIGN(line.sum, row.number<double>(6));
+  return line;
+}
+
+}  // namespace
+
+Result<void> Readings::write_units(const Batch& batch) {
+  NativeBlock block;
+  auto &streams = block.add("stream", "String"), &fields = block.add("field", "String"),
+       &units = block.add("unit", "String"), &places = block.add("place", "String");
+  std::set<const query::Catalog::Shape*> seen;
+  for (const auto& [stream, blocks] : batch.streams) {
+    const std::string table = table_of_stream(stream);
+    if (!schema_.streams().contains(table)) continue;
+    for (const Block& readings : blocks) {
+      if (!seen.insert(readings.part.columns->shape).second) continue;
+      for (const Field& field : readings.fields()) {
+        if (!units_.emplace(stream, field.name, field.unit).second) continue;
+        streams.add_text(stream), fields.add_text(field.name), units.add_text(field.unit);
+        places.add_text(table + "." + number_column(field.name));
+        ++block.rows;
+      }
+    }
+  }
+  return client_.insert(schema_.all(kFields), block);
+}
+
+Result<Engine::Refused> Readings::write(const Batch& batch) {
+  Engine::Refused refused;
+  const auto refuse = [&](const Block& block, const char* reason) {
+    refused = {refused.readings + block.part.end - block.part.begin, reason};
+  };
+  for (const auto& [stream, blocks] : batch.streams) {
+    const std::string table = table_of_stream(stream);
+    for (auto next = blocks.begin(); next != blocks.end();) {
+      const auto known = schema_.streams().find(table);
+      const bool is_new = known == schema_.streams().end();
+      if (is_new && schema_.streams().size() >= kStreamsMax) {
+        refuse(*next++, "ClickHouse has tables for 1000 streams; drop some, or set streams");
+        continue;
+      }
+      ReadingsBlock block(is_new ? std::set<std::string>() : known->second);
+      const NativeBlock& native = block.native;
+      for (; next != blocks.end() && native.rows * native.columns.size() < kCellsInBlockMax;
+           ++next) {
+        if (!block.add(*next))
+          refuse(*next, "a table has 1000 columns, so readings were stored without further fields");
+      }
+      DUNLIN_TRY(schema_.extend(table, block.columns));
+      DUNLIN_TRY(client_.insert(schema_.all(table), block.native));
+    }
+  }
+  DUNLIN_TRY(write_units(batch));
+  return refused;
+}
+
+Result<void> Readings::erase(const Entries& entries) {
+  DUNLIN_TRY(schema_.repair());  // finds the tables that other gateways have made
+  return schema_.on_each_server([&](Client& server) -> Result<void> {
+    for (const std::string& condition : conditions_of(entries)) {
+      for (const auto& [table, columns] : schema_.streams()) {
+        // A deletion rewrites files, so skip the tables that have nothing to delete.
+        const std::string local = server.table(table + "__local");
+        DUNLIN_ASSIGN(
+            const std::vector<Row> found,
+            server.select("SELECT seq FROM " + local + " WHERE " + condition + " LIMIT 1", 1));
+        if (!found.empty())
+          DUNLIN_TRY(server.run("ALTER TABLE " + local + " DELETE WHERE " + condition));
+      }
+    }
+    return {};
+  });
+}
+
+Result<Engine::Counts> Readings::count(const Entries& entries) {
+  DUNLIN_TRY(schema_.read(client_));
+  Engine::Counts counts;
+  for (const std::string& condition : conditions_of(entries)) {
+    for (const auto& [table, columns] : schema_.streams()) {
+      DUNLIN_ASSIGN(const std::vector<Row> rows,
+                    client_.select("SELECT node, epoch, track, count() FROM " +
+                                       client_.table(schema_.all(table)) + " FINAL WHERE " +
+                                       condition + " GROUP BY node, epoch, track",
+                                   4));
+      for (const Row& row : rows) {
+        DUNLIN_ASSIGN(const LogId log, log_of(row));
+        DUNLIN_ASSIGN(const auto readings, row.number<std::uint64_t>(3));
+        counts[log] += readings;
+      }
+    }
+  }
+  return counts;
+}
+
+Result<std::vector<Engine::Line>> Readings::series(const Engine::Question& question) {
+  DUNLIN_TRY(schema_.read(client_));
+  std::vector<Engine::Line> lines;
+  const auto table = schema_.streams().find(table_of_stream(question.stream));
+  if (table == schema_.streams().end()) return lines;
+  const std::string time = "assumeNotNull(time__us)",
+                    bucket = "toInt64(" + std::to_string(question.bucket) + ")";
+  std::vector<std::string> nodes;
+  for (const std::string& node : question.nodes) nodes.push_back(literal(node));
+  // The condition on `time` lets ClickHouse skip whole months.
+  const std::string wanted =
+      "time >= toDateTime(toUInt32(" + std::to_string(date_time(question.from)) +
+      ")) AND time <= toDateTime(toUInt32(" + std::to_string(date_time(question.to)) +
+      ")) AND isNotNull(time__us) AND " + time + " >= " + std::to_string(question.from) + " AND " +
+      time + " < " + std::to_string(question.to) +
+      (nodes.empty() ? "" : " AND node IN (" + joined(nodes) + ")");
+  for (const std::string& field : question.fields) {
+    const std::string column = number_column(field);
+    if (!table->second.contains(column) || lines.size() >= question.lines_max) continue;
+    const std::string value = "assumeNotNull(" + sql_name(column) + ")";
+    DUNLIN_ASSIGN(
+        const std::vector<Row> rows,
+        client_.select("SELECT " + time + " - (" + time + " % " + bucket + " + " + bucket + ") % " +
+                           bucket + " AS bucket__, node, hex(argMax(name, time)), count(), min(" +
+                           value + "), max(" + value + "), sum(" + value + ") FROM " +
+                           client_.table(schema_.all(table->first)) + " FINAL WHERE " + wanted +
+                           " AND isNotNull(" + sql_name(column) + ") AND NOT isNaN(" + value +
+                           ") GROUP BY bucket__, node LIMIT " +
+                           std::to_string(question.lines_max - lines.size()),
+                       7));
+    for (const Row& row : rows) {
+      DUNLIN_ASSIGN(lines.emplace_back(), line_of(row, field));
+    }
+  }
+  return lines;
+}
+
+}  // namespace dunlin::gateway::clickhouse

@@ -1,0 +1,31 @@
+#pragma once
+
+#include <tuple>
+
+#include "gateway/sinks/clickhouse/schema.h"
+#include "gateway/sinks/engine.h"
+
+namespace dunlin::gateway::clickhouse {
+
+// The tables of readings. The functions do what those of Engine do, but leave the cursors alone.
+class Readings {
+ public:
+  Readings(Client& client, Schema& schema) : client_(client), schema_(schema) {}
+
+  Result<Engine::Refused> write(const Batch& batch);
+  // Starts the deletion. ClickHouse finishes it in the background, and spares later inserts.
+  Result<void> erase(const Entries& entries);
+  Result<Engine::Counts> count(const Entries& entries);
+  Result<std::vector<Engine::Line>> series(const Engine::Question& question);
+  // Makes the next write() store the units of its fields again.
+  void forget_units() { units_.clear(); }
+
+ private:
+  Result<void> write_units(const Batch& batch);
+
+  Client& client_;
+  Schema& schema_;
+  std::set<std::tuple<std::string, std::string, std::string>> units_;  // stream, field and unit
+};
+
+}  // namespace dunlin::gateway::clickhouse

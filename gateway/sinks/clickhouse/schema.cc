@@ -1,0 +1,230 @@
+#include "gateway/sinks/clickhouse/schema.h"
+
+#include <algorithm>
+#include <cctype>
+
+#include "gateway/sinks/batch.h"
+
+namespace dunlin::gateway::clickhouse {
+
+struct Layout {
+  std::vector<std::pair<std::string, std::string>> columns;  // names and types
+  std::string engine, version;  // a kind of MergeTree, and the column that decides among equal keys
+  std::string keys;
+  std::string shard_key;
+  std::map<std::string, std::string> view = {};  // maps columns to their names in the view
+};
+
+namespace {
+
+constexpr std::string_view kLocal = "__local";
+constexpr char kByNode[] = "cityHash64(node)";
+
+bool is_fixed_column(std::string_view name) {
+  constexpr std::string_view kFixed[] = {"time",  "time__us", "time__odd", "node", "name",
+                                         "epoch", "track",    "seq",       "row"};
+  return std::ranges::find(kFixed, name) != std::end(kFixed);
+}
+
+// Implausible times share one partition, because ClickHouse refuses an insert into many partitions.
+// If a reading was sent both without a time and with one, the row with the time counts.
+Layout readings_layout(const std::set<std::string>& fields) {
+  Layout layout{{{"time", "DateTime"},
+                 {"time__us", "Nullable(Int64)"},
+                 {"time__odd", "UInt8"},
+                 {"node", "FixedString(32)"},
+                 {"name", "String"},
+                 {"epoch", "FixedString(16)"},
+                 {"track", "UInt64"},
+                 {"seq", "UInt64"},
+                 {"row", "UInt64"}},
+                "ReplacingMergeTree",
+                "time",
+                "PARTITION BY toYYYYMM(time) * (1 - time__odd)"
+                " ORDER BY (node, epoch, track, seq, row)",
+                kByNode};
+  for (const auto& column : layout.columns) layout.view[column.first] = column.first;
+  layout.view.erase("time__odd");
+  for (const std::string& column : fields) {
+    const bool text = column.ends_with(kTextSuffix);
+    layout.columns.emplace_back(column, text ? "Nullable(String)" : "Nullable(Float64)");
+    const std::string field = column.substr(0, column.size() - (text ? sizeof kTextSuffix - 1 : 0));
+    layout.view[column] = fields.contains(field) ? column : field;
+  }
+  return layout;
+}
+
+std::map<std::string, Layout> bookkeeping_layouts() {
+  return {{kCursors,
+           {{{"node", "FixedString(32)"},
+             {"epoch", "FixedString(16)"},
+             {"track", "UInt64"},
+             {"written", "UInt32"},
+             {"seq", "UInt64"},
+             {"step", "Int64"}},
+            "SummingMergeTree",
+            "",
+            "ORDER BY (node, epoch, track, written, seq)",
+            kByNode}},
+          {kFeeders,
+           {{{"feeder", "String"},
+             {"slot", "UInt32"},
+             {"serial", "UInt64"},
+             {"filter", "String"},
+             {"behind", "UInt8"},
+             {"time", "DateTime"}},
+            "ReplacingMergeTree",
+            "serial",
+            "ORDER BY (feeder, slot)",
+            "toUInt64(slot)"}},
+          {kFields,
+           {{{"stream", "String"}, {"field", "String"}, {"unit", "String"}, {"place", "String"}},
+            "ReplacingMergeTree",
+            "",
+            "ORDER BY (stream, field, unit)",
+            "cityHash64(stream)",
+            {{"stream", "stream"}, {"field", "field"}, {"unit", "unit"}, {"place", "place"}}}}};
+}
+
+}  // namespace
+
+// ClickHouse keeps names that begin with '_' for itself. Old versions also drop the quotes when
+// they store a view or pass a query to a shard, and then take some names for numbers or keywords.
+std::string safe_column(std::string plain) {
+  constexpr std::string_view kWords[] = {"null", "nan",  "inf",  "infinity", "true",     "false",
+                                         "not",  "case", "cast", "interval", "distinct", "all",
+                                         "top",  "from", "with", "select",   "extract"};
+  std::string lower = plain;
+  for (char& c : lower) c = static_cast<char>(std::tolower(c));
+  const bool safe =
+      std::isalpha(plain.front()) != 0 && std::ranges::find(kWords, lower) == std::end(kWords);
+  return safe ? plain : "field__" + plain + "__";
+}
+
+Client Schema::client_of(std::size_t server) const {
+  RemoteServer one = options_.server;
+  one.keep_only_url(server);
+  return {one, options_.database, stop_};
+}
+
+Result<void> Schema::on_each_server(const std::function<Result<void>(Client&)>& visit) {
+  // Without a cluster, several URLs are several ways to the same tables.
+  const std::size_t servers = options_.cluster.empty() ? 1 : options_.server.urls();
+  Result<void> visited;
+  for (std::size_t server = 0; server < servers; ++server) {
+    if (skipped_.contains(server)) continue;
+    Client client =
+        servers == 1 ? Client(options_.server, options_.database, stop_) : client_of(server);
+    visited = visit(client);
+    if (visited.ok()) continue;
+    const Error& error = visited.error();
+    if (error.code != Errc::not_connected && error.code != Errc::timeout)
+      return {error.code, "server " + std::to_string(server + 1) + ": " + error.context};
+    skipped_.insert(server);
+  }
+  return skipped_.size() == servers ? visited : Result<void>();
+}
+
+bool Schema::server_returned() {
+  const auto answers = [&](std::size_t server) { return client_of(server).run("SELECT 1").ok(); };
+  return std::erase_if(skipped_, answers) > 0;
+}
+
+Result<Schema::Found> Schema::look(Client& server) {
+  DUNLIN_ASSIGN(const std::vector<Row> rows,
+                server.select("SELECT table, name, type, default_kind FROM system.columns WHERE "
+                              "database = " +
+                                  literal(options_.database),
+                              4));
+  Found found;
+  for (const Row& row : rows) {
+    const std::string &table = row.cells[0], &column = row.cells[1];
+    found[table].insert(column);
+    if (!table.starts_with("stream_") || !table.ends_with(kLocal)) continue;
+    std::set<std::string>& fields = streams_[table.substr(0, table.size() - kLocal.size())];
+    // Other columns are those that the user has added.
+    const char* const type =
+        column.ends_with(kTextSuffix) ? "Nullable(String)" : "Nullable(Float64)";
+    if (!is_fixed_column(column) && row.cells[2] == type && row.cells[3].empty())
+      fields.insert(column);
+  }
+  return found;
+}
+
+Result<void> Schema::read(Client& server) {
+  DUNLIN_TRY(look(server));
+  return {};
+}
+
+Result<void> Schema::build(Client& server, const std::string& name, const Layout& layout,
+                           Found& found) {
+  const auto build_table = [&](const std::string& table, const std::string& engine) {
+    const bool exists = found.contains(table);
+    std::vector<std::string> missing;
+    for (const auto& [column, type] : layout.columns) {
+      if (!exists || !found[table].contains(column))
+        missing.push_back((exists ? "ADD COLUMN " : "") + sql_name(column) + " " + type);
+    }
+    if (missing.empty()) return Result<void>();
+    return server.run(exists ? "ALTER TABLE " + server.table(table) + " " + joined(missing)
+                             : "CREATE TABLE IF NOT EXISTS " + server.table(table) + " (" +
+                                   joined(missing) + ") ENGINE = " + engine);
+  };
+  const std::string local = name + std::string(kLocal);
+  if (options_.cluster.empty()) {
+    DUNLIN_TRY(build_table(local, layout.engine + "(" + layout.version + ") " + layout.keys));
+  } else {
+    const std::string path = "/clickhouse/tables/{shard}/" + options_.database + "/" + name;
+    DUNLIN_TRY(build_table(local, "Replicated" + layout.engine + "(" + literal(path) +
+                                      ", '{replica}'" + (layout.version.empty() ? "" : ", ") +
+                                      layout.version + ") " + layout.keys));
+    DUNLIN_TRY(
+        build_table(all(name), "Distributed(" +
+                                   joined({literal(options_.cluster), literal(options_.database),
+                                           literal(local), layout.shard_key}) +
+                                   ")"));
+  }
+  std::vector<std::string> shown;
+  bool differs = false;
+  for (const auto& column : layout.columns) {
+    const auto named = layout.view.find(column.first);
+    if (named == layout.view.end()) continue;
+    shown.push_back(sql_name(column.first) +
+                    (named->second == column.first ? "" : " AS " + sql_name(named->second)));
+    differs |= !found[name].contains(named->second);
+  }
+  if (!differs) return {};
+  DUNLIN_TRY(server.run("DROP TABLE IF EXISTS " + server.table(name)));
+  return server.run("CREATE VIEW IF NOT EXISTS " + server.table(name) + " AS SELECT " +
+                    joined(shown) + " FROM " + server.table(all(name)) + " FINAL");
+}
+
+Result<void> Schema::repair() {
+  DUNLIN_TRY(on_each_server([&](Client& server) { return read(server); }));
+  return on_each_server([&](Client& server) -> Result<void> {
+    // A replica may have taken over new columns from the server before it.
+    DUNLIN_ASSIGN(Found found, look(server));
+    if (found.empty()) {
+      DUNLIN_ASSIGN(
+          const std::vector<Row> databases,
+          server.select(
+              "SELECT name FROM system.databases WHERE name = " + literal(options_.database), 1));
+      if (databases.empty())
+        DUNLIN_TRY(server.run("CREATE DATABASE IF NOT EXISTS " + sql_name(options_.database)));
+    }
+    for (const auto& [name, layout] : bookkeeping_layouts())
+      DUNLIN_TRY(build(server, name, layout, found));
+    for (const auto& [name, fields] : streams_)
+      DUNLIN_TRY(build(server, name, readings_layout(fields), found));
+    return {};
+  });
+}
+
+Result<void> Schema::extend(const std::string& table, const std::set<std::string>& columns) {
+  const auto [known, added] = streams_.try_emplace(table);
+  if (!added && std::ranges::includes(known->second, columns)) return {};
+  known->second.insert(columns.begin(), columns.end());
+  return repair();
+}
+
+}  // namespace dunlin::gateway::clickhouse

@@ -1,0 +1,71 @@
+#pragma once
+
+#include <map>
+#include <set>
+
+#include "gateway/sinks/clickhouse/client.h"
+
+namespace dunlin::gateway::clickhouse {
+
+inline constexpr char kCursors[] = "dunlin_cursors", kFeeders[] = "dunlin_feeders",
+                      kFields[] = "dunlin_fields";
+
+struct Layout;
+
+struct Options {
+  RemoteServer server;  // has one URL for each server of the cluster
+  std::string database;
+  std::string cluster;  // "" = a single server without replication
+  Duration settle{};    // after this time a write is on disk, on the replicas and in each backup
+};
+
+// Returns the name of the column for a field, or for a column of a replicated table. `plain` is the
+// result of column_of_field() or identifier().
+std::string safe_column(std::string plain);
+
+// Creates and extends the tables on each server. For each NAME it keeps these objects:
+//
+//   NAME__local  the rows of this server's shard
+//   NAME__all    a Distributed table over all shards; a single server does not have it
+//   NAME         a view that shows each row once
+//
+// It visits each server itself, because a statement ON CLUSTER would wait for a replica that is
+// down, and would not repair a server that was restored from a backup.
+class Schema {
+ public:
+  Schema(const Options& options, std::stop_token stop)
+      : options_(options), stop_(std::move(stop)) {}
+
+  // Maps each table of readings to the columns of its fields.
+  using Streams = std::map<std::string, std::set<std::string>>;
+  const Streams& streams() const { return streams_; }
+  // Adds the tables and columns that a server has to streams().
+  Result<void> read(Client& server);
+  // Gives each server what another server has, and the tables for bookkeeping.
+  Result<void> repair();
+  // Makes sure that a table of readings exists and has these columns of fields.
+  Result<void> extend(const std::string& table, const std::set<std::string>& columns);
+
+  // Calls `visit` for each server, and skips those that do not answer unless none answers.
+  Result<void> on_each_server(const std::function<Result<void>(Client&)>& visit);
+  // Returns whether a server that was skipped answers again. It then needs repair().
+  bool server_returned();
+
+  // Returns the name of the table that has the rows of all shards.
+  std::string all(const std::string& name) const {
+    return name + (options_.cluster.empty() ? "__local" : "__all");
+  }
+
+ private:
+  using Found = std::map<std::string, std::set<std::string>>;  // the columns of each object
+  Client client_of(std::size_t server) const;
+  Result<Found> look(Client& server);
+  Result<void> build(Client& server, const std::string& name, const Layout& layout, Found& found);
+
+  const Options options_;
+  const std::stop_token stop_;
+  Streams streams_;
+  std::set<std::size_t> skipped_;  // positions in the list of URLs
+};
+
+}  // namespace dunlin::gateway::clickhouse

@@ -1,0 +1,33 @@
+#pragma once
+
+#include "gateway/remote_server.h"
+#include "gateway/sinks/engine.h"
+
+// Small functions that several engines share.
+namespace dunlin::gateway {
+
+// A reading whose time is further ahead of the gateway's clock counts as one from the future.
+inline constexpr UtcMicros kClockLeadMax = 300'000'000;
+
+// Reads the key `settle`: the time after which the engine will not lose a write in a crash.
+Duration read_settle(config::Table& table);
+
+// Returns the error for an answer with a bad status. It quotes the beginning of the answer.
+Error refusal_of(const std::string& system, const RemoteServer::Answer& answer);
+// Returns the error of Engine::beat() for a gateway with another filter. `place` is the key that
+// says where the readings go.
+Error other_filter(const std::string& place);
+
+// Appends a number with seven bits in each byte, as ClickHouse and Protocol Buffers write it.
+void append_varint(std::string& out, std::uint64_t number);
+
+// Reverses LogId::to_string(). Returns `malformed` for any other text.
+Result<LogId> log_id_from(std::string_view text);
+// Returns the entries of these logs; all entries if `logs` is empty.
+Entries only_logs(Entries entries, const std::vector<LogId>& logs);
+
+// Overwrites a small file in place, without waiting for the disk. A full disk does not prevent it,
+// and a reader never finds the file empty. The end of a longer old text stays.
+Result<void> write_note(const std::string& path, std::string_view text);
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,329 @@
+// The engine that writes daily files (common/doc/sinks.md).
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <filesystem>
+#include <fstream>
+#include <set>
+#include <sstream>
+#include <thread>
+
+#include "common/base/file_descriptor.h"
+#include "common/base/wall_clock.h"
+#include "common/query/aggregate.h"
+#include "common/query/export_format.h"
+#include "common/update/files.h"
+#include "gateway/sinks/engine_parts.h"
+#include "gateway/sinks/journal.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+constexpr UtcMicros kFirstFileDay = 946'684'800'000'000;  // the year 2000
+constexpr std::size_t kMemberBytes = 1 << 20;             // of text that is compressed at once
+
+struct FilesOptions {
+  std::string folder, format, compression;
+  Duration timeout;
+
+  std::string ending(const std::string& kind) const {
+    return (kind == "line" ? ".lp" : "." + kind) + (compression == "gzip"   ? ".gz"
+                                                    : compression == "zstd" ? ".zst"
+                                                                            : "");
+  }
+};
+
+// Returns the fields that any device has declared for a stream, in the order of its SQL columns.
+// Fields with several types count as doubles, as they do in `dunlin export`.
+std::vector<Field> declared_fields(const query::Catalog& catalog, const std::string& stream) {
+  std::set<const query::Catalog::Shape*> seen;
+  std::map<std::size_t, Field> by_column;
+  for (const query::Catalog::Log& log : catalog.logs()) {
+    for (const auto& [id, shape] : *log.definitions) {
+      if (shape->stream->name != stream || !seen.insert(shape).second) continue;
+      for (std::size_t column = 0; column < shape->field_of_column.size(); ++column) {
+        if (shape->field_at(column) < 0) continue;
+        const Field& field = shape->fields[static_cast<std::size_t>(shape->field_at(column))];
+        Field& known = by_column.try_emplace(column, field).first->second;
+        if (known.type != field.type) known.type = FieldType::float64;
+      }
+    }
+  }
+  std::vector<Field> fields;
+  for (auto& [column, field] : by_column) fields.push_back(std::move(field));
+  return fields;
+}
+
+// Readings with implausible times share one file, so that a device cannot make millions of files.
+std::string day_name(std::optional<UtcMicros> time, UtcMicros now) {
+  if (!time || *time < kFirstFileDay || *time > now + 31 * kUtcDay) return "undated";
+  return utc_text(*time).substr(0, 10);
+}
+
+// Creates a folder that survives a power cut.
+Result<void> make_folder(const std::filesystem::path& path) {
+  if (::access(path.c_str(), F_OK) == 0) return {};
+  if (path.has_parent_path()) DUNLIN_TRY(make_folder(path.parent_path()));
+  if (::mkdir(path.c_str(), 0777) != 0 && errno != EEXIST) return update::os_error(path);
+  return update::sync_folder(path / "..");
+}
+
+Result<void> append_to_file(const std::filesystem::path& path, std::string_view bytes) {
+  DUNLIN_TRY(make_folder(path.parent_path()));
+  const FileDescriptor file(
+      ::open(path.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0666));
+  if (file.get() < 0) return update::os_error(path);
+  const off_t size = ::lseek(file.get(), 0, SEEK_END);
+  // With the space reserved, a full disk cannot leave half of the bytes for a reader to find.
+  if (::fallocate(file.get(), FALLOC_FL_KEEP_SIZE, size, static_cast<off_t>(bytes.size())) != 0 &&
+      errno == ENOSPC)
+    return update::os_error(path);
+  while (!bytes.empty()) {
+    const ssize_t written = ::write(file.get(), bytes.data(), bytes.size());
+    if (written <= 0) return update::os_error(path);
+    bytes.remove_prefix(static_cast<std::size_t>(written));
+  }
+  if (::fdatasync(file.get()) != 0) return update::os_error(path);
+  return size == 0 ? update::sync_folder(path.parent_path()) : Result<void>();
+}
+
+// Cuts a file back to `size` bytes, or removes it if that is 0.
+Result<void> cut_file(const std::filesystem::path& path, off_t size) {
+  const FileDescriptor file(::open(path.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW));
+  if (file.get() < 0) return errno == ENOENT ? Result<void>() : update::os_error(path);
+  if (::lseek(file.get(), 0, SEEK_END) < size) return {};
+  if (::ftruncate(file.get(), size) != 0 || ::fsync(file.get()) != 0 ||
+      (size == 0 && ::unlink(path.c_str()) != 0))
+    return update::os_error(path);
+  return {};
+}
+
+// A write has three durable steps. The file `pending` first records the sizes of the files that
+// will grow. Then they grow. Then the file `cursors` is replaced, which commits the write. If
+// `pending` names a write that `cursors` does not know, the next user of the folder cuts the files
+// back.
+class Files final : public Engine {
+ public:
+  Files(FilesOptions options, const EngineUser& user)
+      : options_(std::move(options)),
+        user_(user),
+        folder_((options_.folder.empty() ? user.folder + "/files" : options_.folder) + "/"),
+        own_(folder_ + ".dunlin/") {}
+
+  // Each gateway keeps a note with the time of its last beat. A restore brings back an older note.
+  Result<Beat> beat(bool behind) override {
+    DUNLIN_TRY(make_own_folder());
+    const std::string own_note = own_ + "feeder-" + identifier(user_.feeder);
+    const UtcMicros now = utc_now();
+    Beat beat{.rewound = last_beat_ != 0};
+    std::error_code failed;
+    for (std::filesystem::directory_iterator file(own_, failed), end; file != end;
+         file.increment(failed)) {
+      if (!file->path().filename().string().starts_with("feeder-")) continue;
+      std::ifstream note(file->path());
+      UtcMicros time = 0;
+      std::string filter;
+      Feeder other;
+      if (!std::getline(note >> time >> other.behind >> filter >> std::ws, other.id)) continue;
+      if (other.id == user_.feeder) {
+        beat.rewound &= time != last_beat_;
+      } else if (time > now - Duration(kFeederTimeout).count()) {
+        if (filter != user_.filter) return other_filter("folder");
+        beat.others.push_back(std::move(other));
+      }
+    }
+    if (failed) return {Errc::io, own_ + ": " + failed.message()};
+    DUNLIN_TRY(write_note(own_note, std::to_string(now) + (behind ? " 1 " : " 0 ") + user_.filter +
+                                        " " + user_.feeder + "\n"));
+    last_beat_ = now;
+    return beat;
+  }
+
+  Result<std::optional<Entries>> cursors(const std::vector<LogId>& logs) override {
+    DUNLIN_ASSIGN(const FileDescriptor locked, lock());
+    DUNLIN_ASSIGN(const Journal journal, recover());
+    return {only_logs(journal.all(), logs)};
+  }
+
+  Result<Refused> write(const Batch& batch) override {
+    Refused refused;
+    std::vector<Addition> additions;
+    for (const auto& [stream, blocks] : batch.streams) format(batch, stream, additions, refused);
+    DUNLIN_ASSIGN(const FileDescriptor locked, lock());
+    DUNLIN_ASSIGN(Journal journal, recover());
+    for (const auto& [log, entries] : batch.entries) {
+      const IntervalSet& held = journal.records[0][log];
+      for (const Interval& range : entries.intervals()) {
+        if (held.intersects(range)) return {Errc::exists, "another gateway wrote these readings"};
+      }
+    }
+    journal.add(0, batch.entries);
+    journal.mark += 1;
+    const Result<void> done = commit(additions, journal);
+    if (done.ok()) return refused;
+    (void)recover();  // if this fails as well, the next connection tries again and reports it
+    return done.error();
+  }
+
+  Result<void> erase(const Entries& entries) override {
+    DUNLIN_ASSIGN(const FileDescriptor locked, lock());
+    DUNLIN_ASSIGN(Journal journal, recover());
+    journal.erase(entries);
+    return journal.write(own_ + "cursors");
+  }
+
+  Result<void> write_table(const TableCopy& table) override {
+    query::Table text{{}, table.rows};
+    for (const TableCopy::Column& column : table.columns) text.columns.push_back(column.name);
+    const std::string bytes = query::compressed(query::format_csv(text), options_.compression);
+    DUNLIN_ASSIGN(const FileDescriptor locked, lock());
+    return update::replace_file(
+        folder_ + "table_" + identifier(table.name) + options_.ending("csv"), bytes);
+  }
+
+ private:
+  // New readings of one stream and day.
+  struct Addition {
+    std::string name;           // of the file within the folder; at first without its ending
+    std::string header, bytes;  // compressed
+    std::string text = {};      // not yet compressed
+  };
+
+  Result<void> make_own_folder() const {
+    const Result<void> made = make_folder(folder_ + ".dunlin");
+    if (made.ok() || made.error().code == Errc::storage_full) return made;
+    return {Errc::io, made.error().context +
+                          "; under systemd, name the folder in the service's ReadWritePaths"};
+  }
+
+  Result<FileDescriptor> lock() const {
+    DUNLIN_TRY(make_own_folder());
+    FileDescriptor file(::open((own_ + "lock").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0666));
+    const Instant deadline = steady_now() + options_.timeout;
+    while (file.get() < 0 || ::flock(file.get(), LOCK_EX | LOCK_NB) != 0) {
+      if (file.get() < 0 || errno != EWOULDBLOCK) return update::os_error(own_ + "lock");
+      if (user_.stop.stop_requested() || steady_now() > deadline)
+        return {Errc::timeout, "another program holds " + own_ + "lock"};
+      std::this_thread::sleep_for(std::chrono::milliseconds(10));
+    }
+    return file;
+  }
+
+  // Undoes a write that was not committed, and returns the cursors.
+  Result<Journal> recover() const {
+    DUNLIN_ASSIGN(Journal journal, Journal::read(own_ + "cursors"));
+    const Result<Bytes> pending = update::read_part(own_ + "pending", {0, SIZE_MAX});
+    if (!pending.ok())
+      return pending.error().code == Errc::not_found ? Result(journal) : pending.error();
+    std::istringstream lines{std::string(as_text(*pending))};
+    std::int64_t mark = 0;
+    std::string name;
+    lines >> mark;
+    for (off_t size = 0; mark - 1 == journal.mark && lines >> size >> name;) {
+      if (name.starts_with("stream_") && name.find("..") == name.npos)
+        DUNLIN_TRY(cut_file(folder_ + name, size));
+    }
+    if (::unlink((own_ + "pending").c_str()) != 0) return update::os_error(own_ + "pending");
+    return journal;
+  }
+
+  void format(const Batch& batch, const std::string& stream, std::vector<Addition>& additions,
+              Refused& refused) {
+    if (catalog_ != batch.catalog) formats_.clear();
+    catalog_ = batch.catalog;
+    if (!formats_.contains(stream))
+      formats_.try_emplace(stream, options_.format, declared_fields(*catalog_, stream));
+    const query::ExportFormat& style = formats_.at(stream);
+    const auto compress = [&](Addition& day) {
+      if (!day.text.empty())
+        day.bytes += query::compressed(std::exchange(day.text, {}), options_.compression);
+    };
+    std::map<std::string, Addition> days;
+    const UtcMicros now = utc_now();
+    for (const Block& block : batch.streams.at(stream)) {
+      for (std::size_t at = block.part.begin; at < block.part.end; ++at) {
+        const std::optional<UtcMicros> time = block.part.time(at);
+        query::Reading reading{time ? query::Value(*time) : query::Value(), stream, block.log->node,
+                               block.log->name};
+        for (std::size_t i = 0; i < block.fields().size() && block.values(i) != nullptr; ++i) {
+          query::Value value = query::value_of(*block.values(i), at, block.fields()[i]);
+          if (!std::holds_alternative<std::monostate>(value))
+            reading.fields.emplace_back(block.fields()[i].name, std::move(value));
+        }
+        if (std::erase_if(reading.fields, [&](const auto& f) { return !style.has_field(f.first); }))
+          refused = {refused.readings + 1, "a stream has 1000 fields; further ones were left out"};
+        Addition& day = days[day_name(time, now)];
+        day.text += style.line(reading);
+        if (day.text.size() >= kMemberBytes) compress(day);
+      }
+    }
+    for (auto& [name, day] : days) {
+      compress(day);
+      day.name = "stream_" + identifier(stream) + "/" + name;
+      if (!style.header().empty())
+        day.header = query::compressed(style.header(), options_.compression);
+      if (!day.bytes.empty()) additions.push_back(std::move(day));
+    }
+  }
+
+  // Gives an addition the day's first file that is new or has the same header. Returns its size.
+  Result<std::uintmax_t> choose_file(Addition& addition) const {
+    for (int part = 1;; ++part) {
+      const std::string name = addition.name + (part == 1 ? "" : "_" + std::to_string(part)) +
+                               options_.ending(options_.format);
+      std::error_code failed;
+      const std::uintmax_t size = std::filesystem::file_size(folder_ + name, failed);
+      if (failed && failed != std::errc::no_such_file_or_directory)
+        return {Errc::io, folder_ + name + ": " + failed.message()};
+      if (failed || size == 0) {
+        addition.bytes.insert(0, addition.header);
+      } else {
+        DUNLIN_ASSIGN(const Bytes header,
+                      update::read_part(folder_ + name, {0, addition.header.size()}));
+        if (as_text(header) != addition.header) continue;
+      }
+      addition.name = name;
+      return failed ? 0 : size;
+    }
+  }
+
+  Result<void> commit(std::vector<Addition>& additions, const Journal& journal) const {
+    std::string pending = std::to_string(journal.mark) + "\n";
+    for (Addition& addition : additions) {
+      DUNLIN_ASSIGN(const std::uintmax_t size, choose_file(addition));
+      pending += std::to_string(size) + " " + addition.name + "\n";
+    }
+    if (!additions.empty()) DUNLIN_TRY(update::replace_file(own_ + "pending", pending));
+    for (const Addition& addition : additions)
+      DUNLIN_TRY(append_to_file(folder_ + addition.name, addition.bytes));
+    DUNLIN_TRY(journal.write(own_ + "cursors"));
+    ::unlink((own_ + "pending").c_str());  // recover() removes it otherwise
+    return {};
+  }
+
+  const FilesOptions options_;
+  const EngineUser user_;
+  const std::string folder_, own_;  // both end with a slash
+  UtcMicros last_beat_ = 0;
+  std::shared_ptr<const query::Catalog> catalog_;  // from which `formats_` was made
+  std::map<std::string, query::ExportFormat> formats_;
+};
+
+}  // namespace
+
+EngineConfig read_files(config::Table& table, Duration timeout) {
+  const FilesOptions options{table.path("folder"), table.choice("format", "csv", {"csv", "line"}),
+                             table.choice("compression", "gzip", {"gzip", "zstd", "none"}),
+                             timeout};
+  return {.connect = [options](const EngineUser& user) -> Result<std::unique_ptr<Engine>> {
+            return {std::make_unique<Files>(options, user)};
+          },
+          // Each write is compressed on its own, so fewer writes give smaller files.
+          .gather = table.duration("interval", std::chrono::seconds(10)),
+          .takes_tables = true};
+}
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,25 @@
+#pragma once
+
+#include "gateway/sinks/batch.h"
+
+namespace dunlin::gateway {
+
+// The cursors of an engine that cannot store them itself. Their file has the number `mark` in its
+// first line, and then one line "KEY LOG FIRST LAST" for each range of entries.
+struct Journal {
+  std::int64_t mark = 0;
+  std::map<std::int64_t, Entries> records;
+
+  // Returns `corrupt` for any text that write() would not produce.
+  static Result<Journal> parse(std::string_view text);
+  // A missing file gives an empty journal.
+  static Result<Journal> read(const std::string& path);
+  // Replaces the file atomically and durably.
+  Result<void> write(const std::string& path) const;
+
+  Entries all() const;
+  void add(std::int64_t key, const Entries& entries);
+  void erase(const Entries& entries);
+};
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,145 @@
+// The engine that speaks Prometheus's remote write protocol (common/doc/sinks.md).
+#include <algorithm>
+
+#include "common/base/wall_clock.h"
+#include "gateway/sinks/engine_parts.h"
+#include "gateway/sinks/prometheus/markers.h"
+#include "gateway/sinks/prometheus/samples.h"
+
+namespace dunlin::gateway {
+
+namespace remote_write {
+namespace {
+
+constexpr std::size_t kSamplesInRequestMax = 20'000;
+constexpr int kSearchRequestsMax = 200;  // to find the refused samples of one request
+
+struct Options {
+  RemoteServer server;
+  std::optional<RemoteServer> query;
+  Duration settle, late_after;
+  std::shared_ptr<SeriesLimit> limit;  // outlives connections; only the sink's thread uses it
+};
+
+class RemoteWrite final : public Engine {
+ public:
+  RemoteWrite(const Options& options, const EngineUser& user) : options_(options), user_(user) {
+    if (options.query) markers_.emplace(*options.query, user, options.settle);
+  }
+
+  Result<Beat> beat(bool) override {
+    Beat beat;
+    const std::int64_t now = utc_now() / 1'000'000;
+    if (now <= last_marker_) return beat;
+    if (markers_) {
+      DUNLIN_ASSIGN(beat.rewound, markers_->check(now));
+    }
+    const std::string labels =
+        encode_labels({{"__name__", kMarkerName}, {"feeder", identifier(user_.feeder)}});
+    const Sample marker{&labels, now * 1000, static_cast<double>(now)};
+    DUNLIN_ASSIGN(const std::optional<std::string> objection, post({&marker, 1}));
+    if (objection) return {Errc::io, *objection + "; check the url, and the gateway's clock"};
+    if (markers_) markers_->marker_written(now);
+    last_marker_ = now;
+    return beat;
+  }
+
+  Result<std::optional<Entries>> cursors(const std::vector<LogId>& logs) override {
+    if (!markers_) return {std::nullopt};
+    return {only_logs(markers_->held(), logs)};
+  }
+
+  Result<Refused> write(const Batch& batch) override {
+    const UtcMicros now = utc_now();
+    Samples samples(batch, *options_.limit, {now, now - options_.late_after.count()});
+    for (std::span<Sample> rest = samples.all(); !rest.empty();) {
+      const std::size_t size = std::min(rest.size(), kSamplesInRequestMax);
+      requests_left_ = kSearchRequestsMax;
+      DUNLIN_TRY(deliver(rest.first(size), samples));
+      rest = rest.subspan(size);
+    }
+    if (markers_)
+      markers_->entries_written(std::max(utc_now() / 1'000'000, last_marker_) + 1, batch.entries);
+    return samples.refused();
+  }
+
+  Result<void> erase(const Entries& entries) override {
+    return markers_ ? markers_->erase(entries) : Result<void>();
+  }
+
+ private:
+  // Returns the server's objection if it refuses the samples.
+  Result<std::optional<std::string>> post(std::span<const Sample> samples) {
+    const Result<RemoteServer::Answer> answer = options_.server.post(
+        {.headers = {"Content-Type: application/x-protobuf", "Content-Encoding: snappy",
+                     "X-Prometheus-Remote-Write-Version: 0.1.0"},
+         .body = encode_request(samples)},
+        user_.stop);
+    if (!answer.ok())
+      return {answer.error().code, "no answer from the server: " + answer.error().context};
+    if (answer->status / 100 == 2) return {std::nullopt};
+    const Error error = refusal_of("the server", *answer);
+    // Some versions of Prometheus give the status 500 for a sample that is too old.
+    if (answer->status == 400 || answer->status == 409 || answer->body.starts_with("too old"))
+      return {error.context};
+    return error;
+  }
+
+  // Prometheus drops a whole request for one bad sample, so we search for it by halving. Returns
+  // whether a sample was too old; then all older ones are, too.
+  Result<bool> deliver(std::span<Sample> part, Samples& samples) {
+    DUNLIN_ASSIGN(const std::optional<std::string> objection, post(part));
+    if (!objection) return false;
+    const auto says = [&](const char* words) {
+      return objection->find(words) != std::string::npos;
+    };
+    // These samples are good, so they wait until the server takes them.
+    if (says("out of order") || says("out of bounds"))
+      return {Errc::invalid_argument,
+              *objection + "; set storage.tsdb.out_of_order_time_window in prometheus.yml"};
+    if (part.size() == 1) {
+      samples.refuse(part[0].reading, *objection);
+      return says("too old") || says("too-old");
+    }
+    if (--requests_left_ < 0) return {Errc::invalid_argument, *objection};
+    std::ranges::stable_sort(part, {}, &Sample::millis);
+    const std::span<Sample> older = part.first(part.size() / 2);
+    DUNLIN_ASSIGN(const bool too_old, deliver(part.subspan(older.size()), samples));
+    if (!too_old) return deliver(older, samples);
+    for (const Sample& sample : older)
+      samples.refuse(sample.reading,
+                     "readings are older than the server's out_of_order_time_window");
+    return true;
+  }
+
+  Options options_;
+  const EngineUser user_;
+  std::optional<Markers> markers_;
+  std::int64_t last_marker_ = 0;
+  int requests_left_ = 0;
+};
+
+}  // namespace
+}  // namespace remote_write
+
+EngineConfig read_prometheus(config::Table& table, Duration timeout) {
+  const auto count = [&](const char* key, std::int64_t fallback) {
+    return static_cast<std::size_t>(table.integer(key, fallback, 1, 1'000'000'000));
+  };
+  remote_write::Options options{
+      RemoteServer(table, "http", timeout), std::nullopt, read_settle(table),
+      table.duration("late_after", std::chrono::minutes(5)),
+      std::make_shared<remote_write::SeriesLimit>(count("series_per_device", 1000),
+                                                  count("series_max", 1'000'000))};
+  if (table.has("query")) {
+    config::Table query = table.table("query");
+    options.query.emplace(query, "http", timeout);
+  }
+  return {.connect = [options](const EngineUser& user) -> Result<std::unique_ptr<Engine>> {
+            return {std::make_unique<remote_write::RemoteWrite>(options, user)};
+          },
+          .batch_readings = 20'000,
+          .gather = std::chrono::seconds(1)};
+}
+
+}  // namespace dunlin::gateway

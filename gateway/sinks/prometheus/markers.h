@@ -1,0 +1,52 @@
+#pragma once
+
+#include <deque>
+#include <set>
+
+#include "gateway/remote_server.h"
+#include "gateway/sinks/engine.h"
+#include "gateway/sinks/journal.h"
+
+namespace dunlin::gateway::remote_write {
+
+inline constexpr char kMarkerName[] = "dunlin_sink_marker_seconds";
+
+// Returns the values in an answer of Prometheus's /api/v1/query, or `malformed`.
+Result<std::set<std::int64_t>> marker_values(std::string_view answer);
+
+// Finds out what the server still holds. About once a second the engine writes a marker, which is
+// a sample whose value is its own time. This class reads the markers back, and notes in a journal
+// when each entry was written. The server holds an entry if it has a marker that was written at
+// least `settle` later. All times are seconds since 1970, by the gateway's clock.
+class Markers {
+ public:
+  Markers(const RemoteServer& query, const EngineUser& user, Duration settle);
+  ~Markers() { save(); }
+  Markers(const Markers&) = delete;
+
+  // Returns whether the server has lost writes. Call it first, and before each new marker.
+  Result<bool> check(std::int64_t now);
+  void marker_written(std::int64_t time) { unseen_.push_back(time); }
+  void entries_written(std::int64_t time, const Entries& entries) { journal_->add(time, entries); }
+
+  Entries held() const { return journal_->all(); }
+  Result<void> erase(const Entries& entries);
+
+ private:
+  Result<std::set<std::int64_t>> ask(const std::string& function, std::int64_t seconds,
+                                     std::int64_t until);
+  Result<void> rewind();
+  void thin_out(std::int64_t now);
+  void save() const;
+
+  RemoteServer query_;
+  const EngineUser user_;
+  const std::string path_;
+  const std::int64_t settle_;
+  // Its keys are the times of writes. Its mark is the marker up to which we have seen all markers.
+  std::optional<Journal> journal_;
+  std::deque<std::int64_t> unseen_;  // the markers after the journal's mark
+  std::int64_t saved_ = 0;
+};
+
+}  // namespace dunlin::gateway::remote_write

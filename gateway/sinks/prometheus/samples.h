@@ -1,0 +1,65 @@
+#pragma once
+
+#include <set>
+#include <span>
+
+#include "gateway/sinks/engine.h"
+
+namespace dunlin::gateway::remote_write {
+
+// Encodes the labels of a series, and leaves out empty ones.
+std::string encode_labels(const std::map<std::string_view, std::string_view>& labels);
+
+struct Sample {
+  const std::string* labels = nullptr;  // from encode_labels(); one object for each series
+  std::int64_t millis = 0;
+  double value = 0;
+  std::size_t reading = 0;  // counts the readings of a batch
+};
+// Returns the body of a request of Prometheus's remote write protocol 1.0.
+std::string encode_request(std::span<const Sample> samples);
+
+// Admits a bounded number of series, so that a device cannot exhaust the server's memory.
+class SeriesLimit {
+ public:
+  SeriesLimit(std::size_t per_device, std::size_t total) : per_device_(per_device), left_(total) {}
+  // Returns whether the series was admitted before, or is admitted now.
+  bool admit(const NodeId& device, const std::string& labels);
+
+ private:
+  const std::size_t per_device_;
+  std::size_t left_;
+  std::map<NodeId, std::set<std::size_t>> hashes_;
+};
+
+// The samples of a batch, ordered by series and time.
+class Samples {
+ public:
+  // Readings from before `late_before` get a mark. `now` and `late_before` are UTC.
+  struct Times {
+    UtcMicros now, late_before;
+  };
+  Samples(const Batch& batch, SeriesLimit& limit, Times times);
+  Samples(const Samples&) = delete;
+
+  std::span<Sample> all() { return samples_; }
+  // Counts a reading as refused, once however many of its values the server does not get.
+  void refuse(std::size_t reading, std::string_view reason);
+  Engine::Refused refused() const { return {refused_.size(), reason_}; }
+
+ private:
+  // Returns null if the series exceeds the limit. Without a field, returns the series of marks.
+  const std::string* series_of(const Block& block, const Field* field);
+  void add(const Block& block);
+
+  SeriesLimit& limit_;
+  const Times times_;
+  std::set<std::string> series_;
+  std::map<std::tuple<const void*, const void*, const Field*>, const std::string*> found_;
+  std::vector<Sample> samples_;
+  std::size_t readings_ = 0;
+  std::set<std::size_t> refused_;
+  std::string reason_;
+};
+
+}  // namespace dunlin::gateway::remote_write
