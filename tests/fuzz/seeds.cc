@@ -129,8 +129,8 @@ void write_seeds() {
   write_columns();
   write_operations();
   write_fleet();
-  for (const char* target : {"csv", "etcd", "http", "json", "line_protocol", "posted", "rule",
-                             "sensor", "time", "topic"}) {
+  for (const char* target : {"csv", "engine_answer", "etcd", "http", "json", "line_protocol",
+                             "posted", "rule", "sensor", "time", "topic"}) {
     write_text(target, source / "tests/fuzz/seeds" / (std::string(target) + ".txt"));
   }
   write_text("config", source / "agent/packaging/agent.example.toml");

@@ -1,16 +1,14 @@
 // Tests full disks and tight storage limits. A gateway acknowledges only what it has stored, agents
 // retain their readings, and dropped readings are reported.
 #include <gtest/gtest.h>
-#include <sys/mount.h>
 #include <unistd.h>
 
-#include <cerrno>
-#include <cstring>
 #include <fstream>
 
 #include "common/storage/sqlite.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fleet.h"
+#include "tests/support/small_disk.h"
 
 namespace dunlin {
 namespace {
@@ -18,51 +16,6 @@ namespace {
 using nlohmann::json;
 using test::Fleet;
 using test::Member;
-
-// A file system of a few megabytes in memory.
-class SmallDisk {
- public:
-  SmallDisk(const std::string& path, std::size_t bytes) : path_(path) {
-    std::filesystem::create_directories(path);
-    if (::mount("dunlin-test", path.c_str(), "tmpfs", 0,
-                ("size=" + std::to_string(bytes)).c_str()) != 0) {
-      refused = std::strerror(errno);
-    }
-  }
-  ~SmallDisk() {
-    if (refused.empty()) ::umount2(path_.c_str(), MNT_DETACH);
-  }
-  SmallDisk(const SmallDisk&) = delete;
-  SmallDisk& operator=(const SmallDisk&) = delete;
-
-  // Fills the file system with a file of zeros.
-  void fill() const {
-    std::ofstream file(path_ + "/ballast", std::ios::binary);
-    const std::string zeros(4096, '\0');
-    while (file.write(zeros.data(), static_cast<std::streamsize>(zeros.size())).flush()) {
-    }
-  }
-  // Leaves this many bytes free.
-  void fill_up_to(std::uintmax_t left) const {
-    std::ofstream file(path_ + "/ballast", std::ios::binary);
-    const std::string zeros(4096, '\0');
-    while (std::filesystem::space(path_).available > left + zeros.size())
-      file.write(zeros.data(), static_cast<std::streamsize>(zeros.size())).flush();
-  }
-  void empty() const { std::filesystem::remove(path_ + "/ballast"); }
-
-  std::string refused;
-
- private:
-  std::string path_;
-};
-
-#define DUNLIN_SMALL_DISK(disk, path, bytes)                                \
-  const SmallDisk disk(path, bytes);                                        \
-  if (!disk.refused.empty() && !(std::getenv("CI") && ::geteuid() == 0)) {  \
-    GTEST_SKIP() << "no file system can be mounted here: " << disk.refused; \
-  }                                                                         \
-  ASSERT_EQ(disk.refused, "")
 
 std::string fast_model(std::int64_t readings) {
   return "[[input]]\ntype = \"model\"\nstream = \"greenhouse_model\"\nseed = 7\nspeed = 0\nbatch = "

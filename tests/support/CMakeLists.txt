@@ -8,3 +8,8 @@ target_link_libraries(dunlin_test_fleet PUBLIC dunlin_test_support dunlin::query
 
 add_library(dunlin_test_etcd STATIC etcd_cluster.cc)
 target_link_libraries(dunlin_test_etcd PUBLIC dunlin_test_support nlohmann_json::nlohmann_json)
+
+# Starts ClickHouse, and the servers that take remote writes.
+add_library(dunlin_test_engines STATIC clickhouse.cc sample_server.cc)
+target_link_libraries(dunlin_test_engines PUBLIC dunlin_test_support nlohmann_json::nlohmann_json)
+target_compile_options(dunlin_test_engines PRIVATE -O0)

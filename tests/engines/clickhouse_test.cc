@@ -1,0 +1,203 @@
+#include "tests/support/clickhouse.h"
+
+#include "tests/engines/fed_by_gateway.h"
+
+namespace dunlin::test {
+namespace {
+
+using testing::HasSubstr;
+using Shape = ClickHouseServers::Shape;
+
+// Claims become permanent within the run of a test.
+const std::string kQuickSettle = "settle = \"2s\"\n";
+
+TEST(ClickHouse, TwoShardsHaveEachReadingOnceAfterKillsAndARestore) {
+  ClickHouseServers servers(Shape::two_shards, kQuickSettle);
+  DUNLIN_START_ENGINE(servers);
+  expect_exactly_once(servers);
+}
+
+TEST(ClickHouse, TwoShardsHaveEachReadingOnceAfterALongSeriesOfFaults) {
+  ClickHouseServers servers(Shape::two_shards, kQuickSettle);
+  DUNLIN_START_ENGINE(servers);
+  expect_exactly_once(servers, 12);
+}
+
+TEST(ClickHouse, TwoReplicasHaveEachReadingOnceAfterALongSeriesOfFaults) {
+  ClickHouseServers servers(Shape::two_replicas, kQuickSettle);
+  DUNLIN_START_ENGINE(servers);
+  expect_exactly_once(servers, 9);
+}
+
+class ClickHouseSink : public FedByGateway {
+ protected:
+  void start(Shape shape, const std::string& keys = kQuickSettle) {
+    servers_.emplace(shape, keys);
+    DUNLIN_START_ENGINE(*servers_);
+    start_fleet(servers_->sink_keys());
+  }
+  std::string sql(const std::string& query) const { return servers_->sql(query); }
+  std::optional<ClickHouseServers> servers_;
+};
+
+#define DUNLIN_START_CLICKHOUSE(...) \
+  start(__VA_ARGS__);                \
+  if (IsSkipped() || HasFatalFailure()) return
+
+TEST_F(ClickHouseSink, NewFieldsBecomeColumnsAndNoValueIsLost) {
+  DUNLIN_START_CLICKHOUSE(Shape::two_shards);
+  ASSERT_TRUE(
+      agent_->say("air a=1i,b=true,c=\"off\",d=-0.05,e=-9007199254740993i 1780272000123456\n"));
+  EXPECT_SOON(
+      sql("SELECT toUInt32(time), time__us, name, a, b, c, d, e__text FROM dunlin.stream_air"),
+      "1780272000\t1780272000123456\tnorth\t1\t1\toff\t-0.05\t-9007199254740993");
+  ASSERT_TRUE(agent_->say("air a=1.5,b=7i,c=3i,d=\"n/a\",f=2i 1782864000000000\n"));
+  EXPECT_SOON(servers_->sql(
+                  "SELECT a, b, c, c__text, d, d__text, f FROM dunlin.stream_air ORDER BY time", 1),
+              "1\t1\t\\N\toff\t-0.05\t\\N\t\\N\n1.5\t7\t3\t\\N\t\\N\tn/a\t2");
+  EXPECT_EQ(sql("SELECT engine, sorting_key FROM system.tables WHERE name = 'stream_air__local'"),
+            "ReplicatedReplacingMergeTree\tnode, epoch, track, seq, row");
+
+  // These names and times are hostile, and the servers must still start afterwards.
+  nlohmann::json rows = {{-100'000'000'000'000'000, 1, std::string("a\tb\0'", 5), 2, 3, 4, 21.5}};
+  for (std::int64_t month = 1; month <= 400; ++month)
+    rows.push_back({month * 31 * kUtcDay, nullptr, nullptr, nullptr, nullptr, nullptr, nullptr});
+  post({{"stream", "b-" + std::string(90, 'x')},
+        {"columns", {"time", "seq", std::string(60, 'L'), "not", "1", "_part", "t"}},
+        {"units", {{"t", "Cel'"}}},
+        {"rows", rows}});
+  EXPECT_SOON(sql("SELECT field FROM dunlin.dunlin_fields WHERE unit = 'Cel\\''"), "t");
+  const std::string place = sql("SELECT place FROM dunlin.dunlin_fields WHERE length(field) = 60");
+  const std::string table = "dunlin.`" + place.substr(0, place.find('.')) + "`";
+  servers_->kill(0);
+  DUNLIN_ASSERT_OK(servers_->start());
+  EXPECT_SOON(sql("SELECT time__us, seq__field, " + place.substr(place.find('.') + 1) +
+                  ", field__not__, field__1__, field___part__ FROM " + table + " WHERE t > 0"),
+              "-100000000000000000\t1\ta\\tb\\0\\'\t2\t3\t4");
+  EXPECT_EQ(sql("SELECT count() FROM " + table), "401");
+  EXPECT_EQ(sql("SELECT uniqExact(partition) FROM system.parts WHERE table LIKE 'stream_b%' AND "
+                "partition != '0'"),
+            "0");
+}
+
+TEST_F(ClickHouseSink, SharesDevicesAmongShardsAndGatewaysAndRefillsARestoredShard) {
+  DUNLIN_START_CLICKHOUSE(Shape::two_shards);
+  Member& second = fleet_->add_gateway({.name = "second", .more = sink_section(*servers_)});
+  for (int i = 0; i < 19; ++i) fleet_->add_agent("device-" + std::to_string(i));
+  DUNLIN_ASSERT_OK(fleet_->start());
+  ASSERT_TRUE(await_metric("gateways", 2) &&
+              eventually([&] { return sink_metric(second, "gateways") == 2; }));
+  int n = 0;
+  const auto each_counts = [&] {
+    for (const auto& agent : fleet_->agents()) count(n, n + 5, agent.get()), n += 5;
+    return await_numbers(*servers_, n);
+  };
+  ASSERT_EQ(each_counts(), "");
+  const auto sent = [](const Member& gateway) { return sink_metric(gateway, "readings_total"); };
+  EXPECT_TRUE(eventually([&] { return sent(*gateway_) > 0 && sent(second) > 0; }));
+  const std::string devices = "SELECT uniqExact(node) FROM dunlin.stream_air__local";
+  const int on_first = std::stoi(sql(devices)), on_second = std::stoi(servers_->sql(devices, 1));
+  EXPECT_TRUE(on_first > 0 && on_second > 0 && on_first + on_second == 20);
+
+  // The gateways talk to the first server, so they lose no connection.
+  DUNLIN_ASSERT_OK(servers_->backup_shard(1));
+  ASSERT_EQ(each_counts(), "");
+  EXPECT_SOON(sql("SELECT count() FROM (SELECT sum(step) AS s FROM dunlin.dunlin_cursors__all "
+                  "GROUP BY node, track, written, seq HAVING s != 0 AND written != 0)"),
+              "0");
+  DUNLIN_ASSERT_OK(servers_->restore_shard(1));
+  EXPECT_TRUE(await_log("sink_rewound"));
+  EXPECT_EQ(await_numbers(*servers_, n), "");
+
+  second.kill();
+  EXPECT_EQ(each_counts(), "");
+  second.configure([&](auto& options) { options.more += "streams = \"air\"\n"; });
+  DUNLIN_ASSERT_OK(second.start());
+  EXPECT_TRUE(await_log("use the same filter", &second));
+}
+
+TEST_F(ClickHouseSink, GoesOnWithoutOneReplicaAndGivesItTheNewTablesLater) {
+  DUNLIN_START_CLICKHOUSE(Shape::two_replicas);
+  ASSERT_TRUE(await_metric("up", 1));
+  servers_->kill(0);
+  count(0, 10);
+  EXPECT_SOON(servers_->sql("SELECT count() FROM dunlin.stream_air", 1), "10");
+  DUNLIN_ASSERT_OK(servers_->start());
+  servers_->kill(1);
+  DUNLIN_ASSERT_OK(servers_->start());
+  count(10, 20);
+  EXPECT_SOON(sql("SELECT count() FROM dunlin.stream_air__local FINAL"), "20");
+}
+
+// A power cut may keep the files of the cursors and lose those of the readings.
+TEST_F(ClickHouseSink, SendsRecentReadingsAgainAfterACrashThatKeptTheirCursors) {
+  DUNLIN_START_CLICKHOUSE(Shape::single, "");
+  count(0, 10);
+  ASSERT_TRUE(await_metric("readings_total", 10));
+  ASSERT_EQ(sql("TRUNCATE TABLE dunlin.stream_air__local"), "");
+  gateway_->kill();
+  servers_->kill(0);
+  DUNLIN_ASSERT_OK(servers_->start());
+  DUNLIN_ASSERT_OK(gateway_->start());
+  EXPECT_EQ(await_numbers(*servers_, 10), "");
+}
+
+TEST_F(ClickHouseSink, CopiesTablesAndFindsAndMendsMissingRows) {
+  DUNLIN_START_CLICKHOUSE(Shape::two_shards);
+  for (const char* change :
+       {"CREATE TABLE stock(item TEXT PRIMARY KEY, amount INTEGER, photo BLOB)",
+        "INSERT INTO stock VALUES('fuse', 3, x'4100'), ('wire', NULL, NULL)"})
+    ASSERT_EQ(gateway_->dunlin({"sql", change}).code, 0);
+  EXPECT_SOON(sql("SELECT * FROM dunlin.table_stock ORDER BY item"),
+              "fuse\t3\tA\\0\nwire\t\\N\t\\N");
+  ASSERT_EQ(gateway_->dunlin({"sql", "DELETE FROM stock WHERE item = 'fuse'"}).code, 0);
+  EXPECT_SOON(servers_->sql("SELECT item FROM dunlin.table_stock", 1), "wire");
+
+  count(0, 50);
+  ASSERT_TRUE(await_metric("readings_total", 50));
+  for (const std::size_t server : {0U, 1U})
+    servers_->sql("ALTER TABLE dunlin.stream_air__local DELETE WHERE assumeNotNull(n) < 7", server);
+  EXPECT_SOON(sql("SELECT count() FROM dunlin.stream_air"), "43");
+  EXPECT_THAT(gateway_->dunlin({"sink", "check"}).text, HasSubstr("7 delivered readings are gone"));
+  EXPECT_EQ(gateway_->dunlin({"sink", "replay", "--from", "1d", "--again"}).code, 0);
+  ASSERT_TRUE(await_metric("readings_total", 100));
+  EXPECT_EQ(await_numbers(*servers_, 50), "");
+  EXPECT_THAT(gateway_->dunlin({"sink", "check"}).text, HasSubstr("each of the 50 delivered"));
+}
+
+TEST_F(ClickHouseSink, AnswersForReadingsThatTheGatewayLacks) {
+  DUNLIN_START_CLICKHOUSE(Shape::two_shards);
+  ASSERT_TRUE(agent_->say("air n=100i\n"));
+  ASSERT_TRUE(await_metric("readings_total", 1));
+  // Each of these two readings is there twice.
+  const std::string row = "(1780272000, 1780272000000001, '" + agent_->node() + "', 'north', ";
+  for (int twice = 0; twice < 2; ++twice) {
+    ASSERT_EQ(
+        sql("INSERT INTO dunlin.stream_air__local (time, time__us, node, name, seq, n) VALUES " +
+            row + "1, 1), " + row + "2, 4)"),
+        "");
+  }
+  EXPECT_THAT(
+      gateway_
+          ->get("/v1/series?stream=air&field=n&bucket=1h&from=2026-06-01&to=2026-06-02&format=csv")
+          .body,
+      HasSubstr("1780272000000000," + agent_->node() + ",north,n,2,2.5,1.0,4.0"));
+}
+
+TEST_F(ClickHouseSink, ExplainsAWrongPasswordAndAnIncompleteListOfServers) {
+  DUNLIN_START_CLICKHOUSE(Shape::two_shards);
+  const auto restart_with = [&](std::string keys, const std::string& from, const std::string& to) {
+    gateway_->kill();
+    keys.replace(keys.find(from), from.size(), to);
+    gateway_->configure([&](auto& options) { options.more = keys; });
+    DUNLIN_ASSERT_OK(gateway_->start());
+  };
+  restart_with(sink_section(*servers_), "\"dunlin\"", "\"default\"");
+  EXPECT_TRUE(await_log("check username, password_file"));
+  EXPECT_THAT(gateway_->log(), testing::Not(HasSubstr(ClickHouseServers::kPassword)));
+  restart_with(sink_section(*servers_), "\", ", "\"] # ");
+  EXPECT_TRUE(await_log("has 2 servers"));
+}
+
+}  // namespace
+}  // namespace dunlin::test

@@ -1,0 +1,158 @@
+#include <fcntl.h>
+#include <sys/file.h>
+
+#include "common/base/file_descriptor.h"
+#include "tests/engines/fed_by_gateway.h"
+#include "tests/support/small_disk.h"
+#include "tests/support/snapshot.h"
+
+namespace dunlin::test {
+namespace {
+
+// The folder that a sink of the type `files` fills.
+class FileFolder final : public EngineServer {
+ public:
+  std::string sink_keys() const override {
+    return "type = \"files\"\ninterval = \"50ms\"\nfolder = \"" + path + "\"\n";
+  }
+  Result<void> start() override { return {}; }
+  void kill(std::uint64_t) override {}
+  Result<void> backup() override {
+    const FileDescriptor locked = lock();
+    return copy_snapshot(path, folder_.file("backup"));
+  }
+  Result<void> restore() override {
+    const FileDescriptor locked = lock();
+    const std::string printed =
+        sh("rm -r stream_* .dunlin/cursors && cp -a ../backup/stream_* . && "
+           "cp -a ../backup/.dunlin/cursors ../backup/.dunlin/feeder-* .dunlin");
+    return printed.empty() ? Result<void>() : Error{Errc::io, printed};
+  }
+  Result<std::vector<std::int64_t>> numbers() override {
+    const std::string printed = sh("zcat stream_air/* | grep -v ^time | cut -d, -f3");
+    std::istringstream lines(printed);
+    std::vector<std::int64_t> numbers;
+    for (std::int64_t n = 0; lines >> n;) numbers.push_back(n);
+    if (!lines.eof()) return {Errc::io, printed};
+    return numbers;
+  }
+
+  // Runs commands in the folder, and returns their output and errors.
+  std::string sh(const std::string& commands) const {
+    const std::string output = folder_.write("output", "");
+    run_program({.program = "bash",
+                 .args = {"-c", "cd " + path + " && " + commands},
+                 .output_file = output});
+    std::ostringstream text;
+    text << std::ifstream(output).rdbuf();
+    return text.str();
+  }
+
+ private:
+  FileDescriptor lock() const {
+    FileDescriptor file(::open((path + "/.dunlin/lock").c_str(), O_RDWR | O_CLOEXEC));
+    EXPECT_EQ(::flock(file.get(), LOCK_EX), 0);
+    return file;
+  }
+  TempDir folder_;
+
+ public:
+  const std::string path = folder_.file("files");
+};
+
+TEST(Files, HaveEachReadingOnceAfterKillsAndARestore) {
+  FileFolder folder;
+  expect_exactly_once(folder, 6);
+}
+
+class FilesSink : public FedByGateway {
+ protected:
+  std::string exported(const std::string& options) const {
+    return folder_.sh(built_program("dunlin") + " export air --data-dir " + gateway_->data_dir() +
+                      " " + options);
+  }
+  FileFolder folder_;
+};
+
+TEST_F(FilesSink, WritesWhatExportPrintsIntoTheFileOfEachDay) {
+  start_fleet(folder_.sink_keys());
+  ASSERT_TRUE(agent_->say("air t=21.5,note=\"a \\\"b\\\", c\",ok=true 1780358400000001\n"));
+  ASSERT_TRUE(await_metric("readings_total", 1));
+  ASSERT_TRUE(
+      agent_->say("air t=1.5 1780272000000000\nair t=2.5 1780358401000000\n"
+                  "../air t=4.5 1780272000000000\n"));
+  post({{"stream", "air"}, {"columns", {"time", "t"}}, {"rows", {{5, 3.5}}}});
+  ASSERT_TRUE(await_metric("readings_total", 5));
+  EXPECT_EQ(folder_.sh("ls stream_air; ls | wc -l"),
+            "2026-06-01.csv.gz\n2026-06-02.csv.gz\nundated.csv.gz\n2\n");
+  const std::string day =
+      "time,name,t,note,ok\r\n"
+      "2026-06-02T00:00:00.000001Z,north,21.5,\"a \"\"b\"\", c\",1\r\n"
+      "2026-06-02T00:00:01.000000Z,north,2.5,,\r\n";
+  EXPECT_EQ(folder_.sh("zcat stream_air/2026-06-02.csv.gz"), day);
+  EXPECT_EQ(exported("--from 2026-06-02 --compression gzip | zcat"), day);
+
+  ASSERT_TRUE(agent_->say("air wind=7i 1780358402000000\n"));
+  EXPECT_SOON(folder_.sh("zcat stream_air/2026-06-02_2.csv.gz"),
+              "time,name,t,note,ok,wind\r\n2026-06-02T00:00:02.000000Z,north,,,,7\r\n");
+  for (const char* change : {"CREATE TABLE stock(item TEXT PRIMARY KEY, amount INTEGER)",
+                             "INSERT INTO stock VALUES('fuse', 3)"})
+    ASSERT_EQ(gateway_->dunlin({"sql", change}).code, 0);
+  EXPECT_SOON(folder_.sh("zcat table_stock.csv.gz"), "item,amount\r\nfuse,3\r\n");
+}
+
+TEST_F(FilesSink, WritesLineProtocolWithZstdIntoItsOwnFolder) {
+  start_fleet("type = \"files\"\ninterval = \"50ms\"\nformat = \"line\"\ncompression = \"zstd\"\n");
+  const std::string first = "air,name=north n=1i,ok=true 1780272000000000000\n",
+                    second = "air,name=north note=\"x\" 1780272001000000000\n";
+  ASSERT_TRUE(agent_->say("air n=1i,ok=true 1780272000000000\n"));
+  ASSERT_TRUE(await_metric("readings_total", 1));
+  ASSERT_TRUE(agent_->say("air note=\"x\" 1780272001000000\n"));
+  std::filesystem::create_directory(folder_.path);
+  EXPECT_SOON(folder_.sh("zstdcat " + gateway_->data_dir() +
+                         "/sinks/store/files/stream_air/2026-06-01.lp.zst"),
+              first + second);
+  EXPECT_EQ(exported("--format line --compression zstd | zstdcat"), first + second);
+}
+
+TEST_F(FilesSink, UndoesAWriteThatAKillInterrupted) {
+  start_fleet(folder_.sink_keys());
+  count(0, 10);
+  ASSERT_TRUE(await_metric("readings_total", 10));
+  // A lease on the next file of cursors stops the gateway just before it commits.
+  ::signal(SIGIO, SIG_IGN);
+  FileDescriptor leased(::open((folder_.path + "/.dunlin/cursors.new").c_str(),
+                               O_RDONLY | O_CREAT | O_CLOEXEC, 0644));
+  ASSERT_EQ(::fcntl(leased.get(), F_SETLEASE, F_RDLCK), 0);
+  count(10, 20);
+  ASSERT_TRUE(eventually([&] { return ::fcntl(leased.get(), F_GETLEASE) == F_UNLCK; }));
+  gateway_->kill();
+  leased.reset();
+  ASSERT_GT(folder_.numbers()->size(), 10U);
+  // The last bytes may not have reached the file.
+  ASSERT_EQ(folder_.sh("truncate -s -3 $(ls stream_air/* | tail -n 1)"), "");
+  DUNLIN_ASSERT_OK(gateway_->start());
+  ASSERT_TRUE(await_metric("readings_total", 10));
+  EXPECT_EQ(await_numbers(folder_, 20), "");
+}
+
+TEST_F(FilesSink, StaysReadableOnAFullDiskAndGoesOnAfterwards) {
+  DUNLIN_SMALL_DISK(disk, folder_.path, 256 * 1024);
+  start_fleet(folder_.sink_keys());
+  count(0, 10);
+  ASSERT_TRUE(await_metric("readings_total", 10));
+  // With each further free page, the write fails at a later step.
+  disk.fill();
+  count(10, 3000);
+  for (int page = 0; page < 3; ++page) {
+    ASSERT_TRUE(await_metric("failures_total", sink_metric(*gateway_, "failures_total") + 1));
+    EXPECT_EQ(folder_.sh("flock .dunlin/lock gzip -t stream_air/* && truncate -s -4096 ballast"),
+              "");
+  }
+  EXPECT_TRUE(await_log("No space left"));
+  disk.empty();
+  EXPECT_EQ(await_numbers(folder_, 3000), "");
+}
+
+}  // namespace
+}  // namespace dunlin::test

@@ -1,0 +1,124 @@
+#include "tests/engines/fed_by_gateway.h"
+#include "tests/support/sample_server.h"
+
+namespace dunlin::test {
+namespace {
+
+void expect_samples_once(const std::string& program, int rounds) {
+  SampleServer server(
+      {program, program == "prometheus" ? "settle = \"2s\"\n" : "settle = \"20s\"\n"});
+  DUNLIN_START_ENGINE(server);
+  expect_exactly_once(server, rounds);
+}
+
+TEST(RemoteWrite, PrometheusHasEachSampleOnceAfterKillsAndARestore) {
+  expect_samples_once("prometheus", 3);
+}
+
+TEST(RemoteWrite, VictoriaMetricsHasEachSampleOnceAfterKillsAndARestore) {
+  expect_samples_once("victoria-metrics", 3);
+}
+
+TEST(RemoteWrite, PrometheusHasEachSampleOnceAfterALongSeriesOfFaults) {
+  expect_samples_once("prometheus", 18);
+}
+
+TEST(RemoteWrite, VictoriaMetricsHasEachSampleOnceAfterALongSeriesOfFaults) {
+  expect_samples_once("victoria-metrics", 12);
+}
+
+class RemoteWriteSink : public FedByGateway {
+ protected:
+  // Returns the values of all series of a selector, with a space after each.
+  std::string values(const std::string& selector) const {
+    std::string text;
+    for (const nlohmann::json& series : server_.series(selector))
+      for (const nlohmann::json& sample : series["values"])
+        text += sample[1].get<std::string>() + " ";
+    return text;
+  }
+  std::string at(std::int64_t seconds) const {
+    return " " + std::to_string(hour_ago_ + 3600 + seconds) + "000000\n";
+  }
+  SampleServer server_{{"prometheus", "settle = \"2s\"\n"}};
+};
+
+TEST_F(RemoteWriteSink, LabelsSeriesAndMarksLateReadingsBesideThem) {
+  DUNLIN_START_ENGINE(server_);
+  start_fleet(server_.sink_keys());
+  post({{"stream", "air"},
+        {"columns", {"time", "t", "door", "note"}},
+        {"units", {{"t", "Cel"}}},
+        {"rows",
+         {{(hour_ago_ + 3600) * 1'000'000, 21.5, true, "text"},
+          {hour_ago_ * 1'000'000, -3.25, nullptr, nullptr}}}});
+  EXPECT_SOON(values("dunlin_reading{field='t'}"), "-3.25 21.5 ");
+  EXPECT_EQ(server_.series("dunlin_reading{field='t'}")[0]["metric"],
+            nlohmann::json({{"__name__", "dunlin_reading"},
+                            {"field", "t"},
+                            {"name", "north"},
+                            {"node", agent_->node()},
+                            {"stream", "air"},
+                            {"unit", "Cel"}}));
+  EXPECT_EQ(values("dunlin_reading{field!='t'}"), "1 ");
+  EXPECT_EQ(server_.series("dunlin_reading_late")[0]["values"],
+            nlohmann::json::array({{hour_ago_, "1"}}));
+}
+
+TEST_F(RemoteWriteSink, RefusesOnlyTheBadSamplesAndBoundsTheSeriesOfADevice) {
+  DUNLIN_START_ENGINE(server_);
+  start_fleet(server_.sink_keys() + "series_per_device = 4\n");
+  ASSERT_TRUE(agent_->say("air n=0i" + at(0)));
+  ASSERT_TRUE(await_metric("readings_total", 1));
+  // Of these, 300 are too old, one is in the future, and one has the time of another value.
+  std::string lines = "air n=1i" + at(-600) + "air n=-1i" + at(3600);
+  for (int i = 0; i < 300; ++i) lines += "air n=-1i" + at(-2 * 86'400 - i);
+  ASSERT_TRUE(agent_->say(lines + "air n=2i" + at(1) + "air n=-1i" + at(1)));
+  EXPECT_TRUE(await_metric("refused_readings_total", 302));
+  EXPECT_SOON(values("dunlin_reading"), "1 0 2 ");
+
+  for (int i = 0; i < 10; ++i) ASSERT_TRUE(agent_->say("flood" + std::to_string(i) + " x=7i\n"));
+  ASSERT_TRUE(agent_->say("air n=3i" + at(2)));
+  EXPECT_SOON(values("dunlin_reading"), "1 0 2 3 7 7 ");
+  EXPECT_TRUE(await_metric("refused_readings_total", 310));
+  EXPECT_EQ(sink_metric(*gateway_, "refused_readings_total"), 310);
+}
+
+TEST_F(RemoteWriteSink, OldReadingsWaitUntilPrometheusTakesSamplesOutOfOrder) {
+  server_.options.window = "0s";
+  DUNLIN_START_ENGINE(server_);
+  start_fleet(server_.sink_keys());
+  ASSERT_TRUE(await_metric("up", 1));
+  ASSERT_TRUE(agent_->say("air n=0i" + at(-7200)));
+  EXPECT_TRUE(await_log("set storage.tsdb.out_of_order_time_window"));
+  server_.kill(0), gateway_->kill();
+  server_.options.window = "1d";
+  DUNLIN_ASSERT_OK(server_.start());
+  DUNLIN_ASSERT_OK(gateway_->start());
+  EXPECT_EQ(await_numbers(server_, 1), "");
+}
+
+TEST_F(RemoteWriteSink, SendsOnlyWhatARestoreLostAlsoWithoutSeeingAnError) {
+  DUNLIN_START_ENGINE(server_);
+  start_fleet(server_.sink_keys());
+  const auto markers_pass = [&] {
+    const auto markers = [&] {
+      return std::ranges::count(values("dunlin_sink_marker_seconds"), ' ');
+    };
+    return eventually([&, enough = markers() + 10] { return markers() >= enough; },
+                      std::chrono::seconds(60));
+  };
+  count(0, 100);
+  ASSERT_TRUE(await_metric("readings_total", 100) && markers_pass());
+  DUNLIN_ASSERT_OK(server_.backup());
+  count(100, 110);
+  ASSERT_TRUE(await_metric("readings_total", 110) && markers_pass());
+  gateway_->process().kill(SIGSTOP);
+  DUNLIN_ASSERT_OK(server_.restore());
+  gateway_->process().kill(SIGCONT);
+  EXPECT_EQ(await_numbers(server_, 110), "");
+  EXPECT_SOON(std::to_string(std::lround(sink_metric(*gateway_, "readings_total"))), "120");
+}
+
+}  // namespace
+}  // namespace dunlin::test
