@@ -70,7 +70,7 @@ Result<int> check_one_sink(const NodeArguments& asked, SinkArguments given) {
   };
   std::puts("");
   if (counted && sums["missing"] + sums["surplus"] == 0)
-    std::printf("The engine has each of the %lld delivered readings once.\n",
+    std::printf("The engine has as many rows as the %lld delivered readings.\n",
                 static_cast<long long>(sums["delivered"]));
   if (!counted)
     std::puts(

@@ -63,7 +63,7 @@ Result<query::Reader::Span> range_of(query::Reader& reader, const http::Request&
   query::Reader::Span range;
   if (!from || !to) {
     DUNLIN_ASSIGN(const auto all, reader.span_of(stream));
-    range = all.value_or(range);
+    range = all.value_or(query::Reader::Span{0, from ? utc_now() : 0});
   }
   if (from) {
     DUNLIN_ASSIGN(range.first, query::time_of(reader, *from));

@@ -91,6 +91,13 @@ Result<UtcMicros> complete_since(Reader& reader) {
     if (const auto* time = std::get_if<std::int64_t>(&found.rows[0][0]))
       earliest = std::min(earliest, *time);
     if (const auto* time = std::get_if<std::int64_t>(&found.rows[0][1])) cut = std::max(cut, *time);
+    // A log that retention has emptied ended before the oldest stored segment arrived.
+    DUNLIN_ASSIGN(
+        const Table oldest,
+        reader.query("SELECT ifnull((SELECT time_max FROM " + schema +
+                     ".segments WHERE time_max >= time_min ORDER BY id LIMIT 1), now()) FROM " +
+                     schema + ".logs WHERE segments = 0 AND track NOT IN (0, 2) LIMIT 1"));
+    if (!oldest.rows.empty()) cut = std::max(cut, std::get<std::int64_t>(oldest.rows[0][0]));
   }
   return std::max(earliest, cut);
 }

@@ -374,6 +374,16 @@ void Disk::retire(const Held& here, const Held& all, std::uint64_t room) {
     if (found.ok()) std::move(found->begin(), found->end(), std::back_inserter(due));
     if (!found.ok()) log::warn("retention_failed", {{"error", found.error().message()}});
   };
+  const auto may_expire = [&](const LogId& log, const Interval& entries) {
+    return !options_.may_expire || options_.may_expire(log, entries);
+  };
+  const auto add_expired = [&](Result<std::vector<OldSegment>> found) {
+    if (found.ok())
+      std::erase_if(*found, [&](const OldSegment& old) {
+        return !may_expire(old.release.log, old.release.interval);
+      });
+    add(std::move(found));
+  };
   const auto ask = [&](Retire::Reason reason) {
     if (due.empty()) return false;
     return reply_(Retire{std::exchange(due, {}), reason}), true;
@@ -382,20 +392,21 @@ void Disk::retire(const Held& here, const Held& all, std::uint64_t room) {
   ask(Retire::Reason::restated);
   for (const LogId& id : store_->logs()) {
     const auto age = options_.retain_age.find(id.track);
-    if (age != options_.retain_age.end()) add(store_->held_for(id, age->second));
+    if (age == options_.retain_age.end()) continue;
+    // While the log's first entry must stay, spare the disk the search for old segments.
+    const std::vector<LogState::Run>& runs = store_->state(id)->runs();
+    if (!runs.empty() && may_expire(id, {runs[0].first, runs[0].first}))
+      add_expired(store_->held_for(id, age->second));
   }
-  std::erase_if(due, [&](const OldSegment& old) {
-    return options_.may_expire && !options_.may_expire(old.release.log, old.release.interval);
-  });
   const bool aged = ask(Retire::Reason::age);
   for (const auto& [track, bound] : options_.retain_track_bytes) {
-    add(store_->overtaken(track));
+    add_expired(store_->overtaken(track));
     const std::uint64_t bytes = bytes_of(all, track);
     if (const std::uint64_t excess = excess_of(bytes, bound); !aged && excess > 0)
       add(store_->first_arrived(share_of(excess, bytes_of(here, track), bytes), track));
   }
   if (options_.retain_bytes > 0) {
-    add(store_->overtaken());
+    add_expired(store_->overtaken());
     const std::uint64_t excess = excess_of(all.bytes, options_.retain_bytes);
     if (!aged && excess > 0) add(store_->first_arrived(share_of(excess, here.bytes, all.bytes)));
   }

@@ -40,19 +40,26 @@ const Engine::Feeder* Backlog::owner_of(std::string_view name) const {
   return owner;
 }
 
+// Returns the entries that another branch may have replaced, and that we can send again.
+IntervalSet Backlog::replaced(const Log& log) {
+  return without(without(entries_after(log.stored.feed.rollbacks.kept), entries_after(log.highest)),
+                 log.stored.released);
+}
+
 void Backlog::stored(const StoredLog& stored, bool live, Instant now) {
   Log& log = log_of(stored.feed.log);
   Progress& progress = log.progress;
-  const storage::Rollbacks& rollbacks = stored.feed.rollbacks;
-  // Another branch has replaced the log's newest entries. Deleted entries cannot be sent again.
-  if (std::exchange(progress.rollbacks, rollbacks.times) != rollbacks.times) {
-    const IntervalSet replaced = without(entries_after(rollbacks.kept), stored.released);
-    progress.to_erase.insert(replaced);
-    progress.skipped.erase(replaced);
-  }
-  progress.to_erase.insert(both(entries_after(stored.last), progress.taken));
   const IntervalSet gained = without(stored.held, log.stored.held);
   log.stored = stored;
+  if (log.highest == 0) log.highest = progress.taken.last().value_or(0);
+  const std::uint64_t rollbacks = stored.feed.rollbacks.times;
+  if (std::exchange(progress.rollbacks, rollbacks) != rollbacks) {
+    progress.to_erase.insert(replaced(log));
+    progress.skipped.erase(replaced(log));
+  }
+  log.highest = std::max(log.highest, stored.held.last().value_or(0));
+  progress.to_erase.erase(stored.released);  // the engine has the only copy now
+  progress.to_erase.insert(both(entries_after(stored.last), progress.taken));
   if (gained.empty() || !log.ours()) return;
   if (live) log.live.insert(gained);
   queue(live ? Lane::live : Lane::backlog).logs.insert(stored.feed.log);
@@ -75,15 +82,21 @@ bool Backlog::set_others(std::vector<Engine::Feeder> others) {
 }
 
 void Backlog::set_cursors(const Entries& cursors, const std::vector<LogId>& logs) {
-  if (logs.empty())
-    for (auto& [id, log] : logs_) log.progress.taken = {};
-  for (const LogId& id : logs) log_of(id).progress.taken = {};
-  for (const auto& [id, taken] : cursors) {
-    Progress& progress = log_of(id).progress;
+  const auto set = [&](const LogId& id, Log& log) {
+    const auto found = cursors.find(id);
+    const IntervalSet taken = found == cursors.end() ? IntervalSet() : found->second;
+    Progress& progress = log.progress;
+    // A restored backup may have brought back rows of a branch that has lost since.
+    if (progress.rollbacks > 0 && !without(progress.taken, taken).empty())
+      progress.to_erase.insert(both(replaced(log), taken));
     progress.taken = taken;
     // Another gateway may have sent what we skipped. If the engine loses that, we send it again.
     progress.skipped.erase(taken);
-  }
+  };
+  for (const LogId& id : logs) set(id, log_of(id));
+  if (!logs.empty()) return;
+  for (const auto& [id, taken] : cursors) log_of(id);
+  for (auto& [id, log] : logs_) set(id, log);
 }
 
 void Backlog::delivered(const Entries& entries) {
@@ -98,10 +111,14 @@ void Backlog::delivered(const Entries& entries) {
   }
 }
 
-Entries Backlog::to_erase() const {
+Entries Backlog::to_erase(std::size_t logs_max) {
   Entries entries;
-  for (const auto& [id, log] : logs_)
-    if (!log.progress.to_erase.empty()) entries[id] = log.progress.to_erase;
+  auto next = logs_.upper_bound(erased_last_);
+  for (std::size_t i = 0; i < logs_.size() && entries.size() < logs_max; ++i, ++next) {
+    if (next == logs_.end()) next = logs_.begin();
+    const IntervalSet& invalid = next->second.progress.to_erase;
+    if (!invalid.empty()) entries[erased_last_ = next->first] = invalid;
+  }
   return entries;
 }
 
@@ -112,15 +129,16 @@ void Backlog::erased(const Entries& entries) {
   }
 }
 
-void Backlog::set_aside(const LogId& id, const IntervalSet& entries, Instant now) {
+void Backlog::set_aside(const LogId& id, const IntervalSet& entries, bool refused, Instant now) {
   Log& log = log_of(id);
+  log.refused = refused || (log.refused && !log.aside.empty());
   log.aside.insert(entries);
   if (!log.aside.empty() && !log.aside_since) log.aside_since = now;
 }
 
-void Backlog::retry() {
+void Backlog::retry(bool refused_too) {
   for (auto& [id, log] : logs_) {
-    if (log.aside.empty()) continue;
+    if (log.aside.empty() || (log.refused && !refused_too)) continue;
     log.live.insert(std::exchange(log.aside, {}));
     queue(Lane::live).logs.insert(id);
   }
@@ -130,21 +148,20 @@ std::uint64_t Backlog::replay(const Entries& entries, bool again) {
   std::uint64_t count = 0;
   for (const auto& [id, asked] : entries) {
     Progress& progress = log_of(id).progress;
-    IntervalSet added = both(asked, progress.skipped);
-    if (again) {
-      progress.to_erase.insert(both(asked, progress.taken));
-      added.insert(both(asked, progress.taken));
-    }
+    const IntervalSet added = both(asked, progress.skipped);
     progress.skipped.erase(added);
     progress.replayed.insert(added);
-    count += added.count();
+    // Erased entries join the backlog, which is faster, because we then hold their only copy.
+    const IntervalSet erased = again ? both(asked, progress.taken) : IntervalSet();
+    progress.to_erase.insert(erased);
+    count += added.count() + erased.count();
     queue(Lane::replay).logs.insert(id);
   }
   return count;
 }
 
 IntervalSet Backlog::wanted(const Log& log, Lane lane) {
-  if (!log.ours()) return {};
+  if (!log.ours() && lane != Lane::replay) return {};
   const Progress& progress = log.progress;
   const IntervalSet ready =
       without(without(progress.undelivered(log.stored.held), progress.to_erase), log.aside);
@@ -187,7 +204,7 @@ void Backlog::verified(const std::vector<LogId>& logs, Instant now) {
     Log& log = log_of(id);
     if (!log.ours() && !log.owner->behind && !log.progress.undelivered(log.offered).empty())
       log.adopted_until = now + kAdoptFor;
-    log.offered = log.progress.undelivered(log.stored.held);
+    log.offered = without(log.progress.undelivered(log.stored.held), log.progress.replayed);
     log.lacking = log.progress.undelivered(log.stored.released);
     log.offered_at = now;
   }
@@ -201,6 +218,10 @@ Backlog::Totals Backlog::review(Instant now) {
     if (log.aside_since && now - *log.aside_since >= kSetAsideFor)
       log.overdue.insert(std::exchange(log.aside, {}));
     if (log.aside.empty() && log.live.empty()) log.aside_since.reset();
+    if (log.stored.excluded) {
+      if (!wanted(log, Lane::backlog).empty()) queue(Lane::backlog).logs.insert(id);
+      continue;
+    }
     totals.skipped +=
         progress.skipped.empty() ? 0 : both(log.stored.held, progress.skipped).count();
     // While another gateway owns a log, our copy of its cursor is some seconds old.
@@ -226,6 +247,7 @@ Backlog::Totals Backlog::review(Instant now) {
 bool Backlog::is_settled(const LogId& log, const Interval& entries) const {
   const auto found = logs_.find(log);
   if (found == logs_.end()) return false;
+  if (found->second.stored.excluded) return true;
   IntervalSet asked;
   asked.insert(entries);
   asked.erase(entries_after(found->second.stored.last));

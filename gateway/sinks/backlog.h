@@ -32,9 +32,11 @@ class Backlog {
   void erased(const Entries& entries);
   // Another gateway delivered entries of this log first, so we stop sending for its owner.
   void collided(const LogId& log) { logs_.at(log).adopted_until = {}; }
-  // Keeps entries out of the next batches, until retry() or for kSetAsideFor.
-  void set_aside(const LogId& log, const IntervalSet& entries, Instant now);
-  void retry();
+  // Keeps entries out of the next batches for kSetAsideFor. `refused` says that the engine
+  // objected to them; otherwise they lack their time or their stream.
+  void set_aside(const LogId& log, const IntervalSet& entries, bool refused, Instant now);
+  // Ends the wait of entries that were set aside; for refused ones only with `refused_too`.
+  void retry(bool refused_too);
   // Asks for entries that the sink had skipped. With `again`, also asks for those that the engine
   // has. Returns how many entries the sink will send because of this call.
   std::uint64_t replay(const Entries& entries, bool again);
@@ -47,7 +49,8 @@ class Backlog {
   bool has_work(Lane lane) const { return !lanes_[static_cast<std::size_t>(lane)].logs.empty(); }
   // Puts a log back because a batch had no room for all of it. Live entries join the backlog.
   void put_back(const LogId& log, Lane lane);
-  Entries to_erase() const;
+  // Returns what the engine must erase of at most `logs_max` logs. Logs take turns.
+  Entries to_erase(std::size_t logs_max);
   // Returns whether this gateway, among all feeders, is responsible for a log or table.
   bool owns(std::string_view name) const { return owner_of(name) == nullptr; }
 
@@ -86,6 +89,8 @@ class Backlog {
     IntervalSet lacking;  // deleted entries that the engine lacked when we last asked
     std::optional<Instant> waits_since, aside_since, adopted_until;
     Instant offered_at{};
+    Seq highest = 0;       // the last entry that we have ever seen, on any branch
+    bool refused = false;  // the engine objected to entries in `aside`
     bool ours() const { return owner == nullptr || adopted_until; }
   };
   struct Queue {
@@ -94,6 +99,7 @@ class Backlog {
   };
   Log& log_of(const LogId& log);
   const Engine::Feeder* owner_of(std::string_view name) const;
+  static IntervalSet replaced(const Log& log);
   static IntervalSet wanted(const Log& log, Lane lane);
   Queue& queue(Lane lane) { return lanes_[static_cast<std::size_t>(lane)]; }
 
@@ -101,6 +107,7 @@ class Backlog {
   std::vector<Engine::Feeder> others_;  // sorted by id
   std::map<LogId, Log> logs_;
   std::array<Queue, 3> lanes_;
+  LogId erased_last_{};
 };
 
 }  // namespace dunlin::gateway

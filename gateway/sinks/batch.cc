@@ -30,12 +30,14 @@ std::string identifier(std::string_view name) {
   return fits ? std::string(name) : identifier_with_hash(name);
 }
 
+bool is_system_column(std::string_view name) {
+  constexpr std::string_view kNames[] = {"tableoid", "xmin", "xmax", "cmin", "cmax", "ctid"};
+  return std::ranges::count(kNames, name) > 0;
+}
+
 std::string column_of_field(std::string_view field) {
-  // The second line has the names that PostgreSQL keeps for itself.
-  constexpr std::string_view kTaken[] = {"time",     "node", "name", "epoch", "track", "seq",
-                                         "row",  //
-                                         "tableoid", "xmin", "xmax", "cmin",  "cmax",  "ctid"};
-  const bool taken = std::ranges::find(kTaken, field) != std::end(kTaken);
+  constexpr std::string_view kFixed[] = {"time", "node", "name", "epoch", "track", "seq", "row"};
+  const bool taken = std::ranges::count(kFixed, field) > 0 || is_system_column(field);
   return taken ? std::string(field) + "__field" : identifier(field);
 }
 

@@ -58,6 +58,8 @@ struct TableCopy {
 // Returns the name of a stream, field, table or column in an engine. It has at most 48 letters,
 // digits, '_' and '-'. A name that had to change gets a hash as its suffix, so names stay distinct.
 std::string identifier(std::string_view name);
+// Returns whether PostgreSQL keeps a column name for itself.
+bool is_system_column(std::string_view name);
 // Like identifier(), but never returns the name of a column that every table of readings has.
 std::string column_of_field(std::string_view field);
 // If a field has both numbers and texts, the texts go to a column with this suffix.

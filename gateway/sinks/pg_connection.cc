@@ -32,8 +32,9 @@ Error server_error(const PGresult* result) {
                                  " makes with CREATE SCHEMA name AUTHORIZATION user"};
   if (state == "42704" && text.find("multirange") != text.npos)
     return {Errc::unsupported, "the sink needs PostgreSQL 14 or later"};
+  if (state == "57014") return {Errc::too_large, text + "; the sink may need a longer timeout"};
   if (state == "55P03") text += "; a long query or pg_dump keeps the sink from changing a table";
-  for (const char* const data : {"0A", "22", "23", "2B", "53200", "54"})
+  for (const char* const data : {"0A", "22", "23", "2B", "42", "53200", "54"})
     if (state.starts_with(data)) return {Errc::invalid_argument, text};
   return {Errc::io, text};
 }
@@ -55,6 +56,10 @@ Result<std::unique_ptr<PgConnection>> PgConnection::open(const Parameters& param
     return made->lost();
   PQsetNoticeProcessor(
       connection, [](void*, const char*) {}, nullptr);
+  // Makes the server notice a gateway that has vanished, and release its locks.
+  DUNLIN_TRY(
+      made->run("SET tcp_keepalives_idle = 10; SET tcp_keepalives_interval = 5; SET "
+                "tcp_keepalives_count = 4"));
   return made;
 }
 
@@ -104,6 +109,15 @@ Result<PgConnection::Rows> PgConnection::results() {
   }
   if (PQtransactionStatus(connection) == PQTRANS_INERROR) DUNLIN_TRY(run("ROLLBACK"));
   return rows;
+}
+
+// The server ends a slow change before we stop waiting, so that the connection survives.
+std::string PgConnection::begin_change(const std::string& schema) const {
+  return "BEGIN; SET LOCAL lock_timeout = '2s'; SET LOCAL idle_in_transaction_session_timeout = "
+         "'10s';"
+         " SET LOCAL statement_timeout = " +
+         std::to_string(timeout_.count() / 1250) + "; SELECT pg_advisory_xact_lock(hashtext(" +
+         pg_literal("dunlin " + schema) + "));";
 }
 
 Result<PgConnection::Rows> PgConnection::run(const std::string& sql) {

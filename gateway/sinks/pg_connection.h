@@ -17,7 +17,8 @@ namespace dunlin::gateway {
 // too long. Not thread-safe. After an error of the server, the transaction has been rolled back.
 //
 // Errors: `invalid_argument` if the server objects to the data, `untrusted` for a missing right,
-// `not_connected`, `timeout`, `closed`, and `io` for everything else.
+// `too_large` if a statement ran too long, `not_connected`, `timeout`, `closed`, and `io` for
+// everything else.
 class PgConnection {
  public:
   // Maps libpq's keywords to values. A later pair overrides an earlier one; `dbname` may be a URL.
@@ -31,6 +32,10 @@ class PgConnection {
   Result<Rows> run(const std::string& sql);
   Result<void> copy(std::string_view text);
   Result<void> end_copy();
+  // Returns SQL that begins a transaction to change tables in a quoted schema. Gateways take turns
+  // with
+  // such changes, and give up soon if a reader is in the way, because further readers would queue.
+  std::string begin_change(const std::string& schema) const;
   // Returns the column that the last error of the server named, or "".
   const std::string& failed_column() const { return failed_column_; }
 

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "common/base/wall_clock.h"
+
 namespace dunlin::gateway {
 
 namespace {
@@ -84,7 +86,7 @@ std::string PgStreamTable::column_changes(const std::string& field, const ValueK
 }
 
 Result<void> PgStreamTable::change(const TableNeeds& needs) {
-  DUNLIN_TRY(db_.run(kPgBeginChange));
+  DUNLIN_TRY(db_.run(db_.begin_change(schema_)));
   DUNLIN_TRY(read_columns());
   std::string sql;
   if (types_.empty()) {
@@ -93,8 +95,8 @@ Result<void> PgStreamTable::change(const TableNeeds& needs) {
           " (time timestamptz, node text COLLATE \"C\" NOT NULL, name text NOT NULL, epoch text "
           "NOT NULL,"
           " track bigint NOT NULL, seq bigint NOT NULL, \"row\" integer NOT NULL)"
-          " PARTITION BY RANGE (time); CREATE INDEX ON " +
-          quoted() +
+          " PARTITION BY RANGE (time); CREATE INDEX " +
+          pg_name(name_ + "__index") + " ON " + quoted() +
           " (node, time);"
           " CREATE TABLE " +
           quoted("__other") + " PARTITION OF " + quoted() + " (CHECK (time IS NULL OR time < " +
@@ -128,11 +130,19 @@ Result<void> PgStreamTable::change(const TableNeeds& needs) {
 
 Result<void> PgStreamTable::prepare(const std::vector<Block>& blocks) {
   const TableNeeds needs = needs_of(blocks);
+  if (steady_now() >= next_change_) too_slow_.clear();
   const bool fits = !types_.empty() && std::ranges::includes(months_, needs.months) &&
                     std::ranges::all_of(needs.fields, [&](const auto& field) {
                       return column_changes(field.first, field.second, false).empty();
                     });
-  if (!fits) DUNLIN_TRY(change(needs));
+  if (!fits && steady_now() >= next_change_) {
+    const Result<void> changed = change(needs);
+    if (!changed.ok() && changed.error().code != Errc::too_large) return changed;
+    if (!changed.ok())
+      too_slow_ = changed.error().context, next_change_ = steady_now() + std::chrono::minutes(10);
+  }
+  if (!fits && steady_now() < next_change_)
+    return {Errc::invalid_argument, "cannot widen the table " + name_ + ": " + too_slow_};
   copy_columns_.clear();
   copy_names_ = "node, name, epoch, track, seq, \"row\", time";
   for (const auto& [field, kinds] : needs.fields) {

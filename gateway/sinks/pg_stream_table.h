@@ -6,14 +6,8 @@
 
 namespace dunlin::gateway {
 
-// Begins a transaction that changes the tables of a sink. Gateways take turns with such changes,
-// and give up soon if a reader is in the way, because further readers would queue behind them.
-inline constexpr char kPgBeginChange[] =
-    "BEGIN; SELECT pg_advisory_xact_lock(1145982030); SET LOCAL lock_timeout = '2s';"
-    " SET LOCAL idle_in_transaction_session_timeout = '10s';";
-
 // The table of one stream in PostgreSQL (common/doc/sinks.md, "PostgreSQL"). It remembers what the
-// table has, so destroy it after an error. Errors are those of PgConnection.
+// table has, so call forget() after an error. Errors are those of PgConnection.
 class PgStreamTable {
  public:
   // `schema` is quoted. `db` must outlive this object.
@@ -22,6 +16,10 @@ class PgStreamTable {
 
   // Creates the table, columns and partitions that the blocks need, in a transaction of its own.
   Result<void> prepare(const std::vector<Block>& blocks);
+  // Drops what this object knows of the table, unless it may not change the table at present.
+  void forget() {
+    if (too_slow_.empty()) types_.clear(), months_.clear(), units_.clear();
+  }
   // Copies the blocks of the last prepare(). `before` is SQL that runs first.
   Result<void> copy(const std::vector<Block>& blocks, const std::string& before);
   Result<std::vector<query::HistoryLine>> series(const query::HistoryQuestion& question);
@@ -44,6 +42,9 @@ class PgStreamTable {
   std::set<std::pair<std::string, std::string>> units_;  // field and unit in dunlin_fields
   std::vector<CopyColumn> copy_columns_;
   std::string copy_names_;
+  // Why a change of the table took too long. We do not try another one before `next_change_`.
+  std::string too_slow_;
+  Instant next_change_{};
 };
 
 }  // namespace dunlin::gateway

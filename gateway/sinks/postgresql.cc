@@ -96,8 +96,9 @@ class Postgres final : public Engine {
 
 Result<void> Postgres::create_bookkeeping() {
   // CREATE SCHEMA IF NOT EXISTS needs a right even if the schema exists.
-  DUNLIN_ASSIGN(const auto found, db_->run(std::string(kPgBeginChange) + "SELECT to_regnamespace(" +
-                                           pg_literal(pg_name(schema_)) + ")"));
+  DUNLIN_ASSIGN(const auto found,
+                db_->run(db_->begin_change(pg_name(schema_)) + "SELECT to_regnamespace(" +
+                         pg_literal(pg_name(schema_)) + ")"));
   const bool exists = !found.empty() && !found.back().at(0).empty();
   std::string sql = exists ? "" : "CREATE SCHEMA " + pg_name(schema_) + ";";
   for (const char c : std::string_view(kPgBookkeeping))
@@ -108,7 +109,11 @@ Result<void> Postgres::create_bookkeeping() {
 
 // A restore sets our count of beats back, even if the connection survives it.
 Result<Engine::Beat> Postgres::beat(bool behind) {
-  if (!beats_) DUNLIN_TRY(create_bookkeeping());
+  if (!beats_) {
+    DUNLIN_ASSIGN(const auto found, db_->run("SELECT 1 WHERE to_regclass(" +
+                                             pg_literal(table("dunlin_fields")) + ") IS NOT NULL"));
+    if (found.empty()) DUNLIN_TRY(create_bookkeeping());
+  }
   const std::string feeders = table("dunlin_feeders"), self = pg_literal(user_.feeder);
   DUNLIN_ASSIGN(const auto others,
                 db_->run("SELECT id, behind, filter FROM " + feeders + " WHERE id <> " + self +
@@ -181,7 +186,9 @@ Result<void> Postgres::try_write(const Batch& batch) {
 Result<Engine::Refused> Postgres::write(const Batch& batch) {
   Result<void> written = try_write(batch);
   if (!written.ok() && written.error().code == Errc::invalid_argument) {
-    streams_.clear();  // another gateway or a user may have changed a table
+    // Another gateway or a user may have changed a table.
+    for (const auto& [stream, blocks] : batch.streams)
+      if (streams_.contains(stream)) streams_.at(stream).forget();
     written = try_write(batch);
   }
   if (!written.ok()) return written.error();
@@ -240,21 +247,24 @@ void append_table_value(std::string& out, const SqlValue& value) {
 Result<void> Postgres::write_table(const TableCopy& copy) {
   constexpr const char* kTypes[] = {"bigint", "double precision", "text", "bytea", "text"};
   const std::string name = table("table_" + identifier(copy.name));
-  DUNLIN_ASSIGN(const auto present,
-                db_->run(kPgBeginChange + ("CREATE TABLE IF NOT EXISTS " + name) +
-                         " (); SELECT attname FROM pg_attribute WHERE attrelid = to_regclass(" +
-                         pg_literal(name) + ")"));
+  DUNLIN_ASSIGN(
+      const auto present,
+      db_->run(db_->begin_change(pg_name(schema_)) + "CREATE TABLE IF NOT EXISTS " + name +
+               " (); SELECT attname FROM pg_attribute WHERE attrelid = to_regclass(" +
+               pg_literal(name) + ")"));
   std::string sql, columns, text;
   for (const TableCopy::Column& column : copy.columns) {
-    const std::string its = identifier(column.name);
+    const std::string its =
+        is_system_column(column.name) ? column_of_field(column.name) : identifier(column.name);
     if (std::ranges::count(present, std::vector{its}) == 0)
       sql += "ALTER TABLE " + name + " ADD " + pg_name(its) + " " +
              kTypes[static_cast<int>(column.type)] + ";";
     columns += (columns.empty() ? "" : ", ") + pg_name(its);
   }
-  // Unlike TRUNCATE, DELETE lets readers see the old rows until the commit.
-  const auto begun =
-      db_->run(sql + "DELETE FROM " + name + "; COPY " + name + " (" + columns + ") FROM STDIN");
+  // The lock keeps other gateways out. Readers see the old rows until the commit.
+  const auto begun = db_->run(sql + "COMMIT; BEGIN; SET LOCAL lock_timeout = '2s'; LOCK " + name +
+                              " IN EXCLUSIVE MODE; DELETE FROM " + name + "; COPY " + name + " (" +
+                              columns + ") FROM STDIN");
   if (!begun.ok())
     return {begun.error().code == Errc::io ? Errc::invalid_argument : begun.error().code,
             begun.error().context};

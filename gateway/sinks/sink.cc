@@ -12,7 +12,10 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr Duration kBeatEvery = 1s;
-constexpr Duration kScanEvery = 5s;  // also the interval in which the sink saves its progress
+constexpr Duration kScanEvery = 5s;       // also the interval in which the sink saves its progress
+constexpr Duration kCursorsEvery = 1min;  // other gateways may have erased entries
+constexpr Duration kStuckAfter = 30s;  // without a write, we ask other gateways to take our backlog
+constexpr std::size_t kErasedLogsMax = 100;
 constexpr Duration kFirstRetry = 250ms, kLastRetry = 4s;
 constexpr Duration kComplaintShownFor = 2 * Backlog::kSetAsideFor;
 // While live readings arrive, other batches are smaller, so that a live reading waits less. A
@@ -101,10 +104,11 @@ void Sink::wait(const std::stop_token& stop) {
   Instant until = backlog_->has_work(Lane::backlog) ? Instant() : next_beat_;
   if (backlog_->has_work(Lane::live)) until = std::min(until, next_live_);
   if (backlog_->has_work(Lane::replay)) until = std::min(until, next_replay_);
+  if (more_tables_) until = std::min(until, next_table_);
   const Instant now = steady_now();
   // While the engine wants us to gather readings, new ones need not wake us.
-  if (now < next_live_ && stored_) until = std::min(until, next_live_);
   const bool gathers = now < next_live_ && stored_;
+  if (gathers) until = std::min(until, next_live_);
   if (until > now) wake_.wait_for(lock, stop, until - now, [&] { return stored_ && !gathers; });
 }
 
@@ -132,7 +136,7 @@ Result<void> Sink::look(bool all) {
   const Instant now = steady_now();
   locked([&](Backlog& backlog) {
     for (const StoredLog& log : *changed) backlog.stored(log, !first, now);
-    if (version != logs_->catalog_version()) backlog.retry();
+    if (version != logs_->catalog_version()) backlog.retry(false);
   });
   if (!all) return {};
   next_scan_ = now + kScanEvery;
@@ -154,28 +158,23 @@ Result<void> Sink::save() {
 // Learns who else feeds the engine and what the engine holds, and makes it erase what is invalid.
 Result<void> Sink::beat() {
   const bool behind = locked([](Backlog& backlog) { return backlog.has_work(Lane::backlog); });
-  DUNLIN_ASSIGN(const Engine::Beat beat, engine_->beat(behind));
+  DUNLIN_ASSIGN(const Engine::Beat beat,
+                engine_->beat(behind && steady_now() - last_write_ < kStuckAfter));
   next_beat_ = steady_now() + kBeatEvery;
   if (beat.rewound) log::warn("sink_rewound", {{"sink", config_.name}});
   const bool regrouped = locked([&](Backlog& backlog) { return backlog.set_others(beat.others); });
-  if (!cursors_read_ || beat.rewound || regrouped) {
-    DUNLIN_TRY(read_cursors({}));
-    tables_.changed("");
-    cursors_read_ = true;
-  }
   const Instant now = steady_now();
+  if (!cursors_read_) locked([](Backlog& backlog) { backlog.retry(true); });
+  if (!cursors_read_ || beat.rewound || regrouped) tables_.changed(""), next_cursors_ = now;
+  if (now >= next_cursors_) {
+    DUNLIN_TRY(read_cursors({}));
+    cursors_read_ = true;
+    next_cursors_ = now + kCursorsEvery;
+  }
   const auto shared = locked([&](Backlog& backlog) { return backlog.logs_to_verify(now); });
   if (!shared.empty()) DUNLIN_TRY(read_cursors(shared));
-  const Entries invalid = locked([&](Backlog& backlog) {
-    backlog.verified(shared, now);
-    return backlog.to_erase();
-  });
-  if (!invalid.empty()) {
-    DUNLIN_TRY(engine_->erase(invalid));
-    locked([&](Backlog& backlog) { backlog.erased(invalid); });
-    log::info("sink_erased", {{"sink", config_.name}, {"logs", invalid.size()}});
-    DUNLIN_TRY(save());
-  }
+  locked([&](Backlog& backlog) { backlog.verified(shared, now); });
+  if (now >= next_erase_) DUNLIN_TRY(erase());
   review();
   const std::lock_guard lock(mutex_);
   if (!state_.up || regrouped) {
@@ -185,6 +184,24 @@ Result<void> Sink::beat() {
   }
   state_.up = true;
   state_.gateways = beat.others.size() + 1;
+  return {};
+}
+
+// After a failure the sink rests from erasing, so that it can still deliver other entries.
+Result<void> Sink::erase() {
+  const Entries invalid = locked(
+      [&](Backlog& backlog) { return backlog.to_erase(erase_failed_ ? 1 : kErasedLogsMax); });
+  if (invalid.empty()) return erase_failed_ = false, Result<void>();
+  const Instant began = steady_now();
+  if (const Result<void> erased = engine_->erase(invalid); !erased.ok()) {
+    erase_failed_ = true;
+    next_erase_ = steady_now() + kScanEvery + kTableRest * (steady_now() - began);
+    complain("cannot delete replaced rows: " + erased.error().context);
+    return erased;
+  }
+  locked([&](Backlog& backlog) { backlog.erased(invalid); });
+  log::info("sink_erased", {{"sink", config_.name}, {"logs", invalid.size()}});
+  next_scan_ = {};  // saves the progress
   return {};
 }
 
@@ -231,12 +248,8 @@ Result<void> Sink::send(Lane lane, std::size_t weight_max) {
     DUNLIN_ASSIGN(const StoredLogs::Collected found, logs_->collect(*request, batch));
     weight += found.weight;
     if (found.more) locked(put_back);
-    locked([&](Backlog& backlog) {
-      backlog.set_aside(log, found.unready, steady_now());
-      state_.refused_readings += found.undefined;
-    });
+    locked([&](Backlog& backlog) { backlog.set_aside(log, found.unready, false, steady_now()); });
     if (!found.damage.empty()) complain("cannot read " + found.damage);
-    if (found.undefined > 0) complain("readings of " + log.to_string() + " have no known stream");
     if (alone) break;
   }
   return batch.entries.empty() ? Result<void>() : write(batch, lane);
@@ -249,6 +262,7 @@ Result<void> Sink::write(const Batch& batch, Lane lane) {
   std::vector<LogId> logs;
   for (const auto& [log, entries] : batch.entries) logs.push_back(log);
   if (refused.ok()) {
+    last_write_ = steady_now();
     for (const LogId& log : logs) suspects_.erase(log);
     locked([&](Backlog& backlog) {
       backlog.delivered(batch.entries);
@@ -269,7 +283,7 @@ Result<void> Sink::write(const Batch& batch, Lane lane) {
   locked([&](Backlog& backlog) {
     for (const auto& [log, entries] : batch.entries) {
       if (error.code == Errc::exists) backlog.collided(log);
-      if (found) backlog.set_aside(log, entries, steady_now());
+      if (found) backlog.set_aside(log, entries, true, steady_now());
       backlog.put_back(log, lane);
     }
   });
@@ -282,7 +296,8 @@ Result<void> Sink::copy_tables() {
   const Result<bool> copied = tables_.copy_one(*engine_, [&](const std::string& table) {
     return locked([&](Backlog& backlog) { return backlog.owns(table); });
   });
-  if (copied.ok() && !*copied) return {};
+  more_tables_ = !copied.ok() || *copied;
+  if (!more_tables_) return {};
   next_table_ = steady_now() + kTableRest * (steady_now() - began);
   if (copied.ok()) return {};
   if (copied.error().code != Errc::invalid_argument) return copied.error();

@@ -10,8 +10,8 @@ struct DeviceCounts {
   std::int64_t delivered = 0, waiting = 0, skipped = 0, missing = 0, surplus = 0, lost = 0;
 };
 
-// Counts the readings of some entries that pass the filter. Removes the entries from `entries` that
-// retention has deleted meanwhile.
+// Counts the readings of some entries that pass the filter. Removes those from `entries` that
+// cannot be read, or that retention has deleted meanwhile.
 Result<std::int64_t> count_readings_of(StoredLogs& logs, const storage::FeedLog& log,
                                        IntervalSet& entries, const std::stop_token& stop) {
   StoredLogs::Request request{log, entries, entries, 1'000'000, false};
@@ -21,7 +21,7 @@ Result<std::int64_t> count_readings_of(StoredLogs& logs, const storage::FeedLog&
     if (stop.stop_requested()) return {Errc::closed, "the check was stopped"};
     Batch batch;
     DUNLIN_ASSIGN(const StoredLogs::Collected found, logs.collect(request, batch));
-    if (!found.damage.empty()) return {Errc::corrupt, found.damage};
+    request.wanted.erase(found.unready);
     readings += static_cast<std::int64_t>(batch.readings);
     entries.insert(batch.entries[log.log]);
     request.wanted.erase(entries);

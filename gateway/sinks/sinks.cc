@@ -12,21 +12,23 @@ namespace dunlin::gateway {
 
 namespace {
 
-// Requests a stop after some time, unless it is destroyed earlier.
+// Requests a stop after some time, or as soon as `outer` does.
 class Deadline {
  public:
-  explicit Deadline(std::chrono::seconds patience)
-      : thread_([this, patience](const std::stop_token& destroyed) {
+  Deadline(std::chrono::seconds patience, const std::stop_token& outer)
+      : thread_([patience, source = source_](const std::stop_token& ended) mutable {
           std::mutex mutex;
           std::unique_lock lock(mutex);
-          std::condition_variable_any().wait_for(lock, destroyed, patience, [] { return false; });
-          source_.request_stop();
-        }) {}
+          std::condition_variable_any().wait_for(lock, ended, patience, [] { return false; });
+          source.request_stop();
+        }),
+        on_outer_(outer, [this] { source_.request_stop(); }) {}
   std::stop_token token() const { return source_.get_token(); }
 
  private:
   std::stop_source source_;
   std::jthread thread_;
+  std::stop_callback<std::function<void()>> on_outer_;
 };
 
 // The command `dunlin` waits 60 s for an answer. A series holds up all other queries.
@@ -48,8 +50,10 @@ Sinks::Sinks(const std::vector<SinkConfig>& configs, const DatabaseOptions& gate
 std::vector<std::jthread> Sinks::start(const std::string& gateway) {
   std::vector<std::jthread> threads;
   for (const std::unique_ptr<Sink>& sink : sinks_) {
-    threads.emplace_back(
-        [sink = sink.get(), gateway](const std::stop_token& stop) { sink->run(gateway, stop); });
+    threads.emplace_back([this, sink = sink.get(), gateway](const std::stop_token& stop) {
+      sink->run(gateway, stop);
+      stopping_.request_stop();
+    });
   }
   return threads;
 }
@@ -140,7 +144,7 @@ Result<SqlResult> Sinks::check(const http::Request& request) {
     return {Errc::io, "the sink " + state.name + " is down: " + state.error};
   // Checks are slow. Without this limit they could occupy all threads of the server.
   if (checking_.exchange(true)) return {Errc::backpressure, "another check is running; try again"};
-  const Deadline deadline(kCheckPatience);
+  const Deadline deadline(kCheckPatience, stopping_.get_token());
   Result<SqlResult> table = check_sink(*sink, log_path_, from, deadline.token());
   checking_ = false;
   if (table.ok() || !deadline.token().stop_requested()) return table;
@@ -163,7 +167,7 @@ Result<SqlResult> Sinks::replay(const http::Request& request) {
 Result<std::vector<query::HistoryLine>> Sinks::history(
     const query::HistoryQuestion& question) const {
   Result<std::vector<query::HistoryLine>> lines = std::vector<query::HistoryLine>();
-  const Deadline deadline(kHistoryPatience);
+  const Deadline deadline(kHistoryPatience, stopping_.get_token());
   for (const std::unique_ptr<Sink>& sink : sinks_) {
     const SinkConfig& config = sink->config();
     if (!config.engine.answers_series || !config.filter.streams.matches(question.stream)) continue;

@@ -34,6 +34,7 @@ class Sinks {
 
   const std::string log_path_;
   std::vector<std::unique_ptr<Sink>> sinks_;
+  std::stop_source stopping_;  // ends checks and series when the threads are stopped
   std::atomic<bool> checking_ = false;
 };
 

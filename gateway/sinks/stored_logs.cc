@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/base/wall_clock.h"
 #include "common/codec/log_state_codec.h"
 #include "common/storage/row_values.h"
 
@@ -9,6 +10,7 @@ namespace dunlin::gateway {
 
 namespace {
 
+constexpr int kCatalogRest = 10;
 constexpr std::size_t kSegmentWeight = 10;
 constexpr std::size_t kFieldsPerWeight = 16;
 
@@ -49,11 +51,10 @@ Result<StoredLog> StoredLogs::read(const storage::FeedLog& log) {
 }
 
 Result<std::vector<StoredLog>> StoredLogs::changed(bool all) {
-  bool stale = catalog_ == nullptr;
   if (all) {
     feed_ = storage::Feed(files_);
     DUNLIN_ASSIGN(const std::string branches, storage::read_branches(files_));
-    stale = std::exchange(branches_, branches) != branches || stale;
+    stale_ = std::exchange(branches_, branches) != branches || stale_;
   }
   DUNLIN_ASSIGN(const std::vector<storage::FeedLog> logs, feed_.changed());
   std::vector<StoredLog> out;
@@ -63,15 +64,19 @@ Result<std::vector<StoredLog>> StoredLogs::changed(bool all) {
     // The catalog changes with a node's control log, and when a log is new.
     const Seq entries = log.log.track == kControlTrack ? stored.held.count() : 0;
     const auto [known, added] = control_entries_.try_emplace(log.log, entries);
-    stale = std::exchange(known->second, entries) != entries || added || stale;
+    stale_ = std::exchange(known->second, entries) != entries || added || stale_;
     if (log.log.track != kControlTrack) out.push_back(std::move(stored));
   }
-  if (stale) {
+  // Loading takes long in a large fleet, and any device can make it necessary.
+  if (const Instant began = steady_now(); stale_ && (all || began >= next_load_)) {
     DUNLIN_ASSIGN(catalog_, query::Catalog::load(files_.db));
+    next_load_ = began + kCatalogRest * (steady_now() - began);
+    stale_ = false;
     catalog_version_ += 1;
   }
   for (StoredLog& stored : out) {
     const query::Catalog::Log* const known = find(stored.feed.log);
+    stored.excluded = known != nullptr && !filter_.devices.matches(known->name);
     if (known == nullptr || known->last >= kSeqMax) continue;
     stored.last = known->last;
     stored.held.erase(Interval{stored.last + 1, kSeqMax});
@@ -97,9 +102,10 @@ std::optional<std::size_t> StoredLogs::add(const storage::FeedSegment& segment,
     defined += part.end - part.begin;
     timed = timed && (part.started || !segment.fresh.contains(part.seq));
   }
-  if ((!timed || defined < segment.readings) && !request.overdue.contains(*segment.fresh.first()))
-    return std::nullopt;
-  out.undefined += segment.readings - std::min(defined, segment.readings);
+  const bool overdue = request.overdue.contains(*segment.fresh.first());
+  if (overdue && defined < segment.readings)
+    out.damage = "readings of log " + request.log.log.to_string() + ": their stream is not defined";
+  if (defined < segment.readings || (!timed && !overdue)) return std::nullopt;
   std::size_t weight = kSegmentWeight;
   const query::SegmentRows::Columns* columns = nullptr;
   std::vector<Block>* blocks = nullptr;

@@ -11,8 +11,9 @@ namespace dunlin::gateway {
 struct StoredLog {
   storage::FeedLog feed;
   IntervalSet held;
-  IntervalSet released;  // retention has deleted these entries
-  Seq last = kSeqMax;    // later entries are invalid, because the fleet has revoked the device
+  IntervalSet released;   // retention has deleted these entries
+  Seq last = kSeqMax;     // later entries are invalid, because the fleet has revoked the device
+  bool excluded = false;  // the sink's filter leaves the device out
 };
 
 // Reads the gateway's logs of readings for a sink, with a read-only connection of its own. Not
@@ -31,7 +32,7 @@ class StoredLogs {
   struct Request {
     storage::FeedLog log;
     IntervalSet wanted;
-    // Take these entries even if their readings have no time, or no known stream.
+    // Take these entries even if their readings have no time.
     IntervalSet overdue = {};
     std::size_t weight_max = std::numeric_limits<std::size_t>::max();
     bool values = true;  // false decodes only enough to count readings
@@ -39,10 +40,9 @@ class StoredLogs {
   struct Collected {
     // The work for an engine, in readings. A wide reading or a small segment counts as several.
     std::size_t weight = 0;
-    bool more = false;            // the call stopped at weight_max
-    IntervalSet unready;          // the time or the stream of some readings is still unknown
-    std::uint64_t undefined = 0;  // overdue readings that were left out, for lack of a stream
-    std::string damage;           // why a segment, which is in `unready`, cannot be decoded
+    bool more = false;    // the call stopped at weight_max
+    IntervalSet unready;  // the time or the stream of some readings is still unknown
+    std::string damage;   // why a segment, which is in `unready`, cannot be decoded
   };
   // Adds the wanted entries of one log to a batch, lowest first. Do not call changed() between two
   // calls for one batch.
@@ -68,6 +68,8 @@ class StoredLogs {
   std::map<LogId, Seq> control_entries_;  // how many entries of each control log the catalog has
   std::shared_ptr<const query::Catalog> catalog_;
   std::uint64_t catalog_version_ = 0;
+  bool stale_ = true;  // the catalog must be loaded again
+  Instant next_load_{};
 };
 
 }  // namespace dunlin::gateway

@@ -3,6 +3,7 @@
 
 #include "gateway/sinks/sink.h"
 #include "tests/engines/feeding.h"
+#include "tests/support/intervals.h"
 #include "tests/support/postgres.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
@@ -85,6 +86,27 @@ TEST_F(OddLogs, NamesAndValuesOfAHostileDeviceStopNothing) {
                   "\", value FROM dunlin.\"stream_" +
                   gateway::identifier("x\"; DROP SCHEMA dunlin; --") + "\" ORDER BY \"row\""),
       "NaN|-0.000000000000000001\n-Infinity|-0.000000000000000001\n5e-324|-9.223372036854775808");
+}
+
+TEST_F(OddLogs, NeitherATakenNameNorAFailingEraseStopsTheSink) {
+  add(1);
+  run_sink();
+  ASSERT_EQ(await_rows("1"), "1");
+  server_.sql(
+      "CREATE VIEW dunlin.stream_taken AS SELECT 1 AS x; REVOKE DELETE ON dunlin.stream_air FROM "
+      "dunlin;"
+      " ALTER VIEW dunlin.stream_taken OWNER TO dunlin");
+  Origin other(*store_, 1);
+  other.define(1, 1, {"taken", {{"n", FieldType::int64}}});
+  other.append({integers(1, {{kStart, {7}}})}), other.flush();
+  const auto reports = [&](const char* text) {
+    return test::eventually([&] { return sink_->state().problem.find(text) != std::string::npos; });
+  };
+  EXPECT_TRUE(reports("readings of node wait"));
+  ASSERT_TRUE(sink_->replay({{origin_.log(), test::set_of({{1, 1}})}}, true).ok());
+  EXPECT_TRUE(reports("cannot delete"));
+  add(2);
+  EXPECT_EQ(await_rows("1 2"), "1 2");
 }
 
 TEST_F(OddLogs, ADamagedSegmentIsReportedAndPassedOver) {

@@ -171,7 +171,8 @@ TEST_F(PostgresSink, ReplaysOlderReadingsAndFindsAndMendsMissingRows) {
   EXPECT_THAT(check.text, HasSubstr("7 delivered readings are gone"));
   EXPECT_EQ(gateway_->dunlin({"sink", "replay", "--from", "2026-01-01", "--again"}).code, 0);
   EXPECT_EQ(await_numbers(server_, 210), "");
-  EXPECT_THAT(gateway_->dunlin({"sink", "check"}).text, HasSubstr("each of the 210 delivered"));
+  EXPECT_THAT(gateway_->dunlin({"sink", "check"}).text,
+              HasSubstr("as many rows as the 210 delivered"));
 }
 
 TEST_F(PostgresSink, NoticesARestoreThatKeepsItsConnection) {
@@ -208,7 +209,8 @@ TEST_F(PostgresSink, TwoGatewaysShareTheWorkAndOneTakesOver) {
   second.process().kill(SIGCONT);
   ASSERT_EQ(fleet_->converge(), "");
   EXPECT_TRUE(eventually([&] {
-    return second.dunlin({"sink", "check"}).text.find("each of the 200") != std::string::npos;
+    return second.dunlin({"sink", "check"}).text.find("as many rows as the 200") !=
+           std::string::npos;
   }));
 }
 

@@ -81,11 +81,32 @@ TEST_F(BacklogTest, SendsForAnotherGatewayOnlyWhatThatLeavesUnsent) {
 
 TEST_F(BacklogTest, EntriesThatWereSetAsideReturnAsOverdue) {
   store(12, true);
-  backlog_.set_aside(log_, next(live), now_);
+  backlog_.set_aside(log_, next(live), true, now_);
+  backlog_.retry(false);
   EXPECT_EQ(beat(Backlog::kSetAsideFor / 2).waiting, 2U);
   EXPECT_EQ(next(backlog), IntervalSet());
   beat(Backlog::kSetAsideFor / 2);
   EXPECT_EQ(backlog_.next(backlog).value().overdue, entries(11, 12));
+}
+
+TEST_F(BacklogTest, ErasesOnlyWhatItsOwnLosingBranchHadAndAgainAfterARestore) {
+  store(20, false);
+  backlog_.set_cursors({{log_, entries(11, 900)}}, {});  // another gateway is far ahead
+  backlog_.stored({{1, log_, {1, 15}}, entries(1, 18)}, true, now_);
+  const Entries replaced{{log_, entries(16, 20)}};
+  EXPECT_EQ(backlog_.to_erase(9), replaced);
+  backlog_.erased(replaced), backlog_.delivered(replaced);
+  EXPECT_EQ(backlog_.to_erase(9), Entries());
+  backlog_.set_cursors({{log_, entries(11, 20)}}, {});
+  EXPECT_EQ(backlog_.to_erase(9), replaced);
+}
+
+TEST_F(BacklogTest, DoesNotEraseWhatItCanNoLongerSendAgain) {
+  store(20, false);
+  backlog_.delivered({{log_, entries(11, 20)}});
+  backlog_.replay({{log_, entries(11, 20)}}, true);
+  store(20, false, 14);
+  EXPECT_EQ(backlog_.to_erase(9), (Entries{{log_, entries(15, 20)}}));
 }
 
 TEST(SinkProgress, HasTheDocumentedBytesAndSurvivesDamage) {
