@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <map>
 
+#include "tests/bench/agreed.h"
 #include "tests/bench/beside.h"
 #include "tests/bench/firmware.h"
 #include "tests/bench/fleet_run.h"
@@ -174,6 +175,8 @@ int main(int argc, char** argv) {
   run_tables_command->add_option("--updates", tables.updates, "growth: number of changed rows")
       ->check(CLI::Range(10'000, 100'000'000));
 
+  CLI::App* agreed =
+      app.add_subcommand("agreed", "measure a write to an agreed table against etcd");
   CLI::App* manage = app.add_subcommand("manage", "measure how fast settings reach a device");
 
   SinksOptions sinks;
@@ -255,6 +258,7 @@ int main(int argc, char** argv) {
   if (run_query->parsed()) {
     return print_all(beside_seconds > 0 ? run_beside_queries(beside_seconds) : run_queries(query));
   }
+  if (agreed->parsed()) return print_all(run_agreed());
   if (manage->parsed()) return print_all(run_manage());
   if (security->parsed()) return print_all(run_security());
   if (pipe_sink->parsed()) return pipe_sink_main(sink);
