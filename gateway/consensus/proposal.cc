@@ -74,8 +74,10 @@ class Touches {
     sqlite3_result_error(context, "a statement with IF REVISION addresses over 100 rows", -1);
   }
 
-  static void expect(sqlite3_context*, int count, sqlite3_value** values) {
+  static void expect(sqlite3_context* context, int count, sqlite3_value** values) {
     if (recording_ == nullptr) return;
+    if (count > 0 && recording_->conditions.size() == Ledger::kRowsMax)
+      return sqlite3_result_error(context, "a write has IF REVISION over 100 times", -1);
     recording_->conditional_ = count > 0;
     if (count > 0) recording_->conditions.push_back({table::read_value(values[0])});
   }
