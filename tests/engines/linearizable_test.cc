@@ -159,7 +159,11 @@ class AgreedHistory : public AgreedFleet {
 
 TEST_F(AgreedHistory, IsLinearizableWhenTheLeaderIsKilledAndAPlantedErrorIsFound) {
   DUNLIN_AGREED_FLEET(3, kBins);
-  ASSERT_NO_FATAL_FAILURE(check_with(1, [&](std::size_t leader) { etcd_->kill(leader); }));
+  // Without the broker, the gateways' copies fall behind, which tests their refusals harder.
+  ASSERT_NO_FATAL_FAILURE(check_with(1, [&](std::size_t leader) {
+    etcd_->kill(leader);
+    fleet_->broker().kill();
+  }));
 
   // The last read gets a row that an earlier read had already seen replaced.
   std::vector<BinCall> planted = history_;
