@@ -65,7 +65,7 @@ class Touches {
 
   static void touch(sqlite3_context* context, int count, sqlite3_value** values) {
     if (recording_ == nullptr || count == 0) return;
-    Row& row = recording_->last.emplace();
+    Row& row = recording_->last.emplace(Row());
     row.table = static_cast<std::uint32_t>(sqlite3_value_int(values[0]));
     for (int i = 1; i < count; ++i) row.key.push_back(table::read_value(values[i]));
     if (!recording_->conditional_) return;
