@@ -16,7 +16,8 @@ IntervalSet entries_after(Seq last) {
 
 }  // namespace
 
-Backlog::Backlog(std::string self, const ProgressByLog& saved) : self_(std::move(self)) {
+Backlog::Backlog(std::string self, const ProgressByLog& saved, bool engine_deletes)
+    : self_(std::move(self)), engine_deletes_(engine_deletes) {
   for (const auto& [id, progress] : saved) log_of(id).progress = log_of(id).saved = progress;
 }
 
@@ -40,12 +41,6 @@ const Engine::Feeder* Backlog::owner_of(std::string_view name) const {
   return owner;
 }
 
-// Returns the entries that another branch may have replaced, and that we can send again.
-IntervalSet Backlog::replaced(const Log& log) {
-  return without(without(entries_after(log.stored.feed.rollbacks.kept), entries_after(log.highest)),
-                 log.stored.released);
-}
-
 void Backlog::stored(const StoredLog& stored, bool live, Instant now) {
   Log& log = log_of(stored.feed.log);
   Progress& progress = log.progress;
@@ -54,11 +49,16 @@ void Backlog::stored(const StoredLog& stored, bool live, Instant now) {
   if (log.highest == 0) log.highest = progress.taken.last().value_or(0);
   const std::uint64_t rollbacks = stored.feed.rollbacks.times;
   if (std::exchange(progress.rollbacks, rollbacks) != rollbacks) {
-    progress.to_erase.insert(replaced(log));
-    progress.skipped.erase(replaced(log));
+    // Another branch may have replaced these entries.
+    const IntervalSet replaced =
+        without(entries_after(stored.feed.rollbacks.kept), entries_after(log.highest));
+    progress.replaced.insert(replaced);
+    progress.to_erase.insert(replaced);
+    progress.skipped.erase(without(replaced, stored.released));
   }
   log.highest = std::max(log.highest, stored.held.last().value_or(0));
-  progress.to_erase.erase(stored.released);  // the engine has the only copy now
+  // The engine has the only copy of deleted entries.
+  progress.to_erase.erase(stored.released), progress.replaced.erase(stored.released);
   progress.to_erase.insert(both(entries_after(stored.last), progress.taken));
   if (gained.empty() || !log.ours()) return;
   if (live) log.live.insert(gained);
@@ -87,8 +87,8 @@ void Backlog::set_cursors(const Entries& cursors, const std::vector<LogId>& logs
     const IntervalSet taken = found == cursors.end() ? IntervalSet() : found->second;
     Progress& progress = log.progress;
     // A restored backup may have brought back rows of a branch that has lost since.
-    if (progress.rollbacks > 0 && !without(progress.taken, taken).empty())
-      progress.to_erase.insert(both(replaced(log), taken));
+    if (engine_deletes_ && !progress.replaced.empty() && !without(progress.taken, taken).empty())
+      progress.to_erase.insert(both(progress.replaced, taken));
     progress.taken = taken;
     // Another gateway may have sent what we skipped. If the engine loses that, we send it again.
     progress.skipped.erase(taken);

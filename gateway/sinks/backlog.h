@@ -18,7 +18,7 @@ class Backlog {
   static constexpr std::chrono::seconds kSetAsideFor{60};
 
   // `self` is this gateway's Engine::Feeder::id.
-  Backlog(std::string self, const ProgressByLog& saved);
+  Backlog(std::string self, const ProgressByLog& saved, bool engine_deletes = true);
 
   // ---- News from the gateway's logs, the engine and the operator ----
 
@@ -99,11 +99,12 @@ class Backlog {
   };
   Log& log_of(const LogId& log);
   const Engine::Feeder* owner_of(std::string_view name) const;
-  static IntervalSet replaced(const Log& log);
+
   static IntervalSet wanted(const Log& log, Lane lane);
   Queue& queue(Lane lane) { return lanes_[static_cast<std::size_t>(lane)]; }
 
   const std::string self_;
+  const bool engine_deletes_;           // see EngineConfig::deletes
   std::vector<Engine::Feeder> others_;  // sorted by id
   std::map<LogId, Log> logs_;
   std::array<Queue, 3> lanes_;

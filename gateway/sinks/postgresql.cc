@@ -319,7 +319,7 @@ EngineConfig read_postgresql(config::Table& table, Duration timeout) {
     DUNLIN_ASSIGN(auto db, PgConnection::open(parameters, timeout, user.stop));
     return {std::make_unique<Postgres>(std::move(db), schema, user)};
   };
-  return {.connect = connect, .takes_tables = true, .answers_series = true};
+  return {.connect = connect, .deletes = true, .takes_tables = true, .answers_series = true};
 }
 
 }  // namespace dunlin::gateway

@@ -11,7 +11,8 @@ namespace {
 
 // The column `entries` holds these sets, one after the other.
 constexpr IntervalSet Progress::*kSavedSets[] = {&Progress::taken, &Progress::skipped,
-                                                 &Progress::replayed, &Progress::to_erase};
+                                                 &Progress::replayed, &Progress::to_erase,
+                                                 &Progress::replaced};
 
 }  // namespace
 

@@ -10,10 +10,11 @@ IntervalSet without(IntervalSet a, const IntervalSet& b);
 
 // How far a sink has delivered one log. The sink saves this in its ProgressFile.
 struct Progress {
-  IntervalSet taken;            // the last known cursor of the engine
-  IntervalSet skipped;          // stored before the sink was added, and not asked for by a replay
-  IntervalSet replayed;         // asked for by a replay; these entries give way to all others
-  IntervalSet to_erase;         // the engine must delete these entries before it gets them again
+  IntervalSet taken;     // the last known cursor of the engine
+  IntervalSet skipped;   // stored before the sink was added, and not asked for by a replay
+  IntervalSet replayed;  // asked for by a replay; these entries give way to all others
+  IntervalSet to_erase;  // the engine must delete these entries before it gets them again
+  IntervalSet replaced;  // a backup of the engine may have these entries from a losing branch
   std::uint64_t rollbacks = 0;  // how often the log was rolled back
 
   bool operator==(const Progress&) const = default;

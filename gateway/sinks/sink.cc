@@ -119,7 +119,7 @@ Result<void> Sink::open() {
   DUNLIN_ASSIGN(ProgressFile file, ProgressFile::open(folder_ + "/progress.db", at_start_));
   const std::scoped_lock lock(save_mutex_, mutex_);
   file_.emplace(std::move(file));
-  backlog_.emplace(feeder_, std::exchange(at_start_, {}));
+  backlog_.emplace(feeder_, std::exchange(at_start_, {}), config_.engine.deletes);
   return {};
 }
 

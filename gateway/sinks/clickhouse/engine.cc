@@ -237,6 +237,7 @@ EngineConfig read_clickhouse(config::Table& table, Duration timeout) {
           },
           .batch_readings = 250'000,
           .gather = std::chrono::seconds(1),  // each insert makes files that ClickHouse must merge
+          .deletes = true,
           .takes_tables = true,
           .answers_series = true};
 }

@@ -97,7 +97,8 @@ TEST_F(BacklogTest, ErasesOnlyWhatItsOwnLosingBranchHadAndAgainAfterARestore) {
   EXPECT_EQ(backlog_.to_erase(9), replaced);
   backlog_.erased(replaced), backlog_.delivered(replaced);
   EXPECT_EQ(backlog_.to_erase(9), Entries());
-  backlog_.set_cursors({{log_, entries(11, 20)}}, {});
+  backlog_.stored({{1, log_, {1, 15}}, entries(1, 900)}, true, now_);
+  backlog_.set_cursors({{log_, entries(11, 500)}}, {});
   EXPECT_EQ(backlog_.to_erase(9), replaced);
 }
 
@@ -121,7 +122,7 @@ TEST(SinkProgress, HasTheDocumentedBytesAndSurvivesDamage) {
   EXPECT_EQ(progress, saved);
   {
     auto db = storage::Connection::open(path, SQLITE_OPEN_READWRITE).value();
-    EXPECT_EQ(db.query_text("SELECT hex(entries) FROM logs").value(), "820B048201098080");
+    EXPECT_EQ(db.query_text("SELECT hex(entries) FROM logs").value(), "820B04820109808080");
     ASSERT_TRUE(db.execute("UPDATE logs SET entries = x'82'").ok());
   }
   ASSERT_TRUE(ProgressFile::open(path, progress).ok());
