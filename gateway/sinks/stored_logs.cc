@@ -13,6 +13,18 @@ namespace {
 constexpr int kCatalogRest = 10;
 constexpr std::size_t kSegmentWeight = 10;
 constexpr std::size_t kFieldsPerWeight = 16;
+constexpr std::size_t kTextBytesPerWeight = 256;
+
+// Returns the size of a part's texts in an engine's request. A segment stores a repeated text once.
+std::size_t text_bytes_of(const query::SegmentRows::Part& part) {
+  std::size_t bytes = 0;
+  for (const query::FieldColumn& values : part.columns->fields) {
+    if (values.cells().texts.empty()) continue;
+    for (std::size_t at = part.begin; at < part.end; ++at)
+      bytes += values.tag(at) == CellTag::text ? values.text(at).size() : 0;
+  }
+  return bytes;
+}
 
 }  // namespace
 
@@ -112,6 +124,7 @@ std::optional<std::size_t> StoredLogs::add(const storage::FeedSegment& segment,
   for (const query::SegmentRows::Part& part : rows->parts()) {
     // Count the entries that are not wanted, too, because the batch keeps the whole segment.
     weight += (part.end - part.begin) * (1 + part.columns->fields.size() / kFieldsPerWeight);
+    weight += text_bytes_of(part) / kTextBytesPerWeight;
     if (!segment.fresh.contains(part.seq)) continue;
     if (std::exchange(columns, part.columns) != part.columns) {
       const std::string& stream = columns->shape->stream->name;
