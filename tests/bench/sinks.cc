@@ -10,6 +10,7 @@
 #include "common/base/wall_clock.h"
 #include "common/telemetry/log.h"
 #include "dunlin/database.h"
+#include "tests/support/clickhouse.h"
 #include "tests/support/eventually.h"
 #include "tests/support/peer.h"
 #include "tests/support/postgres.h"
@@ -84,6 +85,48 @@ Result<Figures> postgres_rate(std::int64_t readings) {
                      .unit = "B",
                      .system = "postgresql"});
   return figures;
+}
+
+// Two shards take the readings. The rival sends the same rows in the same format, order and size of
+// blocks from a file to the emptied Distributed table of the sink, with the same settings.
+Result<Figures> clickhouse_rate(std::int64_t readings) {
+  DUNLIN_ASSIGN(const auto gateway, FilledGateway::make(readings));
+  std::vector<std::pair<double, double>> rounds;
+  for (int round = 0; round < kRateRounds; ++round) {
+    test::ClickHouseServers servers(test::ClickHouseServers::Shape::two_shards);
+    DUNLIN_TRY(servers.start());
+    // The sink counts a failure while a server has only just started.
+    test::eventually([&] {
+      return servers.sql("SELECT min(uptime()) > 1 FROM cluster(fleet, system.one)") == "1";
+    });
+    const test::TempDir folder;
+    const auto client = [&](const std::string& arguments) -> Result<void> {
+      const std::string command = "clickhouse-client --host 127.0.0.1 --port " +
+                                  std::to_string(servers.native_port()) + " " + arguments;
+      if (test::run_program({.program = "sh", .args = {"-c", command}}, std::chrono::minutes(10)) ==
+          0)
+        return {};
+      return {Errc::io, command + " failed"};
+    };
+    DUNLIN_TRY(gateway->add_sink(servers.sink_keys()));
+    DUNLIN_ASSIGN(const double ours, gateway->replay_rate());
+    DUNLIN_TRY(
+        client("--max_block_size 250000 --query 'SELECT * FROM dunlin.stream_air__all "
+               "ORDER BY node, seq, row FORMAT Native' >" +
+               folder.file("rows")));
+    for (const std::size_t server : {0U, 1U})
+      servers.sql("TRUNCATE TABLE dunlin.stream_air__local", server);
+    const Instant began = steady_now();
+    DUNLIN_TRY(
+        client("--insert_distributed_sync 1 --insert_deduplicate 0 "
+               "--min_insert_block_size_rows 250000 --min_insert_block_size_bytes 0 "
+               "--query 'INSERT INTO dunlin.stream_air__all FORMAT Native' <" +
+               folder.file("rows")));
+    rounds.emplace_back(ours, static_cast<double>(readings) / seconds_since_instant(began));
+    if (servers.sql("SELECT count() FROM dunlin.stream_air__all") != std::to_string(readings))
+      return {Errc::io, "ClickHouse does not have each reading once"};
+  }
+  return rate_figures("clickhouse", "clickhouse-client", rounds);
 }
 
 // Measures the time from an append on a device until PostgreSQL has committed the row.
@@ -296,6 +339,7 @@ Figures rate_figures(const std::string& engine, const std::string& rival,
 
 Result<Figures> run_sinks(const SinksOptions& options) {
   log::set_level(log::Level::warn);
+  if (options.engine == "clickhouse") return clickhouse_rate(options.readings);
   Figures all;
   for (const std::string& part : options.parts) {
     DUNLIN_ASSIGN(const Figures figures, part == "rate"    ? postgres_rate(options.readings)
