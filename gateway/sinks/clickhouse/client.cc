@@ -1,5 +1,6 @@
 #include "gateway/sinks/clickhouse/client.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "gateway/sinks/engine_parts.h"
@@ -32,6 +33,12 @@ void NativeBlock::Column::add_text(std::string_view text) {
   data += text;
 }
 
+void NativeBlock::Column::repeat(std::size_t from, std::size_t count) {
+  const std::size_t end = from + (data.size() - from) * count;
+  while (data.size() < end)
+    data.append(data, from, std::min(data.size() - from, end - data.size()));
+}
+
 void NativeBlock::Column::pad(std::size_t count) {
   const std::size_t missing = count - nulls.size();
   data.append(missing * (type == "Nullable(String)" ? 1 : 8), '\0');
@@ -39,25 +46,28 @@ void NativeBlock::Column::pad(std::size_t count) {
 }
 
 NativeBlock::Column& NativeBlock::add(std::string name, std::string type) {
-  return columns.emplace_back(Column{std::move(name), std::move(type)});
+  Column& column = columns.emplace_back(Column{std::move(name), std::move(type)});
+  const auto old = std::ranges::find(recycled, column.name, &Column::name);
+  if (old == recycled.end()) return column;
+  column.nulls.swap(old->nulls), column.data.swap(old->data);
+  column.nulls.clear(), column.data.clear();
+  return column;
 }
 
-std::string NativeBlock::encode(std::string head) {
-  Column out{.data = std::move(head)};
-  std::size_t bytes = out.data.size();
+void NativeBlock::encode(std::string& out) {
+  std::size_t bytes = out.size();
   for (Column& column : columns) {
     if (column.type.starts_with("Nullable")) column.pad(rows);
     bytes += column.nulls.size() + column.data.size() + 100;
   }
-  out.data.reserve(bytes);
-  append_varint(out.data, columns.size());
-  append_varint(out.data, rows);
+  out.reserve(bytes);
+  append_varint(out, columns.size());
+  append_varint(out, rows);
   for (const Column& column : columns) {
-    out.add_text(column.name);
-    out.add_text(column.type);
-    out.data.append(column.nulls).append(column.data);
+    Column head;
+    head.add_text(column.name), head.add_text(column.type);
+    out.append(head.data).append(column.nulls).append(column.data);
   }
-  return std::move(out.data);
 }
 
 Result<std::string> Row::unhex(std::size_t cell) const {
@@ -104,11 +114,16 @@ Result<std::string> Client::post(std::string_view body) {
                                    .body = body,
                                    .answer_bytes_max = 1 << 30};
   Result<RemoteServer::Answer> answer = server_.post(request, stop_);
-  const auto is_down = [&] { return !answer.ok() && answer.error().code == Errc::not_connected; };
+  // A connection begins with a query, which may be repeated even if a silent server has run it.
+  const auto is_down = [&] {
+    return !answer.ok() && (answer.error().code == Errc::not_connected ||
+                            (answer.error().code == Errc::timeout && !answered_));
+  };
   for (std::size_t tried = 1; tried < server_.urls() && is_down(); ++tried)
     answer = server_.post(request, stop_);
   if (!answer.ok())
     return {answer.error().code, "no answer from ClickHouse: " + answer.error().context};
+  answered_ = true;
   if (answer->status != 200) return refusal_of("ClickHouse", *answer);
   return std::move(answer->body);
 }
@@ -125,10 +140,16 @@ Result<std::vector<Row>> Client::select(const std::string& sql, std::size_t widt
 
 Result<void> Client::insert(const std::string& name, NativeBlock& block) {
   if (block.rows == 0) return {};
+  std::string sql;
+  prepare_insert(name, block, sql);
+  return run(sql);
+}
+
+void Client::prepare_insert(const std::string& name, NativeBlock& block, std::string& sql) const {
   std::vector<std::string> names;
   for (const NativeBlock::Column& column : block.columns) names.push_back(sql_name(column.name));
-  return run(
-      block.encode("INSERT INTO " + table(name) + " (" + joined(names) + ") FORMAT Native\n"));
+  sql.assign("INSERT INTO ").append(table(name) + " (" + joined(names) + ") FORMAT Native\n");
+  block.encode(sql);
 }
 
 }  // namespace dunlin::gateway::clickhouse

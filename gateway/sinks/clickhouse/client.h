@@ -23,6 +23,8 @@ class NativeBlock {
       data.append(reinterpret_cast<const char*>(&number), sizeof number);
     }
     void add_text(std::string_view text);
+    // Makes `count` rows of the one whose value begins at the byte `from`, which is the last.
+    void repeat(std::size_t from, std::size_t count);
     // Fills a Nullable column of texts or of 64-bit numbers with NULL until it has `count` rows.
     void pad(std::size_t count);
     // Makes the next value that is added the value of `row` in such a column.
@@ -34,11 +36,14 @@ class NativeBlock {
   };
   // Adds a column, which lives as long as the block.
   Column& add(std::string name, std::string type);
-  // Returns `head` and the block's bytes. Nullable columns that end early are filled with NULL.
-  std::string encode(std::string head);
+  // Appends the block's bytes to `out`. Nullable columns that end early are filled with NULL.
+  void encode(std::string& out);
 
-  std::list<Column> columns;
+  std::list<Column> columns = {};
   std::size_t rows = 0;
+  // add() takes over the memory of a column with the same name from this list. Asking the kernel
+  // for new memory would take longer than filling it.
+  std::list<Column> recycled = {};
 };
 
 // The cells of one row of an answer, as ClickHouse prints them in the format TabSeparated.
@@ -67,7 +72,7 @@ std::string sql_name(std::string_view name);
 // Returns the parts with `separator` between them.
 std::string joined(const std::vector<std::string>& parts, std::string_view separator = ", ");
 
-// Sends SQL to ClickHouse's HTTP interface.
+// Sends SQL to ClickHouse's HTTP interface. A copy has its own connection to the same server.
 class Client {
  public:
   Client(const RemoteServer& server, std::string database, std::stop_token stop)
@@ -77,6 +82,8 @@ class Client {
   Result<std::vector<Row>> select(const std::string& sql, std::size_t width);
   // Returns once each shard has stored its rows. `table` is a name without quotes.
   Result<void> insert(const std::string& table, NativeBlock& block);
+  // Replaces `sql` with the statement that insert() would run.
+  void prepare_insert(const std::string& table, NativeBlock& block, std::string& sql) const;
 
   const std::string& database() const { return database_; }
   // Returns the quoted name of a table with its database.
@@ -88,6 +95,7 @@ class Client {
   RemoteServer server_;
   const std::string database_;
   const std::stop_token stop_;
+  bool answered_ = false;  // some server has answered
 };
 
 }  // namespace dunlin::gateway::clickhouse

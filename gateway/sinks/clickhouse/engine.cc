@@ -235,7 +235,7 @@ EngineConfig read_clickhouse(config::Table& table, Duration timeout) {
   return {.connect = [options](const EngineUser& user) -> Result<std::unique_ptr<Engine>> {
             return {std::make_unique<clickhouse::ClickHouse>(options, user)};
           },
-          .batch_readings = 250'000,
+          .batch_readings = 1'000'000,
           .gather = std::chrono::seconds(1),  // each insert makes files that ClickHouse must merge
           .deletes = true,
           .takes_tables = true,

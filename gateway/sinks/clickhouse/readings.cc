@@ -1,7 +1,7 @@
 #include "gateway/sinks/clickhouse/readings.h"
 
 #include <algorithm>
-#include <cmath>
+#include <future>
 
 #include "common/base/wall_clock.h"
 #include "common/query/aggregate.h"
@@ -12,7 +12,8 @@ namespace dunlin::gateway::clickhouse {
 namespace {
 
 constexpr std::size_t kStreamsMax = 1000;
-constexpr std::size_t kCellsInBlockMax = 4'000'000;
+constexpr std::size_t kRowsInBlockMax = 250'000, kCellsInBlockMax = 4'000'000;
+constexpr std::size_t kSenders = 2;
 constexpr std::size_t kRangesInQueryMax = 300;
 
 std::string table_of_stream(const std::string& stream) {
@@ -40,19 +41,28 @@ std::string exact_text(std::int64_t mantissa, std::size_t decimals) {
 class ReadingsBlock {
  public:
   // `known` has the columns of fields that the table has so far.
-  explicit ReadingsBlock(std::set<std::string> known) : known_(std::move(known)) {}
+  ReadingsBlock(std::set<std::string> known, std::list<NativeBlock::Column> recycled)
+      : native{.recycled = std::move(recycled)}, known_(std::move(known)) {}
 
   // Returns false if the table has no room for one of the fields, which is then left out.
   bool add(const Block& block) {
     const query::SegmentRows::Part& part = block.part;
-    const std::string author = block.log->log.node.to_string();
+    const auto add_to_each_row = [&](NativeBlock::Column& column, const auto& add_once) {
+      const std::size_t from = column.data.size();
+      add_once();
+      column.repeat(from, part.end - part.begin);
+    };
+    add_to_each_row(node_, [&] { node_.data += block.log->log.node.to_string(); });
+    add_to_each_row(name_, [&] { name_.add_text(block.log->name); });
+    add_to_each_row(epoch_, [&] { epoch_.data += block.log->epoch; });
+    add_to_each_row(track_, [&] { track_.add(block.log->log.track.value); });
+    add_to_each_row(seq_, [&] { seq_.add(part.seq); });
     for (std::size_t at = part.begin; at < part.end; ++at) {
       const std::optional<UtcMicros> time = part.time(at);
       if (time) micros_.at(native.rows + at - part.begin).add(*time);
       time_.add(date_time(time.value_or(0)));
       odd_.data += !time || *time < now_ - 1826 * kUtcDay || *time > now_ + 31 * kUtcDay;
-      node_.data += author, name_.add_text(block.log->name), epoch_.data += block.log->epoch;
-      track_.add(block.log->log.track.value), seq_.add(part.seq), row_.add(block.row(at));
+      row_.add(block.row(at));
     }
     std::vector<Place*>& places = places_of_shape_[part.columns->shape];
     for (std::size_t i = places.size(); i < block.fields().size(); ++i)
@@ -191,6 +201,9 @@ Result<Engine::Refused> Readings::write(const Batch& batch) {
   const auto refuse = [&](const Block& block, const char* reason) {
     refused = {refused.readings + block.part.end - block.part.begin, reason};
   };
+  while (senders_.size() < kSenders) senders_.push_back({client_});
+  std::future<Result<void>> inserts[kSenders];
+  std::size_t turn = 0;
   for (const auto& [stream, blocks] : batch.streams) {
     const std::string table = table_of_stream(stream);
     for (auto next = blocks.begin(); next != blocks.end();) {
@@ -200,16 +213,31 @@ Result<Engine::Refused> Readings::write(const Batch& batch) {
         refuse(*next++, "ClickHouse has tables for 1000 streams; drop some, or set streams");
         continue;
       }
-      ReadingsBlock block(is_new ? std::set<std::string>() : known->second);
+      ReadingsBlock block(is_new ? std::set<std::string>() : known->second, std::move(recycled_));
       const NativeBlock& native = block.native;
-      for (; next != blocks.end() && native.rows * native.columns.size() < kCellsInBlockMax;
+      for (; next != blocks.end() && native.rows < kRowsInBlockMax &&
+             native.rows * native.columns.size() < kCellsInBlockMax;
            ++next) {
         if (!block.add(*next))
           refuse(*next, "a table has 1000 columns, so readings were stored without further fields");
       }
       DUNLIN_TRY(schema_.extend(table, block.columns));
-      DUNLIN_TRY(client_.insert(schema_.all(table), block.native));
+      turn = (turn + 1) % kSenders;
+      if (inserts[turn].valid()) DUNLIN_TRY(inserts[turn].get());
+      Sender& sender = senders_[turn];
+      client_.prepare_insert(schema_.all(table), block.native, sender.sql);
+      recycled_ = std::move(block.native.columns);
+      inserts[turn] =
+          std::async(std::launch::async, [&sender] { return sender.client.run(sender.sql); });
     }
+  }
+  for (auto& insert : inserts) {
+    if (insert.valid()) DUNLIN_TRY(insert.get());
+  }
+  // A small batch ends a backlog, so give the memory of its large blocks back.
+  if (batch.readings < kRowsInBlockMax / 4) {
+    recycled_.clear();
+    for (Sender& sender : senders_) std::string().swap(sender.sql);
   }
   DUNLIN_TRY(write_units(batch));
   return refused;

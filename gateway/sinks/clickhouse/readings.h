@@ -25,6 +25,13 @@ class Readings {
 
   Client& client_;
   Schema& schema_;
+  // Inserts one block while we prepare the next.
+  struct Sender {
+    Client client;
+    std::string sql = {};
+  };
+  std::vector<Sender> senders_;
+  std::list<NativeBlock::Column> recycled_;  // the columns of the last block
   std::set<std::tuple<std::string, std::string, std::string>> units_;  // stream, field and unit
 };
 
