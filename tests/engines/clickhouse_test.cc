@@ -162,7 +162,7 @@ TEST_F(ClickHouseSink, CopiesTablesAndFindsAndMendsMissingRows) {
   EXPECT_EQ(gateway_->dunlin({"sink", "replay", "--from", "1d", "--again"}).code, 0);
   ASSERT_TRUE(await_metric("readings_total", 100));
   EXPECT_EQ(await_numbers(*servers_, 50), "");
-  EXPECT_THAT(gateway_->dunlin({"sink", "check"}).text, HasSubstr("each of the 50 delivered"));
+  EXPECT_THAT(gateway_->dunlin({"sink", "check"}).text, HasSubstr("as many rows as the 50"));
 }
 
 TEST_F(ClickHouseSink, AnswersForReadingsThatTheGatewayLacks) {
