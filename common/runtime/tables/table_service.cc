@@ -133,6 +133,7 @@ void TableService::warn(std::string_view name, const Error& error) {
 // ---- the thread ----
 
 void TableService::run(const std::stop_token& stop) {
+  next_look_ = steady_now() + kLookAgain;
   while (!stop.stop_requested()) {
     const Result<bool> more = fold();
     if (!more.ok()) {
@@ -181,8 +182,10 @@ Result<void> TableService::open_feed() {
 // Dequeues the next write request, or returns null. Unless `busy`, first waits for new work.
 std::shared_ptr<TableService::Job> TableService::next_job(const std::stop_token& stop, bool busy) {
   std::unique_lock lock(mutex_);
-  if (!busy &&
-      !wake_.wait_for(lock, stop, kLookAgain, [this] { return changed_ || !jobs_.empty(); })) {
+  const auto has_work = [this] { return changed_ || !jobs_.empty(); };
+  if (!busy) wake_.wait_for(lock, stop, next_look_ - steady_now(), has_work);
+  if (steady_now() >= next_look_) {
+    next_look_ = steady_now() + kLookAgain;
     changed_ = true;
     if (feed_) feed_->look_at_all();
   }

@@ -64,6 +64,7 @@ class TableService final : public SharedTables {
   std::optional<TableFeed> feed_;  // worker thread only; empty until opened and after an error
   bool wrote_ = false;  // worker thread only: our log has grown, so it may need compacting
   RateLimit warnings_;  // worker thread only
+  Instant next_look_;   // worker thread only: when to check all logs, however many jobs come
 
   std::mutex mutex_;
   std::condition_variable_any wake_;
