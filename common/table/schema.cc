@@ -269,6 +269,7 @@ struct Schema::Named {
   UtcMicros time;
   DefinitionId id;
   std::string* name;
+  bool preferred = false;  // comes before the others with that name, whatever their times
 
   // Assigns each definition its SQL name, resolving collisions. Calls `apply(definition, new_name)`
   // for each definition that is renamed, or named for the first time.
@@ -276,11 +277,11 @@ struct Schema::Named {
       std::vector<Named> all,
       const std::function<Result<void>(const Named&, const std::string&)>& apply) {
     std::sort(all.begin(), all.end(), [](const Named& a, const Named& b) {
-      return std::tie(*a.wanted, a.time, a.id) < std::tie(*b.wanted, b.time, b.id);
+      return std::tie(*a.wanted, b.preferred, a.time, a.id) <
+             std::tie(*b.wanted, a.preferred, b.time, b.id);
     });
-    // If several definitions want the same name, the earliest gets it and the others get NAME_ID.
-    // Rename those others first, because one of them may still hold the name that the earliest
-    // needs.
+    // If several definitions want the same name, the first gets it and the others get NAME_ID.
+    // Rename those others before it, because one of them may still hold the name.
     for (const bool plain : {false, true}) {
       for (std::size_t i = 0; i < all.size(); ++i) {
         const bool first = i == 0 || *all[i - 1].wanted != *all[i].wanted;
@@ -298,7 +299,10 @@ struct Schema::Named {
 Result<void> Schema::name_tables(Ddl ddl) {
   std::vector<Named> all;
   for (const auto& table : tables_) {
-    all.push_back({&table->definition.name, table->time, table->id, &table->name});
+    // If an ordinary table took the name of an agreed one, writes to that name would bypass etcd.
+    // Built-in tables have the time 0, so they come before both.
+    all.push_back({&table->definition.name, table->time, table->id, &table->name,
+                   table->time == 0 || table->definition.agreed()});
   }
   return Named::settle(all, [&](const Named& named, const std::string& name) -> Result<void> {
     Table& table = *find(named.id);

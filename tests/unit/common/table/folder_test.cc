@@ -241,6 +241,28 @@ TEST(AgreedTable, TakesTheHighestRevisionFromGatewaysAndNothingFromAgents) {
             Errc::unsupported);
 }
 
+TEST(AgreedTable, KeepsItsNameAgainstAnEarlierOrdinaryTable) {
+  Replica gateway(1, Role::gateway), apart(2, Role::gateway);
+  gateway.keep(gateway.tables().adopt(spares_defined()));
+  gateway.keep(gateway.tables().adopt(fuses_at(2, 3)));
+  apart.define("CREATE TABLE spares(item TEXT PRIMARY KEY, n INTEGER)", kNow - 1);
+  test::exchange({&gateway, &apart});
+  for (Replica* node : {&gateway, &apart}) {
+    node->open();
+    EXPECT_EQ(node->query("SELECT item, n FROM spares"), "fuse|3\n");
+    EXPECT_THAT(node->refusal("DELETE FROM spares"), testing::HasSubstr("[consensus]"));
+  }
+}
+
+TEST(AgreedTable, DoesNotTakeTheNameOfABuiltInTable) {
+  Replica gateway(1, Role::gateway);
+  Change change = spares_defined();
+  change.definitions.resize(1);
+  std::get<TableDefinition>(change.definitions[0].definition).name = "kv";
+  gateway.keep(gateway.tables().adopt(change));
+  gateway.write("INSERT INTO kv VALUES('a', 1)");
+}
+
 // An older node lets an operation wait if it defines an agreed table, as if it never had arrived.
 TEST(AgreedTable, IsRestatedApartFromTheTablesThatOlderNodesRead) {
   Replica gateway(1, Role::gateway), older(2), newer(3);
