@@ -28,6 +28,7 @@ constexpr auto kWaitForQuery = std::chrono::seconds(1);
 constexpr auto kWaitForGateways = std::chrono::seconds(4);
 constexpr std::size_t kLargeAnswerBytes = 128 << 10;
 constexpr std::size_t kWritesMax = 2;
+constexpr std::size_t kCurrentReadsMax = 2;
 constexpr std::size_t kSeriesRowsMax = 100'000;
 
 Result<Value> parameter_of(const json& value) {
@@ -246,6 +247,20 @@ http::Response Queries::write(const std::function<http::Response()>& handler) {
   return response;
 }
 
+Result<void> Queries::refresh(SharedTables& tables) {
+  {
+    const std::lock_guard lock(mutex_);
+    // A refresh also counts as a write, so that both together leave threads for other requests.
+    if (refreshes_ == kCurrentReadsMax || writes_ == kWritesMax + agreed_writes_max_)
+      return {Errc::backpressure, "other current reads or writes are under way; try again"};
+    refreshes_ += 1, writes_ += 1;
+  }
+  const Result<SharedTables::Written> refreshed = tables.write("CONSENSUS REFRESH");
+  const std::lock_guard lock(mutex_);
+  refreshes_ -= 1, writes_ -= 1;
+  return refreshed.ok() ? Result<void>() : refreshed.error();
+}
+
 http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTables* tables) {
   const json body = json::parse(request.body, nullptr, false);
   if (!body.is_object() || !body.contains("sql") || !body["sql"].is_string()) {
@@ -272,7 +287,7 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
   }
   if (const auto current = body.find("current"); current != body.end() && *current != false) {
     if (tables == nullptr) return no_tables();
-    const Result<SharedTables::Written> refreshed = tables->write("CONSENSUS REFRESH");
+    const Result<void> refreshed = refresh(*tables);
     if (!refreshed.ok()) return http::problem(refreshed.error());
   }
   return answer([&](query::Reader& reader) { return reader.query(sql, parameters); });

@@ -40,6 +40,8 @@ class Queries {
   // Waits until no other query runs, then computes the response in a background thread.
   http::Response answer(const Ask& ask, bool csv = false);
   http::Response run(const Ask& ask, bool csv);
+  // Folds all that etcd has decided. Returns `backpressure` if too many requests wait.
+  Result<void> refresh(SharedTables& tables);
   // Sets `incomplete` to the reason if the result may lack readings that only an engine has.
   Result<query::Table> read_series(query::Reader& reader, const http::Request& request,
                                    std::string& incomplete) const;
@@ -51,6 +53,7 @@ class Queries {
   std::condition_variable free_;
   bool busy_ = false;
   std::size_t writes_ = 0;               // writes in progress
+  std::size_t refreshes_ = 0;            // calls of refresh() in progress
   std::optional<query::Reader> reader_;  // only the running query may use the reader
 };
 
