@@ -147,7 +147,13 @@ Result<RemoteServer::Answer> RemoteServer::post(const Post& post, const std::sto
     if (!out.too_large) out.body.append(bytes, size);
     return out.too_large ? 0 : size;
   };
+  int sendings = 0;
+  const curl_prereq_callback count = [](void* counter, char*, char*, int, int) {
+    return ++*static_cast<int*>(counter), CURL_PREREQFUNC_OK;
+  };
   const Result<long> status = request(stop, [&](CURL* curl) {
+    curl_easy_setopt(curl, CURLOPT_PREREQFUNCTION, count);
+    curl_easy_setopt(curl, CURLOPT_PREREQDATA, &sendings);
     curl_easy_setopt(curl, CURLOPT_URL, address.c_str());
     curl_easy_setopt(curl, CURLOPT_HTTPHEADER, list.get());
     curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE, static_cast<curl_off_t>(post.body.size()));
@@ -157,7 +163,7 @@ Result<RemoteServer::Answer> RemoteServer::post(const Post& post, const std::sto
   });
   if (received.too_large) return {Errc::too_large, "the server's answer is too long"};
   if (!status.ok()) return status.error();
-  return Answer{*status, std::move(received.body)};
+  return Answer{*status, std::move(received.body), sendings > 1};
 }
 
 }  // namespace dunlin::gateway

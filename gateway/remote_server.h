@@ -33,6 +33,7 @@ class RemoteServer {
   struct Answer {
     long status = 0;
     std::string body;
+    bool resent = false;  // a kept connection broke, so the server may have got the request twice
   };
   // Sends one HTTP request. Any status is an answer. After `not_connected` the server has received
   // nothing. After `timeout`, `closed` (by `stop`) and `io` it may have acted on the request.

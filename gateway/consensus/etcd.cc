@@ -4,6 +4,7 @@
 
 #include <nlohmann/json.hpp>
 #include <thread>
+#include <utility>
 
 #include "common/base/wall_clock.h"
 #include "dunlin/bytes.h"
@@ -17,6 +18,7 @@ using nlohmann::json;
 // One node gets this fraction of the timeout, so that a node that hangs leaves time for the others.
 constexpr int kAttemptsInTimeout = 3;
 constexpr auto kBetweenRounds = std::chrono::milliseconds(50);
+constexpr const char* kSignInPath = "/v3/auth/authenticate";
 
 std::string to_base64(std::string_view bytes) {
   Bytes text(bytes.size() / 3 * 4 + 5);
@@ -74,7 +76,7 @@ Error refusal_of(const RemoteServer::Answer& answer) {
   if (says("invalid auth token") || says("auth store is old")) return {Errc::expired, text};
   if (says("space exceeded")) return {Errc::io, text};  // etcd may apply the write all the same
   if (says("compacted")) return {Errc::compacted, text};
-  if (answer.status >= 500 || answer.status == 408) return {Errc::io, text};
+  if (answer.status >= 500 || answer.status == 408 || answer.status == 499) return {Errc::io, text};
   return {Errc::config, "etcd refuses the request; check [consensus]: " + text};
 }
 
@@ -138,6 +140,7 @@ Result<Etcd::Answer> Etcd::call(const std::string& path, const std::string& body
   bool unsure = false;
   for (std::size_t attempts = 1;; ++attempts) {
     const Result<std::string> text = attempt(path, body, stop);
+    if (std::exchange(resent_, false) && writes) unsure = true;
     Result<Answer> answer = text.ok() ? parse_etcd_answer(*text) : text.error();
     if (answer.ok()) return answer->repeated = unsure, answer;
     const Error& error = answer.error();
@@ -158,8 +161,8 @@ Result<std::string> Etcd::attempt(const std::string& path, const std::string& bo
                                   const std::stop_token& stop) {
   if (!username_.empty() && token_.empty()) {
     const json login{{"name", username_}, {"password", password_}};
-    const Result<std::string> answer = post(
-        "/v3/auth/authenticate", login.dump(-1, ' ', false, json::error_handler_t::replace), stop);
+    const Result<std::string> answer =
+        post(kSignInPath, login.dump(-1, ' ', false, json::error_handler_t::replace), stop);
     if (!answer.ok() && answer.error().code == Errc::config) return answer;
     if (!answer.ok()) return {Errc::not_connected, answer.error().context};
     token_ = text_in(json::parse(*answer, nullptr, false), "token");
@@ -176,6 +179,7 @@ Result<std::string> Etcd::post(const std::string& path, const std::string& body,
   RemoteServer::Post request{path, {"Grpc-Metadata-Hasleader: true"}, body};
   if (!username_.empty()) request.headers.push_back("Authorization: " + token_);
   DUNLIN_ASSIGN(RemoteServer::Answer answer, server_.post(request, stop));
+  resent_ = answer.resent && path != kSignInPath;
   if (answer.status == 200) return std::move(answer.body);
   const Error error = refusal_of(answer);
   if (error.code != Errc::expired) server_.use_next_url();

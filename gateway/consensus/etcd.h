@@ -57,6 +57,7 @@ class Etcd {
   RemoteServer server_;
   Duration timeout_;
   std::string prefix_, username_, password_, token_;
+  bool resent_ = false;  // libcurl has sent the last attempt twice
 };
 
 // Parses the body of etcd's answer to a transaction or a range request.
