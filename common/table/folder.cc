@@ -49,6 +49,8 @@ Result<Folder::Outcome> Folder::fold(const ChangeBytes& bytes) {
   DUNLIN_ASSIGN(log_, store_.number_of(moved_from_ ? author_.log : log));
   for (std::size_t i = 0; i < targets.size(); ++i) {
     for (const Change::Row& row : change->parts[i].rows) {
+      if (store_.before_agreed_row && targets[i].table->definition.agreed())
+        store_.before_agreed_row(change->parts[i], row);
       DUNLIN_TRY(fold_row(*change, row, targets[i]));
     }
   }

@@ -64,6 +64,8 @@ class Store {
 
   // If set, runs for each row of an agreed table that a log changes. `key` is from encode_key().
   std::function<void(const Table& table, const Bytes& key)> on_agreed_row;
+  // If set, runs for each row of an agreed table in a log, before the row is merged.
+  std::function<void(const Change::Part& part, const Change::Row& row)> before_agreed_row;
 
  private:
   explicit Store(storage::Connection db) : db_(std::move(db)), schema_(db_), changes_(db_) {}

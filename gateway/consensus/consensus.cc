@@ -17,6 +17,8 @@ namespace {
 using runtime::WriteOutcome;
 
 constexpr auto kAskEtcdEvery = std::chrono::milliseconds(500);
+// Current reads take at most this many of the places in the queue, so that writes find one.
+constexpr std::size_t kRefreshesMax = 2;
 // A step returns this error if tables.db was opened again, and etcd does if it has compacted a
 // revision while we read it. Either way, the gateway compares all rows again.
 constexpr Errc kStartOver = Errc::compacted;
@@ -58,7 +60,7 @@ class Consensus final : public runtime::Agreement {
     }
     const Instant deadline = steady_now() + ledger_.timeout();
     const auto in_turn = [&]() -> Result<WriteOutcome> {
-      if (const Result<void> turn = wait_for_turn(deadline); !turn.ok())
+      if (const Result<void> turn = wait_for_turn(deadline, command == "refresh"); !turn.ok())
         return nothing_written(turn.error());
       Result<WriteOutcome> outcome = !command               ? decide(sql, dry, deadline)
                                      : command == "recover" ? recover()
@@ -74,12 +76,15 @@ class Consensus final : public runtime::Agreement {
  private:
   // ---- Writers and the follower take turns, in the order of their arrival. ----
 
-  Result<void> wait_for_turn(Instant deadline) {
+  Result<void> wait_for_turn(Instant deadline, bool refreshes) {
     std::unique_lock lock(mutex_);
     DUNLIN_TRY(health_.reachable());
     if (writers_.size() == kWaitingMax)
       return {Errc::backpressure, "too many writes to agreed tables wait; try again"};
+    if (refreshes && refreshers_.size() == kRefreshesMax)
+      return {Errc::backpressure, "other current reads are under way; try again"};
     writers_.push_back(std::this_thread::get_id());
+    if (refreshes) refreshers_.push_back(std::this_thread::get_id());
     const bool free = turn_ended_.wait_for(lock, deadline - steady_now(), [this] {
       return !following_ && writers_.front() == std::this_thread::get_id();
     });
@@ -92,6 +97,7 @@ class Consensus final : public runtime::Agreement {
   void end_turn() {
     const std::lock_guard lock(mutex_);
     std::erase(writers_, std::this_thread::get_id());
+    std::erase(refreshers_, std::this_thread::get_id());
     turn_ended_.notify_all();
   }
 
@@ -139,10 +145,12 @@ class Consensus final : public runtime::Agreement {
   }
 
   Result<void> begin_check(bool all) {
-    DUNLIN_ASSIGN(copy_, ask_copy<std::uint64_t>([all](LocalCopy& copy) -> Result<std::uint64_t> {
-                    DUNLIN_TRY(copy.begin_check(all));
-                    return copy.id();
-                  }));
+    const auto begin = [all, from = head_.lost_from](LocalCopy& copy) -> Result<std::uint64_t> {
+      copy.report_dropped_rows_from(from);
+      DUNLIN_TRY(copy.begin_check(all));
+      return copy.id();
+    };
+    DUNLIN_ASSIGN(copy_, ask_copy<std::uint64_t>(begin));
     return {};
   }
 
@@ -177,8 +185,9 @@ class Consensus final : public runtime::Agreement {
 
   // Tries to make `change` the write `revision`.
   Result<Ledger::News> append(table::Change change, std::uint64_t revision, bool halted) {
-    return ledger_.append(
-        head_, {{revision, security::random_u64(), cluster_, halted}, std::move(change)});
+    const std::uint64_t lost_from = halted && head_.lost_from == 0 ? revision : head_.lost_from;
+    return ledger_.append(head_, {{revision, security::random_u64(), cluster_, halted, lost_from},
+                                  std::move(change)});
   }
 
   // Compares all rows with etcd, and adopts the newer ones. Returns what etcd has lost, or "".
@@ -243,7 +252,7 @@ class Consensus final : public runtime::Agreement {
   }
 
   Result<WriteOutcome> refresh() {
-    DUNLIN_TRY(catch_up());
+    if (const Result<void> done = catch_up(); !done.ok()) return nothing_written(done.error());
     return WriteOutcome{};
   }
 
@@ -266,6 +275,9 @@ class Consensus final : public runtime::Agreement {
     bool current = false;
     do {
       std::optional<Result<Proposal>> proposal = rehearse(sql, dry);
+      // Slow SQL must not return `timeout`, which means that a write may have happened.
+      if (proposal && !proposal->ok() && proposal->error().code == Errc::timeout)
+        return {Errc::too_large, "nothing was written: " + proposal->error().context};
       const bool writes = proposal && proposal->ok() && !(*proposal)->empty() && !dry;
       if (proposal && !writes && current) {
         if (!proposal->ok()) return proposal->error();
@@ -303,8 +315,10 @@ class Consensus final : public runtime::Agreement {
 
   Result<WriteOutcome> recover() {
     WriteOutcome outcome;
-    DUNLIN_TRY(with_restarts([&] { return write_missing(outcome.written.rows); }));
-    return outcome;
+    const Result<void> done = with_restarts([&] { return write_missing(outcome.written.rows); });
+    if (done.ok()) return outcome;
+    if (done.error().code != kStartOver) return done.error();
+    return {Errc::backpressure, done.error().context + "; run CONSENSUS RECOVER again"};
   }
 
   // Writes to etcd what only this gateway has, counts these rows, and lets all gateways write
@@ -313,9 +327,9 @@ class Consensus final : public runtime::Agreement {
     if (catch_up().ok()) return {};
     DUNLIN_TRY(health_.reachable());
     DUNLIN_TRY(compare_all());
-    // The rows get new revisions, so that they beat every copy of the lost writes.
+    // The revisions jump, so that all later writes beat the lost ones, even those unknown here.
     DUNLIN_ASSIGN(std::uint64_t revision, ask_copy<std::uint64_t>(&LocalCopy::revision_of_missing));
-    revision = std::max(revision, head_.revision);
+    revision = (std::max(revision, head_.revision) / kRevisionJump + 2) * kRevisionJump;
     while (head_.halted) {
       DUNLIN_ASSIGN(table::Change change,
                     ask_copy<table::Change>([next = ++revision](LocalCopy& copy) {
@@ -323,6 +337,10 @@ class Consensus final : public runtime::Agreement {
                     }));
       for (const table::Change::Part& part : change.parts) rows += part.rows.size();
       const bool more = !change.parts.empty() || !change.definitions.empty();
+      if (!more) {
+        DUNLIN_ASSIGN(const bool confirmed, ask_copy<bool>(&LocalCopy::confirmed));
+        if (!confirmed) return {kStartOver, "further lost rows have arrived"};
+      }
       DUNLIN_ASSIGN(Ledger::News news, append(std::move(change), revision, more));
       const bool alone = news.written && news.head.revision == revision;
       DUNLIN_ASSIGN(const bool advanced, advance(std::move(news)));
@@ -346,8 +364,9 @@ class Consensus final : public runtime::Agreement {
 
   std::mutex mutex_;
   std::condition_variable turn_ended_;
-  std::vector<std::thread::id> writers_;  // guarded by mutex_; the first one has the turn
-  bool following_ = false;                // guarded by mutex_; the follower has the turn
+  std::vector<std::thread::id> writers_;     // guarded by mutex_; the first one has the turn
+  std::vector<std::thread::id> refreshers_;  // guarded by mutex_; the writers that only refresh
+  bool following_ = false;                   // guarded by mutex_; the follower has the turn
   std::jthread follower_;
 };
 

@@ -8,7 +8,7 @@ namespace dunlin::gateway {
 
 namespace {
 
-constexpr std::uint64_t kJournalLength = 256;
+constexpr std::size_t kJournalLength = 256;
 constexpr std::size_t kKeysInPage = 500;
 
 std::string value_of(const table::Change& change) {
@@ -26,14 +26,15 @@ Result<table::Change> change_from(std::string_view value) {
 std::string Head::text() const {
   if (revision == 0) return "";
   return std::to_string(revision) + " " + std::to_string(token) + " " + cluster +
-         (halted ? " halted" : " open");
+         (halted ? " halted" : " open") + (lost_from > 0 ? " " + std::to_string(lost_from) : "");
 }
 
 Result<Head> Head::parse(std::string_view text) {
   Head head;
   std::istringstream words{std::string(text)};
-  words >> head.revision >> head.token >> head.cluster;
-  head.halted = text.ends_with(" halted");
+  std::string state;
+  words >> head.revision >> head.token >> head.cluster >> state >> head.lost_from;
+  head.halted = state == "halted";
   if (head.revision > 0 && head.revision < kSeqMax / 4 && head.text() == text) return head;
   return {Errc::malformed, "etcd has a head that this version of Dunlin cannot read"};
 }
@@ -53,7 +54,9 @@ Result<Decision> Decision::decode(std::string_view value) {
 Ledger::Ledger(Etcd etcd, const std::string& fleet, std::stop_token stop)
     : etcd_(etcd),
       prefix_(etcd.prefix().empty() ? "dunlin/" + fleet + "/" : etcd.prefix()),
-      stop_(std::move(stop)) {}
+      stop_(std::move(stop)),
+      journal_limit_(kJournalLength),
+      page_limit_(kKeysInPage) {}
 
 // Returns a key that sorts by `revision`.
 std::string Ledger::numbered(const char* folder, std::uint64_t revision) const {
@@ -67,12 +70,19 @@ Etcd::Txn Ledger::compare_with(const Head& known) const {
   return {.expected = {prefix_ + "head", known.text()},
           .otherwise = {{prefix_ + "head"},
                         {numbered("journal/", known.revision),
-                         numbered("journal/", known.revision + kJournalLength)}}};
+                         numbered("journal/", known.revision + journal_limit_)}}};
+}
+
+Result<Etcd::Answer> Ledger::send(const Etcd::Txn& txn) {
+  Result<Etcd::Answer> answer = etcd_.txn(txn, stop_);
+  // The known write and the next one must fit, because they show the outcome of an append().
+  if (!answer.ok()) journal_limit_ = std::max<std::size_t>(journal_limit_ / 2, 2);
+  return answer;
 }
 
 // Reads the answer to compare_with(). `own` is the head that the transaction tried to write.
 Result<Ledger::News> Ledger::news_in(const Etcd::Answer& answer, const Head& known,
-                                     const Head* own) const {
+                                     const Head* own) {
   News news{answer.succeeded ? known : Head(), answer.cluster, answer.revision};
   std::vector<table::Change> changes;
   std::optional<Head> reached;
@@ -95,12 +105,14 @@ Result<Ledger::News> Ledger::news_in(const Etcd::Answer& answer, const Head& kno
   }
   if (answer.repeated && !answer.succeeded && !news.written && !rival)
     return {Errc::timeout, "etcd's answer was lost, and its journal does not show the outcome"};
-  if (reached == news.head) news.changes = std::move(changes);
+  if (reached != news.head) return news;
+  news.changes = std::move(changes);
+  journal_limit_ = std::min(2 * journal_limit_, kJournalLength);
   return news;
 }
 
 Result<Ledger::News> Ledger::news_since(const Head& known) {
-  DUNLIN_ASSIGN(const Etcd::Answer answer, etcd_.txn(compare_with(known), stop_));
+  DUNLIN_ASSIGN(const Etcd::Answer answer, send(compare_with(known)));
   return news_in(answer, known, nullptr);
 }
 
@@ -123,7 +135,7 @@ Result<Ledger::News> Ledger::append(const Head& known, const Decision& write) {
            value_of({.time = change.time, .parts = {{part.table, part.columns, {row}}}})});
     }
   }
-  DUNLIN_ASSIGN(const Etcd::Answer answer, etcd_.txn(txn, stop_));
+  DUNLIN_ASSIGN(const Etcd::Answer answer, send(txn));
   if (answer.succeeded)
     return News{write.head, answer.cluster, answer.revision, std::vector{change}, true};
   Result<News> news = news_in(answer, known, &write.head);
@@ -133,17 +145,23 @@ Result<Ledger::News> Ledger::append(const Head& known, const Decision& write) {
 Result<void> Ledger::read_state(
     const News& news, const std::function<Result<void>(std::vector<table::Change>)>& take) {
   // The character 0 follows the slash, so the range ends after the folder.
-  Etcd::Range range{prefix_ + "state/", prefix_ + "state0", kKeysInPage, news.etcd_revision};
+  Etcd::Range range{prefix_ + "state/", prefix_ + "state0", page_limit_, news.etcd_revision};
   while (true) {
-    DUNLIN_ASSIGN(const Etcd::Answer page, etcd_.range(range, stop_));
+    const Result<Etcd::Answer> page = etcd_.range(range, stop_);
+    if (!page.ok()) {
+      if (page.error().code == Errc::not_connected) page_limit_ = (page_limit_ + 1) / 2;
+      return page.error();
+    }
     std::vector<table::Change> changes;
-    for (const Etcd::Pair& pair : page.pairs) {
+    for (const Etcd::Pair& pair : page->pairs) {
       DUNLIN_ASSIGN(changes.emplace_back(), change_from(pair.value));
       range.from = pair.key + '\0';
     }
     DUNLIN_TRY(take(std::move(changes)));
-    if (!page.more || page.pairs.empty()) return {};
+    if (!page->more || page->pairs.empty()) break;
   }
+  page_limit_ = std::min(2 * page_limit_, kKeysInPage);
+  return {};
 }
 
 }  // namespace dunlin::gateway

@@ -5,12 +5,16 @@
 
 namespace dunlin::gateway {
 
+// A recovery skips at least this many revisions, and goes on after a multiple of this number.
+inline constexpr std::uint64_t kRevisionJump = 1'000'000'000;
+
 // Names one state of all agreed tables. Every write replaces the head in etcd.
 struct Head {
-  std::uint64_t revision = 0;  // the number of the write; 0 if etcd has no head
-  std::uint64_t token = 0;     // a random number that tells writes with one revision apart
-  std::string cluster = {};    // the id of the etcd cluster that took the write
-  bool halted = false;         // etcd has lost writes, so nobody may write
+  std::uint64_t revision = 0;   // the number of the write; 0 if etcd has no head
+  std::uint64_t token = 0;      // a random number that tells writes with one revision apart
+  std::string cluster = {};     // the id of the etcd cluster that took the write
+  bool halted = false;          // etcd has lost writes, so nobody may write
+  std::uint64_t lost_from = 0;  // the first revision that etcd may ever have lost; 0 for none
 
   std::string text() const;  // returns the value in etcd, which is empty for the revision 0
   static Result<Head> parse(std::string_view text);
@@ -55,11 +59,15 @@ class Ledger {
  private:
   std::string numbered(const char* folder, std::uint64_t revision) const;
   Etcd::Txn compare_with(const Head& known) const;
-  Result<News> news_in(const Etcd::Answer& answer, const Head& known, const Head* own) const;
+  Result<Etcd::Answer> send(const Etcd::Txn& txn);
+  Result<News> news_in(const Etcd::Answer& answer, const Head& known, const Head* own);
 
   Etcd etcd_;
   const std::string prefix_;
   const std::stop_token stop_;
+  // The most writes of the journal, and the most rows, that one answer may have. A failure halves
+  // the number, so that the answer fits through a slow link in time.
+  std::size_t journal_limit_, page_limit_;
 };
 
 }  // namespace dunlin::gateway

@@ -2,6 +2,7 @@
 
 #include "common/base/wall_clock.h"
 #include "common/security/keys.h"
+#include "common/telemetry/log.h"
 #include "gateway/consensus/ledger.h"
 
 namespace dunlin::gateway {
@@ -12,9 +13,16 @@ using table::Change;
 
 // Several changes or rows become one change up to this size. It keeps them below 1,000 rows.
 constexpr std::size_t kJoinedBytesMax = 8 << 10;
+// No fleet gets near this revision. Below twice this number, JavaScript's numbers are exact.
+constexpr std::uint64_t kRevisionMax = std::uint64_t{1} << 52;
 
 Error foreign_change() {
   return {Errc::malformed, "etcd has a row or a definition that belongs to no agreed table"};
+}
+
+std::string name_of(const AgreedRow& row) {
+  return "revision " + std::to_string(row.revision) + " of " + row.table->name + " [" +
+         table::key_text(row.key) + "]";
 }
 
 std::size_t size_of(const Change& change) {
@@ -80,6 +88,24 @@ LocalCopy::LocalCopy(table::Tables& tables)
     missing_.erase({table.id, key});
     arrived_.insert({table.id, key});
   };
+  store_.before_agreed_row = std::bind_front(&LocalCopy::report_if_dropped, this);
+}
+
+void LocalCopy::report_if_dropped(const Change::Part& part, const Change::Row& in) {
+  const std::uint64_t revision = in.generation / 2;
+  if (adopting_ || revision < lost_from_) return;
+  // The merge that follows reads the same row, and reports any error.
+  Result<AgreedRow> lost = row_in(part, in);
+  if (!lost.ok()) return;
+  const Result<AgreedRow> kept = AgreedRow::read(store_, *lost->table, in.key);
+  if (!kept.ok() || kept->revision / kRevisionJump <= revision / kRevisionJump) return;
+  lost->set_revision(kept->revision);
+  if (lost->exists == kept->exists && lost->values == kept->values) return;
+  const std::string key = table::key_text(in.key), &name = lost->table->name;
+  const auto repeated = dropped_.pass(name + " " + key, steady_now());
+  if (!repeated) return;
+  log::error("consensus_row_dropped",
+             {{"table", name}, {"key", key}, {"revision", revision}, {"repeated", *repeated}});
 }
 
 // Leaves out indexes without UNIQUE, because they do not change the outcome of a write.
@@ -158,24 +184,30 @@ Result<table::Written> LocalCopy::adopt_definitions(const Change& change) {
   return written;
 }
 
+Result<AgreedRow> LocalCopy::row_in(const Change::Part& part, const Change::Row& in) {
+  table::Table* const table = store_.schema().find(part.table);
+  if (table == nullptr || !table->definition.agreed() ||
+      in.key.size() != table->definition.key.size())
+    return foreign_change();
+  AgreedRow row{table, in.key, {}, in.generation % 2 == 1, in.generation / 2};
+  for (std::size_t i = 0; row.exists && i < table->columns.size(); ++i)
+    row.values.push_back(table->columns[i].definition.fallback);
+  for (const Change::Cell& cell : in.cells) {
+    const std::optional<std::size_t> column = table->column(part.columns[cell.column]);
+    if (!column) return foreign_change();
+    row.values[*column] = cell.value;
+  }
+  return row;
+}
+
 // Compares rows of etcd with the local ones, and appends the newer ones to `fresh`.
 Result<void> LocalCopy::confirm_rows(const Change::Part& part, std::vector<AgreedRow>& fresh) {
-  table::Table* const table = store_.schema().find(part.table);
-  if (table == nullptr || !table->definition.agreed()) return foreign_change();
   for (const Change::Row& in : part.rows) {
-    if (in.key.size() != table->definition.key.size()) return foreign_change();
-    AgreedRow row{table, in.key, {}, in.generation % 2 == 1, in.generation / 2};
-    for (std::size_t i = 0; row.exists && i < table->columns.size(); ++i)
-      row.values.push_back(table->columns[i].definition.fallback);
-    for (const Change::Cell& cell : in.cells) {
-      const std::optional<std::size_t> column = table->column(part.columns[cell.column]);
-      if (!column) return foreign_change();
-      row.values[*column] = cell.value;
-    }
-    DUNLIN_ASSIGN(const AgreedRow local, AgreedRow::read(store_, *table, in.key));
+    DUNLIN_ASSIGN(AgreedRow row, row_in(part, in));
+    DUNLIN_ASSIGN(const AgreedRow local, AgreedRow::read(store_, *row.table, in.key));
     const bool same = local.generation() == row.generation() && local.values == row.values;
     if (!same && local.revision >= row.revision) continue;
-    const RowId id{table->id, table::encode_key(in.key)};
+    const RowId id{row.table->id, table::encode_key(in.key)};
     missing_.erase(id), arrived_.erase(id);
     if (!same) fresh.push_back(std::move(row));
   }
@@ -193,10 +225,7 @@ std::string LocalCopy::first_missing() {
   while (!missing_.empty()) {
     const Result<AgreedRow> row = read(*missing_.begin());
     if (!row.ok()) return "a row";
-    if (row->revision > 0) {
-      return "revision " + std::to_string(row->revision) + " of " + row->table->name + " [" +
-             table::key_text(row->key) + "]";
-    }
+    if (row->revision > 0) return name_of(*row);
     missing_.erase(missing_.begin());  // the transaction that brought this row was rolled back
   }
   return missing_definitions_.empty() ? "" : "the definition of a table";
@@ -206,9 +235,23 @@ Result<std::uint64_t> LocalCopy::revision_of_missing() {
   std::uint64_t highest = 0;
   for (const RowId& id : missing_) {
     DUNLIN_ASSIGN(const AgreedRow row, read(id));
+    if (row.revision > kRevisionMax)
+      return {Errc::malformed, name_of(row) + " is forged, so agreed tables stay halted"};
     highest = std::max(highest, row.revision);
   }
   return highest;
+}
+
+Result<void> LocalCopy::report_twins(const AgreedRow& row) {
+  for (std::size_t i = 0; row.exists && i < row.table->unique.size(); ++i) {
+    DUNLIN_ASSIGN(const auto twins, store_.twins(*row.table, i, row.key));
+    for (const std::vector<table::Value>& twin : twins) {
+      log::error("consensus_unique_broken", {{"table", row.table->name},
+                                             {"key", table::key_text(row.key)},
+                                             {"other_key", table::key_text(twin)}});
+    }
+  }
+  return {};
 }
 
 Result<Change> LocalCopy::restate_missing(std::uint64_t revision) {
@@ -226,6 +269,7 @@ Result<Change> LocalCopy::restate_missing(std::uint64_t revision) {
     row.set_revision(revision);
     bytes += size_of(change_with({row}));
     if (!rows.empty() && bytes > kJoinedBytesMax) break;
+    DUNLIN_TRY(report_twins(row));
     rows.push_back(std::move(row));
   }
   return change_with(rows);

@@ -3,6 +3,7 @@
 #include <set>
 
 #include "common/table/tables.h"
+#include "common/telemetry/rate_limit.h"
 
 namespace dunlin::gateway {
 
@@ -47,15 +48,22 @@ class LocalCopy {
   Result<table::Written> adopt(std::span<const table::Change> changes, std::size_t& taken);
   // Names a row or table that etcd has not confirmed since begin_check(). Returns "" for none.
   std::string first_missing();
-  // Returns the highest revision of those rows.
+  // Returns the highest revision of those rows, or `malformed` if it is too high to be real.
   Result<std::uint64_t> revision_of_missing();
-  // Returns some of those definitions or rows as the write `revision`.
+  // Returns some of those definitions or rows as the write `revision`. Logs each of these rows that
+  // breaks a UNIQUE.
   Result<table::Change> restate_missing(std::uint64_t revision);
+  // A row that arrives in a log loses against a row that was written after a later recovery. The
+  // copy logs that if the two differ, and if the loser has at least this revision.
+  void report_dropped_rows_from(std::uint64_t revision) { lost_from_ = revision; }
 
  private:
   using RowId = std::pair<table::DefinitionId, Bytes>;
   std::vector<table::Definition> unconfirmed_definitions();
   Result<AgreedRow> read(const RowId& id);
+  Result<AgreedRow> row_in(const table::Change::Part& part, const table::Change::Row& in);
+  void report_if_dropped(const table::Change::Part& part, const table::Change::Row& in);
+  Result<void> report_twins(const AgreedRow& row);
   Result<table::Written> adopt_definitions(const table::Change& change);
   Result<void> confirm_rows(const table::Change::Part& part, std::vector<AgreedRow>& fresh);
 
@@ -67,6 +75,8 @@ class LocalCopy {
   std::set<table::DefinitionId> confirmed_definitions_;
   std::vector<table::Definition> missing_definitions_;
   bool adopting_ = false;
+  std::uint64_t lost_from_ = 0;
+  RateLimit dropped_;
 };
 
 }  // namespace dunlin::gateway

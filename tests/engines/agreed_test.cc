@@ -193,6 +193,24 @@ TEST_F(Agreed, WithoutAQuorumOnlyAgreedWritesFail) {
   EXPECT_THAT(rows(*north_, kAllSerials, true), testing::Not(HasSubstr("refused")));
 }
 
+TEST_F(Agreed, CurrentReadsLeaveRoomForWrites) {
+  DUNLIN_AGREED_FLEET(1, kAgreedSchema);
+  etcd_->signal(0, SIGSTOP);
+  std::atomic<int> refused = 0;
+  std::vector<std::jthread> clients;
+  for (int i = 0; i < 6; ++i) {
+    clients.emplace_back([&] {
+      refused += rows(*north_, kAllSerials, true).find("current reads") != std::string::npos;
+    });
+  }
+  EXPECT_TRUE(eventually([&] { return refused == 4; })) << refused;
+  // The socket has the same limit as HTTP.
+  EXPECT_THAT(SharedTables::connect(north_->data_dir())->write("CONSENSUS REFRESH").error().context,
+              HasSubstr("current reads"));
+  clients.emplace_back([&] { EXPECT_EQ(changed(*north_, next_serial("a")), "1"); });
+  etcd_->signal(0, SIGCONT);
+}
+
 TEST_F(Agreed, ARestoredOrEmptyEtcdHaltsWritesUntilTheOperatorRecovers) {
   DUNLIN_AGREED_FLEET(1, kAgreedSchema);
   ASSERT_EQ(changed(*north_, next_serial("a")), "1");
@@ -224,6 +242,69 @@ TEST_F(Agreed, AGatewayThatMissedTheLostWritesDoesNotRepeatANumber) {
   ASSERT_EQ(changed(*north_, "CONSENSUS RECOVER"), "1");
   ASSERT_EQ(changed(*south_, next_serial("b")), "1");
   EXPECT_EQ(rows(*south_, kAllSerials), R"([[1,"a"],[2,"b"]])");
+}
+
+TEST_F(Agreed, AWriteAfterTheRecoveryBeatsALostOneThatArrivesLater) {
+  DUNLIN_AGREED_FLEET(1, kAgreedSchema);
+  ASSERT_EQ(changed(*south_, next_serial("a")), "1");
+  const std::string snapshot = etcd_->snapshot().value();
+  fleet_->broker().kill();
+  south_->kill();
+  ASSERT_EQ(changed(*north_, next_serial("lost")), "1");
+  for (int i = 0; i < 9; ++i)  // the lost row gets more revisions than south makes below
+    ASSERT_EQ(changed(*north_, "UPDATE serials SET device = device || '!' WHERE number = 2"), "1");
+  ASSERT_EQ(changed(*north_, next_serial("b")), "1");
+  north_->kill();
+  DUNLIN_ASSERT_OK(etcd_->replace(snapshot, "second"));
+  DUNLIN_ASSERT_OK(fleet_->broker().restart());
+  DUNLIN_ASSERT_OK(south_->start());
+  expect_halted(*south_);
+  ASSERT_EQ(changed(*south_, "CONSENSUS RECOVER"), "0");
+  ASSERT_EQ(changed(*south_, next_serial("b")), "1");
+
+  DUNLIN_ASSERT_OK(north_->start());
+  const std::string both = R"([[1,"a"],[2,"b"],[3,"b"]])";
+  ASSERT_TRUE(gets(*south_, kAllSerials, both));
+  const std::vector<nlohmann::json> dropped = south_->events("consensus_row_dropped");
+  ASSERT_EQ(dropped.size(), 1U) << south_->log();
+  EXPECT_EQ(dropped[0]["table"], "serials");
+  EXPECT_EQ(dropped[0]["key"], "2");
+  expect_halted(*south_);
+  ASSERT_EQ(changed(*south_, "CONSENSUS RECOVER"), "1");
+  const std::vector<nlohmann::json> twins = south_->events("consensus_unique_broken");
+  ASSERT_EQ(twins.size(), 1U) << south_->log();
+  EXPECT_EQ(twins[0]["key"], "3");
+  EXPECT_EQ(twins[0]["other_key"], "2");
+  EXPECT_EQ(rows(*north_, kAllSerials, true), both);
+  EXPECT_EQ(changed(*north_, "UPDATE serials SET device = 'c' WHERE number = 3"), "1");
+  EXPECT_TRUE(gets(*van_, kAllSerials, R"([[1,"a"],[2,"b"],[3,"c"]])"));
+}
+
+TEST_F(Agreed, ARecoveryRefusesAForgedRevision) {
+  DUNLIN_AGREED_FLEET(1, kAgreedSchema);
+  const std::string snapshot = etcd_->snapshot().value();
+  const std::string keys = etcd_->etcdctl({"get", "--prefix", "--keys-only", "dunlin/"}).value();
+  const std::string key = keys.substr(0, keys.find('\n'));
+  ASSERT_THAT(key, testing::EndsWith("/head"));
+  const auto head = [&] { return etcd_->etcdctl({"get", "--print-value-only", key}).value(); };
+  // The next write gets the highest revision that a head can have.
+  const std::string forged =
+      std::regex_replace(head(), std::regex("^\\d+ (.*)\n"), "1152921504606846974 $1");
+  DUNLIN_ASSERT_OK(etcd_->etcdctl({"put", key, forged}));
+  ASSERT_EQ(changed(*north_, next_serial("a")), "1");
+  DUNLIN_ASSERT_OK(etcd_->replace(snapshot, "first"));
+  expect_halted(*north_);
+  EXPECT_THAT(changed(*north_, "CONSENSUS RECOVER"), HasSubstr("of serials [1] is forged"));
+  EXPECT_THAT(head(), testing::StartsWith("2 "));
+}
+
+TEST_F(Agreed, ASlowStatementIsRefusedAndHasNoUnknownOutcome) {
+  DUNLIN_AGREED_FLEET(1, kAgreedSchema);
+  const SqlAnswer answer = write(*north_,
+                                 "INSERT INTO serials(number) WITH RECURSIVE n(i) AS (SELECT 1"
+                                 " UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n");
+  EXPECT_THAT(answer.detail(), HasSubstr("takes too long"));
+  EXPECT_EQ(answer.status, 413);
 }
 
 // Runs each block of commands in the guide, and expects the text that follows the block.
