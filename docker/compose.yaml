@@ -100,23 +100,15 @@ services:
     ports: ["${DUNLIN_LISTEN:-127.0.0.1}:${DUNLIN_GATEWAY_2_PORT:-7444}:7443"]
     volumes: [gateway-2:/var/lib/dunlin]
 
-  # Feeds PostgreSQL and keeps only recent readings. Its console gets older ones from the engine.
+  # Feeds PostgreSQL, and serves the console.
   gateway-engine:
     <<: *gateway
     profiles: [engine]
-    environment:
-      DUNLIN_SINK__0__NAME: postgresql
-      DUNLIN_SINK__0__TYPE: postgresql
-      DUNLIN_SINK__0__URL: postgresql://dunlin@postgresql/fleet
-      DUNLIN_SINK__0__PASSWORD_FILE: /password/postgresql
-      DUNLIN_SINK__0__PLAIN: "true"  # the connection stays in Docker's network
-      DUNLIN_TRACK__0__NAME: samples
-      DUNLIN_TRACK__0__MAX_AGE: 30d
-      DUNLIN_STORAGE__MAX_BYTES: 2GiB
-      DUNLIN_HTTP__LISTEN: 0.0.0.0:7380
-      DUNLIN_HTTP__PLAIN: "true"  # only this machine can reach the console
     ports: ["127.0.0.1:${DUNLIN_CONSOLE_PORT:-7380}:7380"]
-    volumes: [gateway-engine:/var/lib/dunlin, "password:/password:ro"]
+    volumes:
+      - ./engine.toml:/etc/dunlin/gateway.d/engine.toml:ro
+      - gateway-engine:/var/lib/dunlin
+      - password:/password:ro
 
   postgresql:
     <<: *service
