@@ -11,11 +11,11 @@ Result<void> unless_closed(Result<void> result) {
 
 Result<void> run_every(std::chrono::microseconds interval, const std::stop_token& stop,
                        const std::function<Result<void>()>& tick) {
-  using Clock = std::chrono::steady_clock;
-  Clock::time_point due = Clock::now();
+  using std::chrono::steady_clock;
+  steady_clock::time_point due = steady_clock::now();
   while (!stop.stop_requested()) {
     if (Result<void> result = tick(); !result.ok()) return unless_closed(result);
-    const Clock::time_point now = Clock::now();
+    const steady_clock::time_point now = steady_clock::now();
     due += ((now - due) / interval + 1) * interval;
     if (!wait_for(stop, std::chrono::ceil<std::chrono::microseconds>(due - now))) break;
   }
