@@ -123,7 +123,7 @@ Result<Figures> clickhouse_rate(std::int64_t readings) {
                "--query 'INSERT INTO dunlin.stream_air__all FORMAT Native' <" +
                folder.file("rows")));
     rounds.emplace_back(ours, static_cast<double>(readings) / seconds_since_instant(began));
-    if (servers.sql("SELECT count() FROM dunlin.stream_air__all") != std::to_string(readings))
+    if (servers.sql("SELECT count(battery) FROM dunlin.stream_air") != std::to_string(readings))
       return {Errc::io, "ClickHouse does not have each reading once"};
   }
   return rate_figures("clickhouse", "clickhouse-client", rounds);

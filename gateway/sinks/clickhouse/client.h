@@ -2,6 +2,7 @@
 
 #include <bit>
 #include <charconv>
+#include <cstring>
 #include <list>
 
 #include "gateway/remote_server.h"
@@ -21,6 +22,17 @@ class NativeBlock {
     void add(Number number) {
       static_assert(std::endian::native == std::endian::little);
       data.append(reinterpret_cast<const char*>(&number), sizeof number);
+    }
+    // Adds number_of(i) for each i in [begin, end). This is much faster than add().
+    template <typename NumberOf>
+    void add_each(std::size_t begin, std::size_t end, NumberOf number_of) {
+      constexpr std::size_t kSize = sizeof(number_of(begin));
+      data.resize(data.size() + (end - begin) * kSize);
+      char* out = data.data() + data.size() - (end - begin) * kSize;
+      for (std::size_t i = begin; i < end; ++i, out += kSize) {
+        const auto number = number_of(i);
+        std::memcpy(out, &number, kSize);
+      }
     }
     void add_text(std::string_view text);
     // Makes `count` rows of the one whose value begins at the byte `from`, which is the last.

@@ -57,13 +57,14 @@ class ReadingsBlock {
     add_to_each_row(epoch_, [&] { epoch_.data += block.log->epoch; });
     add_to_each_row(track_, [&] { track_.add(block.log->log.track.value); });
     add_to_each_row(seq_, [&] { seq_.add(part.seq); });
-    for (std::size_t at = part.begin; at < part.end; ++at) {
-      const std::optional<UtcMicros> time = part.time(at);
-      if (time) micros_.at(native.rows + at - part.begin).add(*time);
-      time_.add(date_time(time.value_or(0)));
-      odd_.data += !time || *time < now_ - 1826 * kUtcDay || *time > now_ + 31 * kUtcDay;
-      row_.add(block.row(at));
-    }
+    const auto time = [&](std::size_t at) { return part.time(at).value_or(0); };
+    const UtcMicros earliest = now_ - 1826 * kUtcDay, latest = now_ + 31 * kUtcDay;
+    for (std::size_t at = part.begin; at < part.end; ++at) micros_.nulls += !part.time(at);
+    micros_.add_each(part.begin, part.end, time);
+    time_.add_each(part.begin, part.end, [&](std::size_t at) { return date_time(time(at)); });
+    odd_.add_each(part.begin, part.end,
+                  [&](std::size_t at) { return time(at) < earliest || time(at) > latest; });
+    row_.add_each(part.begin, part.end, [&](std::size_t at) { return block.row(at); });
     std::vector<Place*>& places = places_of_shape_[part.columns->shape];
     for (std::size_t i = places.size(); i < block.fields().size(); ++i)
       places.push_back(place_of(block.fields()[i].name));
@@ -110,12 +111,26 @@ class ReadingsBlock {
                   const query::SegmentRows::Part& part, Place& place) {
     const std::uint8_t decimals = field.type == FieldType::decimal ? field.decimals : 0;
     const std::int64_t exact_max = decimals == 0 ? 1LL << 53 : 999'999'999'999'999;
+    const auto is_exact = [&](std::int64_t number) {
+      return number <= exact_max && number >= -exact_max;
+    };
+    if (const CellColumn& cells = values.cells();
+        cells.only == CellTag::integer &&
+        std::ranges::all_of(std::span(cells.integers).subspan(part.begin, part.end - part.begin),
+                            is_exact)) {
+      NativeBlock::Column& numbers = column(place, false);
+      numbers.pad(native.rows);
+      numbers.nulls.append(part.end - part.begin, '\0');
+      return numbers.add_each(part.begin, part.end, [&](std::size_t at) {
+        return query::decimal_value(cells.integers[at], decimals);
+      });
+    }
     for (std::size_t at = part.begin, row = native.rows; at < part.end; ++at, ++row) {
       const CellTag tag = values.tag(at);
       if (tag == CellTag::integer) {
         const std::int64_t mantissa = values.integer(at);
         column(place, false).at(row).add(query::decimal_value(mantissa, decimals));
-        if (mantissa > exact_max || mantissa < -exact_max)
+        if (!is_exact(mantissa))
           column(place, true).at(row).add_text(exact_text(mantissa, decimals));
       } else if (tag == CellTag::text) {
         column(place, true).at(row).add_text(values.text(at));
