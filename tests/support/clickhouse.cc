@@ -75,6 +75,8 @@ std::string ClickHouseServers::configuration(std::size_t server) const {
   const std::string first = xml("replica", xml_address(servers_[0].native)),
                     second = xml("replica", xml_address(servers_[1].native));
   const bool sharded = shape_ == Shape::two_shards;
+  // By default, tables may stay read-only for a minute or more after ZooKeeper is back.
+  text += xml("merge_tree", xml("zookeeper_session_expiration_check_period", "2"));
   text += xml("interserver_http_host", "127.0.0.1") +
           xml("interserver_http_port", std::to_string(own.replication)) +
           xml("zookeeper",
