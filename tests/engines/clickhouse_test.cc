@@ -122,11 +122,59 @@ TEST_F(ClickHouseSink, GoesOnWithoutOneReplicaAndGivesItTheNewTablesLater) {
   servers_->kill(0);
   count(0, 10);
   EXPECT_SOON(servers_->sql("SELECT count() FROM dunlin.stream_air", 1), "10");
+  // The columns are now not in the order of their names.
+  ASSERT_TRUE(agent_->say("air a=1i\n"));
+  EXPECT_SOON(servers_->sql("SELECT sum(a) FROM dunlin.stream_air", 1), "1");
   DUNLIN_ASSERT_OK(servers_->start());
   servers_->kill(1);
   DUNLIN_ASSERT_OK(servers_->start());
   count(10, 20);
-  EXPECT_SOON(sql("SELECT count() FROM dunlin.stream_air__local FINAL"), "20");
+  EXPECT_SOON(sql("SELECT count() FROM dunlin.stream_air__local FINAL"), "21");
+
+  // The second replica cannot make this table, because ZooKeeper says that it has it already.
+  ASSERT_TRUE(agent_->say("sea n=1i\n"));
+  EXPECT_SOON(servers_->sql("SELECT count() FROM dunlin.stream_sea__local", 1), "1");
+  ASSERT_EQ(servers_->sql("DETACH TABLE dunlin.stream_sea__local", 1), "");
+  ASSERT_TRUE(agent_->say("sea n=2i,m=3i\n"));
+  EXPECT_SOON(sql("SELECT sum(m) FROM dunlin.stream_sea"), "3");
+  EXPECT_TRUE(await_log("going on without server 2"));
+}
+
+TEST_F(ClickHouseSink, OtherDevicesGoOnWhileAViewRefusesTheReadingsOfOne) {
+  DUNLIN_START_CLICKHOUSE(Shape::single);
+  Member& south = fleet_->add_agent("south");
+  DUNLIN_ASSERT_OK(fleet_->start());
+  count(0, 5);
+  ASSERT_TRUE(await_metric("readings_total", 5));
+  ASSERT_EQ(sql("CREATE MATERIALIZED VIEW dunlin.picky ENGINE = Memory AS SELECT "
+                "throwIf(name = 'north') AS bad FROM dunlin.stream_air__local"),
+            "");
+  count(5, 10);
+  ASSERT_TRUE(await_log("readings of north wait"));
+  count(10, 15, &south);
+  EXPECT_TRUE(await_metric("readings_total", 10));
+}
+
+TEST_F(ClickHouseSink, RemovesAClaimThatAnotherGatewayMadeDuringADeletion) {
+  DUNLIN_START_CLICKHOUSE(Shape::single);
+  count(0, 5);
+  ASSERT_TRUE(await_metric("readings_total", 5));
+  // The search for rows in the stream `a` is slow, which holds the deletion up.
+  for (const char* statement :
+       {"CREATE VIEW dunlin.stream_a AS SELECT * FROM dunlin.stream_air",
+        "CREATE VIEW dunlin.stream_a__local AS SELECT * FROM dunlin.stream_air__local WHERE "
+        "sleep(3)"})
+    ASSERT_EQ(sql(statement), "");
+  ASSERT_EQ(gateway_->dunlin({"sink", "replay", "--from", "1d", "--again"}).code, 0);
+  EXPECT_SOON(sql("SELECT count() FROM system.processes WHERE query LIKE 'SELECT seq FROM%'"), "1");
+  ASSERT_EQ(sql("INSERT INTO dunlin.dunlin_cursors__local SELECT DISTINCT node, epoch, track, "
+                "4000000000, seq + after, 1 - 2 * after FROM dunlin.stream_air__local ARRAY JOIN "
+                "[0, 1] AS after"),
+            "");
+  ASSERT_TRUE(await_log("sink_erased"));
+  EXPECT_EQ(sql("SELECT seq FROM dunlin.dunlin_cursors__local WHERE written = 4000000000 GROUP BY "
+                "seq HAVING sum(step) != 0"),
+            "");
 }
 
 // A power cut may keep the files of the cursors and lose those of the readings.

@@ -26,6 +26,18 @@ std::string in_quotes(std::string_view text, char quote) {
   return out + quote;
 }
 
+// Returns whether an error is about the rows of an insert. ClickHouse's codes stand for values that
+// it cannot parse or convert, a division by zero (153), too little memory (241), NULL in a column
+// that forbids it (349), throwIf() (395) and a constraint (469).
+bool objects_to_contents(std::string_view answer) {
+  constexpr int kCodes[] = {6, 27, 38, 41, 43, 44, 53, 69, 70, 72, 131, 153, 241, 349, 395, 469};
+  constexpr std::string_view kStart = "Code: ";
+  int code = 0;
+  if (answer.starts_with(kStart))
+    std::from_chars(answer.data() + kStart.size(), answer.data() + answer.size(), code);
+  return std::ranges::find(kCodes, code) != std::end(kCodes);
+}
+
 }  // namespace
 
 void NativeBlock::Column::add_text(std::string_view text) {
@@ -112,7 +124,7 @@ Result<std::string> Client::post(std::string_view body) {
   const RemoteServer::Post request{.path = kSettings,
                                    .headers = {"Content-Type: application/octet-stream"},
                                    .body = body,
-                                   .answer_bytes_max = 1 << 30};
+                                   .answer_bytes_max = 256 << 20};
   Result<RemoteServer::Answer> answer = server_.post(request, stop_);
   // A connection begins with a query, which may be repeated even if a silent server has run it.
   const auto is_down = [&] {
@@ -124,8 +136,10 @@ Result<std::string> Client::post(std::string_view body) {
   if (!answer.ok())
     return {answer.error().code, "no answer from ClickHouse: " + answer.error().context};
   answered_ = true;
-  if (answer->status != 200) return refusal_of("ClickHouse", *answer);
-  return std::move(answer->body);
+  if (answer->status == 200) return std::move(answer->body);
+  Error refusal = refusal_of("ClickHouse", *answer);
+  if (objects_to_contents(answer->body)) refusal.code = Errc::invalid_argument;
+  return refusal;
 }
 
 Result<void> Client::run(const std::string& sql) {

@@ -33,7 +33,7 @@ class Cursors {
 
   // Returns the entries of these logs, or of all logs if `logs` is empty.
   Result<Entries> read(const std::vector<LogId>& logs, const Clock& clock);
-  // Claims entries whose readings were inserted after `clock` was read.
+  // Claims entries whose readings were inserted between `clock.started` and `clock.now`.
   Result<void> add(const Entries& entries, const Clock& clock);
   Result<void> erase(const Entries& entries);
   // Makes old claims permanent, and removes void ones. Call it about once in each window().

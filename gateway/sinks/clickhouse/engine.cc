@@ -14,6 +14,11 @@ namespace {
 
 constexpr std::uint32_t kProbeSeconds = 120;  // between two attempts to reach a skipped server
 
+// Returns whether two values of Clock::started differ by more than their rounding.
+bool is_other_start(std::uint32_t a, std::uint32_t b) {
+  return std::max(a, b) - std::min(a, b) > 1;
+}
+
 NativeBlock block_of(const TableCopy& table) {
   NativeBlock block;
   block.rows = table.rows.size();
@@ -46,15 +51,15 @@ class ClickHouse final : public Engine {
         cluster_(options.cluster),
         urls_(options.server.urls()),
         client_(options.server, options.database, user.stop),
-        schema_(options, user.stop),
+        schema_(options, user.sink, user.stop),
         cursors_(client_, schema_.all(kCursors), options.settle) {}
 
   Result<Beat> beat(bool behind) override {
     const bool first = slots_.empty();
     if (first) DUNLIN_TRY(read_cluster());
     const std::uint32_t started = clock_.started;
-    DUNLIN_TRY(read_clock());
-    Beat beat{.rewound = !first && (clock_.started > started + 1 || clock_.started + 1 < started)};
+    DUNLIN_ASSIGN(clock_, read_clock());
+    Beat beat{.rewound = !first && is_other_start(clock_.started, started)};
     if (clock_.now - probed_ >= kProbeSeconds) {
       beat.rewound |= schema_.server_returned();
       probed_ = clock_.now;
@@ -75,7 +80,9 @@ class ClickHouse final : public Engine {
   }
 
   Result<std::optional<Entries>> cursors(const std::vector<LogId>& logs) override {
-    if (slots_.empty()) DUNLIN_TRY(read_clock());
+    if (slots_.empty()) {
+      DUNLIN_ASSIGN(clock_, read_clock());
+    }
     DUNLIN_ASSIGN(Entries held, cursors_.read(logs, clock_));
     return {std::move(held)};
   }
@@ -83,14 +90,20 @@ class ClickHouse final : public Engine {
   // A reading that two gateways deliver counts once, so this function never returns `exists`.
   Result<Refused> write(const Batch& batch) override {
     DUNLIN_ASSIGN(Refused refused, readings_.write(batch));
-    DUNLIN_TRY(cursors_.add(batch.entries, clock_));
+    // A claim must not be older than its readings, or it would become permanent too early.
+    DUNLIN_ASSIGN(const Clock after, read_clock());
+    if (is_other_start(after.started, clock_.started))
+      return {Errc::not_connected, "a server of ClickHouse restarted during a write"};
+    DUNLIN_TRY(cursors_.add(batch.entries, after));
     return refused;
   }
 
   Result<void> erase(const Entries& entries) override {
     if (entries.empty()) return {};
     DUNLIN_TRY(cursors_.erase(entries));
-    return readings_.erase(entries);
+    DUNLIN_TRY(readings_.erase(entries));
+    // Another gateway may have sent the entries again meanwhile, and we have deleted its rows.
+    return cursors_.erase(entries);
   }
 
   // Each server gets a whole copy, so that it can join its readings with it.
@@ -102,7 +115,7 @@ class ClickHouse final : public Engine {
     const std::string layout = " (" + joined(columns) + ") ENGINE = MergeTree ORDER BY tuple()";
     const std::string name = "table_" + identifier(table.name),
                       draft = "dunlin_new_" + identifier(user_.feeder);
-    return schema_.on_each_server([&](Client& server) -> Result<void> {
+    const Result<void> copied = schema_.on_each_server([&](Client& server) -> Result<void> {
       const std::string present = server.table(name), next = server.table(draft),
                         old = server.table("dunlin_old_" + identifier(user_.feeder));
       for (const std::string& sql : {"DROP TABLE IF EXISTS " + next, "DROP TABLE IF EXISTS " + old,
@@ -114,6 +127,9 @@ class ClickHouse final : public Engine {
           server.run("RENAME TABLE " + present + " TO " + old + ", " + next + " TO " + present));
       return server.run("DROP TABLE " + old);
     });
+    // Readings go on without the copy. If the connection is at fault, the next beat fails.
+    if (copied.ok() || copied.error().code == Errc::closed) return copied;
+    return {Errc::invalid_argument, copied.error().context};
   }
 
   Result<std::optional<Counts>> count(const Entries& entries) override {
@@ -152,22 +168,24 @@ class ClickHouse final : public Engine {
                               " servers; let url name each of them once"};
   }
 
-  Result<void> read_clock() {
+  Result<Clock> read_clock() {
     const std::string from =
         cluster_.empty() ? "system.one" : "cluster(" + literal(cluster_) + ", system.one)";
     DUNLIN_ASSIGN(const std::vector<Row> rows,
                   client_.select("SELECT toUInt32(now()), min(uptime()) FROM " + from, 2));
     if (rows.empty()) return {Errc::malformed, "ClickHouse does not tell its time"};
-    DUNLIN_ASSIGN(clock_.now, rows[0].number<std::uint32_t>(0));
+    Clock clock;
+    DUNLIN_ASSIGN(clock.now, rows[0].number<std::uint32_t>(0));
     DUNLIN_ASSIGN(const auto uptime, rows[0].number<std::uint32_t>(1));
-    clock_.started = clock_.now - uptime;
+    clock.started = clock.now - uptime;
     // The clock counts whole seconds, and must tell a write before the start from one after it.
     if (uptime < 2) return {Errc::not_connected, "a server of ClickHouse has only just started"};
-    return {};
+    return clock;
   }
 
-  // Lists the living gateways in `beat`. Returns whether a shard has lost our last beat. The number
-  // of that beat is in a file, so that a new connection notices the loss, too.
+  // Lists the living gateways in `beat`. Returns whether a shard has lost our last beat, or has
+  // another start time, as when another replica answers for it. The number and the start time of
+  // that beat are in a file, so that a new connection notices this, too.
   Result<bool> read_feeders(Beat& beat) {
     // With FINAL and ORDER BY, old versions fail unless the query selects the whole key.
     DUNLIN_ASSIGN(
@@ -177,7 +195,8 @@ class ClickHouse final : public Engine {
                            " FINAL ORDER BY feeder, serial DESC",
                        6));
     std::uint64_t last = 0;
-    std::ifstream(user_.folder + "/beat") >> last;
+    std::uint32_t started = clock_.started;
+    std::ifstream(user_.folder + "/beat") >> last >> started;
     serial_ = last;
     std::size_t shards_with_last = 0;
     for (const Row& row : rows) {
@@ -193,7 +212,8 @@ class ClickHouse final : public Engine {
         beat.others.push_back({id, row.cells[3] == "1"});
       }
     }
-    return last > 0 && shards_with_last < slots_.size();
+    return last > 0 &&
+           (shards_with_last < slots_.size() || is_other_start(started, clock_.started));
   }
 
   Result<void> write_feeder(bool behind) {
@@ -207,7 +227,8 @@ class ClickHouse final : public Engine {
     }
     block.rows = slots_.size();
     DUNLIN_TRY(client_.insert(schema_.all(kFeeders), block));
-    return write_note(user_.folder + "/beat", std::to_string(serial_ + 1) + "\n");
+    return write_note(user_.folder + "/beat",
+                      std::to_string(serial_ + 1) + " " + std::to_string(clock_.started) + "\n");
   }
 
   const EngineUser user_;

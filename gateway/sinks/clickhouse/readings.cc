@@ -208,7 +208,9 @@ Result<void> Readings::write_units(const Batch& batch) {
       }
     }
   }
-  return client_.insert(schema_.all(kFields), block);
+  const Result<void> inserted = client_.insert(schema_.all(kFields), block);
+  if (!inserted.ok()) forget_units();
+  return inserted;
 }
 
 Result<Engine::Refused> Readings::write(const Batch& batch) {
@@ -216,6 +218,12 @@ Result<Engine::Refused> Readings::write(const Batch& batch) {
   const auto refuse = [&](const Block& block, const char* reason) {
     refused = {refused.readings + block.part.end - block.part.begin, reason};
   };
+  // The user may have dropped tables to make room.
+  if (schema_.streams().size() >= kStreamsMax && steady_now() >= next_recount_) {
+    if (const Result<void> read = schema_.repair(); !read.ok())
+      return {Errc::io, read.error().context};
+    next_recount_ = steady_now() + std::chrono::minutes(2);
+  }
   while (senders_.size() < kSenders) senders_.push_back({client_});
   std::future<Result<void>> inserts[kSenders];
   std::size_t turn = 0;

@@ -31,6 +31,7 @@ class Readings {
     std::string sql = {};
   };
   std::vector<Sender> senders_;
+  Instant next_recount_{};                   // of the tables, while there are too many
   std::list<NativeBlock::Column> recycled_;  // the columns of the last block
   std::set<std::tuple<std::string, std::string, std::string>> units_;  // stream, field and unit
 };

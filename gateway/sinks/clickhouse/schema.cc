@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cctype>
 
+#include "common/telemetry/log.h"
 #include "gateway/sinks/batch.h"
 
 namespace dunlin::gateway::clickhouse {
@@ -18,6 +19,7 @@ struct Layout {
 namespace {
 
 constexpr std::string_view kLocal = "__local";
+constexpr char kZooKeeperRoot[] = "/clickhouse/tables/";
 constexpr char kByNode[] = "cityHash64(node)";
 
 bool is_fixed_column(std::string_view name) {
@@ -86,6 +88,31 @@ std::map<std::string, Layout> bookkeeping_layouts() {
             {{"stream", "stream"}, {"field", "field"}, {"unit", "unit"}, {"place", "place"}}}}};
 }
 
+Result<std::string> shard_of(Client& server) {
+  DUNLIN_ASSIGN(const std::vector<Row> rows,
+                server.select("SELECT substitution FROM system.macros WHERE macro = 'shard'", 1));
+  if (rows.empty()) return {Errc::config, "give each server the macros shard and replica"};
+  return rows[0].cells[0];
+}
+
+// Returns the definitions of the columns that ZooKeeper has for a replicated table, or none if no
+// replica of the server's shard has made it. `path` is the part after the shard's name.
+Result<std::vector<std::string>> agreed_columns(Client& server, const std::string& path) {
+  DUNLIN_ASSIGN(const std::string shard, shard_of(server));
+  const Result<std::vector<Row>> rows = server.select(
+      R"(SELECT hex(replaceAll(arrayJoin(extractAll(value, '\n(`[^\n]*)')), '\t', ' ')))"
+      " FROM system.zookeeper WHERE name = 'columns' AND path = " +
+          literal(kZooKeeperRoot + shard + path),
+      1);
+  std::vector<std::string> columns;
+  // Old versions report a missing path as an error.
+  if (!rows.ok()) return rows.error().code == Errc::io ? Result(columns) : rows.error();
+  for (const Row& row : *rows) {
+    DUNLIN_ASSIGN(columns.emplace_back(), row.unhex(0));
+  }
+  return columns;
+}
+
 }  // namespace
 
 // ClickHouse keeps names that begin with '_' for itself. Old versions also drop the quotes when
@@ -110,19 +137,42 @@ Client Schema::client_of(std::size_t server) const {
 Result<void> Schema::on_each_server(const std::function<Result<void>(Client&)>& visit) {
   // Without a cluster, several URLs are several ways to the same tables.
   const std::size_t servers = options_.cluster.empty() ? 1 : options_.server.urls();
-  Result<void> visited;
+  const std::set<std::size_t> before = skipped_;
+  std::optional<Error> failure;
   for (std::size_t server = 0; server < servers; ++server) {
     if (skipped_.contains(server)) continue;
     Client client =
         servers == 1 ? Client(options_.server, options_.database, stop_) : client_of(server);
-    visited = visit(client);
+    const Result<void> visited = visit(client);
     if (visited.ok()) continue;
-    const Error& error = visited.error();
-    if (error.code != Errc::not_connected && error.code != Errc::timeout)
-      return {error.code, "server " + std::to_string(server + 1) + ": " + error.context};
+    failure = {visited.error().code,
+               "server " + std::to_string(server + 1) + ": " + visited.error().context};
     skipped_.insert(server);
   }
-  return skipped_.size() == servers ? visited : Result<void>();
+  if (!failure) return {};
+  if (const Result<bool> enough = reaches_each_shard(); !enough.ok() || !*enough) {
+    skipped_ = before;
+    return *failure;
+  }
+  log::warn("sink_problem", {{"sink", sink_}, {"error", "going on without " + failure->context}});
+  return {};
+}
+
+Result<bool> Schema::reaches_each_shard() const {
+  if (options_.cluster.empty()) return false;
+  std::set<std::string> reached;
+  for (std::size_t server = 0; server < options_.server.urls(); ++server) {
+    if (skipped_.contains(server)) continue;
+    Client client = client_of(server);
+    DUNLIN_ASSIGN(const std::string shard, shard_of(client));
+    reached.insert(shard);
+    DUNLIN_ASSIGN(const std::vector<Row> shards,
+                  client.select("SELECT DISTINCT shard_num FROM system.clusters WHERE cluster = " +
+                                    literal(options_.cluster),
+                                1));
+    if (reached.size() >= shards.size()) return true;
+  }
+  return false;
 }
 
 bool Schema::server_returned() {
@@ -130,11 +180,14 @@ bool Schema::server_returned() {
   return std::erase_if(skipped_, answers) > 0;
 }
 
-Result<Schema::Found> Schema::look(Client& server) {
+Result<Schema::Found> Schema::look(Client& server, const std::string& only) {
+  const std::string tables =
+      joined({literal(only), literal(only + std::string(kLocal)), literal(all(only))});
   DUNLIN_ASSIGN(const std::vector<Row> rows,
                 server.select("SELECT table, name, type, default_kind FROM system.columns WHERE "
                               "database = " +
-                                  literal(options_.database),
+                                  literal(options_.database) +
+                                  (only.empty() ? "" : " AND table IN (" + tables + ")"),
                               4));
   Found found;
   for (const Row& row : rows) {
@@ -152,12 +205,17 @@ Result<Schema::Found> Schema::look(Client& server) {
 }
 
 Result<void> Schema::read(Client& server) {
-  DUNLIN_TRY(look(server));
+  DUNLIN_TRY(look(server, ""));
   return {};
 }
 
 Result<void> Schema::build(Client& server, const std::string& name, const Layout& layout,
                            Found& found) {
+  const auto create = [&](const std::string& table, const std::vector<std::string>& columns,
+                          const std::string& engine) {
+    return server.run("CREATE TABLE IF NOT EXISTS " + server.table(table) + " (" + joined(columns) +
+                      ") ENGINE = " + engine);
+  };
   const auto build_table = [&](const std::string& table, const std::string& engine) {
     const bool exists = found.contains(table);
     std::vector<std::string> missing;
@@ -166,18 +224,28 @@ Result<void> Schema::build(Client& server, const std::string& name, const Layout
         missing.push_back((exists ? "ADD COLUMN " : "") + sql_name(column) + " " + type);
     }
     if (missing.empty()) return Result<void>();
-    return server.run(exists ? "ALTER TABLE " + server.table(table) + " " + joined(missing)
-                             : "CREATE TABLE IF NOT EXISTS " + server.table(table) + " (" +
-                                   joined(missing) + ") ENGINE = " + engine);
+    return exists ? server.run("ALTER TABLE " + server.table(table) + " " + joined(missing))
+                  : create(table, missing, engine);
   };
   const std::string local = name + std::string(kLocal);
   if (options_.cluster.empty()) {
     DUNLIN_TRY(build_table(local, layout.engine + "(" + layout.version + ") " + layout.keys));
   } else {
-    const std::string path = "/clickhouse/tables/{shard}/" + options_.database + "/" + name;
-    DUNLIN_TRY(build_table(local, "Replicated" + layout.engine + "(" + literal(path) +
-                                      ", '{replica}'" + (layout.version.empty() ? "" : ", ") +
-                                      layout.version + ") " + layout.keys));
+    const std::string path = "/" + options_.database + "/" + name;
+    const std::string engine = "Replicated" + layout.engine + "(" +
+                               literal(kZooKeeperRoot + ("{shard}" + path)) + ", '{replica}'" +
+                               (layout.version.empty() ? "" : ", ") + layout.version + ") " +
+                               layout.keys;
+    if (!found.contains(local)) {
+      // A further replica must begin with the columns of the others, in the same order.
+      DUNLIN_ASSIGN(const std::vector<std::string> agreed, agreed_columns(server, path));
+      if (!agreed.empty()) {
+        DUNLIN_TRY(create(local, agreed, engine));
+        DUNLIN_ASSIGN(Found made, look(server, name));
+        found.merge(made);
+      }
+    }
+    DUNLIN_TRY(build_table(local, engine));
     DUNLIN_TRY(
         build_table(all(name), "Distributed(" +
                                    joined({literal(options_.cluster), literal(options_.database),
@@ -200,10 +268,20 @@ Result<void> Schema::build(Client& server, const std::string& name, const Layout
 }
 
 Result<void> Schema::repair() {
-  DUNLIN_TRY(on_each_server([&](Client& server) { return read(server); }));
+  streams_.clear();
+  return update("");
+}
+
+Result<void> Schema::update(const std::string& only) {
+  const auto learn = [&](Client& server) -> Result<void> {
+    DUNLIN_TRY(look(server, only));
+    return {};
+  };
+  DUNLIN_TRY(on_each_server(learn));
   return on_each_server([&](Client& server) -> Result<void> {
     // A replica may have taken over new columns from the server before it.
-    DUNLIN_ASSIGN(Found found, look(server));
+    DUNLIN_ASSIGN(Found found, look(server, only));
+    if (!only.empty()) return build(server, only, readings_layout(streams_[only]), found);
     if (found.empty()) {
       DUNLIN_ASSIGN(
           const std::vector<Row> databases,
@@ -223,8 +301,13 @@ Result<void> Schema::repair() {
 Result<void> Schema::extend(const std::string& table, const std::set<std::string>& columns) {
   const auto [known, added] = streams_.try_emplace(table);
   if (!added && std::ranges::includes(known->second, columns)) return {};
+  std::set<std::string> before = known->second;
   known->second.insert(columns.begin(), columns.end());
-  return repair();
+  const Result<void> updated = update(table);
+  if (updated.ok()) return {};
+  known->second = std::move(before);
+  if (added) streams_.erase(known);
+  return updated;
 }
 
 }  // namespace dunlin::gateway::clickhouse

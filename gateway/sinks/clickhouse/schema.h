@@ -33,20 +33,20 @@ std::string safe_column(std::string plain);
 // down, and would not repair a server that was restored from a backup.
 class Schema {
  public:
-  Schema(const Options& options, std::stop_token stop)
-      : options_(options), stop_(std::move(stop)) {}
+  Schema(const Options& options, std::string sink, std::stop_token stop)
+      : options_(options), sink_(std::move(sink)), stop_(std::move(stop)) {}
 
   // Maps each table of readings to the columns of its fields.
   using Streams = std::map<std::string, std::set<std::string>>;
   const Streams& streams() const { return streams_; }
   // Adds the tables and columns that a server has to streams().
   Result<void> read(Client& server);
-  // Gives each server what another server has, and the tables for bookkeeping.
+  // Reads streams() anew. Gives each server what another has, and the tables for bookkeeping.
   Result<void> repair();
   // Makes sure that a table of readings exists and has these columns of fields.
   Result<void> extend(const std::string& table, const std::set<std::string>& columns);
 
-  // Calls `visit` for each server, and skips those that do not answer unless none answers.
+  // Calls `visit` for each server, and skips those that fail while each shard has another.
   Result<void> on_each_server(const std::function<Result<void>(Client&)>& visit);
   // Returns whether a server that was skipped answers again. It then needs repair().
   bool server_returned();
@@ -59,10 +59,14 @@ class Schema {
  private:
   using Found = std::map<std::string, std::set<std::string>>;  // the columns of each object
   Client client_of(std::size_t server) const;
-  Result<Found> look(Client& server);
+  // These two handle only the objects of one table of readings, unless `only` is empty.
+  Result<Found> look(Client& server, const std::string& only);
+  Result<void> update(const std::string& only);
+  Result<bool> reaches_each_shard() const;
   Result<void> build(Client& server, const std::string& name, const Layout& layout, Found& found);
 
   const Options options_;
+  const std::string sink_;
   const std::stop_token stop_;
   Streams streams_;
   std::set<std::size_t> skipped_;  // positions in the list of URLs
