@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <fstream>
 #include <set>
@@ -57,7 +58,14 @@ std::vector<Field> declared_fields(const query::Catalog& catalog, const std::str
   return fields;
 }
 
-// Readings with implausible times share one file, so that a device cannot make millions of files.
+// Returns each field of a schema once.
+std::vector<Field> distinct_fields(std::vector<Field> fields) {
+  std::set<std::string> seen;
+  std::erase_if(fields, [&](const Field& field) { return !seen.insert(field.name).second; });
+  return fields;
+}
+
+// Readings with implausible times share one file. Each other day since 2000 may get its own.
 std::string day_name(std::optional<UtcMicros> time, UtcMicros now) {
   if (!time || *time < kFirstFileDay || *time > now + 31 * kUtcDay) return "undated";
   return utc_text(*time).substr(0, 10);
@@ -149,9 +157,8 @@ class Files final : public Engine {
   }
 
   Result<Refused> write(const Batch& batch) override {
-    Refused refused;
     std::vector<Addition> additions;
-    for (const auto& [stream, blocks] : batch.streams) format(batch, stream, additions, refused);
+    for (const auto& [stream, blocks] : batch.streams) format(batch, stream, additions);
     DUNLIN_ASSIGN(const FileDescriptor locked, lock());
     DUNLIN_ASSIGN(Journal journal, recover());
     for (const auto& [log, entries] : batch.entries) {
@@ -163,8 +170,9 @@ class Files final : public Engine {
     journal.add(0, batch.entries);
     journal.mark += 1;
     const Result<void> done = commit(additions, journal);
-    if (done.ok()) return refused;
-    (void)recover();  // if this fails as well, the next connection tries again and reports it
+    if (done.ok()) return Refused{};
+    // If this fails as well, or must not delay a stop, the next connection does it.
+    if (!user_.stop.stop_requested()) (void)recover();
     return done.error();
   }
 
@@ -230,20 +238,34 @@ class Files final : public Engine {
     return journal;
   }
 
-  void format(const Batch& batch, const std::string& stream, std::vector<Addition>& additions,
-              Refused& refused) {
-    if (catalog_ != batch.catalog) formats_.clear();
-    catalog_ = batch.catalog;
+  // Returns the format with the stream's SQL columns, which all devices share. Their number is
+  // limited, so a block with further fields gets a format with just its own.
+  const query::ExportFormat& format_of(const std::string& stream, const Block& block) {
     if (!formats_.contains(stream))
       formats_.try_emplace(stream, options_.format, declared_fields(*catalog_, stream));
-    const query::ExportFormat& style = formats_.at(stream);
+    const query::ExportFormat& shared = formats_.at(stream);
+    const auto fits = [&](const Field& field) { return shared.has_field(field.name); };
+    if (std::ranges::all_of(block.fields(), fits)) return shared;
+    return own_formats_
+        .try_emplace(block.part.columns->shape, options_.format, distinct_fields(block.fields()))
+        .first->second;
+  }
+
+  void format(const Batch& batch, const std::string& stream, std::vector<Addition>& additions) {
+    if (catalog_ != batch.catalog) formats_.clear(), own_formats_.clear();
+    catalog_ = batch.catalog;
     const auto compress = [&](Addition& day) {
       if (!day.text.empty())
         day.bytes += query::compressed(std::exchange(day.text, {}), options_.compression);
     };
-    std::map<std::string, Addition> days;
+    using Days = std::map<std::string, Addition>;
+    std::map<std::string, Days> by_header;
+    std::map<const query::ExportFormat*, Days*> by_style;
     const UtcMicros now = utc_now();
     for (const Block& block : batch.streams.at(stream)) {
+      const query::ExportFormat& style = format_of(stream, block);
+      Days*& days = by_style[&style];
+      if (days == nullptr) days = &by_header[style.header()];
       for (std::size_t at = block.part.begin; at < block.part.end; ++at) {
         const std::optional<UtcMicros> time = block.part.time(at);
         query::Reading reading{time ? query::Value(*time) : query::Value(), stream, block.log->node,
@@ -253,27 +275,28 @@ class Files final : public Engine {
           if (!std::holds_alternative<std::monostate>(value))
             reading.fields.emplace_back(block.fields()[i].name, std::move(value));
         }
-        if (std::erase_if(reading.fields, [&](const auto& f) { return !style.has_field(f.first); }))
-          refused = {refused.readings + 1, "a stream has 1000 fields; further ones were left out"};
-        Addition& day = days[day_name(time, now)];
+        Addition& day = (*days)[day_name(time, now)];
         day.text += style.line(reading);
         if (day.text.size() >= kMemberBytes) compress(day);
       }
     }
-    for (auto& [name, day] : days) {
-      compress(day);
-      day.name = "stream_" + identifier(stream) + "/" + name;
-      if (!style.header().empty())
-        day.header = query::compressed(style.header(), options_.compression);
-      if (!day.bytes.empty()) additions.push_back(std::move(day));
+    for (auto& [header, days] : by_header) {
+      for (auto& [name, day] : days) {
+        compress(day);
+        day.name = "stream_" + identifier(stream) + "/" + name;
+        if (!header.empty()) day.header = query::compressed(header, options_.compression);
+        if (!day.bytes.empty()) additions.push_back(std::move(day));
+      }
     }
   }
 
   // Gives an addition the day's first file that is new or has the same header. Returns its size.
-  Result<std::uintmax_t> choose_file(Addition& addition) const {
+  // `taken` has the files of the other additions.
+  Result<std::uintmax_t> choose_file(Addition& addition, std::set<std::string>& taken) const {
     for (int part = 1;; ++part) {
       const std::string name = addition.name + (part == 1 ? "" : "_" + std::to_string(part)) +
                                options_.ending(options_.format);
+      if (taken.contains(name)) continue;
       std::error_code failed;
       const std::uintmax_t size = std::filesystem::file_size(folder_ + name, failed);
       if (failed && failed != std::errc::no_such_file_or_directory)
@@ -286,19 +309,23 @@ class Files final : public Engine {
         if (as_text(header) != addition.header) continue;
       }
       addition.name = name;
+      taken.insert(name);
       return failed ? 0 : size;
     }
   }
 
   Result<void> commit(std::vector<Addition>& additions, const Journal& journal) const {
     std::string pending = std::to_string(journal.mark) + "\n";
+    std::set<std::string> taken;
     for (Addition& addition : additions) {
-      DUNLIN_ASSIGN(const std::uintmax_t size, choose_file(addition));
+      DUNLIN_ASSIGN(const std::uintmax_t size, choose_file(addition, taken));
       pending += std::to_string(size) + " " + addition.name + "\n";
     }
     if (!additions.empty()) DUNLIN_TRY(update::replace_file(own_ + "pending", pending));
-    for (const Addition& addition : additions)
+    for (const Addition& addition : additions) {
+      if (user_.stop.stop_requested()) return {Errc::closed, "the sink was stopped"};
       DUNLIN_TRY(append_to_file(folder_ + addition.name, addition.bytes));
+    }
     DUNLIN_TRY(journal.write(own_ + "cursors"));
     ::unlink((own_ + "pending").c_str());  // recover() removes it otherwise
     return {};
@@ -308,8 +335,9 @@ class Files final : public Engine {
   const EngineUser user_;
   const std::string folder_, own_;  // both end with a slash
   UtcMicros last_beat_ = 0;
-  std::shared_ptr<const query::Catalog> catalog_;  // from which `formats_` was made
+  std::shared_ptr<const query::Catalog> catalog_;  // from which the formats were made
   std::map<std::string, query::ExportFormat> formats_;
+  std::map<const query::Catalog::Shape*, query::ExportFormat> own_formats_;
 };
 
 }  // namespace

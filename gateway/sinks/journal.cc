@@ -8,7 +8,10 @@
 namespace dunlin::gateway {
 
 Result<Journal> Journal::parse(std::string_view text) {
-  const Error damaged{Errc::corrupt, "is damaged; delete it, and the sink sends everything again"};
+  const Error damaged{
+      Errc::corrupt,
+      "is damaged; delete it, and the sink sends everything again; for a sink of the type files, "
+      "move its whole folder away instead, or lines will be doubled"};
   std::istringstream lines{std::string(text)};
   Journal journal;
   if (!(lines >> journal.mark)) return damaged;

@@ -115,6 +115,21 @@ TEST_F(FilesSink, WritesLineProtocolWithZstdIntoItsOwnFolder) {
   EXPECT_EQ(exported("--format line --compression zstd | zstdcat"), first + second);
 }
 
+TEST_F(FilesSink, WritesFieldsBeyondTheColumnsOfTheStream) {
+  start_fleet(folder_.sink_keys());
+  // Five devices have 250 fields each.
+  for (int part = 0; part < 5; ++part) {
+    nlohmann::json columns = {"time"}, row = {1780272000000000 + part};
+    for (int i = 0; i < 250; ++i)
+      columns.push_back("f" + std::to_string(250 * part + i)), row.push_back(777);
+    post({{"stream", "air"}, {"columns", columns}, {"rows", {row}}});
+    ASSERT_TRUE(await_metric("readings_total", part + 1));
+    agent_ = &fleet_->add_agent("device-" + std::to_string(part));
+    DUNLIN_ASSERT_OK(fleet_->start());
+  }
+  EXPECT_EQ(folder_.sh("zcat stream_air/* | grep -v ^time | grep -o ,777 | wc -l"), "1250\n");
+}
+
 TEST_F(FilesSink, UndoesAWriteThatAKillInterrupted) {
   start_fleet(folder_.sink_keys());
   count(0, 10);
