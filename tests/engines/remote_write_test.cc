@@ -98,6 +98,18 @@ TEST_F(RemoteWriteSink, OldReadingsWaitUntilPrometheusTakesSamplesOutOfOrder) {
   EXPECT_EQ(await_numbers(server_, 1), "");
 }
 
+TEST_F(RemoteWriteSink, StaysDownWhileQueriesGoToAnotherServer) {
+  SampleServer other({"prometheus"});
+  DUNLIN_START_ENGINE(server_);
+  DUNLIN_START_ENGINE(other);
+  const std::string keys = server_.sink_keys(), wrong = other.sink_keys();
+  start_fleet(keys.substr(0, keys.find("query.url")) + wrong.substr(wrong.find("query.url")) +
+              "settle = \"2s\"\n");
+  ASSERT_TRUE(await_log("query.url does not show"));
+  ASSERT_TRUE(await_metric("failures_total", 3));
+  EXPECT_EQ(sink_metric(*gateway_, "up"), 0);
+}
+
 TEST_F(RemoteWriteSink, SendsOnlyWhatARestoreLostAlsoWithoutSeeingAnError) {
   DUNLIN_START_ENGINE(server_);
   start_fleet(server_.sink_keys());

@@ -19,12 +19,13 @@ struct Options {
   std::optional<RemoteServer> query;
   Duration settle, late_after;
   std::shared_ptr<SeriesLimit> limit;  // outlives connections; only the sink's thread uses it
+  std::shared_ptr<int> blind = std::make_shared<int>(0);  // likewise; see Markers
 };
 
 class RemoteWrite final : public Engine {
  public:
   RemoteWrite(const Options& options, const EngineUser& user) : options_(options), user_(user) {
-    if (options.query) markers_.emplace(*options.query, user, options.settle);
+    if (options.query) markers_.emplace(*options.query, user, options.settle, *options.blind);
   }
 
   Result<Beat> beat(bool) override {
@@ -41,6 +42,10 @@ class RemoteWrite final : public Engine {
     if (objection) return {Errc::io, *objection + "; check the url, and the gateway's clock"};
     if (markers_) markers_->marker_written(now);
     last_marker_ = now;
+    if (markers_ && markers_->is_blind())
+      return {Errc::config,
+              "query.url does not show the samples that url takes; let both name the same server "
+              "and tenant, or raise settle"};
     return beat;
   }
 
@@ -86,13 +91,14 @@ class RemoteWrite final : public Engine {
   }
 
   // Prometheus drops a whole request for one bad sample, so we search for it by halving. Returns
-  // whether a sample was too old; then all older ones are, too.
+  // whether a sample was too old. Then all older ones are, too, except those of the last hour,
+  // which Prometheus takes whatever its window is if they are the newest of their series.
   Result<bool> deliver(std::span<Sample> part, Samples& samples) {
     DUNLIN_ASSIGN(const std::optional<std::string> objection, post(part));
     if (!objection) return false;
-    const auto says = [&](const char* words) {
-      return objection->find(words) != std::string::npos;
-    };
+    // A server may go on to quote labels, which a device has chosen.
+    const std::string reason = objection->substr(0, objection->find_first_of("{\"'"));
+    const auto says = [&](const char* words) { return reason.find(words) != std::string::npos; };
     // These samples are good, so they wait until the server takes them.
     if (says("out of order") || says("out of bounds"))
       return {Errc::invalid_argument,
@@ -106,7 +112,11 @@ class RemoteWrite final : public Engine {
     const std::span<Sample> older = part.first(part.size() / 2);
     DUNLIN_ASSIGN(const bool too_old, deliver(part.subspan(older.size()), samples));
     if (!too_old) return deliver(older, samples);
-    for (const Sample& sample : older)
+    const std::int64_t hour_ago = utc_now() / 1000 - 3'600'000;
+    const auto hopeless = static_cast<std::size_t>(
+        std::ranges::lower_bound(older, hour_ago, {}, &Sample::millis) - older.begin());
+    if (hopeless < older.size()) DUNLIN_TRY(deliver(older.subspan(hopeless), samples));
+    for (const Sample& sample : older.first(hopeless))
       samples.refuse(sample.reading,
                      "readings are older than the server's out_of_order_time_window");
     return true;

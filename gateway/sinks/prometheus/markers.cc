@@ -38,11 +38,12 @@ Result<std::set<std::int64_t>> marker_values(std::string_view answer) {
   return values;
 }
 
-Markers::Markers(const RemoteServer& query, const EngineUser& user, Duration settle)
+Markers::Markers(const RemoteServer& query, const EngineUser& user, Duration settle, int& blind)
     : query_(query),
       user_(user),
       path_(user.folder + "/journal"),
-      settle_(settle / std::chrono::seconds(1)) {}
+      settle_(settle / std::chrono::seconds(1)),
+      blind_(blind) {}
 
 Result<std::set<std::int64_t>> Markers::ask(const std::string& function, std::int64_t seconds,
                                             std::int64_t until) {
@@ -81,12 +82,14 @@ Result<bool> Markers::check(std::int64_t now) {
   std::int64_t& mark = journal_->mark;
   const std::int64_t from = mark != 0 ? mark : unseen_.empty() ? now : unseen_.front();
   now = std::max(now, from);
-  DUNLIN_ASSIGN(const auto seen, ask("", now - from + 1, now));
+  // While we are blind, each connection ends after one marker, so look for those of earlier ones.
+  DUNLIN_ASSIGN(const auto seen, ask("", now - from + 1 + (is_blind() ? 600 : 0), now));
   bool lost = mark != 0 && !seen.contains(mark);
   for (; !lost && !unseen_.empty() && seen.contains(unseen_.front()); unseen_.pop_front())
     mark = unseen_.front();
   // A server may take a while to show a sample.
   lost |= !unseen_.empty() && now - unseen_.front() > settle_ / 2;
+  blind_ = seen.empty() ? blind_ + (lost ? 1 : 0) : 0;
   if (lost) DUNLIN_TRY(rewind());
   thin_out(now);
   if (now - saved_ >= settle_) save(), saved_ = now;

@@ -20,12 +20,15 @@ Result<std::set<std::int64_t>> marker_values(std::string_view answer);
 // least `settle` later. All times are seconds since 1970, by the gateway's clock.
 class Markers {
  public:
-  Markers(const RemoteServer& query, const EngineUser& user, Duration settle);
+  // `blind` outlives the connection. It counts the losses since a query last showed any marker.
+  Markers(const RemoteServer& query, const EngineUser& user, Duration settle, int& blind);
   ~Markers() { save(); }
   Markers(const Markers&) = delete;
 
   // Returns whether the server has lost writes. Call it first, and before each new marker.
   Result<bool> check(std::int64_t now);
+  // Returns whether the queries seem to go to another server than the writes.
+  bool is_blind() const { return blind_ >= 2; }
   void marker_written(std::int64_t time) { unseen_.push_back(time); }
   void entries_written(std::int64_t time, const Entries& entries) { journal_->add(time, entries); }
 
@@ -43,6 +46,7 @@ class Markers {
   const EngineUser user_;
   const std::string path_;
   const std::int64_t settle_;
+  int& blind_;
   // Its keys are the times of writes. Its mark is the marker up to which we have seen all markers.
   std::optional<Journal> journal_;
   std::deque<std::int64_t> unseen_;  // the markers after the journal's mark
