@@ -14,11 +14,12 @@ namespace dunlin::query {
 
 namespace {
 
-// Escapes the characters of `special` for InfluxDB's line protocol, which cannot hold line breaks.
+// Escapes backslashes and the characters of `special` for InfluxDB's line protocol, which cannot
+// hold line breaks.
 std::string escaped(const std::string& text, std::string_view special) {
   std::string out;
   for (const char c : text) {
-    if (c == '\n' || special.find(c) != std::string_view::npos) out += '\\';
+    if (c == '\n' || c == '\\' || special.find(c) != std::string_view::npos) out += '\\';
     out += c == '\n' ? 'n' : c;
   }
   return out;
@@ -26,7 +27,7 @@ std::string escaped(const std::string& text, std::string_view special) {
 
 std::string line_value(const SqlValue& value, FieldType type) {
   const std::string text = plain_text(value);
-  if (std::holds_alternative<std::string>(value)) return '"' + escaped(text, "\"\\") + '"';
+  if (std::holds_alternative<std::string>(value)) return '"' + escaped(text, "\"") + '"';
   if (std::holds_alternative<double>(value)) return text;
   if (type == FieldType::boolean) return text == "0" ? "false" : "true";
   return type == FieldType::int64 ? text + "i" : text;
@@ -111,7 +112,8 @@ std::string ExportFormat::line_protocol(const Reading& reading) const {
   }
   if (values.empty()) return "";
   const std::string time = plain_text(reading.time);
-  return escaped(reading.stream, ", ") +
+  // A line that begins with '#' would be a comment.
+  return (reading.stream.starts_with('#') ? "\\" : "") + escaped(reading.stream, ", ") +
          ",name=" + escaped(reading.name.empty() ? reading.node : reading.name, ",= ") + values +
          (time.empty() ? "" : " " + time + "000") + "\n";
 }
