@@ -117,17 +117,20 @@ TEST_F(FilesSink, WritesLineProtocolWithZstdIntoItsOwnFolder) {
 
 TEST_F(FilesSink, WritesFieldsBeyondTheColumnsOfTheStream) {
   start_fleet(folder_.sink_keys());
-  // Five devices have 250 fields each.
-  for (int part = 0; part < 5; ++part) {
-    nlohmann::json columns = {"time"}, row = {1780272000000000 + part};
-    for (int i = 0; i < 250; ++i)
-      columns.push_back("f" + std::to_string(250 * part + i)), row.push_back(777);
+  for (int i = 0; i < 4; ++i) fleet_->add_agent("device-" + std::to_string(i));
+  DUNLIN_ASSERT_OK(fleet_->start());
+  // Five devices have 250 fields each. In the second round the gateway knows all of them.
+  for (std::size_t turn = 0; turn < 10; ++turn) {
+    nlohmann::json columns = {"time"}, row = {1780272000000000 + turn};
+    for (std::size_t i = 0; i < 250; ++i)
+      columns.push_back("f" + std::to_string(turn % 5 * 250 + i)), row.push_back(777);
+    agent_ = fleet_->agents()[turn % 5].get();
     post({{"stream", "air"}, {"columns", columns}, {"rows", {row}}});
-    ASSERT_TRUE(await_metric("readings_total", part + 1));
-    agent_ = &fleet_->add_agent("device-" + std::to_string(part));
-    DUNLIN_ASSERT_OK(fleet_->start());
+    if (turn == 4) {
+      ASSERT_TRUE(await_metric("readings_total", 5));
+    }
   }
-  EXPECT_EQ(folder_.sh("zcat stream_air/* | grep -v ^time | grep -o ,777 | wc -l"), "1250\n");
+  EXPECT_SOON(folder_.sh("zcat stream_air/* | grep -v ^time | grep -o ,777 | wc -l"), "2500\n");
 }
 
 TEST_F(FilesSink, UndoesAWriteThatAKillInterrupted) {
