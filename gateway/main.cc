@@ -53,7 +53,7 @@ Result<void> serve(runtime::NodeConfig config, const gateway::Channels& channels
   DUNLIN_ASSIGN(const auto releases, gateway::Releases::start(*database, config));
   api::HttpApiOptions options = api_options(config, *database, *tables);
   if (etcd) options.agreed_writes_max = runtime::Agreement::kWaitingMax;
-  options.add_metrics = [&](telemetry::Snapshot& snapshot) {
+  options.add_engines = [&](telemetry::Snapshot& snapshot) {
     if (etcd) snapshot.consensus = consensus.snapshot();
   };
   options.on_event = [&](const Event& event) {

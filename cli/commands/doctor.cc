@@ -32,10 +32,9 @@ ReadConfig read_config_as(const std::string& path, Role role) {
   if (!document.ok()) return {{}, {document.error().context}};
   runtime::NodeConfig config = runtime::read_node_config(document->root(), role);
   if (role == Role::agent) (void)agent::read_agent_config(document->root());
-  // Only `dunlin-gateway check` looks into the channels and sinks, because this program has no
-  // libcurl.
-  if (role == Role::gateway)
-    (void)document->root().has("channel"), (void)document->root().has("sink");
+  // Only `dunlin-gateway check` looks into these sections, because this program has no libcurl.
+  for (const char* const section : {"channel", "sink", "consensus"})
+    if (role == Role::gateway) (void)document->root().has(section);
   return {std::move(config), document->mistakes()};
 }
 

@@ -3,6 +3,7 @@
 
 #include "cli/commands/scope.h"
 #include "cli/node/stream_reader.h"
+#include "common/base/wall_clock.h"
 #include "common/config/nearest.h"
 #include "common/query/format_table.h"
 
@@ -12,7 +13,7 @@ namespace {
 
 struct SinkArguments {
   std::string name, from;
-  bool again = false;
+  bool again = false, yes = false;
 };
 
 // Returns the URL parameters for the sink that the user named, or else for the gateway's only sink.
@@ -27,9 +28,16 @@ Result<std::string> sink_parameters(const NodeArguments& asked, SinkArguments& g
   if (std::ranges::count(names, given.name) == 0)
     return {Errc::not_found,
             "no sink is called " + given.name + config::did_you_mean(given.name, names)};
+  const SqlValues& sink =
+      sinks.rows[static_cast<std::size_t>(std::ranges::find(names, given.name) - names.begin())];
+  if (given.again && !given.yes && query::plain_text(sink.at(1)) == "files")
+    return {Errc::invalid_argument,
+            "this sink cannot delete lines, so --again would write them twice; move its folders "
+            "stream_* away, choose a --from before the gateway's first reading, and add --yes"};
   if (given.from.empty()) return "?name=" + given.name;
   DUNLIN_ASSIGN(const auto node, open_tables(asked.node));
   DUNLIN_ASSIGN(const UtcMicros from, time_from(*node, given.from));
+  if (from > utc_now()) return {Errc::invalid_argument, "--from is in the future"};
   return "?name=" + given.name + "&from=" + std::to_string(std::max<UtcMicros>(from, 0));
 }
 
@@ -70,8 +78,12 @@ Result<int> check_one_sink(const NodeArguments& asked, SinkArguments given) {
   };
   std::puts("");
   if (counted && sums["missing"] + sums["surplus"] == 0)
-    std::printf("The engine has as many rows as the %lld delivered readings.\n",
-                static_cast<long long>(sums["delivered"]));
+    std::printf(
+        "The engine has as many rows as the %lld delivered readings that this gateway still "
+        "stores.\n",
+        static_cast<long long>(sums["delivered"]));
+  if (sums["delivered"] + sums["waiting"] + sums["skipped"] == 0)
+    std::puts("No stored reading passes the sink's filter.");
   if (!counted)
     std::puts(
         "This engine cannot count its readings, so the table shows only what the gateway sent.");
@@ -128,6 +140,7 @@ void add_sink_commands(CLI::App& app, Command& chosen) {
   replay.app->add_option("name", given->name, name);
   replay.app->add_option("--from", given->from, "Begin at this time, or so long ago, such as 7d")
       ->required();
+  replay.app->add_flag("--yes", given->yes, "Allow --again for a sink of the type files");
   replay.app->add_flag("--again", given->again,
                        "Also replace the readings that the engine has from this gateway's logs");
 }

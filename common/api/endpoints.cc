@@ -43,7 +43,8 @@ http::Response answer(const json& body) {
 }
 
 http::Response status(NodeReport report, const OneNode& only, const HttpApiOptions& options) {
-  const FleetStatus fleet(in_service(std::move(report), options.database), only, options.sinks);
+  const FleetStatus fleet(in_service(std::move(report), options.database), only,
+                          options.add_engines);
   return {.body = fleet.to_json() + "\n"};
 }
 
@@ -241,8 +242,7 @@ void add_endpoints(http::Server& server, NodeView& node, telemetry::Metrics& met
                  const NodeReport report = in_service(node.report(), options.database);
                  telemetry::Snapshot snapshot = make_snapshot(report, guard, options);
                  readings->add_to(snapshot, report.now.utc);
-                 if (options.sinks) snapshot.sinks = options.sinks();
-                 if (options.add_metrics) options.add_metrics(snapshot);
+                 if (options.add_engines) options.add_engines(snapshot);
                  return http::Response{.content_type = telemetry::Metrics::kContentType,
                                        .body = metrics.render(snapshot)};
                });

@@ -112,7 +112,7 @@ void EventStream::update_status(std::unique_lock<std::mutex>& lock) {
   std::shared_ptr<const FleetStatus> before = status_;
   lock.unlock();
   const auto status = std::make_shared<const FleetStatus>(in_service(node_.report(), database_),
-                                                          std::nullopt, sinks_);
+                                                          std::nullopt, add_engines_);
   const auto changes = before ? status->changes_since(*before) : std::nullopt;
   lock.lock();
   status_ = status;

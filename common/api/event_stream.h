@@ -22,11 +22,11 @@ class EventStream {
 
   // The thread calls `wake` when clients have new events. This object must outlive its responses.
   EventStream(runtime::NodeView& node, std::string database, std::function<void()> wake,
-              telemetry::SinkStates sinks = {})
+              telemetry::AddEngines add_engines = {})
       : node_(node),
         database_(std::move(database)),
         wake_(std::move(wake)),
-        sinks_(std::move(sinks)) {}
+        add_engines_(std::move(add_engines)) {}
 
   http::Response open();
   // Ends the thread for good.
@@ -47,7 +47,7 @@ class EventStream {
   runtime::NodeView& node_;
   const std::string database_;  // the path of the log
   const std::function<void()> wake_;
-  const telemetry::SinkStates sinks_;
+  const telemetry::AddEngines add_engines_;
 
   std::mutex mutex_;
   std::condition_variable_any changed_;

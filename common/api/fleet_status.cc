@@ -65,9 +65,10 @@ json sinks_of(const std::vector<telemetry::Snapshot::Sink>& sinks) {
 }  // namespace
 
 FleetStatus::FleetStatus(const runtime::NodeReport& report, const std::optional<NodeId>& only,
-                         const telemetry::SinkStates& sink_states)
+                         const telemetry::AddEngines& add_engines)
     : time_(report.now.utc) {
-  const auto sinks = sink_states ? sink_states() : std::vector<telemetry::Snapshot::Sink>();
+  telemetry::Snapshot engines;
+  if (add_engines) add_engines(engines);
   // The readings of some nodes reach this gateway only through another gateway. If no other gateway
   // is online, count these nodes as offline.
   const bool relayed = std::ranges::any_of(report.nodes, [&](const NodeStatus& node) {
@@ -86,7 +87,7 @@ FleetStatus::FleetStatus(const runtime::NodeReport& report, const std::optional<
         all.emplace_back(&node, std::move(problem));
       }
     };
-    if (node.node == report.self) add(own_problems(report)), add(sink_problems(sinks));
+    if (node.node == report.self) add(own_problems(report)), add(engine_problems(engines));
     if (!node.revoked) add(problems_of(node, offline, report));
     if (node.role == Role::agent && !node.revoked) devices += 1, reporting += up ? 1U : 0U;
     attention += troubled ? 1U : 0U;
@@ -100,7 +101,7 @@ FleetStatus::FleetStatus(const runtime::NodeReport& report, const std::optional<
                      {"devices", devices},
                      {"reporting", reporting},
                      {"attention", attention},
-                     {"sinks", sinks_of(sinks)},
+                     {"sinks", sinks_of(engines.sinks)},
                      {"problems_total", total},
                      {"problems", most_urgent(std::move(all))}});
 }

@@ -17,7 +17,7 @@ class FleetStatus {
 
   // With `only`, the status covers that one node.
   explicit FleetStatus(const runtime::NodeReport& report, const std::optional<NodeId>& only = {},
-                       const telemetry::SinkStates& sink_states = {});
+                       const telemetry::AddEngines& add_engines = {});
 
   std::string to_json() const;
   // Returns JSON that lists only the nodes that differ from `before`; nothing if all is the same.

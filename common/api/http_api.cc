@@ -100,7 +100,7 @@ class Serving final : public HttpApi {
   HttpApiOptions options_;
   Guard guard_;
   telemetry::Metrics metrics_;
-  EventStream events_{node_, options_.database, [this] { wake_streams(); }, options_.sinks};
+  EventStream events_{node_, options_.database, [this] { wake_streams(); }, options_.add_engines};
   // Set once the servers have started. Only then may other threads use the HTTPS server.
   std::atomic<bool> started_ = false;
   ReadingEndpoints readings_{guard_, options_};

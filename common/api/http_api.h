@@ -64,9 +64,7 @@ struct HttpApiOptions {
   std::function<Result<std::size_t>(PostedReadings)> append = {};
   // Adds further endpoints to each server. Their handlers must ask the guard before they write.
   std::function<void(http::Server&, Guard&)> add_routes = {};
-  // Adds the state of further parts to /metrics.
-  std::function<void(telemetry::Snapshot&)> add_metrics = {};
-  telemetry::SinkStates sinks = {};  // for /metrics and /v1/status; may be empty
+  telemetry::AddEngines add_engines = {};  // for /metrics and /v1/status; may be empty
   query::History history = {};  // lets /v1/series ask an engine for older readings; may be empty
   // Runs when queries can see new readings; must not block.
   std::function<void()> on_readings = {};

@@ -116,13 +116,22 @@ Problems own_problems(const runtime::NodeReport& report) {
   return out;
 }
 
-Problems sink_problems(const std::vector<telemetry::Snapshot::Sink>& sinks) {
+Problems engine_problems(const telemetry::Snapshot& engines) {
   Problems out;
-  for (const telemetry::Snapshot::Sink& sink : sinks) {
+  if (const auto& etcd = engines.consensus; etcd && etcd->halted) {
+    out.push_back({critical, "consensus_halted",
+                   "Writes to agreed tables are halted, because etcd has lost some.",
+                   "Start all gateways, and then run `dunlin sql \"CONSENSUS RECOVER\"` on one."});
+  } else if (etcd && !etcd->error.empty()) {
+    out.push_back({warning, "consensus_away", "Writes to agreed tables fail: " + etcd->error,
+                   "Check that most nodes of etcd run, and the url in [consensus]."});
+  }
+  for (const telemetry::Snapshot::Sink& sink : engines.sinks) {
     const std::string subject = "The sink " + sink.name;
     if (!sink.error.empty()) {
       out.push_back({warning, "sink_down", subject + " is down: " + sink.error,
-                     "Check its engine. The gateway keeps the readings as long as it has room."});
+                     "Check its engine, or correct its [[sink]] and reload the gateway. The "
+                     "gateway keeps the readings as long as it has room."});
     } else if (sink.lag > kLagMax) {
       out.push_back({warning, "sink_behind", subject + " is more than ten minutes behind.",
                      "Run `dunlin sink list`, and check the load of its engine."});

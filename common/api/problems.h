@@ -22,7 +22,8 @@ struct Problem {
 
 // Returns the problems of the node that made the report: with its broker, disk and quarantine.
 std::vector<Problem> own_problems(const runtime::NodeReport& report);
-std::vector<Problem> sink_problems(const std::vector<telemetry::Snapshot::Sink>& sinks);
+// Returns the problems of a gateway's sinks and agreed tables.
+std::vector<Problem> engine_problems(const telemetry::Snapshot& engines);
 
 // Returns the problems of any node of the report. `offline` says that the node does not report.
 std::vector<Problem> problems_of(const replication::NodeStatus& node, bool offline,

@@ -120,11 +120,11 @@ Result<void> add_history(Table& table, Reader& reader, const History& history,
     if (question.nodes.empty()) return {};
   }
   const std::size_t rows_max = question.lines_max++;
-  DUNLIN_ASSIGN(const std::vector<HistoryLine> lines, history(question));
+  const auto [lines, failure] = history(question);
   merge_lines(table, lines, replaced);
   table.truncated = table.truncated || table.rows.size() > rows_max || lines.size() > rows_max;
   table.rows.resize(std::min(table.rows.size(), rows_max));
-  return {};
+  return failure.empty() ? Result<void>() : Error{Errc::not_connected, failure};
 }
 
 Result<UtcMicros> time_of(Reader& reader, const std::string& text) {

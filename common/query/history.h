@@ -23,14 +23,18 @@ struct HistoryLine {
   std::uint64_t count = 0;  // of numbers and booleans; never 0
   double min = 0, max = 0, sum = 0;
 };
-using History = std::function<Result<std::vector<HistoryLine>>(const HistoryQuestion&)>;
+struct HistoryAnswer {
+  std::vector<HistoryLine> lines;
+  std::string failure;  // why lines may be missing; "" if all engines have answered
+};
+using History = std::function<HistoryAnswer(const HistoryQuestion&)>;
 
 // Adds what an engine knows to `table`, a result of series() with the columns time, node, name,
 // field, count, mean, min, max and sum. Asks only about times of which the database may lack
 // readings. Where both have a bucket, the one with more readings counts.
 //
 // In `question`, no fields means all fields, and `names` selects devices as `nodes` does. After an
-// error `table` is unchanged.
+// error `table` may lack older lines.
 Result<void> add_history(Table& table, Reader& reader, const History& history,
                          const Replacements& replaced, HistoryQuestion question,
                          const std::vector<std::string>& names);

@@ -28,7 +28,8 @@ Error needs_consensus() {
   return {
       Errc::unsupported,
       "agreed tables need a gateway with [consensus] for this statement, and nothing was written;"
-      " send it to one, with `dunlin sql` on its machine or with POST /v1/sql"};
+      " on a gateway, add [consensus] to its configuration; from an agent, send it to one with "
+      "POST /v1/sql"};
 }
 
 Error mixes_tables() {

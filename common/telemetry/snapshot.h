@@ -128,6 +128,7 @@ struct Snapshot {
     bool available = false, halted = false;
     std::uint64_t revision = 0;
     std::vector<Total> writes = {};  // by outcome
+    std::string error = {};          // why writes fail at present
   };
   std::optional<Consensus> consensus;
 
@@ -140,7 +141,7 @@ struct Snapshot {
   bool store_writable = false;
 };
 
-// Returns the present state of all sinks. Any thread may call it.
-using SinkStates = std::function<std::vector<Snapshot::Sink>()>;
+// Fills in the sinks and the consensus of a gateway. Any thread may call it.
+using AddEngines = std::function<void(Snapshot&)>;
 
 }  // namespace dunlin::telemetry

@@ -43,6 +43,7 @@ void ConsensusHealth::count(const Error* error) {
 telemetry::Snapshot::Consensus ConsensusHealth::snapshot() const {
   const std::lock_guard lock(mutex_);
   telemetry::Snapshot::Consensus out = state_;
+  if (!reachable_.ok()) out.error = reachable_.error().context;
   for (const auto& [outcome, total] : writes_) out.writes.push_back({outcome, total});
   return out;
 }

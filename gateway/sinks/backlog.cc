@@ -63,7 +63,7 @@ void Backlog::stored(const StoredLog& stored, bool live, Instant now) {
   if (gained.empty() || !log.ours()) return;
   if (live) log.live.insert(gained);
   queue(live ? Lane::live : Lane::backlog).logs.insert(stored.feed.log);
-  if (live && !log.waits_since) log.waits_since = now;
+  if (!log.waits_since) log.waits_since = now;
 }
 
 bool Backlog::set_others(std::vector<Engine::Feeder> others) {
@@ -244,10 +244,11 @@ Backlog::Totals Backlog::review(Instant now) {
   return totals;
 }
 
-bool Backlog::is_settled(const LogId& log, const Interval& entries) const {
+bool Backlog::is_settled(const LogId& log, const Interval& entries, bool may_replay) const {
   const auto found = logs_.find(log);
   if (found == logs_.end()) return false;
   if (found->second.stored.excluded) return true;
+  if (may_replay && found->second.progress.skipped.intersects(entries)) return false;
   IntervalSet asked;
   asked.insert(entries);
   asked.erase(entries_after(found->second.stored.last));

@@ -15,6 +15,7 @@ using PgResult = std::unique_ptr<PGresult, decltype(&PQclear)>;
 std::string one_line(const char* message) {
   std::string line;
   for (const char c : std::string_view(message != nullptr ? message : "")) {
+    if (c == '\t' && line.size() > 1 && line.back() == ' ') line.insert(line.size() - 1, ".");
     const bool blank = c == ' ' || c == '\n' || c == '\t';
     if (!blank || (!line.empty() && line.back() != ' ')) line += blank ? ' ' : c;
   }
@@ -64,7 +65,9 @@ Result<std::unique_ptr<PgConnection>> PgConnection::open(const Parameters& param
 }
 
 Error PgConnection::lost() const {
-  return {Errc::not_connected, one_line(PQerrorMessage(connection_.get()))};
+  const bool lacks_password = PQconnectionNeedsPassword(connection_.get()) != 0;
+  return {Errc::not_connected, one_line(PQerrorMessage(connection_.get())) +
+                                   (lacks_password ? "; set password_file" : "")};
 }
 
 Result<void> PgConnection::await(bool writing) {

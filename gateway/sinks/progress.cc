@@ -1,6 +1,8 @@
 #include "gateway/sinks/progress.h"
 
+#include "common/base/wall_clock.h"
 #include "common/codec/log_state_codec.h"
+#include "common/storage/meta.h"
 #include "common/storage/row_values.h"
 #include "common/storage/set_aside.h"
 #include "common/telemetry/log.h"
@@ -50,7 +52,9 @@ Result<ProgressFile> ProgressFile::open_once(const std::string& path, ProgressBy
   DUNLIN_TRY(
       file.db_.execute("CREATE TABLE logs(node BLOB, epoch INTEGER, track INTEGER, rollbacks"
                        " INTEGER, entries BLOB, PRIMARY KEY(node, epoch, track)) WITHOUT ROWID;"
-                       " PRAGMA user_version = 1"));
+                       " CREATE TABLE meta(key TEXT PRIMARY KEY, value NOT NULL) WITHOUT ROWID; "
+                       "PRAGMA user_version = 1"));
+  DUNLIN_TRY(file.set_time("added", utc_now()));
   DUNLIN_TRY(file.write_rows(progress));
   DUNLIN_TRY(transaction.commit());
   return file;
@@ -60,6 +64,15 @@ Result<void> ProgressFile::save(const ProgressByLog& changed) {
   DUNLIN_ASSIGN(auto transaction, storage::Transaction::begin(db_));
   DUNLIN_TRY(write_rows(changed));
   return transaction.commit();
+}
+
+Result<UtcMicros> ProgressFile::time(std::string_view name) {
+  DUNLIN_ASSIGN(const std::uint64_t time, storage::read_meta_number(db_, name));
+  return static_cast<UtcMicros>(time);
+}
+
+Result<void> ProgressFile::set_time(std::string_view name, UtcMicros time) {
+  return storage::write_meta(db_, name, std::to_string(time));
 }
 
 Result<void> ProgressFile::write_rows(const ProgressByLog& changed) {

@@ -33,6 +33,9 @@ class ProgressFile {
   static Result<ProgressFile> open(const std::string& path, ProgressByLog& progress);
   // Replaces the rows of these logs, durably and in one transaction.
   Result<void> save(const ProgressByLog& changed);
+  // Reads a time by its name; 0 if it was never set. A new file has the time `added`.
+  Result<UtcMicros> time(std::string_view name);
+  Result<void> set_time(std::string_view name, UtcMicros time);
 
  private:
   explicit ProgressFile(storage::Connection db) : db_(std::move(db)) {}

@@ -15,6 +15,8 @@ constexpr Duration kBeatEvery = 1s;
 constexpr Duration kScanEvery = 5s;       // also the interval in which the sink saves its progress
 constexpr Duration kCursorsEvery = 1min;  // other gateways may have erased entries
 constexpr Duration kStuckAfter = 30s;  // without a write, we ask other gateways to take our backlog
+// For this long, retention by age keeps what a new sink has skipped, so that a replay can follow.
+constexpr Duration kTimeToReplay = 24h;
 constexpr std::size_t kErasedLogsMax = 100;
 constexpr Duration kFirstRetry = 250ms, kLastRetry = 4s;
 constexpr Duration kComplaintShownFor = 2 * Backlog::kSetAsideFor;
@@ -117,7 +119,11 @@ Result<void> Sink::open() {
   std::filesystem::create_directories(folder_, failed);
   if (failed) return {Errc::io, "cannot create " + folder_ + ": " + failed.message()};
   DUNLIN_ASSIGN(ProgressFile file, ProgressFile::open(folder_ + "/progress.db", at_start_));
+  DUNLIN_ASSIGN(const UtcMicros added, file.time("added"));
+  DUNLIN_ASSIGN(const UtcMicros behind, file.time("behind"));
+  if (behind > 0) lag_at_start_ = Duration(std::max<UtcMicros>(utc_now() - behind, 0));
   const std::scoped_lock lock(save_mutex_, mutex_);
+  added_ = added, saved_behind_ = behind;
   file_.emplace(std::move(file));
   backlog_.emplace(feeder_, std::exchange(at_start_, {}), config_.engine.deletes);
   return {};
@@ -134,10 +140,12 @@ Result<void> Sink::look(bool all) {
   const Result<std::vector<StoredLog>> changed = logs_->changed(all || first);
   if (!changed.ok()) return logs_.reset(), changed.error();
   const Instant now = steady_now();
+  const Duration lag = std::exchange(lag_at_start_, {});
   locked([&](Backlog& backlog) {
-    for (const StoredLog& log : *changed) backlog.stored(log, !first, now);
+    for (const StoredLog& log : *changed) backlog.stored(log, !first, now - lag);
     if (version != logs_->catalog_version()) backlog.retry(false);
   });
+  if (first) review();
   if (!all) return {};
   next_scan_ = now + kScanEvery;
   // A full disk must not stop the sink, whose work may make room.
@@ -148,6 +156,13 @@ Result<void> Sink::look(bool all) {
 
 Result<void> Sink::save() {
   const std::lock_guard lock(save_mutex_);
+  // The lag survives a restart to within kScanEvery.
+  const Duration lag = state().lag;
+  const UtcMicros behind = lag > kScanEvery ? utc_now() - lag.count() : 0;
+  if (std::abs(behind - saved_behind_) > kScanEvery.count()) {
+    DUNLIN_TRY(file_->set_time("behind", behind));
+    saved_behind_ = behind;
+  }
   const ProgressByLog changed = locked([](Backlog& backlog) { return backlog.unsaved(); });
   if (changed.empty()) return {};
   DUNLIN_TRY(file_->save(changed));
@@ -330,7 +345,7 @@ telemetry::Snapshot::Sink Sink::state() const {
 
 bool Sink::is_settled(const LogId& log, const Interval& entries) const {
   const std::lock_guard lock(mutex_);
-  return backlog_ && backlog_->is_settled(log, entries);
+  return backlog_ && backlog_->is_settled(log, entries, utc_now() - added_ < kTimeToReplay.count());
 }
 
 Result<ProgressByLog> Sink::progress() const {

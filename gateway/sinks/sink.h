@@ -74,9 +74,11 @@ class Sink {
   Instant next_replay_{}, next_live_{}, last_live_{}, last_write_{};
   bool erase_failed_ = false;  // so we now erase one log at a time
   bool more_tables_ = false;   // further tables may have changed
+  Duration lag_at_start_{0};   // how long entries had waited before this run
   RateLimit warnings_;
 
   std::mutex save_mutex_;             // lock it before mutex_
+  UtcMicros saved_behind_ = 0;        // the time `behind` in the file; guarded by save_mutex_
   std::optional<ProgressFile> file_;  // guarded by save_mutex_
 
   mutable std::mutex mutex_;  // guards the members below
@@ -87,6 +89,7 @@ class Sink {
   telemetry::Snapshot::Sink state_;
   std::optional<Instant> waits_since_;
   Instant complained_at_{};
+  UtcMicros added_ = 0;  // when the sink first ran
 };
 
 }  // namespace dunlin::gateway

@@ -81,10 +81,9 @@ void Sinks::add_to(api::HttpApiOptions& options) {
   options.on_readings = [this] {
     for (const std::unique_ptr<Sink>& sink : sinks_) sink->readings_stored();
   };
-  options.sinks = [this] {
-    std::vector<telemetry::Snapshot::Sink> states;
-    for (const std::unique_ptr<Sink>& sink : sinks_) states.push_back(sink->state());
-    return states;
+  options.add_engines = [this, earlier = options.add_engines](telemetry::Snapshot& snapshot) {
+    earlier(snapshot);
+    for (const std::unique_ptr<Sink>& sink : sinks_) snapshot.sinks.push_back(sink->state());
   };
   if (std::ranges::any_of(sinks_,
                           [](const auto& sink) { return sink->config().engine.answers_series; }))
@@ -163,23 +162,30 @@ Result<SqlResult> Sinks::replay(const http::Request& request) {
   return SqlResult{{"entries"}, {{static_cast<std::int64_t>(count)}}};
 }
 
-// Asks the first engine that is up and takes the stream.
-Result<std::vector<query::HistoryLine>> Sinks::history(
-    const query::HistoryQuestion& question) const {
-  Result<std::vector<query::HistoryLine>> lines = std::vector<query::HistoryLine>();
+// Asks every engine that takes the stream, because one that was added later has less history.
+query::HistoryAnswer Sinks::history(const query::HistoryQuestion& question) const {
+  std::map<std::tuple<UtcMicros, std::string, std::string>, query::HistoryLine> fullest;
+  query::HistoryAnswer answer;
   const Deadline deadline(kHistoryPatience, stopping_.get_token());
   for (const std::unique_ptr<Sink>& sink : sinks_) {
     const SinkConfig& config = sink->config();
     if (!config.engine.answers_series || !config.filter.streams.matches(question.stream)) continue;
     const auto engine = sink->state().up ? sink->connect(deadline.token())
                                          : Error{Errc::not_connected, "it is not connected"};
-    lines = engine.ok() ? (*engine)->series(question) : engine.error();
-    if (lines.ok()) break;
-    const bool late = deadline.token().stop_requested();
-    lines = Error{lines.error().code, "the sink " + config.name + " did not answer" +
-                                          (late ? " in time" : ": " + lines.error().context)};
+    const auto lines = engine.ok() ? (*engine)->series(question) : engine.error();
+    if (!lines.ok()) {
+      const bool late = deadline.token().stop_requested();
+      answer.failure = "the sink " + config.name + " did not answer" +
+                       (late ? " in time" : ": " + lines.error().context);
+      continue;
+    }
+    for (const query::HistoryLine& line : *lines) {
+      query::HistoryLine& known = fullest[{line.time, line.node, line.field}];
+      if (line.count > known.count) known = line;
+    }
   }
-  return lines;
+  for (auto& [bucket, line] : fullest) answer.lines.push_back(std::move(line));
+  return answer;
 }
 
 }  // namespace dunlin::gateway

@@ -30,7 +30,7 @@ class Sinks {
   Result<SqlResult> list() const;
   Result<SqlResult> check(const http::Request& request);
   Result<SqlResult> replay(const http::Request& request);
-  Result<std::vector<query::HistoryLine>> history(const query::HistoryQuestion& question) const;
+  query::HistoryAnswer history(const query::HistoryQuestion& question) const;
 
   const std::string log_path_;
   std::vector<std::unique_ptr<Sink>> sinks_;

@@ -150,6 +150,7 @@ TEST_F(PostgresSink, ReplaysOlderReadingsAndFindsAndMendsMissingRows) {
   count(*agent_, 100, 200);
   ASSERT_TRUE(eventually([&] { return gateway_->readings() == 200; }));
   restart_gateway([&](auto& options) { options.more = sink_section(server_); });
+  EXPECT_EQ(gateway_->dunlin({"sink", "replay", "--from", "2262-01-01"}).code, 2);
   count(*agent_, 200, 210);
   EXPECT_SQL("SELECT count(*), min(n) FROM dunlin.stream_air", "10|200");
   EXPECT_THAT(gateway_->dunlin({"sink", "check"}).text,
@@ -263,6 +264,9 @@ TEST_F(PostgresSink, KeepsReadingsBeyondTheirAgeUntilTheEngineHasThemAndThenAsks
   ASSERT_TRUE(eventually([&] { return gateway_->readings() == 120; }));
   ASSERT_TRUE(await_metric("lag_seconds", 12));  // retention has looked at least once since
   EXPECT_EQ(gateway_->readings(), 120);
+  restart_gateway([](auto&) {});
+  ASSERT_TRUE(await_metric("waiting_entries", 1));
+  EXPECT_GE(sink_metric(*gateway_, "lag_seconds"), 12) << "the lag survives a restart";
   const std::string series =
       "/v1/"
       "series?stream=air&bucket=1m&from=2026-05-01&to=2026-06-02&name=north&values=max,count,mean";
@@ -280,6 +284,14 @@ TEST_F(PostgresSink, KeepsReadingsBeyondTheirAgeUntilTheEngineHasThemAndThenAsks
   EXPECT_EQ(gateway_->get_json("/v1/series?stream=air&bucket=1s")["rows"].size(), 120U);
   EXPECT_EQ(gateway_->get_json("/v1/series?stream=air&name=south")["rows"].size(), 0U);
   EXPECT_EQ(sink_metric(*gateway_, "lost_entries"), 0);
+
+  // A sink that is added later has no history, and does not hide that of the first.
+  restart_gateway([&](auto& options) {
+    options.more = sink_section(server_, "schema = 'later'", "later") + options.more;
+  });
+  ASSERT_TRUE(await_metric("up", 1) &&
+              eventually([&] { return sink_metric(*gateway_, "up", "later") == 1; }));
+  EXPECT_EQ(gateway_->get_json(series)["rows"], before["rows"]);
 }
 
 TEST_F(PostgresSink, ReportsWhatTheDiskBoundTookAndDeliversTheRest) {

@@ -19,11 +19,11 @@ export function problemList(problems: Problem[]) {
 }
 
 function sinkLine({ name, type, up, lag_seconds, replay_entries }: Sink) {
-  const behind = lag_seconds > 0;
+  const behind = lag_seconds > (up ? 15 : 0);  // some sinks gather readings for ten seconds
   return h("li", {},
     h("span", { class: `badge ${up ? "notice" : "warning"}` }, up ? "Up" : "Down"),
     h("p", {}, h("b", {}, name), ` (${type}) `,
-      behind ? `is ${duration(lag_seconds * SECOND)} behind.` : "has no readings waiting.",
+      behind ? `is ${duration(lag_seconds * SECOND)} behind.` : "is up to date.",
       replay_entries > 0 && ` A replay has ${count(replay_entries, "entry", "entries")} left.`));
 }
 

@@ -40,6 +40,7 @@ export function readings(page: Page) {
   const window = new TimeWindow(page.params, changed);
   const picker = new Picker(page.params, changed, () => { streamChosen = true; choices.now(); });
   const controls = h("div", { class: "row" }), area = h("div", { class: "charts" });
+  const note = h("p", { hidden: true });
   const caption = h("p", { class: "muted" }), copied = h("span", { role: "status" });
   let charts: Chart[] = [], chartsKey = "", drawnAt = 0, preview = 0;
   let windowChosen = page.params.has("span"), streamChosen = false, fittedStream = "";
@@ -77,8 +78,9 @@ export function readings(page: Page) {
     drawnAt = Date.now();
     update(controls, window.controls());
     const incomplete = [...series.values()].find(each => each.incomplete)?.incomplete;
-    update(caption, incomplete && h("b", {}, `Note: ${incomplete}. `),
-      lines[0]?.length > LINES_MAX && `Only ${LINES_MAX} lines fit a chart. `,
+    update(note, incomplete && h("b", {}, `Note: ${incomplete}.`));
+    note.hidden = !incomplete;
+    update(caption, lines[0]?.length > LINES_MAX && `Only ${LINES_MAX} lines fit a chart. `,
       window.live ? "" : `From ${moment(range[0])} to ${moment(range[1])}. `,
       `Each point is the mean of ${duration(bucket)}. Drag across a chart to zoom in.`);
   }
@@ -115,7 +117,7 @@ export function readings(page: Page) {
   const toolbar = h("div", { class: "row spread", hidden: true }, controls,
     h("div", { class: "row" }, button("Copy link", copyLink),
       button("Download CSV", () => downloadCsv(picker, series)), copied));
-  fill(page.root, h("h1", {}, "Readings"), picker.element, toolbar, area, caption);
+  fill(page.root, h("h1", {}, "Readings"), picker.element, toolbar, note, area, caption);
   page.on("readings", event => {
     const { nodes } = picker.selection;
     if ([...series.values()].filter(each => each.outdate(event, nodes)).length) data.soon();

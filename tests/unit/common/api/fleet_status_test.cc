@@ -64,6 +64,16 @@ TEST_F(FleetStatusTest, ListsTheMostUrgentProblemsFirst) {
   EXPECT_EQ(status()["attention"], 8);
 }
 
+TEST_F(FleetStatusTest, NamesTroubleWithEtcd) {
+  const auto status_with = [&](const telemetry::Snapshot::Consensus& etcd) {
+    return FleetStatus(report_, {}, [&](telemetry::Snapshot& out) { out.consensus = etcd; })
+        .to_json();
+  };
+  EXPECT_EQ(status_with({.available = true}).find("consensus_"), std::string::npos);
+  EXPECT_NE(status_with({.halted = true}).find("consensus_halted"), std::string::npos);
+  EXPECT_NE(status_with({.error = "no quorum"}).find("consensus_away"), std::string::npos);
+}
+
 TEST_F(FleetStatusTest, BlamesTheBrokerAndNotEveryDevice) {
   for (int i = 0; i < 150; ++i) add(PeerState::down);
   EXPECT_EQ(codes().size(), FleetStatus::kProblemsMax);

@@ -56,6 +56,7 @@ TEST_F(BacklogTest, CountsAsLostOnlyWhatTheEngineShouldHaveHad) {
   backlog_.delivered({{log_, entries(11, 15)}});
   EXPECT_TRUE(backlog_.is_settled(log_, {1, 15}));
   EXPECT_FALSE(backlog_.is_settled(log_, {1, 16}));
+  EXPECT_FALSE(backlog_.is_settled(log_, {1, 15}, true)) << "a replay may still want 1 to 10";
   store(30, false, 20);
   EXPECT_EQ(beat(std::chrono::seconds(1)).lost, 5U);
   backlog_.set_cursors({}, {});  // an empty engine replaces the old one
