@@ -10,7 +10,8 @@ dunlin_library(engines
     sinks/batch.cc sinks/engine_parts.cc sinks/files.cc sinks/home_assistant.cc sinks/journal.cc
     sinks/clickhouse/client.cc sinks/clickhouse/cursors.cc sinks/clickhouse/engine.cc
     sinks/clickhouse/readings.cc sinks/clickhouse/schema.cc
-    sinks/prometheus/engine.cc sinks/prometheus/markers.cc sinks/prometheus/samples.cc
+    sinks/prometheus/engine.cc sinks/prometheus/markers.cc
+    sinks/prometheus/query.cc sinks/prometheus/sharing.cc sinks/prometheus/samples.cc
   DEPS dunlin::gateway
   PRIVATE_DEPS dunlin::export_format nlohmann_json::nlohmann_json Snappy::snappy)
 dunlin_library(sinks

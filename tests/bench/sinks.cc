@@ -92,6 +92,7 @@ Result<Figures> postgres_rate(std::int64_t readings) {
 Result<Figures> clickhouse_rate(std::int64_t readings) {
   DUNLIN_ASSIGN(const auto gateway, FilledGateway::make(readings));
   std::vector<std::pair<double, double>> rounds;
+  double bytes = 0;
   for (int round = 0; round < kRateRounds; ++round) {
     test::ClickHouseServers servers(test::ClickHouseServers::Shape::two_shards);
     DUNLIN_TRY(servers.start());
@@ -125,8 +126,17 @@ Result<Figures> clickhouse_rate(std::int64_t readings) {
     rounds.emplace_back(ours, static_cast<double>(readings) / seconds_since_instant(began));
     if (servers.sql("SELECT count(battery) FROM dunlin.stream_air") != std::to_string(readings))
       return {Errc::io, "ClickHouse does not have each reading once"};
+    bytes = std::atof(servers
+                          .sql("SELECT sum(bytes_on_disk) FROM cluster(fleet, system.parts) WHERE "
+                               "active AND table = 'stream_air__local'")
+                          .c_str());
   }
-  return rate_figures("clickhouse", "clickhouse-client", rounds);
+  Figures figures = rate_figures("clickhouse", "clickhouse-client", rounds);
+  figures.push_back({.figure = "disk_bytes_per_reading",
+                     .value = bytes / static_cast<double>(readings),
+                     .unit = "B",
+                     .system = "clickhouse"});
+  return figures;
 }
 
 // Measures the time from an append on a device until PostgreSQL has committed the row.

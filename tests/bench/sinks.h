@@ -9,7 +9,7 @@ struct SinksOptions {
   std::string engine = "postgresql";  // ClickHouse has only the part `rate`
   std::vector<std::string> parts = {"rate", "latency", "fleet"};
   std::size_t devices = 10'000;       // of the part `fleet`
-  std::int64_t readings = 2'000'000;  // for the rate
+  std::int64_t readings = 5'000'000;  // for the rate
   std::int64_t replay = 10'000'000;   // readings that are replayed beside live ones
 };
 

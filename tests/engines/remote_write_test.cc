@@ -98,6 +98,35 @@ TEST_F(RemoteWriteSink, OldReadingsWaitUntilPrometheusTakesSamplesOutOfOrder) {
   EXPECT_EQ(await_numbers(server_, 1), "");
 }
 
+TEST_F(RemoteWriteSink, TwoGatewaysShareTheWorkAndOneTakesOver) {
+  DUNLIN_START_ENGINE(server_);
+  start_fleet(server_.sink_keys());
+  Member& second = fleet_->add_gateway({.name = "second", .more = sink_section(server_)});
+  for (int i = 0; i < 19; ++i) fleet_->add_agent("device-" + std::to_string(i));
+  DUNLIN_ASSERT_OK(fleet_->start());
+  ASSERT_TRUE(await_metric("gateways", 2) &&
+              eventually([&] { return sink_metric(second, "gateways") == 2; }));
+  int n = 0;
+  const auto each_counts = [&] {
+    for (const auto& agent : fleet_->agents()) count(n, n + 5, agent.get()), n += 5;
+    return await_numbers(server_, n);
+  };
+  ASSERT_EQ(each_counts(), "");
+  // Each gateway learns that all is delivered, though it has sent only a part.
+  for (const Member* const gateway : {gateway_, &second}) {
+    EXPECT_TRUE(eventually([&] {
+      int delivered = 0;
+      for (const nlohmann::json& row :
+           gateway->get_json("/v1/sinks/check?name=store").value("rows", nlohmann::json()))
+        delivered += row[1].get<int>();
+      return delivered == n;
+    }));
+    EXPECT_LT(sink_metric(*gateway, "readings_total"), n);
+  }
+  second.kill();
+  EXPECT_EQ(each_counts(), "");
+}
+
 TEST_F(RemoteWriteSink, StaysDownWhileQueriesGoToAnotherServer) {
   SampleServer other({"prometheus"});
   DUNLIN_START_ENGINE(server_);

@@ -1,6 +1,6 @@
 // Fuzzes what sinks read from ClickHouse, from Prometheus and from their own files of cursors.
 #include "gateway/sinks/clickhouse/cursors.h"
-#include "gateway/sinks/prometheus/markers.h"
+#include "gateway/sinks/prometheus/query.h"
 #include "tests/fuzz/fuzz.h"
 
 void dunlin::fuzz::take(ByteView input) {
@@ -14,6 +14,6 @@ void dunlin::fuzz::take(ByteView input) {
       for (const auto& [written, claim] : claims) DUNLIN_CHECK(!claim.entries().contains(0));
     }
   }
-  (void)remote_write::marker_values(text);
+  (void)remote_write::parse_answer(text);
   if (const auto journal = Journal::parse(text); journal.ok()) (void)journal->all();
 }

@@ -4,7 +4,7 @@
 #include "common/base/wall_clock.h"
 #include "gateway/sinks/engine_parts.h"
 #include "gateway/sinks/prometheus/markers.h"
-#include "gateway/sinks/prometheus/samples.h"
+#include "gateway/sinks/prometheus/sharing.h"
 
 namespace dunlin::gateway {
 
@@ -26,19 +26,26 @@ class RemoteWrite final : public Engine {
  public:
   RemoteWrite(const Options& options, const EngineUser& user) : options_(options), user_(user) {
     if (options.query) markers_.emplace(*options.query, user, options.settle, *options.blind);
+    if (options.query) sharing_.emplace(*options.query, user);
   }
 
   Result<Beat> beat(bool) override {
-    Beat beat;
+    Beat beat{others_};
     const std::int64_t now = utc_now() / 1'000'000;
     if (now <= last_marker_) return beat;
     if (markers_) {
       DUNLIN_ASSIGN(beat.rewound, markers_->check(now));
+      if (beat.rewound || last_marker_ == 0) sharing_->distrust(now);
+      DUNLIN_ASSIGN(others_, sharing_->others(now));
+      beat.others = others_;
+      DUNLIN_ASSIGN(const Entries announced, sharing_->announced(now));
+      markers_->entries_written(now + 1, announced);
     }
-    const std::string labels =
-        encode_labels({{"__name__", kMarkerName}, {"feeder", identifier(user_.feeder)}});
-    const Sample marker{&labels, now * 1000, static_cast<double>(now)};
-    DUNLIN_ASSIGN(const std::optional<std::string> objection, post({&marker, 1}));
+    const std::string labels = encode_labels(
+        {{"__name__", kMarkerName}, {"feeder", user_.feeder}, {"filter", user_.filter}});
+    std::vector<Sample> notes = sharing_ ? sharing_->announcements(now) : std::vector<Sample>();
+    notes.push_back({&labels, now * 1000, static_cast<double>(now)});
+    DUNLIN_ASSIGN(const std::optional<std::string> objection, post(notes));
     if (objection) return {Errc::io, *objection + "; check the url, and the gateway's clock"};
     if (markers_) markers_->marker_written(now);
     last_marker_ = now;
@@ -65,6 +72,7 @@ class RemoteWrite final : public Engine {
     }
     if (markers_)
       markers_->entries_written(std::max(utc_now() / 1'000'000, last_marker_) + 1, batch.entries);
+    if (sharing_) sharing_->written(batch.entries);
     return samples.refused();
   }
 
@@ -124,7 +132,9 @@ class RemoteWrite final : public Engine {
 
   Options options_;
   const EngineUser user_;
-  std::optional<Markers> markers_;
+  std::optional<Markers> markers_;  // these two need the key query.url
+  std::optional<Sharing> sharing_;
+  std::vector<Feeder> others_;
   std::int64_t last_marker_ = 0;
   int requests_left_ = 0;
 };

@@ -1,42 +1,11 @@
 #include "gateway/sinks/prometheus/markers.h"
 
 #include <bit>
-#include <charconv>
-#include <nlohmann/json.hpp>
 
 #include "common/telemetry/log.h"
-#include "gateway/sinks/engine_parts.h"
+#include "gateway/sinks/prometheus/query.h"
 
 namespace dunlin::gateway::remote_write {
-
-Result<std::set<std::int64_t>> marker_values(std::string_view answer) {
-  using nlohmann::json;
-  const Error wrong{Errc::malformed,
-                    "the answer to a query is not that of Prometheus; let the "
-                    "url of [sink.query] end with /api/v1/query"};
-  const json parsed = json::parse(answer, nullptr, false);
-  const auto member = [](const json& object, const char* key) -> const json& {
-    static const json kAbsent;
-    return object.contains(key) ? object[key] : kAbsent;
-  };
-  const json& result = member(member(parsed, "data"), "result");
-  if (!result.is_array()) return wrong;
-  std::set<std::int64_t> values;
-  const auto take = [&](const json& sample) {
-    if (!sample.is_array() || sample.size() != 2 || !sample[1].is_string()) return false;
-    const std::string& text = sample[1].get_ref<const std::string&>();
-    double value = 0;
-    std::from_chars(text.data(), text.data() + text.size(), value);
-    return value > 0 && value < 1e12 && (values.insert(static_cast<std::int64_t>(value)), true);
-  };
-  for (const json& series : result) {
-    if (series.contains("value") && !take(series["value"])) return wrong;
-    for (const json& sample : member(series, "values")) {
-      if (!take(sample)) return wrong;
-    }
-  }
-  return values;
-}
 
 Markers::Markers(const RemoteServer& query, const EngineUser& user, Duration settle, int& blind)
     : query_(query),
@@ -47,17 +16,15 @@ Markers::Markers(const RemoteServer& query, const EngineUser& user, Duration set
 
 Result<std::set<std::int64_t>> Markers::ask(const std::string& function, std::int64_t seconds,
                                             std::int64_t until) {
-  // Decoded, this is NAME{feeder="ID"}[60s].
-  const std::string range = std::string(kMarkerName) + "%7Bfeeder%3D%22" +
-                            identifier(user_.feeder) + "%22%7D%5B" + std::to_string(seconds) +
-                            "s%5D";
-  // Without nocache, VictoriaMetrics ignores the last 30 seconds.
-  const std::string form = "nocache=1&time=" + std::to_string(until) +
-                           "&query=" + (function.empty() ? range : function + "(" + range + ")");
-  const Result<RemoteServer::Answer> answer = query_.post({.body = form}, user_.stop);
-  if (!answer.ok()) return {answer.error().code, "no answer to a query: " + answer.error().context};
-  if (answer->status != 200) return refusal_of("the URL for queries", *answer);
-  return marker_values(answer->body);
+  const std::string range =
+      kMarkerName + ("{feeder=\"" + user_.feeder) + "\"}[" + std::to_string(seconds) + "s]";
+  DUNLIN_ASSIGN(const auto all,
+                run_query(query_, function.empty() ? range : function + "(" + range + ")", until,
+                          user_.stop));
+  std::set<std::int64_t> markers;
+  for (const NotedSeries& series : all)
+    for (const auto& [time, value] : series.values) markers.insert(value);
+  return markers;
 }
 
 // Forgets the entries for which no marker vouches.

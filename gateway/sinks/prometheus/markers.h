@@ -11,9 +11,6 @@ namespace dunlin::gateway::remote_write {
 
 inline constexpr char kMarkerName[] = "dunlin_sink_marker_seconds";
 
-// Returns the values in an answer of Prometheus's /api/v1/query, or `malformed`.
-Result<std::set<std::int64_t>> marker_values(std::string_view answer);
-
 // Finds out what the server still holds. About once a second the engine writes a marker, which is
 // a sample whose value is its own time. This class reads the markers back, and notes in a journal
 // when each entry was written. The server holds an entry if it has a marker that was written at
