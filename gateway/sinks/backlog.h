@@ -22,7 +22,8 @@ class Backlog {
 
   // ---- News from the gateway's logs, the engine and the operator ----
 
-  // Entries that a log has gained count as live, unless `live` is false. They arrived at `now`.
+  // Records what the gateway now stores of a log. New entries go to the live lane, or to the
+  // backlog if `live` is false. Their lag counts from `now`.
   void stored(const StoredLog& stored, bool live, Instant now);
   // Returns whether other gateways have come or gone. Then the caller should read all cursors.
   bool set_others(std::vector<Engine::Feeder> others);
@@ -71,8 +72,8 @@ class Backlog {
 
   // ---- State ----
 
-  // Returns whether the engine has these entries, or is not to get them. With `may_replay`, it may
-  // still get skipped entries.
+  // Returns whether the sink no longer needs these entries: they are delivered, excluded, revoked
+  // or skipped. With `may_replay`, it still needs skipped entries.
   bool is_settled(const LogId& log, const Interval& entries, bool may_replay = false) const;
   ProgressByLog progress() const;
   // Returns the progress that has changed since saved() was last called for it.

@@ -4,8 +4,10 @@
 
 namespace dunlin::gateway {
 
-// The cursors of an engine that cannot store them itself. Their file has the number `mark` in its
-// first line, and then one line "KEY LOG FIRST LAST" for each range of entries.
+// Stores cursors in a file, as sets of entries under numeric keys. For Prometheus, a key is the
+// time of a write, and `mark` is the last confirmed marker. A sink of files uses the key 0, and
+// counts its writes in `mark`. The file has `mark` in its first line, and then one line "KEY LOG
+// FIRST LAST" for each range of entries.
 struct Journal {
   std::int64_t mark = 0;
   std::map<std::int64_t, Entries> records;

@@ -32,9 +32,9 @@ class PgConnection {
   Result<Rows> run(const std::string& sql);
   Result<void> copy(std::string_view text);
   Result<void> end_copy();
-  // Returns SQL that begins a transaction to change tables in a quoted schema. Gateways take turns
-  // with
-  // such changes, and give up soon if a reader is in the way, because further readers would queue.
+  // Returns SQL that begins a transaction for changing tables; `schema` is quoted. One gateway at a
+  // time makes such changes. The transaction waits only briefly for a reader's lock, because new
+  // readers would queue behind it.
   std::string begin_change(const std::string& schema) const;
   // Returns the column that the last error of the server named, or "".
   const std::string& failed_column() const { return failed_column_; }

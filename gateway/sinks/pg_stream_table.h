@@ -16,7 +16,8 @@ class PgStreamTable {
 
   // Creates the table, columns and partitions that the blocks need, in a transaction of its own.
   Result<void> prepare(const std::vector<Block>& blocks);
-  // Drops what this object knows of the table, unless it may not change the table at present.
+  // Clears the cached columns, partitions and units. Keeps them if a change of the table has timed
+  // out, because the sink then postpones further changes.
   void forget() {
     if (too_slow_.empty()) types_.clear(), months_.clear(), units_.clear();
   }

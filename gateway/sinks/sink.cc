@@ -24,7 +24,7 @@ constexpr Duration kComplaintShownFor = 2 * Backlog::kSetAsideFor;
 // replay then also rests several times as long as it works.
 constexpr Duration kLiveFor = 10s;
 constexpr std::size_t kBacklogShare = 4, kReplayShare = 10;
-constexpr int kReplayRest = 9, kTableRest = 10;
+constexpr int kReplayRest = 4, kTableRest = 10;
 
 const Error kSinkStarts{Errc::backpressure, "the sink is starting; try again"};
 

@@ -26,7 +26,7 @@ class Sink {
 
   const SinkConfig& config() const { return config_; }
   telemetry::Snapshot::Sink state() const;
-  // Returns whether the engine has these entries, or is not to get them.
+  // Returns whether the sink no longer needs these entries, so that retention may delete them.
   bool is_settled(const LogId& log, const Interval& entries) const;
 
   // The next functions return `backpressure` until run() has read the sink's progress.

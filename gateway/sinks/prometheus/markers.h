@@ -17,7 +17,8 @@ inline constexpr char kMarkerName[] = "dunlin_sink_marker_seconds";
 // least `settle` later. All times are seconds since 1970, by the gateway's clock.
 class Markers {
  public:
-  // `blind` outlives the connection. It counts the losses since a query last showed any marker.
+  // `blind` counts the checks that missed a marker and saw no other. Any visible marker resets it.
+  // The caller owns it, so that the count survives a reconnect.
   Markers(const RemoteServer& query, const EngineUser& user, Duration settle, int& blind);
   ~Markers() { save(); }
   Markers(const Markers&) = delete;

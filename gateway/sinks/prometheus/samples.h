@@ -35,7 +35,8 @@ class SeriesLimit {
 // The samples of a batch, ordered by series and time.
 class Samples {
  public:
-  // Readings from before `late_before` get a mark. `now` and `late_before` are UTC.
+  // A reading older than `late_before` also gets a sample in dunlin_reading_late. Both times are
+  // UTC.
   struct Times {
     UtcMicros now, late_before;
   };
