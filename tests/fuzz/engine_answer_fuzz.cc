@@ -1,5 +1,6 @@
 // Fuzzes what sinks read from ClickHouse, from Prometheus and from their own files of cursors.
 #include "gateway/sinks/clickhouse/cursors.h"
+#include "gateway/sinks/journal.h"
 #include "gateway/sinks/prometheus/query.h"
 #include "tests/fuzz/fuzz.h"
 
