@@ -101,7 +101,8 @@ class Consensus final : public runtime::Agreement {
     turn_ended_.notify_all();
   }
 
-  // Folds the writes of other gateways while this one has no writers, which would do the same.
+  // Applies the writes of other gateways to the local tables. Pauses while a local write runs,
+  // because each write catches up by itself.
   void follow() {
     std::unique_lock lock(mutex_);
     while (!stop_.stop_requested()) {

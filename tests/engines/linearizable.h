@@ -41,7 +41,7 @@ bool is_linearizable(const std::vector<Call<State>>& calls, const State& initial
       Point next = point;
       next.first[i] = true;
       if (!calls[i].apply(next.second)) continue;
-      // A call without an outcome and without an effect explains nothing.
+      // Skip a call whose outcome is unknown if it would not change the state here.
       if (calls[i].end == Call<State>::kUnknown && next.second == point.second) continue;
       if (seen.insert(next).second) open.push_back(std::move(next));
     }

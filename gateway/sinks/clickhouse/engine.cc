@@ -178,7 +178,8 @@ class ClickHouse final : public Engine {
     DUNLIN_ASSIGN(clock.now, rows[0].number<std::uint32_t>(0));
     DUNLIN_ASSIGN(const auto uptime, rows[0].number<std::uint32_t>(1));
     clock.started = clock.now - uptime;
-    // The clock counts whole seconds, and must tell a write before the start from one after it.
+    // The server's clock has whole seconds. Right after a start, a new write could get the same
+    // time as one from before the start, so we wait.
     if (uptime < 2) return {Errc::not_connected, "a server of ClickHouse has only just started"};
     return clock;
   }
