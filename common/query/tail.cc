@@ -30,7 +30,8 @@ Value utc_of_row(const Catalog::Log& log, const Samples& samples, std::size_t ro
 Result<std::shared_ptr<Tail>> Tail::open(const std::string& path, std::string stream) {
   DUNLIN_ASSIGN(storage::LogFiles files, storage::open_log_files(path));
   std::shared_ptr<Tail> tail(new Tail(std::move(files), std::move(stream)));
-  DUNLIN_TRY(tail->skip_stored());
+  DUNLIN_TRY(tail->feed_.changed());
+  DUNLIN_TRY(tail->skip_logs([](const LogId&) { return true; }));
   if (auto replaced = Replacements::beside(path); replaced.ok()) tail->replaced_ = *replaced;
   return tail;
 }
@@ -48,13 +49,28 @@ Result<std::shared_ptr<Tail>> Tail::open_track(const std::string& path, Track tr
   return tail;
 }
 
-Result<void> Tail::skip_stored() {
-  DUNLIN_TRY(feed_.changed());
+void Tail::select(std::set<NodeId> nodes) {
+  selected_ = std::move(nodes);
+  std::erase_if(unselected_, [&](const auto& each) {
+    if (!selected_->contains(each.first.node)) return false;
+    catalog_.reset();
+    changed_.push_back(each.second);
+    return true;
+  });
+}
+
+Result<void> Tail::skip_stored(const std::set<NodeId>& nodes) {
+  if (nodes.empty()) return {};
+  return skip_logs([&](const LogId& log) { return nodes.contains(log.node); });
+}
+
+Result<void> Tail::skip_logs(const std::function<bool(const LogId&)>& skips) {
   DUNLIN_ASSIGN(auto select, files_.db.prepare("SELECT node, epoch, track, state FROM logs"));
   while (true) {
     DUNLIN_ASSIGN(const bool more, select.step());
     if (!more) return {};
     DUNLIN_ASSIGN(const LogId log, storage::read_log_id(select, 0));
+    if (!skips(log)) continue;
     DUNLIN_ASSIGN(const LogState state, decode_log_state(log, select.blob(3)));
     for (const auto& run : state.runs()) taken_[log].insert(Interval{run.first, run.last});
   }
@@ -67,6 +83,10 @@ Result<void> Tail::find_changes() {
   for (const storage::FeedLog& log : logs) {
     const bool control = log.log.track == kControlTrack;
     if (!control && log.log.track != track_.value_or(log.log.track)) continue;
+    if (!control && selected_ && !selected_->contains(log.log.node)) {
+      unselected_[log.log] = log;
+      continue;
+    }
     if (control || taken_[log.log].empty()) catalog_.reset();
     if (!control) changed_.push_back(log);
   }

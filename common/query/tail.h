@@ -1,6 +1,8 @@
 #pragma once
 
 #include <deque>
+#include <functional>
+#include <set>
 
 #include "common/query/catalog.h"
 #include "common/query/format_table.h"
@@ -19,6 +21,12 @@ class Tail {
   // Like open_by_author(), but reads one track of each node, and begins with the stored readings.
   static Result<std::shared_ptr<Tail>> open_track(const std::string& path, Track track);
 
+  // Reads only the logs of these nodes from now on. The readings of any other node stay unread
+  // until a later call names that node.
+  void select(std::set<NodeId> nodes);
+  // Skips all readings of these nodes that are stored now.
+  Result<void> skip_stored(const std::set<NodeId>& nodes);
+
   // Returns the new readings of at most one segment, and never waits.
   Result<std::vector<Reading>> next();
   // Returns whether stored segments may still be unread, so that the caller should call next()
@@ -28,7 +36,7 @@ class Tail {
  private:
   Tail(storage::LogFiles files, std::string stream)
       : files_(std::move(files)), stream_(std::move(stream)) {}
-  Result<void> skip_stored();
+  Result<void> skip_logs(const std::function<bool(const LogId&)>& skips);
   Result<void> find_changes();
   // Returns nothing if the definition of a stream has not arrived yet.
   std::optional<std::vector<Reading>> readings_of(const LogId& id,
@@ -37,12 +45,14 @@ class Tail {
   storage::LogFiles files_;
   const std::string stream_;
   std::optional<Track> track_;
-  Replacements replaced_;  // as they were at open()
+  std::optional<std::set<NodeId>> selected_;  // nothing selects all nodes
+  Replacements replaced_;                     // as they were at open()
   storage::Feed feed_{files_};
   std::unique_ptr<const Catalog> catalog_;
   std::map<LogId, IntervalSet> taken_;
   std::deque<storage::FeedLog> changed_;
-  std::map<LogId, storage::FeedLog> undefined_;  // logs that wait for a stream's definition
+  std::map<LogId, storage::FeedLog> undefined_;   // logs that wait for a stream's definition
+  std::map<LogId, storage::FeedLog> unselected_;  // changed logs of nodes that are not selected
 };
 
 }  // namespace dunlin::query

@@ -38,6 +38,24 @@ TEST_F(TailTest, ReturnsLateReadingsOnceAndSkipsStoredOnes) {
   EXPECT_EQ(news(*tail), "");
 }
 
+TEST_F(TailTest, KeepsTheReadingsOfANodeUntilItIsSelectedOrSkipped) {
+  const std::set<NodeId> node{origin_.log().node};
+  const auto tail = query::Tail::open(path_, "").value();
+  tail->select({});
+  add(1, 1);
+  origin_.flush();
+  EXPECT_EQ(news(*tail), "");
+  tail->select(node);
+  EXPECT_EQ(news(*tail), "air=1 ");
+
+  add(1, 2);
+  origin_.flush();
+  ASSERT_TRUE(tail->skip_stored(node).ok());
+  add(1, 3);
+  origin_.flush();
+  EXPECT_EQ(news(*tail), "air=3 ");
+}
+
 TEST_F(TailTest, WaitsForTheDefinitionOfTheChosenStream) {
   const auto tail = query::Tail::open(path_, "soil").value();
   add(1, 1);
