@@ -218,8 +218,7 @@ const Bytes* Replica::key_of(const NodeId& node) const {
   return peer != nullptr && peer->up && has_key ? &known->second.public_key : nullptr;
 }
 
-// Marks the sender of a message as online. Any message proves that, even after the sender's MQTT
-// last will.
+// Marks the sender of a Vector, a Digest or Segments as online, even after its MQTT last will.
 void Replica::heard(const Moment& now, const Received& received, Nonce instance) {
   const NodeId& node = received.topic_node;
   // Ignore messages in our own name. On a broker without access control, anybody can send them.
@@ -242,6 +241,7 @@ void Replica::heard(const Moment& now, const Received& received, Nonce instance)
   peer->last_heard_utc = now.utc;
   if (peer->up) return;
   context_.peers.set_up(node);
+  context_.notice(Notice::Kind::peer_up, node, peer->name);
   on_peer_up(now, node, received.cell);
 }
 

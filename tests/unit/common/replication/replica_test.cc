@@ -97,6 +97,16 @@ TEST_F(PresenceTest, AWillOfAFormerInstanceIsIgnored) {
   EXPECT_EQ(notices(), (std::vector{Notice::Kind::peer_down}));
 }
 
+TEST_F(PresenceTest, APeerThatReportsBeforeItsHelloIsAnnouncedOnce) {
+  start_linked();
+  greet(peer_, Role::agent);
+  hear(TopicClass::hello, peer_.node(), peer_.hello(NodeState::down));
+  EXPECT_EQ(notices(), (std::vector{Notice::Kind::peer_up, Notice::Kind::peer_down}));
+  hear(TopicClass::gossip, peer_.node(), peer_.wrap(Vector{}));
+  hear(TopicClass::hello, peer_.node(), peer_.hello());
+  EXPECT_EQ(notices(), (std::vector{Notice::Kind::peer_up}));
+}
+
 TEST_F(PresenceTest, AnswersItsOwnWillWithAHello) {
   start_linked();
   hear(TopicClass::gate, replica_->self(), replica_->will());
