@@ -19,6 +19,8 @@ constexpr Duration kProbeFirst = seconds(2);
 // Initial interval between this node's periodic reports of its logs. The interval then doubles.
 constexpr Duration kVectorPeriod = seconds(30);
 constexpr Duration kVectorPeriodMax = seconds(300);
+// The longest wait before we push a log again that no gateway has stored.
+constexpr Duration kRepeatMax = std::chrono::hours(1);
 constexpr std::size_t kPushMessageBytes = 64 * 1024;
 // The maximum number of gateways to ask for acknowledgements at once.
 constexpr std::size_t kGatewaysAsked = 16;
@@ -209,21 +211,33 @@ void Uplink::on_vector(const Moment& now, const NodeId& gateway, const Vector& v
   if (doubtful) doubtful_[gateway] = vector;
   opened_ = opened_ || ours;
   if (ours && !confirmed_) confirm(now);
-  if (vector.whole) show_missing(vector);
+  if (vector.whole) show_missing(now, vector);
 }
 
-// Helps a gateway that lost its database to rediscover our logs. If its report omits a log that we
-// had delivered, sends that log's newest segment again. It takes a signed segment, because a
+// Pushes the newest segment of each log that a gateway's report omits. The gateway has lost its
+// database, or the bus has lost the log's first segments. It takes a signed segment, because a
 // gateway ignores unknown logs in an unsigned report.
-void Uplink::show_missing(const Vector& vector) {
+void Uplink::show_missing(const Moment& now, const Vector& vector) {
   const auto [begin, end] = c_.table.of(c_.self());
   for (auto it = begin; it != end; ++it) {
     const LogId& log = it->first;
     const Seq head = it->second.state.head();
     const bool known = std::ranges::find(vector.logs, log, &Vector::Item::log) != vector.logs.end();
-    if (!known && log.epoch == c_.epoch && may_serve(log) && arrived_[log].contains(head))
-      show(log, {head, head}, 0);
+    if (known || head == 0 || log.epoch != c_.epoch || !may_serve(log)) continue;
+    if (!arrived_[log].contains(head)) {
+      // Back off, because the gateway may have no room for the log.
+      Repeat& repeat = repeats_[log.track];
+      if (in_flight(log) || now.mono < repeat.at) continue;
+      repeat.back_off = std::clamp(2 * repeat.back_off, kVectorPeriod, kRepeatMax);
+      repeat.at = now.mono + repeat.back_off;
+    }
+    show(log, {head, head}, 0);
   }
+}
+
+bool Uplink::in_flight(const LogId& log) const {
+  return std::ranges::find(pushed_, log, &Pushed::log) != pushed_.end() ||
+         std::ranges::any_of(reads_, [&](const auto& read) { return read.second == log; });
 }
 
 void Uplink::inquire() {
@@ -331,6 +345,7 @@ void Uplink::on_arrived(const Moment& now, const Vector::Item& item) {
     return true;
   });
   arrived_[item.log] = std::move(arrived);
+  repeats_.erase(item.log.track);
   c_.timers[Timer::probe].reset();
   if (!behind()) return;
   expect_arrival(now);

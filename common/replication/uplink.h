@@ -17,8 +17,9 @@ struct UplinkOptions {
   ArchivePolicy archive;
 };
 
-// Sends this node's logs to the gateways, and tracks which entries they have acknowledged. Each
-// segment is sent once, unless too many bytes are in flight; gateways fetch the skipped ones.
+// Sends this node's logs to the gateways, and tracks which entries they have acknowledged. It
+// pushes a new segment once, unless too many bytes are in flight; gateways fetch the skipped ones.
+// It pushes the newest segments again when a gateway connects or lacks a whole log.
 //
 // The database may be a restored backup or a clone. So after a restart or reconnect, the node sends
 // no entries until its logs are "confirmed", which happens when:
@@ -116,11 +117,17 @@ class Uplink {
     std::size_t bytes = 0;
     Instant at;
   };
+  // When we may again push the newest segment of a log that has never arrived.
+  struct Repeat {
+    Instant at{};
+    Duration back_off{};
+  };
 
   void push_bytes(const Moment& now, const LogId& log, const std::vector<StoredSegment>& segments);
   BranchCheck::Branch branch_of(const Moment& now, const Vector::Item& item);
   void on_arrived(const Moment& now, const Vector::Item& item);
-  void show_missing(const Vector& vector);
+  void show_missing(const Moment& now, const Vector& vector);
+  bool in_flight(const LogId& log) const;  // we are reading or pushing a segment of the log
   void ask_again(const Moment& now, bool known);
   std::vector<Vector::Item> data_of(Epoch epoch, const Vector& vector);
   Vector own_vector();
@@ -146,6 +153,7 @@ class Uplink {
   std::deque<Pushed> pushed_;
   std::uint64_t pushed_bytes_ = 0;
   std::map<Token, LogId> reads_;
+  std::map<Track, Repeat> repeats_;
   // True if we skipped sending a segment because too many bytes were in flight, and have not yet
   // told the gateways that it exists.
   bool skipped_ = false;

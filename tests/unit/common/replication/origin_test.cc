@@ -572,6 +572,28 @@ TEST_F(OriginTest, AGatewayThatLostItsDatabaseSeesEveryLog) {
   EXPECT_EQ(sent<Vector>().size(), 0u);
 }
 
+// The bus loses the only segment of a new log, and a Vector cannot introduce that log.
+TEST_F(OriginTest, PushesTheFirstSegmentOfALogAgainIfTheGatewayLacksIt) {
+  start(agent_options());
+  serve();
+  ASSERT_TRUE(step(LinkUp{}).ok());
+  greet(gateway_, Role::gateway);
+  store_entry();
+  const auto pushed_after = [&](Duration time) {
+    pass(time);
+    (void)sent<Segments>();
+    hear(TopicClass::inbox, gateway_.node(), gateway_.vector({item(own(kControlTrack), 2)}));
+    serve();
+    return carried(sent<Segments>());
+  };
+  const std::vector<std::pair<Track, Interval>> first{{kSamplesTrack, {1, 1}}};
+  EXPECT_TRUE(pushed_after(1s).empty()) << "the segment may still be on its way";
+  EXPECT_EQ(pushed_after(2s), first);
+  EXPECT_TRUE(pushed_after(10s).empty()) << "the gateway may have no room for the log";
+  EXPECT_EQ(pushed_after(30s), first);
+  EXPECT_TRUE(pushed_after(40s).empty()) << "the wait doubles";
+}
+
 // The broker may redeliver an outdated acknowledgement.
 TEST_F(OriginTest, AReplayedAckDoesNotCount) {
   start_linked();
