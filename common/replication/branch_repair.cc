@@ -323,6 +323,8 @@ void BranchRepair::give_up(const Moment& now, std::string why) {
 // The later steps are local and work without a connection.
 void BranchRepair::on_link_down() {
   if (job_ && !job_->found) drop();
+  // After a reconnect our logs need a new confirmation, which an ignored claim would prevent.
+  ignored_.clear();
 }
 
 void BranchRepair::on_deadline(const Moment& now) {

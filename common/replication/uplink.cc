@@ -78,7 +78,7 @@ void Uplink::push(const Moment& now, const std::vector<SegmentRecord>& segments)
   for (const SegmentRecord& segment : segments) {
     // Skip segments of logs that this node no longer appends to. We write such a segment only when
     // we truncate a forked log to the part that peers already have.
-    if (segment.info.log.epoch != c_.epoch) continue;
+    if (segment.info.log.epoch != c_.epoch || !may_serve(segment.info.log)) continue;
     const std::size_t size = segment.bytes->size();
     if (pushed_bytes_ > 0 && pushed_bytes_ + size > options_.window_bytes) {
       c_.stats.live_skipped += 1;
@@ -123,6 +123,7 @@ void Uplink::push_newest(const Moment& now) {
   for (auto it = begin; it != end; ++it) {
     const Seq head = it->second.state.head();
     if (it->first.epoch != c_.epoch || head == 0 || arrived_[it->first].contains(head)) continue;
+    if (!may_serve(it->first)) continue;
     const bool all = it->first.track == kControlTrack;
     show(it->first, {all ? Seq{1} : head, head}, all ? kPushMessageBytes / 2 : 0);
   }

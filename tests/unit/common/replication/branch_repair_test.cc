@@ -383,6 +383,38 @@ TEST_F(BranchRepairTest, AClaimWithoutProofIsIgnored) {
   EXPECT_TRUE(sent<Fetch>().empty());
 }
 
+TEST_F(BranchRepairTest, AClaimWithoutProofDoesNotHoldUpTheAgentAfterAReconnect) {
+  live_first_life(3);
+  Vector::Item lie = item(own(), 3);
+  lie.hash = sha256(as_bytes("a lie"));
+  for (int connection = 0; connection < 2; ++connection) {
+    link();
+    say({item(own(kControlTrack), 2), lie});
+    serve();
+    pass(20s);
+    serve();
+    outputs_.clear();
+    store_entry();
+    EXPECT_FALSE(sent<Segments>().empty()) << connection;
+    ASSERT_TRUE(step(LinkDown{}).ok());
+  }
+}
+
+TEST_F(BranchRepairTest, AGatewayThatLagsDoesNotReleaseADivergedLog) {
+  live_first_life(3);
+  link();
+  Peer lagging{Role::gateway};
+  greet(lagging, Role::gateway);
+  Vector::Item other = item(own(), 3);
+  other.hash = sha256(as_bytes("another branch"));
+  say({item(own(kControlTrack), 2), other});
+  hear(TopicClass::inbox, lagging.node(),
+       lagging.vector({item(own(kControlTrack), 2), item(own(), 2)}));
+  serve();
+  store_entry();
+  EXPECT_TRUE(sent<Segments>().empty());
+}
+
 TEST_F(BranchRepairTest, ASilentGatewayDoesNotHoldUpTheAgent) {
   live_first_life(3);
   link();
