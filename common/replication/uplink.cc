@@ -439,6 +439,12 @@ void Uplink::on_probe(const Moment& now) {
 void Uplink::on_idle(const Moment& now) {
   publish_vector(now);
   ask_for_acks();
+  // A gateway omits its Digest when a peer has sent an equal one, so it must show otherwise that it
+  // is alive. The Vector is not whole, because it says nothing about the logs of agents that hear
+  // it.
+  if (c_.role == Role::gateway && c_.link_up && !c_.peers.gateways().empty())
+    c_.send_in(c_.peers.backbone().value_or(0), TopicClass::gossip, c_.self(), Lane::live,
+               {c_.nonce, ++c_.last_counter, Vector{.logs = {}, .whole = false}});
 }
 
 std::optional<Instant> Uplink::push_timeout() const {

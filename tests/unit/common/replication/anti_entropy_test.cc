@@ -135,6 +135,23 @@ TEST_F(AntiEntropyTest, StaysSilentAfterADigestWithTheSameRoots) {
   EXPECT_TRUE(next_said(450s).has_value()) << "when the other one stops";
 }
 
+// Other gateways would show a gateway as stale after eleven minutes of silence.
+TEST_F(AntiEntropyTest, AGatewayThatSendsNoDigestStillShowsThatItIsAlive) {
+  start_among({&other_});
+  const DigestPair ours = roots();
+  Duration silence{};
+  for (int i = 0; i < 100; ++i) {
+    say(other_, {ours, {}, {}});
+    pass(20s);
+    silence += 20s;
+    for (const Sent& sent : sent_in<Vector>(kCore)) {
+      silence = 0s;
+      EXPECT_FALSE(std::get<Vector>(sent.envelope.message).whole) << "it would confirm keepers";
+    }
+    ASSERT_LE(silence, 5min);
+  }
+}
+
 // A gateway skips its periodic broadcast of log hashes (Digest) if a peer has just broadcast equal
 // ones. Hashes sent to this gateway alone must not have that effect.
 TEST_F(AntiEntropyTest, OnlyADigestToAllReplacesItsOwn) {
