@@ -20,6 +20,7 @@ std::vector<std::pair<CellIndex, CellIndex>> Forwarder::goals(const LogId& log,
 
 void Forwarder::stored(const Moment& now, const std::vector<SegmentRecord>& segments,
                        CellIndex cell, Lane lane) {
+  if (c_.role != Role::gateway) return;
   look_at_time(now);
   send_to_table_keepers(segments, lane);
   std::vector<Waiting> due;

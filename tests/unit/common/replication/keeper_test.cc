@@ -253,5 +253,20 @@ TEST_F(KeeperTest, HasGatewaysCompareInItsCell) {
   EXPECT_EQ(digests(), 1u);
 }
 
+TEST_F(KeeperTest, AKeeperOfTheFleetForwardsNothing) {
+  ReplicaOptions options = agent_options();
+  options.interest.scope = Interest::Scope::fleet;
+  options.receiver.archives = false;
+  start_linked(std::move(options));
+  Peer elsewhere{Role::gateway}, agent{Role::agent};
+  meet(elsewhere, {kCore});
+  meet_agent(agent);
+  hear_live(agent, {agent.samples()});
+  serve();
+  pass(5s);
+  ASSERT_EQ(status(agent.log()).head, 1u);
+  EXPECT_THAT(sent_in<Segments>(kCore), IsEmpty());
+}
+
 }  // namespace
 }  // namespace dunlin::replication
