@@ -83,7 +83,7 @@ Result<void> serve(Device& device, Reconciler& reconciler, const std::stop_token
   database.node().on_connection(drop_startup_pages);
   const auto work = [&] {
     const Duration pause = reconciler.work();
-    if (pause == Part::kIdle) drop_startup_pages();  // the code that has just run is rarely needed
+    if (pause == Part::kIdle) drop_startup_pages();  // frees the pages of code that rarely runs
     return pause;
   };
   runtime::serve_until(session.get_token(), database, config,

@@ -14,7 +14,7 @@ namespace dunlin::agent {
 struct AgentConfig {
   struct ConfiguredInput {
     std::string type;
-    std::string id;  // the name in settings and commands; the type by default
+    std::string id;  // the input's name in settings and commands; defaults to its type
     std::unique_ptr<Input> input;
   };
   // A program that `dunlin run` may start on this device.

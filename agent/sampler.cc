@@ -100,7 +100,7 @@ class Sampler::Runner final : public InputSink {
   Clock::time_point since_;                     // when the input began to wait for its sensor
   bool told_ = false;                           // the hang was logged
   bool failed_ = false;                         // the input failed and waits for its restart
-  std::optional<Clock::time_point> stored_at_;  // of the latest reading
+  std::optional<Clock::time_point> stored_at_;  // when the latest reading was stored
   bool storing_ = false;
   bool ended_ = false;
   bool cut_off_ = false;

@@ -37,7 +37,7 @@ class Fleet {
     std::vector<std::string> broker_hosts;  // names and addresses of the broker, for devices
     std::uint16_t broker_port = 8883;
     std::string gateway;     // https://HOST[:PORT] for enrolment and renewal; may be ""
-    std::string passphrase;  // for the authority's key; "" = none
+    std::string passphrase;  // encrypts the authority's key; "" = no encryption
   };
   // Creates a fleet. Returns `exists` if the folder has one. The certificates of authority and
   // broker expire kYears after `now`. They are valid from 1970, for devices without a clock

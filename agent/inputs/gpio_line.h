@@ -13,8 +13,8 @@ struct GpioLine {
   enum class Edge { rising, falling, both };
   enum class Bias { as_is, pull_up, pull_down, disabled };
 
-  std::string chip;  // "/dev/gpiochip0"
-  std::string line;  // its number, or its name as `gpioinfo` shows it
+  std::string chip;  // path of the GPIO chip, such as "/dev/gpiochip0"
+  std::string line;  // the line's number, or its name as `gpioinfo` shows it
   Edge edge = Edge::rising;
   Bias bias = Bias::as_is;
   std::uint32_t debounce_us = 0;  // the kernel's debounce period; 0 = none

@@ -28,7 +28,7 @@ class JsonLines {
   bool follow(char c);
 
   std::string text_;
-  std::string brackets_;  // open brackets
+  std::string brackets_;  // the brackets that are not closed yet
   char last_ = 0;         // the last character that is not blank and not in a string
   bool whole_ = false;
 };

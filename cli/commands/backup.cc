@@ -63,7 +63,8 @@ Result<void> copy_node(const fs::path& from, const fs::path& to) {
   std::vector<fs::path> names;
   for (const fs::directory_entry& entry : fs::directory_iterator(from, error)) {
     const std::string name = entry.path().filename();
-    // Skip WALs, damaged files and tables.db, which the node rebuilds from its log.
+    // Do not copy tables.db, because the node rebuilds it from its log. Also skip files with a
+    // suffix after ".db", such as SQLite's write-ahead logs and damaged databases.
     const bool wanted =
         name.ends_with(".db") ? name != "tables.db" : name.find(".db") == std::string::npos;
     if (std::error_code gone; wanted && entry.is_regular_file(gone)) names.emplace_back(name);
@@ -101,7 +102,7 @@ Result<int> restore_snapshot(const NodeArguments& asked) {
 
 // ---- segments (common/doc/log_format.md, "Exported segments") ----
 
-constexpr std::int64_t kExportId = 0x444e4c58;  // "DNLX"
+constexpr std::int64_t kExportId = 0x444e4c58;  // "DNLX" in ASCII
 
 Result<std::size_t> write_segments(const std::string& data_dir, const std::string& path) {
   DUNLIN_ASSIGN(storage::LogFiles files, storage::open_log_files(data_dir + "/log.db"));

@@ -22,7 +22,8 @@ struct DeviceOptions {
   std::string folder = default_fleet_folder();
   std::string passphrase_file;
   std::string name;
-  // The device's group of nodes. "" means "default" when adding a device, and any when finding one.
+  // The cell (group of nodes) of the device. If it is empty, a new device joins the cell "default",
+  // and a search for a device looks in all cells.
   std::string cell;
   std::string role = "agent";
   std::vector<std::string> hosts;

@@ -21,7 +21,7 @@ struct RuleArguments {
 // Warns if no device has sent the stream or field of a condition, which may be a typing mistake.
 void check_subject(const NodeArguments& asked, const manage::Condition& condition) {
   const Result<SqlResult> fields = ask_gateway(asked, "/v1/fields");
-  if (!fields.ok()) return;  // the rule is saved, and this is only advice
+  if (!fields.ok()) return;  // skip the warning; the rule is already saved
   std::vector<std::string> known;
   for (const SqlValues& row : fields->rows) {
     const std::string stream = query::plain_text(row.at(0)), field = query::plain_text(row.at(1));

@@ -31,7 +31,7 @@ void note_empty_scope(const NodeArguments& asked, const ScopeArguments& scope) {
   if (scope.cell.empty() && scope.device_class.empty()) return;
   const auto node = NodeClient::open(asked.node);
   const Result<nlohmann::json> report = node.ok() ? (*node)->ask("/v1/nodes") : node.error();
-  if (!report.ok()) return;  // a stopped node knows of no devices
+  if (!report.ok()) return;  // skip the check if the node does not answer
   std::vector<std::string> known;
   for (const nlohmann::json& each : report->at("nodes")) {
     if (each.at("role") != "agent") continue;

@@ -53,7 +53,7 @@ struct Panel {
   } unit;
   std::string title;
   std::string about;
-  std::uint64_t width = 0;                    // in grid columns; a dashboard has 24
+  std::uint64_t width = 0;                    // panel width in grid columns, out of 24
   std::optional<double> warn = {}, bad = {};  // thresholds for the warning and error colours
   std::optional<double> warn_below = {}, bad_below = {};
   std::vector<std::string> words = {};  // texts to display for the values 0 and 1

@@ -21,7 +21,7 @@ struct BuildOptions {
   std::string bundle;                 // bundle file for a single device; "" = none
   std::string token;                  // file with an enrolment token; "" = none
   std::vector<std::string> settings;  // TOML files to add to the agent's configuration
-  std::string out;                    // .img, .img.zst or .img.xz
+  std::string out;                    // path of the image to write: .img, .img.zst or .img.xz
 };
 
 struct BuiltImage {

@@ -26,7 +26,7 @@ struct Manifest {
   std::vector<Part> parts;
   struct Content {
     std::string package, version;
-    std::vector<std::string> licences;  // names from Debian's copyright file
+    std::vector<std::string> licences;  // licence names from Debian's copyright file
     bool operator==(const Content&) const = default;
   };
   std::vector<Content> contents;

@@ -13,9 +13,9 @@ namespace dunlin::image {
 // A class of devices, read from profile.toml in its folder: the hardware, and the limits of the
 // agent. Sizes are in bytes.
 struct Profile {
-  std::string name;  // name of the folder: "qemu-arm64"
+  std::string name;  // name of the profile's folder, such as "qemu-arm64"
   std::string description;
-  std::string architecture;  // Debian's name: "amd64", "arm64" or "armhf"
+  std::string architecture;  // Debian's name of the architecture: "amd64", "arm64" or "armhf"
   std::string cpu;
   std::uint64_t ram = 0;
   std::uint64_t flash = 0;

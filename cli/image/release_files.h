@@ -16,7 +16,7 @@ struct ReleaseFiles {
   };
   std::string target;  // "image/CLASS" or "archive/ARCHITECTURE"
   std::string version;
-  std::map<std::string, File> files;  // by their path in the slot
+  std::map<std::string, File> files;  // keyed by each file's path in the slot
 };
 
 // Reads NAME.img, NAME.img.zst, NAME.img.xz, NAME.tar or NAME.tar.xz. Returns `invalid_argument`

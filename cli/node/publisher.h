@@ -19,7 +19,7 @@ class Publisher {
   Result<void> add_earlier(const std::string& manifest);
 
   struct Published {
-    std::string manifest;  // its SHA-256 in hex
+    std::string manifest;  // the manifest's SHA-256 in hex
     // The download for a device that needs all files, and for the nearest of the known versions.
     std::uint64_t whole_bytes = 0;
     std::optional<std::uint64_t> patch_bytes = {};

@@ -18,9 +18,9 @@ class StreamReader {
   const std::vector<Field>& fields() const { return fields_; }
 
   struct Selection {
-    UtcMicros from = -(1LL << 61), to = 1LL << 61;  // time range, without its end
+    UtcMicros from = -(1LL << 61), to = 1LL << 61;  // time range; `to` is exclusive
     Duration every{0};  // if not 0, return the mean of each period of this length, not readings
-    std::vector<std::string> devices = {};  // names or ids; empty = all
+    std::vector<std::string> devices = {};  // device names or ids; empty = all devices
   };
   using Take = std::function<Result<void>(const query::Reading&)>;
   // Passes the readings to `take` device by device, each device's in the order of their times.

@@ -39,7 +39,7 @@ struct PostedReadings {
 };
 
 struct HttpApiOptions {
-  std::string listen;    // plain HTTP: "127.0.0.1:7380"; port 0 takes any; "" = none
+  std::string listen;    // HOST:PORT for plain HTTP; port 0 = any free port; "" = no HTTP
   std::string database;  // path of the SQLite file, for /v1/sql
   std::string version;
   std::string revision;
@@ -64,7 +64,8 @@ struct HttpApiOptions {
   std::function<Result<std::size_t>(PostedReadings)> append = {};
   // Adds further endpoints to each server. Their handlers must ask the guard before they write.
   std::function<void(http::Server&, Guard&)> add_routes = {};
-  telemetry::AddEngines add_engines = {};  // for /metrics and /v1/status; may be empty
+  // Adds a gateway's sinks and consensus state to /metrics and /v1/status. May be empty.
+  telemetry::AddEngines add_engines = {};
   query::History history = {};  // lets /v1/series ask an engine for older readings; may be empty
   // Runs when queries can see new readings; must not block.
   std::function<void()> on_readings = {};

@@ -14,7 +14,7 @@ struct Problem {
   enum class Severity { critical, warning, notice };
 
   Severity severity;
-  const char* code;  // a stable name for programs
+  const char* code;  // a stable name by which programs recognise the problem
   std::string cause;
   const char* advice;
   UtcMicros since = 0;  // when the problem began; 0: unknown

@@ -37,7 +37,7 @@ class Readings {
   const std::string path_;
   const Fields fields_;
   std::mutex mutex_;
-  std::optional<query::Reader> reader_;  // opened at the first call
+  std::optional<query::Reader> reader_;  // the reader is opened on first use
   std::set<std::string> missing_;        // fields already logged as missing
 };
 

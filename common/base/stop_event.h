@@ -18,7 +18,7 @@ class StopEvent {
   int timeout_ms() const { return fd_.get() < 0 ? 100 : -1; }
 
  private:
-  FileDescriptor fd_;  // declared before the callback, which writes to it, so as to outlive it
+  FileDescriptor fd_;  // declared first, so that it outlives the callback that writes to it
   std::stop_callback<std::function<void()>> callback_;
 };
 

@@ -33,7 +33,7 @@ class CborWriter {
   void boolean(bool value);
   void null();
   void real(double value);
-  void raw(ByteView item);  // one item that is already canonical CBOR
+  void raw(ByteView item);  // appends an item that is already canonical CBOR
 
  private:
   Bytes& out_;
@@ -62,8 +62,8 @@ class CborReader {
   Result<std::uint64_t> uint();
   Result<std::int64_t> integer();
   Result<ByteView> bytes();
-  Result<void> bytes_into(std::span<std::uint8_t> out);  // a byte string of exactly this size
-  Result<std::string_view> text();                       // valid UTF-8
+  Result<void> bytes_into(std::span<std::uint8_t> out);  // reads a byte string of out's exact size
+  Result<std::string_view> text();                       // reads a text, which must be valid UTF-8
   Result<bool> boolean();
   Result<void> null();
   Result<double> real();

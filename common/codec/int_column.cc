@@ -296,7 +296,7 @@ IntPlan plan_ints(Values values) {
 
 std::size_t append_ints(Values values, const IntPlan& plan, Bytes& out) {
   if (values.empty()) return out.size();
-  constexpr std::size_t kSlack = 8;  // put_packed writes beyond its end
+  constexpr std::size_t kSlack = 8;  // spare bytes, because put_packed() writes past its output
   const std::size_t start = out.size();
   out.resize(start + plan.size() + kSlack);
   std::uint8_t* to = out.data() + start;

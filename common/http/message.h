@@ -14,12 +14,12 @@
 namespace dunlin::http {
 
 struct Request {
-  std::string method;                             // "GET" also for a HEAD request
-  std::string path;                               // decoded, without the query
+  std::string method;                             // a HEAD request appears as "GET"
+  std::string path;                               // the URL's path, decoded, without the query
   std::multimap<std::string, std::string> query;  // the URL's parameters, percent-decoded
   std::map<std::string, std::string> headers;     // lower-case names; the first duplicate wins
   std::string body;
-  Bytes client_certificate;    // DER, verified; empty if the client showed none
+  Bytes client_certificate;    // the verified certificate as DER; empty if the client sent none
   std::string client_address;  // the IP address as bytes, from address_of_peer()
   bool tls = false;
 

@@ -26,7 +26,7 @@ struct ServerOptions {
   std::chrono::milliseconds idle_timeout{5'000};    // time limit for a request to begin
   // After this long without output, a streaming response may send a keep-alive (Response::more).
   std::chrono::milliseconds stream_idle_timeout{15'000};
-  std::shared_ptr<TlsContext> tls = {};  // for HTTPS; null: plain HTTP
+  std::shared_ptr<TlsContext> tls = {};  // TLS settings for HTTPS; null: plain HTTP
   // Called when a request's head is complete, before the body is read. Returns the answer to a
   // refused request, or nothing. Runs on the same threads as handlers.
   std::function<std::optional<Response>(const Request&)> guard = {};

@@ -31,7 +31,7 @@ class ExportFormat {
   std::string format_;
   std::vector<Field> fields_;
   std::optional<TimeZone> zone_;
-  std::map<std::string, std::size_t> positions_;  // in `fields_`, by name
+  std::map<std::string, std::size_t> positions_;  // field name -> index in `fields_`
 };
 
 // Compresses a text with "gzip", "zstd" or "none". Several results, one after the other, are again

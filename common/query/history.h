@@ -12,15 +12,15 @@ namespace dunlin::query {
 struct HistoryQuestion {
   std::string stream;
   std::vector<std::string> fields;
-  std::vector<std::string> nodes;  // ids in hex; empty: all
+  std::vector<std::string> nodes;  // node ids in hex; empty: all nodes
   std::int64_t bucket = 0;         // microseconds; buckets count from 1970
-  UtcMicros from = 0, to = 0;      // `to` is the first time that does not count
+  UtcMicros from = 0, to = 0;      // time range; `to` is exclusive
   std::size_t lines_max = 0;
 };
 struct HistoryLine {
   UtcMicros time = 0;  // the start of the bucket
   std::string node, name, field;
-  std::uint64_t count = 0;  // of numbers and booleans; never 0
+  std::uint64_t count = 0;  // how many values are numbers or booleans; never 0
   double min = 0, max = 0, sum = 0;
 };
 struct HistoryAnswer {

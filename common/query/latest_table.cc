@@ -34,7 +34,7 @@ struct LatestQuery {
 struct LatestLine {
   UtcMicros time = 0;
   const Catalog::Log* log = nullptr;
-  std::string_view field;  // the catalog owns this text
+  std::string_view field;  // the field's name; points into the Catalog
   Value value;
   const Catalog::Stream* stream = nullptr;
 };

@@ -30,7 +30,7 @@ std::string quoted_name(std::string_view name) {
 
 struct ReadingsTable : sqlite3_vtab {
   SamplesContext* context = nullptr;
-  std::optional<std::string> stream;  // empty for the table `samples`
+  std::optional<std::string> stream;  // the table's stream; empty for the table `samples`
   bool names = true;
   bool is_samples() const { return !stream; }
   int key_of(int column) const {

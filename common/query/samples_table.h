@@ -26,7 +26,7 @@ class SummaryReader;
 // State shared by a Reader and its virtual tables. Must outlive the SQLite connection.
 struct SamplesContext {
   storage::Connection* db = nullptr;
-  const Catalog* catalog = nullptr;       // replaced only between statements
+  const Catalog* catalog = nullptr;       // the catalog changes only between SQL statements
   std::vector<std::string> schemas = {};  // SQL schema name of each database file
   SummaryReader* summaries = nullptr;     // null if the database has no hourly summaries
   bool names = true;                      // whether tables of readings have a `name` column

@@ -96,7 +96,7 @@ class SegmentRows {
   // its Catalog must outlive this object.
   Result<void> decode(ByteView body, const Catalog::Log& log, Seq first, Seq last,
                       const WantedFields& wanted);
-  const std::vector<Part>& parts() const { return parts_; }  // in the order of the log
+  const std::vector<Part>& parts() const { return parts_; }  // returns the parts in log order
 
  private:
   Result<void> read(ByteView payload, const Catalog::Log& log, Seq first, std::size_t entries,

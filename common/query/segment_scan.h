@@ -25,7 +25,7 @@ struct ScanFilter {
   std::int64_t seq_max = kHighest;
   // Set this to skip readings whose UTC time is unknown. A filter with a time range must set it.
   bool timed = false;
-  bool untimed = false;  // skips readings with known UTC
+  bool untimed = false;  // if true, skip the readings whose UTC time is known
   std::int64_t time_min = kLowest;
   std::int64_t time_max = kHighest;
   // The entries that the scan must skip, keyed by their log's row id.

@@ -43,7 +43,8 @@ class Series {
       const Errc code = added.error().code;
       if (code == Errc::timeout || code == Errc::invalid_argument || code == Errc::too_large)
         return added.error();
-      c_.summaries = nullptr;  // use raw readings; the next query reopens the summary file
+      // The summaries failed, so aggregate the raw readings. The next query reopens their file.
+      c_.summaries = nullptr;
       buckets_.clear();
       last_ = nullptr;
       DUNLIN_TRY(add_readings(readings));

@@ -16,7 +16,7 @@ struct SeriesQuery {
 
   std::string stream;
   std::vector<std::string> fields;  // the fields to aggregate; empty: all
-  std::int64_t bucket = 0;          // microseconds; 0: one bucket of all readings
+  std::int64_t bucket = 0;          // bucket length in microseconds; 0: one bucket of all readings
   Fill fill = Fill::none;
   // True if the query needs the first or last value of a time bucket. The precomputed hourly
   // summaries lack these values, so such a query must read the raw readings.
@@ -31,7 +31,7 @@ struct SeriesQuery {
 struct SeriesLine {
   std::int64_t time = 0;
   const Catalog::Log* log = nullptr;  // identifies the device
-  std::string_view field;             // the catalog owns this text
+  std::string_view field;             // the field's name; points into the Catalog
   Aggregate values;
 };
 

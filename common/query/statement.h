@@ -15,7 +15,7 @@ struct Statement {
     defines,  // changes the schema of the replicated tables
   };
   Kind kind = Kind::reads;
-  std::string_view text;  // without white space, comments before it and semicolons after it
+  std::string_view text;  // the SQL without outer blanks, leading comments and final semicolons
 };
 Statement statement_of(std::string_view sql);
 

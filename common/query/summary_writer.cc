@@ -70,7 +70,7 @@ Result<void> SummaryWriter::update(const std::stop_token& stop) {
   DUNLIN_TRY(open_log());
   const Result<void> updated = add_changed_logs(stop);
   if (updated.ok() && !stop.stop_requested()) return {};
-  feed_.reset();    // the next call looks at all logs again
+  feed_.reset();    // makes the next update() check all logs again
   fields_.clear();  // cached field ids may come from a transaction that was rolled back
   days_.clear();
   // Find out whether the damage is in summaries.db or in the log database.
@@ -116,7 +116,7 @@ Result<void> SummaryWriter::add_changed_logs(const std::stop_token& stop) {
   for (const Catalog::Log& log : catalog->logs()) known[log.id] = &log;
   for (const storage::FeedLog& log : changed) {
     if (stop.stop_requested()) return {};
-    const auto found = known.find(log.id);  // finds nothing for a log without readings
+    const auto found = known.find(log.id);  // the catalog omits logs without readings
     if (found != known.end()) DUNLIN_TRY(add_log(log, *found->second, stop));
   }
   return {};

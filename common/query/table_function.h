@@ -9,20 +9,6 @@
 
 namespace dunlin::query {
 
-// FunctionTable<Function> implements an SQLite table-valued function that computes its whole result
-// up front. `Function` must provide:
-//
-//   using Line = ...;                     one row of the result
-//   static constexpr const char* kName;   in SQL
-//   static constexpr const char* kDeclaration;  CREATE TABLE; the arguments are hidden columns
-//   static constexpr CallShape kShape;
-//   static Result<std::vector<Line>> lines(SamplesContext&, int used, const char* plan,
-//                                          sqlite3_value**);
-//   static void show(const Line&, int column, const ShowValue& out);
-//
-// `used` is a bit mask of the columns that the statement reads. `plan` describes each sqlite3_value
-// with two characters: 'A' + its column index, and its operator code (constraints.h).
-
 // Describes a table-valued function's argument columns and the columns that it can filter on.
 struct CallShape {
   const char* usage;  // shown when an argument is missing
@@ -57,6 +43,21 @@ struct ChosenFields {
 Result<ChosenFields> choose_fields(const Catalog& catalog, const std::string& stream,
                                    const std::vector<std::string>& names);
 
+// Implements an SQLite table-valued function, which SQL calls as in `SELECT * FROM name(1, 2)`.
+// Each call computes all result rows before it returns the first. `Function` must provide:
+//
+//   Line          the type of one result row
+//   kName         the function's name in SQL
+//   kDeclaration  a CREATE TABLE statement with the result columns, and a hidden one per argument
+//   kShape        the function's CallShape
+//   static Result<std::vector<Line>> lines(SamplesContext&, int used, const char* plan,
+//                                          sqlite3_value** values);
+//   static void show(const Line&, int column, const ShowValue& out);
+//
+// lines() computes the rows, and show() passes one column of a row to SQLite. `used` is a bit mask
+// of the columns that the statement reads. `values` holds the arguments and the values to filter
+// by. `plan` has two characters for each value: 'A' plus the index of its column, and the code of
+// its comparison operator (constraints.h).
 template <typename Function>
 class FunctionTable {
  public:

@@ -39,7 +39,7 @@ class BranchCheck {
     LogId log;
     Seq seq = 0;
   };
-  using Ends = std::map<Seq, std::optional<Hash>>;  // no hash: the entry was deleted
+  using Ends = std::map<Seq, std::optional<Hash>>;  // an empty hash marks a deleted entry
 
   void remember(const LogId& log, Seq seq, std::optional<Hash> hash);
 

@@ -140,9 +140,9 @@ IntervalSet Fetcher::not_asked_of_others(const Moment& now, const LogId& log,
   return wanted;
 }
 
-// Adds to the request the entries that we lack of the logs that the peer itself writes. The logs
-// take turns, because not all may fit. Returns false if it left out entries because we are already
-// fetching them from another peer.
+// Finds the entries that we lack in the peer's own logs, and adds them to `fetch`. A request holds
+// a limited number of logs, so each call continues after the log that was requested last. Returns
+// false if it left out entries because we are already fetching them from another peer.
 bool Fetcher::add_wants(const Moment& now, const NodeId& peer, FetchState& source, Fetch& fetch) {
   bool all = true;
   const auto [begin, end] = c_.table.of(peer);

@@ -153,7 +153,7 @@ struct Durable {
 // Reports that a change of the shared tables is now on disk as a log entry.
 struct Changed {
   LogId log;
-  Seq seq = 0;  // the change's entry; 0 if the change was dropped because its log was replaced
+  Seq seq = 0;  // the log entry of the change; 0 if it was dropped because its log was replaced
 };
 // Reports that the logs of table changes have changed, so the SQL tables must be updated from them.
 struct TablesBehind {};

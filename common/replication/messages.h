@@ -21,7 +21,7 @@ namespace dunlin::replication {
 // message's number on the wire. The MQTT topic identifies the sender.
 
 inline constexpr std::uint64_t kProtocolVersion = 1;  // major version; peers must match it
-inline constexpr std::uint64_t kProtocolMinor = 2;    // announced to peers, but never checked
+inline constexpr std::uint64_t kProtocolMinor = 2;    // minor version; announced, but never checked
 
 enum class NodeState : std::uint64_t { down = 0, up = 1 };
 enum class Lane : std::uint64_t { live = 0, bulk = 1 };
@@ -63,9 +63,9 @@ struct Hello {
   Nonce nonce;
   std::uint64_t counter = 0;  // grows with each message until the node restarts
   Hlc hlc;                    // the greatest logical timestamp that the node has issued or received
-  std::optional<UtcMicros> utc = {};  // the sender's clock; nothing: it is not synchronised
+  std::optional<UtcMicros> utc = {};  // the sender's clock; empty if it is not synchronised
   Bytes certificate = {};  // signed by the fleet's authority; empty if the fleet has none
-  Signature signature{};   // covers the bytes from hello_statement()
+  Signature signature{};   // signature of the bytes that hello_statement() returns
   bool operator==(const Hello&) const = default;
 };
 
@@ -164,7 +164,7 @@ struct Ack {
   NodeId origin;
   Nonce nonce;  // identifies the current run of the author's process
   std::vector<Vector::Item> logs;
-  Signature signature{};  // covers the bytes from ack_statement()
+  Signature signature{};  // signature of the bytes that ack_statement() returns
   bool operator==(const Ack&) const = default;
 };
 
@@ -179,7 +179,7 @@ struct TimeReply {
   NodeId asker;
   std::uint64_t request = 0;
   UtcMicros utc = 0;      // when the gateway sent this reply
-  Signature signature{};  // covers the bytes from time_statement()
+  Signature signature{};  // signature of the bytes that time_statement() returns
   bool operator==(const TimeReply&) const = default;
 };
 

@@ -183,7 +183,7 @@ class Origin {
   std::optional<LogId> moving_log_;  // the diverged log whose entries are being moved
   std::vector<Release> releases_;
   std::map<LogId, IntervalSet> leaving_;  // entries whose deletion is queued or being written
-  std::optional<Instant> acks_due_;       // when to store which entries are acknowledged
+  std::optional<Instant> acks_due_;       // when we next save the acknowledgements to disk
   Ticket last_ticket_ = 0;
   Ticket durable_ticket_ = 0;
   StorageUsed used_;

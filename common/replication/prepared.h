@@ -22,12 +22,12 @@ std::size_t decoding_cost(const Result<DecodedSegment>& decoded);
 class Prepared {
  public:
   struct Segment {
-    Result<DecodedSegment> decoded;  // only the summary; the entries are dropped to save memory
+    Result<DecodedSegment> decoded;  // the segment without its entries, to save memory
     // The result of verifying the segment's signature, if that was done in advance.
     std::optional<Result<void>> signature = {};
   };
 
-  Prepared() = default;  // holds no results
+  Prepared() = default;  // constructs an object without results
   // Decodes the segments in `envelope`, up to kDecodedMax bytes, and checks their signatures with
   // the sender's `key`. Skips metadata segments, because their decoded entries would take much
   // memory.

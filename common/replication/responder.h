@@ -34,7 +34,8 @@ class Responder {
     LogId log;  // the log that is being read
     Interval asked;
     bool oldest = false;  // this read fetches old entries that will soon be deleted
-    // How many bytes of soon-to-be-deleted entries may now be sent ahead of the newest entries.
+    // We send the newest entries first, but old entries that will soon be deleted get a share.
+    // This is their remaining budget in bytes. It grows as we send new entries.
     std::int64_t owed = 0;
     Instant heard_at;
   };

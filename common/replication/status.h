@@ -19,7 +19,7 @@ struct LogStatus {
   Seq head = 0;    // the newest entry that is known to exist
   Seq proven = 0;  // the newest entry that a signed segment proves to exist
   Hash proven_hash{};
-  Seq complete = 0;  // all entries up to this one are accounted for
+  Seq complete = 0;  // no entry up to this sequence number is missing
   std::uint64_t held_entries = 0;
   std::uint64_t missing_entries = 0;
   IntervalSet missing;

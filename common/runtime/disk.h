@@ -39,7 +39,8 @@ struct DiskOptions {
   std::map<Track, std::uint64_t> retain_track_bytes;
   // Age limit for each kind of log (track). A track that is not listed has no age limit.
   std::map<Track, Duration> retain_age;
-  std::function<bool(const LogId&, const Interval&)> may_expire;  // see DatabaseOptions
+  // Retention by age keeps entries while this function returns false.
+  std::function<bool(const LogId&, const Interval&)> may_expire;
   std::uint64_t look_bytes = 512 * 1024;  // bytes written between two checks of the space
 };
 
@@ -51,7 +52,8 @@ class Disk {
  public:
   // Receives the result of a request. This callback and the next one run on the disk thread.
   using Reply = std::function<void(replication::Input)>;
-  // Receives the disk usage of this database file and returns the total for all files.
+  // A database may have several files, each with its own Disk. A Disk calls this function with the
+  // disk usage of its file, and the function returns the total usage of all files.
   using Together = std::function<Held(const Held&)>;
 
   Disk(DiskOptions options, storage::LogStore store, Verifier& verifier, Reply reply,

@@ -45,7 +45,7 @@ class Disks {
   // For each database file, the replies that wait until an earlier write to several files is done.
   std::vector<std::deque<Answer>> answers_;
   std::vector<Held> held_;                    // each shard's last reported disk usage
-  std::vector<std::unique_ptr<Disk>> disks_;  // last member: destroyed first
+  std::vector<std::unique_ptr<Disk>> disks_;  // declared last, so the disk threads stop first
 };
 
 }  // namespace dunlin::runtime

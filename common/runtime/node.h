@@ -115,7 +115,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   template <typename Question>
   auto ask(Question question) -> std::optional<decltype(question(Moment{}))>;
   NodeReport report_after(const Moment& now, const NodeId* after);
-  bool work_waits() const;                   // requires mutex_
+  bool work_waits() const;                   // the caller must hold mutex_
   Instant next_wake(Instant current) const;  // the caller must hold both locks, turn_ and mutex_
   void wait_for_work(std::unique_lock<std::mutex>& lock);
   void run();
@@ -146,7 +146,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   std::mutex turn_;
   std::mutex mutex_;
   std::condition_variable wake_;
-  Instant wakes_at_{};      // when the loop wakes by itself
+  Instant wakes_at_{};      // when the event loop wakes if no work arrives
   std::deque<Task> tasks_;  // work that other threads have queued for the event loop
   Mailbox mailbox_;         // messages from other nodes
   Mailbox bulk_;            // old data that we asked peers for; has the lowest priority
@@ -183,7 +183,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   std::optional<replication::Token> bulk_reading_;  // the read in progress
   std::uint64_t refused_ = 0;                       // refused messages and segments
   std::uint64_t mutes_ = 0;
-  bool listens_narrowly_ = false;  // we subscribe to each peer, in order to ignore one
+  bool listens_narrowly_ = false;  // we subscribe to each peer separately, to omit muted ones
   bool listens_anew_ = false;      // the loop must renew its subscriptions
   OnReplicated on_replicated_;
   OnReadings on_readings_;

@@ -22,10 +22,10 @@ struct NodeConfig {
     std::string certificate, key, authority;
   };
   Files member_files;                   // paths of the installed credentials; "" if there are none
-  std::string http_listen;              // "" = no HTTP
+  std::string http_listen;              // address for plain HTTP; "" = no HTTP
   bool http_exposed = false;            // allows plain HTTP to other machines
   std::vector<std::string> http_hosts;  // names of this machine that HTTP requests may use
-  std::string https_listen;             // "" = no HTTPS; needs a certificate
+  std::string https_listen;             // address for HTTPS, which needs a certificate; "" = none
   std::string browser_certificate, browser_key;  // PEM files for HTTPS; "" = none
   std::string issuer;  // http://HOST:PORT that serves /v1/enrol; "" = none
   // Maps stream names to the fields whose latest values are exported at /metrics.

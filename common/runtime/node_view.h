@@ -17,8 +17,8 @@ struct DiskState {
   std::uint64_t disk_free = 0;        // free bytes on the file system
   std::uint64_t segments_merged = 0;  // segments merged by compaction since the start
   std::uint64_t bytes_written = 0;    // bytes that this process has written to any disk
-  std::uint64_t waiting = 0;          // waiting requests
-  std::uint64_t waiting_bytes = 0;    // segment bytes in waiting requests
+  std::uint64_t waiting = 0;          // number of requests in the disk queue
+  std::uint64_t waiting_bytes = 0;    // bytes of the segments in the disk queue
 };
 
 // Maximum number of nodes that one event loop task adds to a NodeReport (performance.md).
@@ -28,7 +28,7 @@ inline constexpr std::size_t kReportNodes = 1024;
 // pages, and the other fields are sampled with the last page.
 struct NodeReport {
   Moment now;
-  std::optional<UtcMicros> utc = {};  // from the system clock, or else from a gateway
+  std::optional<UtcMicros> utc = {};  // the time, from the system clock or else from a gateway
   NodeId self;
   Epoch epoch;
   std::vector<replication::NodeStatus> nodes;

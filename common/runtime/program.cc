@@ -154,7 +154,8 @@ int restart(char** argv) {
   (void)ServiceManager::from_environment().reloading();
   std::error_code ignored;
   std::string program = std::filesystem::read_symlink("/proc/self/exe", ignored);
-  constexpr std::string_view kReplaced = " (deleted)";  // Linux appends this after an upgrade
+  // Linux appends this suffix to the path if an upgrade has replaced the program's file.
+  constexpr std::string_view kReplaced = " (deleted)";
   if (program.ends_with(kReplaced)) program.resize(program.size() - kReplaced.size());
   // In an archive for any Linux, /proc/self/exe is only the loader, and a script starts it.
   if (const char* const launcher = std::getenv("DUNLIN_LAUNCHER")) program = launcher;

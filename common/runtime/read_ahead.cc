@@ -46,7 +46,7 @@ Received ReadAhead::take(Lane lane) {
 
 ReadAhead::Job* ReadAhead::next() {
   if (ready_ >= kReadyMax) return nullptr;
-  for (std::deque<Job>& jobs : jobs_) {  // live messages before backlog
+  for (std::deque<Job>& jobs : jobs_) {  // the queue of live messages comes before the backlog
     for (auto job = jobs.rbegin(); job != jobs.rend(); ++job) {
       if (job->state == State::waiting) return &*job;
     }

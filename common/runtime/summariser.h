@@ -16,7 +16,7 @@ class Summariser {
   void run(const std::stop_token& stop) const;
 
   const std::string database_;
-  std::jthread thread_;  // declared last: stops first
+  std::jthread thread_;  // declared last, so that the thread stops first
 };
 
 }  // namespace dunlin::runtime

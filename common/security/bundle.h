@@ -37,7 +37,7 @@ struct Wifi {
 
 struct Bundle {
   Membership membership;
-  std::string key_pem;  // a secret
+  std::string key_pem;  // the member's private key; keep it secret
   std::optional<Wifi> wifi = {};
 };
 

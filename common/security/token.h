@@ -11,7 +11,7 @@ namespace dunlin::security {
 // A single-use token with which a device joins the fleet. It is written as one line of text,
 // `https://HOST[:PORT]#AUTHORITY.ID.SECRET`, with the three parts in hex: 16, 8 and 16 bytes.
 struct Token {
-  std::string gateway;  // https://HOST[:PORT] to ask for a certificate
+  std::string gateway;  // https://HOST[:PORT] at which the device requests its certificate
   NodeId authority;     // id of the fleet's authority, by which the device verifies the gateway
   std::string id;       // 16 hex digits; not secret
   Bytes secret;         // 16 bytes

@@ -16,7 +16,7 @@ constexpr std::uint64_t kSmallEntries = kSegmentEntriesMax / 4;
 // The bytes that every segment spends on its header and signature.
 constexpr std::uint64_t kFixedBytes = 180;
 // Bounds for one merge, which limit the work and memory of a step.
-constexpr std::uint64_t kMergeBodyBytes = 32 * 1024;  // excludes headers and signatures
+constexpr std::uint64_t kMergeBodyBytes = 32 * 1024;  // this size excludes headers and signatures
 constexpr std::uint64_t kMergeInputBytes = 256 * 1024;
 
 std::uint64_t body_bytes(const StoredSpan& span) {

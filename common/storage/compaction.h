@@ -32,7 +32,7 @@ struct CompactionPolicy {
 
 // The metadata of a stored segment, without its contents.
 struct StoredSpan {
-  std::int64_t id = 0;  // grows in the order of arrival
+  std::int64_t id = 0;  // segment ids grow in the order of arrival
   Seq first = 0;
   Seq last = 0;
   std::uint64_t bytes = 0;  // encoded size

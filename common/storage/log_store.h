@@ -57,7 +57,7 @@ class LogStore {
   // a full disk. Call it after closing the store, which deletes the WAL. Applies only with
   // `wal_in_place`.
   static void hold_room(const Options& options);
-  static void free_room(const std::string& path);  // call it before opening the file
+  static void free_room(const std::string& path);  // undoes hold_room(); call it before open()
 
   Result<Contents> load();
 
@@ -80,8 +80,8 @@ class LogStore {
   // Returns segments that have been stored for at least `age`, as measured by pass(). For this
   // node's logs, returns only acknowledged segments.
   Result<std::vector<OldSegment>> held_for(const LogId& log, Duration age);
-  // Advances the clock that measures segment ages by `running`. `spacing` is the resolution at
-  // which arrival times are recorded.
+  // Tells the store that the node has run for another `running`, so all segments age by that much.
+  // The store records the arrival times of segments with a resolution of `spacing`.
   Result<void> pass(Duration running, Duration spacing);
 
   // Returns the earliest-arrived segments that are at least `age` old, until they add up to

@@ -27,7 +27,7 @@ constexpr std::int64_t kFullCheckBytesMax = 256 * 1024 * 1024;
 constexpr int kChecksMax = 3;
 constexpr const char* kSuspect = ".suspect";
 constexpr const char* kRoom = ".room";
-constexpr std::uint64_t kWalIndexBytes = 64 * 1024;  // the -shm file and its directory entry
+constexpr std::uint64_t kWalIndexBytes = 64 * 1024;  // disk space for SQLite's -shm file
 constexpr std::uint64_t kFrameHeader = 24;           // bytes that a WAL adds to each page
 constexpr std::uint64_t kCommitPages = 16;           // a WAL may exceed its bound by one commit
 // The database file grows in steps of a quarter of the WAL's size limit.
@@ -45,7 +45,7 @@ bool has_room_for_copy(const std::string& path) {
 Result<void> configure(Connection& db, const LogStore::Options& options) {
   DUNLIN_TRY(
       db.execute("PRAGMA locking_mode = NORMAL; PRAGMA auto_vacuum = NONE;"
-                 // Overwriting deleted entries with zeros would need room on a full disk.
+                 // secure_delete writes zeros over deleted data, which could fail on a full disk.
                  "PRAGMA secure_delete = OFF; PRAGMA mmap_size = 0"));
   // Setting the page size has no effect on an existing file.
   const std::string of_new_file = "PRAGMA page_size = " + std::to_string(options.page_bytes);

@@ -20,10 +20,10 @@ class Quarantine {
     // The id is 0 if the item is not a rejected segment, but the losing version of a conflicting
     // log.
     std::int64_t id = 0;
-    NodeId peer;         // the peer that sent it, or the owner of the log
+    NodeId peer;         // the peer that sent the segment, or the owner of the log
     std::string reason;  // to_string(Errc), or "fork"
     std::string detail;
-    UtcMicros at = 0;  // when it last arrived; 0 = unknown
+    UtcMicros at = 0;  // when the item last arrived; 0 = unknown
     std::uint64_t times = 1;
     std::uint64_t bytes = 0;
     bool released = false;  // an operator asked for a retry, which has not run yet

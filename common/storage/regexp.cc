@@ -202,7 +202,7 @@ void sql_regexp(sqlite3_context* context, int, sqlite3_value** arguments) {
   std::string_view texts[2];
   for (const int i : {0, 1}) {
     const auto* const text = reinterpret_cast<const char*>(sqlite3_value_text(arguments[i]));
-    if (text == nullptr) return;  // NULL gives NULL
+    if (text == nullptr) return;  // a NULL argument makes the result NULL
     texts[i] = {text, static_cast<std::size_t>(sqlite3_value_bytes(arguments[i]))};
   }
   auto* steps = static_cast<Steps*>(sqlite3_get_auxdata(context, 0));

@@ -7,7 +7,7 @@
 
 namespace dunlin::storage {
 
-inline constexpr int kApplicationId = 0x444e4c4e;  // "DNLN"
+inline constexpr int kApplicationId = 0x444e4c4e;  // "DNLN" in ASCII
 
 // SQL scripts; step n upgrades a database from user_version n to n + 1. Released steps never
 // change. To change the schema, add a step.

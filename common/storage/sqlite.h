@@ -18,7 +18,7 @@ namespace dunlin::storage {
 Error sqlite_error(sqlite3* db, std::string_view what);
 
 // These two functions use SQLite's VFS layer, so they also work on the simulator's disks.
-bool database_exists(const std::string& path);          // an empty file does not count
+bool database_exists(const std::string& path);          // returns false for an empty file
 Result<void> delete_database(const std::string& path);  // also deletes the WAL
 
 class Statement {
@@ -27,8 +27,9 @@ class Statement {
   bool prepared() const { return stmt_ != nullptr; }
 
   Statement& bind(int index, std::int64_t value);
-  Statement& bind(int index, std::string_view text);  // the text must outlive the run
-  Statement& bind(int index, ByteView blob);          // the bytes must outlive the run
+  // SQLite does not copy `text` or `blob`, so keep them alive until the statement has finished.
+  Statement& bind(int index, std::string_view text);
+  Statement& bind(int index, ByteView blob);
 
   // Moves to the next row; returns false after the last one. After false or an error the statement
   // is reset.
@@ -39,7 +40,7 @@ class Statement {
 
   std::int64_t integer(int column) const { return sqlite3_column_int64(stmt_.get(), column); }
   std::string_view text(int column) const;
-  ByteView blob(int column) const;  // valid until the next step or reset
+  ByteView blob(int column) const;  // the view is valid until the next step() or reset()
   sqlite3_stmt* raw() const { return stmt_.get(); }
 
  private:
@@ -70,7 +71,7 @@ class Connection {
     void operator()(sqlite3* db) const { sqlite3_close_v2(db); }
   };
   std::unique_ptr<std::function<void()>>
-      on_progress_;  // declared first: outlives db_, which calls it
+      on_progress_;  // declared before db_, which calls this callback until it closes
   std::unique_ptr<sqlite3, Close> db_;
 };
 

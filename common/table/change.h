@@ -20,7 +20,7 @@ struct Change {
     bool operator==(const Cell&) const = default;
   };
   struct Row {
-    std::uint64_t generation = 1;  // odd: the row exists; even: it was deleted
+    std::uint64_t generation = 1;  // an odd number means that the row exists; even: it was deleted
     std::vector<Value> key;
     // The newest timestamp that the author saw in the row before this change. Merging uses it to
     // detect concurrent writes. It is 0 in a snapshot of the tables.

@@ -84,7 +84,7 @@ std::string_view to_string(Type type);  // the type's name in SQL
 struct KnownTable {
   DefinitionId id = 0;
   std::string name;
-  std::vector<std::string> columns;  // including the key columns
+  std::vector<std::string> columns;  // names of all columns, including the key columns
 };
 
 // Splits SQL into statements, and strips the semicolons and surrounding comments.

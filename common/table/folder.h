@@ -13,8 +13,8 @@ class Folder {
  public:
   enum class Outcome {
     folded,
-    refused,  // malformed, or against the rules; every node refuses it
-    waits,    // needs a schema definition that has not arrived, or a newer Dunlin
+    refused,  // the change is malformed or breaks the rules, so every node refuses it
+    waits,    // the change needs a schema definition that has not arrived, or a newer Dunlin
   };
 
   Folder(Store& store, const Author& author) : store_(store), author_(author) {}

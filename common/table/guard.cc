@@ -8,8 +8,9 @@ namespace {
 // instruction on a long string may take milliseconds.
 constexpr int kOperationsEach = 100;
 constexpr int kValueBytesMax = 32 << 20;
-constexpr int kPatternBytesMax = 100;             // LIKE may take pattern length times text length
-constexpr sqlite3_int64 kRecordedMax = 16 << 20;  // bytes of recorded changes
+// Limits LIKE patterns, because matching time may grow with pattern length times text length.
+constexpr int kPatternBytesMax = 100;
+constexpr sqlite3_int64 kRecordedMax = 16 << 20;  // limit on the bytes of recorded changes
 
 constexpr const char* kOnlyRows =
     "a write has INSERT, UPDATE, DELETE and SELECT only; definitions are made separately";

@@ -28,7 +28,7 @@ struct CellState {
 };
 
 struct RowState {
-  std::uint64_t generation = 0;  // 0 before the first insert
+  std::uint64_t generation = 0;  // 0 until the row is first inserted
   std::vector<CellState> cells;  // ordered by column, then by log
 
   bool exists() const { return generation % 2 == 1; }

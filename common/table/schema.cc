@@ -269,7 +269,7 @@ struct Schema::Named {
   UtcMicros time;
   DefinitionId id;
   std::string* name;
-  bool preferred = false;  // comes before the others with that name, whatever their times
+  bool preferred = false;  // this definition wins a name collision, even against older ones
 
   // Assigns each definition its SQL name, resolving collisions. Calls `apply(definition, new_name)`
   // for each definition that is renamed, or named for the first time.

@@ -23,7 +23,7 @@ struct Table {
   std::string name;  // the name in SQL; has the id appended if the name was taken
   TableDefinition definition;
   std::vector<MergeColumn> columns;
-  std::vector<Column> sql_columns;  // one for each of `columns`
+  std::vector<Column> sql_columns;  // one SQL column for each element of `columns`
   std::vector<IndexDefinition> unique;
 
   // These SQL statements are prepared on first use, and discarded when a column is added.

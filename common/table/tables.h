@@ -23,7 +23,7 @@ struct Sql {
 
 // The result of a local write, which the caller appends to the log.
 struct Written {
-  std::optional<UnknownOp> op;  // to append to this node's log; nothing if no row changed
+  std::optional<UnknownOp> op;  // the operation to append to our log; empty if no row changed
   std::size_t rows = 0;
 };
 

@@ -50,10 +50,10 @@ std::size_t utf8_length(std::string_view text) {
   if (lead < 0xc2 || lead > 0xf4 || text.size() < length) return 0;
   unsigned low = 0x80;
   unsigned high = 0xbf;
-  if (lead == 0xe0) low = 0xa0;   // no overlong forms
-  if (lead == 0xed) high = 0x9f;  // no surrogates
+  if (lead == 0xe0) low = 0xa0;   // reject overlong encodings
+  if (lead == 0xed) high = 0x9f;  // reject UTF-16 surrogates
   if (lead == 0xf0) low = 0x90;
-  if (lead == 0xf4) high = 0x8f;  // nothing above U+10FFFF
+  if (lead == 0xf4) high = 0x8f;  // reject code points above U+10FFFF
   if (byte(1) < low || byte(1) > high) return 0;
   for (std::size_t i = 2; i < length; ++i) {
     if ((byte(i) & 0xc0U) != 0x80) return 0;

@@ -45,7 +45,7 @@ struct Snapshot {
     std::uint64_t resident_bytes = 0;
     double cpu_seconds = 0;
     std::uint64_t open_files = 0;
-    double started = 0;  // Unix time
+    double started = 0;  // when the process started, as Unix time
   };
   struct Queue {
     std::string name;
@@ -64,8 +64,8 @@ struct Snapshot {
     std::string name, type;
     bool up = false;
     std::string error = {};      // why the sink is down; "" until its first attempt has ended
-    std::string problem = {};    // why it has recently failed to deliver some readings or a table
-    std::uint64_t gateways = 0;  // that feed the engine, including this one
+    std::string problem = {};    // why the sink recently failed to deliver readings or a table
+    std::uint64_t gateways = 0;  // number of gateways that feed the engine, including this one
     Duration lag{0};
     std::uint64_t waiting_entries = 0, replay_entries = 0, skipped_entries = 0, lost_entries = 0;
     std::uint64_t readings = 0, refused_readings = 0, failures = 0;
@@ -127,7 +127,7 @@ struct Snapshot {
   struct Consensus {
     bool available = false, halted = false;
     std::uint64_t revision = 0;
-    std::vector<Total> writes = {};  // by outcome
+    std::vector<Total> writes = {};  // numbers of writes, by outcome
     std::string error = {};          // why writes fail at present
   };
   std::optional<Consensus> consensus;

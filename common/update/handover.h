@@ -33,7 +33,7 @@ struct Status {
   std::string slot = {};  // the slot of the new version
   Duration healthy_for{}, return_after{};
   std::string detail = {};
-  NodeId signer = {};            // of the release, in the state "planned"
+  NodeId signer = {};            // the signer of the release, in the state "planned"
   std::vector<Blob> needs = {};  // the blobs to download, in the state "planned"
   bool operator==(const Status&) const = default;
 };

@@ -42,7 +42,7 @@ struct Release {
   std::string target;  // "image/CLASS" or "archive/ARCHITECTURE"
   std::string version;
   UtcMicros time = 0;      // when the operator signed the release
-  bool downgrade = false;  // the operator allows it on devices with a higher version
+  bool downgrade = false;  // devices with a higher version may install this release
   std::vector<File> files = {};
   NodeId signer = {};  // set by open_release()
   bool operator==(const Release&) const = default;
@@ -52,7 +52,7 @@ struct Release {
 };
 
 struct Certificates {
-  ByteView authority, signer;  // DER
+  ByteView authority, signer;  // both certificates as DER
 };
 // Encodes and signs a manifest. Returns `invalid_argument` or `too_large` for a release that no
 // device would accept.
@@ -67,7 +67,7 @@ Result<Release> read_release(ByteView manifest);
 // Describes the system that a device runs.
 struct Running {
   std::string target, version;
-  UtcMicros time = 0;  // of its release; 0 if it was installed by hand
+  UtcMicros time = 0;  // when the running release was signed; 0 if it was installed by hand
 };
 // Returns `untrusted` with the reason if the release is for other devices, or is older.
 Result<void> check_succeeds(const Release& release, const Running& running);

@@ -14,9 +14,9 @@ inline constexpr std::size_t kTransferBytesMax = kPieceBytes + 128;
 struct Piece {
   // The gateway that is asked, or that answers. A request without one asks who has the blob.
   NodeId gateway;
-  Blob blob;  // a request has the size 0
+  Blob blob;  // in a request, the blob's size is 0
   std::uint64_t offset = 0;
-  Bytes bytes = {};  // empty in a request, and in the answer to the question who has the blob
+  Bytes bytes = {};  // the blob's data; empty when asking or answering who has the blob
   bool operator==(const Piece&) const = default;
 };
 Bytes write_piece(const Piece& piece);

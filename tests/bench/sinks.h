@@ -6,10 +6,10 @@
 namespace dunlin::bench {
 
 struct SinksOptions {
-  std::string engine = "postgresql";  // ClickHouse has only the part `rate`
+  std::string engine = "postgresql";  // "clickhouse" runs only the benchmark part `rate`
   std::vector<std::string> parts = {"rate", "latency", "fleet"};
-  std::size_t devices = 10'000;       // of the part `fleet`
-  std::int64_t readings = 5'000'000;  // for the rate
+  std::size_t devices = 10'000;       // number of devices in the part `fleet`
+  std::int64_t readings = 5'000'000;  // number of readings in the part `rate`
   std::int64_t replay = 10'000'000;   // readings that are replayed beside live ones
 };
 
@@ -37,7 +37,7 @@ class FilledGateway {
   test::Fleet fleet_;
   test::Member& gateway_ = fleet_.add_gateway();
   const std::int64_t readings_;
-  int sinks_ = 0;  // each sink gets a new name, and so begins without progress
+  int sinks_ = 0;  // numbers the sinks; a new name makes each sink start from scratch
   std::string sink_;
 };
 

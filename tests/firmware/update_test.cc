@@ -172,7 +172,7 @@ TEST_P(Update, TheWatchdogEndsABootThatHangs) {
   ASSERT_NO_FATAL_FAILURE(
       returns_from(2, in_initrd("sleep 9999"), "did not start", std::chrono::hours(1)));
   EXPECT_EQ(on_console("the boot hangs"), 1U);
-  if (GetParam() == "qemu-armhf") return;  // its watchdog is part of the kernel
+  if (GetParam() == "qemu-armhf") return;  // a kernel panic also stops this board's watchdog
   const std::string stop_kernel =
       "echo 0 >/root/proc/sys/kernel/panic; echo c >/root/proc/sysrq-trigger";
   ASSERT_NO_FATAL_FAILURE(

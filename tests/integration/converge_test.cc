@@ -35,7 +35,7 @@ std::string mixed_lines(int seed) {
     if (i % 3 == 0) lines += "power watts=" + n + ".5" + at(i);
   }
   lines += "air,room=kitchen temperature=-1.5,open=t" + at(3);  // A late reading with fewer fields.
-  lines += "air,room=kitchen temperature=-2.5,open=f" + at(3);  // a repeated time
+  lines += "air,room=kitchen temperature=-2.5,open=f" + at(3);  // this reading repeats a timestamp
   lines += "air,room=b\xC3\xBCro temperature=1e300,pressure=1013.25" + at(50);  // a new field
   lines += "air count=9223372036854775807i,note=\"a, \\\"quoted\\\" one\"" + at(51);
   return lines;

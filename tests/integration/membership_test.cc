@@ -55,7 +55,7 @@ TEST_F(Membership, ANodeWithoutACertificateStaysOutside) {
   const Member a = stolen("a");
   EXPECT_TRUE(gets_in(as(a, "a")));
   std::vector<std::string> nobody = as(a, "nobody");
-  nobody.resize(nobody.size() - 4);  // without certificate and key
+  nobody.resize(nobody.size() - 4);  // drop the options for the certificate and key
   EXPECT_FALSE(gets_in(nobody));
   // The broker also refuses a certificate of another fleet with the same name.
   security::Authority ours = authority();

@@ -61,7 +61,7 @@ class Audit {
     std::uint64_t entries = 0;
   };
   struct Word {       // the entries of one log that a gateway has acknowledged
-    IntervalSet now;  // acknowledged since the gateway last lost its database
+    IntervalSet now;  // entries acknowledged since the gateway last lost its database
     IntervalSet ever;
   };
   void check_acked(const Party& by, const Acked& acked);

@@ -31,7 +31,8 @@ class SimulatedRollout {
     }
   }
 
-  // Runs until no device waits or works, or until an hour after a stop.
+  // Simulates the rollout until every device has kept the update or failed, for at most 24 hours.
+  // If the rollout is stopped, the simulation ends an hour later.
   void run() {
     for (Instant end(24h); now_ < end; now_ += 1min) {
       view_.plan_rollouts(moment());
@@ -77,7 +78,7 @@ class SimulatedRollout {
     bool fails = false, dies = false;
     Instant off_until{};
     Phase phase = Phase::waiting;
-    bool wanted = false;  // the last desired state that arrived has the update
+    bool wanted = false;  // the latest desired state that the board received has the update
     Instant began{}, next{};
     std::optional<manage::Report> unsent = {};
   };

@@ -122,7 +122,7 @@ class Member {
 class Fleet {
  public:
   struct Secured {
-    std::unique_ptr<TempDir> folder;  // made by `dunlin fleet init`
+    std::unique_ptr<TempDir> folder;  // the folder that `dunlin fleet init` made
     std::unique_ptr<Mosquitto> broker;
   };
   // `hosts`: names and addresses under which members reach the broker.

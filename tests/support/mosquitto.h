@@ -27,7 +27,7 @@ class Mosquitto {
     std::string key_file = {};
     bool require_client_certificate = false;  // clients need a certificate signed by ca_file
     std::size_t packet_bytes_max = 0;         // 0 = no limit
-    std::string more_configuration = {};      // lines added to the file
+    std::string more_configuration = {};      // lines to add to mosquitto.conf
     std::string file = {};                    // a mosquitto.conf that replaces all options above
     std::uint16_t port = 0;                   // the port that the given mosquitto.conf listens on
   };

@@ -100,7 +100,7 @@ Result<void> PostgresServer::start() {
 
 void PostgresServer::signal(int number) {
   if (!process_.running()) return;
-  process_.kill(SIGSTOP);  // so that it starts no further process
+  process_.kill(SIGSTOP);  // pause the server, so that it starts no more child processes
   const std::string pid = std::to_string(process_.pid());
   std::istringstream children(whole_file("/proc/" + pid + "/task/" + pid + "/children"));
   for (pid_t child = 0; children >> child;) ::kill(child, number);

@@ -23,7 +23,7 @@ class Pty {
     path_ = name;
     termios raw{};
     ::tcgetattr(end_.get(), &raw);
-    ::cfmakeraw(&raw);  // no echo
+    ::cfmakeraw(&raw);  // raw mode turns off the terminal's echo
     ::tcsetattr(end_.get(), TCSANOW, &raw);
   }
 

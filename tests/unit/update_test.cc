@@ -75,7 +75,8 @@ TEST(Release, IsRefusedWithAByteChangedOrMissing) {
   SigningFleet fleet;
   Bytes bytes = fleet.sign(small_release());
   EXPECT_EQ(open_release(bytes, fleet.id()).value().signer, fleet.key->node());
-  for (std::size_t i = 0; i < bytes.size(); i += i < 200 ? 1 : 7) {  // the body comes first
+  // Damage each of the first 200 bytes, where the signed body begins, and then every seventh byte.
+  for (std::size_t i = 0; i < bytes.size(); i += i < 200 ? 1 : 7) {
     EXPECT_FALSE(open_release(ByteView(bytes).first(i), fleet.id()).ok()) << i;
     const auto bit = static_cast<std::uint8_t>(1U << i % 8);
     bytes[i] ^= bit;

@@ -52,7 +52,7 @@ struct DatabaseOptions {
   std::vector<FollowOptions> follows{};
   bool tables = false;  // for agents: also keep the changes of the replicated tables
   Role role = Role::agent;
-  std::string data_dir{};    // holds node.key (0600), log.db and lock; created when absent
+  std::string data_dir{};    // folder for node.key (0600), log.db and lock; created if absent
   std::string broker_url{};  // "" = no replication
   // Settings for the broker connection. open() sets the fields `url`, `client_id` and `seed`
   // itself.

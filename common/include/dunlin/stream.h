@@ -57,7 +57,7 @@ struct Cell {
 
 // How far a re-readable source, such as a file, was read.
 struct SourcePosition {
-  std::uint64_t offset = 0;  // where to continue; 0 = start at the beginning
+  std::uint64_t offset = 0;  // offset at which reading continues; 0 = the beginning
   std::uint64_t check = 0;   // a check value by which the reader recognises the same source
 
   bool operator==(const SourcePosition&) const = default;

@@ -14,7 +14,7 @@ class Database;
 
 // What happened to one row in one transaction.
 struct RowEvent {
-  std::string cursor;  // pass it to watch() to continue after this event
+  std::string cursor;  // pass this cursor to watch() to continue after this event
   // A JSON object with the keys "id" (the cursor), "table", "kind", "before", "after", "node" and
   // "time"; see common/doc/tables.md, "Events".
   std::string json;
@@ -22,7 +22,7 @@ struct RowEvent {
 };
 struct RowEvents {
   std::vector<RowEvent> events;  // about 256 KiB at most; call watch() again for more
-  std::string cursor;            // pass it to watch() to continue after these events
+  std::string cursor;            // pass this cursor to watch() to continue after these events
 };
 
 // SQLite tables that the whole fleet shares. Every node may read and write them, also offline

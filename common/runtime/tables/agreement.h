@@ -10,7 +10,7 @@ namespace dunlin::runtime {
 // The result of a write to the tables, or of its dry run.
 struct WriteOutcome {
   SharedTables::Written written;
-  SqlResult changes = {};  // what a dry run would change
+  SqlResult changes = {};  // for a dry run: the changes that the write would make
 };
 
 // Runs on the thread that owns the tables. If it returns an operation, that thread appends the

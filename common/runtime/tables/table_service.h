@@ -64,12 +64,12 @@ class TableService final : public SharedTables {
   std::optional<TableFeed> feed_;  // worker thread only; empty until opened and after an error
   bool wrote_ = false;  // worker thread only: our log has grown, so it may need compacting
   RateLimit warnings_;  // worker thread only
-  Instant next_look_;   // worker thread only: when to check all logs, however many jobs come
+  Instant next_look_;   // time of the next periodic check of all logs; worker thread only
 
   std::mutex mutex_;
   std::condition_variable_any wake_;
   std::deque<std::shared_ptr<Job>> jobs_;  // guarded by mutex_
-  bool changed_ = true;                    // guarded by mutex_: logs may have new changes
+  bool changed_ = true;                    // true if logs may have new changes; guarded by mutex_
   // Holds back the event "caught up with all peers" until the received changes are visible in the
   // tables. Guarded by mutex_.
   std::optional<Event> caught_up_;

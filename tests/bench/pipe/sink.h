@@ -10,7 +10,7 @@ namespace dunlin::bench {
 // Options of the receiving process of the benchmark's baseline (the "pipe"). source.h explains the
 // protocol.
 struct PipeSinkOptions {
-  std::string database;              // created if missing
+  std::string database;              // path of the database, which is created if missing
   std::uint16_t broker_port = 1883;  // the broker runs on 127.0.0.1
   std::string topic = "pipe";
   std::int64_t readings = 0;  // the sink ends when the reading with this id is durable

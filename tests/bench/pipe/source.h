@@ -24,7 +24,8 @@ struct PipeSourceOptions {
     trickle,  // connect, then append, commit and send one reading every 100 ms
   };
 
-  std::string database;              // created if missing; new readings continue after its last id
+  // Path of the database, which is created if missing. New readings continue after its last id.
+  std::string database;
   std::uint16_t broker_port = 1883;  // the broker runs on 127.0.0.1
   std::string topic = "pipe";        // messages are on <topic>/data, confirmations on <topic>/ack
   Mode mode = Mode::online;

@@ -266,7 +266,7 @@ void MemoryBus::happen(const Event& event) {
     return;
   }
   client.in_flight_bytes -= event.counted_bytes;
-  if (!event.message) return;  // lost on the link
+  if (!event.message) return;  // the link lost the message
   const bool expired = event.message->expires && *event.message->expires <= now_;
   const bool unreachable = event.kind == Kind::down && !client.connected;
   if (expired || unreachable || client.partitioned) {

@@ -41,7 +41,7 @@ class MemoryBus {
   explicit MemoryBus(std::uint64_t seed, Faults faults = {});
 
   Instant now() const;
-  void advance_to(Instant now);  // never moves back
+  void advance_to(Instant now);  // never moves the clock back
   std::size_t pending() const;   // events in the queue
   std::optional<Instant> next_deadline() const;
   bool run_one();  // returns false if nothing is due
@@ -67,8 +67,8 @@ class MemoryBus {
   void forget_retained();
 
   struct Counters {
-    std::uint64_t published = 0;  // accepted by publish()
-    std::uint64_t delivered = 0;  // on_message calls
+    std::uint64_t published = 0;  // messages that publish() accepted
+    std::uint64_t delivered = 0;  // calls of on_message
     std::uint64_t lost = 0;       // messages lost to faults, partitions, broken links and expiry
     std::uint64_t duplicated = 0;
   };

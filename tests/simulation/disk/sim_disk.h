@@ -60,8 +60,8 @@ struct SimFile {
 class SimDisk {
  public:
   struct Faults {
-    double read_fails = 0;   // a read may fail once; the next one succeeds
-    double write_fails = 0;  // also applies to truncations
+    double read_fails = 0;   // probability that a read fails; the next read then succeeds
+    double write_fails = 0;  // probability that a write or a truncation fails
     double sync_fails = 0;
     std::uint64_t bytes_max = ~std::uint64_t{0};  // limit for all files together
   };

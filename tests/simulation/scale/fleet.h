@@ -31,7 +31,7 @@ struct FleetPlan {
   std::uint64_t seed = 1;
 };
 
-struct FleetTraffic {  // counted as PUBLISH packets of MQTT 5
+struct FleetTraffic {  // traffic, counted as PUBLISH packets of MQTT 5
   double messages_up = 0, bytes_up = 0, messages_down = 0, bytes_down = 0;
 };
 

@@ -257,7 +257,7 @@ TEST_F(FleetTest, PublishingWritesTheRightsAnew) {
   Fleet fleet = create();
   const std::string file = path_ + "/broker/acl", rights = read(file);
   std::ofstream(file) << "of before";
-  EXPECT_TRUE(std::move(fleet).publish().ok());  // succeeds without any members
+  EXPECT_TRUE(std::move(fleet).publish().ok());  // publishing works without any members
   EXPECT_EQ(read(file), rights);
 }
 

@@ -92,7 +92,7 @@ TEST(Greenhouse, ValuesAreThoseOfAGreenhouse) {
   EXPECT_LE(high[2], 802'000);
   EXPECT_GE(low[3], 3299);
   EXPECT_LE(high[3], 4151);
-  EXPECT_LT(steps[0] / n, 3);  // steps are small, but not zero
+  EXPECT_LT(steps[0] / n, 3);  // consecutive values differ only a little
   EXPECT_LT(steps[1] / n, 3);
   for (const std::size_t changed : changes) EXPECT_GT(changed, rows.size() / 10);
 }

@@ -47,7 +47,7 @@ TEST_F(SerialInputTest, NumbersOfOneField) {
 }
 
 TEST_F(SerialInputTest, SkipsAPartialFirstLine) {
-  ASSERT_TRUE(line_.say("7\n8\n"));  // buffered before the driver opens the port
+  ASSERT_TRUE(line_.say("7\n8\n"));  // these lines arrive before the driver opens the port
   const FileDescriptor other(::open(line_.path().c_str(), O_RDONLY | O_NOCTTY | O_CLOEXEC));
   int waiting = 0;
   ASSERT_TRUE(test::eventually(

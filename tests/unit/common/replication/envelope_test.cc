@@ -350,7 +350,7 @@ TEST(Envelope, UnknownMessagesAreKeptWhole) {
                             "78")),
             Errc::malformed);
   EXPECT_EQ(refusal(unknown("821864a0")), Errc::malformed);    // CBOR maps are not allowed
-  EXPECT_EQ(refusal(unknown("8218641800")), Errc::malformed);  // not in its shortest form
+  EXPECT_EQ(refusal(unknown("8218641800")), Errc::malformed);  // a number has a needless byte
   EXPECT_EQ(refusal(unknown("8218640000")), Errc::malformed);  // one byte too many
   EXPECT_EQ(refusal(unknown("821864")), Errc::truncated);
   EXPECT_EQ(refusal(unknown("82186481818181818181818100")), Errc::malformed);  // nested too deeply
@@ -371,7 +371,7 @@ TEST(Envelope, LaterFieldsAreWellFormedAndAtTheEnd) {
   EXPECT_EQ(refusal(query(1, "", "")), Errc::malformed);        // too few items
   EXPECT_EQ(refusal(query(3, "f6", "01")), Errc::malformed);    // a known item has another type
   EXPECT_EQ(refusal(query(3, "01", "a0")), Errc::malformed);    // CBOR maps are not allowed
-  EXPECT_EQ(refusal(query(3, "01", "1800")), Errc::malformed);  // not in its shortest form
+  EXPECT_EQ(refusal(query(3, "01", "1800")), Errc::malformed);  // a number has a needless byte
   EXPECT_EQ(refusal(query(3, "01", "f6f6")), Errc::malformed);  // more items than announced
   EXPECT_EQ(refusal(query(4, "01", "f6")), Errc::truncated);    // fewer items than announced
   EXPECT_EQ(refusal(query(3, "01", "81818181818181818100")), Errc::malformed);  // nested too deeply

@@ -69,7 +69,7 @@ TEST_F(ForwarderTest, ForwardsOnceByteForByteAndNotBeforeTheCommit) {
   EXPECT_EQ(*messages[0].segments[0], *record.bytes);
   EXPECT_EQ(messages[0].request, 0u);
   EXPECT_EQ(messages[0].lane, Lane::live);
-  hear_stored(agent, {record});  // a duplicate
+  hear_stored(agent, {record});  // the same segment arrives again
   pass(10min);
   EXPECT_EQ(count_forwarded(), 0u);
 }

@@ -263,7 +263,7 @@ TEST_F(OriginTest, DropOldestDeclaresLostEntries) {
   Seq gone = 0;
   for (int round = 0; round < 2; ++round) {
     const std::uint64_t bytes = store_->log_bytes(own());
-    report_space(1'000'001, bytes);  // over the limit, so the agent must delete entries
+    report_space(1'000'001, bytes);  // the database is over its limit, so entries must go
     const auto lists = take<ListOldest>();
     ASSERT_EQ(lists.size(), 1u);
     ASSERT_TRUE(step(OldestListed{lists[0].token, store_->oldest(lists[0].log, 12'000)}).ok());

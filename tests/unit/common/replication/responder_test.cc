@@ -93,7 +93,7 @@ TEST_F(ResponderTest, ANewRequestReplacesTheFormer) {
   const auto reads = take<Read>();
   ASSERT_EQ(reads.size(), 1u);
   ask(peer_, 10, kAmple, {want(2, 2)});
-  answer(reads[0]);  // this disk read finishes after a newer request replaced its own
+  answer(reads[0]);  // the disk read for request 9 finishes after request 10 has replaced it
   const auto messages = answers();
   EXPECT_EQ(carried(messages), (Carried{{kSamplesTrack, {2, 2}}}));
   for (const Segments& message : messages) EXPECT_EQ(message.request, 10u);

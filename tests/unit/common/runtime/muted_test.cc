@@ -46,7 +46,7 @@ TEST_F(MutedTest, MutesAWriterInItsCell) {
   EXPECT_TRUE(muted_.writers().contains(writer(1, 3)));
   EXPECT_FALSE(muted_.writers().contains(writer(1, 2)));
   EXPECT_FALSE(muted_.writers().contains(writer(2, 3)));
-  // Messages that were already in flight must not mute the muted sender a second time.
+  // Messages may still arrive from a sender that is already muted. They must not mute it again.
   EXPECT_EQ(refused_until_muted(writer(1, 3), 1us), 0);
 }
 

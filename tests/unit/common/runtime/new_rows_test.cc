@@ -30,11 +30,11 @@ TEST(NewRows, AreLeftOutByTimeAndValuesWhateverTheirTypes) {
     others.begin_row(time), others.add_missing(), others.add_real(t);
     state.empty() ? others.add_missing() : others.add_text(state);
   };
-  add_wider(1000, 21.5, "ON");   // already stored
-  add_wider(1000, 21.5, "OFF");  // new: a value differs
+  add_wider(1000, 21.5, "ON");   // this reading is already stored
+  add_wider(1000, 21.5, "OFF");  // this reading is new, because one value differs
   // The database has this reading twice, so only the third copy is new.
   for (int i = 0; i < 3; ++i) add_wider(2000, 22, "");
-  add_wider(3000, 21.5, "ON");  // new: a later time
+  add_wider(3000, 21.5, "ON");  // this reading is new, because its time is later
   EXPECT_EQ(database->append_new(wider, others).value(), 3U);
   database->close();
 }

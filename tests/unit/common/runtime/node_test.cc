@@ -188,7 +188,7 @@ class NodeTest : public testing::Test {
 
 TEST_F(NodeTest, FlushedReadingsAreOnTheDisk) {
   start();
-  EXPECT_TRUE(node_->flush(20s).ok());  // succeeds with nothing to flush
+  EXPECT_TRUE(node_->flush(20s).ok());  // a flush succeeds even if nothing is buffered
   ASSERT_TRUE(append(1, 10).ok());
   ASSERT_TRUE(append(11, 20).ok());
   ASSERT_TRUE(node_->flush(20s).ok());

@@ -502,7 +502,7 @@ TEST_F(TablesTest, AHostileChangeIsRefusedWhole) {
   bad[2].parts[0].rows[1].key = {Value::real(1)};
   bad[3].parts[0].rows[1].generation = 0;
   bad[4].parts[0].rows[1].generation = 2;
-  bad[5].restates = gateway_.self().log;  // invalid: claims to replace another node's log
+  bad[5].restates = gateway_.self().log;  // this change claims to replace another node's log
   bad[6].time = kGatewayStamps;
   std::vector<Entry> entries;
   for (const Change& change : bad)
