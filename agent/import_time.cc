@@ -6,6 +6,7 @@
 
 #include "agent/inputs/csv_layout.h"
 #include "agent/inputs/text.h"
+#include "common/base/text.h"
 
 namespace dunlin::agent {
 
@@ -18,11 +19,6 @@ constexpr std::string_view kTimesOfDay[] = {"time", "zeit", "uhrzeit", "hour"};
 constexpr std::string_view kTimes[] = {"timestamp", "datetime",    "date time", "date_time",
                                        "date/time", "zeitstempel", "ts",        "time",
                                        "zeit",      "date",        "datum"};
-
-std::string lower(std::string text) {
-  for (char& c : text) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c | 0x20) : c;
-  return text;
-}
 
 // Returns the index of the first column whose name contains a word such as "time" or "date".
 // Returns columns.size() if there is none.

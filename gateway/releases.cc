@@ -1,9 +1,8 @@
 #include "gateway/releases.h"
 
-#include <charconv>
-
 #include <filesystem>
 
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/runtime/topics.h"
 #include "common/security/bundle.h"
@@ -26,10 +25,8 @@ constexpr std::size_t kHttpPartBytes = 512 * 1024;
 constexpr auto kPauseAfterAnswer = std::chrono::milliseconds(2);
 
 Result<std::uint64_t> number_parameter(const http::Request& request, const std::string& name) {
-  const std::string text = request.parameter(name).value_or("0");
-  std::uint64_t number = 0;
-  const auto [end, problem] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (problem == std::errc() && *end == '\0' && number <= update::kFileBytesMax) return number;
+  const auto number = number_from<std::uint64_t>(request.parameter(name).value_or("0"));
+  if (number && *number <= update::kFileBytesMax) return *number;
   return {Errc::invalid_argument, name + " must be a number of bytes, at most 256 MiB"};
 }
 

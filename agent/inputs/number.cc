@@ -4,18 +4,16 @@
 #include <cmath>
 #include <system_error>
 
+#include "common/base/text.h"
+
 namespace dunlin::agent {
 
 namespace {
 
 template <typename T>
-std::optional<T> parse_whole(std::string_view text) {
+std::optional<T> parse_with_sign(std::string_view text) {
   if (text.starts_with('+') && !text.starts_with("+-")) text.remove_prefix(1);
-  T value{};
-  const char* end = text.data() + text.size();
-  const auto [rest, error] = std::from_chars(text.data(), end, value);
-  if (error != std::errc() || rest != end) return std::nullopt;
-  return value;
+  return number_from<T>(text);
 }
 
 constexpr int kDecimalsMax = 18;
@@ -32,11 +30,11 @@ std::optional<std::int64_t> scale_up(std::int64_t value, int n) {
 }  // namespace
 
 std::optional<std::int64_t> parse_integer(std::string_view text) {
-  return parse_whole<std::int64_t>(text);
+  return parse_with_sign<std::int64_t>(text);
 }
 
 std::optional<double> parse_real(std::string_view text) {
-  const auto value = parse_whole<double>(text);
+  const auto value = parse_with_sign<double>(text);
   if (!value || !std::isfinite(*value)) return std::nullopt;
   return value;
 }
@@ -67,7 +65,7 @@ std::optional<DecimalNumber> parse_decimal(std::string_view text) {
   if (!digits) return std::nullopt;
   if (at < text.size()) {
     if (text[at] != 'e' && text[at] != 'E') return std::nullopt;
-    const auto exponent = parse_whole<int>(text.substr(at + 1));
+    const auto exponent = parse_with_sign<int>(text.substr(at + 1));
     if (!exponent || *exponent > 1000 || *exponent < -1000) return std::nullopt;
     decimals -= *exponent;
   }

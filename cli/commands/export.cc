@@ -7,6 +7,7 @@
 #include "cli/commands/node_command.h"
 #include "cli/node/stream_reader.h"
 #include "common/base/files.h"
+#include "common/base/text.h"
 #include "common/base/time_zone.h"
 #include "common/base/wall_clock.h"
 #include "common/config/units.h"

@@ -10,6 +10,7 @@
 #include "cli/commands/node_command.h"
 #include "cli/node/stream_reader.h"
 #include "common/base/files.h"
+#include "common/base/text.h"
 #include "common/base/utf8.h"
 
 namespace dunlin::cli {
@@ -66,12 +67,12 @@ class RowImport {
       : tables_(tables), columns_(header.size()) {
     for (const SqlValue& name : header) {
       const std::string comma = places_.empty() ? "" : ", ",
-                        column = sql_name(query::plain_text(name));
+                        column = double_quoted(query::plain_text(name));
       insert_ += comma + column;
       places_ += comma + "?";
       update_ += comma + column + " = excluded." + column;
     }
-    insert_ = "INSERT INTO " + sql_name(table) + "(" + insert_ + ") VALUES";
+    insert_ = "INSERT INTO " + double_quoted(table) + "(" + insert_ + ") VALUES";
   }
 
   // Imports rows until the first invalid one. The rows before that one stay imported.

@@ -35,10 +35,6 @@ Result<Connection> open(const std::string& path) {
   return db;
 }
 
-std::string second_of(UtcMicros time) {
-  return utc_text(time).substr(0, 19) + "Z";
-}
-
 // Lists quarantined data from all database files (shards): segments that the node refused, and
 // entries that it set aside because a log had two conflicting histories.
 Result<std::vector<Quarantine::Item>> items_of(const QuarantineOptions& asked) {
@@ -73,8 +69,9 @@ Result<int> list(const QuarantineOptions& asked) {
     }
     const std::string id = item.id == 0 ? "-" : std::to_string(item.id);
     std::printf("%-6s %-20s %-32s %-14s %5llu %7llu  %s%s\n", id.c_str(),
-                item.at == 0 ? "-" : second_of(item.at).c_str(), item.peer.to_string().c_str(),
-                item.reason.c_str(), static_cast<unsigned long long>(item.times),
+                item.at == 0 ? "-" : utc_second_text(item.at).c_str(),
+                item.peer.to_string().c_str(), item.reason.c_str(),
+                static_cast<unsigned long long>(item.times),
                 static_cast<unsigned long long>(item.bytes), item.detail.c_str(),
                 item.released ? " (released)" : "");
   }

@@ -3,6 +3,7 @@
 #include <cstdio>
 
 #include "cli/commands/node_command.h"
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/query/format_table.h"
 #include "common/runtime/print_sql.h"

@@ -42,10 +42,6 @@ std::string coloured(Colour colour, const std::string& text) {
   return "\x1b[" + std::to_string(static_cast<int>(colour)) + "m" + text + "\x1b[0m";
 }
 
-std::string count_of(std::int64_t number, const std::string& thing) {
-  return std::to_string(number) + " " + thing + (number == 1 ? "" : "s");
-}
-
 std::string age_text(double seconds) {
   for (const auto& [length, unit] : {std::pair{86'400, "d"}, {3600, "h"}, {60, "m"}}) {
     if (seconds >= 2 * length) return std::to_string(std::llround(seconds / length)) + unit;

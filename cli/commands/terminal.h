@@ -9,8 +9,6 @@ enum class Colour { bold = 1, red = 31, green = 32, yellow = 33 };
 // Colours a text if standard output is a terminal and NO_COLOR is not set.
 std::string coloured(Colour colour, const std::string& text);
 
-// Returns a text such as "1 device" or "3 devices".
-std::string count_of(std::int64_t number, const std::string& thing);
 // Returns a rounded length of time, such as "40s", "5m", "3h" or "12d".
 std::string age_text(double seconds);
 

@@ -7,6 +7,7 @@
 #include <set>
 
 #include "cli/image/files.h"
+#include "common/base/text.h"
 #include "common/config/tree.h"
 
 namespace dunlin::image {
@@ -46,8 +47,7 @@ Result<void> check_settings(const std::vector<std::string>& files) {
     if (name.starts_with('.') || !name.ends_with(".toml"))
       return {Errc::invalid_argument,
               file + ": rename this file to NAME.toml, because the agent ignores others"};
-    for (char& each : name) each = static_cast<char>(std::tolower(each));
-    if (!names.insert(name).second)
+    if (!names.insert(lower(name)).second)
       return {Errc::invalid_argument, file + ": another settings file has the same name"};
     DUNLIN_ASSIGN(const std::string text, read_file(file));
     DUNLIN_TRY(config::parse_toml(text, file));

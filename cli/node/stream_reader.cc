@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/codec/entry_codec.h"
 #include "common/config/nearest.h"
@@ -52,12 +53,6 @@ std::int64_t round_down(std::int64_t time, std::int64_t step) {
 }
 
 }  // namespace
-
-std::string sql_name(const std::string& name) {
-  std::string sql;
-  for (const char c : name) sql.append(c == '"' ? 2 : 1, c);
-  return '"' + sql + '"';
-}
 
 Result<std::vector<std::string>> stream_names(SharedTables& node) {
   DUNLIN_ASSIGN(const auto rows,
@@ -177,7 +172,7 @@ Result<void> StreamReader::read_device(const std::string& id, const Selection& s
 
 Result<std::vector<query::Reading>> StreamReader::newest(std::int64_t count) {
   DUNLIN_ASSIGN(const SqlResult times,
-                node_.query("SELECT time FROM " + sql_name("stream_" + stream_) +
+                node_.query("SELECT time FROM " + double_quoted("stream_" + stream_) +
                             " ORDER BY time DESC LIMIT " + std::to_string(count)));
   SqlValue oldest;
   for (const SqlValues& row : times.rows) oldest = row.at(0) == SqlValue() ? oldest : row[0];

@@ -42,7 +42,5 @@ Result<std::vector<std::string>> stream_names(SharedTables& node);
 // Converts microseconds, a time in `zone` such as "2026-11-22 10:30", or an age such as "7d".
 Result<UtcMicros> time_from(SharedTables& node, const std::string& text,
                             const std::string& zone = "UTC");
-// Quotes the name of a table or column for SQL.
-std::string sql_name(const std::string& name);
 
 }  // namespace dunlin::cli

@@ -23,13 +23,6 @@ using runtime::NodeReport;
 using runtime::NodeView;
 using OneNode = std::optional<NodeId>;
 
-std::string epoch_text(Epoch epoch) {
-  std::array<std::uint8_t, 8> bytes;
-  for (std::size_t i = 0; i < 8; ++i)
-    bytes[i] = static_cast<std::uint8_t>(epoch.value >> (56 - 8 * i));
-  return to_hex(bytes);
-}
-
 std::string protocol_text(const NodeStatus::Protocol& speaks) {
   return std::to_string(replication::kProtocolVersion) + "." + std::to_string(speaks.minor);
 }

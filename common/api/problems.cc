@@ -1,6 +1,7 @@
 #include "common/api/problems.h"
 
 #include "common/api/snapshot.h"
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
 
 namespace dunlin::api {
@@ -19,10 +20,6 @@ constexpr Duration kRenewAhead = std::chrono::days(21);
 constexpr std::uint64_t kFreeBytesMin = 64 << 20;
 
 constexpr std::uint64_t kSilentSecondsMax = 3600;
-
-std::string counted(std::uint64_t number, const std::string& thing) {
-  return std::to_string(number) + " " + thing + (number == 1 ? "" : "s");
-}
 
 // Quotes and shortens a name that a device chose, so that a user cannot mistake the name for part
 // of our message.
@@ -57,7 +54,7 @@ void check_logs(const NodeStatus& node, Problems& out) {
   for (const auto& log : node.logs) lost += log.lost_readings, forked = forked || log.forked;
   if (lost > 0)
     out.push_back({notice, "lost",
-                   "The node dropped " + counted(lost, "reading") + " before a gateway had them.",
+                   "The node dropped " + count_of(lost, "reading") + " before a gateway had them.",
                    "Raise `max_bytes` in `[storage]`, so that the node can stay offline longer."});
   if (forked)
     out.push_back({notice, "forked", "A log of this node had two different histories.",
@@ -111,7 +108,7 @@ Problems own_problems(const runtime::NodeReport& report) {
   if (report.disk.quarantined > 0)
     out.push_back(
         {warning, "quarantine",
-         "The quarantine holds " + counted(report.disk.quarantined, "refused segment") + ".",
+         "The quarantine holds " + count_of(report.disk.quarantined, "refused segment") + ".",
          "Look at the senders and reasons, then release or discard each segment."});
   return out;
 }

@@ -37,6 +37,8 @@ using Track = StrongId<struct TrackTag>;
 using Nonce = StrongId<struct NonceTag>;
 using Seq = std::uint64_t;  // sequence number of an entry; the first is 1
 
+std::string epoch_text(Epoch epoch);  // returns 16 hex digits
+
 inline constexpr Track kControlTrack{0};
 inline constexpr Track kSamplesTrack{1};
 inline constexpr Track kTablesTrack{2};

@@ -37,4 +37,9 @@ std::string utc_text(UtcMicros time) {
   return text;
 }
 
+std::string utc_second_text(UtcMicros time) {
+  const std::string text = utc_text(time);
+  return text.substr(0, text.find('.')) + "Z";
+}
+
 }  // namespace dunlin

@@ -15,5 +15,7 @@ Instant steady_now();
 
 // Formats a time as "2026-11-22T09:30:00.250Z".
 std::string utc_text(UtcMicros time);
+// Formats a time as "2026-11-22T09:30:00Z".
+std::string utc_second_text(UtcMicros time);
 
 }  // namespace dunlin

@@ -2,6 +2,7 @@
 #include <cctype>
 #include <charconv>
 
+#include "common/base/text.h"
 #include "common/config/nearest.h"
 #include "common/config/table.h"
 #include "common/config/tree.h"
@@ -18,10 +19,8 @@ std::vector<std::string> path_of(std::string_view name) {
   std::vector<std::string> path;
   for (;;) {
     const std::size_t cut = name.find("__");
-    std::string part(name.substr(0, cut));
+    std::string part = lower(name.substr(0, cut));
     if (part.empty()) return {};
-    std::transform(part.begin(), part.end(), part.begin(),
-                   [](unsigned char c) { return static_cast<char>(std::tolower(c)); });
     path.push_back(std::move(part));
     if (cut == std::string_view::npos) return path;
     name.remove_prefix(cut + 2);

@@ -1,8 +1,9 @@
 #include "common/http/request_reader.h"
 
 #include <algorithm>
-#include <charconv>
 #include <string_view>
+
+#include "common/base/text.h"
 
 namespace dunlin::http {
 
@@ -10,14 +11,6 @@ namespace {
 
 constexpr std::string_view kLineEnd = "\r\n";
 constexpr std::size_t kChunkLineBytesMax = 1 << 10;
-
-std::string lower(std::string_view text) {
-  std::string out(text);
-  std::ranges::transform(out, out.begin(), [](char c) {
-    return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-  });
-  return out;
-}
 
 bool is_token(std::string_view text) {
   return !text.empty() && std::ranges::all_of(text, [](char c) {
@@ -30,14 +23,6 @@ bool is_control(char c) {
   return (static_cast<unsigned char>(c) < 0x20 && c != '\t') || c == 0x7f;
 }
 
-template <typename Number>
-std::optional<Number> number(std::string_view text, int base) {
-  Number value{};
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value, base);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return value;
-}
-
 // Decodes percent-encoding. Returns nothing if a `%` lacks its two digits.
 std::optional<std::string> decode(std::string_view text, bool plus_is_space) {
   std::string out;
@@ -46,7 +31,7 @@ std::optional<std::string> decode(std::string_view text, bool plus_is_space) {
       out += plus_is_space && text[at] == '+' ? ' ' : text[at];
       continue;
     }
-    const auto byte = number<std::uint8_t>(text.substr(at + 1, 2), 16);
+    const auto byte = number_from<std::uint8_t>(text.substr(at + 1, 2), 16);
     if (!byte || at + 2 >= text.size()) return std::nullopt;
     out += static_cast<char>(*byte);
     at += 2;
@@ -134,7 +119,7 @@ bool RequestReader::read_chunk_line(std::string_view line) {
     if (line.empty()) part_ = Part::over;
     return true;
   }
-  const auto size = number<std::size_t>(line.substr(0, line.find_first_of("; \t")), 16);
+  const auto size = number_from<std::size_t>(line.substr(0, line.find_first_of("; \t")), 16);
   left_ = size.value_or(0);
   part_ = left_ > 0 ? Part::data : Part::trailer;
   return size.has_value();
@@ -199,7 +184,7 @@ RequestReader::State RequestReader::read_framing() {
     const std::string& digits = length->second;
     if (digits.empty() || digits.find_first_not_of("0123456789") != std::string::npos)
       return refuse(400, "Content-Length is not a number");
-    left_ = number<std::size_t>(digits, 10).value_or(std::string::npos);
+    left_ = number_from<std::size_t>(digits, 10).value_or(std::string::npos);
   }
   chunked_ = encoding != headers.end();
   part_ = chunked_ ? Part::chunk_size : left_ > 0 ? Part::data : Part::over;

@@ -16,9 +16,7 @@ std::array<std::uint8_t, 32> log_id_bytes(const LogId& log) {
 }
 
 std::string LogId::to_string() const {
-  std::array<std::uint8_t, 8> epoch_bytes;
-  put_be64(epoch_bytes.data(), epoch.value);
-  return node.to_string() + "/" + to_hex(epoch_bytes) + "/" + std::to_string(track.value);
+  return node.to_string() + "/" + epoch_text(epoch) + "/" + std::to_string(track.value);
 }
 
 Hash chain_start(const LogId& log) {

@@ -58,14 +58,6 @@ Epoch read_epoch(const storage::Statement& select, int column) {
   return Epoch{static_cast<std::uint64_t>(select.integer(column))};
 }
 
-std::string epoch_text(Epoch epoch) {
-  std::array<std::uint8_t, 8> bytes;
-  for (std::size_t i = 0; i < 8; ++i) {
-    bytes[i] = static_cast<std::uint8_t>(epoch.value >> (56 - 8 * i));
-  }
-  return to_hex(bytes);
-}
-
 }  // namespace
 
 class Catalog::Builder {

@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
 
 namespace dunlin::query {
@@ -47,9 +48,7 @@ bool is_number(const Value& value) {
 
 std::string csv_field(const std::string& text) {
   if (!text.empty() && text.find_first_of(",\"\r\n") == std::string::npos) return text;
-  std::string out = "\"";
-  for (const char c : text) out.append(c == '"' ? 2 : 1, c);
-  return out + '"';
+  return double_quoted(text);
 }
 
 std::string csv_field(const Value& value) {

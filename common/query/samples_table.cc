@@ -5,6 +5,7 @@
 #include <cmath>
 #include <cstring>
 
+#include "common/base/text.h"
 #include "common/query/constraints.h"
 #include "common/query/time_scan.h"
 
@@ -20,12 +21,6 @@ enum Key : int { kStream, kNode, kName, kEpoch, kSeq, kRow, kTime, kField, kValu
 std::string common_columns(bool names) {
   return std::string("node TEXT, ") + (names ? "name TEXT, " : "") +
          "epoch TEXT, seq INTEGER, \"row\" INTEGER, time INTEGER";
-}
-
-std::string quoted_name(std::string_view name) {
-  std::string out = "\"";
-  for (const char c : name) out.append(c == '"' ? 2 : 1, c);
-  return out + '"';
 }
 
 struct ReadingsTable : sqlite3_vtab {
@@ -478,17 +473,17 @@ Result<void> register_samples(SamplesContext& context) {
 std::string stream_declaration(const Catalog::Stream& stream, bool names) {
   std::string sql = "CREATE TABLE x(" + common_columns(names);
   for (const Catalog::Column& column : stream.columns) {
-    sql += ", " + quoted_name(column.name) + " " + column.type;
+    sql += ", " + double_quoted(column.name) + " " + column.type;
   }
   return sql + ")";
 }
 
 std::string create_stream_table(const Catalog::Stream& stream) {
-  return "CREATE VIRTUAL TABLE temp." + quoted_name(stream.table) + " USING dunlin_stream";
+  return "CREATE VIRTUAL TABLE temp." + double_quoted(stream.table) + " USING dunlin_stream";
 }
 
 std::string drop_stream_table(std::string_view table) {
-  return "DROP TABLE temp." + quoted_name(table);
+  return "DROP TABLE temp." + double_quoted(table);
 }
 
 }  // namespace dunlin::query

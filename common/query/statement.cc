@@ -5,6 +5,8 @@
 #include <string>
 #include <vector>
 
+#include "common/base/text.h"
+
 namespace dunlin::query {
 
 namespace {
@@ -54,11 +56,10 @@ Statement statement_of(std::string_view sql) {
 
 std::optional<std::string> from_both_ends(std::string_view sql) {
   const std::string text(statement_of(sql).text);
-  std::string lower = text;
-  for (char& c : lower) c = static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
-  const auto has = [&](std::string_view part) { return lower.find(part) != lower.npos; };
+  const std::string lowered = lower(text);
+  const auto has = [&](std::string_view part) { return lowered.find(part) != lowered.npos; };
   if (!has("min") || has("--") || has("/*") || has(";")) return std::nullopt;
-  const std::vector<std::string_view> tokens = tokens_of(lower);
+  const std::vector<std::string_view> tokens = tokens_of(lowered);
   std::size_t at = 0;
   const auto eat = [&](std::string_view token) {
     return at < tokens.size() && tokens[at] == token && ++at > 0;
@@ -80,7 +81,7 @@ std::optional<std::string> from_both_ends(std::string_view sql) {
        {"group", "having", "order", "limit", "union", "except", "intersect", "window"}) {
     if (std::ranges::find(tokens, clause) != tokens.end()) return std::nullopt;
   }
-  const auto split = static_cast<std::size_t>(table.data() - lower.data());
+  const auto split = static_cast<std::size_t>(table.data() - lowered.data());
   // The comparison `time >= ...` filters out NULL times, which ORDER BY would put first.
   return "WITH all_times AS NOT MATERIALIZED (SELECT time FROM " + text.substr(split) + ") " +
          text.substr(0, split) +

@@ -5,13 +5,13 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <charconv>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <cstdlib>
 #include <cstring>
 
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
 
 namespace dunlin {
@@ -21,13 +21,6 @@ namespace {
 std::string_view environment(const char* name) {
   const char* value = std::getenv(name);
   return value == nullptr ? std::string_view() : std::string_view(value);
-}
-
-std::optional<std::int64_t> number(std::string_view text) {
-  std::int64_t value = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
-  return value;
 }
 
 }  // namespace
@@ -43,10 +36,10 @@ Result<void> ServiceManager::reboot() const {
 }
 
 std::optional<Duration> ServiceManager::watchdog_interval() {
-  const auto microseconds = number(environment("WATCHDOG_USEC"));
+  const auto microseconds = number_from<std::int64_t>(environment("WATCHDOG_USEC"));
   if (!microseconds || *microseconds <= 0) return std::nullopt;
   const std::string_view pid = environment("WATCHDOG_PID");
-  if (!pid.empty() && number(pid) != getpid()) return std::nullopt;
+  if (!pid.empty() && number_from<std::int64_t>(pid) != getpid()) return std::nullopt;
   return Duration(*microseconds);
 }
 

@@ -1,5 +1,6 @@
 #include <algorithm>
 
+#include "common/base/text.h"
 #include "common/storage/sqlite.h"
 #include "common/table/definition.h"
 
@@ -18,12 +19,6 @@ constexpr std::string_view kLaterTypeWords =
 
 Error cannot_merge(std::string reason) {
   return {Errc::invalid_argument, std::move(reason)};
-}
-
-std::string lower(std::string_view text) {
-  std::string out(text);
-  for (char& c : out) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c + ('a' - 'A')) : c;
-  return out;
 }
 
 struct Word {

@@ -14,11 +14,6 @@ namespace {
 constexpr char kChannelsCapability[] = "channels/";
 constexpr std::size_t kCapabilityBytesMax = 128;
 
-std::string second_of(UtcMicros time) {
-  const std::string text = utc_text(time);
-  return text.substr(0, text.find('.')) + "Z";
-}
-
 std::string sentence_of(const Subject& subject, const manage::Alert& alert, std::int64_t untold) {
   const manage::Episode& episode = alert.episode;
   const std::string what = subject.rule + " on " + subject.device + ": " + alert.condition + ".";
@@ -26,8 +21,8 @@ std::string sentence_of(const Subject& subject, const manage::Alert& alert, std:
                      : alert.state == "ok"
                          ? "OK " + what + " All is well again."
                          : "WITHDRAWN " + what + " The rule changed or no longer applies.";
-  if (episode.began != 0) text += " It began at " + second_of(episode.began) + ".";
-  if (episode.ended != 0) text += " It ended at " + second_of(episode.ended) + ".";
+  if (episode.began != 0) text += " It began at " + utc_second_text(episode.began) + ".";
+  if (episode.ended != 0) text += " It ended at " + utc_second_text(episode.ended) + ".";
   if (!alert.value.empty()) text += " The value is " + alert.value + ".";
   if (untold > 0) text += " Earlier episodes without a message: " + std::to_string(untold) + ".";
   return query::printable(text);

@@ -1,9 +1,9 @@
 // The engine PostgreSQL (common/doc/sinks.md). Rows and cursors change in one transaction.
 #include <algorithm>
-#include <charconv>
 #include <sstream>
 
 #include "common/base/host_port.h"
+#include "common/base/text.h"
 #include "common/query/format_table.h"
 #include "common/security/private_file.h"
 #include "common/storage/row_values.h"
@@ -48,20 +48,14 @@ std::string pg_values(const Entries& entries) {
   return values;
 }
 
-template <typename Number>
-bool parse_whole(std::string_view text, Number& out, int base = 10) {
-  const auto [end, failed] = std::from_chars(text.data(), text.data() + text.size(), out, base);
-  return failed == std::errc() && end == text.data() + text.size();
-}
-
 // Reads the columns node, epoch and track at the start of a row.
 Result<LogId> log_of_row(const std::vector<std::string>& row) {
   const Result<NodeId> node = NodeId::from_string(row.at(0));
-  Epoch epoch;
-  std::int64_t track = 0;
-  if (!node.ok() || !parse_whole(row.at(1), epoch.value, 16) || !parse_whole(row.at(2), track))
+  const auto epoch = number_from<std::uint64_t>(row.at(1), 16);
+  const auto track = number_from<std::int64_t>(row.at(2));
+  if (!node.ok() || !epoch || !track)
     return {Errc::corrupt, "PostgreSQL has a row with an invalid node, epoch or track"};
-  return LogId{*node, epoch, {storage::loaded(track)}};
+  return LogId{*node, {*epoch}, {storage::loaded(*track)}};
 }
 
 class Postgres final : public Engine {
@@ -133,10 +127,9 @@ Result<Engine::Beat> Postgres::beat(bool behind) {
                self + ", 1, now(), " + pg_literal(user_.filter) + (behind ? ", true" : ", false") +
                ") ON CONFLICT (id) DO UPDATE SET (beats, seen, filter, behind) ="
                " (f.beats + 1, now(), excluded.filter, excluded.behind) RETURNING beats"));
-  std::int64_t beats = 0;
-  if (counted.empty() || !parse_whole(counted[0].at(0), beats))
-    return {Errc::corrupt, "PostgreSQL did not count the sink's beat"};
-  beat.rewound = beats_ && beats != *beats_ + 1;
+  const auto beats = number_from<std::int64_t>(counted.empty() ? "" : counted[0].at(0));
+  if (!beats) return {Errc::corrupt, "PostgreSQL did not count the sink's beat"};
+  beat.rewound = beats_ && *beats != *beats_ + 1;
   beats_ = beats;
   if (beat.rewound) streams_.clear();
   return beat;
@@ -153,9 +146,9 @@ Result<std::optional<Entries>> Postgres::cursors(const std::vector<LogId>& logs)
   Entries entries;
   for (const auto& row : rows) {
     DUNLIN_ASSIGN(const LogId log, log_of_row(row));
-    Interval part;
-    if (!parse_whole(row.at(3), part.first) || !parse_whole(row.at(4), part.last) ||
-        part.first < 1 || part.first > part.last || part.last > kSeqMax)
+    const Interval part{number_from<Seq>(row.at(3)).value_or(0),
+                        number_from<Seq>(row.at(4)).value_or(0)};
+    if (part.first < 1 || part.first > part.last || part.last > kSeqMax)
       return {Errc::corrupt,
               "the table dunlin_cursors has an invalid range for " + log.to_string()};
     entries[log].insert(part);

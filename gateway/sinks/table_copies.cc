@@ -1,5 +1,6 @@
 #include "gateway/sinks/table_copies.h"
 
+#include "common/base/text.h"
 #include "common/storage/sqlite.h"
 
 namespace dunlin::gateway {
@@ -27,12 +28,6 @@ SqlValue value_at(const storage::Statement& select, int column) {
     default:
       return {};
   }
-}
-
-std::string sqlite_name(const std::string& name) {
-  std::string out = "\"";
-  for (const char c : name) out.append(c == '"' ? 2 : 1, c);
-  return out + '"';
 }
 
 }  // namespace
@@ -85,7 +80,7 @@ Result<TableCopy> TableCopies::read(const std::string& table) const {
         {std::string(columns.text(0)), type_of_declared(columns.text(1)), columns.integer(2) > 0});
   }
   if (copy.columns.empty()) return copy;
-  DUNLIN_ASSIGN(auto select, db.prepare("SELECT * FROM " + sqlite_name(table)));
+  DUNLIN_ASSIGN(auto select, db.prepare("SELECT * FROM " + double_quoted(table)));
   for (std::size_t bytes = 0; bytes <= kCopyBytesMax;) {
     DUNLIN_ASSIGN(const bool more, select.step());
     if (!more) return copy;

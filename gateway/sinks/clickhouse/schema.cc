@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cctype>
 
+#include "common/base/text.h"
 #include "common/telemetry/log.h"
 #include "gateway/sinks/batch.h"
 
@@ -121,10 +122,8 @@ std::string safe_column(std::string plain) {
   constexpr std::string_view kWords[] = {"null", "nan",  "inf",  "infinity", "true",     "false",
                                          "not",  "case", "cast", "interval", "distinct", "all",
                                          "top",  "from", "with", "select",   "extract"};
-  std::string lower = plain;
-  for (char& c : lower) c = static_cast<char>(std::tolower(c));
-  const bool safe =
-      std::isalpha(plain.front()) != 0 && std::ranges::find(kWords, lower) == std::end(kWords);
+  const bool safe = std::isalpha(plain.front()) != 0 &&
+                    std::ranges::find(kWords, lower(plain)) == std::end(kWords);
   return safe ? plain : "field__" + plain + "__";
 }
 

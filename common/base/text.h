@@ -1,0 +1,37 @@
+#pragma once
+
+#include <charconv>
+#include <concepts>
+#include <optional>
+#include <string>
+#include <string_view>
+
+namespace dunlin {
+
+// Converts ASCII letters to lower case, whatever the locale.
+std::string lower(std::string_view text);
+
+// Puts a text in double quotes and doubles those within it, as SQL names and CSV cells need.
+std::string double_quoted(std::string_view text);
+
+// Returns a text such as "1 device" or "3 devices". Pass `plural` unless it just adds an "s".
+template <std::integral Number>
+std::string count_of(Number number, const std::string& thing, const std::string& plural = "") {
+  return std::to_string(number) + " " +
+         (number == 1      ? thing
+          : plural.empty() ? thing + "s"
+                           : plural);
+}
+
+// Parses a number. Returns nothing if the text has anything else, or if the number does not fit.
+// An integer may have a base other than 10.
+template <typename Number>
+std::optional<Number> number_from(std::string_view text, auto... base) {
+  Number value{};
+  const char* const end = text.data() + text.size();
+  const auto [rest, error] = std::from_chars(text.data(), end, value, base...);
+  if (error != std::errc() || rest != end) return std::nullopt;
+  return value;
+}
+
+}  // namespace dunlin
