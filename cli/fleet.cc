@@ -15,6 +15,7 @@
 #include "cli/answer.h"
 #include "cli/broker.h"
 #include "cli/broker_files.h"
+#include "common/base/files.h"
 #include "common/base/utf8.h"
 #include "common/log/limits.h"
 #include "common/runtime/topics.h"
@@ -46,8 +47,7 @@ Result<std::string> read_file(const std::string& path) {
 // free. Returns `not_found` when the folder does not exist.
 Result<FileDescriptor> lock_folder(const std::string& folder) {
   FileDescriptor lock(::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (lock.get() < 0)
-    return {errno == ENOENT ? Errc::not_found : Errc::io, folder + ": " + std::strerror(errno)};
+  if (lock.get() < 0) return os_error(folder);
   while (::flock(lock.get(), LOCK_EX) != 0) {
     if (errno != EINTR) return {Errc::io, "locking " + folder + ": " + std::strerror(errno)};
   }

@@ -105,9 +105,7 @@ class Replay {
       wait_for(stop_, kLookEvery);
       return true;
     }
-    if (file.get() < 0) {
-      return Error{errno == ENOENT ? Errc::not_found : Errc::io, path + ": " + last_os_error()};
-    }
+    if (file.get() < 0) return os_error(path);
     LineSplitter lines(kCsvLineBytesMax);
     path_ = path;
     pass_ = pass;

@@ -23,11 +23,6 @@ constexpr std::size_t kPiecesWaitingMax = 8;
 constexpr int kDamagedMax = 3;
 constexpr char kProgressFile[] = "/progress";
 
-std::string variable(const char* name) {
-  const char* const value = std::getenv(name);
-  return value == nullptr ? "" : value;
-}
-
 std::string text_or_nothing(const std::string& path) {
   Result<std::string> text = read_small_file(path);
   return text.ok() ? *std::move(text) : "";
@@ -37,8 +32,8 @@ std::string text_or_nothing(const std::string& path) {
 
 Updates::Updates(Device& device)
     : device_(device),
-      updater_(variable("DUNLIN_UPDATER")),
-      status_file_(variable("DUNLIN_UPDATE_STATUS")),
+      updater_(environment_variable("DUNLIN_UPDATER")),
+      status_file_(environment_variable("DUNLIN_UPDATE_STATUS")),
       blobs_(device.file(update::kDownloadFolder)) {
   manage::Settings lines = manage::settings_from(text_or_nothing(blobs_.folder() + kProgressFile));
   progress_ = {lines["rollout"],

@@ -19,7 +19,7 @@ FolderSlots::FolderSlots(const Paths& paths)
 
 Result<FileDescriptor> FolderSlots::lock() const {
   FileDescriptor folder(::open(top_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (folder.get() < 0 || ::flock(folder.get(), LOCK_EX) != 0) return update::os_error(top_);
+  if (folder.get() < 0 || ::flock(folder.get(), LOCK_EX) != 0) return os_error(top_);
   return folder;
 }
 
@@ -50,11 +50,11 @@ Result<void> FolderSlots::write(const update::Release::File& file, ByteView cont
   std::error_code reported_below;
   std::filesystem::create_directories(path.parent_path(), reported_below);
   DUNLIN_TRY(update::overwrite(path, content));
-  if (::chmod(path.c_str(), file.executable ? 0755 : 0644) != 0) return update::os_error(path);
+  if (::chmod(path.c_str(), file.executable ? 0755 : 0644) != 0) return os_error(path);
   if (file.name != update::kManifestFile) return {};
   // The manifest is the last file. One call now makes all folders and modes durable.
   const FileDescriptor last(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-  if (last.get() < 0 || ::syncfs(last.get()) != 0) return update::os_error(path);
+  if (last.get() < 0 || ::syncfs(last.get()) != 0) return os_error(path);
   return {};
 }
 
@@ -62,8 +62,8 @@ Result<void> FolderSlots::choose(const std::string& slot) {
   const std::string link = top_ + "/current", next = link + ".new";
   (void)::unlink(next.c_str());
   if (::symlink(slot.c_str(), next.c_str()) != 0 || ::rename(next.c_str(), link.c_str()) != 0)
-    return update::os_error(link);
-  return update::sync_folder(top_);
+    return os_error(link);
+  return sync_folder(top_);
 }
 
 update::Status FolderSlots::status() const {

@@ -40,7 +40,7 @@ Result<void> remove_files(const std::string& folder, Unwanted unwanted) {
     if (!failed) each.increment(failed);
   }
   if (failed) return {Errc::io, folder + ": " + failed.message()};
-  return update::sync_folder(folder);
+  return sync_folder(folder);
 }
 
 }  // namespace
@@ -108,7 +108,7 @@ Result<void> ImageSlots::prepare(const update::Release& release) {
 
 Result<void> ImageSlots::write(const update::Release::File& file, ByteView content) {
   DUNLIN_TRY(update::overwrite(path(other(), file.name), content));
-  return update::sync_folder(boot(other()));
+  return sync_folder(boot(other()));
 }
 
 Result<BootFiles> ImageSlots::boot_files(const std::string& slot) const {
@@ -123,7 +123,7 @@ Result<void> ImageSlots::write_texts(const BootFiles::Texts& texts) const {
     const std::uintmax_t size = fs::file_size(boot(name), missing);
     if (!missing && size > text.size()) text.resize(static_cast<std::size_t>(size), '\n');
     DUNLIN_TRY(update::overwrite(boot(name), as_bytes(text)));
-    DUNLIN_TRY(update::sync_folder(fs::path(boot(name)).parent_path()));
+    DUNLIN_TRY(sync_folder(fs::path(boot(name)).parent_path()));
   }
   return {};
 }

@@ -27,7 +27,7 @@ Result<void> on_image(const std::string& verb) {
     ::sync();
     ::syscall(SYS_reboot, LINUX_REBOOT_MAGIC1, LINUX_REBOOT_MAGIC2, LINUX_REBOOT_CMD_RESTART2,
               "0 tryboot");
-    return update::os_error("reboot");
+    return os_error("reboot");
   }
   DUNLIN_ASSIGN(ImageSlots slots, ImageSlots::open());
   Installer installer(slots, kVersion, "/data/agent");

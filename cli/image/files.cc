@@ -12,6 +12,7 @@
 #include <iterator>
 #include <vector>
 
+#include "common/base/files.h"
 #include "common/base/sha256.h"
 #include "dunlin/bytes.h"
 
@@ -23,18 +24,14 @@ namespace fs = std::filesystem;
 
 constexpr std::size_t kBlock = 1 << 20;
 
-Error io(const std::string& path) {
-  return {errno == ENOENT ? Errc::not_found : Errc::io, path + ": " + std::strerror(errno)};
-}
-
 }  // namespace
 
 Result<std::string> read_file(const std::string& path) {
   errno = 0;
   std::ifstream in(path, std::ios::binary);
-  if (!in) return io(path);
+  if (!in) return os_error(path);
   std::string content((std::istreambuf_iterator<char>(in)), std::istreambuf_iterator<char>());
-  if (in.bad()) return io(path);
+  if (in.bad()) return os_error(path);
   return content;
 }
 
@@ -50,7 +47,7 @@ Result<void> write_file(const std::string& path, std::string_view content, unsig
   std::ofstream out(path, std::ios::binary | std::ios::trunc);
   out.write(content.data(), static_cast<std::streamsize>(content.size()));
   out.close();
-  if (!out || ::chmod(path.c_str(), mode) != 0) return io(path);
+  if (!out || ::chmod(path.c_str(), mode) != 0) return os_error(path);
   return {};
 }
 
@@ -61,7 +58,7 @@ Result<void> copy_file(const std::string& from, const std::string& to, unsigned 
 
 Result<std::uint64_t> size_of(const std::string& path) {
   struct stat status {};
-  if (::stat(path.c_str(), &status) != 0) return io(path);
+  if (::stat(path.c_str(), &status) != 0) return os_error(path);
   return static_cast<std::uint64_t>(status.st_size);
 }
 
@@ -73,7 +70,7 @@ Result<std::string> read_file(const std::string& path, Extent extent) {
   std::string content(static_cast<std::size_t>(extent.size), '\0');
   std::ifstream in(path, std::ios::binary);
   in.seekg(static_cast<std::streamoff>(extent.offset));
-  if (!in.read(content.data(), static_cast<std::streamsize>(content.size()))) return io(path);
+  if (!in.read(content.data(), static_cast<std::streamsize>(content.size()))) return os_error(path);
   return content;
 }
 
@@ -90,8 +87,8 @@ Result<std::string> hash_of(const std::string& path) {
 Result<void> write_into(const std::string& path, std::uint64_t offset, const std::string& from) {
   std::ifstream in(from, std::ios::binary);
   std::fstream out(path, std::ios::binary | std::ios::in | std::ios::out);
-  if (!in) return io(from);
-  if (!out) return io(path);
+  if (!in) return os_error(from);
+  if (!out) return os_error(path);
   std::vector<char> block(kBlock);
   for (std::uint64_t at = offset; in; at += block.size()) {
     in.read(block.data(), static_cast<std::streamsize>(block.size()));
@@ -101,13 +98,13 @@ Result<void> write_into(const std::string& path, std::uint64_t offset, const std
     out.write(block.data(), in.gcount());
   }
   out.close();
-  if (!out) return io(path);
+  if (!out) return os_error(path);
   return {};
 }
 
 Result<WorkFolder> WorkFolder::make() {
   std::string name = (fs::temp_directory_path() / "dunlin-image-XXXXXX").string();
-  if (::mkdtemp(name.data()) == nullptr) return io(name);
+  if (::mkdtemp(name.data()) == nullptr) return os_error(name);
   return WorkFolder(name);
 }
 

@@ -6,6 +6,7 @@
 #include <cerrno>
 
 #include "cli/node/contexts.h"
+#include "common/base/files.h"
 #include "common/base/host_port.h"
 #include "common/runtime/local_socket.h"
 #include "common/runtime/node_config.h"
@@ -20,14 +21,9 @@ bool may_exist(const std::string& path) {
   return ::access(path.c_str(), F_OK) == 0 || errno == EACCES;
 }
 
-std::string variable(const char* name) {
-  const char* const value = std::getenv(name);
-  return value == nullptr ? "" : value;
-}
-
 Result<std::vector<Target>> at_url(const std::string& given) {
   DUNLIN_ASSIGN(const std::string url, checked_url(given));
-  Target target{url, variable("DUNLIN_CREDENTIALS")};
+  Target target{url, environment_variable("DUNLIN_CREDENTIALS")};
   DUNLIN_ASSIGN(const Contexts contexts, Contexts::load());
   for (const auto& [name, stored] : contexts.all) {
     if (stored.url == url && target.credentials.empty()) target.credentials = stored.credentials;
@@ -102,8 +98,8 @@ Result<std::vector<Target>> find_targets(const TargetOptions& options, std::opti
     DUNLIN_ASSIGN(const std::string data_dir, runtime::data_dir_of(options.config));
     return std::vector{Target{.data_dir = data_dir, .config = options.config}};
   }
-  const TargetOptions environment{.url = variable("DUNLIN_URL"),
-                                  .data_dir = variable("DUNLIN_DIR")};
+  const TargetOptions environment{.url = environment_variable("DUNLIN_URL"),
+                                  .data_dir = environment_variable("DUNLIN_DIR")};
   if (options.context.empty() && !(environment.url + environment.data_dir).empty())
     return find_targets(environment, only);
   DUNLIN_ASSIGN(const Contexts contexts, Contexts::load());

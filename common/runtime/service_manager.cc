@@ -11,34 +11,27 @@
 #include <cstdlib>
 #include <cstring>
 
+#include "common/base/file_descriptor.h"
+#include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 
 namespace dunlin {
 
-namespace {
-
-std::string_view environment(const char* name) {
-  const char* value = std::getenv(name);
-  return value == nullptr ? std::string_view() : std::string_view(value);
-}
-
-}  // namespace
-
 ServiceManager ServiceManager::from_environment() {
-  return ServiceManager(std::string(environment("NOTIFY_SOCKET")));
+  return ServiceManager(environment_variable("NOTIFY_SOCKET"));
 }
 
 Result<void> ServiceManager::reboot() const {
-  if (environment("DUNLIN_SUPERVISED") == "1") return notify("X_DUNLIN_REBOOT=1");
+  if (environment_variable("DUNLIN_SUPERVISED") == "1") return notify("X_DUNLIN_REBOOT=1");
   return {Errc::unsupported,
           "this agent may not reboot its machine; add a [[program]] named reboot to agent.toml"};
 }
 
 std::optional<Duration> ServiceManager::watchdog_interval() {
-  const auto microseconds = number_from<std::int64_t>(environment("WATCHDOG_USEC"));
+  const auto microseconds = number_from<std::int64_t>(environment_variable("WATCHDOG_USEC"));
   if (!microseconds || *microseconds <= 0) return std::nullopt;
-  const std::string_view pid = environment("WATCHDOG_PID");
+  const std::string pid = environment_variable("WATCHDOG_PID");
   if (!pid.empty() && number_from<std::int64_t>(pid) != getpid()) return std::nullopt;
   return Duration(*microseconds);
 }
@@ -63,15 +56,13 @@ Result<void> ServiceManager::notify(std::string_view state) const {
   std::memcpy(to.sun_path, address_.data(), address_.size());
   if (address_[0] == '@') to.sun_path[0] = '\0';
 
-  const int fd = ::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-  if (fd < 0) return {Errc::io, "socket: " + std::string(std::strerror(errno))};
+  const FileDescriptor fd(::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+  if (fd.get() < 0) return {Errc::io, "socket: " + last_os_error()};
   const auto length = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + address_.size());
   // Send without blocking, so that an unresponsive service manager cannot hang the program.
-  const ssize_t sent = ::sendto(fd, state.data(), state.size(), MSG_NOSIGNAL | MSG_DONTWAIT,
+  const ssize_t sent = ::sendto(fd.get(), state.data(), state.size(), MSG_NOSIGNAL | MSG_DONTWAIT,
                                 reinterpret_cast<const sockaddr*>(&to), length);
-  const int error = errno;
-  ::close(fd);
-  if (sent < 0) return {Errc::io, "notify " + address_ + ": " + std::strerror(error)};
+  if (sent < 0) return {Errc::io, "notify " + address_ + ": " + last_os_error()};
   return {};
 }
 

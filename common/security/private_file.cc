@@ -9,6 +9,7 @@
 #include <cstring>
 
 #include "common/base/file_descriptor.h"
+#include "common/base/files.h"
 
 namespace dunlin::security {
 
@@ -24,14 +25,6 @@ Result<void> fill(const FileDescriptor& fd, std::string_view text, const std::st
   if (::write(fd.get(), text.data(), text.size()) != static_cast<ssize_t>(text.size()) ||
       ::fsync(fd.get()) != 0)
     return io_error("cannot write", path);
-  return {};
-}
-
-Result<void> flush_folder_of(const std::string& path) {
-  const std::size_t slash = path.find_last_of('/');
-  const std::string folder = slash == std::string::npos ? "." : path.substr(0, slash + 1);
-  const FileDescriptor dir(::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (dir.get() < 0 || ::fsync(dir.get()) != 0) return io_error("cannot flush", folder);
   return {};
 }
 
@@ -73,7 +66,7 @@ Result<void> write_private_file(const std::string& path, std::string_view text) 
   if (fd.get() < 0) return io_error("cannot create", fresh);
   DUNLIN_TRY(fill(fd, text, fresh));
   if (::rename(fresh.c_str(), path.c_str()) != 0) return io_error("cannot rename to", path);
-  return flush_folder_of(path);
+  return sync_folder_of(path);
 }
 
 Result<void> create_private_file(const std::string& path, std::string_view text) {
@@ -85,7 +78,7 @@ Result<void> create_private_file(const std::string& path, std::string_view text)
     done = errno == EEXIST ? Error{Errc::exists, path} : io_error("cannot create", path);
   ::unlink(fresh.c_str());
   DUNLIN_TRY(done);
-  return flush_folder_of(path);
+  return sync_folder_of(path);
 }
 
 }  // namespace dunlin::security

@@ -10,6 +10,7 @@
 #include <fstream>
 #include <tuple>
 
+#include "common/base/files.h"
 #include "common/base/stop_event.h"
 #include "common/base/wall_clock.h"
 #include "common/storage/log_store.h"
@@ -124,17 +125,6 @@ Result<void> check(Connection& db, bool whole) {
   return {Errc::corrupt, verdict};
 }
 
-// Makes renames in the folder of `path` durable.
-Result<void> sync_folder(const std::string& path) {
-  const std::string folder = std::filesystem::absolute(path).parent_path();
-  const int fd = ::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  const bool synced = fd >= 0 && ::fsync(fd) == 0;
-  const int error = errno;
-  if (fd >= 0) ::close(fd);
-  if (!synced) return {Errc::io, "cannot sync " + folder + ": " + std::strerror(error)};
-  return {};
-}
-
 Result<void> rename_file(const std::string& from, const std::string& to) {
   if (::rename(from.c_str(), to.c_str()) == 0) return {};
   return {Errc::io, "cannot rename " + from + ": " + std::strerror(errno)};
@@ -149,9 +139,9 @@ void remove_database(const std::string& path) {
 // that the next start can finish the swap after a crash.
 Result<std::string> swap_in_salvaged(const std::string& path) {
   DUNLIN_ASSIGN(const std::string target, set_aside(path));
-  DUNLIN_TRY(sync_folder(path));
+  DUNLIN_TRY(sync_folder_of(path));
   DUNLIN_TRY(rename_file(path + ".salvaged", path));
-  DUNLIN_TRY(sync_folder(path));
+  DUNLIN_TRY(sync_folder_of(path));
   return target;
 }
 

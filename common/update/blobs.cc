@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "common/base/file_descriptor.h"
+#include "common/base/files.h"
 #include "common/base/wall_clock.h"
 
 namespace dunlin::update {

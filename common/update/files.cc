@@ -32,13 +32,6 @@ std::vector<std::size_t> differing_blocks(int fd, ByteView content) {
 
 }  // namespace
 
-Error os_error(const std::string& path) {
-  const Errc code = errno == ENOENT   ? Errc::not_found
-                    : errno == ENOSPC ? Errc::storage_full
-                                      : Errc::io;
-  return {code, path + ": " + last_os_error()};
-}
-
 Result<MappedFile> MappedFile::open(const std::string& path, std::optional<std::size_t> size) {
   const FileDescriptor fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
   const off_t end = fd.get() < 0 ? -1 : ::lseek(fd.get(), 0, SEEK_END);
@@ -72,7 +65,7 @@ Result<void> replace_file(const std::string& path, std::string_view text) {
   const std::string next = path + ".new";
   DUNLIN_TRY(overwrite(next, as_bytes(text)));
   if (::rename(next.c_str(), path.c_str()) != 0) return os_error(path);
-  return sync_folder(path.substr(0, path.rfind('/') + 1) + ".");
+  return sync_folder_of(path);
 }
 
 Result<void> overwrite(const std::string& path, ByteView content) {
@@ -97,12 +90,6 @@ Result<void> overwrite(const std::string& path, ByteView content) {
   (void)::posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
   if (differing_blocks(fd, content).empty()) return {};
   return {Errc::io, path + " does not read back as it was written; the disk may be worn out"};
-}
-
-Result<void> sync_folder(const std::string& path) {
-  const FileDescriptor fd(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (fd.get() < 0 || ::fsync(fd.get()) != 0) return os_error(path);
-  return {};
 }
 
 }  // namespace dunlin::update

@@ -10,9 +10,6 @@ namespace dunlin::update {
 
 // All functions of this file return `not_found`, `storage_full` or `io`, and name the path.
 
-// Returns the error for the present errno.
-Error os_error(const std::string& path);
-
 // A file or partition, mapped into memory for reading. Nobody may shorten the file meanwhile.
 class MappedFile {
  public:
@@ -40,7 +37,5 @@ Result<void> replace_file(const std::string& path, std::string_view text);
 // blocks that have the right content. This spares the flash, and leaves the tables of a FAT file
 // system alone unless the size changes.
 Result<void> overwrite(const std::string& path, ByteView content);
-// Waits until the entries of a folder are on the disk.
-Result<void> sync_folder(const std::string& path);
 
 }  // namespace dunlin::update

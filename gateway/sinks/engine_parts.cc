@@ -6,8 +6,8 @@
 #include <charconv>
 
 #include "common/base/file_descriptor.h"
+#include "common/base/files.h"
 #include "common/query/format_table.h"
-#include "common/update/files.h"
 
 namespace dunlin::gateway {
 
@@ -59,7 +59,7 @@ Entries only_logs(Entries entries, const std::vector<LogId>& logs) {
 Result<void> write_note(const std::string& path, std::string_view text) {
   const FileDescriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0666));
   if (file.get() < 0 || ::write(file.get(), text.data(), text.size()) != std::ssize(text))
-    return update::os_error(path);
+    return os_error(path);
   return {};
 }
 

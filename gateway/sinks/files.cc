@@ -12,6 +12,7 @@
 #include <thread>
 
 #include "common/base/file_descriptor.h"
+#include "common/base/files.h"
 #include "common/base/wall_clock.h"
 #include "common/query/aggregate.h"
 #include "common/query/export_format.h"
@@ -75,37 +76,37 @@ std::string day_name(std::optional<UtcMicros> time, UtcMicros now) {
 Result<void> make_folder(const std::filesystem::path& path) {
   if (::access(path.c_str(), F_OK) == 0) return {};
   if (path.has_parent_path()) DUNLIN_TRY(make_folder(path.parent_path()));
-  if (::mkdir(path.c_str(), 0777) != 0 && errno != EEXIST) return update::os_error(path);
-  return update::sync_folder(path / "..");
+  if (::mkdir(path.c_str(), 0777) != 0 && errno != EEXIST) return os_error(path);
+  return sync_folder(path / "..");
 }
 
 Result<void> append_to_file(const std::filesystem::path& path, std::string_view bytes) {
   DUNLIN_TRY(make_folder(path.parent_path()));
   const FileDescriptor file(
       ::open(path.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0666));
-  if (file.get() < 0) return update::os_error(path);
+  if (file.get() < 0) return os_error(path);
   const off_t size = ::lseek(file.get(), 0, SEEK_END);
   // With the space reserved, a full disk cannot leave half of the bytes for a reader to find.
   if (::fallocate(file.get(), FALLOC_FL_KEEP_SIZE, size, static_cast<off_t>(bytes.size())) != 0 &&
       errno == ENOSPC)
-    return update::os_error(path);
+    return os_error(path);
   while (!bytes.empty()) {
     const ssize_t written = ::write(file.get(), bytes.data(), bytes.size());
-    if (written <= 0) return update::os_error(path);
+    if (written <= 0) return os_error(path);
     bytes.remove_prefix(static_cast<std::size_t>(written));
   }
-  if (::fdatasync(file.get()) != 0) return update::os_error(path);
-  return size == 0 ? update::sync_folder(path.parent_path()) : Result<void>();
+  if (::fdatasync(file.get()) != 0) return os_error(path);
+  return size == 0 ? sync_folder(path.parent_path()) : Result<void>();
 }
 
 // Cuts a file back to `size` bytes, or removes it if that is 0.
 Result<void> cut_file(const std::filesystem::path& path, off_t size) {
   const FileDescriptor file(::open(path.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW));
-  if (file.get() < 0) return errno == ENOENT ? Result<void>() : update::os_error(path);
+  if (file.get() < 0) return errno == ENOENT ? Result<void>() : os_error(path);
   if (::lseek(file.get(), 0, SEEK_END) < size) return {};
   if (::ftruncate(file.get(), size) != 0 || ::fsync(file.get()) != 0 ||
       (size == 0 && ::unlink(path.c_str()) != 0))
-    return update::os_error(path);
+    return os_error(path);
   return {};
 }
 
@@ -212,7 +213,7 @@ class Files final : public Engine {
     FileDescriptor file(::open((own_ + "lock").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0666));
     const Instant deadline = steady_now() + options_.timeout;
     while (file.get() < 0 || ::flock(file.get(), LOCK_EX | LOCK_NB) != 0) {
-      if (file.get() < 0 || errno != EWOULDBLOCK) return update::os_error(own_ + "lock");
+      if (file.get() < 0 || errno != EWOULDBLOCK) return os_error(own_ + "lock");
       if (user_.stop.stop_requested() || steady_now() > deadline)
         return {Errc::timeout, "another program holds " + own_ + "lock"};
       std::this_thread::sleep_for(std::chrono::milliseconds(10));
@@ -234,7 +235,7 @@ class Files final : public Engine {
       if (name.starts_with("stream_") && name.find("..") == name.npos)
         DUNLIN_TRY(cut_file(folder_ + name, size));
     }
-    if (::unlink((own_ + "pending").c_str()) != 0) return update::os_error(own_ + "pending");
+    if (::unlink((own_ + "pending").c_str()) != 0) return os_error(own_ + "pending");
     return journal;
   }
 
