@@ -41,13 +41,10 @@ union Address {
 };
 
 std::optional<Address> parse_address(std::string_view url) {
-  constexpr std::string_view kScheme = "udp://";
-  if (!url.starts_with(kScheme)) return {};
-  url.remove_prefix(kScheme.size());
-  const std::optional<HostPort> at = HostPort::parse(url);
+  const std::optional<HostPort> at = HostPort::parse_url(url, "udp://");
   if (!at || at->port.value_or(0) == 0) return {};
   Address address{};
-  if (url.starts_with('[')) {
+  if (url.starts_with("udp://[")) {
     address.v6.sin6_family = AF_INET6;
     address.v6.sin6_port = htons(*at->port);
     if (inet_pton(AF_INET6, at->host.c_str(), &address.v6.sin6_addr) != 1) return {};

@@ -29,9 +29,7 @@ constexpr std::chrono::microseconds kPauseMax = std::chrono::minutes(1);
 constexpr std::uint16_t kPort = 502;  // default port of Modbus TCP
 
 std::optional<HostPort> parse_url(std::string_view url) {
-  constexpr std::string_view kScheme = "tcp://";
-  if (!url.starts_with(kScheme)) return std::nullopt;
-  std::optional<HostPort> at = HostPort::parse(url.substr(kScheme.size()));
+  std::optional<HostPort> at = HostPort::parse_url(url, "tcp://");
   if (!at || at->host.empty() || at->port == 0) return std::nullopt;
   at->port = at->port.value_or(kPort);
   return at;

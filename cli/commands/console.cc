@@ -2,6 +2,7 @@
 #include <memory>
 
 #include "cli/commands/node_command.h"
+#include "common/base/host_port.h"
 #include "common/config/table.h"
 
 namespace dunlin::cli {
@@ -16,7 +17,9 @@ struct ConsoleOptions {
 std::string local_address(const Target& node) {
   auto document = config::Document::load({node.config, config::process_environment()});
   const std::string listen = document.ok() ? document->root().table("http").text("listen") : "";
-  if (listen.starts_with("0.0.0.0:")) return "127.0.0.1" + listen.substr(listen.find(':'));
+  const std::optional<HostPort> at = HostPort::parse(listen);
+  if (at && at->port && (at->host == "0.0.0.0" || at->host == "::"))
+    return (at->host == "::" ? "[::1]:" : "127.0.0.1:") + std::to_string(*at->port);
   return listen.empty() ? "127.0.0.1:7380" : listen;
 }
 

@@ -5,8 +5,8 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/node/client.h"
+#include "common/base/host_port.h"
 #include "common/log/limits.h"
-#include "common/transport/mqtt/broker_url.h"
 
 namespace dunlin::cli {
 
@@ -34,9 +34,8 @@ Result<Revoke::End> end_of(const json& log) {
 }  // namespace
 
 Result<std::vector<Revoke::End>> ends_of(const Target& gateway, const NodeId& node) {
-  constexpr std::string_view kPlain = "http://";
   const std::string& url = gateway.url;
-  const bool loopback = url.starts_with(kPlain) && is_loopback_address(url.substr(kPlain.size()));
+  const bool loopback = HostPort::parse_url(url, "http://").value_or(HostPort()).is_loopback();
   if (!url.empty() && !url.starts_with("https://") && !loopback)
     return {Errc::invalid_argument, url + ": use HTTPS, or a gateway on this machine"};
   DUNLIN_ASSIGN(const auto client, NodeClient::open(gateway));

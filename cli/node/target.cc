@@ -86,8 +86,7 @@ std::string default_fleet_folder() {
 
 Result<std::string> checked_url(std::string url) {
   if (url.ends_with('/')) url.pop_back();
-  const bool web = url.starts_with("http://") || url.starts_with("https://");
-  if (web && HostPort::parse(url.substr(url.find("//") + 2))) return url;
+  if (HostPort::parse_url(url, "http://") || HostPort::parse_url(url, "https://")) return url;
   return {Errc::invalid_argument, url + ": use http://HOST:PORT or https://HOST:PORT"};
 }
 

@@ -1,7 +1,8 @@
 #include "common/base/host_port.h"
 
 #include <algorithm>
-#include <charconv>
+
+#include "common/base/text.h"
 
 namespace dunlin {
 
@@ -18,12 +19,17 @@ std::optional<HostPort> HostPort::parse(std::string_view text) {
   }
   text.remove_prefix(end);
   if (text.empty()) return out;
-  std::uint16_t port = 0;
-  const char* const last = text.data() + text.size();
-  const auto [rest, error] = std::from_chars(text.data() + 1, last, port);
-  if (text.front() != ':' || error != std::errc() || rest != last) return {};
-  out.port = port;
+  out.port = number_from<std::uint16_t>(text.substr(1));
+  if (text.front() != ':' || !out.port) return {};
   return out;
+}
+
+std::optional<HostPort> HostPort::parse_url(std::string_view text, std::string_view scheme) {
+  if (!text.starts_with(scheme)) return {};
+  text.remove_prefix(scheme.size());
+  const bool printable = std::ranges::all_of(text, [](char c) { return c > ' ' && c < 0x7f; });
+  if (text.empty() || !printable || text.find_first_of("/?#@") != text.npos) return {};
+  return parse(text);
 }
 
 bool HostPort::is_loopback() const {

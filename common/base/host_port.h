@@ -15,6 +15,9 @@ struct HostPort {
 
   // Parses HOST or HOST:PORT. Returns nullopt for any other text.
   static std::optional<HostPort> parse(std::string_view text);
+  // Parses a URL that consists of `scheme`, such as "https://", and HOST or HOST:PORT in printable
+  // ASCII. Returns nullopt for any other text, such as a URL with a path or a password.
+  static std::optional<HostPort> parse_url(std::string_view text, std::string_view scheme);
 
   // Returns whether `host` is a loopback host: localhost, 127.0.0.0/8 or ::1.
   bool is_loopback() const;

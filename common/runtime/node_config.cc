@@ -7,6 +7,7 @@
 #include <set>
 
 #include "common/base/files.h"
+#include "common/base/host_port.h"
 #include "common/log/limits.h"
 #include "common/replication/messages.h"
 #include "common/runtime/broker_access.h"
@@ -347,10 +348,8 @@ NodeConfig read_node_config(config::Table& root, Role role) {
     read_https(root.table("https"), out);
     config::Table enrol = root.table("enrol");
     out.issuer = enrol.text("issuer");
-    constexpr std::string_view kScheme = "http://";
-    const bool http_url = out.issuer.starts_with(kScheme);
     if (!out.issuer.empty() &&
-        !(http_url && is_loopback_address(std::string_view(out.issuer).substr(kScheme.size()))))
+        !HostPort::parse_url(out.issuer, "http://").value_or(HostPort()).is_loopback())
       enrol.mistake("issuer", "should be http://127.0.0.1:PORT, on this machine");
     if (!out.issuer.empty() && out.https_listen.empty())
       enrol.mistake("issuer", "devices enrol over HTTPS; set listen in [https], too");

@@ -3,6 +3,7 @@
 #include <array>
 #include <filesystem>
 
+#include "common/base/host_port.h"
 #include "common/security/private_file.h"
 #include "common/security/token.h"
 #include "dunlin/bytes.h"
@@ -49,7 +50,7 @@ std::string line(std::string_view name, const std::string& value) {
 // Addresses are written as lines above PEM blocks, so they must not contain line breaks or PEM
 // markers.
 Result<void> check_addresses(const Addresses& addresses) {
-  if (!addresses.broker.empty() && !is_url(addresses.broker, "mqtts://"))
+  if (!addresses.broker.empty() && !HostPort::parse_url(addresses.broker, "mqtts://"))
     return {Errc::malformed, "the broker's address must look like mqtts://HOST[:PORT]"};
   if (!addresses.gateway.empty() && !is_gateway_url(addresses.gateway))
     return {Errc::malformed, "the gateway's address must look like https://HOST[:PORT]"};

@@ -8,6 +8,7 @@ extern "C" {  // the header of Mbed TLS 2.28 lacks extern "C"
 #include <algorithm>
 
 #include "common/base/check.h"
+#include "common/base/host_port.h"
 #include "common/security/keys.h"
 
 namespace dunlin::security {
@@ -28,15 +29,8 @@ Result<Bytes> take(std::string_view& text, std::size_t size) {
 
 }  // namespace
 
-bool is_url(std::string_view text, std::string_view scheme) {
-  return text.starts_with(scheme) && text.size() > scheme.size() &&
-         std::all_of(text.begin() + scheme.size(), text.end(), [](char c) {
-           return c > ' ' && c < 0x7f && c != '/' && c != '#' && c != '?';
-         });
-}
-
 bool is_gateway_url(std::string_view text) {
-  return is_url(text, "https://");
+  return HostPort::parse_url(text, "https://").has_value();
 }
 
 Token make_token(std::string gateway, const NodeId& authority) {

@@ -21,9 +21,6 @@ struct Token {
 Token make_token(std::string gateway, const NodeId& authority);
 std::string write_token(const Token& token);
 Result<Token> read_token(std::string_view text);
-// Returns whether `text` is exactly `scheme` (such as "https://") followed by HOST[:PORT] in
-// printable ASCII.
-bool is_url(std::string_view text, std::string_view scheme);
 bool is_gateway_url(std::string_view text);  // https://HOST[:PORT]
 
 // Proves that the sender of a request has the token, without showing the secret: HMAC-SHA-256 of

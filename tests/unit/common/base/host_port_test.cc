@@ -28,5 +28,12 @@ TEST(HostPort, KnowsThisMachineByItsNames) {
   EXPECT_EQ(HostPort{"::1"}.bracketed(), "[::1]");
 }
 
+TEST(HostPort, AUrlHasOnlyItsSchemeAHostAndAPort) {
+  EXPECT_EQ(HostPort::parse_url("https://[::1]:8", "https://").value().host, "::1");
+  for (const char* url : {"http://a", "https://", "https://a/", "https://a:b:c", "https://a:99999",
+                          "https://me@a", "https://a b", "https://a?b", "https://a#b"})
+    EXPECT_FALSE(HostPort::parse_url(url, "https://").has_value()) << url;
+}
+
 }  // namespace
 }  // namespace dunlin
