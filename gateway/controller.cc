@@ -14,12 +14,13 @@ constexpr Duration kLookForReports = std::chrono::milliseconds(100);
 constexpr Duration kLookAtNodes = seconds(2);
 // After a connect, the gateway needs this long to learn of table changes that it has missed.
 constexpr Duration kCatchUpFirst = seconds(1);
-// The gateway waits at most this long for such changes, because their author may be gone.
+// The gateway waits at most this long for missing table changes, because their author may be gone.
 constexpr Duration kCatchUpMax = seconds(60);
 // The gateway repeats a desired state that a connected device does not confirm, with back-off.
 constexpr Duration kConfirmFirst = seconds(5), kConfirmMax = std::chrono::hours(1);
 
-// The gateway can list the devices that have not answered a command this long after its expiry.
+// The gateway keeps a command in its plan for this long after the command has expired, so that it
+// can still list the devices that never answered.
 constexpr UtcMicros kResultsFor = 30 * kUtcDay;
 
 void describe(const replication::NodeStatus& status, manage::Device& device) {
@@ -40,7 +41,8 @@ void describe(const replication::NodeStatus& status, manage::Device& device) {
   }
 }
 
-// Lets each board that replaces others take over their name and their scopes.
+// Marks the devices whose hardware was replaced, and gives their names and scopes to the
+// successors.
 void hand_over(const query::Replacements& replacements, std::map<NodeId, manage::Device>& devices) {
   if (replacements.successors.empty()) return;
   for (auto& [node, device] : devices) {
@@ -133,7 +135,8 @@ void Controller::run(const std::stop_token& stop) {
     const Moment now = runtime::Node::now();
     std::unique_lock view(view_mutex_);
     Result<void> done = [&]() -> Result<void> {
-      // The broker takes only some messages at a time. Go on with them before anything else.
+      // The connection to the broker takes only so many messages at a time. If that has interrupted
+      // publish_all(), resume it without refreshing the view first.
       if (resume_at_ != NodeId() && now.mono < nodes_at_ + kLookAtNodes) return publish_all(now);
       DUNLIN_ASSIGN(const bool changed, refresh(now));
       if (!view_.manages || (!changed && !unfinished_)) return {};
@@ -151,7 +154,8 @@ void Controller::run(const std::stop_token& stop) {
     if (!passes && warnings_.pass("controller", now.mono))
       log::warn("devices_not_managed", {{"error", done.error().message()}});
     view.unlock();
-    // In a large fleet a pass takes long. Pausing in proportion leaves the processor to readings.
+    // Lengthen the pause by four times the duration of this pass. In a large fleet a pass is slow,
+    // and most of the CPU time must remain for storing readings.
     const Duration took = runtime::Node::now().mono - now.mono;
     std::unique_lock lock(mutex_);
     wake_.wait_for(lock, stop, pause + 4 * took, [this] { return woken_; });
@@ -179,7 +183,7 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
   }
   const std::size_t known = view_.devices.size();
   const bool reports = read_reports(now);
-  // Reports may come from revoked devices, which read_nodes() removes.
+  // Also call read_nodes() if reports have added devices, because it removes the revoked ones.
   const bool nodes =
       plan || peers || known != view_.devices.size() || now.mono >= nodes_at_ + kLookAtNodes;
   if (nodes) read_nodes(now);
@@ -237,7 +241,8 @@ Result<void> Controller::stop_rollouts() {
 Result<void> Controller::publish_all(const Moment& now) {
   const runtime::BrokerState broker = database_.node().broker();
   if (std::exchange(connects_, broker.connects) != broker.connects) {
-    // The broker may have restarted and lost its retained messages.
+    // After a reconnect, publish everything again. The broker may have restarted and lost its
+    // retained messages.
     for (auto& [node, published] : published_) published.digest = "lost";
     connected_at_ = now.mono;
   }
@@ -259,7 +264,8 @@ Result<void> Controller::publish_all(const Moment& now) {
 
 bool Controller::is_due(const manage::Device& device, const manage::DesiredState& state,
                         const Moment& now) {
-  // A device with newer settings than ours shows that this gateway has not caught up yet.
+  // Hold back for up to kCatchUpMax if the device reports newer settings than ours. This gateway
+  // has then not received the latest table changes yet.
   const manage::Device::Heard* const settings = device.heard("settings");
   if (settings != nullptr && settings->report.number > state.settings_time &&
       now.mono < std::max(connected_at_, settings->at) + kCatchUpMax)

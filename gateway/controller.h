@@ -25,12 +25,13 @@ struct FleetView {
   manage::DesiredState desired_for(const manage::Device& device, UtcMicros now) const;
 };
 
-// Decides whether a gateway waits for changes of the tables that are still on their way to it.
+// Tells a gateway to wait while it knows of changes to the replicated tables that it has not
+// received yet. That keeps the gateway from acting on outdated rows.
 class TableWait {
  public:
   // With `gateways_only`, the changes of agents do not count.
   explicit TableWait(bool gateways_only) : gateways_only_(gateways_only) {}
-  // Returns whether to wait. One wait lasts at most a minute, even if new gaps keep appearing.
+  // Returns whether to wait. One wait lasts at most a minute, even if further changes go missing.
   bool lasts(const runtime::NodeReport& report);
 
  private:
@@ -53,7 +54,7 @@ class Controller {
   void reread_plan();
   // Calls `read` with the present view, while the controller waits. Any thread may call it. With
   // `fresh`, reads the tables first, so that a client sees the rows that it has just written. The
-  // view has no devices as long as the plan has always been empty.
+  // view lists no devices until the controller has first seen a plan that is not empty.
   Result<void> look(const std::function<void(const FleetView&)>& read, bool fresh = false);
 
  private:

@@ -56,7 +56,8 @@ Answer settings_of(const FleetView& view, const http::Request& request, const Mo
   std::set<std::string> used;
   for (const auto& [node, device] : view.devices) {
     for (std::string& each : device.scopes()) used.insert(std::move(each));
-    // The settings of a device are unknown without its cell, unless the client asks for it by name.
+    // Leave out a device whose cell is unknown, because its settings depend on the cell. List it
+    // anyway if the client has asked for this one device.
     if (device.is_in(scope) && (!device.cell.empty() || scope.starts_with("device:")))
       add_settings(view, device, now.utc, out);
   }
@@ -158,7 +159,8 @@ void add_device_endpoints(http::Server& server, Controller& controller) {
       const auto read = [&](const FleetView& view) {
         answer = make(view, request, runtime::Node::now());
       };
-      // Clients poll for results. The plan matters to them only until it has their command.
+      // Clients poll /v1/results, so answer them from the cached view. Read the tables again only
+      // if that gives no rows, because the cached plan may not have the command yet.
       const bool polls = make == results_of && controller.look(read).ok() && !answer->rows.empty();
       const Result<void> seen = polls ? Result<void>() : controller.look(read, true);
       if (!seen.ok()) return http::problem(seen.error());

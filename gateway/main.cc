@@ -71,7 +71,7 @@ Result<void> serve(runtime::NodeConfig config, const gateway::Channels& channels
   };
   sinks.add_to(options);
   DUNLIN_ASSIGN(const auto http, api::HttpApi::start(database->node(), std::move(options)));
-  controller->reread_plan();  // the tables may have changed before their events had a receiver
+  controller->reread_plan();  // the tables may have changed before on_event was installed
   alerts.reread_tables();
   releases->reread_rollouts();
   const std::vector<std::jthread> feeding = sinks.start(database->node_id());

@@ -13,9 +13,11 @@ namespace dunlin::gateway {
 
 namespace {
 
-// Earlier releases stay, because the operator makes patches from them.
+// The gateway keeps the releases of this many recent rollouts for each device class. The operator
+// needs the earlier releases to make patches from them.
 constexpr int kReleasesOfClass = 4;
-// An upload may take this long until its rollout names it.
+// The gateway keeps a file that no rollout needs until the file is this old. That leaves time to
+// upload a release before its rollout is created.
 constexpr Duration kUnclaimedFor = std::chrono::hours(24);
 constexpr Duration kTakeStockEvery = std::chrono::hours(1);
 constexpr std::size_t kAskingNodesMax = 16384, kRequestBytesMax = 128;
@@ -103,7 +105,8 @@ Result<void> Releases::take_stock() {
         const std::lock_guard lock(mutex_);
         if (payload.size() > most || arrived_.size() >= kAskingNodesMax) return;
         Bytes& kept = arrived_[std::string(topic)];
-        // A late answer of a second gateway must not replace a piece.
+        // Keep the longer message. Another gateway's late answer without data must not replace a
+        // piece.
         if (payload.size() >= kept.size()) kept.assign(payload.begin(), payload.end());
         wake_.notify_all();
       });
@@ -111,7 +114,8 @@ Result<void> Releases::take_stock() {
   }
   const std::lock_guard lock(blobs_mutex_);
   std::set<Hash> kept;
-  // Stopped rollouts count separately, so that they cannot push out the release that devices run.
+  // Count the rollouts of each device class, and the stopped ones separately. Otherwise several
+  // stopped rollouts would get the release deleted that the devices still run.
   std::map<std::pair<std::string, bool>, int> of_class;
   std::set<std::pair<std::string, std::string>> scopes;
   missing_.clear();
@@ -124,7 +128,7 @@ Result<void> Releases::take_stock() {
     std::vector<update::Blob> blobs{{*hash, update::kManifestBytesMax}};
     const auto manifest = update::read_part(blobs_.path(*hash), {0, update::kManifestBytesMax});
     if (manifest.ok()) {
-      // Devices get even a manifest that is not valid, so that they can report why they refuse it.
+      // Keep and serve even an invalid manifest, so that devices can report why they refuse it.
       if (const auto release = update::open_release(*manifest, *authority_); release.ok())
         blobs = release->blobs();
     }
@@ -150,7 +154,7 @@ Result<void> Releases::take(const std::string& topic, ByteView payload) {
   if (!reply.ok()) return reply.error().code == Errc::not_found ? Result<void>() : reply.error();
   std::string to = topic;
   to.replace(to.rfind(update::kWantTopic), sizeof update::kWantTopic - 1, update::kPieceTopic);
-  // The node asks again for an answer that cannot be sent.
+  // Ignore an error of publish(). The node repeats its request if it gets no answer.
   (void)database_.node().extra_topics().publish(to, update::write_piece(*reply), {});
   std::this_thread::sleep_for(kPauseAfterAnswer);
   return {};
@@ -159,11 +163,13 @@ Result<void> Releases::take(const std::string& topic, ByteView payload) {
 Instant Releases::ask(Instant now) {
   const std::lock_guard lock(blobs_mutex_);
   for (; !missing_.empty() && blobs_.size(missing_.front().hash); missing_.pop_front()) {
-    // Only a manifest has this size here. It names further blobs.
+    // A blob listed with the size kManifestBytesMax is a manifest. Now that it has arrived, take
+    // stock again to find the further blobs that it names.
     if (missing_.front().size == update::kManifestBytesMax) reread_rollouts();
   }
   if (missing_.empty()) return Instant::max();
-  // A blob that no gateway has must not hold up the others.
+  // After three unanswered requests, move the blob to the end of the queue. A blob that no gateway
+  // has must not hold up the others.
   if (now >= download_.due() && unanswered_ >= 3) {
     std::rotate(missing_.begin(), missing_.begin() + 1, missing_.end());
     unanswered_ = 0;

@@ -33,10 +33,11 @@ class Releases {
   Releases(Database& database, const runtime::NodeConfig& config);
 
   void run(const std::stop_token& stop);
-  // Finds the blobs that this gateway lacks, and deletes those that no rollout needs.
+  // Finds the files of releases (blobs) that this gateway lacks, and deletes those that no rollout
+  // needs.
   Result<void> take_stock();
   Result<void> take(const std::string& topic, ByteView payload);
-  // Asks for the next missing blob. Returns when to call it again.
+  // Asks the other gateways for the next missing blob. Returns when to call this function again.
   Instant ask(Instant now);
   Result<std::string> upload(const http::Request& request);
 

@@ -26,7 +26,8 @@ std::string last_line(std::string_view text) {
   return std::string(text.substr(text.rfind('\n') + 1));
 }
 
-// Appends what a pipe has to `output`, and keeps only the end. Returns false after the pipe's end.
+// Appends the bytes that wait in a pipe to `output`, and keeps only the last kDataBytesMax bytes of
+// `output`. Returns false at end-of-file.
 bool drain(int pipe, std::string& output) {
   char buffer[4096];
   for (int reads = 0; reads < 64; ++reads) {
@@ -76,7 +77,8 @@ void Commands::desire(const manage::DesiredMessage& desired) {
   gateway_is_there_ = false;
   signed_at_ = desired.time;
   for (const manage::Command& command : commands) {
-    // A gateway that lists an ended command anew has never got its result, or has deleted it.
+    // If a finished command reappears in the desired state, the gateway never got its result or has
+    // deleted it. So report the result again, but only once in this process.
     const auto begun = begun_.find(command.id);
     if (begun == begun_.end() || begun->second.state.empty() || listed_.contains(command.id) ||
         std::exchange(begun->second.repeated, true))
@@ -85,7 +87,8 @@ void Commands::desire(const manage::DesiredMessage& desired) {
   }
   listed_.clear();
   for (const manage::Command& command : commands) listed_.insert(command.id);
-  // Forget a command only when a gateway has seen it expire, because no later message can list it.
+  // Forget a finished command only when the desired state was signed over a day after the command
+  // expired. No later desired state can list the command, so it cannot run again.
   std::erase_if(begun_, [&](const auto& each) {
     return !each.second.state.empty() && each.second.command.expires < desired.time - kUtcDay &&
            !listed_.contains(each.first);
@@ -109,7 +112,8 @@ Duration Commands::work() {
   std::erase_if(waiting_, [&](const manage::Command& each) { return begun_.contains(each.id); });
   if (waiting_.empty() || device_.reopening()) return kIdle;
   const std::optional<UtcMicros> now = device_.utc();
-  // The broker may have kept the message for weeks, and the device's clock may be slow. A gateway
+  // Run no command until a gateway has acknowledged our reports. The broker may have kept the
+  // desired state for weeks, and a slow clock would not show that a command has expired. A gateway
   // that answers would have withdrawn expired commands by now.
   gateway_is_there_ = gateway_is_there_ || device_.reports_delivered();
   if (!now || !gateway_is_there_)

@@ -9,7 +9,7 @@
 
 namespace dunlin::agent {
 
-// Runs the commands of the desired state, each once or never.
+// Runs the commands of the desired state, each at most once.
 //
 // The file `commands` lists a command before it starts, so a restart does not run it again. A
 // command waits until the device knows the time and reaches a gateway. Programs run on threads of
@@ -25,7 +25,7 @@ class Commands final : public Part {
   struct Begun {
     manage::Command command;
     std::string state = {}, detail = {};  // the result; empty until the command has ended
-    bool repeated = false;                // this process has reported the result a second time
+    bool repeated = false;                // this process has already resent the result
   };
   struct Running {
     manage::Command command;
@@ -36,19 +36,21 @@ class Commands final : public Part {
   Result<void> read();
   Result<void> write() const;
   void begin(const manage::Command& command, UtcMicros now);
-  // Returns the result, or nothing if it comes later or after a restart.
+  // Runs a command and returns its result. Returns nothing for a program, a restart or a reboot,
+  // because work() reports their results later.
   Result<std::optional<manage::Report>> run(const manage::Command& command);
   void start_program(const manage::Command& command, const AgentConfig::AllowedProgram& program);
   void tell(const manage::Command& command, manage::Report result);
 
   Device& device_;
   std::map<std::string, Begun> begun_;      // by id
-  std::vector<manage::Command> cut_short_;  // commands that ran when the agent last ended
+  std::vector<manage::Command> cut_short_;  // commands that were running when the agent stopped
   bool list_lost_ = false;                  // the file was damaged, so any command may have run
   std::deque<manage::Command> waiting_;
   std::set<std::string> listed_;   // ids of the commands in the desired state
   bool gateway_is_there_ = false;  // a gateway has answered since the desired state arrived
-  UtcMicros signed_at_ = 0;        // of the desired state; the time cannot be earlier
+  // When the desired state was signed. The present time cannot be earlier, whatever our clock says.
+  UtcMicros signed_at_ = 0;
   std::list<Running> running_;
 };
 

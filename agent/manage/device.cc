@@ -39,7 +39,8 @@ std::string Device::file(const std::string& name) const {
 Result<void> Device::open() {
   DatabaseOptions options = config_.node.database;
   if (config_.managed) {
-    // If all other tracks refuse to delete, a full log would otherwise delete only reports.
+    // Reports get a track of their own. If any other track refuses new readings when the log is
+    // full, this one does too. Otherwise a full log could make room by deleting only reports.
     const auto refuses = [](const TrackOptions& each) {
       return each.overflow == Overflow::refuse_new;
     };

@@ -18,7 +18,8 @@ class Part {
   static constexpr Duration kIdle = std::chrono::hours(1);
   virtual ~Part() = default;
 
-  // Takes the desired state: the stored one at the start, and then each new one.
+  // Receives the desired state. The agent calls it with the stored state at the start, and then
+  // with each new one.
   virtual void desire(const manage::DesiredMessage& desired) = 0;
   // Does what is due, and returns the pause until the next call. Device::wake() ends the pause.
   virtual Duration work() = 0;
@@ -27,8 +28,8 @@ class Part {
   virtual void repeat_reports() {}
 };
 
-// The running agent, as the parts see it. It outlives each opening of the database. Use it on the
-// main thread only, unless a comment says otherwise.
+// The running agent, as each Part sees it. The object lives on while the database closes and
+// reopens. Use it on the main thread only, unless a comment says otherwise.
 class Device {
  public:
   explicit Device(AgentConfig config);
@@ -38,7 +39,7 @@ class Device {
   Database& database() { return *database_; }  // exists only between open() and close()
   // Returns the path of a file in the data directory.
   std::string file(const std::string& name) const;
-  // Returns the time if the system clock is set or a gateway has told it.
+  // Returns the present time if the system clock is set or a gateway has sent the time.
   std::optional<UtcMicros> utc() { return database_->node().report().utc; }
 
   // Opens the database with the present configuration, and starts inputs that do not run yet.
@@ -46,14 +47,16 @@ class Device {
   // Closes the database. Running inputs wait for the next open().
   void close();
 
-  // Changes to the configuration `next`, which has `settings` on top of the device's own files.
-  // Restarts only the inputs whose settings differ. Any other difference sets reopening().
+  // Switches to the configuration `next`, which was loaded from the device's files plus the remote
+  // `settings`. Restarts only the inputs whose settings have changed. If any other setting has
+  // changed, the database must reopen, and reopening() becomes true.
   void configure(AgentConfig next, const manage::Settings& settings);
   // Stops an input and starts it anew. Returns `not_found` for an unknown id.
   Result<void> restart_input(const std::string& id);
   // Returns whether the agent is about to close and open the database, or to restart.
   bool reopening() const { return session_.stop_requested(); }
-  std::stop_source session() { return session_; }  // ends when the database must close
+  // Returns a stop source that is triggered when the database must close.
+  std::stop_source session() { return session_; }
   // Makes the agent flush, and then replace its process with a new one.
   void restart() { restarts_ = true, session_.request_stop(); }
   bool restarts() const { return restarts_; }

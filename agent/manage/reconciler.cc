@@ -36,7 +36,8 @@ Duration Reconciler::work() {
   }
   Duration pause = device_.store_reports() ? Part::kIdle : kTryAgain;
   if (desired_) {
-    // Gateways order reports by their time, so they may ignore those made without a clock.
+    // Repeat all reports as soon as the device learns the time. Gateways order reports by their
+    // time, so they may have ignored the reports that were made before.
     const bool learned_time = !knew_time_ && (knew_time_ = device_.utc().has_value());
     if (!knew_time_) pause = kTryAgain;
     if (learned_time || steady_now() >= repeat_at_) {
@@ -84,9 +85,10 @@ Result<void> Reconciler::receive(ByteView bytes) {
   if (message.revision > manage::highest_revision_after(desired_ ? desired_->revision : 0))
     return {Errc::malformed, "the revision of the desired state is too far ahead"};
   const bool differs = !desired_ || desired_->state != message.state;
-  // The revision of a revoked signer does not count. A thief could have chosen the highest one.
+  // Ignore a message whose revision is not above the stored one, unless the signer of the stored
+  // one was revoked. A thief of that key could have chosen a very high revision.
   if (desired_ && message.revision <= desired_->revision && !node.revoked(desired_->signer)) {
-    // Tell the gateways our revision, so that one with a slower clock can exceed it.
+    // Report our revision, so that a gateway whose clock is behind can choose a higher one.
     if (differs && refusals_.pass(std::to_string(desired_->revision), steady_now()))
       report_received();
     return {};
@@ -96,7 +98,7 @@ Result<void> Reconciler::receive(ByteView bytes) {
   desired_ = std::move(message);
   if (!differs) return {};
   for (Part* const part : parts_) part->desire(*desired_);
-  if (!first) report_received();  // work() reports the first one
+  if (!first) report_received();  // work() reports the first desired state
   return {};
 }
 

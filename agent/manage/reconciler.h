@@ -9,10 +9,11 @@
 namespace dunlin::agent {
 
 // Receives the device's desired state, verifies it, stores it in the file `desired`, and passes it
-// to the parts. Runs on the main thread and starts none of its own.
+// to each Part. Runs on the main thread, and starts no other thread.
 class Reconciler {
  public:
-  // The device and the parts must outlive the reconciler. Close the device's database first.
+  // The device and the parts must outlive the reconciler. Close the device's database before you
+  // destroy the reconciler.
   Reconciler(Device& device, std::vector<Part*> parts)
       : device_(device), parts_(std::move(parts)) {}
 

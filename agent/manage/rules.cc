@@ -14,9 +14,9 @@ namespace {
 constexpr char kVerdictsFile[] = "verdicts";
 constexpr Duration kVerdictSpacing = std::chrono::seconds(1);
 constexpr Duration kRulesRetry = std::chrono::seconds(10);
-// Older readings are history, such as an imported file. They must not sound a siren.
+// Rules ignore readings older than this. An imported file, for example, must not sound a siren.
 constexpr Duration kReadingAgeMax = std::chrono::hours(1);
-// Converting a timestamp to monotonic time is off by up to this much, because it reads two clocks.
+// Converting a timestamp to monotonic time reads two clocks, so the result may be off by this much.
 constexpr Duration kConversionJitter = std::chrono::milliseconds(50);
 
 std::int64_t uptime_us() {
@@ -46,7 +46,8 @@ std::int64_t Rules::new_id() const {
 Rules::Running Rules::start(const manage::Rule& rule, const manage::Verdict* before) const {
   Running running{rule};
   running.verdict.condition = rule.condition;
-  // A new id tells the gateways that an episode which this device has forgotten is over.
+  // Start with a new episode id. If the device has forgotten an episode, the higher id tells the
+  // gateways that the episode is over.
   running.verdict.episode.id = new_id();
   const Result<manage::Condition> condition = manage::Condition::parse(rule.condition);
   if (!condition.ok()) {
@@ -55,7 +56,8 @@ Rules::Running Rules::start(const manage::Rule& rule, const manage::Verdict* bef
     return running;
   }
   running.condition = *condition;
-  // Gateways tell of missing readings. The device follows such a rule only to switch an output.
+  // The gateways raise the alerts for missing readings. So the device evaluates a `missing` rule
+  // only if the rule switches one of its outputs.
   if (condition->is_missing() && !outputs_.has(rule.output)) return running;
   if (before != nullptr && before->condition == rule.condition && before->state != "broken")
     running.verdict = *before;
@@ -148,7 +150,8 @@ Duration Rules::judge(std::optional<UtcMicros> utc) {
   std::set<std::string> on;
   std::unique_lock lock(mutex_);
   for (Running& running : running_) {
-    // A stream that has had no reading on this device cannot be missing.
+    // Skip rules that still wait for their first reading. A stream that this device has never had
+    // must not count as missing.
     if (!running.watch || running.verdict.state == "waiting") continue;
     const std::int64_t late = now - running.lag.count();
     if (running.watch->pass(late)) note_change(running, late);
@@ -166,7 +169,7 @@ Duration Rules::judge(std::optional<UtcMicros> utc) {
 }
 
 Duration Rules::work() {
-  // Only this thread changes the number of rules.
+  // running_.empty() needs no lock, because only this thread adds or removes rules.
   const Duration pause = judge(running_.empty() ? std::nullopt : device_.utc());
   if (running_.empty() && removed_.empty()) return pause;
   if (const Instant now = steady_now(); now < report_at_) return std::min(pause, report_at_ - now);

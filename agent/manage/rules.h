@@ -10,13 +10,14 @@
 namespace dunlin::agent {
 
 // Runs the rules of the desired state on the device's readings, switches outputs, and reports the
-// verdicts (common/doc/rules.md). It has no thread, and wakes the main thread only for a change.
+// verdicts (common/doc/rules.md). It has no thread, and wakes the main thread only when a rule's
+// state changes.
 //
 // Durations are measured on the monotonic clock, so the system clock may be wrong or jump. The file
-// `verdicts` lets an episode continue after a restart.
+// `verdicts` lets an episode, the period in which a rule fires, continue after a restart.
 class Rules final : public Part {
  public:
-  // Create it before the device opens, and stop the inputs before you destroy it.
+  // Create this object before Device::open(), and stop the inputs before you destroy it.
   explicit Rules(Device& device);
 
   void desire(const manage::DesiredMessage& desired) override;
@@ -27,22 +28,23 @@ class Rules final : public Part {
   struct Running {
     manage::Rule rule;
     manage::Condition condition = {};
-    std::optional<manage::Watch> watch = {};  // nothing if the device does not follow the rule
+    std::optional<manage::Watch> watch = {};  // empty if the device does not evaluate the rule
     manage::Verdict verdict = {};
     std::optional<manage::Verdict> reported = {};
-    manage::FieldValue value = {};  // of the last reading
-    // How old the last reading was when it arrived. The device follows the rule this much later,
-    // so that a sensor with a slow clock cannot cut a duration short.
+    manage::FieldValue value = {};  // the value of the last reading
+    // How old the last reading was when it arrived. The device evaluates the rule as of this long
+    // ago. Otherwise a sensor with a slow clock would make the rule fire too early.
     Duration lag{};
     std::string trouble = {};  // why the condition or the readings cannot be used
-    // The monotonic times of the episode, until the device knows their UTC.
+    // When the episode began and ended, on the monotonic clock. judge() converts these times to UTC
+    // and clears them as soon as the device knows the time.
     std::optional<std::int64_t> began = {}, ended = {};
   };
 
-  // Returns an id above those of earlier episodes, even if the device has forgotten them.
+  // Returns an episode id that is higher than all earlier ones, even those that the device forgot.
   std::int64_t new_id() const;
   Running start(const manage::Rule& rule, const manage::Verdict* before) const;
-  // Runs on the threads that append.
+  // Tests new readings against the rules. Runs on the threads that append the readings.
   void take(const StreamSchema& schema, const Rows& rows, bool since_boot);
   void take_value(Running& running, const manage::FieldValue& value, Duration age,
                   std::int64_t now) const;
@@ -55,13 +57,14 @@ class Rules final : public Part {
   Device& device_;
   Outputs outputs_;
   bool desired_ = false;  // desire() was called before
-  Instant report_at_{};   // limits how often a rule that changes all the time writes to the disk
-  Bytes stored_;          // the content of the file
+  // The earliest time for the next report. It limits the disk writes of a rule that keeps flapping.
+  Instant report_at_{};
+  Bytes stored_;                      // the content of the file `verdicts`
   std::vector<std::string> removed_;  // rules whose removal is not reported yet
 
   std::mutex mutex_;  // guards the members below
   std::vector<Running> running_;
-  std::int64_t revision_ = 0;  // the highest one of a desired state
+  std::int64_t revision_ = 0;  // the highest revision of any desired state so far
 };
 
 }  // namespace dunlin::agent

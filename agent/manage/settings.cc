@@ -45,7 +45,8 @@ RemoteSettings::RemoteSettings(Device& device) : device_(device) {
 void RemoteSettings::desire(const manage::DesiredMessage& desired) {
   const manage::DesiredState& state = desired.state;
   if (state.settings == stored_.wanted && state.settings_time == stored_.wanted_time) return;
-  // A change of another key must not cut the device off a second time.
+  // If the new settings keep the broker settings that were just reverted, do not try them. They
+  // would cut the device off a second time.
   const bool cuts_again = stored_.state == "reverted" && state.settings != stored_.wanted &&
                           of_broker(state.settings) == of_broker(stored_.wanted) &&
                           of_broker(state.settings) != of_broker(stored_.good);
@@ -68,7 +69,8 @@ void RemoteSettings::desire(const manage::DesiredMessage& desired) {
 }
 
 Duration RemoteSettings::work() {
-  // Only an acknowledgement over the new connection proves that the new settings work.
+  // Wait until the database has reopened. Only an acknowledgement over the new connection proves
+  // that the new settings work.
   if (device_.reopening()) return kIdle;
   if (unreported_) repeat_reports();
   if (!trying() && stuck_) return_to_good();

@@ -25,14 +25,14 @@ class RemoteSettings final : public Part {
   struct Stored {
     manage::Settings good, wanted;
     UtcMicros wanted_time = 0;
-    std::string state = "applied";  // of `wanted`: applied, trying, refused or reverted
+    std::string state = "applied";  // the state of `wanted`: applied, trying, refused or reverted
     std::string detail;
-    std::uint64_t starts = 0;  // of the agent during the trial
+    std::uint64_t starts = 0;  // how often the agent has started during the trial
   };
   static Result<Stored> read(const std::string& path);
   Result<void> write(const Stored& stored) const;
   bool trying() const { return stored_.state == "trying"; }
-  // Records the outcome for the wanted settings, and runs with the good ones.
+  // Stores the outcome for the wanted settings, and configures the device with the good settings.
   void settle(const std::string& state, const std::string& detail);
   void return_to_good();
 
@@ -40,7 +40,8 @@ class RemoteSettings final : public Part {
   Stored stored_;
   manage::Settings running_;
   bool unreported_ = false;
-  bool stuck_ = false;  // the good settings cannot return, because the device's own file is broken
+  // True if the good settings cannot be restored, because the device's own configuration is broken.
+  bool stuck_ = false;
   Instant revert_at_{};
 };
 

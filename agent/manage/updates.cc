@@ -17,7 +17,8 @@ namespace {
 
 constexpr Duration kLookAtStatus = std::chrono::milliseconds(250);
 constexpr Duration kUpdaterTakesMax = std::chrono::minutes(30);
-// Before the switch, the agent waits this long for a gateway to get its report.
+// Before it restarts into a new version, the agent waits at most this long for a gateway to
+// acknowledge its report.
 constexpr Duration kTellGatewayWithin = std::chrono::seconds(10);
 constexpr std::size_t kPiecesWaitingMax = 8;
 constexpr int kDamagedMax = 3;
@@ -148,7 +149,8 @@ Result<Duration> Updates::fetch(const update::Status& status) {
   if (device_.database().node().revoked(status.signer))
     return {Errc::revoked, "the key that signed the release was revoked"};
   end_download();
-  // Store the list now, because the agent may restart before it learns that the install has ended.
+  // Store the list of working inputs now, because the agent may restart before it learns that the
+  // installation has ended.
   if (note_working_inputs(status)) tell("downloading", progress_.detail);
   request.step = "install";
   DUNLIN_TRY(ask(request));
@@ -177,7 +179,7 @@ Result<Duration> Updates::download(const update::Blob& blob) {
   }
   if (blobs_.size(blob.hash)) return Duration();
   const Instant now = steady_now();
-  // A request that cannot be sent is repeated like one that is lost.
+  // Ignore an error of publish(). The download repeats the request, as if it had been lost.
   if (const std::optional<update::Piece> request = download_.request(blob, now))
     (void)device_.publish(update::kWantTopic + self, update::write_piece(*request));
   return download_.due() - now;
@@ -191,7 +193,8 @@ void Updates::end_download() {
 }
 
 bool Updates::note_working_inputs(const update::Status& status) {
-  // An input that delivers seldom may stay silent during the trial without being broken.
+  // Note only inputs that delivered recently. An input that delivers seldom may stay silent during
+  // the whole trial without being broken.
   const Duration recently = (status.return_after - status.healthy_for) / 2;
   const std::size_t before = progress_.inputs.size();
   for (const auto& [id, age] : device_.sampler().working()) {
@@ -250,7 +253,8 @@ Result<Duration> Updates::prove_health(const update::Status& status) {
     }
     request.detail = "no gateway answers the agent";
   }
-  // The updater reads the last of these requests when the time is up, and reports its reason.
+  // Write down why the trial has not succeeded yet. If the trial times out, the updater reads the
+  // latest reason and reports it as the cause of the failure.
   if (asked_.empty() && said_ != request.detail) {
     DUNLIN_TRY(write_request(request));
     said_ = request.detail;

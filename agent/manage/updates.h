@@ -9,8 +9,9 @@
 
 namespace dunlin::agent {
 
-// Downloads the release of the desired state, and has dunlin-updater install it. In the new version
-// it finds out whether the device is healthy. The updater, not the agent, returns to the old one.
+// Downloads the release of the desired state, and has dunlin-updater install it. After the restart,
+// it checks that the device is healthy with the new version. That period is called the trial. If
+// the trial fails, the updater (not the agent) returns to the old version.
 //
 // $DUNLIN_UPDATER names the program that wakes the updater, and $DUNLIN_UPDATE_STATUS names the
 // file with its answer. Images and archives set both. Without them, every update fails.
@@ -23,12 +24,13 @@ class Updates final : public Part {
   void repeat_reports() override;
 
  private:
-  // The device's part in its latest rollout. The file `progress` keeps it across restarts.
+  // The device's progress in its latest rollout. The file `progress` keeps it across restarts.
   struct Progress {
     std::string rollout, state, detail;
     UtcMicros began = 0;
     std::int64_t took = 0;  // microseconds from `began` to the latest report
-    std::string inputs;     // ids of the inputs that worked before the switch, each before a comma
+    // The ids of the inputs that worked with the old version. A comma follows each id.
+    std::string inputs;
   };
   bool has_ended() const { return progress_.state == "kept" || progress_.state == "failed"; }
   void tell(const std::string& state, const std::string& detail = {});
@@ -37,15 +39,16 @@ class Updates final : public Part {
   Result<Duration> fetch(const update::Status& status);
   Result<Duration> download(const update::Blob& blob);
   void end_download();
-  // Adds the inputs that deliver now to those that the new version must read. Returns whether the
-  // list has grown.
+  // Adds the inputs that have delivered readings lately to `progress_.inputs`. These inputs must
+  // also work with the new version. Returns whether the list has grown.
   bool note_working_inputs(const update::Status& status);
   bool has_worked(const std::string& input) const;
   Duration switch_over(const update::Status& status);
   Result<Duration> prove_health(const update::Status& status);
   std::string ailment();
   Result<void> write_request(const update::Request& request);
-  // Wakes the updater for a step, unless it was asked for that step before.
+  // Starts the updater for the request's step. If that step was the last one requested, only checks
+  // whether the updater has failed.
   Result<void> ask(const update::Request& request);
   Result<void> check_updater();
 
@@ -54,16 +57,17 @@ class Updates final : public Part {
   update::Blobs blobs_;
   update::Download download_{blobs_};
   std::optional<manage::Update> wanted_;
-  UtcMicros signed_at_ = 0;  // of the desired state; stands in for the time until it is known
+  // When the desired state was signed. Serves as the present time until the device knows the time.
+  UtcMicros signed_at_ = 0;
   Progress progress_;
   bool active_ = true, subscribed_ = false;
-  int damaged_ = 0;  // blobs that arrived with a wrong hash
+  int damaged_ = 0;  // how many downloaded files had a wrong hash
 
   std::optional<ChildProgram> child_;
   std::string asked_;  // the latest step that the updater was asked for
   Instant asked_at_{};
   std::optional<Instant> switch_at_, healthy_since_;
-  std::string said_;         // the latest reason why the trial goes on
+  std::string said_;         // why the trial has not succeeded yet, as last told to the updater
   bool confirming_ = false;  // the last report of the trial is on its way to a gateway
 
   std::mutex mutex_;

@@ -35,7 +35,7 @@ BootFiles::Texts BootFiles::of_slot() const {
 BootFiles::Texts BootFiles::chosen() const {
   if (loader == Loader::uefi) return {{"loader/entries/dunlin-kept.conf", uefi_entry(*this)}};
   if (loader == Loader::raspberrypi) return {{"config.txt", raspberrypi_settings(slot)}};
-  // U-Boot writes these bytes, too, with the zero at their end.
+  // U-Boot also writes this file, so use the same bytes as it does, including the final zero byte.
   return {{"slot.env", "slot=" + slot + "\ntry=none\n" + '\0'}};
 }
 

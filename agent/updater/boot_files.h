@@ -5,9 +5,9 @@
 
 namespace dunlin::updater {
 
-// The texts on an image's boot partition that say which slot boots. `dunlin image build` writes
-// them first, and dunlin-updater changes them. Each text fits into one sector and keeps its length,
-// so a change in place is atomic.
+// The text files on an image's boot partition that say which of the two installed versions (slots)
+// boots. `dunlin image build` writes them first, and dunlin-updater changes them. Each text fits
+// into one sector and keeps its length, so a change in place is atomic.
 
 enum class Loader { u_boot, uefi, raspberrypi };
 
@@ -25,9 +25,11 @@ struct BootFiles {
   Loader loader = Loader::u_boot;
   std::string slot;       // "a" or "b"
   std::string arguments;  // the content of the slot's kArgumentsFile
-  std::string serial;     // of the boot partition, "1234-ABCD"; the initrd finds its disk by it
+  // The serial number of the boot partition, such as "1234-ABCD". The initrd finds its disk by it.
+  std::string serial;
 
-  // Returns the files in the slot's folder that belong to this device, and not to a release.
+  // Returns the files in the slot's folder that are generated for this device, not taken from a
+  // release.
   Texts of_slot() const;
   // Returns the files that make the slot boot every time.
   Texts chosen() const;

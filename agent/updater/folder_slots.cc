@@ -52,7 +52,7 @@ Result<void> FolderSlots::write(const update::Release::File& file, ByteView cont
   DUNLIN_TRY(update::overwrite(path, content));
   if (::chmod(path.c_str(), file.executable ? 0755 : 0644) != 0) return os_error(path);
   if (file.name != update::kManifestFile) return {};
-  // The manifest is the last file. One call now makes all folders and modes durable.
+  // The manifest is written last, so one syncfs() now makes all folders and file modes durable.
   const FileDescriptor last(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
   if (last.get() < 0 || ::syncfs(last.get()) != 0) return os_error(path);
   return {};

@@ -16,12 +16,13 @@ class FolderSlots final : public Slots {
   explicit FolderSlots(const Paths& paths);
 
   const std::string& top() const { return top_; }
-  // Keeps other processes from changing the slots, until the result is closed.
+  // Keeps other processes from changing the slots, until the returned descriptor is closed.
   Result<FileDescriptor> lock() const;
 
   std::string running() const override { return running_; }
   Result<std::string> target() const override;
-  // Takes the authority from the data directory, because agent and updater run as the same user.
+  // Reads the authority's id from the agent's data directory. A safer place would not help, because
+  // agent and updater run as the same user.
   Result<NodeId> authority() const override;
   Result<update::MappedFile> read(const std::string& name) const override;
   Result<void> prepare(const update::Release& release) override;

@@ -29,7 +29,7 @@ void become_agent(const std::string& folder, std::vector<std::string> arguments)
   std::fprintf(stderr, "updater: %s: %s\n", program.c_str(), last_os_error().c_str());
 }
 
-// The agent on trial.
+// Runs the newly installed agent as a child process, so that the guard can watch and stop it.
 class Child {
  public:
   Child(const std::string& folder, const std::vector<std::string>& arguments) {
@@ -78,12 +78,14 @@ class Child {
   bool must_stop_ = false;
 };
 
-// Runs the trial if one is due. Sets `stopped` if a signal asks this process to end.
+// Gives a newly installed version its trial run, if there is such a version. Sets `stopped` if a
+// signal asks this process to end.
 Result<void> run_trial(FolderSlots& slots, Installer& installer,
                        const std::vector<std::string>& arguments, bool& stopped) {
   DUNLIN_ASSIGN(FileDescriptor lock, slots.lock());
   const update::Status before = slots.status();
-  // A power cut may have come between switching the link and recording it.
+  // If we already run from the new slot, the update was accepted. The power failed after the link
+  // `current` was switched and before the state "kept" was recorded, so record that state now.
   if (before.state == "trying" && before.slot == slots.running()) {
     update::Status kept = before;
     kept.state = "kept";
@@ -111,7 +113,7 @@ int guard(FolderSlots& slots, Installer& installer, std::vector<std::string> arg
   bool stopped = false;
   if (const Result<void> done = run_trial(slots, installer, arguments, stopped); !done.ok()) {
     std::fprintf(stderr, "updater: %s\n", done.error().context.c_str());
-    ::unsetenv("DUNLIN_UPDATE_STATUS");  // the agent would act on a state that is out of date
+    ::unsetenv("DUNLIN_UPDATE_STATUS");  // otherwise the agent would act on an outdated state
   }
   if (stopped) return 0;
   become_agent(slots.top() + "/current", std::move(arguments));

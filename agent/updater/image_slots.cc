@@ -66,8 +66,9 @@ Result<std::string> ImageSlots::target() const {
   return first_line(root_ + "/" + kTargetFile);
 }
 
-// A bundle that the device has saved by itself holds files of the agent. So its first line names
-// the authority of the bundle or token that a person put there before.
+// Trusts only what a person has put on the boot partition: a bundle of certificates, or a token. A
+// bundle that the device has saved by itself consists of files that the agent can change. Its first
+// line therefore names the authority of the original bundle or token, and we trust only that line.
 Result<NodeId> ImageSlots::authority() const {
   if (const Result<std::string> text = read_small_file(boot("device.bundle")); text.ok()) {
     if (!text->starts_with(kPinned)) {
@@ -90,7 +91,8 @@ Result<update::MappedFile> ImageSlots::read(const std::string& name) const {
   return update::MappedFile::open(path(running_, name), size);
 }
 
-// Keeps files that the release has, too, because most of their blocks need no writing.
+// Deletes the old files of the other slot, except those that the release will overwrite. Most of
+// their blocks stay the same and need no writing.
 Result<void> ImageSlots::prepare(const update::Release& release) {
   const auto has = [&](const std::string& name) {
     return std::ranges::count(release.files, name, &update::Release::File::name) > 0;
@@ -118,7 +120,8 @@ Result<BootFiles> ImageSlots::boot_files(const std::string& slot) const {
 
 Result<void> ImageSlots::write_texts(const BootFiles::Texts& texts) const {
   for (auto [name, text] : texts) {
-    // Empty lines keep the file from shrinking, which would be a second write to the disk.
+    // Pad the text with empty lines to the file's old size. Shrinking the file would take a second
+    // write to the disk.
     std::error_code missing;
     const std::uintmax_t size = fs::file_size(boot(name), missing);
     if (!missing && size > text.size()) text.resize(static_cast<std::size_t>(size), '\n');
@@ -137,7 +140,7 @@ Result<void> ImageSlots::try_other() {
   DUNLIN_TRY(write_texts(files.of_slot()));
   DUNLIN_TRY(write_texts(files.tried()));
   if (loader_ == Loader::raspberrypi) DUNLIN_TRY(update::replace_file(run("tryboot"), ""));
-  // Only now may the agent learn that the release is installed, because it then reboots.
+  // Show the state "installed" to the agent last, because the agent reboots as soon as it sees it.
   return update::replace_file(run("update-status"), update::write_status(status()));
 }
 
@@ -158,11 +161,12 @@ update::Status ImageSlots::status() const {
 
 Result<void> ImageSlots::record(const update::Status& status) {
   std::string text = update::write_status(status);
-  if (status.state != "planned") {  // a plan is long, and easy to make again
+  // A plan does not go to the boot partition, because it is long and easy to make again.
+  if (status.state != "planned") {
     text.resize(kRecordBytes, '\n');
     DUNLIN_TRY(write_texts({{kRecordFile, text}}));
   }
-  // The timer that ends a trial does nothing once this file is gone.
+  // Once the new version is kept, remove the file `trial`. That disarms the timer of the trial.
   std::error_code missing;
   if (status.state == "kept") fs::remove(run("trial"), missing);
   if (status.state == "installed") return {};

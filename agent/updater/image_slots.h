@@ -9,12 +9,12 @@ namespace dunlin::updater {
 // must be mounted at /boot.
 class ImageSlots final : public Slots {
  public:
-  // `root` is the path of the running system's root; only tests use another one than "".
+  // `root` is the path of the running system's root; it is "" except in tests.
   static Result<ImageSlots> open(const std::string& root = {});
 
   std::string running() const override { return running_; }
   Result<std::string> target() const override;
-  // Takes the authority from the boot partition, which the agent's user cannot write.
+  // Reads the authority's id from the boot partition, which the agent's user cannot write.
   Result<NodeId> authority() const override;
   Result<update::MappedFile> read(const std::string& name) const override;
   Result<void> prepare(const update::Release& release) override;

@@ -60,7 +60,8 @@ Result<void> Installer::step() {
   status = {"", request.rollout, slots_.other(), request.healthy_for, request.return_after};
   const Result<void> done = advance(request, status);
   if (!done.ok()) status = {"failed", request.rollout, {}, {}, {}, done.error().context};
-  // The record comes first, so that the new version never starts without the timer of its trial.
+  // Record the state before telling the boot loader to try the new slot. Otherwise the new version
+  // could start without the timer that ends its trial.
   DUNLIN_TRY(slots_.record(status));
   if (status.state != "installed") return {};
   const Result<void> armed = slots_.try_other();
@@ -94,7 +95,8 @@ Result<void> Installer::advance(const Request& request, Status& status) {
 }
 
 Result<void> Installer::install(const Release& release, ByteView manifest) {
-  // A boot loader that could not load the chosen slot has started this one instead.
+  // Make the running slot the default before overwriting the other one. The other slot may still be
+  // the default, if the boot loader could not load it and fell back to the running slot.
   DUNLIN_TRY(slots_.choose(slots_.running()));
   DUNLIN_TRY(slots_.prepare(release));
   for (const Release::File& file : release.files) {
@@ -120,7 +122,8 @@ Result<void> Installer::start(const std::string& started) {
     return give_up(status.state == "installed"
                        ? "the new version did not start, or the power failed"
                        : "the device restarted during the trial: it hung, or the power failed");
-  // A boot loader should have removed the request for a trial, but it may be unable to write.
+  // Make sure that the next boot uses the old slot. The boot loader should have cleared the request
+  // to try the new slot once, but it may be unable to write.
   DUNLIN_TRY(slots_.choose(status.slot == "a" ? "b" : "a"));
   status.state = "trying";
   return slots_.record(status);

@@ -5,14 +5,14 @@
 
 namespace dunlin::updater {
 
-// Takes an update from the agent's request to its end (common/doc/updates.md, "States"). It checks
-// everything that the agent gives it, and never writes to the running slot.
+// Installs the update that the agent requests, and then keeps or reverts it (common/doc/updates.md,
+// "States"). It checks everything that the agent gives it, and never writes to the running slot.
 //
 // A release that is refused, or cannot be installed, ends in the state "failed". The functions
 // return an error only if they cannot read the request, record a state or choose a slot.
 class Installer {
  public:
-  // `version` is that of the running slot, and `data_dir` is the agent's.
+  // `version` is the version in the running slot. `data_dir` is the agent's data directory.
   Installer(Slots& slots, std::string version, const std::string& data_dir)
       : slots_(slots),
         version_(std::move(version)),
@@ -25,14 +25,14 @@ class Installer {
   Result<void> start(const std::string& started);
   // Ends a trial as failed, unless the new version was kept.
   Result<void> give_up(const std::string& reason);
-  // Ends a trial whose time is up, with the agent's last word as the reason.
+  // Ends a trial as failed because its time is up. The reason comes from the agent's last request.
   Result<void> expire();
 
  private:
   // How the device gets one file of a release.
   struct Source {
-    update::MappedFile base;           // the running slot's file, if it is of any use
-    std::optional<update::Blob> blob;  // nothing if the file is unchanged
+    update::MappedFile base;           // the running slot's file, if it can be copied or patched
+    std::optional<update::Blob> blob;  // the patch or whole file to download; none if unchanged
   };
   Result<update::Request> read_request() const;
   Result<Bytes> read_blob(const update::Blob& blob) const;

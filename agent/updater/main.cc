@@ -60,7 +60,7 @@ int main(int argc, char** argv) {
   const std::vector<std::string> words(argv + 1, argv + argc);
   const bool image = words.size() == 2 && words[0] == "image";
   const bool folder = words.size() > 2 && words[0] == "folder";
-  // Installing takes many seconds of the processor, and sampling goes first.
+  // Lower our priority. Installing takes many seconds of CPU time, and must not delay sampling.
   if ((image && words[1] == "step") || (folder && words[2] == "step"))
     (void)::setpriority(PRIO_PROCESS, 0, 10);
   const Result<void> done = image    ? on_image(words[1])

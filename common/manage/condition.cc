@@ -85,7 +85,7 @@ std::string value_text(const FieldValue& value) {
   }
   const std::string& whole = std::get<std::string>(value);
   std::size_t size = std::min(whole.size(), kValueTextBytesMax);
-  // Cut before a character of UTF-8, which has at most three continuation bytes.
+  // Do not cut inside a UTF-8 character. A character has at most three continuation bytes.
   while (size > kValueTextBytesMax - 3 && (whole[size] & 0xc0) == 0x80) --size;
   std::string text = whole.substr(0, size);
   const bool valid = is_utf8(text);

@@ -32,23 +32,25 @@ struct Condition {
   // Returns whether the subject can be this stream or one of its fields.
   bool concerns(std::string_view stream) const;
   bool concerns(std::string_view stream, std::string_view field) const;
-  // Tests the value of a reading. Returns nothing if the value says nothing: it is not a number
-  // (NaN), or it is a text where the condition has a number, or the reverse.
+  // Tests the value of a reading. Returns nothing if the value cannot be compared: it is NaN, or it
+  // is a text where the condition has a number, or the reverse.
   std::optional<bool> is_met_by(const FieldValue& reading) const;
 };
 
-// Follows one condition on one device. All times are microseconds on one clock, which the caller
-// chooses. Each function returns whether the rule has begun or ceased to fire.
+// Tracks whether one condition has been met for long enough to fire its rule on one device. All
+// times are microseconds on one clock, which the caller chooses. take() and pass() return whether
+// the rule has begun or ceased to fire.
 class Watch {
  public:
-  // The silence that a `missing` condition measures begins at `now`. Set `firing` to continue an
-  // episode that began before a restart.
+  // A `missing` condition counts the time without readings from `now`. Set `firing` if the rule was
+  // already firing before a restart.
   Watch(const Condition& condition, std::int64_t now, bool firing = false);
 
-  // Takes a reading and the result of its test. Ignores a reading that is older than an earlier
-  // one. A reading that is older than the condition's duration does not end a silence.
+  // Takes the time of a reading, and whether the reading meets the condition. Ignores a reading
+  // that is older than newest(). For a `missing` condition, a reading whose age exceeds the
+  // condition's duration does not count as a sign of life.
   bool take(std::int64_t time, bool met, std::int64_t now);
-  // Lets time pass without a reading. The last reading still counts.
+  // Advances the time to `now` without a new reading. Assumes that the last value still holds.
   bool pass(std::int64_t now);
 
   bool firing() const { return firing_; }

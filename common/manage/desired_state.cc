@@ -9,7 +9,7 @@ namespace dunlin::manage {
 namespace {
 
 constexpr std::uint64_t kFormat = 1;
-// Keeps a signature of this message from being valid for any other kind of message.
+// The signature covers this prefix, too, so that it is not valid for any other kind of message.
 constexpr std::string_view kSignedAs = "dunlin desired state 1\n";
 
 void write_state(CborWriter& w, const DesiredState& state) {

@@ -20,7 +20,7 @@ inline constexpr char kDesiredTopic[] = "desired/";
 inline constexpr std::size_t kDesiredBytesMax = 64 * 1024;
 inline constexpr std::int64_t kRevisionMax = std::int64_t{1} << 62;
 // Returns the highest revision that a device accepts after `present`. Without this bound, one
-// message with kRevisionMax could lock all later ones out.
+// message with kRevisionMax would make the device reject all later messages.
 constexpr std::int64_t highest_revision_after(std::int64_t present) {
   return std::min(std::clamp(present, kLatestUtc, kRevisionMax) + (1 << 30), kRevisionMax);
 }
@@ -49,7 +49,7 @@ struct Update {
   std::string rollout;      // the id under which the device reports its progress
   std::string manifest;     // SHA-256 of the release's signed manifest, in hex
   Duration healthy_for{};   // the device keeps a new version that is healthy for this long
-  Duration return_after{};  // else it returns to the old version this long after the switch
+  Duration return_after{};  // a device that is not healthy by then returns to the old version
   bool operator==(const Update&) const = default;
 };
 
@@ -69,9 +69,9 @@ std::string digest_of(const DesiredState& state);
 
 struct DesiredMessage {
   NodeId device;
-  // A device accepts only a higher revision than it has, so a broker cannot replay a message.
+  // A device accepts only a revision above its present one, so a broker cannot replay a message.
   std::int64_t revision = 0;
-  UtcMicros time = 0;  // the signer's clock
+  UtcMicros time = 0;  // when the message was signed, by the signer's clock
   DesiredState state = {};
   NodeId signer = {};  // set by open_message(); zero in a fleet without certificates
   bool operator==(const DesiredMessage&) const = default;
@@ -97,7 +97,7 @@ Result<void> check_setting_key(std::string_view key);
 std::string settings_text(const Settings& settings);
 Settings settings_from(std::string_view text);
 
-// A device uses these encodings for its own files, too.
+// These functions encode and decode parts of the message. A device also uses them for its files.
 void write_command(CborWriter& writer, const Command& command);
 Result<Command> read_command(CborReader& reader);
 void write_settings(CborWriter& writer, const Settings& settings);

@@ -26,10 +26,12 @@ const Device::Heard* Device::heard(const std::string& kind, const std::string& s
 }
 
 void Device::hear(Report report, std::uint64_t order, const Moment& now) {
-  // Adding the counter as microseconds keeps the order of reports from the same millisecond.
+  // `order` is a hybrid logical clock: milliseconds above a 16-bit counter. Adding the counter as
+  // microseconds keeps the order of reports from the same millisecond.
   const auto logged = static_cast<UtcMicros>((order >> 16) * 1000 + (order & 0xffff));
   Heard& known = reports[{report.kind, report.subject}];
-  // A report from the far future came from a wrong clock, and must not hide later reports for ever.
+  // Ignore a report that is older than the known one, unless only the known one is dated over a day
+  // ahead. That date came from a wrong clock, and must not hide later reports for ever.
   const UtcMicros plausible = now.utc + kUtcDay;
   if (logged < known.logged && (known.logged <= plausible || logged > plausible)) return;
   if (report.kind == "command") report.data.clear();
@@ -90,7 +92,7 @@ DesiredState Plan::desired_for(const Device& device, UtcMicros now) const {
   }
   std::map<std::string, Command> waiting;  // by id, which sorts by the time of the request
   for_rows_of(commands, device, [&](const std::string& scope, const Command& command) {
-    // A command for a former board may have run there already.
+    // Skip commands for hardware that this device has replaced. They may have run there already.
     if (std::ranges::count(device.inherited, scope) > 0) return;
     if (command.expires <= now) return;
     const Device::Heard* const result = device.heard("command", command.id);

@@ -18,8 +18,8 @@ struct Device {
   bool managed = false;  // the agent accepts a desired state
   bool up = false;       // the agent is connected to this gateway's broker
 
-  bool replaced = false;  // another board continues this device, so no scope includes it
-  // The scopes "device:ID" of the boards that this one replaces.
+  bool replaced = false;  // other hardware has replaced this one, so no scope includes it
+  // The scopes "device:ID" of the earlier hardware (boards) that this device replaces.
   std::vector<std::string> inherited = {};
 
   struct Heard {
@@ -59,8 +59,8 @@ struct Plan {
     Update update;
     std::string scope, device_class, version;
     double first_percent = 0;     // the share of the devices that tries the update first
-    double failures_percent = 0;  // the rollout stops when a greater share fails
-    std::string stopped = {};     // the reason; empty while the rollout may go on
+    double failures_percent = 0;  // the rollout stops if more than this share fails
+    std::string stopped = {};     // why the rollout has stopped; empty while it may go on
     std::string asked_by = {};
     UtcMicros time = 0;
   };
@@ -73,7 +73,7 @@ struct Plan {
   bool empty() const;
   // Returns the newest rollout that includes the device, or null.
   const Rollout* rollout_for(const Device& device) const;
-  // Returns the scope that decides each of the device's settings.
+  // Maps the key of each of the device's settings to the scope from which its value comes.
   std::map<std::string, std::string> scopes_of_settings(const Device& device) const;
   // Returns the device's desired state without its update, which plan_rollout() decides. Leaves out
   // commands that have expired, and commands whose result the device has reported. A replaced

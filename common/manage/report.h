@@ -20,7 +20,7 @@ struct Report {
   std::string kind;         // "received", "settings", "command", "rule" or "update"
   std::string subject;      // which command, rule or rollout; empty for the other kinds
   std::string state;        // one word, such as "applied" or "failed"
-  std::string detail = {};  // a reason or result for people
+  std::string detail = {};  // a human-readable reason or result
   std::int64_t number = 0;  // the meaning of `number` and `data` depends on the kind
   std::string data = {};
   bool operator==(const Report&) const = default;

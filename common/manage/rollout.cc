@@ -9,7 +9,7 @@ namespace {
 
 // A device that returns to its old version needs this much time to boot and to report.
 constexpr Duration kReturnTakes = std::chrono::minutes(5);
-// Devices that do not begin an update within this time pass their places on to others.
+// If devices do not begin an offered update, the offer moves on to other devices at this interval.
 constexpr Duration kOfferLasts = std::chrono::minutes(10);
 // A download that reports nothing for this long no longer keeps other devices waiting.
 constexpr Duration kDownloadCounts = std::chrono::hours(24);
@@ -40,7 +40,8 @@ RolloutStep plan_rollout(const Plan& plan, const Plan::Rollout& rollout,
   std::vector<NodeId> ready;  // node ids are hashes, so their order is a fair random sample
   std::size_t own = 0, own_ended = 0, busy = 0;
   for (const auto& [node, device] : devices) {
-    // Each gateway offers the update to the devices that it hears, but counts all results.
+    // A gateway offers the update only to the devices that it hears itself (`is_own`), but it
+    // counts the results of all devices.
     const bool is_own = device.managed && plan.rollout_for(device) == &rollout;
     if (!is_own && device.heard("update", rollout.update.rollout) == nullptr) continue;
     const Phase phase = progress_of(rollout, device, now.mono).phase;

@@ -17,7 +17,8 @@ struct Progress {
   std::string detail = {};  // why the update failed, or what the device is doing
   Duration took{};          // from the first report to the last one, as the device measured it
 };
-// Counts a device as failed if it began to try the new version and then stays silent for too long.
+// Returns the device's progress according to its latest report. A device counts as failed if it
+// began to try the new version and has then been silent for too long.
 Progress progress_of(const Plan::Rollout& rollout, const Device& device, Instant now);
 
 struct RolloutStep {
@@ -29,8 +30,9 @@ struct RolloutStep {
 // Decides which devices may update now. It depends only on the plan and the devices' reports, so a
 // gateway can restart at any time, and the simulator runs the same code.
 //
-// A first group of devices updates alone. After that, as many devices may update at a time as have
-// succeeded. A device that is off, or that does not answer, does not hold the others up.
+// A first group of devices updates alone. After that, the number of simultaneous updates grows with
+// the number of successful ones. A device that is off, or that does not answer, does not hold the
+// others up.
 RolloutStep plan_rollout(const Plan& plan, const Plan::Rollout& rollout,
                          const std::map<NodeId, Device>& devices, const Moment& now);
 

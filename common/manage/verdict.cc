@@ -55,12 +55,12 @@ std::optional<Alert> next_alert(const Verdict& verdict, const std::string& judge
   if (told == nullptr) return only_if(has_fired);
   if (in_future(told->episode)) return only_if(has_fired || told->state == "firing");
   if (told->state == "withdrawn" && firing) return alert;
-  // A device numbers its episodes, so its clock does not matter.
+  // A device gives its episodes rising ids, so compare the ids. Its clock then does not matter.
   if (judge == "device") {
     if (verdict.episode.id == told->episode.id) return only_if(told->state == "firing" && !firing);
     if (verdict.episode.id < told->episode.id) return std::nullopt;
     if (told->state != "firing") return only_if(has_fired);
-    return Alert{"ok", told->condition, judge, told->episode};  // its end was never reported
+    return Alert{"ok", told->condition, judge, told->episode};  // end the earlier episode first
   }
   // Gateways that started at different times give one episode different ids, so compare times.
   if (told->state != "firing")

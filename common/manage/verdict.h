@@ -11,7 +11,7 @@ namespace dunlin::manage {
 // An episode is one period in which a rule fires on one device.
 struct Episode {
   std::int64_t id = 0;     // grows with each episode
-  std::int64_t count = 0;  // how many episodes the judge has seen, including this one; may be 0
+  std::int64_t count = 0;  // the number of episodes so far, including this one; 0 before the first
   // When the condition began and ceased to be met. 0 means that the time is unknown or yet to come.
   UtcMicros began = 0, ended = 0;
   bool operator==(const Episode&) const = default;
@@ -24,18 +24,19 @@ struct Verdict {
   std::string state = "waiting";
   std::string condition = {};
   Episode episode = {};      // the present or the last episode
-  std::string value = {};    // of the reading that began or ended the episode
+  std::string value = {};    // the value of the reading that began or ended the episode
   std::string problem = {};  // why the device cannot carry out all of the rule
   // Only gateways set this member: the time of the newest reading that did not meet the condition.
   UtcMicros well_at = 0;
   bool operator==(const Verdict&) const = default;
 };
-// Convert between a device's verdict and its report of the kind "rule". Reading never fails.
+// These two convert between a device's verdict and its report of the kind "rule". verdict_from()
+// accepts any report, even a malformed one.
 Report report_of(const std::string& rule, const Verdict& verdict);
 Verdict verdict_from(const Report& report);
 
-// A message to a channel. The table fleet_alerts keeps the last one for each rule, device and
-// channel.
+// A message about a rule to a channel, such as a webhook or a mail address. The table fleet_alerts
+// keeps the last one for each rule, device and channel.
 struct Alert {
   std::string state;  // "firing", "ok", or "withdrawn" if the rule no longer applies while it fires
   std::string condition;
@@ -46,13 +47,17 @@ struct Alert {
   bool operator==(const Alert&) const = default;
 };
 
-// Returns the message that a channel has to get next, if any. `told` is the last one that any
+// Returns the message that a channel has to get next, if any. `told` is the last message that any
 // gateway has delivered, or null. A verdict that is older than `told` never gives a message, so a
-// gateway that lags behind the others stays silent. If gateways judge, a time after `horizon` comes
-// from a wrong clock, and holds no message back.
+// gateway that lags behind the others stays silent.
+//
+// If `judge` is "gateway", an episode with a time after `horizon` must come from a wrong clock. A
+// verdict with such an episode gives no message. A `told` with such an episode does not count as
+// newer than the verdict, so it cannot suppress messages.
 std::optional<Alert> next_alert(const Verdict& verdict, const std::string& judge, Duration hold,
                                 const Alert* told, UtcMicros horizon = kLatestUtc);
-// Returns the message for a rule that no longer applies, if the channel believes that it fires.
+// Returns the message "withdrawn" for a rule that no longer applies. Returns nothing unless `told`,
+// the channel's last message, says that the rule fires.
 std::optional<Alert> withdrawal(const Alert* told);
 
 }  // namespace dunlin::manage

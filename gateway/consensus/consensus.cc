@@ -17,10 +17,11 @@ namespace {
 using runtime::WriteOutcome;
 
 constexpr auto kAskEtcdEvery = std::chrono::milliseconds(500);
-// Current reads take at most this many of the places in the queue, so that writes find one.
+// A query that wants current rows first queues a CONSENSUS REFRESH. At most this many refreshes may
+// be in the queue, so that writes still find room.
 constexpr std::size_t kRefreshesMax = 2;
-// A step returns this error if tables.db was opened again, and etcd does if it has compacted a
-// revision while we read it. Either way, the gateway compares all rows again.
+// This error means that tables.db was reopened, or that etcd compacted a revision while we read it.
+// Either way, the gateway must compare all its rows with etcd again.
 constexpr Errc kStartOver = Errc::compacted;
 
 Error nothing_written(const Error& why) {
@@ -28,7 +29,7 @@ Error nothing_written(const Error& why) {
   return {local ? why.code : Errc::not_connected, "nothing was written: " + why.context};
 }
 
-// Runs `work`, and repeats it a few times while it must start over.
+// Runs `work`, and repeats it up to three times while it fails with kStartOver.
 Result<void> with_restarts(const std::function<Result<void>()>& work) {
   Result<void> done = work();
   for (int n = 0; n < 3 && !done.ok() && done.error().code == kStartOver; ++n) done = work();
@@ -39,9 +40,10 @@ Error perhaps_written(const std::string& why) {
   return {Errc::timeout, "the write may have happened, or may still happen: " + why};
 }
 
-// A write runs its SQL on the local tables, which hold the state that `head_` names. One
-// transaction of etcd then stores the changed rows, if that is still the head. Otherwise the
-// gateway folds what it has missed, and runs the SQL again.
+// Writes agreed tables optimistically. A write first tries its SQL on the local tables, which hold
+// the state that `head_` names. One etcd transaction then stores the changed rows, provided that
+// etcd's head still equals `head_`. Otherwise the gateway applies the writes that it has missed,
+// and runs the SQL again.
 class Consensus final : public runtime::Agreement {
  public:
   Consensus(const Etcd& etcd, const std::string& fleet, ConsensusHealth& health,
@@ -74,7 +76,7 @@ class Consensus final : public runtime::Agreement {
   }
 
  private:
-  // ---- Writers and the follower take turns, in the order of their arrival. ----
+  // ---- Writers take turns in the order of their arrival. follow() runs while none waits. ----
 
   Result<void> wait_for_turn(Instant deadline, bool refreshes) {
     std::unique_lock lock(mutex_);
@@ -101,8 +103,8 @@ class Consensus final : public runtime::Agreement {
     turn_ended_.notify_all();
   }
 
-  // Applies the writes of other gateways to the local tables. Pauses while a local write runs,
-  // because each write catches up by itself.
+  // Applies the writes of other gateways to the local tables. Pauses while a local write runs or
+  // waits, because a write fetches the missed writes from etcd anyway.
   void follow() {
     std::unique_lock lock(mutex_);
     while (!stop_.stop_requested()) {
@@ -121,7 +123,8 @@ class Consensus final : public runtime::Agreement {
 
   // ---- Only the thread whose turn it is calls the functions below. ----
 
-  // Runs `ask` on the thread of the tables. It may outlive this call, so it must own its data.
+  // Runs `ask` on the thread that owns the tables. `ask` may outlive this call, so it must own its
+  // data.
   template <typename T>
   Result<T> ask_copy(std::function<Result<T>(LocalCopy&)> ask) {
     const auto answer = std::make_shared<std::optional<T>>();
@@ -159,7 +162,7 @@ class Consensus final : public runtime::Agreement {
     return ask_copy<std::string>([](LocalCopy& copy) { return copy.first_missing(); });
   }
 
-  // Puts changes of etcd into the tables and into this gateway's log.
+  // Applies changes that were read from etcd to the local tables, and appends them to our log.
   Result<void> adopt(std::vector<table::Change> changes) {
     const auto all = std::make_shared<const std::vector<table::Change>>(std::move(changes));
     const auto taken = std::make_shared<std::size_t>();
@@ -173,8 +176,8 @@ class Consensus final : public runtime::Agreement {
     return {};
   }
 
-  // Adopts the journal in `news`. Returns false if the journal does not lead from `head_` to the
-  // present head, or if that head comes from another cluster.
+  // Applies the writes in `news`, and advances `head_`. Returns false if these writes do not lead
+  // from `head_` to etcd's present head, or if that head was written in another etcd cluster.
   Result<bool> advance(Ledger::News news) {
     if (!news.changes || (news.head.revision > 0 && news.head.cluster != news.cluster))
       return false;
@@ -184,14 +187,15 @@ class Consensus final : public runtime::Agreement {
     return true;
   }
 
-  // Tries to make `change` the write `revision`.
+  // Tries to store `change` in etcd as the write with the number `revision`.
   Result<Ledger::News> append(table::Change change, std::uint64_t revision, bool halted) {
     const std::uint64_t lost_from = halted && head_.lost_from == 0 ? revision : head_.lost_from;
     return ledger_.append(head_, {{revision, security::random_u64(), cluster_, halted, lost_from},
                                   std::move(change)});
   }
 
-  // Compares all rows with etcd, and adopts the newer ones. Returns what etcd has lost, or "".
+  // Compares all local rows with etcd, and applies the newer ones from etcd. Returns a description
+  // of the data that etcd has lost, or "".
   Result<std::string> compare_all() {
     copy_.reset();
     const auto compare = [this]() -> Result<std::string> {
@@ -211,9 +215,10 @@ class Consensus final : public runtime::Agreement {
     return loss;
   }
 
-  // Folds all that etcd has decided. If etcd has lost writes, halts the writes of all gateways.
+  // Applies all new writes from etcd. If etcd has lost writes, halts the writes of all gateways.
   Result<void> fold_news() {
-    // Without etcd, the gateway should not list all its rows again and again.
+    // Check that etcd answers before a full comparison. Otherwise the gateway would list all its
+    // rows again and again while etcd is down.
     if (!copy_) DUNLIN_TRY(ledger_.news_since(head_));
     if (copy_) {
       DUNLIN_TRY(begin_check(false));
@@ -226,7 +231,8 @@ class Consensus final : public runtime::Agreement {
     if (loss.empty()) return {};
     loss_ = loss;
     if (head_.halted && head_.cluster == cluster_) return {};
-    // The gateway compares again if the halt fails, so that it never writes in between.
+    // Clear `copy_` until etcd has stored the halt. If that fails, the gateway must then compare
+    // all rows again, and cannot write before it does.
     const std::optional<std::uint64_t> compared = std::exchange(copy_, std::nullopt);
     DUNLIN_ASSIGN(const Ledger::News news, append(change_with({}), head_.revision + 1, true));
     if (!news.written || news.head.revision != head_.revision + 1) return {kStartOver, loss};
@@ -257,7 +263,8 @@ class Consensus final : public runtime::Agreement {
     return WriteOutcome{};
   }
 
-  // Runs the SQL on the local tables. Returns nothing if they may differ from `head_`.
+  // Tries the SQL on the local tables and rolls it back. Returns nothing if writes are halted, or
+  // if the tables may differ from the state that `head_` names.
   std::optional<Result<Proposal>> rehearse(const table::Sql& sql, bool dry) {
     if (!copy_ || head_.halted) return std::nullopt;
     using Rehearsed = std::optional<Result<Proposal>>;
@@ -272,11 +279,12 @@ class Consensus final : public runtime::Agreement {
   }
 
   Result<WriteOutcome> decide(const table::Sql& sql, bool dry, Instant deadline) {
-    // Only a head that etcd showed during this call justifies a refusal, or a write without effect.
+    // The local tables may be outdated. So before we refuse a write, or report that it changes
+    // nothing, we must have asked etcd for its head during this call. `current` records that.
     bool current = false;
     do {
       std::optional<Result<Proposal>> proposal = rehearse(sql, dry);
-      // Slow SQL must not return `timeout`, which means that a write may have happened.
+      // Report slow SQL as `too_large`, because `timeout` means that the write may have happened.
       if (proposal && !proposal->ok() && proposal->error().code == Errc::timeout)
         return {Errc::too_large, "nothing was written: " + proposal->error().context};
       const bool writes = proposal && proposal->ok() && !(*proposal)->empty() && !dry;
@@ -301,7 +309,8 @@ class Consensus final : public runtime::Agreement {
     return nothing_written({Errc::backpressure, "other gateways always wrote first; try again"});
   }
 
-  // Folds a write that etcd has taken. The write counts even if this gateway cannot store it now.
+  // Applies our own write locally after etcd has stored it. The write has succeeded even if this
+  // gateway cannot apply it now.
   Result<WriteOutcome> conclude(Ledger::News news, std::size_t rows) {
     const bool same_cluster = news.cluster == cluster_;
     logged_ = {};
@@ -322,13 +331,14 @@ class Consensus final : public runtime::Agreement {
     return {Errc::backpressure, done.error().context + "; run CONSENSUS RECOVER again"};
   }
 
-  // Writes to etcd what only this gateway has, counts these rows, and lets all gateways write
-  // again.
+  // Writes the rows and definitions that etcd has lost back to etcd, from the local tables. Adds
+  // the number of rows to `rows`. Then ends the halt, so that all gateways may write again.
   Result<void> write_missing(std::size_t& rows) {
     if (catch_up().ok()) return {};
     DUNLIN_TRY(health_.reachable());
     DUNLIN_TRY(compare_all());
-    // The revisions jump, so that all later writes beat the lost ones, even those unknown here.
+    // Continue with a much higher revision. Then all later writes win over the lost ones, even over
+    // lost writes that this gateway has never seen.
     DUNLIN_ASSIGN(std::uint64_t revision, ask_copy<std::uint64_t>(&LocalCopy::revision_of_missing));
     revision = (std::max(revision, head_.revision) / kRevisionJump + 2) * kRevisionJump;
     while (head_.halted) {
@@ -358,10 +368,10 @@ class Consensus final : public runtime::Agreement {
   const runtime::RunTableStep run_step_;
 
   Head head_;            // the local tables have all writes up to this one, if `copy_` is set
-  std::string cluster_;  // the cluster that answered last
+  std::string cluster_;  // the id of the etcd cluster that answered last
   std::optional<std::uint64_t> copy_;  // the id of the LocalCopy that was compared with etcd
   std::string loss_;                   // what this gateway found missing in etcd
-  SharedTables::Written logged_;       // the entry that adopt() has appended last
+  SharedTables::Written logged_;       // the log entry that adopt() has appended last
 
   std::mutex mutex_;
   std::condition_variable turn_ended_;

@@ -6,9 +6,9 @@
 
 namespace dunlin::gateway {
 
-// Returns what a TableService needs to write agreed tables through etcd, and to fold what etcd
-// decided (common/doc/tables.md, "Agreed tables"). Returns an empty function without `etcd`.
-// `health` must outlive the service.
+// Returns the factory with which a TableService writes agreed tables through etcd, and applies the
+// writes of other gateways (common/doc/tables.md, "Agreed tables"). Returns an empty function if
+// `etcd` is empty. `health` must outlive the service.
 runtime::StartAgreement consensus_through(const std::optional<Etcd>& etcd, const std::string& fleet,
                                           ConsensusHealth& health);
 

@@ -15,7 +15,8 @@ namespace {
 
 using nlohmann::json;
 
-// One node gets this fraction of the timeout, so that a node that hangs leaves time for the others.
+// One attempt may take the timeout divided by this number, so that an etcd node that hangs leaves
+// time for the others.
 constexpr int kAttemptsInTimeout = 3;
 constexpr auto kBetweenRounds = std::chrono::milliseconds(50);
 constexpr const char* kSignInPath = "/v3/auth/authenticate";
@@ -65,7 +66,8 @@ Result<void> read_pairs(const json& range, Etcd::Answer& answer) {
   return {};
 }
 
-// Translates an answer other than 200. Only `io` means that etcd may have acted on the request.
+// Turns an HTTP status other than 200 into an error. Only `io` means that etcd may have acted on
+// the request.
 Error refusal_of(const RemoteServer::Answer& answer) {
   constexpr std::size_t kShownMax = 200;
   const std::string message = text_in(json::parse(answer.body, nullptr, false), "message");
@@ -175,7 +177,7 @@ Result<std::string> Etcd::attempt(const std::string& path, const std::string& bo
 
 Result<std::string> Etcd::post(const std::string& path, const std::string& body,
                                const std::stop_token& stop) {
-  // With the first header, a node without a leader refuses the request before it acts on it.
+  // The header Hasleader makes a node without a leader refuse the request before it acts on it.
   RemoteServer::Post request{path, {"Grpc-Metadata-Hasleader: true"}, body};
   if (!username_.empty()) request.headers.push_back("Authorization: " + token_);
   DUNLIN_ASSIGN(RemoteServer::Answer answer, server_.post(request, stop));

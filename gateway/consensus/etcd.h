@@ -6,7 +6,7 @@
 
 namespace dunlin::gateway {
 
-// A client of an etcd cluster, which speaks to the JSON gateway of version 3. A request goes from
+// A client of an etcd cluster, which uses the JSON interface of etcd's API v3. A request goes from
 // node to node until one answers, or until timeout() has passed. One thread at a time may use it.
 class Etcd {
  public:
@@ -26,24 +26,25 @@ class Etcd {
     // The transaction writes `puts` and deletes `erase` if the key has the expected value.
     std::vector<Pair> puts = {};
     std::optional<Range> erase = {};
-    std::vector<Range> otherwise = {};  // it reads these if the key has another value
+    std::vector<Range> otherwise = {};  // the ranges to read if the key has another value
   };
   struct Answer {
     std::string cluster;         // the id of the cluster
     std::uint64_t revision = 0;  // etcd's own revision
     bool succeeded = false;      // the transaction found the expected value
     std::vector<Pair> pairs = {};
-    bool more = false;      // the limit has cut a range
+    bool more = false;      // a range has more keys than its `limit`
     bool repeated = false;  // etcd may also have run an earlier attempt, whose answer was lost
   };
 
-  // Both calls are linearizable. After `timeout` etcd may have run the transaction, or may still
-  // run it. After any other error it has not. `not_connected` means no quorum or no connection.
+  // Both calls are linearizable. After the error `timeout`, etcd may have run the transaction, or
+  // may still run it. After any other error it has not. `not_connected` means no quorum or no
+  // connection.
   Result<Answer> txn(const Txn& txn, const std::stop_token& stop);
   Result<Answer> range(const Range& range, const std::stop_token& stop);
 
   Duration timeout() const { return timeout_; }
-  const std::string& prefix() const { return prefix_; }  // as configured; may be empty
+  const std::string& prefix() const { return prefix_; }  // the configured key prefix; may be empty
 
  private:
   Etcd(config::Table& table, Duration timeout);

@@ -12,7 +12,7 @@ namespace dunlin::gateway {
 // of that state. Thread-safe.
 class ConsensusHealth {
  public:
-  // Records that the gateway has all writes up to `revision`, and that etcd takes more.
+  // Records that the gateway has all writes up to `revision`, and that etcd accepts new writes.
   void available(std::uint64_t revision);
   // Records that etcd gives no usable answer.
   void unavailable(const Error& why);

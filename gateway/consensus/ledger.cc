@@ -64,8 +64,9 @@ std::string Ledger::numbered(const char* folder, std::uint64_t revision) const {
   return prefix_ + folder + std::string(20 - digits.size(), '0') + digits;
 }
 
-// Returns a transaction that reads the head and the journal, unless `known` is still the head. The
-// journal begins with the known write, which shows that the later ones follow from it.
+// Returns a transaction that reads the head and the journal, unless `known` is still the head. It
+// reads the journal from the known write on, so that we can check that the later writes follow from
+// that one.
 Etcd::Txn Ledger::compare_with(const Head& known) const {
   return {.expected = {prefix_ + "head", known.text()},
           .otherwise = {{prefix_ + "head"},
@@ -75,7 +76,8 @@ Etcd::Txn Ledger::compare_with(const Head& known) const {
 
 Result<Etcd::Answer> Ledger::send(const Etcd::Txn& txn) {
   Result<Etcd::Answer> answer = etcd_.txn(txn, stop_);
-  // The known write and the next one must fit, because they show the outcome of an append().
+  // Ask for less after a failure, but for at least two writes. The known write and the next one
+  // show whether an append() has succeeded.
   if (!answer.ok()) journal_limit_ = std::max<std::size_t>(journal_limit_ / 2, 2);
   return answer;
 }
@@ -144,7 +146,7 @@ Result<Ledger::News> Ledger::append(const Head& known, const Decision& write) {
 
 Result<void> Ledger::read_state(
     const News& news, const std::function<Result<void>(std::vector<table::Change>)>& take) {
-  // The character 0 follows the slash, so the range ends after the folder.
+  // In ASCII, '0' follows '/', so this range has exactly the keys that begin with "state/".
   Etcd::Range range{prefix_ + "state/", prefix_ + "state0", page_limit_, news.etcd_revision};
   while (true) {
     const Result<Etcd::Answer> page = etcd_.range(range, stop_);

@@ -5,10 +5,11 @@
 
 namespace dunlin::gateway {
 
-// A recovery skips at least this many revisions, and goes on after a multiple of this number.
+// After etcd has lost writes, CONSENSUS RECOVER skips at least this many revisions. It continues
+// right after a multiple of this number.
 inline constexpr std::uint64_t kRevisionJump = 1'000'000'000;
 
-// Names one state of all agreed tables. Every write replaces the head in etcd.
+// Identifies one state of all agreed tables. Every write replaces the head in etcd.
 struct Head {
   std::uint64_t revision = 0;   // the number of the write; 0 if etcd has no head
   std::uint64_t token = 0;      // a random number that tells writes with one revision apart
@@ -16,7 +17,7 @@ struct Head {
   bool halted = false;          // etcd has lost writes, so nobody may write
   std::uint64_t lost_from = 0;  // the first revision that etcd may ever have lost; 0 for none
 
-  std::string text() const;  // returns the value in etcd, which is empty for the revision 0
+  std::string text() const;  // encodes the head for etcd; returns "" for the revision 0
   static Result<Head> parse(std::string_view text);
   bool operator==(const Head&) const = default;
 };
@@ -31,11 +32,11 @@ struct Decision {
 };
 
 // Keeps the agreed tables in etcd: the head, the definitions, the rows, and a journal of the newest
-// writes (common/doc/tables.md, "Agreed tables"). Has the errors of Etcd, and `malformed` for
-// values that no gateway wrote. One thread at a time may use it.
+// writes (common/doc/tables.md, "Agreed tables"). Its functions return the errors of the class
+// Etcd, and `malformed` for values that no gateway wrote. One thread at a time may use it.
 class Ledger {
  public:
-  static constexpr std::size_t kRowsMax = 100;  // etcd takes 128 operations in a transaction
+  static constexpr std::size_t kRowsMax = 100;  // etcd allows 128 operations per transaction
 
   Ledger(Etcd etcd, const std::string& fleet, std::stop_token stop);
   Duration timeout() const { return etcd_.timeout(); }
@@ -47,12 +48,13 @@ class Ledger {
     std::uint64_t etcd_revision = 0;  // read_state() reads at this revision
     // The writes from the known head to `head`. Absent if the journal does not lead there.
     std::optional<std::vector<table::Change>> changes = {};
-    bool written = false;  // etcd has taken the write of append()
+    bool written = false;  // etcd has stored the write that append() sent
   };
   Result<News> news_since(const Head& known);
-  // Makes a write in one transaction, if `known` is still the head.
+  // Stores a write in one transaction, provided that `known` is still the head.
   Result<News> append(const Head& known, const Decision& write);
-  // Reads all definitions and then all rows, as they were at `news`, and hands them over in pages.
+  // Reads all definitions and then all rows, as of `news.etcd_revision`. Passes them to `take`, one
+  // page at a time.
   Result<void> read_state(const News& news,
                           const std::function<Result<void>(std::vector<table::Change>)>& take);
 
@@ -65,8 +67,8 @@ class Ledger {
   Etcd etcd_;
   const std::string prefix_;
   const std::stop_token stop_;
-  // The most writes of the journal, and the most rows, that one answer may have. A failure halves
-  // the number, so that the answer fits through a slow link in time.
+  // How many journal writes, and how many rows, we ask for in one request. A failure halves the
+  // limit, so that the answer arrives in time even over a slow link.
   std::size_t journal_limit_, page_limit_;
 };
 

@@ -11,9 +11,11 @@ namespace {
 
 using table::Change;
 
-// Several changes or rows become one change up to this size. It keeps them below 1,000 rows.
+// Small changes or rows are joined into one change of up to this size. The limit also keeps a
+// joined change below 1,000 rows.
 constexpr std::size_t kJoinedBytesMax = 8 << 10;
-// No fleet gets near this revision. Below twice this number, JavaScript's numbers are exact.
+// A higher revision must be forged, because no fleet gets near this one. The limit also keeps
+// revisions exact in JavaScript, whose numbers are exact up to 2^53.
 constexpr std::uint64_t kRevisionMax = std::uint64_t{1} << 52;
 
 Error foreign_change() {
@@ -94,7 +96,7 @@ LocalCopy::LocalCopy(table::Tables& tables)
 void LocalCopy::report_if_dropped(const Change::Part& part, const Change::Row& in) {
   const std::uint64_t revision = in.generation / 2;
   if (adopting_ || revision < lost_from_) return;
-  // The merge that follows reads the same row, and reports any error.
+  // Ignore errors here. The merge that follows reads the same row, and reports them.
   Result<AgreedRow> lost = row_in(part, in);
   if (!lost.ok()) return;
   const Result<AgreedRow> kept = AgreedRow::read(store_, *lost->table, in.key);

@@ -18,7 +18,8 @@ struct AgreedRow {
   // Reads a row of tables.db. A row that never existed has the revision 0.
   static Result<AgreedRow> read(table::Store& store, table::Table& table,
                                 std::vector<table::Value> key);
-  // The generation grows with the revision, so the usual merge lets the later write win as a whole.
+  // Returns the generation under which tables.db stores the row. It grows with the revision, so the
+  // ordinary merge of replicated rows lets the later write replace the whole row.
   std::uint64_t generation() const { return 2 * revision + (exists ? 1 : 0); }
   void set_revision(std::uint64_t number);
 };
@@ -40,21 +41,25 @@ class LocalCopy {
 
   // Returns whether etcd has confirmed every row and definition.
   bool confirmed();
-  // Call it before reading etcd, which must then confirm all that is unconfirmed now. With `all`,
-  // earlier confirmations no longer count.
+  // Begins a comparison with etcd; call it before reading etcd. All rows and definitions that are
+  // unconfirmed now count as missing until adopt() sees them. With `all`, the confirmed ones count
+  // as missing again, too.
   Result<void> begin_check(bool all);
-  // Confirms the first few changes of etcd, and applies those that are new. Handle the result as
-  // for Tables::write(). `taken` receives the number of these changes, which is at least 1.
+  // Processes the first few of `changes`, which were read from etcd: marks their rows as confirmed,
+  // and applies the new ones. Sets `taken` to the number of processed changes, which is at least 1.
+  // Handle the result like that of Tables::write().
   Result<table::Written> adopt(std::span<const table::Change> changes, std::size_t& taken);
   // Names a row or table that etcd has not confirmed since begin_check(). Returns "" for none.
   std::string first_missing();
-  // Returns the highest revision of those rows, or `malformed` if it is too high to be real.
+  // Returns the highest revision among the rows that etcd has not confirmed since begin_check().
+  // Returns `malformed` if a revision is too high to be real.
   Result<std::uint64_t> revision_of_missing();
-  // Returns some of those definitions or rows as the write `revision`. Logs each of these rows that
-  // breaks a UNIQUE.
+  // Returns a change that writes some of the missing definitions or rows back to etcd, with the
+  // revision `revision`. Logs an error for each of these rows that violates a UNIQUE constraint.
   Result<table::Change> restate_missing(std::uint64_t revision);
-  // A row that arrives in a log loses against a row that was written after a later recovery. The
-  // copy logs that if the two differ, and if the loser has at least this revision.
+  // A write that etcd has lost may still arrive through a gateway's log. It is dropped if the row
+  // was written again after CONSENSUS RECOVER. From now on, the copy logs an error for a dropped
+  // write that has at least this revision and differs from the present row.
   void report_dropped_rows_from(std::uint64_t revision) { lost_from_ = revision; }
 
  private:
@@ -71,7 +76,7 @@ class LocalCopy {
   table::Store& store_;
   const std::uint64_t id_;
   std::set<RowId> arrived_;  // the unconfirmed rows that changed after begin_check()
-  std::set<RowId> missing_;  // the other unconfirmed rows
+  std::set<RowId> missing_;  // the rows that were already unconfirmed at begin_check()
   std::set<table::DefinitionId> confirmed_definitions_;
   std::vector<table::Definition> missing_definitions_;
   bool adopting_ = false;

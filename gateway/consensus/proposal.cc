@@ -15,7 +15,8 @@ namespace {
 using table::Table;
 using table::Value;
 
-// A write stays well below the size of a log's entry, because gateways encode its rows again.
+// The limit for one write. It is well below the limit for a log entry, because gateways encode the
+// rows again for their logs, and the size may then differ.
 constexpr std::size_t kWriteBytesMax = 32 << 10;
 
 // Records the rows that statements address, even if they leave a row as it is or fail at it.
@@ -82,7 +83,8 @@ class Touches {
     if (count > 0) recording_->conditions.push_back({table::read_value(values[0])});
   }
 
-  // The triggers outlive this object, and also fire when the thread folds logs.
+  // Null unless this thread is recording. The triggers outlive this object, and also fire when the
+  // thread applies replicated changes.
   static inline thread_local Touches* recording_ = nullptr;
   bool conditional_ = false;
 };
@@ -112,7 +114,8 @@ nlohmann::ordered_json json_of_value(const Value& value) {
   return nullptr;
 }
 
-// Returns the end of an error's text. POST /v1/sql finds the row by these words.
+// Returns "; the present row is " and the row as JSON, for the end of an error message. The handler
+// of POST /v1/sql searches for these exact words to extract the row.
 std::string present_row(const AgreedRow& row) {
   nlohmann::ordered_json out;
   for (std::size_t i = 0; row.exists && i < row.key.size(); ++i)
@@ -152,7 +155,7 @@ Result<void> check_condition(table::Store& store, const Touches::Condition& cond
   return {};
 }
 
-// Checks the CHECKs of a table on the row with this key, or on all rows if `key` is empty.
+// Tests a table's CHECK constraints on the row with this key, or on all rows if `key` is empty.
 Result<void> check_checks(table::Store& store, const Table& table, const std::vector<Value>& key) {
   for (const std::string& check : table.definition.checks) {
     DUNLIN_ASSIGN(storage::Statement broken,
@@ -190,7 +193,7 @@ Result<void> check_defined(table::Store& store, const table::Definition& definit
   return {Errc::exists, "rows of " + name + " have equal values in " + columns};
 }
 
-// Reads the outcome of a rehearsal, whose transaction is still open.
+// Builds the proposal from SQL that has just run on trial. Its transaction must still be open.
 Result<Proposal> read_rehearsal(table::Store& store, const table::Written& written,
                                 std::uint64_t revision) {
   if (!written.op) return Proposal{};
@@ -228,12 +231,13 @@ Result<Proposal> propose(table::Tables& tables, const table::Sql& sql, std::uint
       written.ok() ? read_rehearsal(store, *written, revision) : written.error();
   if (proposal.ok() && describe) proposal->description = tables.describe(*written);
   tables.roll_back();
-  // A stale revision explains any other error, so it comes first.
+  // Report a failed IF REVISION before any other error, because it may be the cause of that error.
   for (const Touches::Condition& condition : touches.conditions) {
     const bool finished = written.ok() || &condition != &touches.conditions.back();
     DUNLIN_TRY(check_condition(store, condition, finished));
   }
-  // SQLite itself checks only the primary key, and stops at the row that it touched last.
+  // The only UNIQUE constraint that SQLite itself checks is the primary key. SQLite stops at the
+  // offending row, so the error can show the row that was touched last.
   if (proposal.ok() || !touches.last || !proposal.error().context.starts_with("UNIQUE constraint"))
     return proposal;
   DUNLIN_ASSIGN(const AgreedRow row, read_touched(store, *touches.last));

@@ -10,7 +10,8 @@ namespace {
 using replication::NodeStatus;
 
 constexpr Duration kPassEvery = std::chrono::milliseconds(250);
-// After a connect, the gateway needs this long to learn what the others have told meanwhile.
+// After a connect, the gateway needs this long to learn which alerts the other gateways have
+// delivered meanwhile.
 constexpr Duration kLearnFirst = std::chrono::seconds(2);
 // A time in the table fleet_alerts may be this far ahead of the clocks of all gateways.
 constexpr Duration kAheadAtMost = std::chrono::minutes(5);
@@ -29,8 +30,9 @@ std::size_t rank_in(const runtime::NodeReport& report, const std::string& channe
   }));
 }
 
-// Returns the latest time that a gateway can have recorded. A connected gateway whose clock is
-// ahead counts too, or else it and this gateway would overrule each other for ever.
+// Returns the latest plausible time in the table fleet_alerts. Allows for the connected gateway
+// whose clock is furthest ahead. Otherwise this gateway would distrust that gateway's rows, and the
+// two would overrule each other's alerts for ever.
 UtcMicros horizon_of(const runtime::NodeReport& report) {
   Duration ahead{};
   for (const NodeStatus& node : report.nodes) {
@@ -40,8 +42,10 @@ UtcMicros horizon_of(const runtime::NodeReport& report) {
   return report.now.utc + (ahead + kAheadAtMost).count();
 }
 
-// Returns whether another gateway has changed the judge, or has withdrawn the present episode. Only
-// a gateway that hears the device may overrule that, or else the two would take turns for ever.
+// Returns whether the last delivered alert, `told`, contradicts this gateway's view. It does if it
+// names another judge (device or gateway), or withdraws the device's present episode. Only a
+// gateway that hears the device may overrule such an alert. Otherwise two gateways would keep
+// overruling each other.
 bool contradicts(const Case& mine, const manage::Alert& told) {
   return told.judge != mine.judge || (told.state == "withdrawn" && mine.judge == "device" &&
                                       told.episode.id >= mine.verdict.episode.id);
@@ -108,7 +112,8 @@ void Alerts::run(const std::stop_token& stop) {
                         return each.second.idle() && letters_for(each.first).empty();
                       });
     work.unlock();
-    // In a large fleet a pass takes long. Pausing in proportion leaves the processor to readings.
+    // Lengthen the pause by four times the duration of this pass, up to a limit. In a large fleet a
+    // pass is slow, and most of the CPU time must remain for storing readings.
     const Duration pause =
         kPassEvery + std::min<Duration>(4 * (steady_now() - began), 20 * kPassEvery);
     lock.lock();
@@ -123,7 +128,7 @@ void Alerts::run(const std::stop_token& stop) {
 }
 
 Result<void> Alerts::pass(bool rules_changed, bool told_changed) {
-  // A full disk must not silence the channels, so go on without the record.
+  // Go on even if the deliveries cannot be recorded, because a full disk must not stop alerts.
   const Result<void> recorded = record(steady_now());
   DUNLIN_TRY(survey_.update(rules_changed));
   const runtime::NodeReport& report = survey_.nodes();
@@ -192,7 +197,8 @@ Teller::Letters Alerts::letters_for(const std::string& channel) const {
       const auto alert =
           manage::next_alert(each.verdict, each.judge, rule.condition->hold, told, horizon);
       if (!alert) continue;
-      // A channel that joins a rule needs no message about an episode that was over by then.
+      // Send a channel no first message about an episode that ended before the rule was last
+      // written, for example to add this channel.
       const UtcMicros ended = alert->episode.ended;
       if (told == nullptr && ended != 0 && ended < rule.rule.time) continue;
       add({options_.fleet, name, node.to_string(), each.device}, *alert, told);

@@ -6,9 +6,9 @@
 
 namespace dunlin::gateway {
 
-// Tells the gateway's channels when a rule fires and when all is well again, and records each
-// delivery in the table fleet_alerts (common/doc/rules.md). Its thread sleeps while the fleet has
-// no rule.
+// Sends a message to the gateway's channels (webhooks, mail, MQTT) when a rule begins or ceases to
+// fire, and records each delivery in the table fleet_alerts (common/doc/rules.md). Its thread
+// sleeps while the fleet has no rule.
 class Alerts {
  public:
   // All arguments but `channels` must outlive this object.
@@ -37,8 +37,8 @@ class Alerts {
   std::mutex work_mutex_;  // guards the members up to `mutex_`
   Survey survey_;
   std::map<std::string, Teller> tellers_;  // by channel
-  ToldAlerts told_;                        // includes `unrecorded_`
-  ToldAlerts unrecorded_;                  // delivered, but not in the table yet
+  ToldAlerts told_;                        // the last delivered alerts, including `unrecorded_`
+  ToldAlerts unrecorded_;                  // delivered alerts that are not in the table yet
   std::uint64_t connects_ = 0;
   Instant connected_at_{};
   TableWait table_wait_{true};  // only gateways write the table fleet_alerts

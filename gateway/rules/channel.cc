@@ -39,7 +39,8 @@ Message message_of(const Subject& subject, const manage::Alert& alert, const man
   const std::string episode = to_hex(sha256(as_bytes(identity))).substr(0, 24);
   const auto time = [](UtcMicros utc) { return utc == 0 ? json() : json(utc_text(utc)); };
   Message message{episode + "-" + alert.state, sentence_of(subject, alert, untold), {}};
-  // One episode can be withdrawn and fire again several times. Each of those messages needs an id.
+  // One episode can be withdrawn and fire again several times. Append the time of the previous
+  // message, so that each of these messages has a different id.
   if (told != nullptr && told->episode.id == alert.episode.id && alert.state != "ok")
     message.id += "-" + std::to_string(told->recorded);
   message.json = json{

@@ -13,14 +13,14 @@ namespace dunlin::gateway {
 // An alert, ready for a channel.
 struct Message {
   std::string id;    // the same on every gateway and in every attempt
-  std::string text;  // one line for people
+  std::string text;  // one human-readable line
   std::string json;  // all facts, including `id` and `text`
 };
 
 struct Subject {
   std::string fleet, rule, node, device;
 };
-// `told` is null, or the channel's last message about this rule and device.
+// Formats an alert. `told` is the channel's last message about this rule and device, or null.
 Message message_of(const Subject& subject, const manage::Alert& alert, const manage::Alert* told);
 
 // Delivers messages to one destination. Only one thread at a time uses a channel.
@@ -34,7 +34,7 @@ class Channel {
 
 struct ConfiguredChannel {
   std::shared_ptr<Channel> channel;
-  Duration timeout{};  // of one delivery
+  Duration timeout{};  // the time limit of one delivery
 };
 using Channels = std::map<std::string, ConfiguredChannel>;  // by name
 

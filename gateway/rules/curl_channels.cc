@@ -58,7 +58,8 @@ class MailChannel final : public Channel {
       curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers.get());
       curl_easy_setopt(curl, CURLOPT_MAIL_FROM, from_.c_str());
       curl_easy_setopt(curl, CURLOPT_MAIL_RCPT, recipients.get());
-      // Closing an idle connection later would wait for the server, and delay the gateway's stop.
+      // Close the connection right after the mail. Closing it later would wait for the server, and
+      // so delay the gateway's shutdown.
       curl_easy_setopt(curl, CURLOPT_FORBID_REUSE, 1L);
       const long tls = destination_.needs_tls() ? CURLUSESSL_ALL : CURLUSESSL_TRY;
       if (!destination_.local()) curl_easy_setopt(curl, CURLOPT_USE_SSL, tls);

@@ -6,13 +6,14 @@ namespace dunlin::gateway {
 
 namespace {
 
-// The judge waits at most this long for a backlog, and collects at most so many readings.
+// While a device's backlog is arriving, the judge postpones its verdict. It waits at most this
+// long, and only until it has collected this many readings.
 constexpr Duration kBacklogPatience = std::chrono::minutes(2);
 constexpr std::size_t kSamplesWaitingMax = 20'000;
 // Readings of a connected device may take this long to arrive, and its clock may be off by as much.
 constexpr Duration kSlack = std::chrono::minutes(1);
 // A reading that was older than this when its device logged it is history, such as an imported
-// file.
+// file. Comparisons ignore it.
 constexpr Duration kLagMax = std::chrono::hours(1);
 
 std::int64_t micros_of(Instant mono) {
@@ -52,7 +53,8 @@ void Judge::take(const query::Reading& reading, Duration skew, const Moment& now
   UtcMicros time = stamp == nullptr ? now.utc : std::clamp<UtcMicros>(*stamp, 0, kLatestUtc);
   if (stamp != nullptr && std::chrono::abs(skew) > kSlack) time -= skew.count();
   if (time > now.utc + kSlack.count()) time = now.utc;
-  // A device that does not know the time has no useful logical clock either.
+  // Find out when the device logged the reading. If the reading has no time, the device's logical
+  // clock is useless too, so use the present time.
   const auto by_device = static_cast<UtcMicros>(reading.logged >> 16) * 1000;
   const UtcMicros logged = stamp == nullptr ? now.utc : std::min(by_device - skew.count(), now.utc);
   const Duration lag(std::max<UtcMicros>(logged - time, 0));
@@ -85,7 +87,8 @@ void Judge::decide_missing(Followed& followed, const Sight& sight) {
   manage::Watch& watch = followed.watch;
   manage::Verdict& verdict = followed.verdict;
   const std::int64_t mono = micros_of(sight.now.mono), utc_minus_mono = sight.now.utc - mono;
-  // Silence counts only while the gateway could have heard the device.
+  // Restart the time without readings while the gateway cannot hear the device, and while the
+  // device is not known to have the stream.
   if (!sight.listening || !followed.expected) watch = {followed.condition, mono, watch.firing()};
   for (const Sample& sample : std::exchange(followed.waiting, {})) {
     if (sample.time <= sight.now.utc - followed.condition.hold.count()) continue;
@@ -107,7 +110,8 @@ void Judge::decide_comparison(Followed& followed, const Sight& sight) const {
   std::ranges::stable_sort(waiting, {}, &Sample::time);
   for (Sample& sample : std::exchange(waiting, {})) {
     const bool met = *followed.condition.is_met_by(sample.value);
-    // A gap may hide readings that did not meet the condition, so a duration must not span it.
+    // If readings are still missing, restart the time for which the condition has been met. The
+    // missing readings may not have met the condition.
     if (behind_since_ && watch.due() && sample.time > *watch.since() &&
         *watch.since() < sight.now.utc - (sight.now.mono - *behind_since_ + kSlack).count())
       watch = {followed.condition, 0};

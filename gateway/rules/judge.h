@@ -9,7 +9,8 @@
 
 namespace dunlin::gateway {
 
-// Judges rules for one device from the readings that reach a gateway. It does no I/O.
+// Evaluates the conditions of rules for one device, from the readings that reach a gateway. It does
+// no I/O.
 //
 // After an outage, a device's newest readings arrive before its backlog. So the judge collects
 // readings while the device is behind, and then tests them in the order of their times.
@@ -20,18 +21,20 @@ class Judge {
     Moment now;
     bool up = false;         // the device is connected
     bool behind = false;     // the gateway knows of readings that it does not have yet
-    bool listening = false;  // the gateway has had its broker since the last call
+    bool listening = false;  // the gateway has stayed connected to its broker since the last call
     bool read_all = true;    // the judge has got all readings that the gateway has stored
   };
 
-  // Sets the conditions to follow, as texts. Forgets all others, and ignores invalid ones.
-  // Begins anew after the gateway's clock has jumped, and judges nothing while that is not set.
+  // Sets the conditions to evaluate, as texts. Forgets all others, and ignores invalid ones. If the
+  // gateway's clock has jumped, discards all verdicts and starts again. The judge evaluates nothing
+  // while that clock is not set.
   void follow(const std::set<std::string>& conditions, const Moment& now);
-  // Notes that the device has this stream. A stream that it never had cannot be missing.
+  // Notes that the device has this stream. A `missing` condition fires only for a stream that the
+  // device is known to have.
   void expect(std::string_view stream);
   // Takes a reading. `skew` is the device's clock minus the gateway's.
   void take(const query::Reading& reading, Duration skew, const Moment& now);
-  // Brings the verdicts up to date. Take all stored readings first.
+  // Brings the verdicts up to date. Pass all stored readings to take() first.
   void decide(const Sight& sight);
   // Returns the verdict for a condition that the judge follows.
   const manage::Verdict& verdict(const std::string& condition) const;
@@ -48,8 +51,10 @@ class Judge {
     manage::Verdict verdict;
     bool expected = false;
     std::vector<Sample> waiting = {};
-    manage::FieldValue value = {};  // of the last reading
-    Duration lag{};  // of the newest reading; without a new one, time passes this much later
+    manage::FieldValue value = {};  // the value of the last reading
+    // How old the newest reading was when the device logged it. While no new reading arrives, the
+    // judge lets the rule fire this much later, because the next reading may be equally late.
+    Duration lag{};
   };
   static void note_change(Followed& followed, UtcMicros time);
   static void decide_missing(Followed& followed, const Sight& sight);
@@ -58,7 +63,9 @@ class Judge {
   std::map<std::string, Followed> followed_;  // by condition
   Duration clock_offset_{};                   // UTC minus monotonic time, when the judge began
   std::optional<Instant> behind_since_;
-  std::optional<Instant> current_since_;  // since when both ends have been connected
+  // Since when the device and the gateway have both been connected to the broker, and the judge has
+  // kept up with the stored readings.
+  std::optional<Instant> current_since_;
 };
 
 }  // namespace dunlin::gateway

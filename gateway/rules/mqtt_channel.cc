@@ -70,7 +70,8 @@ class MqttChannel final : public Channel, private TransportEvents {
   std::condition_variable_any changed_;
   std::optional<Error> away_ = Error{Errc::not_connected, "the broker has not answered yet"};
   std::string awaited_;
-  std::unique_ptr<Transport> transport_;  // declared last, so that its events end first
+  // Declared last, so that it is destroyed first and its callbacks never use destroyed members.
+  std::unique_ptr<Transport> transport_;
 };
 
 }  // namespace

@@ -10,10 +10,12 @@ namespace dunlin::gateway {
 namespace {
 
 constexpr Duration kRetryFirst = std::chrono::seconds(1), kRetryMax = std::chrono::minutes(1);
-// Deliveries stop this often, so that the other gateways learn of the progress.
+// A batch of deliveries ends after this time. The gateway then records them, so that the other
+// gateways see its progress.
 constexpr Duration kBatchTime = std::chrono::milliseconds(500);
 constexpr std::size_t kBatchLettersMax = 200;
-// A gateway leaves a letter to busy gateways for at most this long, because they may not know it.
+// While other gateways keep delivering, this gateway postpones its turn for a message by at most
+// this long. The others may not know of that message.
 constexpr Duration kYieldMax = std::chrono::minutes(10);
 
 }  // namespace
@@ -50,13 +52,15 @@ void Teller::offer(const Letters& letters, std::size_t rank, Instant now) {
   for (const Letters::value_type& letter : letters) {
     Waiting& waiting = waiting_[letter.first];
     if (waiting.id != letter.second.message.id) waiting = {letter.second.message.id, now};
-    // A withdrawal waits one turn more, because this gateway's tables may not be complete yet.
+    // The message "withdrawn" waits one turn longer. The rule may only seem to be gone because this
+    // gateway's tables are not complete yet.
     const auto turns = static_cast<int>(rank) + (letter.second.alert.state == "withdrawn" ? 1 : 0);
     if (now >= std::clamp(other_at_, waiting.since, waiting.since + kYieldMax) + turns * turn)
       due.emplace_back(waiting.tried_at, &letter);
   }
   if (due.empty() || outcome_.valid() || now < retry_at_) return;
-  // Begin at the other end than the first gateway, which may still be working through the letters.
+  // All gateways but the first deliver in reverse order. That avoids duplicates if the first
+  // gateway is still working through the same letters.
   if (rank > 0) std::ranges::reverse(due);
   // A letter that the destination refuses goes to the end, so that it holds up no other.
   std::ranges::stable_sort(due, {}, [](const auto& each) { return each.first; });

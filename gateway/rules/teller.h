@@ -10,8 +10,8 @@ namespace dunlin::gateway {
 // Decides when this gateway delivers the messages of one channel, and delivers them on a thread of
 // its own, so that a slow channel delays no other. Not thread-safe.
 //
-// Gateways with the same channel take turns by rank. A message is cancelled when another gateway
-// records it first.
+// If several gateways have the channel, each waits longer the higher its rank is. A gateway drops a
+// waiting message (a Letter) when another gateway records that it has delivered the message.
 class Teller {
  public:
   using Key = std::pair<std::string, std::string>;  // the rule's name and the device's id
@@ -30,7 +30,8 @@ class Teller {
   // Sets the letters that nobody has delivered yet, and begins to deliver those that are due.
   // `rank` is the number of connected gateways that have this channel and try before this one.
   void offer(const Letters& letters, std::size_t rank, Instant now);
-  // Notes that another gateway has delivered a letter, and so is probably busy with the others.
+  // Notes that another gateway has delivered a letter, and is probably about to deliver the
+  // remaining ones. This gateway then waits longer for its turn.
   void hear_of_other(Instant now) { other_at_ = now; }
 
   // Ends the delivery in progress early and waits for it, so that collect() has its outcome.
@@ -42,7 +43,7 @@ class Teller {
 
  private:
   struct Waiting {
-    std::string id;  // of the message
+    std::string id;  // the id of the message
     Instant since{};
     bool failed = false;
     Instant tried_at{};
@@ -58,7 +59,7 @@ class Teller {
   std::map<Key, Waiting> waiting_;
   Instant other_at_{}, retry_at_{};
   Duration back_off_{};
-  std::string error_;  // of the last failed delivery
+  std::string error_;  // the error of the last failed delivery
   std::future<Outcome> outcome_;
   std::jthread thread_;
 };

@@ -27,7 +27,7 @@ Backlog::Log& Backlog::log_of(const LogId& log) {
   return found->second;
 }
 
-// Uses rendezvous hashing, so that only the share of a gateway moves when it comes or goes.
+// Uses rendezvous hashing. When a gateway comes or goes, only its own logs change their owner.
 const Engine::Feeder* Backlog::owner_of(std::string_view name) const {
   if (others_.empty()) return nullptr;
   const auto score = [&](const std::string& id) {
@@ -49,7 +49,8 @@ void Backlog::stored(const StoredLog& stored, bool live, Instant now) {
   if (log.highest == 0) log.highest = progress.taken.last().value_or(0);
   const std::uint64_t rollbacks = stored.feed.rollbacks.times;
   if (std::exchange(progress.rollbacks, rollbacks) != rollbacks) {
-    // Another branch may have replaced these entries.
+    // The log was rolled back, so the entries after the point of the rollback may now have other
+    // contents. The engine must erase them, and then get them again.
     const IntervalSet replaced =
         without(entries_after(stored.feed.rollbacks.kept), entries_after(log.highest));
     progress.replaced.insert(replaced);
@@ -57,7 +58,7 @@ void Backlog::stored(const StoredLog& stored, bool live, Instant now) {
     progress.skipped.erase(without(replaced, stored.released));
   }
   log.highest = std::max(log.highest, stored.held.last().value_or(0));
-  // The engine has the only copy of deleted entries.
+  // Never erase entries that retention has deleted here, because the engine has their only copy.
   progress.to_erase.erase(stored.released), progress.replaced.erase(stored.released);
   progress.to_erase.insert(both(entries_after(stored.last), progress.taken));
   if (gained.empty() || !log.ours()) return;
@@ -69,7 +70,8 @@ void Backlog::stored(const StoredLog& stored, bool live, Instant now) {
 bool Backlog::set_others(std::vector<Engine::Feeder> others) {
   std::ranges::sort(others, {}, &Engine::Feeder::id);
   if (std::ranges::equal(others, others_, {}, &Engine::Feeder::id, &Engine::Feeder::id)) {
-    std::ranges::copy(others, others_.begin());  // the logs point into this vector
+    // Copy in place, because each Log::owner points into this vector.
+    std::ranges::copy(others, others_.begin());
     return false;
   }
   others_ = std::move(others);
@@ -86,11 +88,13 @@ void Backlog::set_cursors(const Entries& cursors, const std::vector<LogId>& logs
     const auto found = cursors.find(id);
     const IntervalSet taken = found == cursors.end() ? IntervalSet() : found->second;
     Progress& progress = log.progress;
-    // A restored backup may have brought back rows of a branch that has lost since.
+    // If the engine has lost entries, it was probably restored from a backup. The backup may have
+    // rows that a rollback of the log has replaced since, so erase those again.
     if (engine_deletes_ && !progress.replaced.empty() && !without(progress.taken, taken).empty())
       progress.to_erase.insert(both(progress.replaced, taken));
     progress.taken = taken;
-    // Another gateway may have sent what we skipped. If the engine loses that, we send it again.
+    // Entries that the engine holds no longer count as skipped, even if another gateway sent them.
+    // So if the engine loses them later, we send them again.
     progress.skipped.erase(taken);
   };
   for (const LogId& id : logs) set(id, log_of(id));
@@ -151,7 +155,8 @@ std::uint64_t Backlog::replay(const Entries& entries, bool again) {
     const IntervalSet added = both(asked, progress.skipped);
     progress.skipped.erase(added);
     progress.replayed.insert(added);
-    // Erased entries join the backlog, which is faster, because we then hold their only copy.
+    // Entries that the engine already has are erased and then sent in Lane::backlog. That lane is
+    // faster than Lane::replay, which matters because we hold their only copy meanwhile.
     const IntervalSet erased = again ? both(asked, progress.taken) : IntervalSet();
     progress.to_erase.insert(erased);
     count += added.count() + erased.count();
@@ -192,7 +197,8 @@ std::vector<LogId> Backlog::logs_to_verify(Instant now) const {
   if (others_.empty()) return logs;
   for (const auto& [id, log] : logs_) {
     const bool left_to_owner = !log.ours() && !log.progress.undelivered(log.stored.held).empty();
-    // Another gateway may still hold the entries that we have lost.
+    // Also check entries that retention deleted before we sent them. Another gateway may still hold
+    // and deliver them.
     const bool lost = !log.progress.undelivered(log.stored.released).empty();
     if ((left_to_owner || lost) && now - log.offered_at >= kAdoptAfter) logs.push_back(id);
   }
@@ -224,7 +230,8 @@ Backlog::Totals Backlog::review(Instant now) {
     }
     totals.skipped +=
         progress.skipped.empty() ? 0 : both(log.stored.held, progress.skipped).count();
-    // While another gateway owns a log, our copy of its cursor is some seconds old.
+    // If another gateway owns the log, our copy of its cursor is some seconds old. So count only
+    // those deleted entries as lost that the engine already lacked when we last asked.
     const IntervalSet lost = progress.undelivered(log.stored.released);
     totals.lost += (log.ours() ? lost : both(lost, log.lacking)).count();
     const IntervalSet undelivered = progress.undelivered(log.stored.held);

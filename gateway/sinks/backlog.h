@@ -9,12 +9,14 @@ namespace dunlin::gateway {
 // Decides which entries a sink sends next, and counts what it has not sent (common/doc/sinks.md).
 // The entries themselves stay in the gateway's logs. Does no I/O, and is not thread-safe.
 //
-// Each log belongs to one of the gateways that feed the engine. The others send its entries only
-// if the engine still lacks them after kAdoptAfter, for example because the owner never got them.
+// Several gateways may feed one engine (the external system). Each log then has one of them as its
+// owner. Another gateway adopts the log for kAdoptFor if the engine still lacks entries after
+// kAdoptAfter, for example because the owner never got them.
 class Backlog {
  public:
   static constexpr std::chrono::seconds kAdoptAfter{5}, kAdoptFor{60};
-  // Entries wait this long for their time or their stream, or after the engine refused them.
+  // The sink postpones entries for this long if the engine has refused them, or if the time or the
+  // stream definition of their readings is not known yet.
   static constexpr std::chrono::seconds kSetAsideFor{60};
 
   // `self` is this gateway's Engine::Feeder::id.
@@ -22,42 +24,47 @@ class Backlog {
 
   // ---- News from the gateway's logs, the engine and the operator ----
 
-  // Records what the gateway now stores of a log. New entries go to the live lane, or to the
-  // backlog if `live` is false. Their lag counts from `now`.
+  // Records what the gateway now stores of a log. New entries are queued in Lane::live, or in
+  // Lane::backlog if `live` is false. Their lag counts from `now`.
   void stored(const StoredLog& stored, bool live, Instant now);
-  // Returns whether other gateways have come or gone. Then the caller should read all cursors.
+  // Sets the other gateways that feed the engine. Returns whether any has come or gone; the caller
+  // should then read all cursors again.
   bool set_others(std::vector<Engine::Feeder> others);
-  // Sets the cursors of `logs`, or of all logs if `logs` is empty.
+  // Records the engine's cursors, which say which entries it holds. Updates the cursors of `logs`,
+  // or of all logs if `logs` is empty.
   void set_cursors(const Entries& cursors, const std::vector<LogId>& logs);
   void delivered(const Entries& entries);
   void erased(const Entries& entries);
-  // Another gateway delivered entries of this log first, so we stop sending for its owner.
+  // Notes that another gateway has delivered entries of this log first. If we have adopted the log,
+  // we leave it to its owner again.
   void collided(const LogId& log) { logs_.at(log).adopted_until = {}; }
-  // Keeps entries out of the next batches for kSetAsideFor. `refused` says that the engine
-  // objected to them; otherwise they lack their time or their stream.
+  // Keeps entries out of the next batches for kSetAsideFor. `refused` says that the engine objected
+  // to them; otherwise the time or the stream definition of their readings is still unknown.
   void set_aside(const LogId& log, const IntervalSet& entries, bool refused, Instant now);
-  // Ends the wait of entries that were set aside; for refused ones only with `refused_too`.
+  // Queues the entries again that were set aside. Includes refused ones only with `refused_too`.
   void retry(bool refused_too);
-  // Asks for entries that the sink had skipped. With `again`, also asks for those that the engine
-  // has. Returns how many entries the sink will send because of this call.
+  // Queues those of `entries` that the sink has skipped. With `again`, also sends those again that
+  // the engine already has. Returns how many entries the sink will send because of this call.
   std::uint64_t replay(const Entries& entries, bool again);
 
   // ---- Work ----
 
   enum class Lane { live, backlog, replay };
-  // Returns the next log that has entries in a lane, and takes it out of the lane. Logs take turns.
+  // Takes the next log out of a lane's queue, and returns its entries to send. Logs take turns.
   std::optional<StoredLogs::Request> next(Lane lane);
   bool has_work(Lane lane) const { return !lanes_[static_cast<std::size_t>(lane)].logs.empty(); }
-  // Puts a log back because a batch had no room for all of it. Live entries join the backlog.
+  // Queues a log again because a batch had no room for all its entries. A log from Lane::live moves
+  // to Lane::backlog.
   void put_back(const LogId& log, Lane lane);
-  // Returns what the engine must erase of at most `logs_max` logs. Logs take turns.
+  // Returns the entries that the engine must erase, for at most `logs_max` logs. Logs take turns.
   Entries to_erase(std::size_t logs_max);
   // Returns whether this gateway, among all feeders, is responsible for a log or table.
   bool owns(std::string_view name) const { return owner_of(name) == nullptr; }
 
   // Returns the logs whose cursors the caller must read now, because other gateways feed them.
   std::vector<LogId> logs_to_verify(Instant now) const;
-  // Call it with the result of logs_to_verify(), once set_cursors() has the answer.
+  // Adopts the logs whose owner has not delivered their entries in time. Call it with the result of
+  // logs_to_verify(), after passing the cursors of these logs to set_cursors().
   void verified(const std::vector<LogId>& logs, Instant now);
 
   struct Totals {
@@ -65,9 +72,9 @@ class Backlog {
     std::uint64_t replaying = 0;  // entries of replays that it has to send
     std::uint64_t skipped = 0;    // stored entries that only a replay would send
     std::uint64_t lost = 0;       // entries that retention deleted before the engine had them
-    std::optional<Instant> waits_since = {};  // since when the log furthest behind has waited
+    std::optional<Instant> waits_since = {};  // since when the most delayed log has waited
   };
-  // Looks at all logs, fills the lanes and counts. Call it about once a second.
+  // Queues each log that has entries to send, and returns the totals. Call it about once a second.
   Totals review(Instant now);
 
   // ---- State ----
@@ -84,14 +91,16 @@ class Backlog {
   struct Log {
     StoredLog stored;
     Progress progress, saved;
-    const Engine::Feeder* owner = nullptr;  // null if it is this gateway
-    IntervalSet live;                       // arrived since the last batch
-    IntervalSet aside, overdue;             // entries that wait, and that have waited long enough
-    IntervalSet offered;                    // the owner should have sent these by now
-    IntervalSet lacking;  // deleted entries that the engine lacked when we last asked
+    const Engine::Feeder* owner = nullptr;  // null if this gateway is the owner
+    IntervalSet live;                       // entries that arrived since the last batch
+    // `aside` has the entries that set_aside() has postponed. After kSetAsideFor they move to
+    // `overdue`, and are then sent even if their readings still have no time.
+    IntervalSet aside, overdue;
+    IntervalSet offered;  // entries that the engine lacked at the last verified()
+    IntervalSet lacking;  // entries that retention deleted and the engine lacked at verified()
     std::optional<Instant> waits_since, aside_since, adopted_until;
     Instant offered_at{};
-    Seq highest = 0;       // the last entry that we have ever seen, on any branch
+    Seq highest = 0;       // the highest entry number ever seen, even before a rollback
     bool refused = false;  // the engine objected to entries in `aside`
     bool ours() const { return owner == nullptr || adopted_until; }
   };

@@ -23,7 +23,8 @@ std::string identifier_with_hash(std::string_view name) {
 
 }  // namespace
 
-// Only names that we derive contain "__", so no device can choose one of them.
+// A name with "__" gets a hash, too. So a device cannot choose a name that collides with a name
+// that we generate, because those all contain "__".
 std::string identifier(std::string_view name) {
   const bool fits = !name.empty() && name.size() <= kIdentifierMax &&
                     name.find("__") == name.npos && std::ranges::all_of(name, fits_identifier);

@@ -11,7 +11,7 @@
 
 namespace dunlin::gateway {
 
-// Names some entries of some logs.
+// A set of log entries: for each log, the sequence numbers of the entries.
 using Entries = std::map<LogId, IntervalSet>;
 
 // Readings of one stream that a device appended together. They are the rows [part.begin, part.end)
@@ -32,7 +32,7 @@ struct Block {
 // Whole log entries on their way to an engine. Devices chose the names, texts and times in a batch,
 // so expect any bytes and any number. A reading may also have no time.
 struct Batch {
-  // The readings that pass the sink's filter, by stream. Blocks of one log are in its order.
+  // The readings that pass the sink's filter, by stream. Blocks of one log keep the log's order.
   std::map<std::string, std::vector<Block>> streams;
   Entries entries;  // includes entries whose readings the filter removed
   std::size_t readings = 0;
@@ -58,7 +58,7 @@ struct TableCopy {
 // Returns the name of a stream, field, table or column in an engine. It has at most 48 letters,
 // digits, '_' and '-'. A name that had to change gets a hash as its suffix, so names stay distinct.
 std::string identifier(std::string_view name);
-// Returns whether PostgreSQL keeps a column name for itself.
+// Returns whether PostgreSQL reserves this name for a system column.
 bool is_system_column(std::string_view name);
 // Like identifier(), but never returns the name of a column that every table of readings has.
 std::string column_of_field(std::string_view field);

@@ -10,10 +10,10 @@
 
 namespace dunlin::gateway {
 
-// One connection to the system that a sink feeds (common/doc/sinks.md). One thread uses it, and
-// destroys it after any error but `exists` or `invalid_argument` from a write. Each call ends soon
-// after a stop request, and gives up when the system does not answer. Errors say what to do and
-// contain no secret.
+// One connection to the system that a sink feeds (common/doc/sinks.md). One thread uses it. That
+// thread destroys it after any error, except when a write returns `exists` or `invalid_argument`.
+// Each call ends soon after a stop request, and gives up when the system does not answer. Errors
+// say what to do and contain no secret.
 class Engine {
  public:
   virtual ~Engine() = default;
@@ -21,20 +21,20 @@ class Engine {
   // Another gateway that feeds the same engine.
   struct Feeder {
     std::string id;
-    bool behind = false;  // it is still working on a backlog
+    bool behind = false;  // that gateway is still working on a backlog
   };
   struct Beat {
-    std::vector<Feeder> others = {};  // those that called beat() within kFeederTimeout
+    std::vector<Feeder> others = {};  // the gateways that called beat() within kFeederTimeout
     bool rewound = false;  // the engine has lost writes, for example because of a restore
   };
-  // Says that this gateway is alive. The sink calls it first, and then about once a second, so it
-  // also creates the tables for bookkeeping. Returns `config` if a living gateway feeds the same
-  // engine with another filter.
+  // Sends a heartbeat that says that this gateway is alive. The sink calls it about once a second.
+  // It is the first call on a connection, so it also creates the tables for bookkeeping. Returns
+  // `config` if a living gateway feeds the same engine with another filter.
   virtual Result<Beat> beat(bool /*behind*/) { return Beat{}; }
 
-  // Returns which entries of these logs the engine holds; of all logs if `logs` is empty. Returns
-  // nothing if the engine keeps no cursors. The sink then trusts its own copy, which it saves every
-  // few seconds, so after a crash it sends some entries again.
+  // Returns the cursors of `logs`, or of all logs if `logs` is empty. A cursor says which entries
+  // of a log the engine holds. Returns nothing if the engine keeps no cursors. The sink then trusts
+  // its own copy, which it saves every few seconds, so after a crash it sends some entries again.
   virtual Result<std::optional<Entries>> cursors(const std::vector<LogId>& /*logs*/) {
     return {std::nullopt};
   }
@@ -69,7 +69,7 @@ class Engine {
 // A gateway counts as gone when its last beat() is this old, by the engine's clock.
 inline constexpr std::chrono::seconds kFeederTimeout{5};
 
-// Tells an engine who connects.
+// Describes the sink that opens a connection to an engine.
 struct EngineUser {
   std::string sink;    // the sink's name
   std::string feeder;  // identifies this sink of this gateway, also across restarts
@@ -80,7 +80,7 @@ struct EngineUser {
 
 // A configured engine, and how it wants to be fed.
 struct EngineConfig {
-  // Any thread may call it.
+  // Opens a connection. Any thread may call it.
   std::function<Result<std::unique_ptr<Engine>>(const EngineUser&)> connect;
   std::size_t batch_readings = 50'000;  // a batch ends with the segment that reaches this number
   Duration gather{0};                   // the least time between two batches that are not full
@@ -91,7 +91,7 @@ struct EngineConfig {
 };
 
 // Each of these functions reads the keys of one type of [[sink]]. They record mistakes in the
-// table's document, and connect to nothing. `timeout` limits the wait for one answer.
+// config::Document of `table`, and connect to nothing. `timeout` limits the wait for one answer.
 EngineConfig read_clickhouse(config::Table& table, Duration timeout);
 EngineConfig read_files(config::Table& table, Duration timeout);
 EngineConfig read_home_assistant(config::Table& table, Duration timeout);

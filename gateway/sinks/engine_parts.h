@@ -6,7 +6,8 @@
 // Small functions that several engines share.
 namespace dunlin::gateway {
 
-// A reading whose time is further ahead of the gateway's clock counts as one from the future.
+// A reading counts as dated in the future if its time is more than this ahead of the gateway's
+// clock.
 inline constexpr UtcMicros kClockLeadMax = 300'000'000;
 
 // Reads the key `settle`: the time after which the engine will not lose a write in a crash.
@@ -14,8 +15,8 @@ Duration read_settle(config::Table& table);
 
 // Returns the error for an answer with a bad status. It quotes the beginning of the answer.
 Error refusal_of(const std::string& system, const RemoteServer::Answer& answer);
-// Returns the error of Engine::beat() for a gateway with another filter. `place` is the key that
-// says where the readings go.
+// Returns the error that Engine::beat() gives if another gateway feeds the engine with a different
+// filter. `place` names the configuration key of the destination, such as "database".
 Error other_filter(const std::string& place);
 
 // Appends a number with seven bits in each byte, as ClickHouse and Protocol Buffers write it.
@@ -27,7 +28,8 @@ Result<LogId> log_id_from(std::string_view text);
 Entries only_logs(Entries entries, const std::vector<LogId>& logs);
 
 // Overwrites a small file in place, without waiting for the disk. A full disk does not prevent it,
-// and a reader never finds the file empty. The end of a longer old text stays.
+// and a reader never finds the file empty. Does not truncate the file, so the tail of a longer old
+// text remains.
 Result<void> write_note(const std::string& path, std::string_view text);
 
 }  // namespace dunlin::gateway

@@ -25,7 +25,7 @@ namespace dunlin::gateway {
 namespace {
 
 constexpr UtcMicros kFirstFileDay = 946'684'800'000'000;  // the year 2000
-constexpr std::size_t kMemberBytes = 1 << 20;             // of text that is compressed at once
+constexpr std::size_t kMemberBytes = 1 << 20;             // how much text is compressed at once
 
 struct FilesOptions {
   std::string folder, format, compression;
@@ -66,7 +66,8 @@ std::vector<Field> distinct_fields(std::vector<Field> fields) {
   return fields;
 }
 
-// Readings with implausible times share one file. Each other day since 2000 may get its own.
+// Returns the date that names a reading's file. Readings without a time, from before 2000, or from
+// more than 31 days ahead share the name "undated".
 std::string day_name(std::optional<UtcMicros> time, UtcMicros now) {
   if (!time || *time < kFirstFileDay || *time > now + 31 * kUtcDay) return "undated";
   return utc_text(*time).substr(0, 10);
@@ -122,7 +123,8 @@ class Files final : public Engine {
         folder_((options_.folder.empty() ? user.folder + "/files" : options_.folder) + "/"),
         own_(folder_ + ".dunlin/") {}
 
-  // Each gateway keeps a note with the time of its last beat. A restore brings back an older note.
+  // Each gateway writes the time of its last beat into a small file of its own. If ours has another
+  // time than we wrote last, the folder was restored from a backup.
   Result<Beat> beat(bool behind) override {
     DUNLIN_TRY(make_own_folder());
     const std::string own_note = own_ + "feeder-" + identifier(user_.feeder);
@@ -172,7 +174,8 @@ class Files final : public Engine {
     journal.mark += 1;
     const Result<void> done = commit(additions, journal);
     if (done.ok()) return Refused{};
-    // If this fails as well, or must not delay a stop, the next connection does it.
+    // Undo the partial write, unless that would delay a stop. If the undo is skipped or fails, the
+    // next connection does it.
     if (!user_.stop.stop_requested()) (void)recover();
     return done.error();
   }
@@ -196,9 +199,10 @@ class Files final : public Engine {
  private:
   // New readings of one stream and day.
   struct Addition {
-    std::string name;           // of the file within the folder; at first without its ending
-    std::string header, bytes;  // compressed
-    std::string text = {};      // not yet compressed
+    // The file's path within the folder. It has no extension until choose_file() adds one.
+    std::string name;
+    std::string header, bytes;  // the header line and the readings, both compressed
+    std::string text = {};      // readings that are not compressed yet
   };
 
   Result<void> make_own_folder() const {
@@ -239,8 +243,9 @@ class Files final : public Engine {
     return journal;
   }
 
-  // Returns the format with the stream's SQL columns, which all devices share. Their number is
-  // limited, so a block with further fields gets a format with just its own.
+  // Returns the export format for a block. Usually that format has the stream's SQL columns, which
+  // all devices share. The number of these columns is limited, so a block with further fields gets
+  // a format with just its own fields.
   const query::ExportFormat& format_of(const std::string& stream, const Block& block) {
     if (!formats_.contains(stream))
       formats_.try_emplace(stream, options_.format, declared_fields(*catalog_, stream));
@@ -291,8 +296,8 @@ class Files final : public Engine {
     }
   }
 
-  // Gives an addition the day's first file that is new or has the same header. Returns its size.
-  // `taken` has the files of the other additions.
+  // Chooses the file for an addition: the day's first file that is new or has the same header.
+  // Skips the files in `taken`, which other additions use. Returns the file's present size.
   Result<std::uintmax_t> choose_file(Addition& addition, std::set<std::string>& taken) const {
     for (int part = 1;; ++part) {
       const std::string name = addition.name + (part == 1 ? "" : "_" + std::to_string(part)) +
@@ -328,7 +333,7 @@ class Files final : public Engine {
       DUNLIN_TRY(append_to_file(folder_ + addition.name, addition.bytes));
     }
     DUNLIN_TRY(journal.write(own_ + "cursors"));
-    ::unlink((own_ + "pending").c_str());  // recover() removes it otherwise
+    ::unlink((own_ + "pending").c_str());  // if this fails, recover() removes the file
     return {};
   }
 
@@ -336,7 +341,7 @@ class Files final : public Engine {
   const EngineUser user_;
   const std::string folder_, own_;  // both end with a slash
   UtcMicros last_beat_ = 0;
-  std::shared_ptr<const query::Catalog> catalog_;  // from which the formats were made
+  std::shared_ptr<const query::Catalog> catalog_;  // the catalog from which the formats were made
   std::map<std::string, query::ExportFormat> formats_;
   std::map<const query::Catalog::Shape*, query::ExportFormat> own_formats_;
 };

@@ -54,8 +54,8 @@ struct HomeOptions {
   std::string prefix, topic;
   std::size_t entities_per_device;
   Duration timeout;
-  // These outlive connections, so a broker that has lost its retained messages gets them again.
-  // Only the sink's thread uses them.
+  // The entities outlive a connection, so that we can publish them again if the broker has lost its
+  // retained messages. Only the sink's thread uses them.
   struct Known {
     std::map<std::string, Entity> entities;  // by the topic of their state
     std::map<std::string, std::size_t> count_of_device;
@@ -116,7 +116,8 @@ class HomeAssistant final : public Engine, private TransportEvents {
     Refused refused;
     const UtcMicros latest = utc_now() + kClockLeadMax;
     for (const auto& [stream, blocks] : batch.streams) {
-      // The newest readings are usually the last ones, and then the others cost little.
+      // Go backwards. The newest readings are usually last, and the older ones are then skipped
+      // cheaply.
       for (auto block = blocks.rbegin(); block != blocks.rend(); ++block) {
         bool fits = true;
         for (std::size_t i = 0; i < block->fields().size() && block->values(i) != nullptr; ++i)
@@ -134,7 +135,8 @@ class HomeAssistant final : public Engine, private TransportEvents {
   }
 
  private:
-  // Returns false if the field would need one entity too many.
+  // Updates a field's entity with the newest value in the block. Returns false if the field needs a
+  // new entity, but a limit on the number of entities is reached.
   bool take_newest(const Block& block, std::size_t index, UtcMicros latest) {
     const Field& field = block.fields()[index];
     const std::string& node = block.log->node;
@@ -200,14 +202,16 @@ class HomeAssistant final : public Engine, private TransportEvents {
 
   // Publishes whatever the broker lacks.
   Result<void> flush() {
-    // The retained states arrive before our status comes back. The status is also due when another
-    // gateway has left, because its last will is "offline".
+    // Publish "online" and wait for its echo. The broker sends its retained states first, so we
+    // then know what it has. Publish it again after another gateway has left, because that
+    // gateway's last will sets the shared status to "offline".
     if (must_announce()) DUNLIN_TRY(publish(status_topic_, "online"));
     DUNLIN_TRY(await_echoes(0));
     for (const auto& [topic, entity] : options_.known->entities) {
       Entity& sent = configs_sent_[topic];
       if (sent.config != entity.config || sent.config_topic != entity.config_topic) {
-        // A field that is no longer a boolean becomes another kind of entity.
+        // A field that changes to or from boolean becomes another kind of entity. Remove the old
+        // one.
         if (!sent.config.empty() && sent.config_topic != entity.config_topic)
           DUNLIN_TRY(publish(sent.config_topic, ""));
         DUNLIN_TRY(publish(entity.config_topic, entity.config));
@@ -282,7 +286,7 @@ class HomeAssistant final : public Engine, private TransportEvents {
       "messages do not come back from the broker; let the gateway write "
       "and read " +
       options_.topic + "/# and " + options_.prefix + "/#";
-  std::map<std::string, Entity> configs_sent_;  // on this connection
+  std::map<std::string, Entity> configs_sent_;  // the configurations sent on this connection
 
   std::mutex mutex_;  // guards the members up to the transport
   std::condition_variable_any changed_;

@@ -22,7 +22,7 @@ std::string one_line(const char* message) {
   return line.substr(0, line.find_last_not_of(' ') + 1);
 }
 
-// The codes are in PostgreSQL's manual, appendix A.
+// Converts an error of the server. The SQLSTATE codes are in PostgreSQL's manual, appendix A.
 Error server_error(const PGresult* result) {
   const std::string state = one_line(PQresultErrorField(result, PG_DIAG_SQLSTATE));
   std::string text = one_line(PQresultErrorField(result, PG_DIAG_MESSAGE_PRIMARY));
@@ -50,7 +50,7 @@ Result<std::unique_ptr<PgConnection>> PgConnection::open(const Parameters& param
     keys.push_back(key.c_str()), values.push_back(value.c_str());
   keys.push_back(nullptr), values.push_back(nullptr);
   std::unique_ptr<PgConnection> made(new PgConnection(timeout, stop));
-  // Only this blocking call goes on to the next host of a URL when one is silent.
+  // Connect with the blocking call, because only it tries a URL's next host when one is silent.
   made->connection_.reset(PQconnectdbParams(keys.data(), values.data(), 1));
   PGconn* const connection = made->connection_.get();
   if (PQstatus(connection) != CONNECTION_OK || PQsetnonblocking(connection, 1) != 0)
@@ -114,7 +114,8 @@ Result<PgConnection::Rows> PgConnection::results() {
   return rows;
 }
 
-// The server ends a slow change before we stop waiting, so that the connection survives.
+// The statement timeout is 80% of our own. So the server cancels a slow change before we give up
+// waiting, and the connection survives.
 std::string PgConnection::begin_change(const std::string& schema) const {
   return "BEGIN; SET LOCAL lock_timeout = '2s'; SET LOCAL idle_in_transaction_session_timeout = "
          "'10s';"

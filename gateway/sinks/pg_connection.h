@@ -41,7 +41,7 @@ class PgConnection {
 
  private:
   PgConnection(Duration timeout, const std::stop_token& stop) : timeout_(timeout), stop_(stop) {}
-  // Waits until the server has sent something, or takes more data if `writing` is set.
+  // Waits until the server has sent something. With `writing`, also returns when we can send more.
   Result<void> await(bool writing);
   Result<void> flush();
   Result<Rows> results();

@@ -39,7 +39,7 @@ void append_decimal(std::string& out, std::int64_t mantissa, std::size_t decimal
   out.insert(out.size() - decimals, 1, '.');
 }
 
-// Formats times. Consecutive readings nearly always have the same date.
+// Formats times for COPY. Caches the date, because consecutive readings nearly always share it.
 class TimeFormatter {
  public:
   void append(std::string& out, std::optional<UtcMicros> time) {

@@ -14,14 +14,15 @@ struct ValueKinds {
   std::set<std::string> units = {};
   bool numbers() const { return booleans || integers || fractions; }
 };
-// What the table of a stream must have, so that it can take some blocks.
+// The columns and monthly partitions that a stream's table needs to store some blocks.
 struct TableNeeds {
-  std::map<std::string, ValueKinds> fields;  // those that have any value
+  std::map<std::string, ValueKinds> fields;  // the fields that have at least one value
   std::set<int> months;                      // as year * 12 + month - 1
 };
 TableNeeds needs_of(const std::vector<Block>& blocks);
 
-// A table has one partition for each month of these years, and one for all other times.
+// A table has one partition for each month from the first of these years up to, but not including,
+// the second. One more partition takes all other times.
 inline constexpr int kFirstPartitionYear = 2000, kEndPartitionYear = 2100;
 
 // One column of a COPY, and which values of a field it takes.

@@ -29,7 +29,8 @@ std::string wider_type(const std::string& present, const ValueKinds& kinds, bool
   return kinds.integers || present == "bigint" ? "bigint" : "boolean";
 }
 
-// Converts a time for SQL. An interval in microseconds would be rounded.
+// Returns a time as an SQL expression. It adds seconds and microseconds separately, because
+// PostgreSQL would round one large number of microseconds.
 std::string pg_time(UtcMicros time) {
   constexpr UtcMicros kYear1 = -62'135'596'800'000'000, kYear10000 = 253'402'300'800'000'000;
   time = std::clamp(time, kYear1, kYear10000);
@@ -68,7 +69,7 @@ std::string PgStreamTable::column_changes(const std::string& field, const ValueK
   if (present != wanted && (present.empty() || present == "text")) {
     sql += alter + " ADD " + name + " " + wanted + ";";
   } else if (present != wanted) {
-    // A double goes through its text, because a cast to numeric keeps only 15 digits.
+    // Convert a double by way of text, because a direct cast to numeric keeps only 15 digits.
     sql += alter + " ALTER " + name + " TYPE " + wanted + " USING " + name +
            (present == "boolean" ? "::int::" : "::text::") + wanted + ";";
   }
@@ -90,7 +91,8 @@ Result<void> PgStreamTable::change(const TableNeeds& needs) {
   DUNLIN_TRY(read_columns());
   std::string sql;
   if (types_.empty()) {
-    // The check keeps rows out of the default partition that would later block their month.
+    // The CHECK keeps times that belong to a monthly partition out of the default partition. Such a
+    // row would prevent us from creating the partition of its month later.
     sql = "CREATE TABLE " + quoted() +
           " (time timestamptz, node text COLLATE \"C\" NOT NULL, name text NOT NULL, epoch text "
           "NOT NULL,"
@@ -177,7 +179,7 @@ Result<std::vector<query::HistoryLine>> PgStreamTable::series(
   if (values.empty()) return lines;
   for (const std::string& node : question.nodes)
     nodes += (nodes.empty() ? "" : ", ") + pg_literal(node);
-  // The server must not go on with a query that the gateway no longer waits for.
+  // Set a timeout, so that the server does not go on with a query that the gateway has given up.
   DUNLIN_ASSIGN(
       const auto rows,
       db_.run("SET LOCAL statement_timeout = '15s'; SELECT (extract(epoch FROM bucket) * "

@@ -6,8 +6,8 @@
 
 namespace dunlin::gateway {
 
-// The table of one stream in PostgreSQL (common/doc/sinks.md, "PostgreSQL"). It remembers what the
-// table has, so call forget() after an error. Errors are those of PgConnection.
+// The table of one stream in PostgreSQL (common/doc/sinks.md, "PostgreSQL"). It caches the table's
+// columns and partitions, so call forget() after an error. Errors are those of PgConnection.
 class PgStreamTable {
  public:
   // `schema` is quoted. `db` must outlive this object.
@@ -21,7 +21,7 @@ class PgStreamTable {
   void forget() {
     if (too_slow_.empty()) types_.clear(), months_.clear(), units_.clear();
   }
-  // Copies the blocks of the last prepare(). `before` is SQL that runs first.
+  // Inserts blocks with COPY. Pass the same blocks to prepare() first. Runs the SQL `before` first.
   Result<void> copy(const std::vector<Block>& blocks, const std::string& before);
   Result<std::vector<query::HistoryLine>> series(const query::HistoryQuestion& question);
 
@@ -32,13 +32,14 @@ class PgStreamTable {
   std::string type_of(const std::string& column) const;
   Result<void> read_columns();
   Result<void> change(const TableNeeds& needs);
-  // Returns the statements that make the columns of a field fit; "" if they do.
+  // Returns the SQL that adds or widens a field's columns and records its units; "" if none is due.
   std::string column_changes(const std::string& field, const ValueKinds& kinds,
                              bool was_wide) const;
 
   PgConnection& db_;
   const std::string schema_, stream_, name_;
-  std::map<std::string, std::string> types_;  // of the columns; empty if the table is unknown
+  // The SQL type of each column. Empty if we have not read the table yet, or if it does not exist.
+  std::map<std::string, std::string> types_;
   std::set<int> months_;
   std::set<std::pair<std::string, std::string>> units_;  // field and unit in dunlin_fields
   std::vector<CopyColumn> copy_columns_;

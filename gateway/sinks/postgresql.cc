@@ -84,12 +84,12 @@ class Postgres final : public Engine {
   const std::unique_ptr<PgConnection> db_;
   const std::string schema_;
   const EngineUser user_;
-  std::optional<std::int64_t> beats_;  // the count in our row of dunlin_feeders
+  std::optional<std::int64_t> beats_;  // the count of beats in our row of dunlin_feeders
   std::map<std::string, PgStreamTable> streams_;
 };
 
 Result<void> Postgres::create_bookkeeping() {
-  // CREATE SCHEMA IF NOT EXISTS needs a right even if the schema exists.
+  // Look for the schema first. CREATE SCHEMA IF NOT EXISTS needs a privilege even if it exists.
   DUNLIN_ASSIGN(const auto found,
                 db_->run(db_->begin_change(pg_name(schema_)) + "SELECT to_regnamespace(" +
                          pg_literal(pg_name(schema_)) + ")"));
@@ -101,7 +101,8 @@ Result<void> Postgres::create_bookkeeping() {
   return {};
 }
 
-// A restore sets our count of beats back, even if the connection survives it.
+// Counts our beats in a row of dunlin_feeders. An unexpected count reveals that the database was
+// restored from a backup, even if the connection has survived the restore.
 Result<Engine::Beat> Postgres::beat(bool behind) {
   if (!beats_) {
     DUNLIN_ASSIGN(const auto found, db_->run("SELECT 1 WHERE to_regclass(" +
@@ -163,8 +164,8 @@ Result<void> Postgres::try_write(const Batch& batch) {
   std::string begin = "BEGIN;";
   for (const auto& [stream, blocks] : batch.streams)
     DUNLIN_TRY(streams_.at(stream).copy(blocks, std::exchange(begin, "")));
-  // If the cursor has one of the entries already, NULL violates its constraint, and nothing is
-  // stored.
+  // Add the entries to the cursors. If a cursor already has one of them, the CASE gives NULL. That
+  // violates the column's NOT NULL constraint, and rolls back the whole transaction.
   const auto committed = db_->run(
       begin + "INSERT INTO " + table("dunlin_cursors") + " AS c " + pg_values(batch.entries) +
       " ON CONFLICT (node, epoch, track) DO UPDATE SET dunlin_entries = CASE WHEN NOT "
@@ -179,7 +180,8 @@ Result<void> Postgres::try_write(const Batch& batch) {
 Result<Engine::Refused> Postgres::write(const Batch& batch) {
   Result<void> written = try_write(batch);
   if (!written.ok() && written.error().code == Errc::invalid_argument) {
-    // Another gateway or a user may have changed a table.
+    // Read the tables' layouts again and retry once. Another gateway or a user may have changed
+    // them.
     for (const auto& [stream, blocks] : batch.streams)
       if (streams_.contains(stream)) streams_.at(stream).forget();
     written = try_write(batch);
@@ -204,7 +206,8 @@ Result<void> Postgres::erase(const Entries& entries) {
   const std::string gone = " (" + pg_values(entries) +
                            ") v (node, epoch, track, entries) WHERE"
                            " (t.node, t.epoch, t.track) = (v.node, v.epoch, v.track)";
-  // The cursors come first. Their locks make other gateways wait with their commits.
+  // Update the cursors before deleting rows. The locks on the cursors keep other gateways from
+  // committing readings of these logs meanwhile.
   std::string sql = "BEGIN; UPDATE " + table("dunlin_cursors") +
                     " t SET dunlin_entries = t.dunlin_entries - v.entries FROM" + gone + ";";
   for (const std::string& each : tables)
@@ -299,7 +302,8 @@ EngineConfig read_postgresql(config::Table& table, Duration timeout) {
   const bool plain = table.boolean("plain", false) || local.value_or(false);
   const std::string authorities = security::find_private_file(
       table.path("ca_file", plain ? "" : "/etc/ssl/certs/ca-certificates.crt"));
-  // The URL overrides the parameters before it. libpq ignores empty values.
+  // The URL, given as `dbname`, overrides the parameters listed before it. libpq ignores empty
+  // values.
   const PgConnection::Parameters parameters = {{"application_name", "dunlin-gateway"},
                                                {"connect_timeout", "4"},
                                                {"target_session_attrs", "read-write"},

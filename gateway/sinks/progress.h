@@ -4,17 +4,17 @@
 
 namespace dunlin::gateway {
 
-// The entries of `a` that are also in `b`, and those that are not.
+// both() returns the intersection of `a` and `b`. without() returns the entries that only `a` has.
 IntervalSet both(IntervalSet a, const IntervalSet& b);
 IntervalSet without(IntervalSet a, const IntervalSet& b);
 
 // How far a sink has delivered one log. The sink saves this in its ProgressFile.
 struct Progress {
-  IntervalSet taken;     // the last known cursor of the engine
-  IntervalSet skipped;   // stored before the sink was added, and not asked for by a replay
-  IntervalSet replayed;  // asked for by a replay; these entries give way to all others
-  IntervalSet to_erase;  // the engine must delete these entries before it gets them again
-  IntervalSet replaced;  // a backup of the engine may have these entries from a losing branch
+  IntervalSet taken;            // entries that the engine holds, as far as we know
+  IntervalSet skipped;          // entries older than the sink that no replay has asked for
+  IntervalSet replayed;         // entries that a replay has asked for; they are sent last
+  IntervalSet to_erase;         // the engine must delete these entries before it gets them again
+  IntervalSet replaced;         // entries that a rollback replaced; a backup may have the old ones
   std::uint64_t rollbacks = 0;  // how often the log was rolled back
 
   bool operator==(const Progress&) const = default;
@@ -33,7 +33,7 @@ class ProgressFile {
   static Result<ProgressFile> open(const std::string& path, ProgressByLog& progress);
   // Replaces the rows of these logs, durably and in one transaction.
   Result<void> save(const ProgressByLog& changed);
-  // Reads a time by its name; 0 if it was never set. A new file has the time `added`.
+  // Returns a named timestamp, or 0 if it was never set. "added" is when the file was created.
   Result<UtcMicros> time(std::string_view name);
   Result<void> set_time(std::string_view name, UtcMicros time);
 

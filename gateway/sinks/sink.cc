@@ -12,16 +12,21 @@ namespace {
 using namespace std::chrono_literals;
 
 constexpr Duration kBeatEvery = 1s;
-constexpr Duration kScanEvery = 5s;       // also the interval in which the sink saves its progress
-constexpr Duration kCursorsEvery = 1min;  // other gateways may have erased entries
-constexpr Duration kStuckAfter = 30s;  // without a write, we ask other gateways to take our backlog
+// How often the sink looks at all logs and saves its progress.
+constexpr Duration kScanEvery = 5s;
+// How often the sink reads all cursors again, because other gateways may have erased entries.
+constexpr Duration kCursorsEvery = 1min;
+// After this long without a successful write, the sink stops reporting that it works on a backlog.
+// Other gateways may then take over its logs.
+constexpr Duration kStuckAfter = 30s;
 // For this long, retention by age keeps what a new sink has skipped, so that a replay can follow.
 constexpr Duration kTimeToReplay = 24h;
 constexpr std::size_t kErasedLogsMax = 100;
 constexpr Duration kFirstRetry = 250ms, kLastRetry = 4s;
 constexpr Duration kComplaintShownFor = 2 * Backlog::kSetAsideFor;
-// While live readings arrive, other batches are smaller, so that a live reading waits less. A
-// replay then also rests several times as long as it works.
+// For kLiveFor after it has sent new readings, the sink divides the size of backlog and replay
+// batches by these shares, so that new readings wait less. After each batch, a replay then also
+// pauses kReplayRest times as long as the batch took.
 constexpr Duration kLiveFor = 10s;
 constexpr std::size_t kBacklogShare = 4, kReplayShare = 10;
 constexpr int kReplayRest = 4, kTableRest = 10;
@@ -108,7 +113,7 @@ void Sink::wait(const std::stop_token& stop) {
   if (backlog_->has_work(Lane::replay)) until = std::min(until, next_replay_);
   if (more_tables_) until = std::min(until, next_table_);
   const Instant now = steady_now();
-  // While the engine wants us to gather readings, new ones need not wake us.
+  // New readings need not wake us before `next_live_`, because EngineConfig::gather delays them.
   const bool gathers = now < next_live_ && stored_;
   if (gathers) until = std::min(until, next_live_);
   if (until > now) wake_.wait_for(lock, stop, until - now, [&] { return stored_ && !gathers; });
@@ -148,7 +153,7 @@ Result<void> Sink::look(bool all) {
   if (first) review();
   if (!all) return {};
   next_scan_ = now + kScanEvery;
-  // A full disk must not stop the sink, whose work may make room.
+  // Go on if saving fails. The disk may be full, and delivering entries lets retention delete them.
   if (const Result<void> saved = save(); !saved.ok())
     complain("cannot save the sink's progress: " + saved.error().context);
   return {};
@@ -156,7 +161,8 @@ Result<void> Sink::look(bool all) {
 
 Result<void> Sink::save() {
   const std::lock_guard lock(save_mutex_);
-  // The lag survives a restart to within kScanEvery.
+  // Save since when entries have been waiting, so that the reported lag survives a restart. To
+  // spare the disk, write that time only if it has moved by more than kScanEvery.
   const Duration lag = state().lag;
   const UtcMicros behind = lag > kScanEvery ? utc_now() - lag.count() : 0;
   if (std::abs(behind - saved_behind_) > kScanEvery.count()) {
@@ -202,7 +208,8 @@ Result<void> Sink::beat() {
   return {};
 }
 
-// After a failure the sink rests from erasing, so that it can still deliver other entries.
+// Makes the engine erase invalid entries. After a failure, the sink waits before it tries again, so
+// that it can deliver other entries meanwhile.
 Result<void> Sink::erase() {
   const Entries invalid = locked(
       [&](Backlog& backlog) { return backlog.to_erase(erase_failed_ ? 1 : kErasedLogsMax); });
@@ -216,7 +223,7 @@ Result<void> Sink::erase() {
   }
   locked([&](Backlog& backlog) { backlog.erased(invalid); });
   log::info("sink_erased", {{"sink", config_.name}, {"logs", invalid.size()}});
-  next_scan_ = {};  // saves the progress
+  next_scan_ = {};  // makes the next step() save the progress
   return {};
 }
 
@@ -240,7 +247,8 @@ void Sink::review() {
 
 // Sends one batch of a lane, if the lane has entries.
 Result<void> Sink::send(Lane lane, std::size_t weight_max) {
-  // For some engines live entries only announce work, which the backlog then does in order.
+  // If the engine needs the entries of a log in order, the live lane sends nothing. It only moves
+  // its logs to the backlog lane, which sends the oldest entries first.
   const bool announces = lane == Lane::live && config_.engine.in_order;
   Batch batch;
   std::set<LogId> seen;
@@ -291,7 +299,8 @@ Result<void> Sink::write(const Batch& batch, Lane lane) {
   const Error& error = refused.error();
   if (error.code != Errc::exists && error.code != Errc::invalid_argument) return error;
   if (error.code == Errc::exists) DUNLIN_TRY(read_cursors(logs));
-  // Find the device whose readings the engine refuses, so that it does not hold up the others.
+  // Send each log of a refused batch alone from now on. That finds the device whose readings the
+  // engine refuses, so that it does not hold up the others.
   if (error.code == Errc::invalid_argument) suspects_.insert(logs.begin(), logs.end());
   const bool found = error.code == Errc::invalid_argument && logs.size() == 1;
   if (found) complain("readings of " + logs_->name_of(logs[0].node) + " wait: " + error.context);

@@ -29,7 +29,7 @@ class Sink {
   // Returns whether the sink no longer needs these entries, so that retention may delete them.
   bool is_settled(const LogId& log, const Interval& entries) const;
 
-  // The next functions return `backpressure` until run() has read the sink's progress.
+  // The next three functions return `backpressure` until run() has read the sink's progress.
 
   Result<ProgressByLog> progress() const;
   // See Backlog::replay(). The request is durable when this function returns.
@@ -72,13 +72,14 @@ class Sink {
   std::set<LogId> suspects_;   // logs of a batch that the engine refused; each is now sent alone
   Instant next_beat_{}, next_scan_{}, next_cursors_{}, next_erase_{}, next_table_{};
   Instant next_replay_{}, next_live_{}, last_live_{}, last_write_{};
-  bool erase_failed_ = false;  // so we now erase one log at a time
+  bool erase_failed_ = false;  // erasing has failed, so we now erase one log at a time
   bool more_tables_ = false;   // further tables may have changed
   Duration lag_at_start_{0};   // how long entries had waited before this run
   RateLimit warnings_;
 
-  std::mutex save_mutex_;             // lock it before mutex_
-  UtcMicros saved_behind_ = 0;        // the time `behind` in the file; guarded by save_mutex_
+  std::mutex save_mutex_;  // lock it before mutex_
+  // Since when entries have been waiting, as last saved in the file. Guarded by save_mutex_.
+  UtcMicros saved_behind_ = 0;
   std::optional<ProgressFile> file_;  // guarded by save_mutex_
 
   mutable std::mutex mutex_;  // guards the members below

@@ -62,7 +62,8 @@ std::vector<SinkConfig> read_sinks(config::Table& root) {
     if (timeout < std::chrono::seconds(1) || timeout > std::chrono::hours(24))
       table.mistake("timeout", "should be between 1s and 24h");
     if (!sink.type.empty()) sink.engine = kEngineTypes.at(sink.type)(table, timeout);
-    // Without a type, these keys are no further mistakes.
+    // If the type is missing or wrong, mark the usual keys as read. Otherwise each of them would be
+    // reported as a further mistake.
     for (const char* const key : {"url", "username", "password_file", "ca_file", "plain"})
       if (sink.type.empty()) (void)table.has(key);
     sinks.push_back(std::move(sink));

@@ -31,7 +31,8 @@ class Deadline {
   std::stop_callback<std::function<void()>> on_outer_;
 };
 
-// The command `dunlin` waits 60 s for an answer. A series holds up all other queries.
+// A check must end before the command `dunlin` gives up, which it does after 60 s. A history query
+// must end sooner, because it holds up all other queries.
 constexpr std::chrono::seconds kCheckPatience{50}, kHistoryPatience{10};
 
 http::Response response_of(const Result<SqlResult>& table) {
@@ -141,7 +142,7 @@ Result<SqlResult> Sinks::check(const http::Request& request) {
   DUNLIN_ASSIGN(const UtcMicros from, from_of(request));
   if (const telemetry::Snapshot::Sink state = sink->state(); !state.error.empty())
     return {Errc::io, "the sink " + state.name + " is down: " + state.error};
-  // Checks are slow. Without this limit they could occupy all threads of the server.
+  // Run one check at a time. Checks are slow, and could otherwise occupy all threads of the server.
   if (checking_.exchange(true)) return {Errc::backpressure, "another check is running; try again"};
   const Deadline deadline(kCheckPatience, stopping_.get_token());
   Result<SqlResult> table = check_sink(*sink, log_path_, from, deadline.token());

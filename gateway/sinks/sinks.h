@@ -34,7 +34,7 @@ class Sinks {
 
   const std::string log_path_;
   std::vector<std::unique_ptr<Sink>> sinks_;
-  std::stop_source stopping_;  // ends checks and series when the threads are stopped
+  std::stop_source stopping_;  // cancels running checks and history queries at shutdown
   std::atomic<bool> checking_ = false;
 };
 

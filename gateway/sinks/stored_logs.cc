@@ -15,7 +15,8 @@ constexpr std::size_t kSegmentWeight = 10;
 constexpr std::size_t kFieldsPerWeight = 16;
 constexpr std::size_t kTextBytesPerWeight = 256;
 
-// Returns the size of a part's texts in an engine's request. A segment stores a repeated text once.
+// Returns the size of a part's texts in an engine's request. That can far exceed the size of the
+// segment, which stores a repeated text only once.
 std::size_t text_bytes_of(const query::SegmentRows::Part& part) {
   std::size_t bytes = 0;
   for (const query::FieldColumn& values : part.columns->fields) {
@@ -79,7 +80,8 @@ Result<std::vector<StoredLog>> StoredLogs::changed(bool all) {
     stale_ = std::exchange(known->second, entries) != entries || added || stale_;
     if (log.log.track != kControlTrack) out.push_back(std::move(stored));
   }
-  // Loading takes long in a large fleet, and any device can make it necessary.
+  // Limit how often the catalog is loaded. Loading is slow in a large fleet, and any device can
+  // make the catalog stale at any time.
   if (const Instant began = steady_now(); stale_ && (all || began >= next_load_)) {
     DUNLIN_ASSIGN(catalog_, query::Catalog::load(files_.db));
     next_load_ = began + kCatalogRest * (steady_now() - began);
@@ -157,7 +159,8 @@ Result<StoredLogs::Collected> StoredLogs::collect(const Request& request, Batch&
 Result<Entries> StoredLogs::entries_since(UtcMicros time) {
   Entries entries;
   for (const std::string& schema : files_.schemas) {
-    // Readings that are timed since a boot count if their time is unknown or late enough.
+    // Some readings have only a time since their device's boot. Include their segments if their UTC
+    // time is still unknown, or is not before `time`.
     DUNLIN_ASSIGN(
         storage::Statement select,
         files_.db.prepare("SELECT node, epoch, track, first, last FROM " + schema +

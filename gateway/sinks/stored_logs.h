@@ -23,7 +23,8 @@ class StoredLogs {
   static Result<std::unique_ptr<StoredLogs>> open(const std::string& path, SinkFilter filter);
 
   // Returns the logs that have new segments since the last call. With `all`, and at the first call,
-  // it returns every log; only that shows what retention and rollbacks have removed.
+  // it returns every log. Only such a call shows which entries retention and rollbacks have
+  // removed.
   Result<std::vector<StoredLog>> changed(bool all);
   // Counts how often streams, clocks or names of devices have changed.
   std::uint64_t catalog_version() const { return catalog_version_; }
@@ -32,7 +33,7 @@ class StoredLogs {
   struct Request {
     storage::FeedLog log;
     IntervalSet wanted;
-    // Take these entries even if their readings have no time.
+    // collect() adds these entries even if their readings have no time.
     IntervalSet overdue = {};
     std::size_t weight_max = std::numeric_limits<std::size_t>::max();
     bool values = true;  // false decodes only enough to count readings
@@ -41,8 +42,8 @@ class StoredLogs {
     // The work for an engine, in readings. A wide reading or a small segment counts as several.
     std::size_t weight = 0;
     bool more = false;    // the call stopped at weight_max
-    IntervalSet unready;  // the time or the stream of some readings is still unknown
-    std::string damage;   // why a segment, which is in `unready`, cannot be decoded
+    IntervalSet unready;  // entries with readings whose time or stream is still unknown
+    std::string damage;   // why a segment cannot be decoded; its entries are in `unready`
   };
   // Adds the wanted entries of one log to a batch, lowest first. Do not call changed() between two
   // calls for one batch.
@@ -56,7 +57,8 @@ class StoredLogs {
       : files_(std::move(files)), filter_(std::move(filter)) {}
   const query::Catalog::Log* find(const LogId& log) const;
   Result<StoredLog> read(const storage::FeedLog& log);
-  // Returns the weight of the segment, or nothing if it is not ready.
+  // Adds a segment's readings to the batch, and returns their weight. Returns nothing if the
+  // segment is damaged, or if a time or a stream definition is still unknown.
   std::optional<std::size_t> add(const storage::FeedSegment& segment, const Request& request,
                                  Batch& batch, Collected& out);
 

@@ -29,7 +29,8 @@ std::string next_serial(const std::string& device) {
 
 class Agreed : public AgreedFleet {
  protected:
-  // Runs `each` writes from each of four clients at once. Returns how many changed a row.
+  // Lets four clients write at once, `each` times per client. Returns how many writes changed a
+  // row.
   int race(int each, const std::function<std::string(int)>& sql) {
     std::atomic<int> done = 0;
     std::vector<std::jthread> clients;
@@ -169,7 +170,7 @@ TEST_F(Agreed, WithoutAQuorumOnlyAgreedWritesFail) {
       ++answered;
     });
   }
-  // These writes overtake the four above, which wait for etcd.
+  // Writes to ordinary tables must finish while the four agreed writes above still wait for etcd.
   for (int i = 0; i < 10; ++i) {
     EXPECT_EQ(changed(*north_, "REPLACE INTO kv VALUES('a', " + std::to_string(i) + ")"), "1");
     EXPECT_TRUE(tables->put("b", std::to_string(i)).ok());
@@ -204,7 +205,7 @@ TEST_F(Agreed, CurrentReadsLeaveRoomForWrites) {
     });
   }
   EXPECT_TRUE(eventually([&] { return refused == 4; })) << refused;
-  // The socket has the same limit as HTTP.
+  // The limit on current reads also applies to clients of the local socket, not only to HTTP.
   EXPECT_THAT(SharedTables::connect(north_->data_dir())->write("CONSENSUS REFRESH").error().context,
               HasSubstr("current reads"));
   clients.emplace_back([&] { EXPECT_EQ(changed(*north_, next_serial("a")), "1"); });

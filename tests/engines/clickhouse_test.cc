@@ -8,7 +8,7 @@ namespace {
 using testing::HasSubstr;
 using Shape = ClickHouseServers::Shape;
 
-// Claims become permanent within the run of a test.
+// A short `settle` lets the sink's records of delivered entries become permanent during a test.
 const std::string kQuickSettle = "settle = \"2s\"\n";
 
 TEST(ClickHouse, TwoShardsHaveEachReadingOnceAfterKillsAndARestore) {
@@ -99,7 +99,8 @@ TEST_F(ClickHouseSink, SharesDevicesAmongShardsAndGatewaysAndRefillsARestoredSha
   const int on_first = std::stoi(sql(devices)), on_second = std::stoi(servers_->sql(devices, 1));
   EXPECT_TRUE(on_first > 0 && on_second > 0 && on_first + on_second == 20);
 
-  // The gateways talk to the first server, so they lose no connection.
+  // Restore only the second shard. The gateways talk to the first server, so they must notice the
+  // restore without losing a connection.
   DUNLIN_ASSERT_OK(servers_->backup_shard(1));
   ASSERT_EQ(each_counts(), "");
   EXPECT_SOON(sql("SELECT count() FROM (SELECT sum(step) AS s FROM dunlin.dunlin_cursors__all "
@@ -122,7 +123,7 @@ TEST_F(ClickHouseSink, GoesOnWithoutOneReplicaAndGivesItTheNewTablesLater) {
   servers_->kill(0);
   count(0, 10);
   EXPECT_SOON(servers_->sql("SELECT count() FROM dunlin.stream_air", 1), "10");
-  // The columns are now not in the order of their names.
+  // Add the column `a` after `n`, so that the table's columns are not in alphabetical order.
   ASSERT_TRUE(agent_->say("air a=1i\n"));
   EXPECT_SOON(servers_->sql("SELECT sum(a) FROM dunlin.stream_air", 1), "1");
   DUNLIN_ASSERT_OK(servers_->start());
@@ -131,7 +132,8 @@ TEST_F(ClickHouseSink, GoesOnWithoutOneReplicaAndGivesItTheNewTablesLater) {
   count(10, 20);
   EXPECT_SOON(sql("SELECT count() FROM dunlin.stream_air__local FINAL"), "21");
 
-  // The second replica cannot make this table, because ZooKeeper says that it has it already.
+  // Detach a table on the second replica. That replica cannot create the table again, because
+  // ZooKeeper still lists it.
   ASSERT_TRUE(agent_->say("sea n=1i\n"));
   EXPECT_SOON(servers_->sql("SELECT count() FROM dunlin.stream_sea__local", 1), "1");
   ASSERT_EQ(servers_->sql("DETACH TABLE dunlin.stream_sea__local", 1), "");
@@ -159,7 +161,8 @@ TEST_F(ClickHouseSink, RemovesAClaimThatAnotherGatewayMadeDuringADeletion) {
   DUNLIN_START_CLICKHOUSE(Shape::single);
   count(0, 5);
   ASSERT_TRUE(await_metric("readings_total", 5));
-  // The search for rows in the stream `a` is slow, which holds the deletion up.
+  // Add a slow view that looks like the table of a stream `a`. The sink searches it for rows to
+  // delete, which prolongs the deletion.
   for (const char* statement :
        {"CREATE VIEW dunlin.stream_a AS SELECT * FROM dunlin.stream_air",
         "CREATE VIEW dunlin.stream_a__local AS SELECT * FROM dunlin.stream_air__local WHERE "
@@ -217,7 +220,7 @@ TEST_F(ClickHouseSink, AnswersForReadingsThatTheGatewayLacks) {
   DUNLIN_START_CLICKHOUSE(Shape::two_shards);
   ASSERT_TRUE(agent_->say("air n=100i\n"));
   ASSERT_TRUE(await_metric("readings_total", 1));
-  // Each of these two readings is there twice.
+  // Insert two readings twice each. The series must count each of them once.
   const std::string row = "(1780272000, 1780272000000001, '" + agent_->node() + "', 'north', ";
   for (int twice = 0; twice < 2; ++twice) {
     ASSERT_EQ(

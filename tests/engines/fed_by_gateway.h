@@ -22,7 +22,8 @@ class FedByGateway : public testing::Test {
     if (HasFailure() && gateway_ != nullptr) std::cerr << gateway_->log();
   }
 
-  // Takes readings of `air` with the numbers [from, to), one each second from an hour ago.
+  // Makes an agent record readings of `air` with the numbers [from, to). The reading n is dated n
+  // seconds after `hour_ago_`.
   void count(int from, int to, const Member* agent = nullptr) const {
     std::string lines;
     for (int n = from; n < to; ++n)
@@ -43,7 +44,7 @@ class FedByGateway : public testing::Test {
     return eventually([&] { return gateway->log().find(text) != std::string::npos; },
                       std::chrono::seconds(60));
   }
-  // Returns the last answer of `ask`, which is `wanted` unless that does not come in time.
+  // Calls `ask` until it returns `wanted` or the time is up. Returns the last answer.
   static std::string await_answer(const std::function<std::string()>& ask,
                                   const std::string& wanted) {
     std::string answer;

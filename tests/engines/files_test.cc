@@ -137,7 +137,7 @@ TEST_F(FilesSink, UndoesAWriteThatAKillInterrupted) {
   start_fleet(folder_.sink_keys());
   count(0, 10);
   ASSERT_TRUE(await_metric("readings_total", 10));
-  // A lease on the next file of cursors stops the gateway just before it commits.
+  // A file lease on cursors.new blocks the gateway when it opens that file, just before it commits.
   ::signal(SIGIO, SIG_IGN);
   FileDescriptor leased(::open((folder_.path + "/.dunlin/cursors.new").c_str(),
                                O_RDONLY | O_CREAT | O_CLOEXEC, 0644));
@@ -147,7 +147,7 @@ TEST_F(FilesSink, UndoesAWriteThatAKillInterrupted) {
   gateway_->kill();
   leased.reset();
   ASSERT_GT(folder_.numbers()->size(), 10U);
-  // The last bytes may not have reached the file.
+  // Cut off the last bytes, as if they had not reached the file before the kill.
   ASSERT_EQ(folder_.sh("truncate -s -3 $(ls stream_air/* | tail -n 1)"), "");
   DUNLIN_ASSERT_OK(gateway_->start());
   ASSERT_TRUE(await_metric("readings_total", 10));
@@ -159,7 +159,7 @@ TEST_F(FilesSink, StaysReadableOnAFullDiskAndGoesOnAfterwards) {
   start_fleet(folder_.sink_keys());
   count(0, 10);
   ASSERT_TRUE(await_metric("readings_total", 10));
-  // With each further free page, the write fails at a later step.
+  // Fill the disk, and then free one page at a time. Each time, the write fails at a later step.
   disk.fill();
   count(10, 3000);
   for (int page = 0; page < 3; ++page) {

@@ -13,7 +13,7 @@ class HomeAssistantSink : public FedByGateway {
         "type = \"home_assistant\"\ninterval = \"50ms\"\nurl = \"" + home_->url() + "\"\n" + keys;
     start_fleet(keys_);
   }
-  // Returns the first message that a new subscriber gets, as Home Assistant does when it starts.
+  // Returns the first messages that a new subscriber gets, like Home Assistant when it starts.
   std::string retained(const std::string& topic, int messages = 1) const {
     const std::string output = folder_.write("output", "");
     run_program({.program = "mosquitto_sub",

@@ -25,7 +25,8 @@ struct Call {
 // before one that ended before it began. This is the search of Wing and Gong, with Lowe's cache.
 template <typename State>
 bool is_linearizable(const std::vector<Call<State>>& calls, const State& initial) {
-  using Point = std::pair<std::vector<bool>, State>;  // the calls that are placed, and their result
+  // A point of the search: which calls are already ordered, and the model's state after them.
+  using Point = std::pair<std::vector<bool>, State>;
   std::vector<Point> open{{std::vector<bool>(calls.size()), initial}};
   std::set<Point> seen;
   while (!open.empty()) {

@@ -48,7 +48,7 @@ struct BinCall {
     return "UPDATE bins SET n = n + iif(id = " + id + ", -2, 1)";
   }
 
-  // Runs the call on the model, and returns the answer that is right there.
+  // Runs the call on the model, and returns the answer that a correct gateway would give.
   Outcome run(Bins& bins) const {
     Bin& row = bins.rows[key];
     if (kind == read) return {200, 0, row};
@@ -165,7 +165,7 @@ TEST_F(AgreedHistory, IsLinearizableWhenTheLeaderIsKilledAndAPlantedErrorIsFound
     fleet_->broker().kill();
   }));
 
-  // The last read gets a row that an earlier read had already seen replaced.
+  // Plant a stale read: the last read returns a row that an earlier read had already seen replaced.
   std::vector<BinCall> planted = history_;
   const auto reads_a_row = [](const BinCall& call) {
     return call.kind == BinCall::read && call.key == 0 && call.outcome.row.revision > 0;
@@ -175,7 +175,7 @@ TEST_F(AgreedHistory, IsLinearizableWhenTheLeaderIsKilledAndAPlantedErrorIsFound
   last->outcome = std::ranges::find_if(planted, reads_a_row)->outcome;
   EXPECT_FALSE(explains(planted));
 
-  // Two clients both succeed with one revision.
+  // Plant a double write: two clients both succeed with the same IF REVISION.
   planted = history_;
   const auto swapped = std::find_if(planted.rbegin(), planted.rend(), [](const BinCall& call) {
     return call.kind == BinCall::swap && call.expected > 0 && call.outcome.status == 200;
@@ -185,7 +185,7 @@ TEST_F(AgreedHistory, IsLinearizableWhenTheLeaderIsKilledAndAPlantedErrorIsFound
   EXPECT_FALSE(explains(planted));
 }
 
-// A leader that hangs beyond a gateway's patience gives writes with an unknown outcome.
+// If etcd hangs for longer than a gateway's timeout, some writes have an unknown outcome.
 TEST_F(AgreedHistory, LongIsLinearizableWhenLeadersDieAndTheQuorumHangs) {
   DUNLIN_AGREED_FLEET(3, kBins);
   int fault = 0;

@@ -23,7 +23,7 @@ class OddLogs : public FleetTest {
     thread_ = std::jthread([this](const std::stop_token& stop) { sink_->run("gateway", stop); });
   }
   void add(std::int64_t n) { origin_.append({integers(1, {{kStart, {n}}})}), origin_.flush(); }
-  // Returns the last answer, which is `wanted` unless that does not come in time.
+  // Repeats the query until it returns `wanted` or the time is up. Returns the last answer.
   std::string await_rows(const std::string& wanted, const std::string& sql = kNumbers) {
     std::string answer;
     test::eventually([&] { return (answer = server_.sql(sql)) == wanted; });

@@ -34,13 +34,14 @@ class PostgresSink : public testing::Test {
     gateway_ = &fleet_->add_gateway({.more = sink_section(server_)});
     agent_ = &fleet_->add_agent("north");
   }
-  // Returns the last answer, which is `wanted` unless that does not come in time.
+  // Repeats the query until it returns `wanted` or the time is up. Returns the last answer.
   std::string await_sql(const std::string& sql, const std::string& wanted) {
     std::string answer;
     eventually([&] { return (answer = server_.sql(sql)) == wanted; }, std::chrono::seconds(40));
     return answer;
   }
-  // Takes readings of `air` with the numbers [from, to), one each second from a day in 2026.
+  // Makes an agent record readings of `air` with the numbers [from, to). The reading n is dated n
+  // seconds after kDay.
   static void count(const Member& agent, int from, int to) {
     std::string lines;
     for (int n = from; n < to; ++n)
@@ -134,7 +135,7 @@ TEST_F(PostgresSink, CopiesReplicatedTablesAndObeysItsFilter) {
   EXPECT_SQL("SELECT to_regclass('dunlin.stream_secrets'), to_regclass('dunlin.table_fleet_rules')",
              "|");
 
-  // A second filter for the same cursors would lose readings.
+  // A gateway with a different filter must be refused. Sharing the cursors would lose readings.
   Member& other = fleet_->add_gateway({.name = "other", .more = sink_section(server_)});
   DUNLIN_ASSERT_OK(other.start());
   EXPECT_TRUE(eventually([&] {
@@ -158,7 +159,7 @@ TEST_F(PostgresSink, ReplaysOlderReadingsAndFindsAndMendsMissingRows) {
   EXPECT_THAT(gateway_->dunlin({"sink", "replay", "--from", "2026-06-02"}).text,
               HasSubstr("skipped nothing"));
 
-  // A replay survives a restart, and an engine that is away.
+  // A replay must survive a restart of the gateway and an outage of PostgreSQL.
   server_.kill(0);
   EXPECT_EQ(gateway_->dunlin({"sink", "replay", "store", "--from", "2026-06-01"}).code, 0);
   gateway_->kill();
@@ -262,7 +263,7 @@ TEST_F(PostgresSink, KeepsReadingsBeyondTheirAgeUntilTheEngineHasThemAndThenAsks
   DUNLIN_ASSERT_OK(fleet_->start());
   count(*agent_, 0, 120);
   ASSERT_TRUE(eventually([&] { return gateway_->readings() == 120; }));
-  ASSERT_TRUE(await_metric("lag_seconds", 12));  // retention has looked at least once since
+  ASSERT_TRUE(await_metric("lag_seconds", 12));  // long enough for retention to run at least once
   EXPECT_EQ(gateway_->readings(), 120);
   restart_gateway([](auto&) {});
   ASSERT_TRUE(await_metric("waiting_entries", 1));

@@ -70,7 +70,8 @@ TEST_F(RemoteWriteSink, RefusesOnlyTheBadSamplesAndBoundsTheSeriesOfADevice) {
   start_fleet(server_.sink_keys() + "series_per_device = 4\n");
   ASSERT_TRUE(agent_->say("air n=0i" + at(0)));
   ASSERT_TRUE(await_metric("readings_total", 1));
-  // Of these, 300 are too old, one is in the future, and one has the time of another value.
+  // The sink must refuse 302 of the next readings: 300 are too old, one is in the future, and one
+  // has the same time as another value.
   std::string lines = "air n=1i" + at(-600) + "air n=-1i" + at(3600);
   for (int i = 0; i < 300; ++i) lines += "air n=-1i" + at(-2 * 86'400 - i);
   ASSERT_TRUE(agent_->say(lines + "air n=2i" + at(1) + "air n=-1i" + at(1)));

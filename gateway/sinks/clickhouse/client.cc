@@ -126,7 +126,8 @@ Result<std::string> Client::post(std::string_view body) {
                                    .body = body,
                                    .answer_bytes_max = 256 << 20};
   Result<RemoteServer::Answer> answer = server_.post(request, stop_);
-  // A connection begins with a query, which may be repeated even if a silent server has run it.
+  // Try the next server if this one is unreachable. After a timeout, do so only for the first
+  // request of this client. That request only reads, so it does no harm if it runs twice.
   const auto is_down = [&] {
     return !answer.ok() && (answer.error().code == Errc::not_connected ||
                             (answer.error().code == Errc::timeout && !answered_));

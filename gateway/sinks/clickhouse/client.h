@@ -35,11 +35,12 @@ class NativeBlock {
       }
     }
     void add_text(std::string_view text);
-    // Makes `count` rows of the one whose value begins at the byte `from`, which is the last.
+    // Repeats the last value, which begins at the byte `from` of `data`, until it fills `count`
+    // rows.
     void repeat(std::size_t from, std::size_t count);
     // Fills a Nullable column of texts or of 64-bit numbers with NULL until it has `count` rows.
     void pad(std::size_t count);
-    // Makes the next value that is added the value of `row` in such a column.
+    // Pads a Nullable column with NULL up to `row`, so that the next added value belongs to `row`.
     Column& at(std::size_t row) {
       if (nulls.size() < row) pad(row);
       nulls += '\0';

@@ -8,7 +8,7 @@ namespace {
 
 constexpr std::size_t kNodesInQueryMax = 2000;  // ClickHouse limits a query to 256 KiB
 
-// Adds the steps to `change` that turn the claim `before` into one of `after`.
+// Adds to `change` the steps that turn the claim `before` into a claim of the entries `after`.
 void add_difference(const Cursors::Claim& before, const IntervalSet& after,
                     Cursors::Claim& change) {
   for (const auto& [seq, step] : before.steps) change.steps[seq] -= step;
@@ -137,7 +137,8 @@ Result<void> Cursors::settle(const Clock& clock) {
       if (!is_void) permanent.insert(claim.entries());
       add_difference(claim, {}, changes[log][written]);
     }
-    // Two gateways may distrust at the same time, so they leave the permanent claims alone.
+    // Write the permanent claim only if its entries have changed. Two gateways may run distrust()
+    // at the same time, and would then both add the same correction.
     if (permanent != claims[0].entries()) add_difference(claims[0], permanent, changes[log][0]);
   }
   return insert(changes);

@@ -8,12 +8,14 @@ namespace dunlin::gateway::clickhouse {
 // Times by ClickHouse's clock, in seconds since 1970.
 struct Clock {
   std::uint32_t now = 0;
-  std::uint32_t started = 0;  // the latest start of a server; two readings may differ by a second
+  // When the most recently started server started. Two queries may differ by a second.
+  std::uint32_t started = 0;
 };
 
 // The table that says which entries ClickHouse holds. A range of entries is stored as two steps: +1
-// at its first entry and -1 after its last. ClickHouse sums the steps, so adjacent ranges merge. A
-// write only claims its own entries, so it cannot hide a gap that a restore has left.
+// at its first entry and -1 after its last. ClickHouse sums the steps, so adjacent ranges merge.
+// Each write records (claims) only its own entries, so it cannot hide a gap that a restore has
+// left.
 //
 // ClickHouse has no transactions and does not wait for its disk, so a crash may keep a claim and
 // lose its readings. A claim therefore carries the time of its write, and becomes void when a
@@ -31,7 +33,7 @@ class Cursors {
 
   Cursors(Client& client, std::string table, Duration settle);
 
-  // Returns the entries of these logs, or of all logs if `logs` is empty.
+  // Returns the entries that ClickHouse holds of these logs, or of all logs if `logs` is empty.
   Result<Entries> read(const std::vector<LogId>& logs, const Clock& clock);
   // Claims entries whose readings were inserted between `clock.started` and `clock.now`.
   Result<void> add(const Entries& entries, const Clock& clock);

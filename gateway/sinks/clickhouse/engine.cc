@@ -12,7 +12,7 @@ namespace dunlin::gateway {
 namespace clickhouse {
 namespace {
 
-constexpr std::uint32_t kProbeSeconds = 120;  // between two attempts to reach a skipped server
+constexpr std::uint32_t kProbeSeconds = 120;  // how often to retry a server that has failed
 
 // Returns whether two values of Clock::started differ by more than their rounding.
 bool is_other_start(std::uint32_t a, std::uint32_t b) {
@@ -90,7 +90,8 @@ class ClickHouse final : public Engine {
   // A reading that two gateways deliver counts once, so this function never returns `exists`.
   Result<Refused> write(const Batch& batch) override {
     DUNLIN_ASSIGN(Refused refused, readings_.write(batch));
-    // A claim must not be older than its readings, or it would become permanent too early.
+    // Read the clock again for the record in the cursors. If that record were dated before its
+    // readings were inserted, it would become permanent before they are safely on disk.
     DUNLIN_ASSIGN(const Clock after, read_clock());
     if (is_other_start(after.started, clock_.started))
       return {Errc::not_connected, "a server of ClickHouse restarted during a write"};
@@ -102,11 +103,12 @@ class ClickHouse final : public Engine {
     if (entries.empty()) return {};
     DUNLIN_TRY(cursors_.erase(entries));
     DUNLIN_TRY(readings_.erase(entries));
-    // Another gateway may have sent the entries again meanwhile, and we have deleted its rows.
+    // Erase the cursors a second time. Another gateway may have sent the entries again meanwhile,
+    // and we may just have deleted its rows.
     return cursors_.erase(entries);
   }
 
-  // Each server gets a whole copy, so that it can join its readings with it.
+  // Each server gets a whole copy of the table, so that queries can join it with local readings.
   Result<void> write_table(const TableCopy& table) override {
     NativeBlock block = block_of(table);
     std::vector<std::string> columns;
@@ -127,7 +129,8 @@ class ClickHouse final : public Engine {
           server.run("RENAME TABLE " + present + " TO " + old + ", " + next + " TO " + present));
       return server.run("DROP TABLE " + old);
     });
-    // Readings go on without the copy. If the connection is at fault, the next beat fails.
+    // Return `invalid_argument`, so that the sink goes on sending readings without this table. If
+    // the connection is at fault, the next beat() fails anyway.
     if (copied.ok() || copied.error().code == Errc::closed) return copied;
     return {Errc::invalid_argument, copied.error().context};
   }
@@ -142,7 +145,8 @@ class ClickHouse final : public Engine {
   }
 
  private:
-  // A Distributed table gives each shard as many consecutive keys as the shard's weight says.
+  // Fills `slots_` with one sharding key for each shard. A Distributed table gives each shard as
+  // many consecutive keys as the shard's weight says.
   Result<void> read_cluster() {
     if (cluster_.empty()) {
       slots_ = {0};
@@ -184,11 +188,13 @@ class ClickHouse final : public Engine {
     return clock;
   }
 
-  // Lists the living gateways in `beat`. Returns whether a shard has lost our last beat, or has
-  // another start time, as when another replica answers for it. The number and the start time of
-  // that beat are in a file, so that a new connection notices this, too.
+  // Lists the other living gateways in `beat`. Returns whether ClickHouse may have lost writes: a
+  // shard lacks our last heartbeat, or the start time has changed, as when another replica answers.
+  // A file keeps the number and the start time of our last heartbeat, so the check also works on a
+  // new connection.
   Result<bool> read_feeders(Beat& beat) {
-    // With FINAL and ORDER BY, old versions fail unless the query selects the whole key.
+    // With FINAL and ORDER BY, old versions of ClickHouse fail unless the query selects the whole
+    // key.
     DUNLIN_ASSIGN(
         const std::vector<Row> rows,
         client_.select("SELECT hex(feeder), serial, filter, behind, toUInt32(time), slot FROM " +
@@ -239,8 +245,8 @@ class ClickHouse final : public Engine {
   Schema schema_;
   Cursors cursors_;
   Readings readings_{client_, schema_};
-  std::vector<std::uint32_t> slots_;  // for each shard, a key that leads to it
-  Clock clock_;                       // at the last beat
+  std::vector<std::uint32_t> slots_;  // for each shard, a sharding key that selects it
+  Clock clock_;                       // ClickHouse's clock at the last beat()
   std::uint32_t settled_ = 0, probed_ = 0;
   std::uint64_t serial_ = 0;
 };

@@ -29,7 +29,7 @@ std::uint32_t date_time(UtcMicros time) {
   return static_cast<std::uint32_t>(std::clamp<UtcMicros>(time / 1'000'000, 0, 4'000'000'000));
 }
 
-// Writes a number in full, which a double would round.
+// Formats a decimal number with all its digits, where a double would round it.
 std::string exact_text(std::int64_t mantissa, std::size_t decimals) {
   std::string digits = std::to_string(mantissa).substr(mantissa < 0 ? 1 : 0);
   if (digits.size() <= decimals) digits.insert(0, decimals + 1 - digits.size(), '0');
@@ -80,7 +80,7 @@ class ReadingsBlock {
   }
 
   NativeBlock native;
-  std::set<std::string> columns;  // of the fields that have a value
+  std::set<std::string> columns;  // the names of the field columns that got a value
 
  private:
   struct Place {
@@ -218,7 +218,7 @@ Result<Engine::Refused> Readings::write(const Batch& batch) {
   const auto refuse = [&](const Block& block, const char* reason) {
     refused = {refused.readings + block.part.end - block.part.begin, reason};
   };
-  // The user may have dropped tables to make room.
+  // At the limit of tables, count them again now and then. The user may have dropped some.
   if (schema_.streams().size() >= kStreamsMax && steady_now() >= next_recount_) {
     if (const Result<void> read = schema_.repair(); !read.ok())
       return {Errc::io, read.error().context};
@@ -257,7 +257,7 @@ Result<Engine::Refused> Readings::write(const Batch& batch) {
   for (auto& insert : inserts) {
     if (insert.valid()) DUNLIN_TRY(insert.get());
   }
-  // A small batch ends a backlog, so give the memory of its large blocks back.
+  // A small batch means that the backlog is done, so free the buffers that its large blocks needed.
   if (batch.readings < kRowsInBlockMax / 4) {
     recycled_.clear();
     for (Sender& sender : senders_) std::string().swap(sender.sql);

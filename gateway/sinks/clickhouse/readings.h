@@ -13,7 +13,8 @@ class Readings {
   Readings(Client& client, Schema& schema) : client_(client), schema_(schema) {}
 
   Result<Engine::Refused> write(const Batch& batch);
-  // Starts the deletion. ClickHouse finishes it in the background, and spares later inserts.
+  // Starts the deletion. ClickHouse finishes it in the background, and does not delete rows
+  // inserted later.
   Result<void> erase(const Entries& entries);
   Result<Engine::Counts> count(const Entries& entries);
   Result<std::vector<Engine::Line>> series(const Engine::Question& question);
@@ -25,13 +26,14 @@ class Readings {
 
   Client& client_;
   Schema& schema_;
-  // Inserts one block while we prepare the next.
+  // A connection that inserts one block on another thread while we prepare the next block.
   struct Sender {
     Client client;
     std::string sql = {};
   };
   std::vector<Sender> senders_;
-  Instant next_recount_{};                   // of the tables, while there are too many
+  // When to count the tables again, while their number is at the limit.
+  Instant next_recount_{};
   std::list<NativeBlock::Column> recycled_;  // the columns of the last block
   std::set<std::tuple<std::string, std::string, std::string>> units_;  // stream, field and unit
 };

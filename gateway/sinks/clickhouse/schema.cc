@@ -106,7 +106,7 @@ Result<std::vector<std::string>> agreed_columns(Client& server, const std::strin
           literal(kZooKeeperRoot + shard + path),
       1);
   std::vector<std::string> columns;
-  // Old versions report a missing path as an error.
+  // Old versions of ClickHouse report a missing path as an error.
   if (!rows.ok()) return rows.error().code == Errc::io ? Result(columns) : rows.error();
   for (const Row& row : *rows) {
     DUNLIN_ASSIGN(columns.emplace_back(), row.unhex(0));
@@ -194,7 +194,7 @@ Result<Schema::Found> Schema::look(Client& server, const std::string& only) {
     found[table].insert(column);
     if (!table.starts_with("stream_") || !table.ends_with(kLocal)) continue;
     std::set<std::string>& fields = streams_[table.substr(0, table.size() - kLocal.size())];
-    // Other columns are those that the user has added.
+    // Only columns with our types and without a default are fields. The user has added any others.
     const char* const type =
         column.ends_with(kTextSuffix) ? "Nullable(String)" : "Nullable(Float64)";
     if (!is_fixed_column(column) && row.cells[2] == type && row.cells[3].empty())
@@ -278,7 +278,7 @@ Result<void> Schema::update(const std::string& only) {
   };
   DUNLIN_TRY(on_each_server(learn));
   return on_each_server([&](Client& server) -> Result<void> {
-    // A replica may have taken over new columns from the server before it.
+    // Look again, because replication may have brought the columns that we just added elsewhere.
     DUNLIN_ASSIGN(Found found, look(server, only));
     if (!only.empty()) return build(server, only, readings_layout(streams_[only]), found);
     if (found.empty()) {

@@ -41,12 +41,14 @@ class Schema {
   const Streams& streams() const { return streams_; }
   // Adds the tables and columns that a server has to streams().
   Result<void> read(Client& server);
-  // Reads streams() anew. Gives each server what another has, and the tables for bookkeeping.
+  // Reads streams() anew. Then creates on each server the bookkeeping tables, and all tables and
+  // columns that only other servers have.
   Result<void> repair();
   // Makes sure that a table of readings exists and has these columns of fields.
   Result<void> extend(const std::string& table, const std::set<std::string>& columns);
 
-  // Calls `visit` for each server, and skips those that fail while each shard has another.
+  // Calls `visit` for each server. A server that fails is skipped from then on, provided that each
+  // shard still has a working server. Otherwise the function returns the error.
   Result<void> on_each_server(const std::function<Result<void>(Client&)>& visit);
   // Returns whether a server that was skipped answers again. It then needs repair().
   bool server_returned();
@@ -59,7 +61,7 @@ class Schema {
  private:
   using Found = std::map<std::string, std::set<std::string>>;  // the columns of each object
   Client client_of(std::size_t server) const;
-  // These two handle only the objects of one table of readings, unless `only` is empty.
+  // `only` restricts these two functions to the objects of one table of readings. "" means all.
   Result<Found> look(Client& server, const std::string& only);
   Result<void> update(const std::string& only);
   Result<bool> reaches_each_shard() const;
@@ -69,7 +71,7 @@ class Schema {
   const std::string sink_;
   const std::stop_token stop_;
   Streams streams_;
-  std::set<std::size_t> skipped_;  // positions in the list of URLs
+  std::set<std::size_t> skipped_;  // the failed servers, as positions in the list of URLs
 };
 
 }  // namespace dunlin::gateway::clickhouse

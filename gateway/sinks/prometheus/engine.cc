@@ -12,14 +12,16 @@ namespace remote_write {
 namespace {
 
 constexpr std::size_t kSamplesInRequestMax = 20'000;
-constexpr int kSearchRequestsMax = 200;  // to find the refused samples of one request
+// The most requests that we spend on finding the samples for which the server refused one request.
+constexpr int kSearchRequestsMax = 200;
 
 struct Options {
   RemoteServer server;
   std::optional<RemoteServer> query;
   Duration settle, late_after;
-  std::shared_ptr<SeriesLimit> limit;  // outlives connections; only the sink's thread uses it
-  std::shared_ptr<int> blind = std::make_shared<int>(0);  // likewise; see Markers
+  // `limit` and `blind` outlive a connection, and only the sink's thread uses them.
+  std::shared_ptr<SeriesLimit> limit;
+  std::shared_ptr<int> blind = std::make_shared<int>(0);  // see the constructor of Markers
 };
 
 class RemoteWrite final : public Engine {
@@ -98,16 +100,21 @@ class RemoteWrite final : public Engine {
     return error;
   }
 
-  // Prometheus drops a whole request for one bad sample, so we search for it by halving. Returns
-  // whether a sample was too old. Then all older ones are, too, except those of the last hour,
-  // which Prometheus takes whatever its window is if they are the newest of their series.
+  // Sends samples. Prometheus drops a whole request for one bad sample, so we find that sample by
+  // bisection. Returns whether the server refused a sample as too old.
+  //
+  // Samples older than such a sample are refused without being sent, unless they are from the last
+  // hour. Prometheus accepts a sample of the last hour if it is the newest of its series, whatever
+  // its out_of_order_time_window is.
   Result<bool> deliver(std::span<Sample> part, Samples& samples) {
     DUNLIN_ASSIGN(const std::optional<std::string> objection, post(part));
     if (!objection) return false;
-    // A server may go on to quote labels, which a device has chosen.
+    // Cut the message off before any quoted labels. A device chose them, and they could contain the
+    // words that we look for.
     const std::string reason = objection->substr(0, objection->find_first_of("{\"'"));
     const auto says = [&](const char* words) { return reason.find(words) != std::string::npos; };
-    // These samples are good, so they wait until the server takes them.
+    // These samples are valid, but the server's configuration refuses them. Return an error, so
+    // that the sink keeps them and tries again later.
     if (says("out of order") || says("out of bounds"))
       return {Errc::invalid_argument,
               *objection + "; set storage.tsdb.out_of_order_time_window in prometheus.yml"};
@@ -132,7 +139,8 @@ class RemoteWrite final : public Engine {
 
   Options options_;
   const EngineUser user_;
-  std::optional<Markers> markers_;  // these two need the key query.url
+  // `markers_` and `sharing_` are empty unless the configuration sets query.url.
+  std::optional<Markers> markers_;
   std::optional<Sharing> sharing_;
   std::vector<Feeder> others_;
   std::int64_t last_marker_ = 0;

@@ -27,7 +27,8 @@ Result<std::set<std::int64_t>> Markers::ask(const std::string& function, std::in
   return markers;
 }
 
-// Forgets the entries for which no marker vouches.
+// Finds the newest marker that the server still has. Forgets all entries that were not written at
+// least `settle_` before it, so that the sink sends them again.
 Result<void> Markers::rewind() {
   std::int64_t newest = 0;
   for (const std::int64_t seconds : {600, 86'400, 30 * 86'400, 400 * 86'400}) {
@@ -49,12 +50,14 @@ Result<bool> Markers::check(std::int64_t now) {
   std::int64_t& mark = journal_->mark;
   const std::int64_t from = mark != 0 ? mark : unseen_.empty() ? now : unseen_.front();
   now = std::max(now, from);
-  // While we are blind, each connection ends after one marker, so look for those of earlier ones.
+  // While is_blind(), each connection ends after writing one marker. So look ten minutes further
+  // back, to find the markers of earlier connections.
   DUNLIN_ASSIGN(const auto seen, ask("", now - from + 1 + (is_blind() ? 600 : 0), now));
   bool lost = mark != 0 && !seen.contains(mark);
   for (; !lost && !unseen_.empty() && seen.contains(unseen_.front()); unseen_.pop_front())
     mark = unseen_.front();
-  // A server may take a while to show a sample.
+  // A new marker counts as lost only after half of `settle_`, because a server may be slow to show
+  // it.
   lost |= !unseen_.empty() && now - unseen_.front() > settle_ / 2;
   blind_ = seen.empty() ? blind_ + (lost ? 1 : 0) : 0;
   if (lost) DUNLIN_TRY(rewind());
@@ -63,7 +66,9 @@ Result<bool> Markers::check(std::int64_t now) {
   return lost;
 }
 
-// Merges old records into later ones, so that about three remain for each doubling of the age.
+// Keeps the journal small by merging old records into later ones. The older the records are, the
+// further apart they remain: two or three are 1 to 2 hours old, as many are 2 to 4 hours old, and
+// so on.
 void Markers::thin_out(std::int64_t now) {
   auto& records = journal_->records;
   for (auto old = records.begin(); old != records.end() && std::next(old) != records.end();) {
@@ -78,7 +83,8 @@ void Markers::thin_out(std::int64_t now) {
   }
 }
 
-// An old file only makes the sink send more again, so a full disk need not stop the sink.
+// Only logs a warning if saving fails, so that a full disk does not stop the sink. An outdated
+// journal merely makes the sink send some entries again.
 void Markers::save() const {
   if (const Result<void> saved = journal_ ? journal_->write(path_) : Result<void>(); !saved.ok())
     log::warn("sink_problem", {{"sink", user_.sink}, {"error", saved.error().message()}});

@@ -11,14 +11,14 @@ namespace dunlin::gateway::remote_write {
 
 inline constexpr char kMarkerName[] = "dunlin_sink_marker_seconds";
 
-// Finds out what the server still holds. About once a second the engine writes a marker, which is
-// a sample whose value is its own time. This class reads the markers back, and notes in a journal
-// when each entry was written. The server holds an entry if it has a marker that was written at
-// least `settle` later. All times are seconds since 1970, by the gateway's clock.
+// Finds out what the server still holds. About once a second the engine writes a marker, which is a
+// sample whose value is its own time. This class reads the markers back, and notes in a journal
+// when each entry was written. An entry counts as safely stored if the server has a marker that was
+// written at least `settle` later. All times are seconds since 1970, by the gateway's clock.
 class Markers {
  public:
-  // `blind` counts the checks that missed a marker and saw no other. Any visible marker resets it.
-  // The caller owns it, so that the count survives a reconnect.
+  // `blind` counts the checks that expected a marker and saw none at all. Any visible marker resets
+  // it. The caller owns it, so that the count survives a reconnect.
   Markers(const RemoteServer& query, const EngineUser& user, Duration settle, int& blind);
   ~Markers() { save(); }
   Markers(const Markers&) = delete;
@@ -45,7 +45,7 @@ class Markers {
   const std::string path_;
   const std::int64_t settle_;
   int& blind_;
-  // Its keys are the times of writes. Its mark is the marker up to which we have seen all markers.
+  // The journal's keys are the times of writes. Up to its `mark`, we have read back all markers.
   std::optional<Journal> journal_;
   std::deque<std::int64_t> unseen_;  // the markers after the journal's mark
   std::int64_t saved_ = 0;

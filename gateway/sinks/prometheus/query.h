@@ -6,7 +6,7 @@
 
 namespace dunlin::gateway::remote_write {
 
-// A series in which gateways note positive whole numbers for their own bookkeeping.
+// A series that gateways write for their own bookkeeping. Its values are positive whole numbers.
 struct NotedSeries {
   std::map<std::string, std::string> labels;
   std::map<std::int64_t, std::int64_t> values;  // by their time in milliseconds

@@ -52,10 +52,10 @@ std::string encode_request(std::span<const Sample> samples) {
     std::ranges::stable_sort(sorted, by_series_and_time);
   std::string request, series, sample;
   for (std::size_t i = 0; i < sorted.size(); ++i) {
-    sample = "\x09";  // field 1 has 64 bits
+    sample = "\x09";  // Protocol Buffers tag: field 1, the value, 64 bits
     for (int shift = 0; shift < 64; shift += 8)
       sample += static_cast<char>(std::bit_cast<std::uint64_t>(sorted[i].value) >> shift);
-    sample += '\x10';  // field 2 is a varint
+    sample += '\x10';  // Protocol Buffers tag: field 2, the time, a varint
     append_varint(sample, static_cast<std::uint64_t>(sorted[i].millis));
     if (series.empty()) series = *sorted[i].labels;
     append_field(series, 2, sample);
@@ -121,7 +121,8 @@ void Samples::add(const Block& block) {
   for (std::size_t at = block.part.begin; at < block.part.end; ++at) {
     const std::size_t reading = readings_++;
     const UtcMicros time = block.part.time(at).value_or(0);
-    // After a sample from the far future, Prometheus would refuse all others as too old.
+    // Refuse a reading without a time, or from the future. After a sample from the far future,
+    // Prometheus would refuse all others as too old.
     if (time <= 0 || time > times_.now + kClockLeadMax) {
       refuse(reading,
              "the time of a reading is unknown or in the future; check the device's clock");

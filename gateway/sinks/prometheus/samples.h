@@ -11,10 +11,12 @@ namespace dunlin::gateway::remote_write {
 std::string encode_labels(const std::map<std::string_view, std::string_view>& labels);
 
 struct Sample {
-  const std::string* labels = nullptr;  // from encode_labels(); one object for each series
+  // The series' labels, as encode_labels() returns them. All samples of a series must point to the
+  // same string, because series are compared by this address.
+  const std::string* labels = nullptr;
   std::int64_t millis = 0;
   double value = 0;
-  std::size_t reading = 0;  // counts the readings of a batch
+  std::size_t reading = 0;  // the index of the sample's reading in its batch
 };
 // Returns the body of a request of Prometheus's remote write protocol 1.0.
 std::string encode_request(std::span<const Sample> samples);
@@ -44,12 +46,13 @@ class Samples {
   Samples(const Samples&) = delete;
 
   std::span<Sample> all() { return samples_; }
-  // Counts a reading as refused, once however many of its values the server does not get.
+  // Counts a reading as refused. A reading counts once, even if several of its values are refused.
   void refuse(std::size_t reading, std::string_view reason);
   Engine::Refused refused() const { return {refused_.size(), reason_}; }
 
  private:
-  // Returns null if the series exceeds the limit. Without a field, returns the series of marks.
+  // Returns the encoded labels of a field's series, or null if SeriesLimit does not admit the
+  // series. If `field` is null, returns the labels of the stream's series dunlin_reading_late.
   const std::string* series_of(const Block& block, const Field* field);
   void add(const Block& block);
 

@@ -8,9 +8,11 @@ namespace dunlin::gateway::remote_write {
 
 namespace {
 
-// A range of entries is two samples with the same time, whose label `end` is `first` and `last`.
+// This series announces a range of entries as two samples with the same time. The sample with the
+// label end="first" has the first entry's number, and the one with end="last" has the last one's.
 constexpr char kSentName[] = "dunlin_sink_sent";
-constexpr std::int64_t kAnnouncedSeconds = 15;    // a server may take a while to show a sample
+// How far back we look for announcements, because a server may take a while to show a sample.
+constexpr std::int64_t kAnnouncedSeconds = 15;
 constexpr Seq kAnnouncedSeqMax = 99'999'999'999;  // VictoriaMetrics rounds greater numbers
 
 }  // namespace

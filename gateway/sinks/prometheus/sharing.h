@@ -5,10 +5,10 @@
 
 namespace dunlin::gateway::remote_write {
 
-// Lets gateways share the work on one server. They find each other by their markers, and announce
-// in the series dunlin_sink_sent which entries they have written. If an announcement is late or
-// lost, another gateway sends the same samples again, and the server keeps them once. Times are
-// seconds since 1970, by the gateway's clock.
+// Lets gateways share the work on one server. They find each other by their marker samples (see
+// Markers), and announce in the series dunlin_sink_sent which entries they have written. If an
+// announcement is late or lost, another gateway sends the same samples again, and the server keeps
+// them once. Times are seconds since 1970, by the gateway's clock.
 class Sharing {
  public:
   Sharing(const RemoteServer& query, const EngineUser& user) : query_(query), user_(user) {}
