@@ -13,7 +13,7 @@ dunlin_library(engines
     sinks/prometheus/engine.cc sinks/prometheus/markers.cc
     sinks/prometheus/query.cc sinks/prometheus/sharing.cc sinks/prometheus/samples.cc
   DEPS dunlin::gateway
-  PRIVATE_DEPS dunlin::export_format nlohmann_json::nlohmann_json Snappy::snappy)
+  PRIVATE_DEPS dunlin::export_format nlohmann_json::nlohmann_json dunlin_snappy)
 dunlin_library(sinks
   SOURCES
     sinks/backlog.cc sinks/pg_connection.cc sinks/pg_rows.cc sinks/pg_stream_table.cc

@@ -9,7 +9,6 @@ find_package(zstd REQUIRED)
 find_package(OpenSSL REQUIRED)
 find_package(CURL REQUIRED)
 find_package(PostgreSQL REQUIRED)
-find_package(Snappy REQUIRED)
 find_package(ZLIB REQUIRED)
 
 # Mbed TLS 2.28 and libcbor 0.8 ship neither CMake configuration nor (Mbed TLS) a .pc file.
@@ -34,6 +33,13 @@ find_library(MODBUS_LIBRARY modbus REQUIRED)
 add_library(dunlin_modbus INTERFACE)
 target_include_directories(dunlin_modbus SYSTEM INTERFACE ${MODBUS_INCLUDE_DIR})
 target_link_libraries(dunlin_modbus INTERFACE ${MODBUS_LIBRARY})
+
+# Debian's CMake configuration of Snappy has absolute paths, which are wrong in a sysroot.
+find_path(SNAPPY_INCLUDE_DIR snappy.h REQUIRED)
+find_library(SNAPPY_LIBRARY snappy REQUIRED)
+add_library(dunlin_snappy INTERFACE)
+target_include_directories(dunlin_snappy SYSTEM INTERFACE ${SNAPPY_INCLUDE_DIR})
+target_link_libraries(dunlin_snappy INTERFACE ${SNAPPY_LIBRARY})
 
 # The HTTP client. Debian splits cpp-httplib into a header and a shared library, which was built with
 # TLS. That changes the layout of its classes, so our code needs the same definition. The package of
