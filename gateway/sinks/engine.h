@@ -84,7 +84,6 @@ struct EngineConfig {
   std::function<Result<std::unique_ptr<Engine>>(const EngineUser&)> connect;
   std::size_t batch_readings = 50'000;  // a batch ends with the segment that reaches this number
   Duration gather{0};                   // the least time between two batches that are not full
-  bool in_order = false;                // live readings must not overtake the backlog of their log
   bool deletes = false;                 // erase() also removes the readings
   bool takes_tables = false;            // the engine implements write_table()
   bool answers_series = false;          // the engine implements series()

@@ -247,9 +247,6 @@ void Sink::review() {
 
 // Sends one batch of a lane, if the lane has entries.
 Result<void> Sink::send(Lane lane, std::size_t weight_max) {
-  // If the engine needs the entries of a log in order, the live lane sends nothing. It only moves
-  // its logs to the backlog lane, which sends the oldest entries first.
-  const bool announces = lane == Lane::live && config_.engine.in_order;
   Batch batch;
   std::set<LogId> seen;
   for (std::size_t weight = 0; weight < weight_max;) {
@@ -257,11 +254,6 @@ Result<void> Sink::send(Lane lane, std::size_t weight_max) {
     if (!request) break;
     const LogId& log = request->log.log;
     const auto put_back = [&](Backlog& backlog) { backlog.put_back(log, lane); };
-    if (announces) {
-      next_live_ = steady_now() + config_.engine.gather;
-      locked(put_back);
-      continue;
-    }
     const bool alone = suspects_.contains(log);
     if (!seen.insert(log).second || (alone && !batch.entries.empty())) {
       locked(put_back);
