@@ -2,7 +2,7 @@ dunlin_library(gateway COLD
   SOURCES
     controller.cc device_endpoints.cc plan_reader.cc releases.cc remote_server.cc
     rules/alerts.cc rules/channel.cc rules/curl_channels.cc rules/judge.cc rules/mqtt_channel.cc
-    rules/survey.cc rules/teller.cc
+    rules/survey.cc rules/notifier.cc
   DEPS dunlin::api dunlin::manage dunlin::runtime dunlin::shared_tables dunlin::update
   PRIVATE_DEPS CURL::libcurl nlohmann_json::nlohmann_json)
 dunlin_library(engines

@@ -137,7 +137,7 @@ class Examination {
   }
 
   void check_broker() {
-    if (say_problem("broker", "broker_away")) return;
+    if (say_problem("broker", "broker_not_connected")) return;
     if (connected_ && !has_gateway_)
       return say("broker", "warning", "The node is connected, but hears no gateway.",
                  "Start a gateway with the same broker, fleet and cell. The agent keeps its "

@@ -101,7 +101,7 @@ Problems own_problems(const runtime::NodeReport& report) {
                    "Make room or replace the disk. The node's log names the error."});
   if (!report.broker.connected && !report.broker.reason.empty())
     out.push_back(
-        {critical, "broker_away", "The broker is unreachable: " + report.broker.reason,
+        {critical, "broker_not_connected", "The broker is unreachable: " + report.broker.reason,
          report.broker.reason.find(" refused: ") != std::string::npos
              ? "Check the login in [broker], the node's certificate, and the broker's log."
              : "Check that the broker runs. Devices keep their readings meanwhile."});
@@ -120,7 +120,7 @@ Problems engine_problems(const telemetry::Snapshot& engines) {
                    "Writes to agreed tables are halted, because etcd has lost some.",
                    "Start all gateways, and then run `dunlin sql \"CONSENSUS RECOVER\"` on one."});
   } else if (etcd && !etcd->error.empty()) {
-    out.push_back({warning, "consensus_away", "Writes to agreed tables fail: " + etcd->error,
+    out.push_back({warning, "consensus_unavailable", "Writes to agreed tables fail: " + etcd->error,
                    "Check that most nodes of etcd run, and the url in [consensus]."});
   }
   for (const telemetry::Snapshot::Sink& sink : engines.sinks) {

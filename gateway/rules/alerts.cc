@@ -74,7 +74,7 @@ Alerts::Alerts(Database& database, SharedTables& tables, Controller& controller,
     delivered_ = true;
     wake_.notify_all();
   };
-  for (const auto& [name, channel] : channels) tellers_.try_emplace(name, name, channel, wake);
+  for (const auto& [name, channel] : channels) notifiers_.try_emplace(name, name, channel, wake);
   thread_ = std::jthread(std::bind_front(&Alerts::run, this));
 }
 
@@ -108,8 +108,8 @@ void Alerts::run(const std::stop_token& stop) {
     if (!done.ok() && done.error().code != Errc::backpressure && warnings_.pass("", began))
       log::warn("rules_not_run", {{"error", done.error().message()}});
     const bool idle = done.ok() && survey_.rules().empty() &&
-                      std::ranges::all_of(tellers_, [&](const auto& each) {
-                        return each.second.idle() && letters_for(each.first).empty();
+                      std::ranges::all_of(notifiers_, [&](const auto& each) {
+                        return each.second.idle() && notifications_for(each.first).empty();
                       });
     work.unlock();
     // Lengthen the pause by four times the duration of this pass, up to a limit. In a large fleet a
@@ -122,7 +122,7 @@ void Alerts::run(const std::stop_token& stop) {
   }
   lock.unlock();
   const std::lock_guard work(work_mutex_);
-  for (auto& [name, teller] : tellers_) teller.stop();
+  for (auto& [name, notifier] : notifiers_) notifier.stop();
   if (const Result<void> recorded = record(steady_now()); !recorded.ok())
     log::warn("alerts_not_recorded", {{"error", recorded.error().message()}});
 }
@@ -142,7 +142,8 @@ Result<void> Alerts::pass(bool rules_changed, bool told_changed) {
     connected_at_ = now;
   if (table_wait_.lasts(report) || connects_ == 0 || now < connected_at_ + kLearnFirst)
     return recorded;
-  for (auto& [name, teller] : tellers_) teller.offer(letters_for(name), rank_in(report, name), now);
+  for (auto& [name, notifier] : notifiers_)
+    notifier.offer(notifications_for(name), rank_in(report, name), now);
   return recorded;
 }
 
@@ -151,18 +152,18 @@ Result<void> Alerts::reread_told(Instant now) {
   for (const auto& [key, alert] : unrecorded_) fresh[key] = alert;
   for (const auto& [key, alert] : fresh) {
     const auto known = told_.find(key);
-    if (tellers_.contains(key.channel) && (known == told_.end() || known->second != alert))
-      tellers_.at(key.channel).hear_of_other(now);
+    if (notifiers_.contains(key.channel) && (known == told_.end() || known->second != alert))
+      notifiers_.at(key.channel).hear_of_other(now);
   }
   told_ = std::move(fresh);
   return {};
 }
 
 Result<void> Alerts::record(Instant now) {
-  for (auto& [channel, teller] : tellers_) {
-    for (const auto& [key, letter] : teller.collect(now)) {
+  for (auto& [channel, notifier] : notifiers_) {
+    for (const auto& [key, notification] : notifier.collect(now)) {
       const AlertKey row{channel, key.first, key.second};
-      manage::Alert alert = letter.alert;
+      manage::Alert alert = notification.alert;
       alert.recorded = utc_now();
       told_[row] = unrecorded_[row] = alert;
     }
@@ -179,10 +180,10 @@ Result<void> Alerts::record(Instant now) {
   return {};
 }
 
-Teller::Letters Alerts::letters_for(const std::string& channel) const {
-  Teller::Letters letters;
+Notifier::Notifications Alerts::notifications_for(const std::string& channel) const {
+  Notifier::Notifications notifications;
   const auto add = [&](Subject subject, const manage::Alert& alert, const manage::Alert* told) {
-    letters[{subject.rule, subject.node}] = {alert, message_of(subject, alert, told)};
+    notifications[{subject.rule, subject.node}] = {alert, message_of(subject, alert, told)};
   };
   const UtcMicros horizon = horizon_of(survey_.nodes());
   const auto tells = [&](const SurveyedRule& rule) {
@@ -218,7 +219,7 @@ Teller::Letters Alerts::letters_for(const std::string& channel) const {
       add({options_.fleet, key.rule, key.node, status ? survey_.name_of(*status) : key.node},
           *alert, &told);
   }
-  return letters;
+  return notifications;
 }
 
 std::vector<std::string> Alerts::problems_of(const SurveyedRule& rule) const {
@@ -227,8 +228,8 @@ std::vector<std::string> Alerts::problems_of(const SurveyedRule& rule) const {
   if (rule.cases.empty()) problems.push_back("no device is in the scope " + rule.rule.scope);
   for (const std::string& channel : rule.channels) {
     const auto has_it = [&](const NodeStatus& node) { return has_channel(node, channel); };
-    if (tellers_.contains(channel)) {
-      problems.push_back(tellers_.at(channel).problem(rule.rule.rule.name));
+    if (notifiers_.contains(channel)) {
+      problems.push_back(notifiers_.at(channel).problem(rule.rule.rule.name));
     } else if (std::ranges::none_of(survey_.nodes().nodes, has_it)) {
       problems.push_back("no gateway has a [[channel]] called " + channel);
     }

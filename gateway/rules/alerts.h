@@ -1,8 +1,8 @@
 #pragma once
 
 #include "gateway/plan_reader.h"
+#include "gateway/rules/notifier.h"
 #include "gateway/rules/survey.h"
-#include "gateway/rules/teller.h"
 
 namespace dunlin::gateway {
 
@@ -27,7 +27,7 @@ class Alerts {
   Result<void> reread_told(Instant now);
   // Writes the deliveries of this gateway into the table.
   Result<void> record(Instant now);
-  Teller::Letters letters_for(const std::string& channel) const;
+  Notifier::Notifications notifications_for(const std::string& channel) const;
   std::vector<std::string> problems_of(const SurveyedRule& rule) const;
 
   SharedTables& tables_;
@@ -36,9 +36,9 @@ class Alerts {
 
   std::mutex work_mutex_;  // guards the members up to `mutex_`
   Survey survey_;
-  std::map<std::string, Teller> tellers_;  // by channel
-  ToldAlerts told_;                        // the last delivered alerts, including `unrecorded_`
-  ToldAlerts unrecorded_;                  // delivered alerts that are not in the table yet
+  std::map<std::string, Notifier> notifiers_;  // by channel
+  ToldAlerts told_;                            // the last delivered alerts, including `unrecorded_`
+  ToldAlerts unrecorded_;                      // delivered alerts that are not in the table yet
   std::uint64_t connects_ = 0;
   Instant connected_at_{};
   TableWait table_wait_{true};  // only gateways write the table fleet_alerts
@@ -47,7 +47,7 @@ class Alerts {
   std::mutex mutex_;
   std::condition_variable_any wake_;
   bool rules_changed_ = true, told_changed_ = true;  // guarded by mutex_
-  bool delivered_ = false;  // a teller has ended a batch; guarded by mutex_
+  bool delivered_ = false;  // a notifier has ended a batch; guarded by mutex_
   std::jthread thread_;
 };
 

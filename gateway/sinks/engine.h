@@ -23,14 +23,14 @@ class Engine {
     std::string id;
     bool behind = false;  // that gateway is still working on a backlog
   };
-  struct Beat {
-    std::vector<Feeder> others = {};  // the gateways that called beat() within kFeederTimeout
+  struct Heartbeat {
+    std::vector<Feeder> others = {};  // the gateways that called heartbeat() within kFeederTimeout
     bool rewound = false;  // the engine has lost writes, for example because of a restore
   };
   // Sends a heartbeat that says that this gateway is alive. The sink calls it about once a second.
   // It is the first call on a connection, so it also creates the tables for bookkeeping. Returns
   // `config` if a living gateway feeds the same engine with another filter.
-  virtual Result<Beat> beat(bool /*behind*/) { return Beat{}; }
+  virtual Result<Heartbeat> heartbeat(bool /*behind*/) { return Heartbeat{}; }
 
   // Returns the cursors of `logs`, or of all logs if `logs` is empty. A cursor says which entries
   // of a log the engine holds. Returns nothing if the engine keeps no cursors. The sink then trusts
@@ -54,7 +54,7 @@ class Engine {
   // Replaces the engine's copy of a replicated table.
   virtual Result<void> write_table(const TableCopy&) { return {}; }
 
-  // The next two functions only read. They get a connection of their own, without a beat().
+  // The next two functions only read. They get a connection of their own, without a heartbeat().
 
   // Counts the stored readings of these entries, by log. Returns nothing if the engine cannot.
   using Counts = std::map<LogId, std::uint64_t>;
@@ -66,7 +66,7 @@ class Engine {
   virtual Result<std::vector<Line>> series(const Question&) { return std::vector<Line>(); }
 };
 
-// A gateway counts as gone when its last beat() is this old, by the engine's clock.
+// A gateway counts as gone when its last heartbeat() is this old, by the engine's clock.
 inline constexpr std::chrono::seconds kFeederTimeout{5};
 
 // Describes the sink that opens a connection to an engine.

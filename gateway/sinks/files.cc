@@ -123,13 +123,13 @@ class Files final : public Engine {
         folder_((options_.folder.empty() ? user.folder + "/files" : options_.folder) + "/"),
         own_(folder_ + ".dunlin/") {}
 
-  // Each gateway writes the time of its last beat into a small file of its own. If ours has another
-  // time than we wrote last, the folder was restored from a backup.
-  Result<Beat> beat(bool behind) override {
+  // Each gateway writes the time of its last heartbeat into a small file of its own. If ours has
+  // another time than we wrote last, the folder was restored from a backup.
+  Result<Heartbeat> heartbeat(bool behind) override {
     DUNLIN_TRY(make_own_folder());
     const std::string own_note = own_ + "feeder-" + identifier(user_.feeder);
     const UtcMicros now = utc_now();
-    Beat beat{.rewound = last_beat_ != 0};
+    Heartbeat heartbeat{.rewound = last_heartbeat_ != 0};
     std::error_code failed;
     for (std::filesystem::directory_iterator file(own_, failed), end; file != end;
          file.increment(failed)) {
@@ -140,17 +140,17 @@ class Files final : public Engine {
       Feeder other;
       if (!std::getline(note >> time >> other.behind >> filter >> std::ws, other.id)) continue;
       if (other.id == user_.feeder) {
-        beat.rewound &= time != last_beat_;
+        heartbeat.rewound &= time != last_heartbeat_;
       } else if (time > now - Duration(kFeederTimeout).count()) {
         if (filter != user_.filter) return other_filter("folder");
-        beat.others.push_back(std::move(other));
+        heartbeat.others.push_back(std::move(other));
       }
     }
     if (failed) return {Errc::io, own_ + ": " + failed.message()};
     DUNLIN_TRY(write_note(own_note, std::to_string(now) + (behind ? " 1 " : " 0 ") + user_.filter +
                                         " " + user_.feeder + "\n"));
-    last_beat_ = now;
-    return beat;
+    last_heartbeat_ = now;
+    return heartbeat;
   }
 
   Result<std::optional<Entries>> cursors(const std::vector<LogId>& logs) override {
@@ -340,7 +340,7 @@ class Files final : public Engine {
   const FilesOptions options_;
   const EngineUser user_;
   const std::string folder_, own_;  // both end with a slash
-  UtcMicros last_beat_ = 0;
+  UtcMicros last_heartbeat_ = 0;
   std::shared_ptr<const query::Catalog> catalog_;  // the catalog from which the formats were made
   std::map<std::string, query::ExportFormat> formats_;
   std::map<const query::Catalog::Shape*, query::ExportFormat> own_formats_;

@@ -106,10 +106,10 @@ class HomeAssistant final : public Engine, private TransportEvents {
     if (transport_) transport_->stop(false);
   }
 
-  Result<Beat> beat(bool) override {
+  Result<Heartbeat> heartbeat(bool) override {
     if (!transport_) DUNLIN_TRY(connect());
     DUNLIN_TRY(flush());
-    return Beat{};
+    return Heartbeat{};
   }
 
   Result<Refused> write(const Batch& batch) override {

@@ -63,7 +63,7 @@ class Postgres final : public Engine {
   Postgres(std::unique_ptr<PgConnection> db, std::string schema, EngineUser user)
       : db_(std::move(db)), schema_(std::move(schema)), user_(std::move(user)) {}
 
-  Result<Beat> beat(bool behind) override;
+  Result<Heartbeat> heartbeat(bool behind) override;
   Result<std::optional<Entries>> cursors(const std::vector<LogId>& logs) override;
   Result<Refused> write(const Batch& batch) override;
   Result<void> erase(const Entries& entries) override;
@@ -84,7 +84,7 @@ class Postgres final : public Engine {
   const std::unique_ptr<PgConnection> db_;
   const std::string schema_;
   const EngineUser user_;
-  std::optional<std::int64_t> beats_;  // the count of beats in our row of dunlin_feeders
+  std::optional<std::int64_t> heartbeats_;  // the count of heartbeats in our row of dunlin_feeders
   std::map<std::string, PgStreamTable> streams_;
 };
 
@@ -101,10 +101,10 @@ Result<void> Postgres::create_bookkeeping() {
   return {};
 }
 
-// Counts our beats in a row of dunlin_feeders. An unexpected count reveals that the database was
-// restored from a backup, even if the connection has survived the restore.
-Result<Engine::Beat> Postgres::beat(bool behind) {
-  if (!beats_) {
+// Counts our heartbeats in a row of dunlin_feeders. An unexpected count reveals that the database
+// was restored from a backup, even if the connection has survived the restore.
+Result<Engine::Heartbeat> Postgres::heartbeat(bool behind) {
+  if (!heartbeats_) {
     DUNLIN_ASSIGN(const auto found, db_->run("SELECT 1 WHERE to_regclass(" +
                                              pg_literal(table("dunlin_fields")) + ") IS NOT NULL"));
     if (found.empty()) DUNLIN_TRY(create_bookkeeping());
@@ -114,13 +114,13 @@ Result<Engine::Beat> Postgres::beat(bool behind) {
                 db_->run("SELECT id, behind, filter FROM " + feeders + " WHERE id <> " + self +
                          " AND abs(extract(epoch FROM now() - seen)) < " +
                          std::to_string(kFeederTimeout.count())));
-  Beat beat;
+  Heartbeat heartbeat;
   for (const auto& row : others) {
     if (row.at(2) != user_.filter)
       return {Errc::config, "the sink " + query::printable(row.at(0)) +
                                 " feeds this schema for another fleet, or with another filter; use "
                                 "the same filter, or another schema"};
-    beat.others.push_back({row.at(0), row.at(1) == "t"});
+    heartbeat.others.push_back({row.at(0), row.at(1) == "t"});
   }
   DUNLIN_ASSIGN(
       const auto counted,
@@ -129,11 +129,11 @@ Result<Engine::Beat> Postgres::beat(bool behind) {
                ") ON CONFLICT (id) DO UPDATE SET (beats, seen, filter, behind) ="
                " (f.beats + 1, now(), excluded.filter, excluded.behind) RETURNING beats"));
   const auto beats = number_from<std::int64_t>(counted.empty() ? "" : counted[0].at(0));
-  if (!beats) return {Errc::corrupt, "PostgreSQL did not count the sink's beat"};
-  beat.rewound = beats_ && *beats != *beats_ + 1;
-  beats_ = beats;
-  if (beat.rewound) streams_.clear();
-  return beat;
+  if (!beats) return {Errc::corrupt, "PostgreSQL did not count the sink's heartbeat"};
+  heartbeat.rewound = heartbeats_ && *beats != *heartbeats_ + 1;
+  heartbeats_ = beats;
+  if (heartbeat.rewound) streams_.clear();
+  return heartbeat;
 }
 
 Result<std::optional<Entries>> Postgres::cursors(const std::vector<LogId>& logs) {

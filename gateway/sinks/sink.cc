@@ -11,7 +11,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr Duration kBeatEvery = 1s;
+constexpr Duration kHeartbeatEvery = 1s;
 // How often the sink looks at all logs and saves its progress.
 constexpr Duration kScanEvery = 5s;
 // How often the sink reads all cursors again, because other gateways may have erased entries.
@@ -94,7 +94,7 @@ Result<void> Sink::step(const std::stop_token& stop) {
     DUNLIN_ASSIGN(engine_, connect(stop));
     cursors_read_ = false;
   }
-  if (!cursors_read_ || steady_now() >= next_beat_) DUNLIN_TRY(beat());
+  if (!cursors_read_ || steady_now() >= next_heartbeat_) DUNLIN_TRY(heartbeat());
   const std::size_t full = config_.engine.batch_readings;
   if (steady_now() >= next_live_) DUNLIN_TRY(send(Lane::live, full));
   const bool live = steady_now() - last_live_ < kLiveFor;
@@ -108,7 +108,7 @@ Result<void> Sink::step(const std::stop_token& stop) {
 
 void Sink::wait(const std::stop_token& stop) {
   std::unique_lock lock(mutex_);
-  Instant until = backlog_->has_work(Lane::backlog) ? Instant() : next_beat_;
+  Instant until = backlog_->has_work(Lane::backlog) ? Instant() : next_heartbeat_;
   if (backlog_->has_work(Lane::live)) until = std::min(until, next_live_);
   if (backlog_->has_work(Lane::replay)) until = std::min(until, next_replay_);
   if (more_tables_) until = std::min(until, next_table_);
@@ -177,16 +177,17 @@ Result<void> Sink::save() {
 }
 
 // Learns who else feeds the engine and what the engine holds, and makes it erase what is invalid.
-Result<void> Sink::beat() {
+Result<void> Sink::heartbeat() {
   const bool behind = locked([](Backlog& backlog) { return backlog.has_work(Lane::backlog); });
-  DUNLIN_ASSIGN(const Engine::Beat beat,
-                engine_->beat(behind && steady_now() - last_write_ < kStuckAfter));
-  next_beat_ = steady_now() + kBeatEvery;
-  if (beat.rewound) log::warn("sink_rewound", {{"sink", config_.name}});
-  const bool regrouped = locked([&](Backlog& backlog) { return backlog.set_others(beat.others); });
+  DUNLIN_ASSIGN(const Engine::Heartbeat heartbeat,
+                engine_->heartbeat(behind && steady_now() - last_write_ < kStuckAfter));
+  next_heartbeat_ = steady_now() + kHeartbeatEvery;
+  if (heartbeat.rewound) log::warn("sink_rewound", {{"sink", config_.name}});
+  const bool regrouped =
+      locked([&](Backlog& backlog) { return backlog.set_others(heartbeat.others); });
   const Instant now = steady_now();
   if (!cursors_read_) locked([](Backlog& backlog) { backlog.retry(true); });
-  if (!cursors_read_ || beat.rewound || regrouped) tables_.changed(""), next_cursors_ = now;
+  if (!cursors_read_ || heartbeat.rewound || regrouped) tables_.changed(""), next_cursors_ = now;
   if (now >= next_cursors_) {
     DUNLIN_TRY(read_cursors({}));
     cursors_read_ = true;
@@ -200,11 +201,11 @@ Result<void> Sink::beat() {
   const std::lock_guard lock(mutex_);
   if (!state_.up || regrouped) {
     log::info("sink_connected", {{"sink", config_.name},
-                                 {"gateways", beat.others.size() + 1},
+                                 {"gateways", heartbeat.others.size() + 1},
                                  {"skipped_entries", state_.skipped_entries}});
   }
   state_.up = true;
-  state_.gateways = beat.others.size() + 1;
+  state_.gateways = heartbeat.others.size() + 1;
   return {};
 }
 

@@ -42,7 +42,7 @@ class Sink {
   Result<void> step(const std::stop_token& stop);
   Result<void> open();
   Result<void> look(bool all);
-  Result<void> beat();
+  Result<void> heartbeat();
   Result<void> erase();
   Result<void> read_cursors(const std::vector<LogId>& logs);
   void review();
@@ -70,7 +70,7 @@ class Sink {
   std::unique_ptr<Engine> engine_;
   bool cursors_read_ = false;  // the backlog has the cursors of this connection
   std::set<LogId> suspects_;   // logs of a batch that the engine refused; each is now sent alone
-  Instant next_beat_{}, next_scan_{}, next_cursors_{}, next_erase_{}, next_table_{};
+  Instant next_heartbeat_{}, next_scan_{}, next_cursors_{}, next_erase_{}, next_table_{};
   Instant next_replay_{}, next_live_{}, last_live_{}, last_write_{};
   bool erase_failed_ = false;  // erasing has failed, so we now erase one log at a time
   bool more_tables_ = false;   // further tables may have changed

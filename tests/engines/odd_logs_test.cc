@@ -39,7 +39,7 @@ class OddLogs : public FleetTest {
   std::jthread thread_;
 };
 
-TEST_F(OddLogs, RowsOfALosingBranchAndOfARevokedDeviceGo) {
+TEST_F(OddLogs, DeletesRowsOfALosingBranchAndOfARevokedDevice) {
   add(1), add(2), add(3);
   run_sink();
   ASSERT_EQ(await_rows("1 2 3"), "1 2 3");
@@ -123,7 +123,7 @@ TEST_F(OddLogs, PostgresRefusesABatchWithEntriesThatItHas) {
     const auto engine = config_.engine.connect({.feeder = feeder}).value();
     const gateway::StoredLog log = logs->changed(true).value().at(0);
     gateway::Batch batch;
-    EXPECT_TRUE(engine->beat(false).ok() && logs->collect({log.feed, log.held}, batch).ok());
+    EXPECT_TRUE(engine->heartbeat(false).ok() && logs->collect({log.feed, log.held}, batch).ok());
     const auto written = engine->write(batch);
     return written.ok() ? "stored" : to_string(written.error().code);
   };

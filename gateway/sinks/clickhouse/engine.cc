@@ -54,29 +54,29 @@ class ClickHouse final : public Engine {
         schema_(options, user.sink, user.stop),
         cursors_(client_, schema_.all(kCursors), options.settle) {}
 
-  Result<Beat> beat(bool behind) override {
+  Result<Heartbeat> heartbeat(bool behind) override {
     const bool first = slots_.empty();
     if (first) DUNLIN_TRY(read_cluster());
     const std::uint32_t started = clock_.started;
     DUNLIN_ASSIGN(clock_, read_clock());
-    Beat beat{.rewound = !first && is_other_start(clock_.started, started)};
+    Heartbeat heartbeat{.rewound = !first && is_other_start(clock_.started, started)};
     if (clock_.now - probed_ >= kProbeSeconds) {
-      beat.rewound |= schema_.server_returned();
+      heartbeat.rewound |= schema_.server_returned();
       probed_ = clock_.now;
     }
-    if (first || beat.rewound) DUNLIN_TRY(schema_.repair());
-    DUNLIN_ASSIGN(const bool lost, read_feeders(beat));
+    if (first || heartbeat.rewound) DUNLIN_TRY(schema_.repair());
+    DUNLIN_ASSIGN(const bool lost, read_feeders(heartbeat));
     if (lost) DUNLIN_TRY(cursors_.distrust());
-    beat.rewound |= lost;
-    if (beat.rewound) readings_.forget_units();
+    heartbeat.rewound |= lost;
+    if (heartbeat.rewound) readings_.forget_units();
     DUNLIN_TRY(write_feeder(behind));
     const auto is_before = [&](const Feeder& other) { return other.id < user_.feeder; };
     if (clock_.now - settled_ >= cursors_.window() &&
-        std::ranges::none_of(beat.others, is_before)) {
+        std::ranges::none_of(heartbeat.others, is_before)) {
       DUNLIN_TRY(cursors_.settle(clock_));
       settled_ = clock_.now;
     }
-    return beat;
+    return heartbeat;
   }
 
   Result<std::optional<Entries>> cursors(const std::vector<LogId>& logs) override {
@@ -130,7 +130,7 @@ class ClickHouse final : public Engine {
       return server.run("DROP TABLE " + old);
     });
     // Return `invalid_argument`, so that the sink goes on sending readings without this table. If
-    // the connection is at fault, the next beat() fails anyway.
+    // the connection is at fault, the next heartbeat() fails anyway.
     if (copied.ok() || copied.error().code == Errc::closed) return copied;
     return {Errc::invalid_argument, copied.error().context};
   }
@@ -188,11 +188,11 @@ class ClickHouse final : public Engine {
     return clock;
   }
 
-  // Lists the other living gateways in `beat`. Returns whether ClickHouse may have lost writes: a
-  // shard lacks our last heartbeat, or the start time has changed, as when another replica answers.
-  // A file keeps the number and the start time of our last heartbeat, so the check also works on a
-  // new connection.
-  Result<bool> read_feeders(Beat& beat) {
+  // Lists the other living gateways in `heartbeat`. Returns whether ClickHouse may have lost
+  // writes: a shard lacks our last heartbeat, or the start time has changed, as when another
+  // replica answers. A file keeps the number and the start time of our last heartbeat, so the check
+  // also works on a new connection.
+  Result<bool> read_feeders(Heartbeat& heartbeat) {
     // With FINAL and ORDER BY, old versions of ClickHouse fail unless the query selects the whole
     // key.
     DUNLIN_ASSIGN(
@@ -214,9 +214,9 @@ class ClickHouse final : public Engine {
         shards_with_last += serial >= last ? 1 : 0;
         serial_ = std::max(serial_, serial);
       } else if (std::int64_t{clock_.now} - time <= kFeederTimeout.count() &&
-                 (beat.others.empty() || beat.others.back().id != id)) {
+                 (heartbeat.others.empty() || heartbeat.others.back().id != id)) {
         if (row.cells[2] != user_.filter) return other_filter("database");
-        beat.others.push_back({id, row.cells[3] == "1"});
+        heartbeat.others.push_back({id, row.cells[3] == "1"});
       }
     }
     return last > 0 &&
@@ -246,7 +246,7 @@ class ClickHouse final : public Engine {
   Cursors cursors_;
   Readings readings_{client_, schema_};
   std::vector<std::uint32_t> slots_;  // for each shard, a sharding key that selects it
-  Clock clock_;                       // ClickHouse's clock at the last beat()
+  Clock clock_;                       // ClickHouse's clock at the last heartbeat()
   std::uint32_t settled_ = 0, probed_ = 0;
   std::uint64_t serial_ = 0;
 };

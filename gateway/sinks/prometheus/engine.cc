@@ -31,15 +31,15 @@ class RemoteWrite final : public Engine {
     if (options.query) sharing_.emplace(*options.query, user);
   }
 
-  Result<Beat> beat(bool) override {
-    Beat beat{others_};
+  Result<Heartbeat> heartbeat(bool) override {
+    Heartbeat heartbeat{others_};
     const std::int64_t now = utc_now() / 1'000'000;
-    if (now <= last_marker_) return beat;
+    if (now <= last_marker_) return heartbeat;
     if (markers_) {
-      DUNLIN_ASSIGN(beat.rewound, markers_->check(now));
-      if (beat.rewound || last_marker_ == 0) sharing_->distrust(now);
+      DUNLIN_ASSIGN(heartbeat.rewound, markers_->check(now));
+      if (heartbeat.rewound || last_marker_ == 0) sharing_->distrust(now);
       DUNLIN_ASSIGN(others_, sharing_->others(now));
-      beat.others = others_;
+      heartbeat.others = others_;
       DUNLIN_ASSIGN(const Entries announced, sharing_->announced(now));
       markers_->entries_written(now + 1, announced);
     }
@@ -55,7 +55,7 @@ class RemoteWrite final : public Engine {
       return {Errc::config,
               "query.url does not show the samples that url takes; let both name the same server "
               "and tenant, or raise settle"};
-    return beat;
+    return heartbeat;
   }
 
   Result<std::optional<Entries>> cursors(const std::vector<LogId>& logs) override {

@@ -54,7 +54,7 @@ TEST_F(GatewayTest, RefusesPlainHttpToOtherMachines) {
     EXPECT_EQ(ends_of({url}, NodeId{}).error().code, Errc::invalid_argument) << url;
 }
 
-TEST_F(GatewayTest, OfAThousandLogsTheLongestCount) {
+TEST_F(GatewayTest, KeepsTheLongestOfAThousandLogs) {
   for (std::uint64_t n = 1; n <= 1000; ++n) logs_.push_back(log(n, n));
   const auto ends = ends_of({url_}, NodeId{}).value();
   ASSERT_EQ(ends.size(), kRevokedLogsMax);

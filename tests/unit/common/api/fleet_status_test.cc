@@ -71,7 +71,7 @@ TEST_F(FleetStatusTest, NamesTroubleWithEtcd) {
   };
   EXPECT_EQ(status_with({.available = true}).find("consensus_"), std::string::npos);
   EXPECT_NE(status_with({.halted = true}).find("consensus_halted"), std::string::npos);
-  EXPECT_NE(status_with({.error = "no quorum"}).find("consensus_away"), std::string::npos);
+  EXPECT_NE(status_with({.error = "no quorum"}).find("consensus_unavailable"), std::string::npos);
 }
 
 TEST_F(FleetStatusTest, BlamesTheBrokerAndNotEveryDevice) {
@@ -79,7 +79,7 @@ TEST_F(FleetStatusTest, BlamesTheBrokerAndNotEveryDevice) {
   EXPECT_EQ(codes().size(), FleetStatus::kProblemsMax);
   EXPECT_EQ(status()["problems_total"], 150);
   report_.broker.connected = false, report_.broker.reason = "not UTF-8: \xff";
-  EXPECT_THAT(codes(), ElementsAre("broker_away"));
+  EXPECT_THAT(codes(), ElementsAre("broker_not_connected"));
 }
 
 TEST_F(FleetStatusTest, AnUnheardNodeIsOfflineUnlessAnotherGatewayMayServeIt) {

@@ -180,7 +180,7 @@ TriePath any_path() {
 
 // ---- Digests and roots ----
 
-TEST(DigestTrie, NothingIsZero) {
+TEST(DigestTrie, AnEmptyTrieHasZeroRoots) {
   const DigestTrie trie;
   EXPECT_EQ(trie.size(), 0U);
   EXPECT_EQ(trie.roots(), DigestPair{});

@@ -32,7 +32,7 @@ TEST(Verdict, OfADeviceIsToldOnceAndInOrder) {
   EXPECT_EQ(news({"waiting", "changed"}, firing), "withdrawn 7");
 }
 
-TEST(Verdict, OfGatewaysAgreesDespiteDifferentBeginnings) {
+TEST(Verdict, GatewaysAgreeDespiteDifferentStartTimes) {
   const Alert firing{"firing", "c", "gateway", {100, 1, 100}};
   const Alert ok{"ok", "c", "gateway", {100, 1, 100, 200}};
   EXPECT_EQ(news({"firing", "c", {130, 1, 130}}, firing), "");

@@ -153,7 +153,7 @@ TEST_F(OffersTest, AreNotFetchedIfTheEntriesHaveArrived) {
   EXPECT_TRUE(asked().empty()) << "it is here";
 }
 
-TEST_F(OffersTest, OfOwnLogsAreIgnored) {
+TEST_F(OffersTest, IgnoresOffersOfOwnLogs) {
   start_between();
   offer(first_, {{{own(kControlTrack), 99, {}, {}}, 1}});
   pass(10min);
@@ -183,7 +183,7 @@ TEST_F(OffersTest, AreFetchedFromOnePeerAtATime) {
   EXPECT_EQ(stored(far.log()).held(), set_of(1, 5));
 }
 
-TEST_F(OffersTest, ThatBringNothingAreDropped) {
+TEST_F(OffersTest, DropsOffersThatBringNothing) {
   start_between();
   Peer far;
   const SegmentRecord open = far.open(), all = far.samples(5);
@@ -201,7 +201,7 @@ TEST_F(OffersTest, ThatBringNothingAreDropped) {
 
 // If a peer sends only some of the entries that it offered, the gateway asks it for the rest. The
 // gateway gives up only after a request that brings nothing.
-TEST_F(OffersTest, ThatBringSomethingLeadToAnotherFetch) {
+TEST_F(OffersTest, FetchesAgainAfterAUsefulOffer) {
   start_between();
   Peer far;
   const SegmentRecord open = far.open(), old = far.samples(2), fresh = far.samples(3);
@@ -219,7 +219,7 @@ TEST_F(OffersTest, ThatBringSomethingLeadToAnotherFetch) {
   EXPECT_TRUE(asked().empty());
 }
 
-TEST_F(OffersTest, OfOrdinaryAgentsAreIgnored) {
+TEST_F(OffersTest, IgnoresOffersOfOrdinaryAgents) {
   // Enable certificates. An agent then needs permission to store other nodes' logs.
   close_fleet();
   start_between();

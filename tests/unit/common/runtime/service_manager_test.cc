@@ -83,7 +83,7 @@ TEST(ServiceManager, TellsOfAReload) {
   EXPECT_EQ(listener.next(), "WATCHDOG=1\nEXTEND_TIMEOUT_USEC=60000000");
 }
 
-TEST(ServiceManager, WithoutOneNothingHappens) {
+TEST(ServiceManager, DoesNothingWithoutAServiceManager) {
   EXPECT_TRUE(ServiceManager("").ready().ok());
 }
 

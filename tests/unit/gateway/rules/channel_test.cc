@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 
 #include "gateway/controller.h"
-#include "gateway/rules/teller.h"
+#include "gateway/rules/notifier.h"
 
 namespace dunlin::gateway {
 namespace {
@@ -45,7 +45,7 @@ TEST(Channel, AnEpisodeThatFiresAgainAfterAWithdrawalGetsANewId) {
   EXPECT_NE(message_of(subject, firing, &withdrawn).id, message_of(subject, firing, nullptr).id);
 }
 
-TEST(Teller, ALaterGatewayBeginsWithTheLastLetterAndReportsItsOutcome) {
+TEST(Notifier, ALaterGatewayBeginsWithTheLastNotificationAndReportsItsOutcome) {
   struct Recorder : Channel {
     Result<void> deliver(const Message& message, const std::stop_token&) override {
       return ids += message.id, Result<void>();
@@ -54,11 +54,11 @@ TEST(Teller, ALaterGatewayBeginsWithTheLastLetterAndReportsItsOutcome) {
   };
   const auto recorder = std::make_shared<Recorder>();
   std::promise<void> ended;
-  Teller teller("ops", {recorder, {}}, [&] { ended.set_value(); });
-  teller.offer({{{"r", "1"}, {{}, {"a", "", ""}}}, {{"r", "2"}, {{}, {"b", "", ""}}}}, 1, {});
+  Notifier notifier("ops", {recorder, {}}, [&] { ended.set_value(); });
+  notifier.offer({{{"r", "1"}, {{}, {"a", "", ""}}}, {{"r", "2"}, {{}, {"b", "", ""}}}}, 1, {});
   ASSERT_EQ(ended.get_future().wait_for(std::chrono::minutes(1)), std::future_status::ready);
   EXPECT_THAT(recorder->ids, testing::StartsWith("b"));
-  EXPECT_FALSE(teller.collect({}).empty());
+  EXPECT_FALSE(notifier.collect({}).empty());
 }
 
 TEST(TableWait, EndsAfterAMinuteOfNewGapsAndMayIgnoreAgents) {

@@ -22,8 +22,8 @@ class BacklogTest : public testing::Test {
     const auto request = backlog_.next(lane);
     return request ? request->wanted : IntervalSet();
   }
-  // Lets time pass, and does what a sink does at a beat while the engine has `taken`.
-  Backlog::Totals beat(std::chrono::seconds later, const IntervalSet& taken = {}) {
+  // Lets time pass, and does what a sink does at a heartbeat while the engine has `taken`.
+  Backlog::Totals heartbeat(std::chrono::seconds later, const IntervalSet& taken = {}) {
     const std::vector<LogId> logs = backlog_.logs_to_verify(now_ += later);
     if (!logs.empty()) backlog_.set_cursors({{log_, taken}}, logs);
     backlog_.verified(logs, now_);
@@ -47,7 +47,7 @@ TEST_F(BacklogTest, KeepsLiveEntriesBacklogAndReplaysApart) {
   backlog_.delivered({{log_, entries(21, 22)}});
   EXPECT_EQ(next(backlog), entries(11, 20));
   EXPECT_EQ(next(replay), entries(6, 10));
-  const Backlog::Totals totals = beat(std::chrono::seconds(1));
+  const Backlog::Totals totals = heartbeat(std::chrono::seconds(1));
   EXPECT_EQ(std::tuple(totals.waiting, totals.replaying, totals.skipped), std::tuple(10U, 5U, 5U));
 }
 
@@ -58,25 +58,25 @@ TEST_F(BacklogTest, CountsAsLostOnlyWhatTheEngineShouldHaveHad) {
   EXPECT_FALSE(backlog_.is_settled(log_, {1, 16}));
   EXPECT_FALSE(backlog_.is_settled(log_, {1, 15}, true)) << "a replay may still want 1 to 10";
   store(30, false, 20);
-  EXPECT_EQ(beat(std::chrono::seconds(1)).lost, 5U);
+  EXPECT_EQ(heartbeat(std::chrono::seconds(1)).lost, 5U);
   backlog_.set_cursors({}, {});  // an empty engine replaces the old one
-  EXPECT_EQ(beat(std::chrono::seconds(1)).lost, 10U);
+  EXPECT_EQ(heartbeat(std::chrono::seconds(1)).lost, 10U);
 }
 
-TEST_F(BacklogTest, SendsForAnotherGatewayOnlyWhatThatLeavesUnsent) {
+TEST_F(BacklogTest, SendsOnlyTheEntriesThatTheOwnerLeavesUnsent) {
   share(false);
   store(20, true);
-  beat(Backlog::kAdoptAfter);
+  heartbeat(Backlog::kAdoptAfter);
   store(30, true);
-  EXPECT_EQ(beat(Backlog::kAdoptAfter, entries(11, 20)).waiting, 0U);
+  EXPECT_EQ(heartbeat(Backlog::kAdoptAfter, entries(11, 20)).waiting, 0U);
   EXPECT_EQ(next(backlog), IntervalSet());
   share(true);
-  beat(Backlog::kAdoptAfter, entries(11, 20));
-  EXPECT_EQ(beat(Backlog::kAdoptAfter, entries(11, 20)).waiting, 0U)
+  heartbeat(Backlog::kAdoptAfter, entries(11, 20));
+  EXPECT_EQ(heartbeat(Backlog::kAdoptAfter, entries(11, 20)).waiting, 0U)
       << "the owner is still at work";
   share(false);
-  beat(Backlog::kAdoptAfter, entries(11, 20));
-  EXPECT_EQ(beat(Backlog::kAdoptAfter, entries(11, 20)).waiting, 10U);
+  heartbeat(Backlog::kAdoptAfter, entries(11, 20));
+  EXPECT_EQ(heartbeat(Backlog::kAdoptAfter, entries(11, 20)).waiting, 10U);
   EXPECT_EQ(next(backlog), entries(21, 30));
 }
 
@@ -84,9 +84,9 @@ TEST_F(BacklogTest, EntriesThatWereSetAsideReturnAsOverdue) {
   store(12, true);
   backlog_.set_aside(log_, next(live), true, now_);
   backlog_.retry(false);
-  EXPECT_EQ(beat(Backlog::kSetAsideFor / 2).waiting, 2U);
+  EXPECT_EQ(heartbeat(Backlog::kSetAsideFor / 2).waiting, 2U);
   EXPECT_EQ(next(backlog), IntervalSet());
-  beat(Backlog::kSetAsideFor / 2);
+  heartbeat(Backlog::kSetAsideFor / 2);
   EXPECT_EQ(backlog_.next(backlog).value().overdue, entries(11, 12));
 }
 

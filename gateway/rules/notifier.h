@@ -11,26 +11,26 @@ namespace dunlin::gateway {
 // its own, so that a slow channel delays no other. Not thread-safe.
 //
 // If several gateways have the channel, each waits longer the higher its rank is. A gateway drops a
-// waiting message (a Letter) when another gateway records that it has delivered the message.
-class Teller {
+// waiting message (a Notification) when another gateway records that it has delivered the message.
+class Notifier {
  public:
   using Key = std::pair<std::string, std::string>;  // the rule's name and the device's id
-  struct Letter {
+  struct Notification {
     manage::Alert alert;
     Message message;
   };
-  using Letters = std::map<Key, Letter>;
+  using Notifications = std::map<Key, Notification>;
 
-  // The teller's thread calls `on_outcome` when collect() has something new.
-  Teller(std::string name, ConfiguredChannel channel, std::function<void()> on_outcome)
+  // The notifier's thread calls `on_outcome` when collect() has something new.
+  Notifier(std::string name, ConfiguredChannel channel, std::function<void()> on_outcome)
       : name_(std::move(name)), channel_(std::move(channel)), on_outcome_(std::move(on_outcome)) {}
 
-  // Returns the letters that were delivered since the last call.
-  Letters collect(Instant now);
-  // Sets the letters that nobody has delivered yet, and begins to deliver those that are due.
+  // Returns the notifications that were delivered since the last call.
+  Notifications collect(Instant now);
+  // Sets the notifications that nobody has delivered yet, and begins to deliver those that are due.
   // `rank` is the number of connected gateways that have this channel and try before this one.
-  void offer(const Letters& letters, std::size_t rank, Instant now);
-  // Notes that another gateway has delivered a letter, and is probably about to deliver the
+  void offer(const Notifications& notifications, std::size_t rank, Instant now);
+  // Notes that another gateway has delivered a notification, and is probably about to deliver the
   // remaining ones. This gateway then waits longer for its turn.
   void hear_of_other(Instant now) { other_at_ = now; }
 
@@ -49,7 +49,7 @@ class Teller {
     Instant tried_at{};
   };
   struct Outcome {
-    Letters delivered;
+    Notifications delivered;
     std::optional<std::pair<Key, Error>> failure;
   };
 

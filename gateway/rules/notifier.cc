@@ -1,4 +1,4 @@
-#include "gateway/rules/teller.h"
+#include "gateway/rules/notifier.h"
 
 #include <algorithm>
 
@@ -13,20 +13,21 @@ constexpr Duration kRetryFirst = std::chrono::seconds(1), kRetryMax = std::chron
 // A batch of deliveries ends after this time. The gateway then records them, so that the other
 // gateways see its progress.
 constexpr Duration kBatchTime = std::chrono::milliseconds(500);
-constexpr std::size_t kBatchLettersMax = 200;
+constexpr std::size_t kBatchNotificationsMax = 200;
 // While other gateways keep delivering, this gateway postpones its turn for a message by at most
 // this long. The others may not know of that message.
 constexpr Duration kYieldMax = std::chrono::minutes(10);
 
 }  // namespace
 
-Teller::Letters Teller::collect(Instant now) {
+Notifier::Notifications Notifier::collect(Instant now) {
   if (!outcome_.valid() || outcome_.wait_for(Duration()) != std::future_status::ready) return {};
   Outcome outcome = outcome_.get();
-  for (const auto& [key, letter] : outcome.delivered) {
+  for (const auto& [key, notification] : outcome.delivered) {
     waiting_.erase(key);
-    log::info("alert_told",
-              {{"channel", name_}, {"id", letter.message.id}, {"text", letter.message.text}});
+    log::info(
+        "alert_told",
+        {{"channel", name_}, {"id", notification.message.id}, {"text", notification.message.text}});
   }
   if (!outcome.delivered.empty()) back_off_ = {};
   if (outcome.failure) {
@@ -45,35 +46,37 @@ Teller::Letters Teller::collect(Instant now) {
   return std::move(outcome.delivered);
 }
 
-void Teller::offer(const Letters& letters, std::size_t rank, Instant now) {
-  std::erase_if(waiting_, [&](const auto& each) { return !letters.contains(each.first); });
+void Notifier::offer(const Notifications& notifications, std::size_t rank, Instant now) {
+  std::erase_if(waiting_, [&](const auto& each) { return !notifications.contains(each.first); });
   const Duration turn = channel_.timeout * 3 / 2;
-  std::vector<std::pair<Instant, const Letters::value_type*>> due;
-  for (const Letters::value_type& letter : letters) {
-    Waiting& waiting = waiting_[letter.first];
-    if (waiting.id != letter.second.message.id) waiting = {letter.second.message.id, now};
+  std::vector<std::pair<Instant, const Notifications::value_type*>> due;
+  for (const Notifications::value_type& notification : notifications) {
+    Waiting& waiting = waiting_[notification.first];
+    if (waiting.id != notification.second.message.id)
+      waiting = {notification.second.message.id, now};
     // The message "withdrawn" waits one turn longer. The rule may only seem to be gone because this
     // gateway's tables are not complete yet.
-    const auto turns = static_cast<int>(rank) + (letter.second.alert.state == "withdrawn" ? 1 : 0);
+    const auto turns =
+        static_cast<int>(rank) + (notification.second.alert.state == "withdrawn" ? 1 : 0);
     if (now >= std::clamp(other_at_, waiting.since, waiting.since + kYieldMax) + turns * turn)
-      due.emplace_back(waiting.tried_at, &letter);
+      due.emplace_back(waiting.tried_at, &notification);
   }
   if (due.empty() || outcome_.valid() || now < retry_at_) return;
   // All gateways but the first deliver in reverse order. That avoids duplicates if the first
-  // gateway is still working through the same letters.
+  // gateway is still working through the same notifications.
   if (rank > 0) std::ranges::reverse(due);
-  // A letter that the destination refuses goes to the end, so that it holds up no other.
+  // A notification that the destination refuses goes to the end, so that it holds up no other.
   std::ranges::stable_sort(due, {}, [](const auto& each) { return each.first; });
-  due.resize(std::min(due.size(), kBatchLettersMax));
-  std::vector<Letters::value_type> batch;
-  for (const auto& [tried_at, letter] : due) batch.push_back(*letter);
+  due.resize(std::min(due.size(), kBatchNotificationsMax));
+  std::vector<Notifications::value_type> batch;
+  for (const auto& [tried_at, notification] : due) batch.push_back(*notification);
   std::packaged_task<Outcome(std::stop_token)> deliver(
       [channel = channel_.channel, batch = std::move(batch)](const std::stop_token& stop) {
         Outcome outcome;
         const Instant until = steady_now() + kBatchTime;
-        for (const auto& [key, letter] : batch) {
-          const Result<void> delivered = channel->deliver(letter.message, stop);
-          if (delivered.ok()) outcome.delivered.emplace(key, letter);
+        for (const auto& [key, notification] : batch) {
+          const Result<void> delivered = channel->deliver(notification.message, stop);
+          if (delivered.ok()) outcome.delivered.emplace(key, notification);
           if (!delivered.ok()) outcome.failure = {key, delivered.error()};
           if (!delivered.ok() || stop.stop_requested() || steady_now() >= until) break;
         }
@@ -86,7 +89,7 @@ void Teller::offer(const Letters& letters, std::size_t rank, Instant now) {
   });
 }
 
-std::string Teller::problem(const std::string& rule) const {
+std::string Notifier::problem(const std::string& rule) const {
   const auto failed = std::ranges::any_of(waiting_, [&](const auto& each) {
     return each.first.first == rule && (each.second.failed || back_off_ > Duration());
   });
