@@ -13,6 +13,7 @@
 #include "agent/inputs/csv.h"
 #include "agent/inputs/text.h"
 #include "agent/stream_types.h"
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/runtime/new_rows.h"
 
@@ -131,25 +132,25 @@ class Counter final : public InputSink {
   void waiting(std::optional<std::chrono::microseconds>) override {}
 
   void print(const Wanted& wanted) const {
-    std::printf("%s: %llu readings for the stream %s", wanted.file.c_str(),
-                static_cast<unsigned long long>(readings), wanted.stream.c_str());
+    std::printf("%s: %s for the stream %s", wanted.file.c_str(),
+                count_of(readings, "reading").c_str(), wanted.stream.c_str());
     if (readings > 0) {
       std::printf(", from %s to %s", utc_text(first_us).c_str(), utc_text(last_us).c_str());
     }
     std::printf("\n");
     for (const std::string& name : order_) {
       const Seen& seen = fields_.at(name);
-      std::printf("  %-24s %llu numbers, %llu texts, %llu missing, such as %s %s\n", name.c_str(),
-                  static_cast<unsigned long long>(seen.numbers),
-                  static_cast<unsigned long long>(seen.texts),
+      std::printf("  %-24s %s, %s, %llu missing, such as %s %s\n", name.c_str(),
+                  count_of(seen.numbers, "number").c_str(), count_of(seen.texts, "text").c_str(),
                   static_cast<unsigned long long>(readings - seen.numbers - seen.texts),
                   seen.example.c_str(), seen.unit.c_str());
       if (seen.texts > 0 && seen.numbers > 0)
         std::printf("    SQL sorts texts such as %s above all numbers.\n", seen.first_text.c_str());
     }
     if (problems > 0) {
-      std::printf("  %llu rows or values are invalid. The first: %s\n",
-                  static_cast<unsigned long long>(problems), first_problem.c_str());
+      std::printf("  %s invalid. The first: %s\n",
+                  count_of(problems, "row or value is", "rows or values are").c_str(),
+                  first_problem.c_str());
     }
   }
 
@@ -280,9 +281,9 @@ Result<void> store_file(const Wanted& wanted, std::vector<std::int64_t> times,
   Result<void> done = input->run(taken, {});
   if (done.ok() && database != nullptr) done = database->flush(std::chrono::minutes(1));
   const std::uint64_t before = readings - std::min(readings, taken.stored);
-  std::printf("%llu readings were stored, and %llu were already there\n",
-              static_cast<unsigned long long>(taken.stored),
-              static_cast<unsigned long long>(done.ok() ? before : 0));
+  std::printf("%s stored, and %s already there\n",
+              count_of(taken.stored, "reading was", "readings were").c_str(),
+              count_of(done.ok() ? before : 0, "was", "were").c_str());
   if (done.ok() || done.error().code != Errc::storage_full) return done;
   return {
       Errc::storage_full,

@@ -4,6 +4,7 @@
 #include <set>
 
 #include "agent/inputs/text.h"
+#include "common/base/text.h"
 #include "common/base/utf8.h"
 #include "common/config/nearest.h"
 #include "common/log/limits.h"
@@ -171,8 +172,8 @@ Result<bool> CsvReader::read(std::string_view line, Reading& out) {
   const bool more = std::any_of(end, cells.end(), filled);
   if (!more && std::none_of(cells.begin(), end, filled)) return false;
   if (format_.header && (more || cells.size() < width_)) {
-    Error wrong{Errc::malformed, "the row has " + std::to_string(cells.size()) +
-                                     " cells instead of " + std::to_string(width_)};
+    Error wrong{Errc::malformed, "the row has " + count_of(cells.size(), "cell") + " instead of " +
+                                     std::to_string(width_)};
     // Accept a row with too few cells if it has at least one value.
     const bool valued = std::any_of(columns_.begin(), columns_.end(), [&](const Column& column) {
       return !cell(column.cell).empty();

@@ -14,6 +14,7 @@
 #include "agent/inputs/senml.h"
 #include "agent/inputs/streams.h"
 #include "agent/inputs/text.h"
+#include "common/base/text.h"
 #include "common/runtime/broker_access.h"
 #include "dunlin/transport.h"
 
@@ -128,9 +129,9 @@ class MqttInput final : public Input {
       if (content.connected) unconnected.reset();
       if (content.lost > 0) {
         sink.report(options_.transport.url,
-                    {Errc::backpressure, std::to_string(content.lost) +
-                                             " messages were lost, because they "
-                                             "arrived faster than the log can store them"});
+                    {Errc::backpressure,
+                     count_of(content.lost, "message was", "messages were") +
+                         " lost, because messages arrived faster than the log can store them"});
       }
       for (const Message& message : content.messages) {
         Result<void> taken = take(message, sink);

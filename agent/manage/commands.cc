@@ -96,7 +96,7 @@ void Commands::desire(const manage::DesiredMessage& desired) {
   if (!std::exchange(list_lost_, false)) return;
   for (const manage::Command& command : commands)
     tell(command,
-         outcome("interrupted", "the device lost its list of commands; this may have run"));
+         outcome("interrupted", "the device lost its list of commands; the command may have run"));
 }
 
 Duration Commands::work() {

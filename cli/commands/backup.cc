@@ -10,6 +10,7 @@
 
 #include "cli/commands/node_command.h"
 #include "common/base/files.h"
+#include "common/base/text.h"
 #include "common/runtime/tables/table_request.h"
 #include "common/security/bundle.h"
 #include "common/storage/log_files.h"
@@ -50,7 +51,8 @@ Result<void> copy_database(const std::string& from, const std::string& to) {
 // copies. Renames log.db into place last, so that an interrupted copy does not look complete.
 Result<void> copy_node(const fs::path& from, const fs::path& to) {
   if (!storage::database_exists(from / "log.db"))
-    return {Errc::not_found, from.string() + " is no data directory and no complete snapshot"};
+    return {Errc::not_found,
+            from.string() + " is neither a data directory nor a complete snapshot"};
   struct stat owner {};
   if ((::mkdir(to.c_str(), 0700) != 0 && errno != EEXIST) || ::stat(to.c_str(), &owner) != 0)
     return cannot_make(to);
@@ -151,7 +153,7 @@ Result<int> export_segments(const NodeArguments& asked) {
   const Result<std::size_t> count = write_segments(asked.node.data_dir, unfinished);
   if (!count.ok()) return ::unlink(unfinished.c_str()), count.error();
   DUNLIN_TRY(put_in_place(unfinished, asked.file));
-  std::printf("%zu segments exported\n", *count);
+  std::printf("%s exported\n", count_of(*count, "segment").c_str());
   return kOk;
 }
 
@@ -211,8 +213,8 @@ Result<int> import_segments(const NodeArguments& asked) {
   for (auto it = job.refused.rbegin(); it != job.refused.rend() && lines-- > 0; ++it)
     std::fprintf(stderr, "segment %lld: %s\n", static_cast<long long>(it->first),
                  it->second.c_str());
-  std::printf("%zu segments stored, %zu known before, %zu refused\n", job.stored, job.known,
-              job.refused.size());
+  std::printf("%s stored, %zu known before, %zu refused\n", count_of(job.stored, "segment").c_str(),
+              job.known, job.refused.size());
   return job.refused.empty() ? kOk : kFailure;
 }
 

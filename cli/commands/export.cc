@@ -118,8 +118,8 @@ void add_export_command(CLI::App& app, Command& chosen) {
                                 .with("stream", &NodeArguments::stream, "Name of the stream")
                                 .with_json()
                                 .app;
-  command->add_option("--from", options->from, "Begin at this time, or so long ago, such as 7d");
-  command->add_option("--to", options->to, "End before this time, or so long ago");
+  command->add_option("--from", options->from, "Begin at this time, or this long ago, such as 7d");
+  command->add_option("--to", options->to, "End before this time, or this long ago");
   command->add_option("--every", options->every,
                       "Print the means of whole periods of this length, such as 1h");
   command->add_option(

@@ -104,7 +104,7 @@ class RowImport {
                                        SqlValues(values.begin(), values.end()));
     if (written.ok()) {
       rows += count;
-      report_progress(std::to_string(rows) + " rows");
+      report_progress(count_of(rows, "row"));
       writes.push_back(*written);
       return {};
     }
@@ -132,7 +132,7 @@ Result<int> import_rows(const NodeArguments& asked) {
   DUNLIN_ASSIGN(const auto tables, open_tables(node));
   RowImport job(*tables, asked.table, header);
   const Result<void> done = job.run(in);
-  std::printf("%zu rows imported\n", job.rows);
+  std::printf("%s imported\n", count_of(job.rows, "row").c_str());
   if (!done.ok())
     return {done.error().code, asked.file + ", row " + std::to_string(job.rows + 1) +
                                    " after the header: " + done.error().context};
@@ -180,7 +180,7 @@ Result<int> import_readings(const NodeArguments& asked, std::vector<std::string>
       DUNLIN_ASSIGN(const Target node, find_node(asked.named, Needs::agent));
       DUNLIN_ASSIGN(agent, NodeClient::open(node));
     }
-    report_progress(std::to_string(sent += rows.size()) + " readings");
+    report_progress(count_of(sent += rows.size(), "reading"));
     return post_new(*agent, schema, rows, copies);
   };
   options.push_back(asked.file);
@@ -198,7 +198,7 @@ constexpr std::pair<const char*, const char*> kReadingOptions[] = {
     {"--delimiter", "Split the lines at this character"},
     {"--decimal", "Read this character as the decimal point"},
     {"--header", "Say with true or false whether the first line names the columns"},
-    {"--skip-rows", "Skip so many lines at the start"}};
+    {"--skip-rows", "Skip this many lines at the start"}};
 
 }  // namespace
 

@@ -95,7 +95,7 @@ NodeCommand& NodeCommand::with_wait() {
         return gateways_in(text) > 0 ? "" : "write it like gateways=2";
       });
   app->add_option("--timeout", arguments->timeout,
-                  "Wait at most so long for the gateways (default: 30s)")
+                  "Wait at most this long for the gateways (default: 30s)")
       ->check([](const std::string& text) -> std::string {
         return config::parse_duration(text).ok() ? "" : "write it like 30s or 5min";
       });

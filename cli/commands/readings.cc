@@ -148,9 +148,9 @@ void add_reading_commands(CLI::App& app, Command& chosen) {
           .with_text("stream", "Name of the stream (default: all streams)")
           .with_json()
           .app;
-  command->add_option("-n,--last", tail->last, "Begin with so many stored readings (default: 10)")
+  command->add_option("-n,--last", tail->last, "Begin with this many stored readings (default: 10)")
       ->check(CLI::Range(0, 256));
-  command->add_option("--count", tail->count, "Stop after so many readings")
+  command->add_option("--count", tail->count, "Stop after this many readings")
       ->check(CLI::Range(1, INT32_MAX));
 
   const auto reading = std::make_shared<AppendOptions>();

@@ -28,7 +28,7 @@ Result<std::vector<Board>> boards_of(const NodeArguments& asked) {
       !rollouts.ok() && rollouts.error().code == Errc::not_found)
     return {Errc::invalid_argument,
             asked.node.describe() +
-                " is no gateway; run this command on a gateway, or name one with --context"};
+                " is not a gateway; run this command on a gateway, or name one with --context"};
   std::vector<Board> boards;
   for (const nlohmann::json& each : report.at("nodes")) {
     if (each.at("role") != "agent") continue;

@@ -146,19 +146,20 @@ void add_run_commands(CLI::App& app, Command& chosen) {
     return NodeCommand(app, chosen, name, help, run, Needs::gateway).with_format();
   };
   NodeCommand run = add("run",
-                        "Run a command on devices, once or never. The commands are restart-input "
+                        "Run a command on devices, at most once. The commands are restart-input "
                         "INPUT, restart, reboot, flush, diagnose, and each [[program]] of the "
                         "device's configuration",
                         run_on_devices);
   run.app
       ->add_option("command", given->words,
-                   "The names of the devices, separated by commas, unless an option chooses them. "
+                   "The names of the devices, separated by commas, unless you use --cell, --class "
+                   "or --fleet. "
                    "Then the command")
       ->required();
   given->scope.add_to(*run.app);
   run.app->add_option("--expires", given->expires,
                       "A device that is off for longer does not run the command (default: 1h)");
-  run.with("--timeout", &NodeArguments::timeout, "Wait so long for results (default: 30s)");
+  run.with("--timeout", &NodeArguments::timeout, "Wait this long for results (default: 30s)");
 
   add("results", "List the latest commands, or the results of one", print_results)
       .with_text("id", "Id of the command")

@@ -99,7 +99,7 @@ Result<SqlResult> ask_gateway(const NodeArguments& asked, const std::string& pat
   if (answer.error().context.find("not found: /v1/") == std::string::npos) return answer.error();
   return {Errc::not_found, "only a gateway of version 0.2 or later can show this, and " +
                                asked.node.describe() +
-                               " is none; name one with --url or --context"};
+                               " is not one; name one with --url or --context"};
 }
 
 Result<void> print_devices(SqlResult table, const std::string& format) {

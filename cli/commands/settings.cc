@@ -92,7 +92,8 @@ void add_settings_commands(CLI::App& app, Command& chosen) {
       [given](const NodeArguments& asked) { return set_settings(asked, *given); });
   set.app
       ->add_option("settings", given->words,
-                   "The names of the devices, separated by commas, unless an option chooses them. "
+                   "The names of the devices, separated by commas, unless you use --cell, --class "
+                   "or --fleet. "
                    "Then KEY=VALUE for each setting; KEY= removes one")
       ->required();
   given->scope.add_to(*set.app);

@@ -3,6 +3,7 @@
 
 #include "cli/commands/scope.h"
 #include "cli/node/stream_reader.h"
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/config/nearest.h"
 #include "common/query/format_table.h"
@@ -74,26 +75,31 @@ Result<int> check_one_sink(const NodeArguments& asked, SinkArguments given) {
   if (asked.format != "text") return faulty ? kFailure : kOk;
   const std::string replay = "`dunlin sink replay " + given.name + " --from TIME";
   const auto say = [&](const char* column, Colour colour, const std::string& text) {
-    if (sums[column] > 0) std::puts(coloured(colour, std::to_string(sums[column]) + text).c_str());
+    if (sums[column] > 0) std::puts(coloured(colour, text).c_str());
   };
+  const auto readings = [&](const char* column) { return count_of(sums[column], "reading"); };
   std::puts("");
   if (counted && sums["missing"] + sums["surplus"] == 0)
-    std::printf(
-        "The engine has as many rows as the %lld delivered readings that this gateway still "
-        "stores.\n",
-        static_cast<long long>(sums["delivered"]));
+    std::printf("The engine has as many rows as the %s that this gateway still stores.\n",
+                count_of(sums["delivered"], "delivered reading").c_str());
   if (sums["delivered"] + sums["waiting"] + sums["skipped"] == 0)
     std::puts("No stored reading passes the sink's filter.");
   if (!counted)
     std::puts(
         "This engine cannot count its readings, so the table shows only what the gateway sent.");
-  say("waiting", Colour::yellow, " readings are still on their way.");
-  say("skipped", Colour::yellow, " readings are older than the sink. " + replay + "` sends them.");
+  say("waiting", Colour::yellow, "The gateway has yet to send " + readings("waiting") + ".");
+  say("skipped", Colour::yellow,
+      "The sink skipped " + readings("skipped") +
+          " from before its start. To send older readings, run " + replay + "`.");
   say("missing", Colour::red,
-      " delivered readings are gone. " + replay + " --again` sends them anew.");
-  say("surplus", Colour::red, " rows are too many. " + replay + " --again` replaces them.");
+      "The engine lacks " + count_of(sums["missing"], "delivered reading") +
+          ". To send readings anew, run " + replay + " --again`.");
+  say("surplus", Colour::red,
+      "The engine has " + count_of(sums["surplus"], "row") +
+          " too many. To replace its rows, run " + replay + " --again`.");
   say("lost_entries", Colour::red,
-      " log entries are lost: the gateway had to delete them before the engine took them.");
+      "The gateway had to delete " + count_of(sums["lost_entries"], "log entry", "log entries") +
+          " that the engine had not taken.");
   return faulty ? kFailure : kOk;
 }
 
@@ -109,9 +115,8 @@ Result<int> replay_sink(const NodeArguments& asked, SinkArguments given) {
                           : "The sink has skipped nothing from that time on. --again sends "
                             "delivered readings anew.");
   } else {
-    std::printf(
-        "The gateway now sends %s log entries. `dunlin sink list` shows how many are left.\n",
-        entries.c_str());
+    std::printf("The gateway now sends %s log %s. `dunlin sink list` shows how many are left.\n",
+                entries.c_str(), entries == "1" ? "entry" : "entries");
   }
   return kOk;
 }
@@ -132,13 +137,13 @@ void add_sink_commands(CLI::App& app, Command& chosen) {
       [given](const NodeArguments& asked) { return check_one_sink(asked, *given); },
       Needs::gateway);
   check.with_format().app->add_option("name", given->name, name);
-  check.app->add_option("--from", given->from, "Begin at this time, or so long ago, such as 7d");
+  check.app->add_option("--from", given->from, "Begin at this time, or this long ago, such as 7d");
 
   const NodeCommand replay(
       sink, chosen, "replay", "Send readings that the gateway stored before the sink was added",
       [given](const NodeArguments& asked) { return replay_sink(asked, *given); }, Needs::gateway);
   replay.app->add_option("name", given->name, name);
-  replay.app->add_option("--from", given->from, "Begin at this time, or so long ago, such as 7d")
+  replay.app->add_option("--from", given->from, "Begin at this time, or this long ago, such as 7d")
       ->required();
   replay.app->add_flag("--yes", given->yes, "Allow --again for a sink of the type files");
   replay.app->add_flag("--again", given->again,

@@ -119,7 +119,8 @@ void add_update_command(CLI::App& app, Command& chosen) {
   command.with("file", &NodeArguments::file,
                "An image from `dunlin image build`, or an archive from `./package portable`");
   CLI::App& options = *command.app;
-  options.add_option("device", given->devices, "The name of one device, unless an option chooses");
+  options.add_option("device", given->devices,
+                     "Name of one device; omit it with --cell or --fleet");
   given->scope.add_to(options, false);
   options.add_option("--class", given->device_class,
                      "Update only devices with this [manage] class (default: the image's class; "
@@ -129,9 +130,10 @@ void add_update_command(CLI::App& app, Command& chosen) {
   options.add_option("--failures", given->failures,
                      "Stop the rollout when a greater share fails (default: 10%)");
   options.add_option("--healthy-for", given->healthy_for,
-                     "A device keeps a version that is healthy for so long (default: 2m)");
-  options.add_option("--return-after", given->return_after,
-                     "Otherwise it returns to the old version after so long (default: 10m)");
+                     "A device keeps a version that is healthy for this long (default: 2m)");
+  options.add_option(
+      "--return-after", given->return_after,
+      "A device returns to the old version unless it is healthy within this time (default: 10m)");
   options
       .add_option("--from", given->from,
                   "The image or archive that devices were installed from, so that they download "

@@ -48,7 +48,7 @@ Error refusal_in(const Target& target, int status, const std::string& body) {
   const std::string code = text_of(problem, "code"), detail = text_of(problem, "detail");
   if (code.empty())
     return {Errc::malformed, target.describe() + " answers HTTP " + std::to_string(status) +
-                                 " and seems to be no node of Dunlin; check the address"};
+                                 " and does not seem to be a Dunlin node; check the address"};
   if (code == "busy") return {Errc::backpressure, detail};
   for (int known = 0; known <= static_cast<int>(Errc::stale); ++known) {
     if (to_string(static_cast<Errc>(known)) == code) return {static_cast<Errc>(known), detail};

@@ -31,7 +31,7 @@ std::string event_text(const char* name, std::string data) {
 http::Response EventStream::open() {
   {
     const std::lock_guard lock(mutex_);
-    if (stopped_) return http::problem({Errc::closed, "the program stops"});
+    if (stopped_) return http::problem({Errc::closed, "the program is stopping"});
     if (clients_ == kClientsMax)
       return http::problem(503, "busy", "Busy", "48 pages are open already; close one");
     clients_ += 1;

@@ -101,8 +101,9 @@ bool Guard::may_write(const http::Request& request) const {
 std::optional<http::Response> Guard::write_refusal(const http::Request& request) {
   if (may_write(request)) return std::nullopt;
   return refuse(403, "not_allowed",
-                request.tls ? "a reader may not write"
-                            : "another machine writes over HTTPS, with the operator's certificate");
+                request.tls
+                    ? "a reader may not write"
+                    : "to write from another machine, use HTTPS with the operator's certificate");
 }
 
 // A browser session must not request sign-in tickets, or it could renew itself for ever.

@@ -35,7 +35,7 @@ Result<Value> parameter_of(const json& value) {
   if (value.is_null()) return Value{};
   if (value.is_boolean()) return Value{std::int64_t{value.get<bool>()}};
   if (value.is_number_unsigned() && value.get<std::uint64_t>() >= std::uint64_t{1} << 63)
-    return {Errc::invalid_argument, "an integer beyond 64 bits with a sign"};
+    return {Errc::invalid_argument, "an integer parameter must be below 2^63"};
   if (value.is_number_integer()) return Value{value.get<std::int64_t>()};
   if (value.is_number()) return Value{value.get<double>()};
   if (value.is_string()) return Value{value.get<std::string>()};

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/check.h"
+#include "common/base/text.h"
 #include "common/log/chain.h"
 #include "common/log/limits.h"
 
@@ -548,8 +549,8 @@ void Receiver::retired(const Retire& retire) {
   c_.stats.retired_readings[kReasons[static_cast<std::size_t>(retire.reason)]] += readings;
   if (retire.reason == Retire::Reason::disk && readings > 0) {
     c_.notice(Notice::Kind::retired, c_.self(),
-              "the disk is nearly full: the " + std::to_string(readings) +
-                  " readings that arrived first were deleted");
+              "the disk is nearly full: deleted the " + count_of(readings, "reading") +
+                  " that arrived first");
   }
 }
 

@@ -65,7 +65,7 @@ Result<Readings> stored_readings(const std::string& path, const NodeId& node,
       "' AND node = '" + node.to_string() + "' AND time BETWEEN " + std::to_string(times.front()) +
       " AND " + std::to_string(times.back());
   DUNLIN_TRY(reader.export_rows(sql, kExportTimeout, [&](const query::Table& part) -> Result<void> {
-    if (stop.stop_requested()) return {Errc::closed, "the program stops"};
+    if (stop.stop_requested()) return {Errc::closed, "the program is stopping"};
     for (const std::vector<query::Value>& row : part.rows) {
       if (!std::ranges::binary_search(times, std::get<std::int64_t>(row[3]))) continue;
       if (!std::equal(place.begin(), place.end(), row.begin(), row.begin() + 3)) {

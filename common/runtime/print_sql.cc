@@ -9,6 +9,7 @@
 #include <cstring>
 #include <filesystem>
 
+#include "common/base/text.h"
 #include "common/query/format_table.h"
 
 namespace dunlin::runtime {
@@ -80,7 +81,7 @@ void print_written(std::int64_t rows, std::int64_t entry, const std::string& for
   if (format == "json") {
     std::printf("{\"changed\":%lld,\"entry\":%lld}\n", changed, number);
   } else {
-    std::printf("%lld %s changed\n", changed, rows == 1 ? "row" : "rows");
+    std::printf("%s changed\n", count_of(rows, "row").c_str());
   }
 }
 

@@ -14,6 +14,7 @@
 
 #include "common/base/files.h"
 #include "common/base/stop_event.h"
+#include "common/base/text.h"
 #include "common/query/format_table.h"
 #include "common/query/inspect.h"
 #include "common/query/statement.h"
@@ -171,7 +172,7 @@ int fail(const Error& error, int code = kFailure) {
 // Formats the number of rejected readings and the state of the broker connection.
 std::string describe(const Health& health) {
   const std::string refused = health.readings_refused > 0
-                                  ? std::to_string(health.readings_refused) + " readings refused, "
+                                  ? count_of(health.readings_refused, "reading") + " refused, "
                                   : "";
   return refused + (health.broker_connected ? "broker connected" : "broker not connected") +
          (health.broker_reason.empty() ? "" : ": " + health.broker_reason);

@@ -2,6 +2,7 @@
 #include <cstring>
 
 #include "common/base/owned.h"
+#include "common/base/text.h"
 #include "common/table/local_change.h"
 #include "common/table/tables.h"
 
@@ -121,9 +122,9 @@ Result<void> Tables::run(const Sql& sql) {
     rest = without_blanks(rest.substr(std::strlen(sqlite3_sql(raw))));
   }
   if (used == sql.values.size()) return {};
-  return {Errc::invalid_argument, "the statement has " + std::to_string(used) +
-                                      " parameters, and " + std::to_string(sql.values.size()) +
-                                      " values were given: " + sql.text};
+  return {Errc::invalid_argument, "the statement has " + count_of(used, "parameter") +
+                                      ", but got " + count_of(sql.values.size(), "value") + ": " +
+                                      sql.text};
 }
 
 }  // namespace dunlin::table

@@ -58,7 +58,7 @@ class Consensus final : public runtime::Agreement {
     const std::optional<std::string> command = table::consensus_command(sql.text);
     if (command && (dry || (command != "refresh" && command != "recover"))) {
       return {Errc::invalid_argument,
-              "there are CONSENSUS REFRESH and CONSENSUS RECOVER, and neither has a dry run"};
+              "use CONSENSUS REFRESH or CONSENSUS RECOVER, without a dry run"};
     }
     const Instant deadline = steady_now() + ledger_.timeout();
     const auto in_turn = [&]() -> Result<WriteOutcome> {
@@ -306,7 +306,8 @@ class Consensus final : public runtime::Agreement {
       }
       if (const Result<void> done = catch_up(); !done.ok()) return nothing_written(done.error());
     } while (steady_now() < deadline);
-    return nothing_written({Errc::backpressure, "other gateways always wrote first; try again"});
+    return nothing_written(
+        {Errc::backpressure, "other gateways wrote first in every attempt; try again"});
   }
 
   // Applies our own write locally after etcd has stored it. The write has succeeded even if this
@@ -356,7 +357,7 @@ class Consensus final : public runtime::Agreement {
       const bool alone = news.written && news.head.revision == revision;
       DUNLIN_ASSIGN(const bool advanced, advance(std::move(news)));
       if (!alone || !advanced)
-        return {Errc::backpressure, "another gateway came between; run CONSENSUS RECOVER again"};
+        return {Errc::backpressure, "another gateway wrote meanwhile; run CONSENSUS RECOVER again"};
     }
     log::warn("consensus_recovered", {{"rows", rows}, {"revision", revision}});
     return catch_up();

@@ -2,6 +2,7 @@
 
 #include <filesystem>
 
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/telemetry/log.h"
 
@@ -286,7 +287,8 @@ Result<void> Sink::write(const Batch& batch, Lane lane) {
       state_.refused_readings += refused->readings;
     });
     if (refused->readings > 0)
-      complain(std::to_string(refused->readings) + " readings were refused: " + refused->reason);
+      complain(count_of(refused->readings, "reading was", "readings were") +
+               " refused: " + refused->reason);
     return {};
   }
   const Error& error = refused.error();

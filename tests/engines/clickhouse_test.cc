@@ -139,7 +139,7 @@ TEST_F(ClickHouseSink, GoesOnWithoutOneReplicaAndGivesItTheNewTablesLater) {
   ASSERT_EQ(servers_->sql("DETACH TABLE dunlin.stream_sea__local", 1), "");
   ASSERT_TRUE(agent_->say("sea n=2i,m=3i\n"));
   EXPECT_SOON(sql("SELECT sum(m) FROM dunlin.stream_sea"), "3");
-  EXPECT_TRUE(await_log("going on without server 2"));
+  EXPECT_TRUE(await_log("the sink continues without server 2"));
 }
 
 TEST_F(ClickHouseSink, OtherDevicesGoOnWhileAViewRefusesTheReadingsOfOne) {
@@ -209,7 +209,7 @@ TEST_F(ClickHouseSink, CopiesTablesAndFindsAndMendsMissingRows) {
   for (const std::size_t server : {0U, 1U})
     servers_->sql("ALTER TABLE dunlin.stream_air__local DELETE WHERE assumeNotNull(n) < 7", server);
   EXPECT_SOON(sql("SELECT count() FROM dunlin.stream_air"), "43");
-  EXPECT_THAT(gateway_->dunlin({"sink", "check"}).text, HasSubstr("7 delivered readings are gone"));
+  EXPECT_THAT(gateway_->dunlin({"sink", "check"}).text, HasSubstr("lacks 7 delivered readings"));
   EXPECT_EQ(gateway_->dunlin({"sink", "replay", "--from", "1d", "--again"}).code, 0);
   ASSERT_TRUE(await_metric("readings_total", 100));
   EXPECT_EQ(await_numbers(*servers_, 50), "");

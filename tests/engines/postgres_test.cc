@@ -155,7 +155,7 @@ TEST_F(PostgresSink, ReplaysOlderReadingsAndFindsAndMendsMissingRows) {
   count(*agent_, 200, 210);
   EXPECT_SQL("SELECT count(*), min(n) FROM dunlin.stream_air", "10|200");
   EXPECT_THAT(gateway_->dunlin({"sink", "check"}).text,
-              HasSubstr("200 readings are older than the sink"));
+              HasSubstr("skipped 200 readings from before"));
   EXPECT_THAT(gateway_->dunlin({"sink", "replay", "--from", "2026-06-02"}).text,
               HasSubstr("skipped nothing"));
 
@@ -170,7 +170,7 @@ TEST_F(PostgresSink, ReplaysOlderReadingsAndFindsAndMendsMissingRows) {
   server_.sql("DELETE FROM dunlin.stream_air WHERE n < 7");
   const auto check = gateway_->dunlin({"sink", "check"});
   EXPECT_EQ(check.code, 1);
-  EXPECT_THAT(check.text, HasSubstr("7 delivered readings are gone"));
+  EXPECT_THAT(check.text, HasSubstr("lacks 7 delivered readings"));
   EXPECT_EQ(gateway_->dunlin({"sink", "replay", "--from", "2026-01-01", "--again"}).code, 0);
   EXPECT_EQ(await_numbers(server_, 210), "");
   EXPECT_THAT(gateway_->dunlin({"sink", "check"}).text,
@@ -317,7 +317,7 @@ TEST_F(PostgresSink, ReportsWhatTheDiskBoundTookAndDeliversTheRest) {
   }));
   const auto check = gateway_->dunlin({"sink", "check"});
   EXPECT_EQ(check.code, 1);
-  EXPECT_THAT(check.text, HasSubstr("log entries are lost"));
+  EXPECT_THAT(check.text, HasSubstr("that the engine had not taken"));
   EXPECT_FALSE(gateway_->events("sink_lost_entries").empty());
 }
 

@@ -59,7 +59,8 @@ TEST(Replace, ANewBoardContinuesSeriesSettingsAndRules) {
 
   EXPECT_THAT(gateway.dunlin({"device", "replace", "spare", "pond"}).text,
               HasSubstr("name the broken board first"));
-  EXPECT_THAT(spare.dunlin({"device", "replace", "pond", "spare"}).text, HasSubstr("no gateway"));
+  EXPECT_THAT(spare.dunlin({"device", "replace", "pond", "spare"}).text,
+              HasSubstr("not a gateway"));
   ASSERT_TRUE(desk.does({"set", "spare", "log.format=json"}));
   EXPECT_THAT(gateway.dunlin({"device", "replace", "pond", "spare"}).text,
               HasSubstr("dunlin device revoke " + old.node()));

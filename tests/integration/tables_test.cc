@@ -302,7 +302,7 @@ TEST(SharedTables, AFileCarriesChangesAndReadingsBetweenIslands) {
   const std::string stick = fleet.folder().file("stick");
   const auto fill_stick = [&](const Member& from) {
     std::filesystem::remove(stick);
-    EXPECT_THAT(from.dunlin({"log", "export", stick}).text, HasSubstr("segments exported"));
+    EXPECT_THAT(from.dunlin({"log", "export", stick}).text, HasSubstr(" exported"));
   };
   const auto bring = [&](const Member& to) { return to.dunlin({"log", "import", stick}).text; };
   fill_stick(tables.van);
@@ -312,7 +312,7 @@ TEST(SharedTables, AFileCarriesChangesAndReadingsBetweenIslands) {
               "UPDATE segments SET body = CAST(replace(body, 'from/van', 'from/foe') AS BLOB)"));
   EXPECT_THAT(bring(tables.south), HasSubstr(", 1 refused"));
   fill_stick(tables.van);
-  EXPECT_THAT(bring(tables.south), testing::StartsWith("1 segments stored"));
+  EXPECT_THAT(bring(tables.south), testing::StartsWith("1 segment stored"));
   fill_stick(tables.south);
   EXPECT_THAT(bring(tables.van), HasSubstr("only a gateway"));
   EXPECT_THAT(bring(tables.north), HasSubstr(", 0 refused"));

@@ -116,7 +116,7 @@ Result<RowEvents> ChangeReader::read_lines(const std::string& table, const std::
                 db_->prepare("SELECT number, mark FROM dunlin_changes WHERE number > 0"
                              " ORDER BY number DESC"));
   DUNLIN_ASSIGN(const bool ready, newest.step());
-  if (!ready) return {Errc::backpressure, "the tables are built again; try again"};
+  if (!ready) return {Errc::backpressure, "the tables are being rebuilt; try again"};
   RowEvents read{{}, cursor_of(newest)};
   if (cursor.empty()) return read.events.push_back(reset_of(name, read.cursor)), read;
 

@@ -135,7 +135,8 @@ bool TableFeed::own_waits() const {
 Result<void> TableFeed::complete_own(const std::stop_token& stop) {
   // Our own changes may wait for a table definition in another log, so apply the other logs too.
   while (building_ || own_is_due() || own_waits()) {
-    if (stop.stop_requested()) return {Errc::closed, "the program stops; nothing was written"};
+    if (stop.stop_requested())
+      return {Errc::closed, "the program is stopping; nothing was written"};
     DUNLIN_ASSIGN(const bool more, step());
     if (!more && own_waits())
       return {Errc::backpressure,

@@ -86,7 +86,8 @@ Result<SqlValues> receive_values(const FileDescriptor& socket) {
     size = ::recv(socket.get(), cbor.data(), cbor.size(), MSG_TRUNC);
   } while (size < 0 && errno == EINTR);
   if (size <= 0)
-    return {Errc::closed, "the program ended or hangs; a write under way may count or not"};
+    return {Errc::closed,
+            "the program ended or hangs; a write in progress may or may not have happened"};
   if (static_cast<std::size_t>(size) > cbor.size()) return {Errc::too_large, kTooLong};
   return decode_values(ByteView(cbor).first(static_cast<std::size_t>(size)));
 }

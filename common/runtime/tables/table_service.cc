@@ -51,7 +51,7 @@ TableService::~TableService() {
   thread_.request_stop();
   thread_.join();
   for (const std::shared_ptr<Job>& job : jobs_)
-    job->done.set_value({Errc::closed, "the program stops; nothing was written"});
+    job->done.set_value({Errc::closed, "the program is stopping; nothing was written"});
 }
 
 Result<TableService::Outcome> TableService::execute(const std::string& text,

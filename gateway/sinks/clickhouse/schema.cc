@@ -153,7 +153,8 @@ Result<void> Schema::on_each_server(const std::function<Result<void>(Client&)>& 
     skipped_ = before;
     return *failure;
   }
-  log::warn("sink_problem", {{"sink", sink_}, {"error", "going on without " + failure->context}});
+  log::warn("sink_problem",
+            {{"sink", sink_}, {"error", "the sink continues without " + failure->context}});
   return {};
 }
 

@@ -333,7 +333,7 @@ TEST_F(TablesTest, RefusedWritesLeaveNothingBehind) {
       {"INSERT INTO stock(item) VALUES(CAST(x'ff' AS TEXT))", "text must be UTF-8"},
       {"INSERT INTO stock(item) VALUES('x'); INSERT INTO nowhere VALUES(1)", "no such table"},
       {"DELETE FROM stock WHERE \"typo\" <> 'x'", "no such column"},
-      {"INSERT INTO stock(item) VALUES(?1)", "has 1 parameters, and 0 values"},
+      {"INSERT INTO stock(item) VALUES(?1)", "1 parameter, but got 0 values"},
       {"WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 1001)"
        " INSERT INTO stock(item) SELECT i FROM n",
        "more than 1000 rows"},
