@@ -23,16 +23,19 @@ std::vector<std::string> split_urls(const std::vector<std::string>& texts,
   return urls;
 }
 
-// Returns the host of a URL, or nothing if the URL is invalid or has another scheme.
-std::optional<std::string> host_of_url(const std::string& url, const std::string& scheme) {
+// Returns the host and port of a URL as HOST:PORT, or nothing if the URL is invalid.
+std::optional<std::string> address_of_url(const std::string& url) {
   const std::unique_ptr<CURLU, decltype(&curl_url_cleanup)> parsed(curl_url(), curl_url_cleanup);
-  char* host = nullptr;
-  if ((!url.starts_with(scheme + "://") && !url.starts_with(scheme + "s://")) ||
-      curl_url_set(parsed.get(), CURLUPART_URL, url.c_str(), 0) != CURLUE_OK ||
-      curl_url_get(parsed.get(), CURLUPART_HOST, &host, 0) != CURLUE_OK)
-    return std::nullopt;
-  const std::unique_ptr<char, decltype(&curl_free)> owner(host, curl_free);
-  return host;
+  if (curl_url_set(parsed.get(), CURLUPART_URL, url.c_str(), 0) != CURLUE_OK) return std::nullopt;
+  std::string address;
+  for (const CURLUPart part : {CURLUPART_HOST, CURLUPART_PORT}) {
+    char* text = nullptr;
+    if (curl_url_get(parsed.get(), part, &text, CURLU_DEFAULT_PORT) != CURLUE_OK)
+      return std::nullopt;
+    const std::unique_ptr<char, decltype(&curl_free)> owner(text, curl_free);
+    address.append(address.empty() ? "" : ":").append(text);
+  }
+  return address;
 }
 
 Errc errc_of(CURLcode code) {
@@ -64,22 +67,23 @@ RemoteServer::RemoteServer(config::Table& table, const std::string& scheme, Dura
       ca_file_(security::find_private_file(table.path("ca_file"))),
       cert_file_(security::find_private_file(table.path("cert_file"))),
       key_file_(security::find_private_file(table.path("key_file"))),
-      timeout_(timeout) {
+      timeout_(timeout),
+      url_is_secret_(table.has("url_file")) {
   static const CURLcode initialised = curl_global_init(CURL_GLOBAL_DEFAULT);
   if (initialised != CURLE_OK) table.mistake("type", "libcurl cannot start");
-  const bool plain = table.boolean("plain", false), in_file = table.has("url_file");
-  const char* const key = in_file ? "url_file" : "url";
-  urls_ =
-      split_urls(in_file ? std::vector{secret_in(table, key)} : table.text_or_texts(key), scheme);
+  const bool plain = table.boolean("plain", false);
+  const char* const key = url_is_secret_ ? "url_file" : "url";
+  urls_ = split_urls(url_is_secret_ ? std::vector{secret_in(table, key)} : table.text_or_texts(key),
+                     scheme);
   if (urls_.empty()) urls_.push_back(table.required_text(key));
   for (const std::string& url : urls_) {
-    const std::optional<std::string> host = host_of_url(url, scheme);
-    if (!host) {
+    const std::optional<std::string> address = address_of_url(url);
+    if (!address || (!url.starts_with(scheme + "://") && !url.starts_with(scheme + "s://"))) {
       table.mistake(key,
                     "should be a URL that begins with " + scheme + "s:// or " + scheme + "://");
       return;
     }
-    if (HostPort::parse(*host).value_or(HostPort()).is_loopback()) continue;
+    if (HostPort::parse(*address).value_or(HostPort()).is_loopback()) continue;
     local_ = false;
     if (!plain && url.starts_with("http://"))
       table.mistake(key, "is not encrypted; use https://, or allow it with plain = true");
@@ -121,10 +125,11 @@ Result<long> RemoteServer::request(const std::stop_token& stop,
   const bool sent_before = bytes_sent > 0 && errc_of(code) == Errc::not_connected;
   curl_easy_reset(curl);  // the options point to data of this request
   if (code == CURLE_OK) return status;
+  const std::string where = url_is_secret_ ? "" : address_of_url(url()).value_or("") + ": ";
   use_next_url();
   // libcurl's detailed messages may quote the URL, which is a secret for many webhooks.
   return {sent_before ? Errc::io : errc_of(code),
-          curl_easy_strerror(code) +
+          where + curl_easy_strerror(code) +
               (status < 400 ? "" : "; the server answered " + std::to_string(status))};
 }
 

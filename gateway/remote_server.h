@@ -16,7 +16,8 @@ std::string secret_in(config::Table& table, const char* key);
 
 // A server that the gateway reaches with libcurl, and how to sign in there. It may have several
 // URLs, such as the nodes of a cluster. One thread at a time may use it; a copy has a connection of
-// its own. Errors contain neither a URL nor a password, because both may be secrets.
+// its own. Errors name the server's host and port, unless the URL comes from url_file. They never
+// contain a path or a password, because both may be secrets.
 class RemoteServer {
  public:
   // Reads the keys url or url_file, username, password_file, token_file, ca_file, cert_file,
@@ -64,6 +65,7 @@ class RemoteServer {
   std::size_t current_ = 0;
   std::string username_, password_, token_, ca_file_, cert_file_, key_file_;
   Duration timeout_;
+  bool url_is_secret_;
   bool local_ = true, needs_tls_ = true;
 };
 

@@ -4,6 +4,7 @@
 
 #include "gateway/controller.h"
 #include "gateway/rules/notifier.h"
+#include "tests/support/temp_dir.h"
 
 namespace dunlin::gateway {
 namespace {
@@ -28,6 +29,21 @@ TEST(Channel, RefusesUnsafeSettingsWithoutQuotingSecrets) {
   EXPECT_THAT(channel_mistakes("type = 'mqtt'\nurl = 'mqtt://example.org'"),
               HasSubstr("encryption"));
   EXPECT_THAT(channel_mistakes("type = 'pigeon'"), HasSubstr("webhook, mail or mqtt"));
+}
+
+TEST(Channel, AFailureNamesTheServerUnlessItsUrlIsASecret) {
+  const test::TempDir folder;
+  const std::string url = "http://127.0.0.1:1/secret";
+  const auto failure = [](const std::string& keys) {
+    auto document = config::Document::parse("[[channel]]\nname = 'ops'\ntype = 'webhook'\n" + keys,
+                                            "g.toml", {})
+                        .value();
+    return read_channels(document.root()).at("ops").channel->deliver({}, {}).error().context;
+  };
+  using testing::HasSubstr, testing::Not;
+  EXPECT_THAT(failure("url = '" + url + "'"),
+              testing::AllOf(HasSubstr("127.0.0.1:1: "), Not(HasSubstr("secret"))));
+  EXPECT_THAT(failure("url_file = '" + folder.write("url", url) + "'"), Not(HasSubstr("127.")));
 }
 
 TEST(Channel, AMessageKeepsItsIdAndHasOneLine) {
