@@ -26,6 +26,7 @@ class Slots {
   virtual Result<void> write(const update::Release::File& file, ByteView content) = 0;
 
   // Makes the next start use the other slot. Every start after that one uses the running slot.
+  // Call record() first, because folders need nothing else.
   virtual Result<void> try_other() = 0;
   // Makes every start use this slot. A power cut leaves either the old or the new choice.
   virtual Result<void> choose(const std::string& slot) = 0;

@@ -73,7 +73,8 @@ struct Context {
   }
   // Returns whether this node accepts entries of `log` from peers. It always does for other nodes'
   // logs. It also accepts its own logs of table changes once it has stopped appending to them, so
-  // that it can recover them after losing its database.
+  // that it can recover them after losing its database. A gateway also accepts its own control logs
+  // of former epochs.
   bool receives(const LogId& log) const;
   // Returns a report (Vector) of which entries we store of the logs that the node `origin` wrote.
   // If `only` is given, the report covers just those logs.

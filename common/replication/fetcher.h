@@ -46,7 +46,8 @@ class Fetcher {
   void on_peer_up(const Moment& now, const NodeId& peer);
   void on_peer_down(const NodeId& peer);
   // Schedules a request for missing entries to `peer` after `delay`, or after the back-off if that
-  // is longer. Set `news` if the peer has new entries, which resets the back-off.
+  // is longer. Set `news` if the peer has new entries, which resets the back-off. Does nothing
+  // while the peer is offline or a request to it runs. Agents add a random delay.
   void schedule(const Moment& now, const NodeId& peer, Duration delay, bool news);
   // Records which entries of a log the peer offers, and schedules a Fetch for those that we lack.
   void on_offer(const Moment& now, const NodeId& peer, const Digest::Log& offered);

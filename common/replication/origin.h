@@ -56,7 +56,7 @@ class Origin {
   // the new logs.
   void begin_epoch(const Moment& now);
   // Prepares to move entries out of a diverged log, and protects that log from deletions until
-  // end_move(). Returns false while earlier changes are not yet durable.
+  // end_move(). Returns false while the log is current, or earlier changes are not yet durable.
   bool begin_move(const LogId& log);
   // Moves the segment's entries after `last` from their diverged log to a current log. An error
   // changes nothing.
@@ -64,7 +64,7 @@ class Origin {
   // Truncates a log after entry `last` without moving any entries to another log.
   void roll_back(const Moment& now, const LogId& log, Seq last, const Hash& hash);
   void end_move() { moving_log_.reset(); }
-  // Closes old logs of this node by recording the last entry of each.
+  // Closes old logs of this node by recording the last entry of each. Starts any pending write.
   void end_logs(const Moment& now, const std::vector<Vector::Item>& logs);
 
   // Once UTC is known, writes an entry that maps time since boot to UTC, if readings need that.

@@ -18,7 +18,8 @@ namespace dunlin::replication {
 bool says_keeper(const std::vector<std::string>& capabilities);
 
 // All nodes that this node has heard from, with their online state, their groups and their
-// subscriptions. This table may evict a peer, so certificates are kept in Members instead.
+// subscriptions. This table may evict a peer, so certificates are kept in Members, and keys in
+// LogTable. A part that runs an exchange with a peer, such as a Fetch, keeps that exchange itself.
 class Peers {
  public:
   Peers(const NodeId& self, std::vector<std::string> cells, const Members& members);

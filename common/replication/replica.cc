@@ -121,8 +121,8 @@ std::optional<Output> Replica::poll() {
   return output;
 }
 
-// Passes results between the replica's components after each input. The order matters: each block
-// below uses the results of the blocks before it.
+// Passes results between the replica's components after each input. The comments below say
+// where the order matters.
 void Replica::after_step(const Moment& now) {
   // Remove revoked nodes first. A revoked gateway's acknowledgements no longer count, and the later
   // steps must see the corrected set of acknowledged entries.

@@ -17,6 +17,8 @@
 
 namespace dunlin::replication {
 
+// The defaults suit no role fully: set `uplink.pushes` only on agents, and `receiver.archives` only
+// on gateways.
 struct ReplicaOptions {
   Role role = Role::agent;
   // The cells (groups of nodes that share MQTT topics) to join. An agent belongs to the first one,
@@ -66,7 +68,7 @@ class Replica {
   Result<void> start(const Moment& now, ReplicaStart start);
 
   // Processes one input. An error concerns only that input, and the replica remains usable. A
-  // refused Append stores nothing.
+  // refused Append stores nothing. A peer's invalid message is not an error, but gives a Notice.
   Result<void> step(const Moment& now, Input input);
   std::optional<Output> poll();
   std::optional<Instant> next_deadline() const { return context_.timers.next(); }
@@ -111,7 +113,7 @@ class Replica {
   // Defined in replica.cc: the handling of inputs and timers.
   Result<void> on_input(const Moment& now, const Input& input);
   void on_deadline(const Moment& now);
-  void after_step(const Moment& now);
+  void after_step(const Moment& now);  // passes results between the parts, in a fixed order
   void set_timers();
   void on_retire(const Moment& now, const Retire& retire);
   void write_last_seen(const Moment& now);

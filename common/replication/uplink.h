@@ -148,7 +148,7 @@ class Uplink {
   // Gateways' reports that we can check only after reading one of our hashes from storage.
   std::map<NodeId, Vector> doubtful_;
   std::map<NodeId, Ack> doubtful_acks_;
-  std::map<LogId, IntervalSet> arrived_;  // entries that a gateway last reported as stored
+  std::map<LogId, IntervalSet> arrived_;  // stored entries, by the latest report of any gateway
   AckLedger ledger_;
   std::deque<Pushed> pushed_;
   std::uint64_t pushed_bytes_ = 0;
