@@ -21,6 +21,8 @@ constexpr std::size_t kIgnoredMax = 64;
 // A gap in the gateway's copy of a log can hide where the log forked. The repair waits this long
 // for the missing entries to reach the gateway.
 constexpr Duration kGapPatience = std::chrono::seconds(5);
+// We abandon a postponed repair if no gateway has reported the diverged log again by this time.
+constexpr Duration kPostponedAtMost = std::chrono::minutes(1);
 
 // Returns the newest entry up to `seq` that is not missing, or 0.
 Seq newest_held(const IntervalSet& missing, Seq seq) {
@@ -37,6 +39,7 @@ void BranchRepair::begin(const Moment& now, const Uplink::Stray& stray) {
   const auto ignored = ignored_.find({stray.gateway, stray.item.log});
   if (ignored != ignored_.end() && now.mono < ignored->second)
     return settle(stray.item, stray.data);
+  postponed_until_.reset();
   job_ = Job{};
   job_->gateway = stray.gateway;
   job_->said = stray.item;
@@ -159,6 +162,7 @@ void BranchRepair::compare(const Moment& now) {
     // gateway next reports its copy of the log.
     job_.reset();
     control_.reset();
+    postponed_until_ = now.mono + kPostponedAtMost;
     return origin_.end_move();
   }
   found(now, job_->at, job_->at == 0 ? chain_start(job_->said.log) : job_->own.at(job_->at));
@@ -330,13 +334,19 @@ void BranchRepair::on_link_down() {
 void BranchRepair::on_deadline(const Moment& now) {
   const std::optional<Instant> due = next_deadline();
   if (!due || now.mono < *due) return;
+  if (!job_) {
+    postponed_until_.reset();
+    uplink_.settle_all();
+    return uplink_.inquire();
+  }
   if (job_->denied) return denied(now);
   if (job_->asked == kAsksMax) return give_up(now, "it does not answer");
   ask(now, job_->proven ? job_->at : job_->said.head);
 }
 
 std::optional<Instant> BranchRepair::next_deadline() const {
-  if (!job_ || job_->request == 0) return std::nullopt;
+  if (!job_) return postponed_until_;
+  if (job_->request == 0) return std::nullopt;
   return job_->asked_at + (job_->denied ? kReordering : kAnswerTimeout);
 }
 

@@ -97,6 +97,8 @@ class BranchRepair {
   Origin& origin_;
   Uplink& uplink_;
   std::optional<Job> job_;
+  std::optional<Instant>
+      postponed_until_;  // when we abandon a repair that waits for a gap to close
   // The suspended repair of the log that holds our stream definitions. It resumes when the logs of
   // readings that use those definitions are repaired.
   std::optional<Job> control_;

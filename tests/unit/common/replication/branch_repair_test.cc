@@ -670,6 +670,30 @@ TEST_F(BranchRepairTest, EntriesThatTheGatewayLacksAreNoDifference) {
   EXPECT_EQ(replica_->stats().entries_moved, 2u);
 }
 
+TEST_F(BranchRepairTest, APostponedRepairEndsIfItsGatewayFallsSilent) {
+  live_first_life(3);
+  for (int i = 0; i < 3; ++i) store_entry();
+  go_back(2, 6);
+  there_[1].missing = set_of(4, 5);
+  store_entry();
+  store_entry();
+  link();
+  say(there_);
+  do serve();
+  while (answer_fetches());
+  Peer other{Role::gateway};
+  greet(other, Role::gateway);
+  const auto pushes = [&] {
+    hear(TopicClass::inbox, other.node(), other.vector({there_[0], item(own(), 3)}));
+    serve();
+    store_entry();
+    return !sent<Segments>().empty();
+  };
+  EXPECT_FALSE(pushes());
+  pass(1min);
+  EXPECT_TRUE(pushes());
+}
+
 // After a reconnect, a gateway must confirm again that the agent's logs are current. A clone of the
 // agent may have extended them while the agent was offline.
 TEST_F(BranchRepairTest, ANewConnectionNeedsANewConfirmation) {
