@@ -107,6 +107,11 @@ Result<void> Replica::on_vector(const Moment& now, const Received& received, con
   if (peers.is_gateway(sender) || stands_in)
     return uplink_.on_vector(now, sender, vector), Result<void>{};
   if (!keeps_others()) return {};
+  // A direct report without logs of its sender is an answer, from a gateway whose Hello we missed.
+  // If we answered it, the two of us could go on for ever.
+  const auto of_sender = [&](const Vector::Item& item) { return item.log.node == sender; };
+  if (received.topic == TopicClass::inbox && std::ranges::none_of(vector.logs, of_sender))
+    return {};
   // An agent has reported its newest entries, so reply with the entries that we store. If it sent
   // the report directly to us instead of broadcasting it, it also wants a signed acknowledgement.
   answer_origin(sender);

@@ -107,6 +107,16 @@ TEST_F(PresenceTest, APeerThatReportsBeforeItsHelloIsAnnouncedOnce) {
   EXPECT_EQ(notices(), (std::vector{Notice::Kind::peer_up}));
 }
 
+TEST_F(PresenceTest, AGatewayDoesNotAnswerAnAnswer) {
+  start_linked();
+  greet(peer_, Role::agent);
+  outputs_.clear();
+  hear(TopicClass::inbox, peer_.node(), peer_.vector({}));
+  EXPECT_TRUE(sent<Vector>().empty());
+  hear(TopicClass::gossip, peer_.node(), peer_.vector({}));
+  EXPECT_EQ(sent<Vector>().size(), 1u);
+}
+
 TEST_F(PresenceTest, AnswersItsOwnWillWithAHello) {
   start_linked();
   hear(TopicClass::gate, replica_->self(), replica_->will());
