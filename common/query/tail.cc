@@ -54,14 +54,20 @@ void Tail::select(std::set<NodeId> nodes) {
   std::erase_if(unselected_, [&](const auto& each) {
     if (!selected_->contains(each.first.node)) return false;
     catalog_.reset();
+    waited_.erase(each.first);
     changed_.push_back(each.second);
     return true;
   });
 }
 
-Result<void> Tail::skip_stored(const std::set<NodeId>& nodes) {
-  if (nodes.empty()) return {};
-  return skip_logs([&](const LogId& log) { return nodes.contains(log.node); });
+Result<void> Tail::skip_waiting() {
+  if (!waited_.empty()) {
+    DUNLIN_TRY(skip_logs([this](const LogId& log) { return waited_.contains(log); }));
+    catalog_.reset();  // it may lack a skipped log, which find_changes() no longer takes for new
+  }
+  for (const LogId& log : std::exchange(waited_, {})) unselected_.erase(log);
+  for (const auto& [id, log] : unselected_) waited_.insert(id);
+  return {};
 }
 
 Result<void> Tail::skip_logs(const std::function<bool(const LogId&)>& skips) {

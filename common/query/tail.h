@@ -24,8 +24,9 @@ class Tail {
   // Reads only the logs of these nodes from now on. The readings of any other node stay unread
   // until a later call names that node.
   void select(std::set<NodeId> nodes);
-  // Skips all readings of these nodes that are stored now.
-  Result<void> skip_stored(const std::set<NodeId>& nodes);
+  // Skips the stored readings of each log that select() has kept waiting since before the previous
+  // call. Call it at intervals, to limit how long readings wait.
+  Result<void> skip_waiting();
 
   // Returns the new readings of at most one segment, and never waits.
   Result<std::vector<Reading>> next();
@@ -53,6 +54,7 @@ class Tail {
   std::deque<storage::FeedLog> changed_;
   std::map<LogId, storage::FeedLog> undefined_;   // logs that wait for a stream's definition
   std::map<LogId, storage::FeedLog> unselected_;  // changed logs of nodes that are not selected
+  std::set<LogId> waited_;  // the logs of `unselected_` that skip_waiting() has seen before
 };
 
 }  // namespace dunlin::query

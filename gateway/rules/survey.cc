@@ -11,6 +11,8 @@ namespace {
 
 constexpr Duration kReadAtMost = std::chrono::seconds(2);
 constexpr Duration kStreamsEvery = std::chrono::minutes(1);
+// Readings of a device without a judge stay unread for one or two of these periods.
+constexpr Duration kSkipEvery = std::chrono::seconds(30);
 
 std::vector<std::string> channels_in(const std::string& tell) {
   std::vector<std::string> names;
@@ -46,7 +48,7 @@ std::optional<Case> case_of(const SurveyedRule& surveyed, const manage::Device& 
 
 }  // namespace
 
-std::set<NodeId> Survey::list_cases(const FleetView& view, const Moment& now) {
+void Survey::list_cases(const FleetView& view, const Moment& now) {
   rules_.clear();
   replacements_ = view.replacements;
   for (const manage::Plan::ScopedRule& each : view.plan.rules) {
@@ -54,8 +56,6 @@ std::set<NodeId> Survey::list_cases(const FleetView& view, const Moment& now) {
                                                 channels_in(each.tell)});
   }
   std::erase_if(judges_, [&](const auto& each) { return !view.devices.contains(each.first); });
-  const std::map<NodeId, bool> heard_before = std::exchange(heard_, {});
-  std::set<NodeId> newly_ruled;
   for (const auto& [node, device] : view.devices) {
     std::set<std::string> conditions;
     for (auto& [name, rule] : rules_) {
@@ -65,18 +65,12 @@ std::set<NodeId> Survey::list_cases(const FleetView& view, const Moment& now) {
       if (found->judge == "gateway") conditions.insert(rule.rule.rule.condition);
       rule.cases.emplace(node, *std::move(found));
     }
-    const bool heard = heard_[node] = !device.version.empty();
-    const auto before = heard_before.find(node);
-    const bool arrived = before == heard_before.end() || (heard && !before->second);
-    if (!conditions.empty() && !judges_.contains(node) && !arrived) newly_ruled.insert(node);
     if (conditions.empty()) judges_.erase(node);
     if (!conditions.empty()) judges_[node].follow(conditions, now);
   }
-  return newly_ruled;
 }
 
-Result<void> Survey::follow_judged(const std::set<NodeId>& newly_ruled) {
-  if (rules_.empty()) return readings_.reset(), Result<void>();
+Result<void> Survey::follow_judged(Instant now) {
   if (readings_ == nullptr) {
     DUNLIN_ASSIGN(readings_, query::Tail::open_by_author(database_.path()));
     connects_ = 0;  // we may have missed readings, as if we had lost the broker
@@ -85,7 +79,9 @@ Result<void> Survey::follow_judged(const std::set<NodeId>& newly_ruled) {
   std::set<NodeId> judged;
   for (const auto& [node, judge] : judges_) judged.insert(node);
   readings_->select(std::move(judged));
-  return readings_->skip_stored(newly_ruled);
+  if (now < skip_at_) return {};
+  skip_at_ = now + kSkipEvery;
+  return readings_->skip_waiting();
 }
 
 std::string Survey::name_of(const replication::NodeStatus& board) const {
@@ -94,12 +90,10 @@ std::string Survey::name_of(const replication::NodeStatus& board) const {
 
 Result<void> Survey::update(bool fresh) {
   const Moment now = runtime::Node::now();
-  if (fresh || judges_.empty()) streams_at_ = {};
-  std::set<NodeId> newly_ruled;
-  DUNLIN_TRY(
-      controller_.look([&](const FleetView& view) { newly_ruled = list_cases(view, now); }, fresh));
-  DUNLIN_TRY(follow_judged(newly_ruled));
-  if (judges_.empty()) {
+  if (fresh) streams_at_ = {};
+  DUNLIN_TRY(controller_.look([&](const FleetView& view) { list_cases(view, now); }, fresh));
+  if (rules_.empty()) {
+    readings_.reset();
     nodes_ = database_.node().report();
     return {};
   }
@@ -116,7 +110,9 @@ Result<void> Survey::update(bool fresh) {
 }
 
 Result<void> Survey::judge(const Moment& now) {
-  if (now.mono >= streams_at_) DUNLIN_TRY(read_streams());
+  DUNLIN_TRY(follow_judged(now.mono));
+  if (judges_.empty()) streams_at_ = {};
+  if (!judges_.empty() && now.mono >= streams_at_) DUNLIN_TRY(read_streams());
   // The report shows any gap before the readings so far. The second read then gets the backlog that
   // has closed a gap in the meantime.
   DUNLIN_TRY(read_readings());

@@ -37,11 +37,9 @@ class Survey {
   std::string name_of(const replication::NodeStatus& board) const;
 
  private:
-  // Lists the cases and gives each device the judge that it needs. Returns the devices that get a
-  // judge only because the rules have changed; their stored readings are older than the rule.
-  std::set<NodeId> list_cases(const FleetView& view, const Moment& now);
+  void list_cases(const FleetView& view, const Moment& now);
   // Makes `readings_` follow the devices that have a judge.
-  Result<void> follow_judged(const std::set<NodeId>& newly_ruled);
+  Result<void> follow_judged(Instant now);
   // Returns whether it has read all stored readings.
   Result<bool> read_readings();
   Result<void> read_streams();
@@ -54,10 +52,10 @@ class Survey {
   query::Replacements replacements_;
   std::map<NodeId, Judge> judges_;
   std::map<NodeId, Duration> skews_;
-  std::map<NodeId, bool> heard_;  // for each device of the last update: whether we heard it
   // Null while the fleet has no rule. A device's first readings may arrive before its judge exists.
   std::shared_ptr<query::Tail> readings_;
   Instant streams_at_{};  // when to ask again which devices have which streams
+  Instant skip_at_{};     // when to skip the readings that wait for a judge in vain
   std::uint64_t connects_ = 0;
   RateLimit warnings_;
 };

@@ -235,6 +235,7 @@ TEST(Rules, AGatewayJudgesTheFirstReadingsOfANewDevice) {
 
   // The only reading of the device reaches the gateway together with its first Hello.
   Member& agent = fleet.add_agent("old", {.more = "[manage]\nenabled = false\n"});
+  ASSERT_TRUE(eventually([&] { return desk.gateway.events("broker_connected").size() == 1; }));
   fleet.broker().stop();
   DUNLIN_ASSERT_OK(agent.start());
   ASSERT_EQ(agent.dunlin({"append", "freezer", "temperature=3"}).code, 0);
@@ -244,21 +245,6 @@ TEST(Rules, AGatewayJudgesTheFirstReadingsOfANewDevice) {
   DUNLIN_ASSERT_OK(agent.start());
   ASSERT_TRUE(test::after_replication([&] { return desk.gateway.readings() == 1; }));
   EXPECT_TRUE(desk.sees({"rule", "list"}, "firing,1,old,"));
-}
-
-TEST(Rules, ANewRuleIgnoresReadingsThatTheGatewayHadBefore) {
-  DUNLIN_FLEET(fleet);
-  const Desk desk(fleet);
-  Member& agent = fleet.add_agent("old", {.more = "[manage]\nenabled = false\n"});
-  DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_TRUE(desk.does({"rule", "add", "other", "air.t > 5", "--cell", "elsewhere"}));
-  ASSERT_TRUE(desk.sees({"rule", "list"}, "waiting"));
-  ASSERT_TRUE(agent.say(freezer_line(3)));
-  ASSERT_TRUE(test::after_replication([&] { return desk.gateway.readings() == 1; }));
-  ASSERT_TRUE(desk.sees({"rule", "list"}, "waiting"));
-  ASSERT_TRUE(desk.does({"rule", "add", "warm", "freezer.temperature > -15"}));
-  EXPECT_THAT(desk.gateway.dunlin({"rule", "list", "-o", "csv"}).text,
-              testing::ContainsRegex("warm,[^\n]*,waiting,"));
 }
 
 TEST(Rules, AClockThatIsAheadCutsNoDurationShort) {

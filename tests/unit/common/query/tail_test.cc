@@ -41,16 +41,34 @@ TEST_F(TailTest, ReturnsLateReadingsOnceAndSkipsStoredOnes) {
 TEST_F(TailTest, KeepsTheReadingsOfANodeUntilItIsSelectedOrSkipped) {
   const std::set<NodeId> node{origin_.log().node};
   const auto tail = query::Tail::open(path_, "").value();
-  tail->select({});
-  add(1, 1);
-  origin_.flush();
-  EXPECT_EQ(news(*tail), "");
-  tail->select(node);
-  EXPECT_EQ(news(*tail), "air=1 ");
+  const auto read_after_skips = [&](int skips) {
+    tail->select({});
+    add(1, skips);
+    origin_.flush();
+    EXPECT_EQ(news(*tail), "");
+    for (int i = 0; i < skips; ++i) EXPECT_TRUE(tail->skip_waiting().ok());
+    tail->select(node);
+    return news(*tail);
+  };
+  EXPECT_EQ(read_after_skips(0), "air=0 ");
+  EXPECT_EQ(read_after_skips(1), "air=1 ");
+  EXPECT_EQ(read_after_skips(2), "");
+  EXPECT_EQ(read_after_skips(1), "air=1 ");
+}
 
+TEST_F(TailTest, ReadsALogThatBeganWhileItsNodeWasNotSelected) {
+  Origin other{*store_, 8};
+  other.define(1, 1, {"soil", {{"t", FieldType::int64}}});
+  const auto tail = query::Tail::open(path_, "").value();
+  tail->select({other.log().node});
+  other.append({integers(1, {{kStart, {1}}})});
+  other.flush();
+  EXPECT_EQ(news(*tail), "soil=1 ");
   add(1, 2);
   origin_.flush();
-  ASSERT_TRUE(tail->skip_stored(node).ok());
+  EXPECT_EQ(news(*tail), "");
+  ASSERT_TRUE(tail->skip_waiting().ok() && tail->skip_waiting().ok());
+  tail->select({origin_.log().node});
   add(1, 3);
   origin_.flush();
   EXPECT_EQ(news(*tail), "air=3 ");
