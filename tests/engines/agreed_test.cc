@@ -309,7 +309,7 @@ TEST_F(Agreed, ASlowStatementIsRefusedAndHasNoUnknownOutcome) {
 }
 
 // Runs each block of commands in the guide, and expects the text that follows the block.
-TEST_F(Agreed, TheGuideIsTrue) {
+TEST_F(Agreed, CommandsOfTheGuidePrintTheDocumentedOutput) {
   start(1);
   if (IsSkipped() || HasFatalFailure()) return;
   const auto words = [](const std::string& text) {

@@ -295,7 +295,7 @@ TEST_F(PostgresSink, KeepsReadingsBeyondTheirAgeUntilTheEngineHasThemAndThenAsks
   EXPECT_EQ(gateway_->get_json(series)["rows"], before["rows"]);
 }
 
-TEST_F(PostgresSink, ReportsWhatTheDiskBoundTookAndDeliversTheRest) {
+TEST_F(PostgresSink, ReportsEntriesLostToTheDiskBoundAndDeliversTheRest) {
   gateway_->configure([](auto& options) { options.track_keys = "max_bytes = \"256KiB\"\n"; });
   server_.kill(0);
   DUNLIN_ASSERT_OK(fleet_->start());

@@ -115,7 +115,7 @@ TEST_F(Faults, ReflashedDeviceOpensANewEpoch) {
 }
 
 // The device also reaches no NTP server. It learns the time from the gateway.
-TEST_F(Faults, WithoutAClockReadingsGetTheirTimes) {
+TEST_F(Faults, ADeviceWithoutAClockGetsTheTimeFromTheGateway) {
   DUNLIN_ASSERT_OK(machine_->start({"--no-clock"}));
   ASSERT_TRUE(goes_on(100));
   const std::string of_device = " FROM samples WHERE node = '" + device().value("node", "") + "'";

@@ -117,7 +117,7 @@ TEST_F(Supervisor, KillsAndRestartsAHangingProgram) {
 }
 
 // An agent that outlived its supervisor would keep the next agent from opening the log.
-TEST_F(Supervisor, TheProgramDoesNotOutliveIt) {
+TEST_F(Supervisor, TheProgramDoesNotOutliveTheSupervisor) {
   supervise({"/bin/sh", "-c", "echo alive; exec sleep 99"});
   ASSERT_TRUE(eventually([&] { return said("alive") == 1; })) << log();
   const pid_t program = child();

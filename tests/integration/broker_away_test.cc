@@ -21,7 +21,7 @@ std::string model(std::int64_t readings) {
          std::to_string(readings) + "\n";
 }
 
-TEST(BrokerAway, LongerThanAnyBufferThenNewestFirst) {
+TEST(BrokerAway, ABacklogLargerThanAnyBufferArrivesNewestFirst) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway();
   Member& agent = fleet.add_agent("a", {.more = model(kReadings)});

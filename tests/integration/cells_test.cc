@@ -91,7 +91,7 @@ std::string lag(const Member& gateway, const std::string& cell) {
   return "unknown";
 }
 
-TEST(Cells, OneGatewayServesSeveral) {
+TEST(Cells, OneGatewayServesSeveralCells) {
   DUNLIN_OPEN_FLEET(fleet);
   Member& gateway = fleet.add_gateway({.node_keys = kBothCells});
   Member& a = fleet.add_agent("a", {.node_keys = kNorth});
@@ -181,7 +181,7 @@ TEST(Cells, GatewayReportsLagPerCell) {
 
 // The agent has moved to another cell (group of nodes), but the broker still retains its
 // announcement (Hello) in the old one. The gateway must reply in the new cell.
-TEST(Cells, AnAgentMovesFromOneToAnother) {
+TEST(Cells, AnAgentMovesToAnotherCell) {
   DUNLIN_OPEN_FLEET(fleet);
   Member& gateway = fleet.add_gateway({.node_keys = kBothCells});
   Member& before = fleet.add_agent("before", {.node_keys = kSouth});

@@ -71,7 +71,7 @@ class ConvergeTest : public testing::Test {
   }
 };
 
-TEST_F(ConvergeTest, EveryReadingArrivesOnceAsItWas) {
+TEST_F(ConvergeTest, EveryReadingArrivesOnceAndUnchanged) {
   DUNLIN_OPEN_FLEET(fleet, Mosquitto::Options{.username = "fleet", .password = "s3cret"});
   Member& gateway = fleet.add_gateway(with_password(fleet));
   Member& a = fleet.add_agent("a", with_password(fleet));

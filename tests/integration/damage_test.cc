@@ -230,7 +230,7 @@ TEST_P(DamageTest, UnrecoverableEntriesShowAsGaps) {
 }
 
 // A gateway fetches lost entries from its agents again.
-TEST_P(DamageTest, GatewayFetchesAgain) {
+TEST_P(DamageTest, GatewayFetchesLostEntriesAgain) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway();
   Member& a = fleet.add_agent("a", {.track_keys = kSmallEntries});

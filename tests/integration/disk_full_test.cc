@@ -48,7 +48,7 @@ json samples_log(const Member& gateway, const std::string& node) {
 
 class GatewayDiskFullTest : public testing::TestWithParam<const char*> {};
 
-TEST_P(GatewayDiskFullTest, RefusesAndGoesOnWhenThereIsRoom) {
+TEST_P(GatewayDiskFullTest, RefusesEntriesAndGoesOnWhenThereIsRoom) {
   DUNLIN_FLEET(fleet);
   const std::string mount = fleet.folder().file("small");
   DUNLIN_SMALL_DISK(disk, mount, 12 << 20);

@@ -60,7 +60,7 @@ class Drivers : public ::testing::Test {
   test::ModbusSlaves slaves_{{1}};
 };
 
-TEST_F(Drivers, OneHangsOneFailsAndTheOthersGoOn) {
+TEST_F(Drivers, AHangingAndAFailingInputDoNotStopTheOthers) {
   DUNLIN_FLEET(fleet);
   fleet.add_gateway();
   Member& a = fleet.add_agent(

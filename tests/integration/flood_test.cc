@@ -25,7 +25,7 @@ std::string numbers(std::int64_t first, std::int64_t last) {
   return lines;
 }
 
-TEST(Flood, IsMutedAndOthersAreHeard) {
+TEST(Flood, TheGatewayMutesTheSenderAndHearsOtherNodes) {
   DUNLIN_FLEET(fleet);
   Member& gateway = fleet.add_gateway();
   Member& honest = fleet.add_agent("honest");

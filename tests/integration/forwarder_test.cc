@@ -24,7 +24,7 @@ void expect_live(const ThreeGateways& three, const std::string& when) {
   std::printf("%s: seen beyond the cell after %.3f s\n", when.c_str(), took.count());
 }
 
-TEST(Forwarder, AnotherTakesOverWhenItIsKilled) {
+TEST(Forwarder, AnotherGatewayReplacesAKilledForwarder) {
   DUNLIN_FLEET(fleet);
   ThreeGateways three(fleet);
   ASSERT_TRUE(three.begin(200));
@@ -38,7 +38,7 @@ TEST(Forwarder, AnotherTakesOverWhenItIsKilled) {
 }
 
 // The connection stays open, so the broker does not publish the gateway's MQTT last will.
-TEST(Forwarder, AnotherTakesOverWhenItHangs) {
+TEST(Forwarder, AnotherGatewayReplacesAHangingForwarder) {
   DUNLIN_FLEET(fleet);
   ThreeGateways three(fleet);
   ASSERT_TRUE(three.begin(200));

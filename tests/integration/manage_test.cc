@@ -91,7 +91,7 @@ TEST(Settings, WaitForADeviceThatIsOffAndSurviveItsRestart) {
   EXPECT_TRUE(eventually([&] { return host_readings(pump, "pump") > before + 10; })) << pump.log();
 }
 
-TEST(Settings, ThatAreWrongAreRefusedWithTheReason) {
+TEST(Settings, AWrongSettingIsRefusedWithTheReason) {
   DUNLIN_OPEN_FLEET(fleet);
   const Desk desk(fleet);
   fleet.add_agent("pump", {.more = kSlowHost});
@@ -138,7 +138,7 @@ TEST(Settings, LoseNoReadingWhileTheDatabaseReopens) {
   EXPECT_TRUE(eventually([&] { return stored() == said; })) << stored() << " of " << said;
 }
 
-TEST(Settings, ThatCutTheDeviceOffRevertByThemselves) {
+TEST(Settings, ADeviceRevertsASettingThatCutsItOff) {
   DUNLIN_FLEET(fleet);
   const Desk desk(fleet);
   Member& pump = fleet.add_agent("pump", {.more = "[manage]\nrevert_after = '8s'\n"});
@@ -225,7 +225,7 @@ TEST(Settings, CrossCellsAndComeFromTheOperatorsAgent) {
       << south.log();
 }
 
-TEST(Commands, RunOnManyDevicesAndTheLogTellsWhoAskedAndWhatCameOfIt) {
+TEST(Commands, RunOnManyDevicesAndLogTheRequesterAndTheResult) {
   DUNLIN_FLEET(fleet);
   const Desk desk(fleet);
   const std::string marks = fleet.folder().file("marks");

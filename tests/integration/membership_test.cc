@@ -377,7 +377,7 @@ TEST_F(Membership, GatewaysAnswerReadersOverHttps) {
 
 // An unencrypted connection to a remote broker requires an explicit setting and logs a warning. The
 // test uses 0.0.0.0, which reaches this machine although Dunlin treats it as remote.
-TEST(ExposedBroker, IsRefusedOrWarnedOf) {
+TEST(ExposedBroker, NeedsAnExplicitSettingAndCausesAWarning) {
   DUNLIN_START_MOSQUITTO(broker);
   const test::TempDir folder;
   Member::Options options{.name = "agent", .broker_url = broker->url("0.0.0.0")};

@@ -339,7 +339,7 @@ TEST_P(MqttTransport, EveryMessageNeedsTheRightToItsTopic) {
   EXPECT_EQ(heard("2"), "second=1 second=2 second=3 end=2 ");
 }
 
-TEST(MqttTransportLimits, RefusesAboveTheBytesInFlightAndNeverWaits) {
+TEST(MqttTransportLimits, RefusesMessagesAboveTheInFlightLimitWithoutWaiting) {
   DUNLIN_START_MOSQUITTO(broker);
   TransportOptions options = options_for(*broker, "a");
   options.in_flight_bytes_max = 50'000;

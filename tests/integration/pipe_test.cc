@@ -122,7 +122,7 @@ TEST_F(PipeTest, BacklogIsAppendedBeforeConnecting) {
             source_lines_.values("appended_all", "clock_us").at(0));
 }
 
-TEST_F(PipeTest, TrickleTellsALatencyForEveryReading) {
+TEST_F(PipeTest, TrickleModeReportsALatencyForEveryReading) {
   DUNLIN_START_MOSQUITTO(broker);
   PipeSourceOptions source;
   source.mode = Mode::trickle;

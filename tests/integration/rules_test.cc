@@ -52,7 +52,7 @@ bool has_reported(const Member& agent, const std::string& state, int times = 1) 
   });
 }
 
-TEST(Rules, TellByWebhookMailAndMqttAndASlowChannelDelaysNoOther) {
+TEST(Rules, NotifyByWebhookMailAndMqttDespiteASlowChannel) {
   DUNLIN_FLEET(fleet);
   DUNLIN_START_MOSQUITTO(other_broker);
   const Webhook webhook;
@@ -96,7 +96,7 @@ TEST(Rules, TellByWebhookMailAndMqttAndASlowChannelDelaysNoOther) {
   EXPECT_THAT(desk.gateway.log(), testing::Not(testing::ContainsRegex("secret-path|open-sesame")));
 }
 
-TEST(Rules, TwoGatewaysTellOnceAndOneTakesOver) {
+TEST(Rules, TwoGatewaysNotifyOnceAndOneTakesOver) {
   DUNLIN_FLEET(fleet);
   Webhook webhook;
   const Desk desk(fleet);

@@ -42,7 +42,7 @@ TEST(Cells, GatewaysGetCellsInTurn) {
   EXPECT_FALSE(cluster.serves(2, 3));
 }
 
-TEST(Cells, EachConvergesAtItsGateways) {
+TEST(Cells, EachCellConvergesAtItsGateways) {
   for (const std::size_t gateways_per_cell : {0U, 1U, 2U}) {
     Cluster cluster(fleet(3, gateways_per_cell));
     cluster.append_randomly(milliseconds(500), 5, seconds(30));

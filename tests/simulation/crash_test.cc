@@ -13,7 +13,7 @@ using std::chrono::minutes;
 using std::chrono::seconds;
 using testing::IsEmpty;
 
-TEST(Crash, AgentsAndGatewayAtAnyMoment) {
+TEST(Crash, FleetConvergesAfterNodesCrashAtRandomMoments) {
   for_seeds(8, [](std::uint64_t seed) {
     Cluster cluster(random_options(seed));
     cluster.append_randomly(milliseconds(200), 20, seconds(40));
@@ -24,7 +24,7 @@ TEST(Crash, AgentsAndGatewayAtAnyMoment) {
   });
 }
 
-TEST(Crash, EverythingAtOnce) {
+TEST(Crash, FleetConvergesAfterCrashesWithBusAndDiskFaults) {
   for_seeds(10, [](std::uint64_t seed) {
     ClusterOptions options = random_options(seed);
     add_bus_faults(options);
@@ -39,7 +39,7 @@ TEST(Crash, EverythingAtOnce) {
   });
 }
 
-TEST(Crash, GatewayRightAfterItAcknowledged) {
+TEST(Crash, FleetConvergesAfterTheGatewayCrashesRightAfterAnAck) {
   for_seeds(4, [](std::uint64_t seed) {
     ClusterOptions options = random_options(seed);
     options.crash_after_ack = 0.1;
@@ -51,7 +51,7 @@ TEST(Crash, GatewayRightAfterItAcknowledged) {
   });
 }
 
-TEST(Crash, DisksThatFail) {
+TEST(Crash, FleetConvergesAfterDiskFaults) {
   for_seeds(5, [](std::uint64_t seed) {
     ClusterOptions options = random_options(seed);
     add_disk_faults(options);
@@ -82,7 +82,7 @@ TEST(Crash, ReflashedAgentsOpenNewEpochs) {
 }
 
 // The gateway loses its database. Agents send again everything that they still have.
-TEST(Crash, GatewayThatLostItsDatabase) {
+TEST(Crash, AgentsRefillAGatewayThatLostItsDatabase) {
   for_seeds(3,
             [](std::uint64_t seed) {
               Cluster cluster(random_options(seed));
@@ -98,7 +98,7 @@ TEST(Crash, GatewayThatLostItsDatabase) {
 }
 
 // Some brokers lose retained messages. Nodes must then discover agents from their regular traffic.
-TEST(Crash, GatewayThatMissesEveryHello) {
+TEST(Crash, GatewayFindsAgentsWithoutTheirRetainedHellos) {
   for_seeds(3, [](std::uint64_t seed) {
     Cluster cluster(random_options(seed));
     cluster.append_randomly(milliseconds(200), 20, seconds(40));

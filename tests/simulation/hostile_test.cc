@@ -106,7 +106,7 @@ class Intruder {
   std::vector<Bytes> heard_;
 };
 
-TEST(Hostile, NoiseAndMutatedMessages) {
+TEST(Hostile, NodesRefuseNoiseAndMutatedMessages) {
   for_seeds(6, [](std::uint64_t seed) {
     Cluster cluster(random_options(seed));
     Intruder intruder(cluster, seed);
@@ -121,7 +121,7 @@ TEST(Hostile, NoiseAndMutatedMessages) {
 
 // A node refuses a greeting (Hello) sent in another node's name, because the sender lacks that
 // node's key.
-TEST(Hostile, HelloOfAnotherNode) {
+TEST(Hostile, AHelloInAnotherNodesNameIsRefused) {
   Cluster cluster(ClusterOptions{});
   cluster.run_for(seconds(2));
   const auto stranger = fixed_key(99);
@@ -148,7 +148,7 @@ TEST(Hostile, HelloOfAnotherNode) {
 
 // Sends segments in an agent's name with a wrong signature, before and after the gateway knows its
 // key.
-TEST(Hostile, SegmentsSignedByAnotherKey) {
+TEST(Hostile, SegmentsSignedByAnotherKeyAreRefused) {
   for (const bool before_the_key_is_known : {true, false}) {
     ClusterOptions options;
     Cluster cluster(options);
@@ -183,7 +183,7 @@ TEST(Hostile, SegmentsSignedByAnotherKey) {
 
 // A clone uses a node's key to sign different entries with the same sequence numbers. The gateway
 // records and reports the fork, and the other nodes are hardly affected.
-TEST(Hostile, ForkMadeWithTheNodesOwnKey) {
+TEST(Hostile, GatewayReportsAForkMadeWithTheNodesOwnKey) {
   for_seeds(4, [](std::uint64_t seed) {
     Cluster cluster(random_options(seed));
     cluster.append_randomly(milliseconds(200), 20, seconds(40));

@@ -15,7 +15,7 @@ using std::chrono::seconds;
 using testing::IsEmpty;
 
 // On a lossless network, agents push every entry and the gateway never needs to fetch one.
-TEST(Replication, PerfectBus) {
+TEST(Replication, NeedsNoFetchOnALosslessBus) {
   for_seeds(4, [](std::uint64_t seed) {
     ClusterOptions options = random_options(seed);
     options.uplink.window_bytes = 20 * 1024;
@@ -33,7 +33,7 @@ TEST(Replication, PerfectBus) {
   });
 }
 
-TEST(Replication, LossDuplicationReordering) {
+TEST(Replication, ConvergesAfterLossDuplicationAndReordering) {
   for_seeds(10, [](std::uint64_t seed) {
     ClusterOptions options = random_options(seed);
     add_bus_faults(options);
@@ -64,7 +64,7 @@ TEST(Replication, ConvergesOnALossyBus) {
       {23, 27});
 }
 
-TEST(Replication, BacklogAfterAnOutage) {
+TEST(Replication, DeliversTheBacklogAfterAnOutage) {
   for_seeds(5, [](std::uint64_t seed) {
     ClusterOptions options = random_options(seed);
     options.origin.tracks.front().flush_readings = 400;
@@ -78,7 +78,7 @@ TEST(Replication, BacklogAfterAnOutage) {
 }
 
 // An entry must stay within its size limit even if it has many streams with few readings each.
-TEST(Replication, ManyStreamsInOneEntry) {
+TEST(Replication, AnEntryWithManyStreamsStaysWithinItsSizeLimit) {
   ClusterOptions options;
   options.agents = 1;
   options.origin.tracks.front().flush_bytes = 48 * 1024;
@@ -111,7 +111,7 @@ TEST(Replication, ManyStreamsInOneEntry) {
 }
 
 // Runs must be deterministic across machines, so that failures can be reproduced.
-TEST(Replication, SameSeedSameTranscript) {
+TEST(Replication, TheSameSeedGivesTheSameTranscript) {
   for_seeds(2, [](std::uint64_t seed) {
     const auto transcript = [&](std::uint64_t of) {
       ClusterOptions options = random_options(of);

@@ -15,7 +15,7 @@ namespace {
 
 class Scenarios : public testing::TestWithParam<Scenario> {};
 
-TEST_P(Scenarios, Written) {
+TEST_P(Scenarios, PassAllChecks) {
   for_seeds(1, [](std::uint64_t seed) {
     EXPECT_THAT(GetParam().run({.seed = seed}).problems, testing::IsEmpty())
         << "dunlin-sim scenario " << GetParam().name << " --seed " << seed;

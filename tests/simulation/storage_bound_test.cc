@@ -48,7 +48,7 @@ std::uint64_t lost_entries(Cluster& cluster) {
   return lost;
 }
 
-TEST(StorageBound, DropsTheOldestAndSaysSo) {
+TEST(StorageBound, DropsTheOldestEntriesAndReportsTheLoss) {
   for_seeds(4, [](std::uint64_t seed) {
     Cluster cluster(bounded_options(seed, Overflow::drop_oldest));
     cluster.append_randomly(milliseconds(500), 150, minutes(3));
@@ -75,11 +75,11 @@ void drop_among_faults(std::uint64_t seed, Overflow overflow) {
   EXPECT_THAT(settle(cluster, {.losses = true, .settles_within = minutes(1)}), IsEmpty());
 }
 
-TEST(StorageBound, DropsTheOldestAmongFaults) {
+TEST(StorageBound, DropsTheOldestEntriesDespiteFaults) {
   for_seeds(5, [](std::uint64_t seed) { drop_among_faults(seed, Overflow::drop_oldest); });
 }
 
-TEST(StorageBound, DropsAlternateAmongFaults) {
+TEST(StorageBound, DropsAlternateEntriesDespiteFaults) {
   for_seeds(4, [](std::uint64_t seed) { drop_among_faults(seed, Overflow::drop_alternate); });
 }
 
@@ -114,7 +114,7 @@ TEST(StorageBound, ThinsTheOlderHalf) {
   });
 }
 
-TEST(StorageBound, RefusesNewUntilThereIsRoom) {
+TEST(StorageBound, RefusesNewReadingsUntilThereIsRoom) {
   for_seeds(4, [](std::uint64_t seed) {
     Cluster cluster(bounded_options(seed, Overflow::refuse_new));
     cluster.run_for(seconds(3));
@@ -193,7 +193,7 @@ TEST(StorageBound, DeclaresFragmentedLosses) {
 }
 
 // Retention must not delete entries that no gateway has acknowledged, however old they are.
-TEST(StorageBound, RetiresOnlyWhatIsAcknowledged) {
+TEST(StorageBound, RetiresOnlyAcknowledgedEntries) {
   for_seeds(4, [](std::uint64_t seed) {
     ClusterOptions options = random_options(seed);
     add_bus_faults(options);
@@ -221,7 +221,7 @@ TEST(StorageBound, RetiresOnlyWhatIsAcknowledged) {
 }
 
 // Entries that the gateway's own retention deleted are neither missing nor fetched again.
-TEST(StorageBound, GatewayRetires) {
+TEST(StorageBound, GatewayDoesNotFetchRetiredEntriesAgain) {
   for_seeds(2, [](std::uint64_t seed) {
     Cluster cluster(random_options(seed));
     cluster.append_randomly(milliseconds(200), 20, seconds(30));

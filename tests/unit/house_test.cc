@@ -216,7 +216,7 @@ TEST(House, TheCoreIsDeterministic) {
   }
 }
 
-TEST(House, TheBansSeeWhatTheyBan) {
+TEST(House, EachBanDetectsItsExample) {
   const std::pair<const char*, const char*> banned[] = {
       {"auto now = std::chrono::steady_clock::now();", "reads a clock"},
       {"const auto t = time(nullptr);", "reads a clock"},

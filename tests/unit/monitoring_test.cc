@@ -56,7 +56,7 @@ TEST(Monitoring, DocumentsAndCodeNameTheSameMetrics) {
   EXPECT_EQ(documented(), in_code());
 }
 
-TEST(Monitoring, RulesUseMetricsThatThereAre) {
+TEST(Monitoring, RulesUseOnlyExistingMetrics) {
   const std::string rules = content("docker/prometheus/rules", ".yml");
   const Names known = in_code();
   const Names used = matches(rules, "\\b((?:dunlin|process)_[a-z_]+)");
@@ -67,7 +67,7 @@ TEST(Monitoring, RulesUseMetricsThatThereAre) {
     EXPECT_TRUE(recorded.contains(name)) << name;
 }
 
-TEST(Monitoring, DashboardsShowMetricsThatThereAre) {
+TEST(Monitoring, DashboardsShowOnlyExistingMetrics) {
   const Names known = in_code();
   const auto expect_known = [&](const cli::Series& series) {
     EXPECT_TRUE(series.metric == "up" || known.contains(series.metric)) << series.metric;

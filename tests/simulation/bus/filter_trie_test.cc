@@ -7,7 +7,7 @@
 namespace dunlin::simulation {
 namespace {
 
-TEST(FilterTrie, FindsWhatEachFilterMatches) {
+TEST(FilterTrie, FindsTheReadersOfAllMatchingFilters) {
   const std::vector<std::string> filters = {"a",   "a/b", "a/+", "+/b", "a/#",  "#",
                                             "+/+", "a//", "+",   "/a",  "$s/+", "a/+/c"};
   FilterTrie<const std::string> trie;
@@ -23,7 +23,7 @@ TEST(FilterTrie, FindsWhatEachFilterMatches) {
   }
 }
 
-TEST(FilterTrie, ForgetsWhatIsRemoved) {
+TEST(FilterTrie, ForgetsRemovedReaders) {
   FilterTrie<int> trie;
   int one = 1;
   int two = 2;

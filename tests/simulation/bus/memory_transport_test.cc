@@ -214,7 +214,7 @@ Log faulty_run(std::uint64_t seed) {
   return b.take();
 }
 
-TEST(MemoryBus, SameSeedSameDeliveries) {
+TEST(MemoryBus, TheSameSeedGivesTheSameDeliveries) {
   const Log log = faulty_run(42);
   EXPECT_EQ(log, faulty_run(42));
   EXPECT_NE(log, faulty_run(43));

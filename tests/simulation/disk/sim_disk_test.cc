@@ -109,7 +109,7 @@ TEST(SimDisk, KilledProcessesLoseNothing) {
   }
 }
 
-TEST(SimDisk, FullDiskRefusesAndKeepsWhatIsThere) {
+TEST(SimDisk, FullDiskRefusesWritesAndKeepsStoredData) {
   SimDisk disk(1);
   Counter counter(disk, kFull);
   ASSERT_TRUE(counter.open().ok());

@@ -255,7 +255,7 @@ class Pair {
   std::unique_ptr<SimStore> stores_[2];
 };
 
-TEST(SimStore, LightAndRealAgree) {
+TEST(SimStore, TheLightStoreAgreesWithTheRealStore) {
   for_seeds(60, [](std::uint64_t seed) {
     Pair pair(seed);
     for (int n = 0; n < 150 && !testing::Test::HasFailure(); ++n) {

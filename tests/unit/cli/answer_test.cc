@@ -63,7 +63,7 @@ TEST_F(AnswerTest, ARelayCannotAlterTheAnswer) {
     EXPECT_EQ(refused(body), Errc::malformed);
 }
 
-TEST_F(AnswerTest, IsOfTheAuthorityAndForTheKey) {
+TEST_F(AnswerTest, RefusesAnAnswerFromAnotherAuthorityOrForAnotherKey) {
   Authority other = make_authority();
   EXPECT_EQ(refused(write_answer(member(other, {}), other.key()).value()), Errc::bad_signature);
   EXPECT_EQ(refused(write_answer(member(other, {}), authority_.key()).value()), Errc::untrusted);

@@ -79,7 +79,7 @@ TEST_F(FleetTest, ConcurrentCreationsMakeOneFleet) {
   EXPECT_TRUE(Fleet::open(path_)->unlock().ok());
 }
 
-TEST_F(FleetTest, APassphraseKeepsTheAuthoritysKey) {
+TEST_F(FleetTest, APassphraseProtectsTheAuthoritysKey) {
   ASSERT_TRUE(Fleet::create(path_, {"mountain", {"b"}, 8883, "", "correct horse"}, kNow).ok());
   EXPECT_TRUE(security::is_locked(read(path_ + "/authority.key")));
   const security::Member pond{"mountain", "north", "agent", "pond"};
@@ -179,7 +179,7 @@ TEST_F(FleetTest, TheBrokerIsTrustedFrom1970On) {
   EXPECT_EQ(broker.member()->role, "broker");
 }
 
-TEST_F(FleetTest, RightsAreThoseOfTheTopics) {
+TEST_F(FleetTest, TheAccessListGivesEachMemberItsTopics) {
   Fleet fleet = create();
   const auto pond = fleet.add({"mountain", "north", "agent", "pond"}, kNow, 10).value();
   const auto gate = fleet.add({"mountain", "north,south", "gateway", "gate"}, kNow, 10).value();
@@ -362,7 +362,7 @@ TEST_F(FleetTest, AFullLogOfTheAuthorityStaysWhole) {
   EXPECT_EQ(fleet.revocations()->size(), revoked);
 }
 
-TEST_F(FleetTest, TheAuthoritySignsNothingThatNobodyCanRead) {
+TEST_F(FleetTest, TheAuthorityRefusesToSignAnUnreadableRevocation) {
   Fleet fleet = create();
   EXPECT_EQ(fleet.revoke(NodeId{}, std::vector<Revoke::End>(257), kNow).error().code,
             Errc::malformed);

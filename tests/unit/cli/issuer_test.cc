@@ -75,7 +75,7 @@ class IssuerTest : public testing::Test {
   std::unique_ptr<NodeKey> other_ = NodeKey::generate().value();
 };
 
-TEST_F(IssuerTest, ATokenMakesAMemberOfOneKey) {
+TEST_F(IssuerTest, IssuesACertificateForTheKeyThatPresentsAToken) {
   const security::Token token = invite("pond");
   const http::Response answer = ask(body(*key_, token));
   const Certificate issued = certificate(answer);
@@ -106,7 +106,7 @@ TEST_F(IssuerTest, AnAnswerThatWasLostIsGivenAgain) {
   EXPECT_NE(read_text(rights).find(first.node().to_string()), std::string::npos);
 }
 
-TEST_F(IssuerTest, ATokenIsGoodOnceAndForItsTime) {
+TEST_F(IssuerTest, ATokenWorksOnceAndOnlyUntilItExpires) {
   const security::Token token = invite("pond");
   EXPECT_EQ(outcome(body(*key_, token), kIssuedAt + kIssuerDay + 1), "403 expired");
   EXPECT_EQ(outcome(body(*key_, token)), "200");
@@ -137,7 +137,7 @@ TEST_F(IssuerTest, RefusesRequestsWithoutAToken) {
   EXPECT_EQ(outcome(body(*key_, token)), "200") << "and the token is still good";
 }
 
-TEST_F(IssuerTest, AnythingElseIsMalformed) {
+TEST_F(IssuerTest, RefusesMalformedRequests) {
   const security::Token token = invite("pond");
   for (const std::string text : {"", "[]", "{", "{\"request\": 7}", "null", "\xff"}) {
     EXPECT_EQ(issuer_.answer(text, kIssuedAt).status, 400) << text;

@@ -37,7 +37,7 @@ class GatewayTest : public testing::Test {
   std::string url_;
 };
 
-TEST_F(GatewayTest, SaysWhatIsProven) {
+TEST_F(GatewayTest, ReportsTheProvenEndsOfANodesLogs) {
   logs_ = {log(5, 12), log(6, 0)};
   const auto ends = ends_of({url_}, NodeId{}).value();
   ASSERT_EQ(ends.size(), 1u);

@@ -8,7 +8,7 @@ namespace dunlin::cli {
 namespace {
 
 // The vectors of IEEE 802.11, annex J.4.2.
-TEST(Wifi, TheKeyIsThatOfTheStandard) {
+TEST(Wifi, TheKeyMatchesTheIeeeTestVectors) {
   const security::Wifi one = make_wifi("IEEE", "password").value();
   EXPECT_EQ(one.network, "49454545");
   EXPECT_EQ(one.key, "f42c6fc52df0ebef9ebb4b90b38a5f902e83fe1b135a70e23aed762e9710a12e");

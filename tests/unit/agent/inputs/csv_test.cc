@@ -43,7 +43,7 @@ class CsvInputTest : public ::testing::Test {
   test::FakeSink sink_;
 };
 
-TEST_F(CsvInputTest, MappedColumns) {
+TEST_F(CsvInputTest, MapsColumnsToTypedFields) {
   ASSERT_TRUE(replay("id,date,time,t,h\n1,2026-01-01,00:00:00.5,21.5,40\n"
                      "2,2026-01-01,00:00:01,NA,\n",
                      "stream = \"room\"\ntime = \"date time\"\n[input.columns]\n"
@@ -96,7 +96,7 @@ TEST_F(CsvInputTest, MalformedRowsAreReportedAndSkipped) {
 }
 
 // Some data loggers write four header lines: title, column names, units and aggregation types.
-TEST_F(CsvInputTest, AHeaderOfSeveralLines) {
+TEST_F(CsvInputTest, ReadsAHeaderOfSeveralLines) {
   ASSERT_TRUE(replay("\"TOA5\",\"Hut\",\"CR6\"\n\"TS\",\"Volt\",\"Air\"\n\"at\",\"V\",\"Cel\"\n"
                      "\"\",\"Min\",\"Avg\"\n\"2024-03-01 10:00:00\",13.02,\"NAN\"\n"
                      "\"2024-03-01 10:10:00\",13.1,-0.05\n",
@@ -108,7 +108,7 @@ TEST_F(CsvInputTest, AHeaderOfSeveralLines) {
   EXPECT_THAT(sink_.reports(), IsEmpty());
 }
 
-TEST_F(CsvInputTest, DecimalCommasAndOtherHabitsOfSpreadsheets) {
+TEST_F(CsvInputTest, ReadsDecimalCommasAndOtherHabitsOfSpreadsheets) {
   // Latin-1 with a byte-order mark, blanks and an extra separator.
   ASSERT_TRUE(replay("\xef\xbb\xbfZeit; Temp \xb0"
                      "C ;Menge;\n1.3.2024 9:05;21,5 ;1.021,25;\n01.03.2024 09:15; 9,9; -3;\n",
@@ -118,14 +118,14 @@ TEST_F(CsvInputTest, DecimalCommasAndOtherHabitsOfSpreadsheets) {
   EXPECT_EQ(sink_.batches()[0].rows.time(0), 1'709'283'900'000'000);
 }
 
-TEST_F(CsvInputTest, ColumnsByBlanksAndRowsToSkip) {
+TEST_F(CsvInputTest, SplitsColumnsAtBlanksAndSkipsLeadingRows) {
   ASSERT_TRUE(replay("made by hand\n\n  t    h\n 21.5   40\n 9.25  41  \n",
                      "skip_rows = 2\ndelimiter = \" \"\n")
                   .ok());
   EXPECT_THAT(lines(), ElementsAre("t=21.5 h=40", "t=9.25 h=41"));
 }
 
-TEST_F(CsvInputTest, AnHourThatCameTwice) {
+TEST_F(CsvInputTest, KeepsTimesInOrderWhenSummerTimeEnds) {
   ASSERT_TRUE(replay("Date Time\tT\n10/27/24 01:30:00.0\t11.38\n10/27/24 02:30:00.0\t11.20\n"
                      "10/27/24 02:30:00.0\t11.05\n10/27/24 03:30:00.0\t10.90\n",
                      "time = \"Date Time\"\ntime_format = \"%m/%d/%y %H:%M:%S\"\n"
@@ -136,13 +136,13 @@ TEST_F(CsvInputTest, AnHourThatCameTwice) {
               ElementsAre(kFirst, kFirst + kHour, kFirst + 2 * kHour, kFirst + 3 * kHour));
 }
 
-TEST_F(CsvInputTest, WithoutATimeRowsAreAnIntervalApart) {
+TEST_F(CsvInputTest, RowsWithoutATimeAreOneIntervalApart) {
   ASSERT_TRUE(replay("1;2\n3;4\n", "header = false\ndelimiter = \";\"\ninterval = \"10s\"\n").ok());
   EXPECT_THAT(sink_.lines(), ElementsAre("csv 1800000000000000 column_1=1 column_2=2",
                                          "csv 1800000010000000 column_1=3 column_2=4"));
 }
 
-TEST_F(CsvInputTest, ShiftToNow) {
+TEST_F(CsvInputTest, ShiftsRecordedTimesToNow) {
   sink_.set_now({5'000'000, true});
   ASSERT_TRUE(
       replay("ts,v\n100,1\n102,2\n", "time = \"ts\"\ntime_format = \"unix\"\nshift_to_now = true\n")
@@ -191,7 +191,7 @@ TEST_F(CsvInputTest, StopsInALongPause) {
   EXPECT_EQ(sink_.rows(), 1u);
 }
 
-TEST_F(CsvInputTest, AfterARestartItGoesOnWhereItWas) {
+TEST_F(CsvInputTest, ResumesAtItsPositionAfterARestart) {
   const std::string keys = "time = \"ts\"\n";
   std::string text = "ts,v\n100001,1\n100002,2\n100003,3";  // the last line is incomplete
   ASSERT_TRUE(replay(text, keys).ok());
@@ -231,7 +231,7 @@ class CsvFollowTest : public CsvInputTest {
   const std::string file_ = dir_.write("data.csv", "ts,v\n1700000001,1\n17000");
 };
 
-TEST_F(CsvFollowTest, AFileThatGrows) {
+TEST_F(CsvFollowTest, FollowsAGrowingFile) {
   {
     test::InputRun run(sink_, input());
     ASSERT_TRUE(comes_to(1));
@@ -246,7 +246,7 @@ TEST_F(CsvFollowTest, AFileThatGrows) {
   EXPECT_THAT(lines(), ElementsAre("v=1", "v=2", "v=3", "v=4"));
 }
 
-TEST_F(CsvFollowTest, AFileThatIsRotated) {
+TEST_F(CsvFollowTest, FollowsARotatedFile) {
   test::InputRun run(sink_, input());
   ASSERT_TRUE(comes_to(1));
   const std::string old = file_ + ".1";
@@ -267,7 +267,7 @@ TEST_F(CsvFollowTest, AFileThatIsRotated) {
 }
 
 // Like `copytruncate` of logrotate. The logger writes no second header.
-TEST_F(CsvFollowTest, AFileThatIsEmptied) {
+TEST_F(CsvFollowTest, FollowsAFileThatIsCopiedAndTruncated) {
   test::InputRun run(sink_, input());
   ASSERT_TRUE(comes_to(1));
   std::filesystem::copy_file(file_, file_ + ".1");
@@ -310,7 +310,7 @@ TEST_F(CsvInputTest, AbsurdLinesAreSkipped) {
   EXPECT_THAT(sink_.reports(), SizeIs(1));
 }
 
-TEST_F(CsvInputTest, TheIntelLabData) {
+TEST_F(CsvInputTest, ReadsTheIntelLabData) {
   const char* data = std::getenv("DUNLIN_DATA");
   if (data == nullptr) GTEST_SKIP() << "DUNLIN_DATA does not point to a folder of data sets";
   const std::string packed = std::string(data) + "/intel_lab/mote1_full_43047rows.csv.xz";
@@ -333,7 +333,7 @@ TEST_F(CsvInputTest, TheIntelLabData) {
             "csv 1077929956027850 temperature=199884 humidity=370933 light=4508 voltage=269964");
 }
 
-TEST(CsvRow, QuotesAndDelimiters) {
+TEST(CsvRow, SplitsAtDelimitersOutsideQuotes) {
   CsvRow row;
   ASSERT_TRUE(row.split(R"(a,,"b ""c"",d",)", ',').ok());
   EXPECT_THAT(row.cells(), ElementsAre("a", "", "b \"c\",d", ""));

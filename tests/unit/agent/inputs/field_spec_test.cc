@@ -5,7 +5,7 @@
 namespace dunlin::agent {
 namespace {
 
-TEST(FieldSpec, NameTypeUnit) {
+TEST(FieldSpec, ParsesNameTypeAndUnit) {
   const FieldSpec spec = parse_field_spec("temperature:decimal(2):Cel").value();
   EXPECT_EQ(spec.field, (Field{"temperature", FieldType::decimal, "Cel", 2}));
   EXPECT_FALSE(spec.inferred);
@@ -14,7 +14,7 @@ TEST(FieldSpec, NameTypeUnit) {
   EXPECT_TRUE(parse_field_spec("x").value().inferred);
 }
 
-TEST(FieldSpec, WrongOnesAreRefused) {
+TEST(FieldSpec, RefusesInvalidSpecs) {
   for (const char* text : {"", ":double", "x:", "x:float", "x:decimal", "x:decimal()",
                            "x:decimal(19)", "x:decimal(-1)", "a\nb", "\xff:double"}) {
     EXPECT_FALSE(parse_field_spec(text).ok()) << text;

@@ -98,7 +98,7 @@ TEST_F(GpioInputTest, GoesOnFromItsCountWhenTheChipWasGone) {
   EXPECT_FALSE(run_until_gone("rain=10 wind=0").ok());
 }
 
-TEST_F(GpioInputTest, RatesAreEdgesASecond) {
+TEST_F(GpioInputTest, ReportsRatesInEdgesPerSecond) {
   test::InputRun run(sink_, input(true));
   ASSERT_TRUE(test::eventually([&] { return sink_.rows() >= 2; }));
   // A pulse rate needs two readings, so the first reading has only counts.

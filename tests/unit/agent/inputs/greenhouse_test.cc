@@ -20,7 +20,7 @@ Rows series(std::uint64_t seed, std::size_t n) {
   return rows;
 }
 
-TEST(Greenhouse, OneSeedOneSeries) {
+TEST(Greenhouse, TheSameSeedGivesTheSameSeries) {
   EXPECT_EQ(series(5, 5000), series(5, 5000));
   EXPECT_FALSE(series(5, 5000) == series(6, 5000));
 }

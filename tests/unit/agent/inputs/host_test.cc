@@ -76,7 +76,7 @@ TEST(HostInput, ReadsARecordedTree) {
   }
 }
 
-TEST(HostInput, AnEmptyOrStrangeTreeIsMissingValues) {
+TEST(HostInput, EmptyOrMalformedProcFilesGiveMissingValues) {
   const test::TempDir proc;
   proc.write("stat", "cpu x\n\n\xff\n");
   proc.write("loadavg", "");

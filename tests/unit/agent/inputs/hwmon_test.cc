@@ -54,7 +54,7 @@ TEST_F(HwmonInputTest, EveryKindHasItsUnit) {
   EXPECT_EQ(fields[9], (Field{"board.fan1", FieldType::int64, "/min", 0}));
 }
 
-TEST_F(HwmonInputTest, TwinsAreToldApartAndFaultyOnesAreMissing) {
+TEST_F(HwmonInputTest, NumbersEqualNamesAndOmitsFaultySensors) {
   sys_.write("class/hwmon/hwmon0", {{"name", "lm75"}, {"temp1_input", "1"}, {"temp1_fault", "1"}});
   sys_.write("class/hwmon/hwmon1", {{"name", "lm75"},
                                     {"temp1_input", "2"},
@@ -90,7 +90,7 @@ TEST_F(HwmonInputTest, ReportsAFailedSensorAndReadsTheOthers) {
   EXPECT_EQ(sink_.reports()[1].error.code, Errc::io);
 }
 
-TEST_F(HwmonInputTest, KindsAreChosen) {
+TEST_F(HwmonInputTest, ReadsOnlyTheConfiguredKinds) {
   sys_.write("class/hwmon/hwmon0", {{"name", "a"}, {"in1_input", "1"}, {"fan1_input", "2"}});
   EXPECT_EQ(first_line("kinds = [\"fan\"]\n"), "hwmon 1700000000000000 a.fan1=2");
   EXPECT_THAT(test::make_input("type = \"hwmon\"\nkinds = [\"volts\"]\n").mistakes,

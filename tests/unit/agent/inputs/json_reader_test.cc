@@ -57,7 +57,7 @@ std::string shown(const JsonReader& json, std::string_view text, bool wrapped = 
   return out;
 }
 
-TEST(JsonReader, Zigbee2Mqtt) {
+TEST(JsonReader, ReadsAZigbee2MqttMessage) {
   EXPECT_EQ(
       shown(reader(""),
             R"({"battery":100,"contact":true,"humidity":45.2,"last_seen":"2026-01-01T00:00:00Z",
@@ -66,20 +66,20 @@ TEST(JsonReader, Zigbee2Mqtt) {
       "linkquality:text=- temperature:double=21.000 update.state:text=idle");
 }
 
-TEST(JsonReader, Tasmota) {
+TEST(JsonReader, ReadsATasmotaMessage) {
   EXPECT_EQ(shown(reader(""),
                   R"({"Time":"2026-01-01T00:00:00","AM2301":{"Temperature":21.5,"Humidity":40},
                      "TempUnit":"C"})"),
             "s AM2301.Temperature:double=21.500 AM2301.Humidity:double=40.000 TempUnit:text=C");
 }
 
-TEST(JsonReader, PlainValues) {
+TEST(JsonReader, ReadsPlainValuesAndArrays) {
   EXPECT_EQ(shown(reader(""), "21.5"), "s value:double=21.500");
   EXPECT_EQ(shown(reader(""), "true"), "s value:bool=true");
   EXPECT_EQ(shown(reader(""), "[1,2]"), "s 0:double=1.0000 1:double=2.0000");
 }
 
-TEST(JsonReader, MappingsPickAndType) {
+TEST(JsonReader, MappingsSelectFieldsAndSetTheirTypes) {
   const JsonReader json = reader(R"(
 time = "Time"
 [fields]
@@ -155,7 +155,7 @@ TEST(JsonReader, WrappedLinesNameTheirStream) {
   EXPECT_THAT(shown(json, R"({"stream":true,"fields":{"a":1}})", true), HasSubstr("not a text"));
 }
 
-TEST(JsonReader, TimeFormats) {
+TEST(JsonReader, ReadsTimesInTheConfiguredFormat) {
   EXPECT_EQ(shown(reader("time_format = \"unix\"", "t"), R"({"t":1700000000.25,"a":1})"),
             "s @1700000000250000 a:double=1.0000");
   EXPECT_EQ(shown(reader("time_format = \"unix_ms\"", "t"), R"({"t":1700000000250,"a":1})"),

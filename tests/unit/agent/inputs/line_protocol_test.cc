@@ -26,7 +26,7 @@ std::string error_of(std::string_view line) {
   return result.ok() ? "" : result.error().message();
 }
 
-TEST(LineProtocol, AllTypes) {
+TEST(LineProtocol, ParsesValuesOfAllTypes) {
   const Reading reading = parsed(
       R"(weather,site=a,room=b\ c temp=21.5,n=-3i,u=7u,ok=t,no=False,note="a \"b\" \\ c, d=e" 1700000000123456789)");
   EXPECT_EQ(reading.stream, "weather");
@@ -44,7 +44,7 @@ TEST(LineProtocol, AllTypes) {
   EXPECT_EQ(reading.values[7].text, R"(a "b" \ c, d=e)");
 }
 
-TEST(LineProtocol, EscapesAndOddNames) {
+TEST(LineProtocol, ParsesEscapesAndOddNames) {
   const Reading reading = parsed(R"(we\,ather,t\=g=\x f\ 1=1)");
   EXPECT_EQ(reading.stream, "we_ather");
   EXPECT_EQ(reading.values[0].field.name, "t=g");
@@ -54,14 +54,14 @@ TEST(LineProtocol, EscapesAndOddNames) {
   EXPECT_FALSE(reading.time_us);
 }
 
-TEST(LineProtocol, Precision) {
+TEST(LineProtocol, ScalesTimestampsByThePrecision) {
   EXPECT_EQ(parsed("m f=1 5", TimeUnit::seconds).time_us, 5'000'000);
   EXPECT_EQ(parsed("m f=1 5", TimeUnit::millis).time_us, 5'000);
   EXPECT_EQ(parsed("m f=1 5", TimeUnit::micros).time_us, 5);
   EXPECT_EQ(parsed("m f=1 -1500", TimeUnit::nanos).time_us, -2);
 }
 
-TEST(LineProtocol, EmptyLinesAndComments) {
+TEST(LineProtocol, SkipsEmptyLinesAndComments) {
   Reading reading;
   for (const char* line : {"", "   ", "# m f=1", "\r"}) {
     const auto result = parse_line(line, TimeUnit::nanos, reading);

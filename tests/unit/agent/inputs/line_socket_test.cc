@@ -55,7 +55,7 @@ class LineSocketTest : public ::testing::Test {
   test::FakeSink sink_;
 };
 
-TEST_F(LineSocketTest, ManyClients) {
+TEST_F(LineSocketTest, ReadsFromSeveralClientsAtOnce) {
   test::InputRun run(sink_, input("precision = \"s\"\n"));
   const FileDescriptor a = client(), b = client();
   struct stat status {};

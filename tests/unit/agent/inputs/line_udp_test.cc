@@ -112,7 +112,7 @@ TEST_F(LineUdpTest, APortInUseIsAnError) {
   EXPECT_EQ(test::InputRun(sink_, input()).wait().error().code, Errc::io);
 }
 
-TEST_F(LineUdpTest, StopEndsItWhileDatagramsKeepComing) {
+TEST_F(LineUdpTest, StopsWhileDatagramsKeepComing) {
   test::InputRun run(sink_, input());
   wait_for_listener();
   std::atomic<bool> stopped = false;

@@ -36,7 +36,7 @@ std::string value_of(Type type, FieldType field, std::vector<std::uint16_t> word
   }
 }
 
-TEST(ModbusRegister, Integers) {
+TEST(ModbusRegister, DecodesIntegers) {
   const FieldType integer = FieldType::int64;
   EXPECT_EQ(value_of(Type::u16, integer, {0xffff}), "65535");
   EXPECT_EQ(value_of(Type::s16, integer, {0xffff}), "-1");
@@ -51,7 +51,7 @@ TEST(ModbusRegister, Integers) {
   EXPECT_EQ(value_of(Type::u16, FieldType::boolean, {2}), "true");
 }
 
-TEST(ModbusRegister, FloatsAndBits) {
+TEST(ModbusRegister, DecodesFloatsAndBits) {
   EXPECT_EQ(value_of(Type::float32, FieldType::float64, {0x4366, 0x8000}), "230.500000");
   EXPECT_EQ(value_of(Type::float32, FieldType::decimal, {0x8000, 0x4366}, true, 2), "23050");
   EXPECT_EQ(value_of(Type::float64, FieldType::float64, {0xc004, 0, 0, 0}), "-2.500000");

@@ -51,7 +51,7 @@ const std::string kAllTables =
     reg("t:double:Cel", 30, "table = \"input\"\n") + reg("on", 7, "table = \"coil\"\n") +
     reg("off", 8, "table = \"coil\"\n") + reg("open", 9, "table = \"discrete\"\n");
 
-TEST_F(ModbusInputTest, EveryTableByTcp) {
+TEST_F(ModbusInputTest, ReadsEveryTableOverTcp) {
   test::ModbusSlaves slaves({1});
   test::InputRun run(sink_, tcp(slaves, kAllTables));
   ASSERT_TRUE(reads("u=1004 p=65930221 t=2030 on=true off=false open=true"));
@@ -64,7 +64,7 @@ TEST_F(ModbusInputTest, EveryTableByTcp) {
   EXPECT_LE(slaves.requests(1), 4 * (sink_.rows() + 1));
 }
 
-TEST_F(ModbusInputTest, EveryTableOnASerialLine) {
+TEST_F(ModbusInputTest, ReadsEveryTableOnASerialLine) {
   const auto slaves = test::ModbusSlaves::on_a_line({1, 2});
   test::InputRun run(sink_, input("port = \"" + slaves->path() + "\"\nslave = 2\n",
                                   kAllTables + reg("one", 4, "slave = 1\n")));

@@ -32,7 +32,7 @@ TEST(ModelInput, WritesBatchesAtFullSpeed) {
   EXPECT_EQ(seen, expected);
 }
 
-TEST(ModelInput, InRealTimeItIsStampedNow) {
+TEST(ModelInput, StampsRealTimeReadingsWithTheCurrentTime) {
   auto made = test::make_input("type = \"model\"\nreadings = 3\nperiod = \"10ms\"\n");
   test::FakeSink sink;
   sink.set_now({77, true});
@@ -42,7 +42,7 @@ TEST(ModelInput, InRealTimeItIsStampedNow) {
   EXPECT_TRUE(sink.batches()[0].since_boot);
 }
 
-TEST(ModelInput, FasterThanRealItCountsFromItsStart) {
+TEST(ModelInput, StampsAcceleratedReadingsWithTheModelsTime) {
   auto made = test::make_input("type = \"model\"\nreadings = 3\nspeed = 1000\n");
   test::FakeSink sink;
   ASSERT_TRUE(test::InputRun(sink, std::move(made.input)).wait().ok());

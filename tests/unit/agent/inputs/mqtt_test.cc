@@ -92,7 +92,7 @@ TEST_F(MqttInputTest, SensorsGiveReadingsAtOnce) {
                   "zigbee2mqtt/plain 1700000000000000 value=7.25"));
 }
 
-TEST_F(MqttInputTest, StreamsAndFieldsByTheConfiguration) {
+TEST_F(MqttInputTest, NamesStreamsAndFieldsAsConfigured) {
   const test::TempDir dir;
   const std::string secret = dir.write("secret", "hunter2\n");
   test::InputRun run(sink_, input("stream = \"room/{1}\"\nretained = true\nusername = \"me\"\n"
@@ -146,7 +146,7 @@ TEST(MqttInput, KeysAreChecked) {
   EXPECT_NE(mistakes[2].find("/no/authority: No such file"), std::string::npos) << mistakes[2];
 }
 
-TEST(StreamTemplate, Names) {
+TEST(StreamTemplate, BuildsStreamNamesFromTopicLevels) {
   const auto name = [](std::string_view text, std::string_view topic) {
     const auto result = StreamTemplate::from(text).value().name(topic);
     return result.ok() ? result.value() : "!" + result.error().context;

@@ -81,7 +81,7 @@ TEST(Number, EveryMantissaSurvivesItsText) {
   }
 }
 
-TEST(Number, OnlyFiniteRealsAndWholeTexts) {
+TEST(Number, RefusesNonFiniteRealsAndTrailingText) {
   EXPECT_EQ(parse_real("-1.5e3"), -1500.0);
   EXPECT_EQ(parse_real("+2"), 2.0);
   for (const char* text : {"nan", "inf", "-infinity", "1e999", "1x", "", "+", "+-1"}) {

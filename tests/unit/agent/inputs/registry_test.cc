@@ -17,7 +17,7 @@ TEST(InputRegistry, KnowsTheBuiltInDrivers) {
                             "modbus", "model", "mqtt", "serial", "stdin", "thermal", "w1"}));
 }
 
-TEST(InputRegistry, UnknownTypesNameTheNearest) {
+TEST(InputRegistry, SuggestsTheNearestTypeForAnUnknownOne) {
   EXPECT_THAT(test::make_input("type = \"hots\"\n").mistakes,
               ElementsAre(HasSubstr("did you mean \"host\"?")));
   EXPECT_THAT(test::make_input("").mistakes, ElementsAre(HasSubstr("[[input]] type: missing")));
@@ -29,7 +29,7 @@ TEST(InputRegistry, UnknownKeysOfADriverAreMistakes) {
       ElementsAre("test.toml:3: [[input]] intervall: unknown key; did you mean \"interval\"?"));
 }
 
-TEST(WaitFor, EndsWithTheTimeOrTheStop) {
+TEST(WaitFor, EndsAtTheTimeoutOrOnAStopRequest) {
   std::stop_source source;
   EXPECT_TRUE(wait_for(source.get_token(), std::chrono::milliseconds(1)));
   source.request_stop();

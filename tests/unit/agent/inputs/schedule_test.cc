@@ -18,7 +18,7 @@ TEST(RunEvery, TicksUntilClosed) {
   EXPECT_EQ(ticks, 3);
 }
 
-TEST(RunEvery, ErrorsEndIt) {
+TEST(RunEvery, StopsAtTheFirstError) {
   std::stop_source source;
   const auto result = run_every(1ms, source.get_token(), []() -> Result<void> {
     return {Errc::io, "broken"};

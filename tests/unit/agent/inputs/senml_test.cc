@@ -33,7 +33,7 @@ TEST(Senml, ABaseHoldsForTheRecordsThatFollow) {
             "meter e=101.000000Wh e_sum=12.000000\n");
 }
 
-TEST(Senml, OneNameIsTheStream) {
+TEST(Senml, ASingleRecordNamesTheStream) {
   EXPECT_EQ(shown(R"([{"n":"urn:dev:mac:0b","u":"Cel","v":23.1}])"),
             "urn:dev:mac:0b value=23.100000Cel\n");
   EXPECT_EQ(shown(R"([{"v":1,"t":-60}])"), "pack -60000000 value=1.000000\n");

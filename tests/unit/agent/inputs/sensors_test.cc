@@ -33,7 +33,7 @@ TEST(Sensors, NamesAreToldApart) {
   EXPECT_THAT(sensors.missing(), ElementsAre(Pair("1-0049", "Core 9")));
 }
 
-TEST(SensorInput, WithoutSensorsItReportsOnceAndLooksOn) {
+TEST(SensorInput, ReportsMissingSensorsOnce) {
   test::FakeSink sink;
   std::atomic<int> looks = 0;
   test::InputRun run(sink, make_sensor_input({"s", "there", 1ms}, [&](Sensors&) { ++looks; }));
@@ -70,7 +70,7 @@ TEST(SensorInput, ReportsWhenItWaitsForSensors) {
   EXPECT_EQ(sink.waited_in_append, false);
 }
 
-TEST(SensorInput, ASensorThatHangsLetsGoWhenItAnswers) {
+TEST(SensorInput, ReadsAHangingSensorOnceItAnswers) {
   test::SysTree sys;
   sys.make_pipe("pipe");
   test::FakeSink sink;

@@ -30,7 +30,7 @@ class SerialInputTest : public ::testing::Test {
   test::FakeSink sink_;
 };
 
-TEST_F(SerialInputTest, NumbersOfOneField) {
+TEST_F(SerialInputTest, ReadsPlainNumbersIntoOneField) {
   test::InputRun run(sink_, input("baud = 19200\nmode = \"7E2\"\nformat = \"number\"\n"
                                   "field = \"distance:decimal(2):m\"\nstream = \"well\"\n"));
   ASSERT_TRUE(say_until_heard("12.5\r\n", 1));
@@ -62,7 +62,7 @@ TEST_F(SerialInputTest, SkipsAPartialFirstLine) {
   EXPECT_THAT(sink_.reports(), IsEmpty());
 }
 
-TEST_F(SerialInputTest, UnpluggedIsAnErrorAndPluggedAgainItGoesOn) {
+TEST_F(SerialInputTest, FailsWhenThePortIsUnplugged) {
   auto made = input("format = \"line_protocol\"\n");
   {
     test::InputRun run(sink_, std::move(made));

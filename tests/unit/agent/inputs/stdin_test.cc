@@ -34,7 +34,7 @@ LineFormat json_format() {
   return JsonLinesFormat{JsonReader::from(document->root(), "time"), "stdin"};
 }
 
-TEST_F(LinesInputTest, JsonLinesUntilTheEnd) {
+TEST_F(LinesInputTest, ReadsJsonLinesUntilTheInputEnds) {
   test::InputRun run(sink_, make_lines_input(json_format(), out_.get(), "stdin"));
   send(
       "{\"stream\":\"x\",\"time\":1600000000,\"fields\":{\"a\":1}}\n\n{\"a\":2}\nnot "
@@ -47,7 +47,7 @@ TEST_F(LinesInputTest, JsonLinesUntilTheEnd) {
   EXPECT_EQ(sink_.reports()[0].where, "stdin:4");
 }
 
-TEST_F(LinesInputTest, LineProtocol) {
+TEST_F(LinesInputTest, ReadsLineProtocol) {
   test::InputRun run(sink_,
                      make_lines_input(LineProtocolFormat{TimeUnit::seconds}, out_.get(), "in"));
   send("m,t=a f=1 1600000001\nm,t=b f=2 1600000002\n");
@@ -60,7 +60,7 @@ TEST_F(LinesInputTest, LineProtocol) {
   EXPECT_THAT(sink_.reports(), IsEmpty());
 }
 
-TEST_F(LinesInputTest, NumbersOfOneField) {
+TEST_F(LinesInputTest, ReadsPlainNumbersIntoOneField) {
   const NumberLinesFormat format{{"level", FieldType::decimal, "m", 2}, "well"};
   test::InputRun run(sink_, make_lines_input(format, out_.get(), "in"));
   send("1.5\n\n \t-0.25 \r\nNaN\n1.5m\n2e1");
@@ -105,7 +105,7 @@ TEST_F(LinesInputTest, RowsNeedNoFormat) {
   EXPECT_EQ(sink_.reports().size(), 1u);
 }
 
-TEST_F(LinesInputTest, RowsOfCsv) {
+TEST_F(LinesInputTest, ReadsCsvRows) {
   auto document = config::Document::parse(
       "format = \"csv\"\ntime = \"column_1\"\n[columns]\ncolumn_2 = \"t:decimal(1):Cel\"\n"
       "column_3 = \"h\"\n",
@@ -122,13 +122,13 @@ TEST_F(LinesInputTest, RowsOfCsv) {
   EXPECT_EQ(sink_.reports().size(), 2u);
 }
 
-TEST_F(LinesInputTest, StopsWhileNothingComes) {
+TEST_F(LinesInputTest, StopsWhileWaitingForInput) {
   test::InputRun run(sink_, make_lines_input(json_format(), out_.get(), "stdin"));
   EXPECT_TRUE(run.stop().ok());
   EXPECT_EQ(sink_.rows(), 0u);
 }
 
-TEST_F(LinesInputTest, AClosingLogEndsItQuietly) {
+TEST_F(LinesInputTest, EndsQuietlyWhenTheLogCloses) {
   sink_.set_refuse([](const StreamSchema&) -> Result<void> { return {Errc::closed, "stopping"}; });
   test::InputRun run(sink_, make_lines_input(json_format(), out_.get(), "stdin"));
   send("{\"a\":2}\n");

@@ -32,7 +32,7 @@ class SelfDefiningStreamsTest : public ::testing::Test {
   std::optional<Error> complaint_;  // the error of the last reading
 };
 
-TEST_F(SelfDefiningStreamsTest, OneBatchPerStreamInOrder) {
+TEST_F(SelfDefiningStreamsTest, WritesOneOrderedBatchPerStream) {
   ASSERT_TRUE(add("a x=1 1").ok());
   ASSERT_TRUE(add("b y=1i 2").ok());
   ASSERT_TRUE(add("a x=2").ok());
@@ -117,7 +117,7 @@ TEST_F(SelfDefiningStreamsTest, StampsSinceBootKeepApart) {
   EXPECT_EQ(batches[1].rows.time(0), 9);
 }
 
-TEST_F(SelfDefiningStreamsTest, EverythingIsBounded) {
+TEST_F(SelfDefiningStreamsTest, BoundsTextsFieldsStreamsAndBatches) {
   Reading big;
   big.stream = "big";
   big.add_text("x", std::string(SelfDefiningStreams::kTextBytesMax + 1, 'x'));
@@ -141,7 +141,7 @@ TEST_F(SelfDefiningStreamsTest, EverythingIsBounded) {
   }
 }
 
-TEST_F(SelfDefiningStreamsTest, ClosedIsPassedOn) {
+TEST_F(SelfDefiningStreamsTest, ReturnsTheErrorOfAClosedLog) {
   sink_.set_refuse([](const StreamSchema&) -> Result<void> { return {Errc::closed, "stopping"}; });
   ASSERT_TRUE(add("a x=1").ok());
   EXPECT_EQ(streams_.flush(sink_).error().code, Errc::closed);

@@ -24,7 +24,7 @@ class ThermalInputTest : public ::testing::Test {
   test::FakeSink sink_;
 };
 
-TEST_F(ThermalInputTest, ZonesAndHwmon) {
+TEST_F(ThermalInputTest, ReadsThermalZonesAndHwmonSensors) {
   write("class/thermal/thermal_zone10/type", "gpu\n");
   write("class/thermal/thermal_zone10/temp", "-5250\n");
   write("class/thermal/thermal_zone2/type", "cpu-thermal\n");
@@ -49,7 +49,7 @@ TEST_F(ThermalInputTest, ZonesAndHwmon) {
             (Field{"cpu-thermal", FieldType::decimal, "Cel", 3}));
 }
 
-TEST_F(ThermalInputTest, WithoutSensorsItReportsOnceAndStopsAtOnce) {
+TEST_F(ThermalInputTest, ReportsMissingSensorsOnceAndStopsPromptly) {
   test::InputRun run(sink_, input());
   ASSERT_TRUE(test::eventually([&] { return !sink_.reports().empty(); }));
   EXPECT_TRUE(run.stop().ok());

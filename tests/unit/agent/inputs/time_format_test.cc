@@ -20,7 +20,7 @@ TEST(TimeFormat, NumbersAreExact) {
   EXPECT_EQ(parsed("unix_ns", "-1"), -1);
 }
 
-TEST(TimeFormat, Iso8601) {
+TEST(TimeFormat, ParsesIso8601) {
   constexpr std::int64_t kBase = 1'767'225'600'000'000;  // 2026-01-01T00:00:00Z
   EXPECT_EQ(parsed("iso8601", "2026-01-01T00:00:00Z"), kBase);
   EXPECT_EQ(parsed("iso8601", "2026-01-01"), kBase);
@@ -31,7 +31,7 @@ TEST(TimeFormat, Iso8601) {
   EXPECT_EQ(parsed("iso8601", "1969-12-31T23:59:59.123456789Z"), -876'544);
 }
 
-TEST(TimeFormat, UnitsAreToldBySize) {
+TEST(TimeFormat, InfersTheUnitFromTheMagnitude) {
   EXPECT_EQ(parsed("auto", "1700000000"), 1'700'000'000'000'000);
   EXPECT_EQ(parsed("auto", "1700000000.25"), 1'700'000'000'250'000);
   EXPECT_EQ(parsed("auto", "1700000000250"), 1'700'000'000'250'000);
@@ -59,7 +59,7 @@ TEST(TimeFormat, ADayMayEndAt24) {
   EXPECT_FALSE(TimeFormat::from("auto").value().parse("2025-12-31 24:01").ok());
 }
 
-TEST(TimeFormat, TimesWithoutAnOffsetAreOfTheZone) {
+TEST(TimeFormat, TimesWithoutAnOffsetUseTheConfiguredZone) {
   const auto berlin =
       TimeFormat::from("auto", TimeZone::from("CET-1CEST,M3.5.0,M10.5.0/3").value()).value();
   constexpr std::int64_t kTwice = 1'729'989'000'000'000;  // 2024-10-27T00:30:00Z
@@ -79,7 +79,7 @@ TEST(TimeFormat, FractionsDoNotJumpInAnHourThatCameTwice) {
   EXPECT_EQ(format.parse("2024-10-27 02:10:00.2", first).value(), first + 2'400'100'000);
 }
 
-TEST(TimeFormat, Patterns) {
+TEST(TimeFormat, ParsesTimesByAPattern) {
   EXPECT_EQ(parsed("%Y-%m-%d %H:%M:%S", "2026-01-01 00:00:00.25"), 1'767'225'600'250'000);
   EXPECT_EQ(parsed("%d/%b/%y %I:%M %p", "01/Jan/26 12:30 PM"), 1'767'270'600'000'000);
   EXPECT_EQ(parsed("%F %T %z", "2026-01-01 01:00:00 +01:00"), 1'767'225'600'000'000);

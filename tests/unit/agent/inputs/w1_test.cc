@@ -50,7 +50,7 @@ class W1InputTest : public ::testing::Test {
   test::FakeSink sink_;
 };
 
-TEST_F(W1InputTest, SensorsByNameOrId) {
+TEST_F(W1InputTest, NamesFieldsByConfiguredNameOrSensorId) {
   const std::string bus = "bus/w1/devices/";
   sys_.write(bus + "28-00000a/w1_slave", kGood);
   // If a sensor has both files, the driver reads `w1_slave` and ignores `temperature`.
@@ -88,7 +88,7 @@ TEST_F(W1InputTest, ASensorThatComesLaterIsAField) {
   EXPECT_TRUE(run.stop().ok());
 }
 
-TEST(W1Input, NamesAreOfThermometers) {
+TEST(W1Input, RefusesANameWithoutAThermometerId) {
   EXPECT_THAT(
       test::make_input("type = \"w1\"\n[input.names]\n\"boiler\" = \"28-00000a\"\n").mistakes,
       ElementsAre(HasSubstr("should be the id of a thermometer")));

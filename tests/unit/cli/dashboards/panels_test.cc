@@ -31,7 +31,7 @@ Series series_of(const std::string& line) {
   return read.ok() ? read->at(0).rows.at(0).panels.at(0).series.at(0) : Series{};
 }
 
-TEST(Panels, CommittedDashboardsAreThoseOfTheSource) {
+TEST(Panels, CommittedDashboardsMatchTheirSource) {
   for (const Dashboard& dashboard : dashboards()) {
     EXPECT_TRUE(content("docker/grafana/dashboards/" + dashboard.name + ".json") ==
                 grafana_json(dashboard))
@@ -39,7 +39,7 @@ TEST(Panels, CommittedDashboardsAreThoseOfTheSource) {
   }
 }
 
-TEST(Panels, TheSourceIsTheFileOfTheTree) {
+TEST(Panels, BuiltInDashboardsMatchPanelsToml) {
   const auto read = read_dashboards(content("cli/dashboards/panels.toml"));
   ASSERT_TRUE(read.ok()) << read.error().context;
   ASSERT_EQ(read->size(), dashboards().size());
@@ -57,7 +57,7 @@ TEST(Panels, MistakesHaveTheirLine) {
     EXPECT_THAT(read.error().context, HasSubstr(part));
 }
 
-TEST(Promql, SaysWhatASeriesSays) {
+TEST(Promql, TranslatesEachKindOfSeries) {
   const std::pair<const char*, const char*> expected[] = {
       {"{ metric = 'up', where = { job = 'dunlin', program = '!agent' }, combine = ['sum'] }",
        "sum(up{job=\"dunlin\", program!=\"agent\"})"},

@@ -27,7 +27,7 @@ TEST(AgentSettings, NoTemperatureIsReadTwice) {
   EXPECT_THAT(agent_settings(profile), HasSubstr("type = \"thermal\"\nhwmon = false\n"));
 }
 
-TEST(AgentSettings, MoreOfThemAreTomlOfOneNameEach) {
+TEST(AgentSettings, ExtraFilesMustBeTomlWithDistinctNames) {
   const test::TempDir folder, other;
   const std::string good = folder.write("sensors.toml", "[[input]]\ntype = \"host\"\n");
   const std::string more = folder.write("more.toml", "");

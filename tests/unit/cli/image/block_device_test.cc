@@ -55,7 +55,7 @@ class BlockDeviceTest : public testing::Test {
   test::TempDir folder_;
 };
 
-TEST_F(BlockDeviceTest, ACardThatNobodyUses) {
+TEST_F(BlockDeviceTest, DescribesAnUnusedCard) {
   const auto card = look({179, 0});
   ASSERT_TRUE(card.ok()) << card.error().message();
   EXPECT_EQ(card->path, "/dev/mmcblk0");
@@ -80,7 +80,7 @@ TEST_F(BlockDeviceTest, APartitionIsNoDisk) {
   EXPECT_EQ(look({179, 9}).error().code, Errc::not_found);
 }
 
-TEST_F(BlockDeviceTest, AnythingBuiltOnItIsAUse) {
+TEST_F(BlockDeviceTest, ADiskUnderAMappedDeviceIsInUse) {
   fs::create_directories(folder_.file("sys/devices/soc/mmc0/block/mmcblk0/mmcblk0p1/holders/dm-0"));
   put("sys/devices/soc/mmc0/block/mmcblk0/ro", "1\n");
   const auto card = look({179, 0});

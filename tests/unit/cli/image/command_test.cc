@@ -5,7 +5,7 @@
 namespace dunlin::image {
 namespace {
 
-TEST(Command, GivesWhatWasPrinted) {
+TEST(Command, ReturnsTheOutputOfTheProgram) {
   EXPECT_EQ(run({.argv = {"cat"}, .stdin_text = "a\nb"}).value(), "a\nb");
   EXPECT_EQ(run({{"sh", "-c", "printf '%s' \"$WORD\""}, {"WORD=two words"}}).value(), "two words");
 }
@@ -14,7 +14,7 @@ TEST(Command, NoShellReadsTheArguments) {
   EXPECT_EQ(run({{"printf", "%s", "$(echo no) ; *"}}).value(), "$(echo no) ; *");
 }
 
-TEST(Command, AFailureSaysWhatTheProgramSaid) {
+TEST(Command, AFailureQuotesTheExitCodeAndErrorOutput) {
   const auto failed = run({{"sh", "-c", "echo it is full >&2; exit 3"}});
   ASSERT_FALSE(failed.ok());
   EXPECT_EQ(failed.error().message(), "io: sh failed with code 3: it is full");

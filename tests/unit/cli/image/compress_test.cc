@@ -14,7 +14,7 @@ unsigned mode_of(const std::string& path) {
   return ::stat(path.c_str(), &status) == 0 ? status.st_mode & 0777 : 0;
 }
 
-TEST(Compress, OnlyItsOwnerReadsAnImageAndTheDiskOfIt) {
+TEST(Compress, OnlyTheOwnerCanReadAnImageAndItsUnpackedDisk) {
   for (const char* name : {"a.img", "a.img.zst", "a.img.xz"}) {
     const test::TempDir folder;
     const std::string disk = folder.file("disk.img"), image = folder.file(name);
@@ -31,7 +31,7 @@ TEST(Compress, OnlyItsOwnerReadsAnImageAndTheDiskOfIt) {
   }
 }
 
-TEST(Compress, OtherNamesAreMistakes) {
+TEST(Compress, RefusesUnknownFileExtensions) {
   EXPECT_EQ(compress("disk", "a.iso").error().code, Errc::invalid_argument);
   EXPECT_EQ(decompress("a.iso", "disk").error().code, Errc::invalid_argument);
 }

@@ -43,7 +43,7 @@ TEST(Disk, RefusesADiskWithoutOurPartitionTable) {
   EXPECT_FALSE(read_layout(folder.file("missing.img")).ok());
 }
 
-TEST(Disk, AUuidIsOneOfVersion4) {
+TEST(Disk, UuidsHaveVersion4) {
   EXPECT_EQ(uuid_of("a").size(), 36U);
   EXPECT_EQ(uuid_of("a")[14], '4');
   EXPECT_EQ(uuid_of("a")[19], 'a');

@@ -29,7 +29,7 @@ std::vector<std::string> files(const std::vector<std::string>& names) {
   return kModules.files(names).value();
 }
 
-TEST(Modules, ComeAfterWhatTheyNeed) {
+TEST(Modules, ComeAfterTheirDependencies) {
   EXPECT_THAT(files({"vfat"}), ElementsAre("kernel/fs/fat.ko", "kernel/fs/vfat.ko"));
   EXPECT_THAT(files({"virtio-net"}),
               ElementsAre("kernel/net/failover.ko", "kernel/net/net_failover.ko",
@@ -38,7 +38,7 @@ TEST(Modules, ComeAfterWhatTheyNeed) {
                                            "kernel/fs/ext4.ko"));
 }
 
-TEST(Modules, ComeOnce) {
+TEST(Modules, AreListedOnce) {
   EXPECT_THAT(files({"fat", "vfat", "fat"}), ElementsAre("kernel/fs/fat.ko", "kernel/fs/vfat.ko"));
 }
 

@@ -74,7 +74,7 @@ std::string with(const std::string& line, const std::string& instead) {
   return toml.replace(at, line.size(), instead);
 }
 
-TEST(Profile, EveryShippedOneIsRight) {
+TEST(Profile, EveryShippedProfileLoads) {
   const std::vector<std::string> names = profile_names(kShipped);
   EXPECT_THAT(names, IsSupersetOf({"generic-arm64", "generic-armhf", "qemu-arm64", "qemu-armhf",
                                    "raspberrypi-arm64", "x86_64-pc"}));
@@ -87,7 +87,7 @@ TEST(Profile, EveryShippedOneIsRight) {
   }
 }
 
-TEST(Profile, SaysWhatTheHardwareIs) {
+TEST(Profile, DescribesTheHardware) {
   const Profiles profiles(std::string(kBoard) + "[qemu]\nmachine = \"virt\"\ncpu = \"cortex-a7\"");
   const Result<Profile> board = profiles.load();
   ASSERT_TRUE(board.ok()) << board.error().message();
@@ -181,7 +181,7 @@ TEST(Profile, AClassIsAFolderAndNothingElse) {
   }
 }
 
-TEST(Profile, AnUnknownClassIsToldWhichThereAre) {
+TEST(Profile, TheErrorForAnUnknownClassListsTheKnownClasses) {
   for (const char* name : {"qemu-arm46", "", "..", "../firmware-profiles/qemu-arm64"}) {
     const Result<Profile> profile = load_profile(kShipped, name);
     ASSERT_FALSE(profile.ok()) << name;

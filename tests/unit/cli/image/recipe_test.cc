@@ -48,7 +48,7 @@ TEST_F(ProfileFolder, MistakesHaveALine) {
 }
 
 // Every image recipe in firmware-profiles/ must load.
-TEST(Recipes, OfTheProjectAreRight) {
+TEST(Recipes, EveryShippedRecipeLoads) {
   const std::string profiles = std::string(DUNLIN_SOURCE_DIR) + "/firmware-profiles";
   int seen = 0;
   for (const auto& each : std::filesystem::directory_iterator(profiles)) {

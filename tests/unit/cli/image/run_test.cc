@@ -30,7 +30,7 @@ TEST(MachineDisk, IsMadeOnceAndSaysWhenTheImageIsNewer) {
   EXPECT_FALSE(provide_disk(image, disk).value());
 }
 
-TEST(MachineDisk, IsThereWholeOrNotAtAll) {
+TEST(MachineDisk, AnInterruptedCopyLeavesNoDisk) {
   const test::TempDir folder;
   const std::string disk = folder.file("disk");
   const test::StandIn killed("cp", "for to; do :; done; printf half >\"$to\"; kill -9 $$\n");

@@ -41,7 +41,7 @@ class EnrolmentTest : public testing::Test {
   std::uint16_t port_ = 0;
 };
 
-TEST_F(EnrolmentTest, PassesOnWhatIsAskedAndAnswered) {
+TEST_F(EnrolmentTest, RelaysRequestsAndAnswers) {
   const test::HttpReply given = post("pond");
   EXPECT_EQ(given.status, 200);
   EXPECT_EQ(given.body, "issued for pond");
@@ -89,7 +89,7 @@ TEST(EnrolmentLimit, NoClientUsesUpTheLimit) {
   EXPECT_EQ(takes("one", {8}), 5);
 }
 
-TEST_F(EnrolmentTest, SaysWhenNobodyHasTheKey) {
+TEST_F(EnrolmentTest, ReportsAnUnreachableIssuer) {
   start("http://127.0.0.1:" + std::to_string(test::free_port()));
   const test::HttpReply reply = post("pond");
   EXPECT_EQ(reply.status, 503);

@@ -46,7 +46,7 @@ class ReadingsTest : public storage::fleet::FleetTest {
   std::string left_out_;
 };
 
-TEST_F(ReadingsTest, ShowNumbersAndCountWhatIsMissing) {
+TEST_F(ReadingsTest, ShowNumbersAndCountOmittedFields) {
   Origin fresh(*store_, 1), old(*store_, 2);
   define_air(fresh), define_air(old);
   write(fresh, kStart - 23 * kHour);
@@ -62,7 +62,7 @@ TEST_F(ReadingsTest, ShowNumbersAndCountWhatIsMissing) {
   EXPECT_EQ(left_out_, "");
 }
 
-TEST_F(ReadingsTest, ShowAtMostAThousand) {
+TEST_F(ReadingsTest, ShowAtMostAThousandValues) {
   std::vector<Field> fields;
   for (int i = 0; i < 250; ++i)
     fields.push_back({"f" + std::to_string(i), FieldType::int64, "", 0});

@@ -13,7 +13,7 @@ int own_nice() {
   return ::getpriority(PRIO_PROCESS, 0);
 }
 
-TEST(BackgroundThread, AloneHasALowPriority) {
+TEST(BackgroundThread, LowersOnlyItsOwnPriority) {
   const int before = own_nice();
   int inside = 0;
   background_thread([&](const std::stop_token&) { inside = own_nice(); }).join();

@@ -16,7 +16,7 @@ TEST(Random, IsSplitMix64) {
   EXPECT_EQ(random.next(), 16408922859458223821ULL);
 }
 
-TEST(Random, BelowStaysBelowAndReachesEveryValue) {
+TEST(Random, BelowReturnsEveryValueUnderItsBoundAndNoOther) {
   Random random(1);
   std::set<std::uint64_t> seen;
   for (int i = 0; i < 1000; ++i) {

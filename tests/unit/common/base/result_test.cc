@@ -42,7 +42,7 @@ TEST(Result, MacrosPassErrorsOn) {
   EXPECT_EQ(check_quarter(2).error().context, "1 is odd");
 }
 
-TEST(Result, MovesWhatCannotBeCopied) {
+TEST(Result, HoldsAMoveOnlyValue) {
   Result<std::unique_ptr<int>> made = std::make_unique<int>(7);
   const std::unique_ptr<int> taken = *std::move(made);
   EXPECT_EQ(*taken, 7);

@@ -8,7 +8,7 @@ namespace dunlin {
 namespace {
 
 // FIPS 180-4 examples.
-TEST(Sha256, KnownAnswers) {
+TEST(Sha256, MatchesTheFipsExamples) {
   EXPECT_EQ(to_hex(sha256(ByteView{})),
             "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855");
   EXPECT_EQ(to_hex(sha256(as_bytes("abc"))),
@@ -19,7 +19,7 @@ TEST(Sha256, KnownAnswers) {
             "cdc76e5c9914fb9281a1c7e284d73e67f1809a48a497200e046d39ccc7112cd0");
 }
 
-TEST(Sha256, PartsAreOneMessage) {
+TEST(Sha256, HashesSeveralPartsAsOneMessage) {
   EXPECT_EQ(sha256({as_bytes("a"), ByteView{}, as_bytes("bc")}), sha256(as_bytes("abc")));
 }
 

@@ -25,7 +25,7 @@ TEST(TimeZone, FixedOffsetsCountEast) {
   EXPECT_EQ(of("GMT-5"), -5 * kHour);
 }
 
-TEST(TimeZone, RulesOfPosix) {
+TEST(TimeZone, FollowsPosixRules) {
   const TimeZone berlin = TimeZone::from("CET-1CEST,M3.5.0,M10.5.0/3").value();
   EXPECT_EQ(offset(berlin, kWinter), kHour);
   EXPECT_EQ(offset(berlin, kSummer), 2 * kHour);
@@ -37,7 +37,7 @@ TEST(TimeZone, RulesOfPosix) {
   EXPECT_EQ(offset(by_days, kSummer), -2 * kHour);
 }
 
-TEST(TimeZone, AnHourThatClocksLeaveOut) {
+TEST(TimeZone, ReadsATimeInTheSkippedHourAsStandardTime) {
   const TimeZone berlin = TimeZone::from("CET-1CEST,M3.5.0,M10.5.0/3").value();
   constexpr std::int64_t kLocal = 1'711'852'200;  // 2024-03-31 02:30
   EXPECT_EQ(berlin.to_utc(kLocal), kLocal - kHour);
@@ -58,7 +58,7 @@ std::string tz_file() {
          std::string(2, '\0') + std::string(1, '\0') + "\nXXX-3\n";
 }
 
-TEST(TimeZone, FilesOfTheDatabase) {
+TEST(TimeZone, ParsesZoneFilesAndRefusesTruncatedOnes) {
   const std::string file = tz_file();
   const auto zone = TimeZone::parse(as_bytes(file));
   ASSERT_TRUE(zone.ok());
@@ -69,7 +69,7 @@ TEST(TimeZone, FilesOfTheDatabase) {
   }
 }
 
-TEST(TimeZone, NamesOfTheSystem) {
+TEST(TimeZone, FindsTheSystemsZonesByName) {
   if (!std::filesystem::exists("/usr/share/zoneinfo/Europe/Berlin")) {
     GTEST_SKIP() << "tzdata is not installed";
   }
@@ -80,7 +80,7 @@ TEST(TimeZone, NamesOfTheSystem) {
   EXPECT_EQ(TimeZone::from("Europe/Atlantis").error().code, Errc::not_found);
 }
 
-TEST(TimeZone, AnythingElseIsRefused) {
+TEST(TimeZone, RefusesInvalidNames) {
   for (const char* name : {"", "/etc/passwd", "../../../etc/passwd", "+1x", "UTC+", "CET,M3", "a b",
                            "CET-1CEST,M13.1.0,M1.1.0", "+200"}) {
     EXPECT_FALSE(TimeZone::from(name).ok()) << name;

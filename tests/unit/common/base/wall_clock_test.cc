@@ -7,7 +7,7 @@
 namespace dunlin {
 namespace {
 
-TEST(WallClock, IsTheSystems) {
+TEST(WallClock, FollowsTheSystemClock) {
   const auto system = [] {
     return std::chrono::duration_cast<Duration>(std::chrono::system_clock::now().time_since_epoch())
         .count();

@@ -314,7 +314,7 @@ TEST(Cbor, RandomBytesAreRefusedOrCanonical) {
   EXPECT_GT(accepted, 1000);
 }
 
-TEST(Cbor, SizesAreThoseOfWhatIsWritten) {
+TEST(Cbor, PredictsTheEncodedSizeOfIntegers) {
   for (const std::int64_t edge :
        {std::int64_t{0}, std::int64_t{23}, std::int64_t{24}, std::int64_t{255}, std::int64_t{256},
         std::int64_t{65535}, std::int64_t{65536}, std::int64_t{4294967295},

@@ -384,7 +384,7 @@ TEST(Columns, HostileConstantsAreTooLarge) {
   EXPECT_EQ(code_of(decode_columns(texts.constant(0).bytes, 1, 1)), Errc::too_large);
 }
 
-TEST(Columns, RefusesWhatNobodyWrites) {
+TEST(Columns, RefusesMalformedPayloads) {
   const auto tail = [](Pieces p) { return p.hex("00").constant(5).constant(0).bytes; };
   const auto code = [&](Pieces p) { return code_of(decode_columns(tail(std::move(p)), 1, 1)); };
   // Builds the start of a payload: `count` rows of one field. The caller adds types and values.

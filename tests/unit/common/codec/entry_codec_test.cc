@@ -115,7 +115,7 @@ Bytes op_bytes(const Op& op) {
   return out;
 }
 
-TEST(EntryCodec, KnownOperationsWithOtherThanTheirFields) {
+TEST(EntryCodec, KeepsOperationsWithExtraFieldsAndRefusesMissingFields) {
   for (const EntryCase& c : entry_cases()) {
     for (const Op& op : c.entry.ops) {
       if (std::holds_alternative<UnknownOp>(op)) continue;
@@ -157,7 +157,7 @@ TEST(EntryCodec, UnknownOperationsAreCounted) {
   EXPECT_EQ(count_unknown({1, hlc, {test::sample_unknown(), Open{}, test::later_anchor()}}), 2U);
 }
 
-TEST(EntryCodec, RefusesWhatNoWriterWrites) {
+TEST(EntryCodec, RefusesMalformedOperations) {
   const std::string h32(64, '0'), h31(62, '0');
   const std::string long_name = "7881" + std::string(129 * 2, '6');
   const std::pair<std::string, const char*> refused[] = {

@@ -133,7 +133,7 @@ TEST(IntColumn, AcceptsEveryModeForTheSameValues) {
   }
 }
 
-TEST(IntColumn, OneValueInEveryMode) {
+TEST(IntColumn, DecodesASingleValueInEveryMode) {
   for (const char* hex : {"000e", "010e", "02010e", "03010e", "04010e00", "05010e", "06010e"}) {
     const auto bytes = from_hex(hex);
     ASSERT_TRUE(bytes.ok());
@@ -143,7 +143,7 @@ TEST(IntColumn, OneValueInEveryMode) {
   }
 }
 
-TEST(IntColumn, RefusesWhatNobodyWrites) {
+TEST(IntColumn, RefusesMalformedColumns) {
   const struct {
     const char* hex;
     std::size_t count;
@@ -196,7 +196,7 @@ TEST(IntColumn, FlippedBitsNeverCrash) {
   EXPECT_GT(refused, 0u);
 }
 
-TEST(Varint, SizesAndZigzag) {
+TEST(Varint, HasThePredictedSizeAndRoundTripsWithZigzag) {
   EXPECT_EQ(varint_size(0), 1u);
   for (unsigned bit = 0; bit < 64; ++bit) {
     std::uint8_t buffer[kVarintBytesMax];

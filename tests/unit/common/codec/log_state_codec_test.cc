@@ -113,7 +113,7 @@ Result<IntervalSet> read_intervals(ByteView bytes) {
   return set;
 }
 
-TEST(Intervals, AreDistances) {
+TEST(Intervals, AreEncodedAsDistances) {
   Bytes bytes;
   CborWriter writer(bytes);
   encode_intervals(writer, set_of({{1, 3}, {5, 5}, {30, 31}}));
@@ -142,7 +142,7 @@ TEST(Intervals, RoundTripRandomSets) {
   }
 }
 
-TEST(Intervals, RefuseWhatIsNotASet) {
+TEST(Intervals, RefuseMalformedSets) {
   const std::pair<const char*, const char*> refused[] = {
       {"8101", "the last interval has no end"},
       {"820000", "sequence number 0"},

@@ -36,7 +36,7 @@ void write_any_item(CborWriter& writer, int depth) {
   for (std::uint64_t i = 0; i < items; ++i) write_any_item(writer, depth - 1);
 }
 
-RC_GTEST_PROP(RoundTrip, Cbor, ()) {
+RC_GTEST_PROP(RoundTrip, CborItemsHaveOneEncoding, ()) {
   Bytes bytes;
   CborWriter writer(bytes);
   write_any_item(writer, 4);
@@ -49,14 +49,14 @@ RC_GTEST_PROP(RoundTrip, Cbor, ()) {
   test::expect_canonical(bytes, whole, [](const Bytes& item) { return item; });
 }
 
-RC_GTEST_PROP(RoundTrip, Entries, ()) {
+RC_GTEST_PROP(RoundTrip, EntriesReadBack, ()) {
   const Entry entry = test::any_entry(test::any_seq());
   const Bytes bytes = encode_entry(entry);
   RC_ASSERT(*decode_entry(bytes) == entry);
   test::expect_canonical(bytes, decode_entry, encode_entry);
 }
 
-RC_GTEST_PROP(RoundTrip, LogStates, ()) {
+RC_GTEST_PROP(RoundTrip, LogStatesReadBack, ()) {
   const LogId log = test::any_log();
   const LogState state = test::any_log_state(log);
   const auto decode = [&log](ByteView bytes) { return decode_log_state(log, bytes); };
@@ -66,7 +66,7 @@ RC_GTEST_PROP(RoundTrip, LogStates, ()) {
 }
 
 // Columns have several valid encodings. Writers use the smallest, and readers accept all.
-RC_GTEST_PROP(RoundTrip, Columns, ()) {
+RC_GTEST_PROP(RoundTrip, ColumnsReadBack, ()) {
   const Seq first = 1 + test::below(1000);
   const std::vector<Entry> entries = test::any_entries(first);
   const Seq last = entries.back().seq;
@@ -96,7 +96,7 @@ Result<std::vector<Entry>> verified(const Signer& signer, ByteView bytes) {
 
 // The hash and signature cover a segment's entries, so an altered segment that still verifies must
 // contain the original entries.
-RC_GTEST_PROP(RoundTrip, Segments, ()) {
+RC_GTEST_PROP(RoundTrip, SegmentsReadBack, ()) {
   static const std::unique_ptr<Signer> kSigner = simulation::light_key(1);
   const LogId log{kSigner->node(), Epoch{test::any_uint()}, Track{test::below(3)}};
   const std::vector<Entry> entries = test::any_entries(1 + test::below(1000));

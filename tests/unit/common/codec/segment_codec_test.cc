@@ -134,7 +134,7 @@ TEST(SegmentCodec, FindsRepeatsInTextsBesideNumbers) {
   }
 }
 
-TEST(SegmentCodec, SummarizesWhatIsInside) {
+TEST(SegmentCodec, SummarizesItsEntries) {
   const SegmentInfo info =
       built(test::test_log(kSamplesTrack), 2, test::sample_entries()).front().info;
   EXPECT_EQ(info.first, 1U);
@@ -201,7 +201,7 @@ TEST(SegmentCodec, HalvesVerifyAloneAndJoin) {
   EXPECT_EQ(second->info.after, all.links.back().after);
 }
 
-TEST(SegmentCodec, SplitsWhatDoesNotFit) {
+TEST(SegmentCodec, SplitsEntriesThatExceedOneSegment) {
   Random random(3);
   std::vector<Entry> entries;
   for (Seq seq = 1; seq <= 12; ++seq) {  // each entry has 30 KB of incompressible data
@@ -244,7 +244,7 @@ TEST(SegmentCodec, MergesUnderTheSignatureOfTheLastEntry) {
   EXPECT_FALSE(verified(*cut->bytes, *security::make_openssl_verifier()).ok());
 }
 
-TEST(SegmentCodec, MergesNothingAboveTheLimits) {
+TEST(SegmentCodec, RefusesAMergeAboveTheLimits) {
   const LogId log = test::test_log(kControlTrack);
   const auto merged = [&](const Chain& chain) {
     return build_signed_segment(log, chain_start(log), 0, chain, {});

@@ -14,7 +14,7 @@ TEST(Nearest, FindsTypingMistakes) {
   EXPECT_EQ(nearest("urls", kKnown), "url");
 }
 
-TEST(Nearest, SaysNothingWhenNothingIsNear) {
+TEST(Nearest, MakesNoSuggestionWithoutASimilarName) {
   EXPECT_EQ(nearest("colour", kKnown), "");
   EXPECT_EQ(nearest("x", kKnown), "");
   EXPECT_EQ(nearest("", kKnown), "");

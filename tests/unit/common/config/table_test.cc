@@ -94,7 +94,7 @@ TEST(Table, NanIsOutOfRange) {
   EXPECT_EQ(document.mistakes().size(), 1u);
 }
 
-TEST(Table, RequiredKeysAreMissed) {
+TEST(Table, ReportsAMissingRequiredKey) {
   Document document = parse("[broker]\n");
   Table broker = document.root().table("broker");
   EXPECT_EQ(broker.required_text("url"), "");
@@ -259,7 +259,7 @@ TEST(Document, MissingFilesAndWrongDropInsAreErrors) {
   EXPECT_THAT(Document::load({main, {}}).error().context, HasSubstr("conf.d/x.toml:1:"));
 }
 
-TEST(Document, TablesMayOutliveIt) {
+TEST(Document, TablesMayOutliveTheirDocument) {
   std::vector<Table> tables;
   {
     Document document = parse("[a]\nb = \"c\"\n");

@@ -24,7 +24,7 @@ TEST(Units, WrongDurationsAreRefused) {
   }
 }
 
-TEST(Units, SizesAreBinaryWithAnI) {
+TEST(Units, ParsesBinaryAndDecimalSizes) {
   EXPECT_EQ(parse_size("4096").value(), 4096u);
   EXPECT_EQ(parse_size("64MiB").value(), 64u << 20);
   EXPECT_EQ(parse_size("10kB").value(), 10'000u);

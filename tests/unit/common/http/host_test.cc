@@ -5,7 +5,7 @@
 namespace dunlin::http {
 namespace {
 
-TEST(Host, AddressesLocalhostAndConfiguredNamesAreOwn) {
+TEST(Host, AcceptsAddressesLocalhostAndConfiguredNames) {
   for (const char* host : {"", "127.0.0.1", "127.0.0.1:7380", "10.1.2.3", "[::1]", "[::1]:7380",
                            "localhost", "LocalHost:7380", "localhost.", "gate.example.org:7380"}) {
     EXPECT_TRUE(is_own_host(host, {"gate.example.org"})) << host;

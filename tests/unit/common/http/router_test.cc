@@ -64,7 +64,7 @@ TEST(Router, WrongMethodsAre405AndSayWhatIsAllowed) {
   EXPECT_EQ(nlohmann::json::parse(response.body).at("code"), "method_not_allowed");
 }
 
-TEST(Router, AnExceptionIs500AndStaysInside) {
+TEST(Router, AnExceptionGives500AndHidesItsText) {
   Router router;
   router.add("GET", "/", [](const Request&) -> Response { throw std::runtime_error("secret"); });
   const Response response = ask(router, "GET", "/");
@@ -83,7 +83,7 @@ TEST(Problem, IsAnRfc9457Document) {
             "\xef\xbf\xbd\"}");
 }
 
-TEST(Problem, ErrorsOfOursHaveAStatus) {
+TEST(Problem, MapsErrorCodesToHttpStatuses) {
   EXPECT_EQ(problem(Error{Errc::not_found, "x"}).status, 404);
   EXPECT_EQ(problem(Error{Errc::malformed, "x"}).status, 400);
   EXPECT_EQ(problem(Error{Errc::storage_full, "x"}).status, 507);

@@ -351,7 +351,7 @@ TEST_F(HttpServer, GarbageAfterARequestEndsTheConnection) {
   }
 }
 
-TEST_F(HttpServer, ABodyWhereNoneIsTakenIsNotTheNextRequest) {
+TEST_F(HttpServer, AnUnexpectedBodyIsNotReadAsTheNextRequest) {
   start();
   const std::string smuggled = "GET /throws HTTP/1.1\r\nHost: h\r\n\r\n";
   const std::string answer =
@@ -378,7 +378,7 @@ TEST_F(HttpServer, AByteNowAndThenDoesNotExtendTheDeadline) {
   EXPECT_EQ(status_of(get("/hello/x")), 200) << "the only thread came free";
 }
 
-TEST_F(HttpServer, ManyThatSendAByteNowAndThenHoldNobodyUp) {
+TEST_F(HttpServer, ManyTricklingClientsDoNotBlockOthers) {
   start({.threads = 2, .head_timeout = milliseconds(100), .idle_timeout = milliseconds(100)});
   const auto slow = clients(12, "GET /hello/x HTTP/1.1\r\nX: ");
   const Trickle trickle(slow);
@@ -411,7 +411,7 @@ TEST_F(HttpServer, HundredsOfSlowClientsLeaveRoomForAnother) {
   EXPECT_TRUE(idle.front()->is_closed()) << "made room";
 }
 
-TEST_F(HttpServer, ServesManyAtOnce) {
+TEST_F(HttpServer, ServesManyClientsAtOnce) {
   start();
   std::atomic<int> good{0};
   std::vector<std::thread> clients;

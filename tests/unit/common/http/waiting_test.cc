@@ -30,7 +30,7 @@ TEST(Waiting, TheLeastServedClientIsNext) {
   EXPECT_EQ(next(waiting, ran), 5);
 }
 
-TEST(Waiting, NothingRunsOnceItIsClosed) {
+TEST(Waiting, RunsNoJobAfterClosing) {
   Waiting waiting;
   int ran = 0;
   waiting.push({"one", [&] { ran = 1; }});

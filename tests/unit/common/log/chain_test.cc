@@ -21,7 +21,7 @@ TEST(Chain, LogIdIsBigEndianAnd32Bytes) {
   EXPECT_EQ(sample_log().control().track, kControlTrack);
 }
 
-TEST(Chain, StartAndStepAreWhatTheFormatSays) {
+TEST(Chain, FirstAndNextHashFollowTheFormat) {
   const Hash start = chain_start(sample_log());
   Bytes message{'d', 'u', 'n', 'l', 'i', 'n', '/', '1', ' ', 'l', 'o', 'g'};
   const auto id = log_id_bytes(sample_log());

@@ -210,7 +210,7 @@ TEST(DigestTrie, EveryPartOfALogIsInItsDigest) {
   EXPECT_EQ(digest(numbered_log(1), other).missing, Digest16{});
 }
 
-TEST(DigestTrie, NothingMissingIsZeroWhateverTheLogs) {
+TEST(DigestTrie, TheMissingRootIsZeroWhenNoEntriesAreMissing) {
   DigestTrie trie = trie_of(numbered_rows(1000));
   EXPECT_NE(trie.roots().head, Digest16{});
   EXPECT_EQ(trie.roots().missing, Digest16{});
@@ -297,7 +297,7 @@ TEST(DigestTrie, InnerNodesBecomeLeavesAgain) {
   }
 }
 
-TEST(DigestTrie, IsAValue) {
+TEST(DigestTrie, ACopyIsIndependentOfItsOriginal) {
   DigestTrie one = trie_of(numbered_rows(100));
   const DigestPair before = one.roots();
   DigestTrie other = one;

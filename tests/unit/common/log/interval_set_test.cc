@@ -130,7 +130,7 @@ TEST(IntervalSet, ReachesTheLastSequenceNumberWithoutWrapping) {
   EXPECT_TRUE(set.complement({0, kLastSeq}).empty());
 }
 
-TEST(IntervalSet, ComplementOfNothingIsEverything) {
+TEST(IntervalSet, TheComplementOfAnEmptySetIsTheWholeRange) {
   EXPECT_EQ(IntervalSet().complement({5, 9}), set_of({{5, 9}}));
   EXPECT_TRUE(IntervalSet().complement({9, 5}).empty());
   EXPECT_EQ(IntervalSet().prefix(), 0U);

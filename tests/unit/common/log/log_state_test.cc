@@ -213,7 +213,7 @@ TEST(LogState, JoinsRunsAndKeepsTheirEnds) {
   EXPECT_EQ(state.runs()[0], (LogState::Run{1, 6, hash_of(0), hash_of(6)}));
 }
 
-TEST(LogState, CountsItsPiecesAndWhatJoinsOne) {
+TEST(LogState, CountsItsPiecesAndDetectsIntervalsThatJoinThem) {
   LogState state;
   state.admit(segment(4, 5));
   state.admit(segment(10, 12));
@@ -287,7 +287,7 @@ TEST(LogState, NothingAfterTheHeadIsRolledBack) {
   EXPECT_EQ(state.acked(), intervals_of({{1, 6}}));
 }
 
-TEST(LogState, TheSealThatSaysMostCounts) {
+TEST(LogState, KeepsTheSealWithTheHighestSequenceNumber) {
   LogState state;
   EXPECT_FALSE(state.sealed());
   state.seal(0, hash_of(0));

@@ -22,7 +22,7 @@ TEST(TriePath, KeyIsTheStartOfTheLogIdsHash) {
   EXPECT_EQ(trie_key(log), std::stoull(to_hex(ByteView(hash).first(8)), nullptr, 16));
 }
 
-TEST(TriePath, IsNibblesFromTheHighestOn) {
+TEST(TriePath, SpellsAKeyFromItsHighestNibble) {
   const TriePath made = TriePath().child(1).child(0xa).child(2);
   EXPECT_EQ(made.depth(), 3U);
   EXPECT_EQ(made.nibbles(), 0x1a2U);
@@ -36,7 +36,7 @@ TEST(TriePath, IsNibblesFromTheHighestOn) {
   EXPECT_EQ(TriePath::step(0x1a2f000000000000, 3), 0xfU);
 }
 
-TEST(TriePath, RootHoldsAllAndTheLongestOneKey) {
+TEST(TriePath, TheRootHoldsAllKeysAndTheLongestPathHoldsOne) {
   EXPECT_EQ(TriePath(), path(0, 0));
   EXPECT_TRUE(TriePath().holds(0));
   EXPECT_TRUE(TriePath().holds(~TrieKey{0}));
@@ -57,7 +57,7 @@ TEST(TriePath, RefusesInvalidInput) {
   EXPECT_TRUE(TriePath::of(2, 0xff));
 }
 
-TEST(TriePath, OrdersAsOneWalksDown) {
+TEST(TriePath, SortsInDepthFirstOrder) {
   const std::vector<TriePath> walk = {path(0, 0),   path(1, 0),    path(2, 0x00),  path(2, 0x0f),
                                       path(1, 1),   path(2, 0x10), path(3, 0x10f), path(2, 0x11),
                                       path(1, 0xf), path(2, 0xff)};

@@ -105,7 +105,7 @@ TEST_F(DesiredStateTest, AStateAboveTheLimitIsNotSigned) {
   EXPECT_EQ(sign_message(message, *key_, {}).error().code, Errc::too_large);
 }
 
-TEST(RevisionTest, NoSingleMessageLeavesTheNextOneWithoutRoom) {
+TEST(RevisionTest, OneMessageCannotUseUpTheRevisions) {
   const std::int64_t stolen = highest_revision_after(0);
   EXPECT_GT(highest_revision_after(stolen), stolen);
   EXPECT_LT(stolen, kRevisionMax / 8);

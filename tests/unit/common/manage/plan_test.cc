@@ -67,7 +67,7 @@ TEST(PlanTest, ACommandStaysUntilItExpiresOrHasAResult) {
   EXPECT_THAT(plan.desired_for(pump, 99).commands, ElementsAre());
 }
 
-TEST(PlanTest, ALateReportDoesNotHideANewerOneUnlessThatHadAWrongClock) {
+TEST(PlanTest, ALateReportReplacesOnlyAReportFromTheFuture) {
   Device pump = device_in_north();
   pump.hear({"settings", "", "applied"}, order_at(kPlanNow.utc), kPlanNow);
   pump.hear({"settings", "", "trying"}, order_at(kPlanNow.utc - 5000), kPlanNow);

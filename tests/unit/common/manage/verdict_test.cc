@@ -17,7 +17,7 @@ TEST(Verdict, SurvivesItsReport) {
   EXPECT_EQ(verdict_from({"rule", "warm", "ok", "", -1, "-5 x"}).episode, Episode());
 }
 
-TEST(Verdict, OfADeviceIsToldOnceAndInOrder) {
+TEST(Verdict, ADevicesVerdictsAreAnnouncedOnceAndInOrder) {
   const Alert firing{"firing", "c", "device", {7}}, ok{"ok", "c", "device", {7, 1}};
   EXPECT_FALSE(next_alert({"ok", "c"}, "device", {}, nullptr));
   EXPECT_EQ(next_alert({"ok", "c", {7, 1}}, "device", {}, nullptr), ok);
@@ -42,7 +42,7 @@ TEST(Verdict, GatewaysAgreeDespiteDifferentStartTimes) {
   EXPECT_EQ(news({"firing", "c", {300, 2, 300}}, ok), "firing 300");
 }
 
-TEST(Verdict, OfADeviceThatForgotItsEpisodeOnlyEndsThatEpisode) {
+TEST(Verdict, ADeviceThatForgotItsEpisodeOnlyEndsThatEpisode) {
   const Verdict fresh{"ok", "c", {9, 0}};
   EXPECT_EQ(news(fresh, {"firing", "c", "device", {7, 1}}), "ok 7");
   EXPECT_EQ(news(fresh, {"ok", "c", "device", {7, 1}}), "");

@@ -23,7 +23,7 @@ TEST(FormatTable, TextIsAligned) {
             "                ab01\n");
 }
 
-TEST(FormatTable, TextCountsCharactersAndSaysWhatIsMissing) {
+TEST(FormatTable, TextAlignsByCharactersAndReportsOmittedRows) {
   const Table table{
       .columns = {"ort", "n"},
       .rows = {{std::string("Düne"), std::int64_t{1}}, {std::string("x"), std::int64_t{2}}},
@@ -62,7 +62,7 @@ TEST(FormatTable, RealsReadBack) {
   EXPECT_EQ(format_csv(table), "x\r\n0.3333333333333333\r\n1e+300\r\n1e+21\r\n0.1\r\n");
 }
 
-TEST(FormatTable, Json) {
+TEST(FormatTable, WritesValidJsonForEveryValue) {
   Table table = example();
   EXPECT_EQ(format_json(table),
             R"({"columns":["name","n","x"],"rows":[["plain",7,21.5],["a \"b\", c",-100,3.0],)"

@@ -104,7 +104,7 @@ class LatestAnswers : public LatestTest, public testing::WithParamInterface<int>
   Random random_{static_cast<std::uint64_t>(GetParam())};
 };
 
-TEST_P(LatestAnswers, EqualThoseOfAPlainQuery) {
+TEST_P(LatestAnswers, MatchAPlainQuery) {
   if (GetParam() % 2 == 0) open_as_gateway();
   for (std::uint64_t device = 0; device < 7; ++device) {
     Origin origin(*store_, 10 + device);

@@ -181,7 +181,7 @@ class QueryAnswers : public FleetTest, public testing::WithParamInterface<int> {
   std::uint64_t untimed_ = 0;  // entries whose readings have no known UTC
 };
 
-TEST_P(QueryAnswers, OfPlainQueries) {
+TEST_P(QueryAnswers, PlainQueriesMatchAnOrdinaryTable) {
   expect_same("SELECT count(*), count(t), avg(t), sum(h), min(h), max(t), count(s) FROM @");
   expect_same("SELECT node, count(*), avg(h) FROM @ GROUP BY node ORDER BY node");
   expect_same("SELECT time, t, h, s FROM @ ORDER BY time, h, t, s");
@@ -191,7 +191,7 @@ TEST_P(QueryAnswers, OfPlainQueries) {
               " + 600000000");
 }
 
-TEST_P(QueryAnswers, ByTimeReadNoMoreThanTheyNeed) {
+TEST_P(QueryAnswers, QueriesByTimeDecodeOnlyPartOfTheLog) {
   expect_same("SELECT min(time), max(time) FROM @");
   expect_same("SELECT max(time) FROM @");
   expect_same("SELECT min(time) FROM @");
@@ -221,7 +221,7 @@ TEST_P(QueryAnswers, ByTimeReadNoMoreThanTheyNeed) {
   }
 }
 
-TEST_P(QueryAnswers, OfSeries) {
+TEST_P(QueryAnswers, SeriesMatchAPlainQuery) {
   const std::string columns = "count(#), avg(#), min(#), max(#), sum(#) FROM air";
   for (const std::string field : {"t", "h"}) {
     std::string summary = columns;
@@ -249,7 +249,7 @@ TEST_P(QueryAnswers, OfSeries) {
   }
 }
 
-TEST_P(QueryAnswers, OfSummaries) {
+TEST_P(QueryAnswers, SummariesMatchAPlainQuery) {
   const std::string ours = "SELECT time, node, count, sum, min, max FROM series('air', 't', '1h')";
   const std::string hour = "time / 3600000000 * 3600000000";
   const std::string plain =
@@ -328,7 +328,7 @@ TEST_F(SeriesTest, NamesEachMistake) {
             "the result has more than a million lines; use a longer bucket");
 }
 
-TEST_F(SeriesTest, TimesHaveFunctions) {
+TEST_F(SeriesTest, SqlFunctionsParseAndFormatTimes) {
   EXPECT_EQ(answer("SELECT time_text(time_of('2026-07-01 10:30', 'CET-1CEST,M3.5.0,M10.5.0/3'))"),
             "2026-07-01T08:30:00.000Z | ");
   EXPECT_EQ(answer("SELECT time_text(time_of('2026-07-01T10:30:15.5-02:30'), '+01:00')"),

@@ -45,7 +45,7 @@ TEST_F(QueryTest, ParametersOfEveryTypeComeBack) {
   EXPECT_EQ(code_of(reader.query("SELECT 1", row)), Errc::invalid_argument);
 }
 
-TEST_F(QueryTest, ExactlyOneStatement) {
+TEST_F(QueryTest, AcceptsExactlyOneStatement) {
   Reader reader = open();
   EXPECT_TRUE(reader.query("/* one */ SELECT 1; -- that was all\n ").ok());
   for (const char* sql : {"", " ; ", "-- nothing", "SELECT 1; SELECT 2", "SELECT 1; nonsense"}) {
@@ -64,7 +64,7 @@ TEST_F(QueryTest, WrongSqlComesBackInSqlitesWords) {
   EXPECT_EQ(code_of(reader.query("SELECT zeroblob(1000000000)")), Errc::invalid_argument);
 }
 
-TEST_F(QueryTest, NothingButReadingIsAllowed) {
+TEST_F(QueryTest, AllowsOnlyStatementsThatRead) {
   Origin origin(*store_, 2);
   origin.define(1, 1, kSchema);
   Reader reader = open();
@@ -163,7 +163,7 @@ TEST_F(QueryTest, TimeIsLimited) {
 
 // When a query waits for a slow consumer of its rows, half of the wait counts towards the query's
 // time limit.
-TEST_F(QueryTest, AWaitCountsForHalfOfItsTime) {
+TEST_F(QueryTest, HalfOfAWaitCountsTowardsTheTimeLimit) {
   constexpr auto kTimeMax = std::chrono::seconds(1);
   Reader reader = open();
   const auto export_with_waits = [&](int waits) {

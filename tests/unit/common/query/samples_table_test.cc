@@ -204,7 +204,7 @@ class BootTimeTest : public SamplesTableTest {
   Origin origin_;
 };
 
-TEST_F(BootTimeTest, AnAnchorCorrectsWhatIsStoredAndWhatComesAfterIt) {
+TEST_F(BootTimeTest, AnAnchorCorrectsStoredAndLaterReadings) {
   origin_.append({since_boot(3, {{5 * kSecond, {100}}, {6 * kSecond, {101}}})});
   origin_.flush();
   const std::string all = "SELECT seq, row, time FROM stream_s";
@@ -223,7 +223,7 @@ TEST_F(BootTimeTest, AnAnchorCorrectsWhatIsStoredAndWhatComesAfterIt) {
   EXPECT_EQ(lines(all), (Lines{"1,0," + at(5), "1,1," + at(6), "2,0," + at(20), "3,0,"}));
 }
 
-TEST_F(BootTimeTest, RangesOfTimeFindWhatWasCorrectedAndPruneTheRest) {
+TEST_F(BootTimeTest, TimeRangesFindCorrectedReadingsAndPruneTheRest) {
   for (int i = 1; i <= 10; ++i) {
     origin_.append({since_boot(3, {{i * kSecond, {i}}})});
     origin_.flush();
@@ -257,7 +257,7 @@ TEST_F(BootTimeTest, TheFirstAnchorOfABootCountsInWhateverOrderTheyCome) {
   EXPECT_EQ(lines("SELECT seq FROM stream_s WHERE time = " + at(5)), Lines{"1"});
 }
 
-TEST_F(BootTimeTest, AnchorsAreOfOneNodeAndEpoch) {
+TEST_F(BootTimeTest, AnAnchorAppliesOnlyToItsNodeAndEpoch) {
   origin_.append({since_boot(3, {{5 * kSecond, {100}}})});
   origin_.flush();
   origin_.set_epoch(8);
@@ -281,7 +281,7 @@ TEST_F(BootTimeTest, ExtremeTimesStayUnknownOrExact) {
 
 // A segment records time ranges for at most kBootSpansMax boots. A query by time must still find
 // the readings of a segment with more boots.
-TEST_F(BootTimeTest, ManyBootsInOneSegment) {
+TEST_F(BootTimeTest, FindsReadingsInASegmentWithManyBoots) {
   for (std::uint64_t boot = 1; boot <= 2 * kBootSpansMax; ++boot)
     origin_.append({since_boot(boot, {{kSecond, {static_cast<std::int64_t>(boot)}}})});
   origin_.flush();
@@ -391,7 +391,7 @@ class PruningTest : public SamplesTableTest {
   Origin first_, second_;
 };
 
-TEST_F(PruningTest, StreamNodeAndEpoch) {
+TEST_F(PruningTest, PrunesByStreamNodeAndEpoch) {
   expect_pruned("samples", "stream = 'warm'", 30);
   expect_pruned("samples", "node = '" + first_.node() + "'", 20);
   expect_pruned("samples", "node = '" + second_.node() + "' AND epoch = 'ffffffffffffffff'", 20);
@@ -403,7 +403,7 @@ TEST_F(PruningTest, StreamNodeAndEpoch) {
   expect_pruned("stream_warm", "node IN ('" + first_.node() + "', 'x')", 10);
 }
 
-TEST_F(PruningTest, SequenceNumbers) {
+TEST_F(PruningTest, PrunesBySequenceNumber) {
   expect_pruned("stream_warm", "seq = 42", 3);
   expect_pruned("samples", "seq = 42", 3);
   expect_pruned("samples", "seq > 90", 6);
@@ -417,7 +417,7 @@ TEST_F(PruningTest, SequenceNumbers) {
   EXPECT_EQ(lines("SELECT count(*) FROM samples WHERE seq > -1e300 AND seq <= 1e19"), Lines{"600"});
 }
 
-TEST_F(PruningTest, Time) {
+TEST_F(PruningTest, PrunesByTime) {
   const auto at = [](int seconds) { return std::to_string(kStart + seconds * kSecond); };
   expect_pruned("stream_cold", "time = " + at(7), 3);
   expect_pruned("samples", "time >= " + at(90), 6);

@@ -107,7 +107,7 @@ Answers simulate(std::size_t nodes, Duration echo, bool gateways) {
 
 // A message takes `delay` to the broker and `delay` on to the other nodes, so the simulated round
 // trip is twice `delay`.
-TEST(AnswerTimer, FewAnswerWhereManyCould) {
+TEST(AnswerTimer, OnlyAFewOfManyNodesAnswer) {
   for (const Duration delay : {Duration(50ms), Duration(500ms)}) {
     for (const std::size_t nodes : {200u, 1000u}) {
       const Answers answers = simulate(nodes, 2 * delay, false);

@@ -154,7 +154,7 @@ TEST_F(AntiEntropyTest, AGatewayThatSendsNoDigestStillShowsThatItIsAlive) {
 
 // A gateway skips its periodic broadcast of log hashes (Digest) if a peer has just broadcast equal
 // ones. Hashes sent to this gateway alone must not have that effect.
-TEST_F(AntiEntropyTest, OnlyADigestToAllReplacesItsOwn) {
+TEST_F(AntiEntropyTest, SkipsItsDigestOnlyAfterABroadcastDigest) {
   start_among({&other_});
   const DigestPair ours = roots();
   ASSERT_FALSE(next_said(59s).has_value());
@@ -208,7 +208,7 @@ TEST_F(AntiEntropyTest, ComparesLessOftenWhenNobodyHasTheEntries) {
   EXPECT_LE(pause(news), 46s) << "something came";
 }
 
-TEST_F(AntiEntropyTest, AnswersAnotherDigestOnceToAll) {
+TEST_F(AntiEntropyTest, AnswersADifferingDigestWithOneBroadcast) {
   start_among({&other_});
   say(other_, other_digest());
   EXPECT_TRUE(sent_in<Digest>(kCore).empty()) << "after a while, as somebody else may";
@@ -370,7 +370,7 @@ TEST_F(AntiEntropyTest, IgnoresLogsOutsideTheirPlace) {
 
 // A peer asks about the deepest trie node, about repeated nodes and about very many nodes. Each
 // answer must still fit into a message.
-TEST_F(AntiEntropyTest, AnswersAnyPlace) {
+TEST_F(AntiEntropyTest, AnswersAboutAnyTrieNodeFitIntoAMessage) {
   start_among({&other_});
   TriePath deepest;
   while (deepest.depth() < TriePath::kDepthMax) deepest = deepest.child(7);

@@ -78,7 +78,7 @@ LaterFields any_later() {
   return later;
 }
 
-RC_GTEST_PROP(RoundTrip, Messages, ()) {
+RC_GTEST_PROP(RoundTrip, MessagesReadBack, ()) {
   const Envelope envelope{Nonce{dunlin::test::any_uint()}, dunlin::test::any_uint(), any_message(),
                           any_later()};
   dunlin::test::expect_canonical(encode_envelope(envelope), decode_envelope, encode_envelope);

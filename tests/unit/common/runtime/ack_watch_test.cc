@@ -41,7 +41,7 @@ TEST_F(AckWatchTest, TellsAtGrowingIntervalsThatNobodyAcknowledges) {
   EXPECT_EQ(watch_.warning(), "");
 }
 
-TEST_F(AckWatchTest, IsContentWhileAcksComeOrNothingWaitsOrThereIsNoBroker) {
+TEST_F(AckWatchTest, DoesNotWarnWhileAckedIdleOrDisconnected) {
   for (std::uint64_t acked = 0; acked < 30; ++acked) look_for(1, acked, 5);
   look_for(30, 30, 0);
   report_.broker.connected = false;

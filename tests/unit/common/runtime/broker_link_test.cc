@@ -36,7 +36,7 @@ TEST_F(BrokerLinkTest, TellsAnotherReasonWithinAMinute) {
   EXPECT_EQ(said("no answer"), 1);
 }
 
-TEST_F(BrokerLinkTest, AfterAConnectionTheFirstFailureIsToldAgain) {
+TEST_F(BrokerLinkTest, LogsTheFirstFailureAgainAfterAConnection) {
   link_.down({Errc::not_connected, "no answer"}, now_);
   link_.up();
   EXPECT_TRUE(link_.connected());

@@ -110,7 +110,7 @@ TEST_F(DatabaseTest, ANewOrFinerFieldMakesANewVersion) {
             query::Value{std::int64_t{3}});
 }
 
-TEST_F(DatabaseTest, TypesGrowAndEveryValueStaysWhatItWas) {
+TEST_F(DatabaseTest, TypesWidenWithoutChangingValues) {
   auto database = open();
   const auto append = [&](FieldType type, auto add) {
     Rows rows(1);

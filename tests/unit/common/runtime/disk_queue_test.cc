@@ -54,7 +54,7 @@ TEST_F(DiskQueueTest, LiveRequestsOvertakeTheBacklog) {
   EXPECT_EQ(round(), (std::vector<Token>{fresh, newest, old, answer}));
 }
 
-TEST_F(DiskQueueTest, KnowsWhatWaits) {
+TEST_F(DiskQueueTest, CountsWaitingRequestsAndBytes) {
   write(Lane::live, 10), write(Lane::bulk, 200), read(Lane::bulk), list();
   EXPECT_EQ(queue_.size(), 4U);
   EXPECT_EQ(queue_.bytes(), 210U);
@@ -83,7 +83,7 @@ TEST_F(DiskQueueTest, AWriteThatStandsAloneHasItsOwnRound) {
   EXPECT_EQ(round(), (std::vector<Token>{later, old}));
 }
 
-TEST_F(DiskQueueTest, TheBulkLaneGoesOnWhateverIsLive) {
+TEST_F(DiskQueueTest, LiveRequestsDoNotStarveTheBulkLane) {
   const Token large = write(Lane::bulk, 100 * kPiece);
   const Token next = write(Lane::bulk);
   const Token live = write(Lane::live, 100 * kPiece);

@@ -269,7 +269,7 @@ TEST_F(DiskTest, OnlyDeletesWhenFreeSpaceIsLow) {
 }
 
 // Other programs have filled the disk, so the node deletes its oldest entries to free space.
-TEST_F(DiskTest, RetiresWhatArrivedFirstOnADiskThatIsNearlyFull) {
+TEST_F(DiskTest, RetiresTheEarliestArrivalsOnANearlyFullDisk) {
   start();
   test::SegmentMaker other(Epoch{9});
   std::vector<SegmentRecord> segments{other.open()};
@@ -349,7 +349,7 @@ TEST_F(DiskTest, WritesNothingToAFileWithoutAName) {
       "moved or replaced");
 }
 
-TEST_F(DiskTest, StopFinishesWhatWasSubmitted) {
+TEST_F(DiskTest, StopFinishesSubmittedRequests) {
   start({}, true);
   std::vector<Token> tokens;
   for (int i = 0; i < 5; ++i) tokens.push_back(write({maker_.samples()}));
@@ -367,7 +367,7 @@ TEST_F(DiskTest, StopFinishesWhatWasSubmitted) {
   EXPECT_EQ(stored_entries(), 5u);
 }
 
-TEST_F(DiskTest, TellsWhatIsUsedAndWhatIsOwn) {
+TEST_F(DiskTest, ReportsTotalUsageAndTheSizeOfOwnLogs) {
   start({.look_bytes = 1});
   test::SegmentMaker other(Epoch{9});
   const SegmentRecord own = maker_.samples(4);
@@ -396,7 +396,7 @@ TEST_F(DiskTest, RetiresSegmentsByTimeSinceArrival) {
   }
 }
 
-TEST_F(DiskTest, CompactsWhileNothingIsAskedOfIt) {
+TEST_F(DiskTest, CompactsWhileIdle) {
   start();
   std::vector<Token> tokens{write({maker_.open()})};
   for (int i = 0; i < 200; ++i) tokens.push_back(write({maker_.samples()}));
@@ -465,7 +465,7 @@ TEST(CompactionRest, KeepsUpWithManyLogsOnASlowDisk) {
   }
 }
 
-TEST_F(DiskTest, RetiresByBytesWhatArrivedFirst) {
+TEST_F(DiskTest, RetiresTheEarliestArrivalsAboveTheByteLimit) {
   start({.retain_bytes = 256 * 1024, .look_bytes = 1});
   test::SegmentMaker other(Epoch{9});
   ASSERT_TRUE(finished(write({other.samples(10, 3000)})).ok());

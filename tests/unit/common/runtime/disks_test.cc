@@ -131,7 +131,7 @@ TEST_F(DisksTest, ReadsAndListsGoToTheirShard) {
 
 // A write spans two shards, and one of them is locked. The other shard commits its part, but the
 // whole write fails. On the retry, the committed part counts as a duplicate.
-TEST_F(DisksTest, APartThatFailsFailsTheWhole) {
+TEST_F(DisksTest, AFailingShardFailsTheWholeWrite) {
   start();
   const SegmentRecord first = makers_[0].samples(), second = makers_[1].samples();
   {
@@ -170,7 +170,7 @@ TEST_F(DisksTest, AnswersComeInTheOrderOfTheCommits) {
   EXPECT_EQ(answered, asked);
 }
 
-TEST_F(DisksTest, OneShardTellsOfTheSpaceOfAll) {
+TEST_F(DisksTest, ReportsTheTotalUsageOfAllShards) {
   start({.look_bytes = 1});
   Changes changes;
   for (SegmentMaker& maker : makers_) changes.segments.push_back(maker.samples(10, 1000));
@@ -202,7 +202,7 @@ TEST_F(DisksTest, RetentionByBytesCountsAllShards) {
   }));
 }
 
-TEST_F(DisksTest, WithinTheBoundNothingGoes) {
+TEST_F(DisksTest, RetiresNoEntriesWithinTheBound) {
   start({.retain_track_bytes = {{kSamplesTrack, 200'000}}, .look_bytes = 1});
   for (int i = 0; i < 10; ++i) {
     Changes changes;

@@ -42,7 +42,7 @@ TEST(Interest, DecidesWhichLogsMayBeDeleted) {
   EXPECT_TRUE(goes({Scope::own, {{"pump"}}}, boaster)) << "the certificate says who it is";
 }
 
-TEST(Interest, HasATextOfItsOwn) {
+TEST(Interest, DifferentInterestsHaveDifferentTexts) {
   const std::vector<Interest> different{{},
                                         {Scope::cell},
                                         {Scope::fleet},

@@ -50,7 +50,7 @@ TEST_F(MutedTest, MutesAWriterInItsCell) {
   EXPECT_EQ(refused_until_muted(writer(1, 3), 1us), 0);
 }
 
-TEST_F(MutedTest, AllAreHeardAgainTogether) {
+TEST_F(MutedTest, UnmutesAllWritersTogether) {
   EXPECT_FALSE(muted_.lift(now_ + 1h));
   const Instant begin = now_;
   EXPECT_GT(refused_until_muted(writer(1), 0us), 0);

@@ -74,7 +74,7 @@ TEST(NodeConfig, AGatewayMaySpreadItsStorage) {
   EXPECT_EQ(ReadConfig("[storage]\nshards = 2\n").mistakes.size(), 1u);
 }
 
-TEST(NodeConfig, TheArchiveSaysWhoseAcksCount) {
+TEST(NodeConfig, TheArchiveListsTheGatewaysWhoseAcksCount) {
   const ReadConfig absent("");
   EXPECT_THAT(absent.mistakes, IsEmpty());
   EXPECT_THAT(absent.options.archive_gateways, IsEmpty());
@@ -106,7 +106,7 @@ TEST(NodeConfig, NamesTheMistakesOfAnArchive) {
               ElementsAre(at(3, "archive")));
 }
 
-TEST(NodeConfig, PlainTcpStaysOnThisMachineUnlessItSaysSo) {
+TEST(NodeConfig, PlainTcpToARemoteBrokerNeedsAnExplicitSetting) {
   for (const char* here : {"mqtt://127.0.0.1", "mqtt://localhost:1884", "mqtt://[::1]:1883",
                            "mqtts://broker.example.org"})
     EXPECT_THAT(ReadConfig("[broker]\nurl = \"" + std::string(here) + "\"\n").mistakes, IsEmpty())
@@ -139,7 +139,7 @@ TEST(NodeConfig, ABrokerMayBeSparedQosOne) {
   EXPECT_THAT(ReadConfig("[broker]\nqos = 2\n").mistakes, ElementsAre(HasSubstr("qos")));
 }
 
-TEST(NodeConfig, HttpStaysOnThisMachineUnlessItSaysSo) {
+TEST(NodeConfig, PlainHttpForOtherMachinesNeedsAnExplicitSetting) {
   const auto mistakes = [](const std::string& text) {
     return ReadConfig(text, Role::gateway).mistakes;
   };
@@ -203,7 +203,7 @@ TEST(NodeConfig, AMemberSpeaksTls) {
               ElementsAre(HasSubstr("a member of a fleet uses TLS")));
 }
 
-TEST(NodeConfig, ABundleIsOfTheNodeThatIsThere) {
+TEST(NodeConfig, RefusesTheBundleOfAnotherNode) {
   const test::TempDir folder;
   const std::string data_dir = folder.file("data"), file = folder.file("pond.bundle");
   const security::Member pond{"mountain", "north", "agent", "pond"};
@@ -312,7 +312,7 @@ TEST(NodeConfig, HttpsShowsTheMembersOwnCertificate) {
   EXPECT_EQ(read.config.member_files.key, data_dir + "/node.key");
 }
 
-TEST(NodeConfig, EveryFileOfTheBrokerHasToRead) {
+TEST(NodeConfig, EveryFileForTheBrokerMustBeReadable) {
   const test::TempDir folder;
   const std::string none = folder.file("none"), text = folder.write("text", "hello\n");
   const std::string cert = folder.write(
@@ -335,7 +335,7 @@ TEST(NodeConfig, EveryFileOfTheBrokerHasToRead) {
               ElementsAre(HasSubstr("key values mismatch")));
 }
 
-TEST(NodeConfig, ATrackOverflowsAsTheStorageDoesUnlessItSaysHow) {
+TEST(NodeConfig, ATrackInheritsTheOverflowPolicyByDefault) {
   EXPECT_EQ(ReadConfig("").options.tracks.at(0).overflow, Overflow::drop_oldest);
   const ReadConfig mixed(
       "[storage]\noverflow = \"drop_alternate\"\n"

@@ -231,7 +231,7 @@ TEST_F(NodeTest, TheAppendingThreadWorksWhileTheLoopSleeps) {
   EXPECT_EQ(stored(), one_to(last));
 }
 
-TEST_F(NodeTest, ManyAppendAtATimeBesideTheLoop) {
+TEST_F(NodeTest, ManyThreadsAppendWhileTheLoopRuns) {
   options_.replica.origin.tracks[0].flush_readings = 10;
   start();
   wire_->events().on_connected();
@@ -262,7 +262,7 @@ TEST_F(NodeTest, ManyAppendAtATimeBesideTheLoop) {
   EXPECT_EQ(all, one_to(4 * kEach));
 }
 
-TEST_F(NodeTest, StopFlushesAndThenNothingIsTaken) {
+TEST_F(NodeTest, StopFlushesAndRefusesLaterAppends) {
   start();
   ASSERT_TRUE(append(1, 30).ok());
   node_->stop();

@@ -65,7 +65,7 @@ class ReadAheadTest : public testing::Test {
   std::vector<SegmentRecord> segments_;
 };
 
-TEST_F(ReadAheadTest, WithoutAThreadMessagesGoThrough) {
+TEST_F(ReadAheadTest, PassesMessagesOnUnpreparedWithoutAThread) {
   ReadAhead ahead(nullptr);
   EXPECT_FALSE(ahead.has_thread());
   for (int i = 0; i < 3; ++i) ahead.add(Lane::live, message(), key());
@@ -73,7 +73,7 @@ TEST_F(ReadAheadTest, WithoutAThreadMessagesGoThrough) {
   EXPECT_EQ(ahead.size(Lane::live), 0u);
 }
 
-TEST_F(ReadAheadTest, TheThreadBeginsWithTheLastAndNoOrderChanges) {
+TEST_F(ReadAheadTest, PreparesTheLastMessageFirstAndKeepsTheOrder) {
   auto owned = std::make_unique<HeldVerifier>();
   HeldVerifier& verifier = *owned;
   verifier.hold(true);
@@ -93,13 +93,13 @@ TEST_F(ReadAheadTest, TheThreadBeginsWithTheLastAndNoOrderChanges) {
   EXPECT_EQ(ahead.size(Lane::live) + ahead.size(Lane::bulk), 0u);
 }
 
-TEST_F(ReadAheadTest, WithoutAKeyNothingIsPrepared) {
+TEST_F(ReadAheadTest, PreparesNoMessageWithoutAKey) {
   ReadAhead ahead(security::make_openssl_verifier());
   for (int i = 0; i < 3; ++i) ahead.add(Lane::live, message(), nullptr);
   for (std::size_t n = 0; n < 3; ++n) EXPECT_FALSE(prepared(ahead.take(Lane::live), n));
 }
 
-TEST_F(ReadAheadTest, BothWorkOnManyInBothLanes) {
+TEST_F(ReadAheadTest, KeepsTheOrderOfManyMessagesInBothLanes) {
   ReadAhead ahead(security::make_openssl_verifier());
   std::vector<Bytes> sent[2], taken[2];
   for (int round = 0; round < 40; ++round) {

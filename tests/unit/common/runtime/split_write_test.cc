@@ -60,7 +60,7 @@ TEST_F(SplitWriteTest, OutcomesComeInTheirOrder) {
   EXPECT_EQ(answer->outcomes->back().fork_seq, 9u);
 }
 
-TEST_F(SplitWriteTest, APartThatFailsFailsAllOfIt) {
+TEST_F(SplitWriteTest, AFailingPartFailsTheWholeWrite) {
   SplitWrite split(write_of({.segments = {a_.open(), b_.open()}}), place(), 3);
   split.finished(1, Error{Errc::storage_full, "no room"});
   EXPECT_FALSE(split.answer().has_value());
@@ -70,7 +70,7 @@ TEST_F(SplitWriteTest, APartThatFailsFailsAllOfIt) {
   EXPECT_EQ(answer->outcomes.error().code, Errc::storage_full);
 }
 
-TEST_F(SplitWriteTest, EverythingGoesWhereItsNodeIs) {
+TEST_F(SplitWriteTest, EachChangeGoesToTheShardOfItsNode) {
   Changes changes;
   changes.releases = {{b_.log(), {1, 2}}, {c_.log(), {1, 1}}};
   changes.acks = {{self_.log(), {}}};

@@ -67,7 +67,7 @@ TEST(Topics, RefusesForeignTopics) {
   }
 }
 
-TEST(Topics, EachRoleListensToWhatItNeeds) {
+TEST(Topics, EachRoleSubscribesToTheTopicsItNeeds) {
   const auto agent = subscriptions("farm", {"north"}, Role::agent, kNode);
   const auto gateway = subscriptions("farm", {"north", "south"}, Role::gateway, kNode);
   const auto listens = [](const auto& list, const std::string& filter) {

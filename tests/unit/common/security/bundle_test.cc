@@ -126,7 +126,7 @@ TEST_F(BundleTest, AForeignAuthorityInTheDirectoryIsNoticed) {
   EXPECT_EQ(load_membership(data_dir_).error().code, Errc::untrusted);
 }
 
-TEST_F(BundleTest, WithoutItsCertificateAMemberIsNobody) {
+TEST_F(BundleTest, AMembershipDoesNotLoadWithoutItsCertificate) {
   const Bundle own = bundle();
   ASSERT_TRUE(install(own, data_dir_).ok());
   std::filesystem::remove(certificate_file(data_dir_));

@@ -103,7 +103,7 @@ TEST_F(CertificateTest, OnlyTheFleetsAuthorityVouches) {
 }
 
 // Even if two fleets share an authority key, a certificate for one is not valid in the other.
-TEST_F(CertificateTest, IsOfOneFleet) {
+TEST_F(CertificateTest, IsValidInOneFleetOnly) {
   const auto device = key();
   const auto same = [&] { return NodeKey::from_pem(authority_.key().to_pem().value()).value(); };
   Authority valley = Authority::create(same(), "valley", kYears).value();

@@ -144,7 +144,7 @@ TEST_F(Verifiers, SignaturesAreThoseOfRfc6979WithLowS) {
   EXPECT_EQ(*key_->sign(as_bytes("sample")), sample_);
 }
 
-TEST_F(Verifiers, AcceptWhatTheKeySigned) {
+TEST_F(Verifiers, AcceptOnlyMessagesThatTheKeySigned) {
   for (int i = 0; i < 20; ++i) {
     const auto fresh = *NodeKey::generate();
     const std::string message = "message " + std::to_string(i);
@@ -168,14 +168,14 @@ TEST_F(Verifiers, RefuseEveryFlippedBitOfASignature) {
   });
 }
 
-TEST_F(Verifiers, RefuseTheHighHalf) {
+TEST_F(Verifiers, RefuseASignatureWithHighS) {
   const Signature high = joined(kSampleR, kSampleS);
   EXPECT_EQ(mirrored(sample_), high);
   expect_refused(key_->public_key(), Errc::bad_signature, high);
 }
 
 // Both crypto libraries must accept an ECDSA s of up to half the group order, and nothing larger.
-TEST_F(Verifiers, TakeTheLowHalfToItsEnd) {
+TEST_F(Verifiers, AcceptSValuesUpToHalfTheGroupOrder) {
   const auto outcome = [&](std::string_view s) {
     const Signed made = signed_with(s, "sample");
     std::vector<bool> good;
@@ -317,7 +317,7 @@ TEST(NodeKey, PemReadsBack) {
   EXPECT_EQ(*test::test_key()->to_pem(), test::kTestKeyPem);
 }
 
-TEST(NodeKey, RefusesWhatIsNoP256Key) {
+TEST(NodeKey, RefusesPemWithoutAP256Key) {
   const std::string pem(test::kTestKeyPem);
   for (const std::string& text :
        {std::string(), std::string("garbage"), pem.substr(0, 100),

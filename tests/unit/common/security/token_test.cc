@@ -20,7 +20,7 @@ TEST(Token, IsReadAsItWasWritten) {
   EXPECT_NE(make_token("https://a", authority).secret, token.secret);
 }
 
-TEST(Token, OfAnotherFormIsRefused) {
+TEST(Token, RefusesMalformedTokens) {
   const std::string good =
       "https://gate#0123456789abcdef0123456789abcdef.0123456789abcdef."
       "0123456789abcdef0123456789abcdef";

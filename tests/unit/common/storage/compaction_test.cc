@@ -42,7 +42,7 @@ std::pair<std::size_t, std::size_t> range(const MergeChoice& choice) {
 }
 using Range = std::pair<std::size_t, std::size_t>;
 
-TEST(ChooseMerge, WaitsUntilEnoughHaveGathered) {
+TEST(ChooseMerge, WaitsUntilARunIsLargeEnough) {
   const MergeChoice few = choose(Spans().large().add(63));
   EXPECT_EQ(few.begin, few.end);
   EXPECT_EQ(few.resume, 501U);
@@ -60,7 +60,7 @@ TEST(ChooseMerge, SkipsLargeAndLoneSegments) {
   EXPECT_EQ(idle.begin, idle.end);
 }
 
-TEST(ChooseMerge, RunsThatCannotGrowNeedFewer) {
+TEST(ChooseMerge, MergesAShorterRunIfItCannotGrow) {
   EXPECT_EQ(range(choose(Spans().add(8).large().add(5))), (Range{0, 8}));
   EXPECT_EQ(range(choose(Spans().add(7).large().add(5))), (Range{0, 0}));
   EXPECT_EQ(range(choose(Spans().large().add(10).gap().add(5))), (Range{1, 11}));
@@ -71,7 +71,7 @@ TEST(ChooseMerge, NeverReachesOverAGap) {
   EXPECT_EQ(range(choose(Spans().add(5).gap().add(63))), (Range{0, 0}));
 }
 
-TEST(ChooseMerge, OwnOnesMergeByWhetherAGatewayHoldsThem) {
+TEST(ChooseMerge, MergesAckedAndUnackedEntriesSeparately) {
   Spans spans;
   spans.add(110);
   for (std::size_t i = 0; i < 70; ++i) spans.all[i].acked = i != 40;
@@ -151,7 +151,7 @@ TEST(ChooseMerge, SizesGrowAsInABinaryCounter) {
   EXPECT_LT(spans.size(), 250U);
 }
 
-TEST(Contained, InsideAnother) {
+TEST(Contained, FindsSpansThatLieInsideAnotherSpan) {
   const auto span = [](Seq first, Seq last) { return StoredSpan{1, first, last, 250, 1, 0, 0}; };
   using Found = std::vector<std::size_t>;
   EXPECT_EQ(contained(std::vector{span(1, 1), span(2, 5), span(6, 9)}), Found{});
@@ -160,7 +160,7 @@ TEST(Contained, InsideAnother) {
   EXPECT_EQ(contained(std::vector{span(1, 5), span(4, 9)}), Found{});
 }
 
-TEST(CompactionQueue, ALogIsDueWhenSmallOnesWereStored) {
+TEST(CompactionQueue, ALogIsDueAfterEnoughSmallWrites) {
   const LogId log{{}, Epoch{1}, kSamplesTrack};
   CompactionQueue queue(4);
   for (int n = 1; n <= 3; ++n) queue.stored(log, static_cast<Seq>(n), 250);

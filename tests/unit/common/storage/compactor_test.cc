@@ -122,7 +122,7 @@ class CompactorTest : public fleet::FleetTest {
 };
 
 // Stores a log in pieces of any size and order, with gaps and overlaps.
-TEST_F(CompactorTest, NothingChangesButTheCuts) {
+TEST_F(CompactorTest, MergingLeavesTheEntriesUnchanged) {
   fleet::Origin origin(*store_, 5);
   origin.define(1, 1, kClimate);
   origin.define(2, 1, {"noise", {{"level", FieldType::int64, "", 0}}});
@@ -170,7 +170,7 @@ TEST_F(CompactorTest, NothingChangesButTheCuts) {
   EXPECT_EQ(store_->fork_count().value(), 0U);
 }
 
-TEST_F(CompactorTest, AMergedSegmentIsIndexedByAllThatIsInIt) {
+TEST_F(CompactorTest, TheIndexOfAMergedSegmentCoversAllItsEntries) {
   fleet::Origin origin(*store_, 5);
   origin.define(1, 1, kClimate);
   for (int n = 0; n < 8; ++n) append(origin, 2), origin.flush();
@@ -186,7 +186,7 @@ TEST_F(CompactorTest, AMergedSegmentIsIndexedByAllThatIsInIt) {
 }
 
 // Stores 20,000 simulated readings, a second apart, and flushes each one separately.
-TEST_F(CompactorTest, OneReadingPerFlushEndsAsABatchDevice) {
+TEST_F(CompactorTest, SingleReadingsCompactToAboutTheSizeOfBatches) {
   open({});
   const auto write = [&](std::uint8_t device, std::size_t rows) {
     const auto key = simulation::light_key(device);
@@ -279,7 +279,7 @@ TEST_F(CompactorTest, AStepThatFailsChangesNothing) {
   EXPECT_TRUE(see(origin) == seen);
 }
 
-TEST_F(CompactorTest, NoSegmentSpansMoreThanItMay) {
+TEST_F(CompactorTest, NoSegmentExceedsTheMaximumTimeSpan) {
   open({.fan_in = kMergedAtOnce, .span_max = {{kSamplesTrack, std::chrono::seconds(20)}}});
   fleet::Origin origin(*store_, 5);
   for (int n = 0; n < 100; ++n) append(origin), origin.flush();
@@ -288,7 +288,7 @@ TEST_F(CompactorTest, NoSegmentSpansMoreThanItMay) {
 }
 
 // A reader that began before the merge continues undisturbed.
-TEST_F(CompactorTest, OpenReadersSeeWhatTheyBeganWith) {
+TEST_F(CompactorTest, OpenReadersKeepTheirSnapshot) {
   fleet::Origin origin(*store_, 5);
   for (int n = 0; n < 40; ++n) append(origin), origin.flush();
   Connection reader = *Connection::open(path_, SQLITE_OPEN_READONLY);

@@ -193,7 +193,7 @@ TEST_F(LogStoreTest, TwoHashesForOneSequenceNumberAreAForkWithEvidence) {
 
 // Hashes are chained, so the store checks an overlap only at its last entry. The test destroys the
 // older stored segments to prove that the store does not read them.
-TEST_F(LogStoreTest, AnOverlapIsComparedWhereItEndsAlone) {
+TEST_F(LogStoreTest, ComparesAnOverlapOnlyAtItsLastEntry) {
   LogStore store = open();
   const auto entries = chain(30);
   ASSERT_TRUE(store.commit({.segments = {segment(entries, 1, 10), segment(entries, 5, 15)}}).ok());
@@ -222,7 +222,7 @@ TEST_F(LogStoreTest, EveryRunOfAnOverlapIsCompared) {
 }
 
 // The same version of a forked log wins in either arrival order. The loser is kept as evidence.
-TEST_F(LogStoreTest, OfTwoBranchesTheSmallerHashWinsInEitherOrder) {
+TEST_F(LogStoreTest, TheBranchWithTheSmallerHashWinsInEitherOrder) {
   const auto [winner, loser] = branches(15, 8);
   LogStore late = open_at(folder_.file("late.db")), early = open_at(folder_.file("early.db"));
   for (LogStore* store : {&late, &early}) {
@@ -287,7 +287,7 @@ TEST_F(LogStoreTest, EvidenceOfForksIsBounded) {
   EXPECT_EQ(state_of(store, log()).head(), 10U);
 }
 
-TEST_F(LogStoreTest, OfThreeBranchesOneWinsInAnyOrder) {
+TEST_F(LogStoreTest, TheSameOneOfThreeBranchesWinsInAnyOrder) {
   std::vector<Chain> all{chain(6), chain(6, 1000, 4), chain(6, 2000, 3)};
   const auto smaller = [](const Chain& a, const Chain& b) {
     return std::lexicographical_compare(
@@ -475,7 +475,7 @@ TEST_F(LogStoreTest, ReleasesTheOldestAndKeepsTheChainWhole) {
   EXPECT_EQ(store.first_arrived(1)->front().release.interval, (Interval{11, 20}));
 }
 
-TEST_F(LogStoreTest, NamesWhatArrivedAfterNewerOnesWereReleased) {
+TEST_F(LogStoreTest, ListsEntriesThatArrivedAfterNewerOnesWereReleased) {
   LogStore store = open();
   const auto entries = chain(50);
   for (const Seq first : {31U, 41U}) (void)commit_one(store, segment(entries, first, first + 9));
@@ -625,7 +625,7 @@ TEST_F(LogStoreTest, TheClockOutlivesItsEpoch) {
 }
 
 // Rolling back control entries also removes their definitions from queries.
-TEST_F(LogStoreTest, ControlThatIsRolledBackDefinesNothing) {
+TEST_F(LogStoreTest, RollingBackControlEntriesRemovesTheirDefinitions) {
   const LogId control = log(kControlTrack);
   std::vector<SegmentRecord> segments{open_segment()};
   const auto add = [&](std::vector<Op> ops) {

@@ -160,7 +160,7 @@ TEST_F(OpenTest, AFileOfAnotherProgramStaysAsItIs) {
   EXPECT_TRUE(bytes_of(path_) == before);
 }
 
-TEST_F(OpenTest, ADamagedFileIsLeftToTheStartThatSalvages) {
+TEST_F(OpenTest, ADamagedFileStaysUnchangedUntilAStartSalvagesIt) {
   close();
   std::string damaged = bytes_of(path_);
   std::fill(damaged.begin(), damaged.begin() + 100, '\x5a');
@@ -178,7 +178,7 @@ TEST_F(OpenTest, ADamagedFileIsLeftToTheStartThatSalvages) {
 }
 
 // Simulates a crash while start-up was renaming a damaged database and its -wal and -shm files.
-TEST_F(OpenTest, GoesOnAfterEachRenameOfSettingAside) {
+TEST_F(OpenTest, ResumesAfterACrashWhileRenamingDamagedFiles) {
   close();
   const std::string good = bytes_of(path_);
   for (int renamed = 0; renamed <= 4; ++renamed) {
@@ -208,7 +208,7 @@ TEST_F(OpenTest, GoesOnAfterEachRenameOfSettingAside) {
 }
 
 // A node that has a new key must not treat the logs written under its old key as its own.
-TEST_F(OpenTest, AnotherKeyFindsNothingOfItsOwn) {
+TEST_F(OpenTest, ANewKeyDoesNotOwnTheLogsOfTheOldKey) {
   origin_.define(1, 1, {"numbers", {{"n", FieldType::int64, "", 0}}});
   close();
   const auto other = security::NodeKey::generate().value();

@@ -25,7 +25,7 @@ class PlacementTest : public testing::Test {
   NodeId authority_ = node_of(random_);
 };
 
-TEST_F(PlacementTest, SpreadsOthersAndKeepsItsOwn) {
+TEST_F(PlacementTest, SpreadsOtherNodesAndKeepsItselfInTheFirstShard) {
   const Placement placement = place(3);
   std::vector<int> nodes(3);
   for (int i = 0; i < 300; ++i) nodes.at(placement.of(node_of(random_))) += 1;

@@ -23,7 +23,7 @@ class QuarantineTest : public fleet::FleetTest {
   std::vector<Quarantine::Item> items() { return store_->quarantine().list().value(); }
 };
 
-TEST_F(QuarantineTest, KeepsWhatWasRefusedAndWhy) {
+TEST_F(QuarantineTest, KeepsRefusedItemsWithTheReason) {
   keep(peer(1), Bytes(10, 'a'));
   keep(peer(2), Bytes(20, 'b'), Errc::bad_signature, kStart + 5);
   keep(peer(1), Bytes(10, 'a'), Errc::bad_hash, kStart + 7);  // the same segment again
@@ -62,7 +62,7 @@ TEST_F(QuarantineTest, EvictsTheOldestItemOfTheLargestSender) {
 
 // The quarantine counts a peer's rows as well as its bytes. Otherwise a flood of tiny segments
 // would evict the larger segments of other peers.
-TEST_F(QuarantineTest, TinyItemsPushOutNobodyElses) {
+TEST_F(QuarantineTest, TinyItemsDoNotEvictTheItemsOfOtherPeers) {
   Changes flood;
   const auto add = [&](std::uint8_t from, std::size_t size, std::uint32_t n) {
     Bytes all(size, 'x');

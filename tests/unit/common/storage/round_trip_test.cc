@@ -35,7 +35,7 @@ std::optional<SegmentRecord> any_control(Signer& signer, Epoch epoch) {
   return SegmentRecord{decoded->info, built->front().bytes, decoded->entries};
 }
 
-RC_GTEST_PROP(StorageRoundTrip, WhatControlSaysReadsBack, ()) {
+RC_GTEST_PROP(StorageRoundTrip, ControlEntriesSurviveReopening, ()) {
   static const std::unique_ptr<Signer> kOwn = simulation::light_key(1);
   static const std::unique_ptr<Signer> kOther = simulation::light_key(2);
   static const std::unique_ptr<Verifier> kVerifier = simulation::make_light_verifier();

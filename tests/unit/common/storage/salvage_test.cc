@@ -99,7 +99,7 @@ class SalvageTest : public fleet::FleetTest {
   fleet::Origin origin_;
 };
 
-TEST_F(SalvageTest, PagesInTheMiddleHideNoOthers) {
+TEST_F(SalvageTest, DamagedPagesInTheMiddleHideNoOtherPages) {
   close();
   overwrite(pages() / 2, 2, '\x5a');
   const std::uint64_t held = salvaged();
@@ -114,7 +114,7 @@ TEST_F(SalvageTest, PagesInTheMiddleHideNoOthers) {
 
 // A stored segment may have a bad signature: nodes skip that check if the hash chain links the
 // segment to a verified later one. Salvage must accept such a segment by the same rule.
-TEST_F(SalvageTest, ASuccessorVouchesForWhatDoesNotVerify) {
+TEST_F(SalvageTest, ASuccessorVouchesForEntriesWithABadSignature) {
   const auto spoil = [&](Seq first, Seq last) {
     Connection db = Connection::open(path_, SQLITE_OPEN_READWRITE).value();
     Statement select = db.prepare(
@@ -181,7 +181,7 @@ TEST_F(SalvageTest, AStateThatDisagreesIsNotBelieved) {
   EXPECT_TRUE(store->state(origin_.log())->released().empty());
 }
 
-TEST_F(SalvageTest, TheNewestPagesHideNoOthers) {
+TEST_F(SalvageTest, DamagedPagesAtTheEndHideNoOtherPages) {
   close();
   overwrite(pages() - 20, 20, '\x5a');
   EXPECT_GE(salvaged(), 1700u);
@@ -243,7 +243,7 @@ TEST_F(SalvageTest, TheWalOfACrashCountsAndStaysAsItIs) {
   EXPECT_GE(salvaged(), kEntries + 100);
 }
 
-TEST_F(SalvageTest, NoiseAloneIsSetAsideToo) {
+TEST_F(SalvageTest, SetsAsideACompletelyOverwrittenFile) {
   close();
   overwrite(0, pages(), '\x5a');
   EXPECT_EQ(salvaged(), 0u);

@@ -107,7 +107,7 @@ TEST_F(ShardsTest, NodesStayInPlaceWhenTheShardCountChanges) {
   EXPECT_EQ(further_shards(folder_.file("log.db")), (std::vector<std::size_t>{1, 2, 3}));
 }
 
-TEST_F(ShardsTest, IdsAreThoseOfTheirFile) {
+TEST_F(ShardsTest, RowIdsIdentifyTheirShard) {
   Shards shards = open(3).value();
   fill_every_shard(shards);
   for (std::size_t shard = 0; shard < 3; ++shard) {
@@ -131,7 +131,7 @@ TEST_F(ShardsTest, AFileInAnothersPlaceIsRefused) {
 }
 
 // Every shard needs all revocations to resolve forks, so missing ones are copied at start-up.
-TEST_F(ShardsTest, ARevocationThatOneFileMissedIsToldAtTheStart) {
+TEST_F(ShardsTest, CopiesAMissedRevocationToEveryShardAtTheStart) {
   const SegmentMaker out;
   Revoke revoke{.node = out.node(), .ends = {}};
   {
@@ -222,7 +222,7 @@ TEST_F(ShardsTest, ShardingDoesNotChangeQueryResults) {
   EXPECT_EQ(query::format_csv(*logs), query::format_csv(*query::inspect(folder_.file("one.db"))));
 }
 
-TEST_F(ShardsTest, AnOpenReaderSeesWhatAnyFileGets) {
+TEST_F(ShardsTest, AnOpenReaderSeesNewReadingsInEveryShard) {
   Shards shards = open(3).value();
   store(shards, self_);
   query::Reader reader = query::Reader::open(folder_.file("log.db")).value();
@@ -241,7 +241,7 @@ TEST_F(ShardsTest, AnOpenReaderSeesWhatAnyFileGets) {
   }
 }
 
-TEST_F(ShardsTest, ReadersOfManyMayDoNoMoreThanOfOne) {
+TEST_F(ShardsTest, AReaderCannotModifyAnyShard) {
   { const Shards shards = open(3).value(); }
   query::Reader reader = query::Reader::open(folder_.file("log.db")).value();
   for (const char* sql : {"INSERT INTO shard1.meta VALUES('a', 1)", "DELETE FROM shard1.segments",

@@ -57,7 +57,7 @@ TEST(Definition, AnIdLeavesOutTheOtherColumns) {
             id("CREATE TABLE t(k TEXT PRIMARY KEY) MERGE versions"));
 }
 
-TEST(Definition, RefusesWhatCannotMergeAndSaysWhy) {
+TEST(Definition, RefusesUnmergeableDefinitionsWithTheReason) {
   const std::pair<const char*, const char*> refusals[] = {
       {"CREATE TABLE t(a, b)", "a table needs a PRIMARY KEY"},
       {"CREATE TABLE t(a INTEGER PRIMARY KEY AUTOINCREMENT)", "AUTOINCREMENT does not merge"},

@@ -212,7 +212,7 @@ TEST(AgreedTable, HasGoldenBytes) {
     EXPECT_FALSE(decode_change(ByteView(defined).first(size)).ok()) << size;
 }
 
-TEST(AgreedTable, RefusesWhatItCannotKeep) {
+TEST(AgreedTable, RefusesUnsupportedDefinitions) {
   for (const std::string columns : {"b COUNTER)", "revision)", "b) WRITERS operator"}) {
     Replica gateway(1, Role::gateway);
     const Sql sql{"CREATE TABLE t(a PRIMARY KEY, " + columns + " MERGE agreed"};

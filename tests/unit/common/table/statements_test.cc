@@ -169,7 +169,7 @@ TEST(Statements, AnswerAsInPlainSqlite) {
   EXPECT_TRUE(comparison.left_out().empty()) << comparison.left_out().begin()->first;
 }
 
-TEST(Statements, OfSqliteAnswerAsInPlainSqlite) {
+TEST(Statements, SqllogictestFilesAnswerAsInPlainSqlite) {
   const char* const folder = std::getenv("DUNLIN_SQLLOGICTEST");
   if (folder == nullptr)
     GTEST_SKIP() << "DUNLIN_SQLLOGICTEST names no folder with files of SQLite's sqllogictest";

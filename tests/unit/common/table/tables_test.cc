@@ -74,7 +74,7 @@ TEST_F(TablesTest, AnUpdateNeverBringsADeletedRowBack) {
             "stock|bolt|place|roof|\n");
 }
 
-TEST_F(TablesTest, AWriteBeatsWhatItsAuthorHadSeenWhateverTheClocks) {
+TEST_F(TablesTest, AWriteBeatsValuesThatItsAuthorSawDespiteClockSkew) {
   b_.clock = 2'000'000'000'000'000;  // a clock that is decades ahead
   b_.write("INSERT INTO stock(item, place) VALUES('bolt', 'future')");
   exchange();
@@ -155,7 +155,7 @@ TEST_F(TablesTest, GatewaysWinWhereTheTableSaysSo) {
   expect_all("SELECT * FROM plan", "1|paint|ann\n2|rest|eve\n");
 }
 
-TEST_F(TablesTest, AgentsWriteWhatWinsAgainstGateways) {
+TEST_F(TablesTest, AgentsMayCountRaiseAndDeleteWhereGatewaysWin) {
   gateway_.define(
       "CREATE TABLE jobs(id INTEGER PRIMARY KEY, who, done INTEGER COUNTER, best INTEGER MAX)"
       " MERGE gateways");
@@ -391,7 +391,7 @@ TEST_F(TablesTest, ReplacingARowIsAnUpdate) {
   expect_all("SELECT item, amount, place FROM stock", "nut|8|roof\n");
 }
 
-TEST_F(TablesTest, NothingChangedMeansNoEntry) {
+TEST_F(TablesTest, AWriteWithoutAChangeMakesNoEntry) {
   a_.write("INSERT INTO stock(item) VALUES('bolt')");
   const Result<Written> same = a_.tables().write({"UPDATE stock SET place = 'hall'"}, kNow);
   ASSERT_TRUE(same.ok());

@@ -29,7 +29,7 @@ std::string json_text(std::string_view text) {
   return nlohmann::json::parse(line).at("v");  // throws, and so fails, on invalid UTF-8
 }
 
-TEST(Log, LogfmtQuotesOnlyWhatNeedsIt) {
+TEST(Log, LogfmtQuotesValuesOnlyWhenNeeded) {
   EXPECT_EQ(logfmt({}), "");
   EXPECT_EQ(logfmt({{"url", "mqtt://h:1883"}, {"attempt", 3}}), "url=mqtt://h:1883 attempt=3");
   EXPECT_EQ(logfmt({{"a", ""}, {"b", "x y"}, {"c", "k=v"}, {"d", "say \"hi\""}, {"e", "a\\b"}}),
@@ -93,7 +93,7 @@ TEST(Log, CutsLongTextBetweenCharacters) {
   EXPECT_LE(cut.size(), log::kTextMax + 3);
 }
 
-TEST(Log, NamesOfLevelsAndFormats) {
+TEST(Log, ParsesNamesOfLevelsAndFormats) {
   EXPECT_EQ(log::level_from("debug"), log::Level::debug);
   EXPECT_EQ(log::level_from("error"), log::Level::error);
   EXPECT_FALSE(log::level_from("loud"));

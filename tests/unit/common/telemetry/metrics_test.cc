@@ -228,7 +228,7 @@ TEST(Metrics, SeriesOfNodesEndAtABound) {
   EXPECT_LE(lines_of(1000) - lines_of(0), 10'010U) << "as metrics.md says";
 }
 
-TEST(Metrics, LeavesOutWhatIsNotKnown) {
+TEST(Metrics, LeavesOutUnknownValues) {
   Snapshot s;
   s.nodes = {node("a", "north", "agent", "up", seconds(0))};
   const std::string page = Metrics({}).render(s);

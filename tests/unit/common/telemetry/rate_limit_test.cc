@@ -20,7 +20,7 @@ TEST(RateLimit, PassesEachKeyOncePerIntervalAndCountsTheRest) {
   EXPECT_EQ(limit.pass("a", at(120)), 0U);
 }
 
-TEST(RateLimit, KeysBeyondTheBoundShareOne) {
+TEST(RateLimit, KeysBeyondTheBoundShareOneLimit) {
   RateLimit limit(std::chrono::minutes(1), 2);
   EXPECT_TRUE(limit.pass("a", at(0)));
   EXPECT_TRUE(limit.pass("b", at(0)));

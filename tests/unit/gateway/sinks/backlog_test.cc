@@ -51,7 +51,7 @@ TEST_F(BacklogTest, KeepsLiveEntriesBacklogAndReplaysApart) {
   EXPECT_EQ(std::tuple(totals.waiting, totals.replaying, totals.skipped), std::tuple(10U, 5U, 5U));
 }
 
-TEST_F(BacklogTest, CountsAsLostOnlyWhatTheEngineShouldHaveHad) {
+TEST_F(BacklogTest, CountsAsLostOnlyEntriesThatTheEngineShouldHave) {
   store(30, false);
   backlog_.delivered({{log_, entries(11, 15)}});
   EXPECT_TRUE(backlog_.is_settled(log_, {1, 15}));
@@ -90,7 +90,7 @@ TEST_F(BacklogTest, EntriesThatWereSetAsideReturnAsOverdue) {
   EXPECT_EQ(backlog_.next(backlog).value().overdue, entries(11, 12));
 }
 
-TEST_F(BacklogTest, ErasesOnlyWhatItsOwnLosingBranchHadAndAgainAfterARestore) {
+TEST_F(BacklogTest, ErasesOnlyItsOwnLosingBranchAndAgainAfterARestore) {
   store(20, false);
   backlog_.set_cursors({{log_, entries(11, 900)}}, {});  // another gateway is far ahead
   backlog_.stored({{1, log_, {1, 15}}, entries(1, 18)}, true, now_);
@@ -103,7 +103,7 @@ TEST_F(BacklogTest, ErasesOnlyWhatItsOwnLosingBranchHadAndAgainAfterARestore) {
   EXPECT_EQ(backlog_.to_erase(9), replaced);
 }
 
-TEST_F(BacklogTest, DoesNotEraseWhatItCanNoLongerSendAgain) {
+TEST_F(BacklogTest, DoesNotEraseEntriesThatItCanNoLongerResend) {
   store(20, false);
   backlog_.delivered({{log_, entries(11, 20)}});
   backlog_.replay({{log_, entries(11, 20)}}, true);

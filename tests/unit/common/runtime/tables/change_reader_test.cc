@@ -96,7 +96,7 @@ TEST_F(ChangeReaderTest, KeepsSilentAboutWritesThatChangeNothingHere) {
   EXPECT_EQ(news(), "");
 }
 
-TEST_F(ChangeReaderTest, ResetsTheWatcherForChangesOfBeforeTheFile) {
+TEST_F(ChangeReaderTest, ResetsTheWatcherForChangesOlderThanTheFile) {
   there_.pull(here_);
   for (const char* const item : {"nut", "bolt", "screw"})
     there_.write(std::string("INSERT INTO stock(item) VALUES('") + item + "')", kNow - 10);

@@ -63,7 +63,7 @@ TEST_F(KeyValuesTest, RefusesKeysThatAreNoPaths) {
   }
 }
 
-TEST_F(KeyValuesTest, ChangesOnlyWhatItWasShown) {
+TEST_F(KeyValuesTest, PutIfWritesOnlyWhenItsConditionHolds) {
   const auto absent = [](const auto& present) { return !present; };
   const auto any = [](const auto& present) { return present.has_value(); };
   EXPECT_FALSE(tables_->put_if("a", "1", any).value());

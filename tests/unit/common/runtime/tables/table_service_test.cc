@@ -201,7 +201,7 @@ TEST_F(TableServiceTest, FoldsAnOwnEntryBeforeTheFirstWrite) {
 
 // After log.db is restored from a backup, the agent reuses the numbers of the lost entries. The
 // tables must forget the changes of those entries.
-TEST_F(TableServiceTest, ForgetsWhatTheLogHasLost) {
+TEST_F(TableServiceTest, ForgetsChangesThatTheLogHasLost) {
   const auto create = "CREATE TABLE stock(item TEXT PRIMARY KEY, n INTEGER COUNTER)";
   role_ = Role::agent;
   for (const auto* const copy : {"without a log for tables", "with a shorter one"}) {
