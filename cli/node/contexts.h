@@ -11,7 +11,7 @@ namespace dunlin::cli {
 struct Contexts {
   static constexpr const char* kLocal = "local";  // the built-in context for this machine
 
-  // Returns no contexts if the file is missing, and `config` if it is damaged.
+  // Returns no contexts if the file is missing, and the error `config` if it is damaged.
   static Result<Contexts> load();
   Result<void> save() const;
   // Returns `invalid_argument` for an unknown name.

@@ -27,7 +27,7 @@ struct Report {
 };
 
 const StreamSchema& report_schema();
-// Makes the reading of a report. Shortens long texts, and replaces bytes that are not UTF-8.
+// Converts a report to a reading. Shortens long texts, and replaces bytes that are not UTF-8.
 Rows report_row(const Report& report, std::int64_t time_us);
 // Reads a report from the fields of a reading. Ignores fields with an unknown name or type.
 Report report_from(const std::vector<std::pair<std::string, SqlValue>>& fields);

@@ -25,8 +25,8 @@ struct Change {
     // The newest timestamp that the author saw in the row before this change. Merging uses it to
     // detect concurrent writes. It is 0 in a snapshot of the tables.
     UtcMicros seen = 0;
-    // The timestamp of the row itself, as opposed to those of its values. Only a snapshot of the
-    // tables sets it, and only if the log that the snapshot repeats wrote that timestamp.
+    // The row's own timestamp; each value has another. It is set only in a snapshot, which replaces
+    // a log's earlier changes, and only if one of those changes gave the row this timestamp.
     UtcMicros time = 0;
     std::vector<Cell> cells;  // the written values; empty for a delete
     bool operator==(const Row&) const = default;

@@ -41,7 +41,7 @@ class Ledger {
   Ledger(Etcd etcd, const std::string& fleet, std::stop_token stop);
   Duration timeout() const { return etcd_.timeout(); }
 
-  // What etcd holds, compared with a head that the caller knows.
+  // The writes that etcd has stored since the newest write that the caller knows.
   struct News {
     Head head;
     std::string cluster;              // the id of the cluster that answered

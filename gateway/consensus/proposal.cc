@@ -35,7 +35,8 @@ class Touches {
   std::vector<Condition> conditions;  // one for each statement with IF REVISION
   std::optional<Row> last;
 
-  // Starts to record for the calling thread. Creates the functions and triggers that are missing.
+  // Starts to record which rows the calling thread's statements touch. First creates the SQL
+  // functions and triggers for that, if they are missing.
   Result<void> start(table::Store& store) {
     sqlite3* const db = store.db().raw();
     if (!store.db().prepare("SELECT dunlin_expect()").ok() &&

@@ -87,8 +87,8 @@ void Judge::decide_missing(Followed& followed, const Sight& sight) {
   manage::Watch& watch = followed.watch;
   manage::Verdict& verdict = followed.verdict;
   const std::int64_t mono = micros_of(sight.now.mono), utc_minus_mono = sight.now.utc - mono;
-  // Restart the time without readings while the gateway cannot hear the device, and while the
-  // device is not known to have the stream.
+  // Do not count a device's silence while the gateway cannot hear it, or if it has never had the
+  // stream.
   if (!sight.listening || !followed.expected) watch = {followed.condition, mono, watch.firing()};
   for (const Sample& sample : std::exchange(followed.waiting, {})) {
     if (sample.time <= sight.now.utc - followed.condition.hold.count()) continue;

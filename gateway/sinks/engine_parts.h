@@ -15,8 +15,8 @@ Duration read_settle(config::Table& table);
 
 // Returns the error for an answer with a bad status. It quotes the beginning of the answer.
 Error refusal_of(const std::string& system, const RemoteServer::Answer& answer);
-// Returns the error that Engine::heartbeat() gives if another gateway feeds the engine with a
-// different filter. `place` names the configuration key of the destination, such as "database".
+// Returns the error for two gateways that copy different selections of readings to the same
+// destination. `place` is the configuration key that names the destination, such as "database".
 Error other_filter(const std::string& place);
 
 // Appends a number with seven bits in each byte, as ClickHouse and Protocol Buffers write it.

@@ -163,7 +163,8 @@ Result<SqlResult> Sinks::replay(const http::Request& request) {
   return SqlResult{{"entries"}, {{static_cast<std::int64_t>(count)}}};
 }
 
-// Asks every engine that takes the stream, because one that was added later has less history.
+// Requests old readings from every external database that stores the stream, because a database
+// that was added later has less history.
 query::HistoryAnswer Sinks::history(const query::HistoryQuestion& question) const {
   std::map<std::tuple<UtcMicros, std::string, std::string>, query::HistoryLine> fullest;
   query::HistoryAnswer answer;

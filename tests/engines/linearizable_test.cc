@@ -159,7 +159,8 @@ class AgreedHistory : public AgreedFleet {
 
 TEST_F(AgreedHistory, IsLinearizableWhenTheLeaderIsKilledAndAPlantedErrorIsFound) {
   DUNLIN_AGREED_FLEET(3, kBins);
-  // Without the broker, the gateways' copies fall behind, which tests their refusals harder.
+  // Without the broker, each gateway's local tables fall behind etcd. A gateway must then notice
+  // that it has prepared a write from outdated rows.
   ASSERT_NO_FATAL_FAILURE(check_with(1, [&](std::size_t leader) {
     etcd_->kill(leader);
     fleet_->broker().kill();
