@@ -23,7 +23,7 @@ engine_packages=(
   etcd-client zstd
 )
 # Needed by ./check docker in addition.
-docker_packages=(docker.io docker-compose mmdebstrap iproute2 util-linux)
+docker_packages=(docker.io docker-compose mmdebstrap arch-test iproute2 util-linux)
 # Needed to build firmware for other processors, and to run its tests in an emulator.
 firmware_packages=(g++-aarch64-linux-gnu g++-arm-linux-gnueabihf mmdebstrap qemu-user-static)
 # Needed to make disk images and to boot them.
