@@ -231,8 +231,8 @@ class Consensus final : public runtime::Agreement {
     if (loss.empty()) return {};
     loss_ = loss;
     if (head_.halted && head_.cluster == cluster_) return {};
-    // Clear `copy_` until etcd has stored the halt. If that fails, the gateway must then compare
-    // all rows again, and cannot write before it does.
+    // Treat the local tables as unchecked until etcd has recorded that agreed writes are halted.
+    // If that request fails, the gateway must compare all rows again before it can write.
     const std::optional<std::uint64_t> compared = std::exchange(copy_, std::nullopt);
     DUNLIN_ASSIGN(const Ledger::News news, append(change_with({}), head_.revision + 1, true));
     if (!news.written || news.head.revision != head_.revision + 1) return {kStartOver, loss};

@@ -135,7 +135,8 @@ TEST_F(PostgresSink, CopiesReplicatedTablesAndObeysItsFilter) {
   EXPECT_SQL("SELECT to_regclass('dunlin.stream_secrets'), to_regclass('dunlin.table_fleet_rules')",
              "|");
 
-  // A gateway with a different filter must be refused. Sharing the cursors would lose readings.
+  // The sink must refuse a second gateway that selects other streams. Both would share one record
+  // of delivered entries, and so each would skip readings.
   Member& other = fleet_->add_gateway({.name = "other", .more = sink_section(server_)});
   DUNLIN_ASSERT_OK(other.start());
   EXPECT_TRUE(eventually([&] {

@@ -38,7 +38,7 @@ TEST_F(Faults, PowerCutsAtRandomMomentsLoseNothingThatWasOnTheDisk) {
     const std::size_t console = machine_->console().size();
     DUNLIN_ASSERT_OK(machine_->start());
     if (cut % 4 == 3) {
-      // Cut the power during the first seconds of the kernel.
+      // Cut the power at a random moment in the first seconds of the kernel.
       ASSERT_TRUE(eventually([&] { return machine_->console().size() > console + 1000; }, kBoot));
       std::this_thread::sleep_for(std::chrono::milliseconds(random.below(5000)));
     } else {

@@ -213,6 +213,7 @@ TEST_P(Update, PowerCutsLoseNeitherTheDeviceNorAReading) {
     ASSERT_TRUE(in_time([&] {
       return machine_->console().find(phase.text, from) != std::string::npos || has_ended(rollout);
     })) << explain();
+    // Do not wait for a condition, because the power should fail at a random moment.
     std::this_thread::sleep_for(boot_ * phase.boots * static_cast<double>(random.below(100)) / 100);
     machine_->cut_power();
     std::printf("cut %d after %s; %s\n", ++cut, phase.text.c_str(), report(rollout).c_str());

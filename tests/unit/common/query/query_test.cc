@@ -168,6 +168,7 @@ TEST_F(QueryTest, HalfOfAWaitCountsTowardsTheTimeLimit) {
   Reader reader = open();
   const auto export_with_waits = [&](int waits) {
     const auto take = [&](const Table&) -> Result<void> {
+      // Sleep to imitate a slow consumer; the length of this wait is what the test is about.
       if (waits-- > 0) std::this_thread::sleep_for(kTimeMax);
       return {};
     };
