@@ -17,7 +17,7 @@
 #include "common/query/summary_reader.h"
 #include "common/query/time_functions.h"
 #include "common/storage/log_files.h"
-#include "common/storage/regexp.h"
+#include "common/storage/sandbox.h"
 
 namespace dunlin::query {
 
@@ -64,8 +64,8 @@ int authorize(void* data, int action, const char* first, const char* second, con
                                      "page_count",   "page_size",      "freelist_count",
                                      "encoding"};
   constexpr const char* kSchemaTables[] = {"sqlite_master", "sqlite_temp_master"};
-  constexpr const char* kFunctionsRefused[] = {"load_extension", "fts3_tokenizer"};
   Access& access = *static_cast<Access*>(data);
+  if (!storage::sandbox_allows(action, second)) return SQLITE_DENY;
   if (access.trusted) return SQLITE_OK;
   if (action == SQLITE_PRAGMA || (action == SQLITE_READ && sqlite3_stricmp(schema, "tables") != 0))
     access.beyond_tables = true;
@@ -77,9 +77,8 @@ int authorize(void* data, int action, const char* first, const char* second, con
       return std::string_view(first).starts_with("dunlin_") ? SQLITE_DENY : SQLITE_OK;
     case SQLITE_SELECT:
     case SQLITE_RECURSIVE:
-      return SQLITE_OK;
     case SQLITE_FUNCTION:
-      return contains(kFunctionsRefused, second) ? SQLITE_DENY : SQLITE_OK;
+      return SQLITE_OK;
     case SQLITE_UPDATE:
       // SQLite asks to update sqlite_master when a virtual table is declared, but writes nothing.
       // Allowing that is safe: with writable_schema off, SQLite refuses real updates itself.
@@ -243,12 +242,7 @@ bool Reader::Impl::expired() {
 
 Result<void> Reader::Impl::configure() {
   sqlite3* raw = db.raw();
-  sqlite3_db_config(raw, SQLITE_DBCONFIG_DEFENSIVE, 1, nullptr);
-  sqlite3_db_config(raw, SQLITE_DBCONFIG_TRUSTED_SCHEMA, 0, nullptr);
-  sqlite3_db_config(raw, SQLITE_DBCONFIG_ENABLE_LOAD_EXTENSION, 0, nullptr);
-  // Disable double-quoted strings. SQLite would take a mistyped "column name" for a text, and avg()
-  // of that column would silently be 0.
-  sqlite3_db_config(raw, SQLITE_DBCONFIG_DQS_DML, 0, nullptr);
+  DUNLIN_TRY(storage::enter_sandbox(db));
   sqlite3_limit(raw, SQLITE_LIMIT_LENGTH, kValueBytesMax);
   sqlite3_limit(raw, SQLITE_LIMIT_ATTACHED, 0);
   sqlite3_limit(raw, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, 1000);
@@ -259,7 +253,6 @@ Result<void> Reader::Impl::configure() {
   DUNLIN_TRY(register_series(context));
   DUNLIN_TRY(register_latest(context));
   DUNLIN_TRY(register_time_functions(db));
-  DUNLIN_TRY(storage::register_regexp(db));
   DUNLIN_TRY(register_replacements(db, replacements));
   std::string redefined = "0";
   for (const std::string& schema : context.schemas) {

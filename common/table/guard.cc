@@ -1,5 +1,7 @@
 #include "common/table/guard.h"
 
+#include "common/storage/sandbox.h"
+
 namespace dunlin::table {
 
 namespace {
@@ -42,9 +44,6 @@ void Guard::install(sqlite3* db, Schema& schema) {
   schema_ = &schema;
   sqlite3_set_authorizer(db, authorize, this);
   sqlite3_progress_handler(db, kOperationsEach, progress, this);
-  // Disable double-quoted strings. SQLite would take a mistyped "column name" for a text, and a
-  // DELETE could then match every row.
-  sqlite3_db_config(db, SQLITE_DBCONFIG_DQS_DML, 0, nullptr);
   sqlite3_limit(db, SQLITE_LIMIT_LENGTH, kValueBytesMax);
   sqlite3_limit(db, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, kPatternBytesMax);
 }
@@ -56,14 +55,13 @@ void Guard::enter(sqlite3_session* session, bool agreed) {
   reason_.reset();
 }
 
-const char* Guard::refuse(int action, std::string_view first, std::string_view second) const {
+const char* Guard::refuse(int action, std::string_view first) const {
   const bool internal = first.starts_with("dunlin_");
   switch (action) {
     case SQLITE_SELECT:
     case SQLITE_RECURSIVE:
-      return nullptr;
     case SQLITE_FUNCTION:
-      return second == "load_extension" ? "load_extension() is not allowed" : nullptr;
+      return nullptr;
     case SQLITE_READ:
       return internal ? "tables whose names begin with dunlin_ are internal" : nullptr;
     case SQLITE_INSERT:
@@ -101,8 +99,9 @@ std::optional<Error> Guard::refuse_table(int action, std::string_view name,
 int Guard::authorize(void* guard, int action, const char* first, const char* second, const char*,
                      const char*) {
   auto& self = *static_cast<Guard*>(guard);
+  if (!storage::sandbox_allows(action, second)) return SQLITE_DENY;
   if (self.session_ == nullptr) return SQLITE_OK;
-  const char* reason = self.refuse(action, view(first), view(second));
+  const char* reason = self.refuse(action, view(first));
   std::optional<Error> error = reason != nullptr
                                    ? Error{Errc::invalid_argument, reason}
                                    : self.refuse_table(action, view(first), view(second));

@@ -39,7 +39,7 @@ class Guard {
   static int authorize(void* guard, int action, const char* first, const char* second,
                        const char* schema, const char* trigger);
   static int progress(void* guard);
-  const char* refuse(int action, std::string_view first, std::string_view second) const;
+  const char* refuse(int action, std::string_view first) const;
   std::optional<Error> refuse_table(int action, std::string_view name,
                                     std::string_view column) const;
 

@@ -1,7 +1,7 @@
 #include <algorithm>
 
 #include "common/base/text.h"
-#include "common/storage/sqlite.h"
+#include "common/storage/sandbox.h"
 #include "common/table/definition.h"
 
 // To parse a schema statement, we run it in an empty in-memory database and inspect the result with
@@ -191,9 +191,14 @@ Result<Declared> read_type(const std::string& declared) {
   return out;
 }
 
+Result<Connection> open_scratch() {
+  DUNLIN_ASSIGN(Connection db, Connection::open(":memory:", SQLITE_OPEN_READWRITE));
+  DUNLIN_TRY(storage::enter_sandbox(db));
+  return db;
+}
+
 // Evaluates the text of a DEFAULT, which must be a literal.
-Result<Value> read_default(Connection& db, const std::string& text,
-                           const ColumnDefinition& column) {
+Result<Value> read_default(const std::string& text, const ColumnDefinition& column) {
   if (text.empty()) return column.rule == Rule::counter ? Value(0) : Value();
   std::vector<Word> words = words_of(text);
   if (words.size() > 1 && (words[0].text == "-" || words[0].text == "+")) {
@@ -209,9 +214,15 @@ Result<Value> read_default(Connection& db, const std::string& text,
   if (!blob && !point && !word) {
     return cannot_merge(column.name + ": a DEFAULT must be a literal, not " + text);
   }
+  // Let SQLite apply the column's affinity. A CAST to a number would turn 'none' or 0.5 into 0.
   const std::string type(column.type == Type::any ? "" : to_string(column.type));
-  const std::string cast = type.empty() ? text : "CAST(" + text + " AS " + type + ")";
-  DUNLIN_ASSIGN(Statement select, db.prepare("SELECT " + cast));
+  DUNLIN_ASSIGN(Connection db, open_scratch());
+  const std::string fill =
+      "CREATE TABLE t(v " + type + " DEFAULT " + text + "); INSERT INTO t DEFAULT VALUES";
+  DUNLIN_TRY(db.execute(fill.c_str()));
+  const bool bytes = column.type == Type::text || column.type == Type::blob;
+  DUNLIN_ASSIGN(Statement select,
+                db.prepare(bytes ? "SELECT CAST(v AS " + type + ") FROM t" : "SELECT v FROM t"));
   DUNLIN_TRY(select.step());
   return read_value(sqlite3_column_value(select.raw(), 0));
 }
@@ -251,7 +262,7 @@ Result<TableInfo> read_table_info(Connection& db, const std::string& table,
     }
     ColumnDefinition column{.name = name, .type = declared.type, .rule = declared.rule};
     column.required = select.integer(2) != 0 || column.rule == Rule::counter;
-    DUNLIN_ASSIGN(column.fallback, read_default(db, std::string(select.text(3)), column));
+    DUNLIN_ASSIGN(column.fallback, read_default(std::string(select.text(3)), column));
     info.columns.push_back(std::move(column));
   }
   return info;
@@ -428,7 +439,7 @@ Result<std::vector<Definition>> parse_definitions(std::string_view sql,
     return cannot_merge("one definition at a time");
   }
   DUNLIN_TRY(refuse_clauses(words));
-  DUNLIN_ASSIGN(Connection db, Connection::open(":memory:", SQLITE_OPEN_READWRITE));
+  DUNLIN_ASSIGN(Connection db, open_scratch());
   const std::string text(sql);
   Result<std::vector<Definition>> out = cannot_merge(
       "a schema has CREATE TABLE, CREATE INDEX and ALTER TABLE ... ADD COLUMN; triggers, views and"

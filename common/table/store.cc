@@ -4,6 +4,7 @@
 
 #include "common/codec/log_state_codec.h"
 #include "common/storage/row_values.h"
+#include "common/storage/sandbox.h"
 
 namespace dunlin::table {
 
@@ -56,6 +57,7 @@ std::string key_text(const std::vector<Value>& key) {
 
 Result<std::unique_ptr<Store>> Store::open(const std::string& path) {
   DUNLIN_ASSIGN(Connection db, Connection::open(path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE));
+  DUNLIN_TRY(storage::enter_sandbox(db));
   std::unique_ptr<Store> store(new Store(std::move(db)));
   DUNLIN_TRY(store->create());
   DUNLIN_TRY(store->reload());

@@ -5,7 +5,6 @@
 #include "common/base/sha256.h"
 #include "common/codec/varint.h"
 #include "common/log/limits.h"
-#include "common/storage/regexp.h"
 #include "common/storage/set_aside.h"
 #include "common/table/describe.h"
 #include "common/table/folder.h"
@@ -95,7 +94,6 @@ Result<void> Tables::prepare() {
                               nullptr, nullptr) != SQLITE_OK) {
     return storage::sqlite_error(db, "cannot add dunlin_id()");
   }
-  DUNLIN_TRY(storage::register_regexp(store_->db()));
   guard_.install(db, store_->schema());
   DUNLIN_TRY(begin(Scope::structure));
   DUNLIN_TRY(store_->number_of(self_.log));

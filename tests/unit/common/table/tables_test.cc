@@ -332,6 +332,9 @@ TEST_F(TablesTest, RefusedWritesLeaveNothingBehind) {
       {"INSERT INTO stock(item, amount) VALUES('x', 'many')", "cannot store TEXT value in INTEGER"},
       {"INSERT INTO stock(item) VALUES(CAST(x'ff' AS TEXT))", "text must be UTF-8"},
       {"INSERT INTO stock(item) VALUES('x'); INSERT INTO nowhere VALUES(1)", "no such table"},
+      {"INSERT INTO stock(item) VALUES(hex(fts3_tokenizer('simple')))", "not authorized"},
+      {"INSERT INTO stock(item) SELECT count(*) FROM fts3tokenize", "no such table"},
+      {"INSERT INTO stock(item) SELECT sql FROM sqlite_stmt", "no such table"},
       {"DELETE FROM stock WHERE \"typo\" <> 'x'", "no such column"},
       {"INSERT INTO stock(item) VALUES(?1)", "1 parameter, but got 0 values"},
       {"WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 1001)"
