@@ -33,6 +33,7 @@ api::HttpApiOptions api_options(const runtime::NodeConfig& config, Database& dat
           .log_format = config.log_format,
           .http_exposed = config.http_exposed,
           .http_hosts = config.http_hosts,
+          .anonymous_writes = config.http_anonymous_writes,
           .tls = {config.member_files.certificate, {}, {}},
           .readings = config.http_readings,
           .tables = tables,

@@ -40,6 +40,7 @@ x-agent: &agent
   image: ${DUNLIN_AGENT_IMAGE:-dunlin-agent:0.2.0}
   build: {<<: *build, target: agent}
   depends_on: *made
+  networks: [devices]  # agents reach only the broker, not the services that ask for no login
   mem_limit: 64m
 
 x-tools: &tools
@@ -88,6 +89,7 @@ services:
     entrypoint: [mosquitto, -c, /fleet/broker/mosquitto.conf]
     depends_on: *made
     ports: ["${DUNLIN_LISTEN:-127.0.0.1}:${DUNLIN_BROKER_PORT:-8883}:8883"]
+    networks: [default, devices]
     volumes: [broker:/fleet/broker]
     mem_limit: 640m  # mosquitto.conf limits it to 512 MiB
 
@@ -100,7 +102,7 @@ services:
     ports: ["${DUNLIN_LISTEN:-127.0.0.1}:${DUNLIN_GATEWAY_2_PORT:-7444}:7443"]
     volumes: [gateway-2:/var/lib/dunlin]
 
-  # Feeds PostgreSQL, and serves the console.
+  # Feeds PostgreSQL, and serves the console for reading.
   gateway-engine:
     <<: *gateway
     profiles: [engine]
@@ -162,7 +164,8 @@ services:
     image: ${DUNLIN_GRAFANA_IMAGE:-grafana/grafana:10.4.2}
     environment:
       GF_ANALYTICS_REPORTING_ENABLED: "false"
-      GF_AUTH_ANONYMOUS_ENABLED: "true"  # only this machine can reach Grafana
+      GF_AUTH_ANONYMOUS_ENABLED: "true"  # every user of this machine may look
+      GF_AUTH_ANONYMOUS_ORG_ROLE: Viewer
       GF_SECURITY_DISABLE_INITIAL_ADMIN_CREATION: "true"
     ports: ["127.0.0.1:${DUNLIN_GRAFANA_PORT:-3000}:3000"]
     tmpfs: [/tmp]
@@ -171,6 +174,9 @@ services:
       - ./grafana/dashboards:/etc/grafana/dashboards:ro
       - grafana:/var/lib/grafana
     mem_limit: 512m
+
+networks:
+  devices:
 
 volumes:
   authority:

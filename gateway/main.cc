@@ -26,6 +26,7 @@ api::HttpApiOptions api_options(const runtime::NodeConfig& config, const Databas
           .log_format = config.log_format,
           .http_exposed = config.http_exposed,
           .http_hosts = config.http_hosts,
+          .anonymous_writes = config.http_anonymous_writes,
           .https_listen = config.https_listen,
           .tls = {config.member_files.certificate, config.member_files.key,
                   config.member_files.authority, config.browser_certificate, config.browser_key},

@@ -87,10 +87,10 @@ Result<int> replace_board(const NodeArguments& asked, const ReplaceArguments& gi
   DUNLIN_TRY(check_boards(boards, old, next));
   // The time grows even if this machine's clock is behind, because the newest row counts.
   DUNLIN_TRY(write_plan(asked,
-                        "REPLACE INTO fleet_replacements(old_node, new_node, name, asked_by, time)"
-                        " SELECT ?1, ?2, ?3, ?4, max(?5, ifnull(max(time), 0) + 1)"
+                        "REPLACE INTO fleet_replacements(old_node, new_node, name, time)"
+                        " SELECT ?1, ?2, ?3, max(?4, ifnull(max(time), 0) + 1)"
                         " FROM fleet_replacements",
-                        {old.node, next.node, old.name, asked_by(), utc_now()}));
+                        {old.node, next.node, old.name, utc_now()}));
   std::printf("The board %s now continues %s, with its readings, settings and rules.\n",
               next.node.c_str(), query::printable(old.name).c_str());
   if (old.up) std::puts("The old board is still connected. Its readings join the same series.");

@@ -71,10 +71,10 @@ Result<int> add_rule(const NodeArguments& asked, const RuleArguments& given) {
       tables->query("SELECT condition, scope, tell, switch FROM fleet_rules WHERE name = ?",
                     {given.name}));
   DUNLIN_TRY(write_plan(asked,
-                        "REPLACE INTO fleet_rules(name, condition, scope, tell, switch, asked_by,"
-                        " time) VALUES(?, ?, ?, ?, ?, ?, ?)",
+                        "REPLACE INTO fleet_rules(name, condition, scope, tell, switch, time)"
+                        " VALUES(?, ?, ?, ?, ?, ?)",
                         {given.name, given.condition, scope.empty() ? "fleet" : scope, tell,
-                         given.output, asked_by(), utc_now()}));
+                         given.output, utc_now()}));
   std::puts("Saved. `dunlin rule list` shows where it runs, and what is wrong.");
   if (!before.rows.empty()) explain_change(before.rows[0], given.condition);
   if (tell.empty() && given.output.empty())

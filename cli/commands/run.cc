@@ -70,10 +70,10 @@ Result<int> run_on_devices(const NodeArguments& asked, RunArguments given) {
   const std::string id = new_id();
   const UtcMicros now = utc_now();
   DUNLIN_TRY(write_plan(asked,
-                        "INSERT INTO fleet_commands(id, scope, name, argument, expires, asked_by,"
-                        " time) SELECT DISTINCT ?1, value, ?3, ?4, ?5, ?6, ?7 FROM json_each(?2)",
+                        "INSERT INTO fleet_commands(id, scope, name, argument, expires, time)"
+                        " SELECT DISTINCT ?1, value, ?3, ?4, ?5, ?6 FROM json_each(?2)",
                         {id, nlohmann::json(scopes).dump(), given.words[0], given.words[1],
-                         now + expires.count(), asked_by(), now}));
+                         now + expires.count(), now}));
   note_empty_scope(asked, given.scope);
   std::fprintf(asked.format == "text" ? stdout : stderr, "command %s\n", id.c_str());
   std::fflush(stdout);
@@ -128,8 +128,8 @@ Result<int> print_results(const NodeArguments& asked, const RunArguments& given)
 Result<int> print_rollout(const NodeArguments& asked, const RunArguments& given) {
   if (given.stop) {
     if (!asked.text) return {Errc::invalid_argument, "name the rollout to stop by its id"};
-    DUNLIN_TRY(write_plan(asked, "UPDATE fleet_rollouts SET stopped = ?2 WHERE id = ?1",
-                          {*asked.text, "stopped by " + asked_by()}));
+    DUNLIN_TRY(write_plan(asked, "UPDATE fleet_rollouts SET stopped = 'stopped' WHERE id = ?1",
+                          {*asked.text}));
   }
   DUNLIN_ASSIGN(const SqlResult table,
                 ask_gateway(asked, "/v1/rollouts" + (asked.text ? "?id=" + *asked.text : "")));

@@ -1,8 +1,5 @@
 #include "cli/commands/scope.h"
 
-#include <pwd.h>
-#include <unistd.h>
-
 #include "common/base/wall_clock.h"
 #include "common/config/nearest.h"
 #include "common/manage/desired_state.h"
@@ -108,15 +105,6 @@ Result<void> print_devices(SqlResult table, const std::string& format) {
     for (SqlValues& row : table.rows) row.pop_back();
   }
   return runtime::print_result(table, format);
-}
-
-std::string asked_by() {
-  const char* const caller = std::getenv("SUDO_USER");
-  const passwd* const user = ::getpwuid(::getuid());
-  char host[256] = "";
-  (void)::gethostname(host, sizeof host - 1);
-  const std::string name = caller != nullptr ? caller : user != nullptr ? user->pw_name : "unknown";
-  return name + "@" + host;
 }
 
 std::string new_id() {

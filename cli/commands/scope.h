@@ -34,8 +34,6 @@ Result<SqlResult> ask_gateway(const NodeArguments& asked, const std::string& pat
 // Prints such a table. Leaves the column `node` out of the text format.
 Result<void> print_devices(SqlResult table, const std::string& format);
 
-// Returns USER@HOST of the person who runs this program.
-std::string asked_by();
 // Returns a new id for a command or rollout. Later ids sort after earlier ones.
 std::string new_id();
 

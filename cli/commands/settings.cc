@@ -46,11 +46,11 @@ Result<int> set_settings(const NodeArguments& asked, SettingsArguments given) {
   DUNLIN_ASSIGN(const std::string settings, settings_in(given.words));
   // The time grows even if this machine's clock is behind, so that devices try the settings again.
   DUNLIN_TRY(write_plan(asked,
-                        "REPLACE INTO fleet_settings(scope, key, value, asked_by, time)"
-                        " SELECT scope.value, setting.key, setting.value, ?3,"
-                        " max(?4, (SELECT ifnull(max(time), 0) + 1 FROM fleet_settings))"
+                        "REPLACE INTO fleet_settings(scope, key, value, time)"
+                        " SELECT scope.value, setting.key, setting.value,"
+                        " max(?3, (SELECT ifnull(max(time), 0) + 1 FROM fleet_settings))"
                         " FROM json_each(?1) scope, json_each(?2) setting",
-                        {nlohmann::json(scopes).dump(), settings, asked_by(), utc_now()}));
+                        {nlohmann::json(scopes).dump(), settings, utc_now()}));
   note_empty_scope(asked, given.scope);
   std::puts("Saved. `dunlin diff` shows whether the devices have it.");
   return kOk;

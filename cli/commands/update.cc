@@ -90,14 +90,13 @@ Result<int> roll_out(const NodeArguments& asked, const UpdateArguments& given) {
   report_progress("making patches and uploading them");
   DUNLIN_ASSIGN(const auto published, publisher.publish(files, given.downgrade));
   const std::string id = new_id();
-  DUNLIN_TRY(
-      write_plan(asked,
-                 "INSERT INTO fleet_rollouts(id, scope, class, version, manifest, first_percent,"
-                 " failures_percent, healthy_for, return_after, asked_by, time)"
-                 " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11)",
-                 {id, scope, device_class, files.version, published.manifest, first, failures,
-                  std::int64_t{healthy_for.count()}, std::int64_t{return_after.count()}, asked_by(),
-                  utc_now()}));
+  DUNLIN_TRY(write_plan(
+      asked,
+      "INSERT INTO fleet_rollouts(id, scope, class, version, manifest, first_percent,"
+      " failures_percent, healthy_for, return_after, time)"
+      " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10)",
+      {id, scope, device_class, files.version, published.manifest, first, failures,
+       std::int64_t{healthy_for.count()}, std::int64_t{return_after.count()}, utc_now()}));
   const auto megabytes = [](std::uint64_t bytes) { return static_cast<double>(bytes) / 1e6; };
   std::printf("rollout %s\nVersion %s for %s. A device downloads ", id.c_str(),
               query::printable(files.version).c_str(), query::printable(files.target).c_str());

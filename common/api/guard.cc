@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/api/console.h"
+#include "common/base/local_user.h"
 #include "common/base/wall_clock.h"
 #include "common/http/host.h"
 #include "common/security/certificate.h"
@@ -18,7 +19,14 @@ std::string cookie_name(const http::Request& request) {
   return "__Host-dunlin-" + to_hex(sha256(as_bytes(request.header("host")))).substr(0, 8);
 }
 
+// Plain HTTP uses a bearer token. A browser would also send a cookie to the ports on which other
+// users of the machine listen.
 std::string session_of(const http::Request& request) {
+  if (!request.tls) {
+    constexpr std::string_view kScheme = "Bearer ";
+    const std::string header = request.header("authorization");
+    return header.starts_with(kScheme) ? header.substr(kScheme.size()) : "";
+  }
   const std::string cookies = "; " + request.header("cookie") + ";";
   const std::string prefix = "; " + cookie_name(request) + "=";
   const std::size_t at = cookies.find(prefix);
@@ -40,11 +48,25 @@ std::optional<security::Member> member_of(const Bytes& certificate) {
   return parsed.ok() ? parsed->member() : std::nullopt;
 }
 
+// Returns the identity that the connection itself proves.
+Identity proven_by(const http::Request& request) {
+  if (request.client_user) return {.local_user = user_at_host(*request.client_user)};
+  return {.certificate = request.client_certificate};
+}
+
+// Returns whether a session of `holder` counts on the request's connection. A certificate needs
+// HTTPS, and a local user needs plain HTTP on this machine.
+bool counts_on(const http::Request& request, const Identity& holder) {
+  if (request.tls) return !holder.certificate.empty();
+  return !holder.local_user.empty() && http::is_loopback(request.client_address);
+}
+
 }  // namespace
 
-Bytes Guard::certificate_of(const http::Request& request) const {
-  if (!request.client_certificate.empty()) return request.client_certificate;
-  return sessions_.certificate_of(session_of(request), request.header("host"), steady_now());
+Identity Guard::identity_of(const http::Request& request) const {
+  if (Identity own = proven_by(request); own != Identity()) return own;
+  Identity holder = sessions_.holder_of(session_of(request), request.header("host"), steady_now());
+  return counts_on(request, holder) ? holder : Identity();
 }
 
 // Guards against cross-site requests: any web page can make a browser send requests, but two
@@ -64,7 +86,7 @@ std::optional<http::Response> Guard::https_refusal(const http::Request& request)
     if (request.path == open) return std::nullopt;
   }
   if (console_file(request) != nullptr) return std::nullopt;
-  const Bytes certificate = certificate_of(request);
+  const Bytes certificate = identity_of(request).certificate;
   if (certificate.empty())
     return refuse(401, "no_certificate",
                   "show a certificate of this fleet, or sign in with a link from `dunlin console`");
@@ -92,32 +114,66 @@ std::optional<http::Response> Guard::http_refusal(const http::Request& request) 
                     "; to allow it, add it to hosts in [http]");
 }
 
-bool Guard::may_write(const http::Request& request) const {
-  if (!request.tls) return http::is_loopback(request.client_address);
-  const std::optional<security::Member> member = member_of(certificate_of(request));
-  return member && member->role == "operator";
+std::optional<std::string> Guard::writer_of(const http::Request& request) const {
+  const Identity client = identity_of(request);
+  if (!client.local_user.empty()) return client.local_user;
+  if (!request.tls && anonymous_writes_ && http::is_loopback(request.client_address))
+    return "anonymous";
+  const std::optional<security::Member> member = member_of(client.certificate);
+  if (member && member->role == "operator") return member->name;
+  return std::nullopt;
 }
 
 std::optional<http::Response> Guard::write_refusal(const http::Request& request) {
-  if (may_write(request)) return std::nullopt;
+  if (writer_of(request)) return std::nullopt;
+  if (request.tls) return refuse(403, "not_allowed", "a reader may not write");
   return refuse(403, "not_allowed",
-                request.tls
-                    ? "a reader may not write"
+                http::is_loopback(request.client_address)
+                    ? "plain HTTP only reads; use the node's socket dunlin.sock, which `dunlin` "
+                      "finds with --config, or sign in with a link from `dunlin console`"
                     : "to write from another machine, use HTTPS with the operator's certificate");
 }
 
 // A browser session must not request sign-in tickets, or it could renew itself for ever.
 http::Response Guard::issue_ticket(const http::Request& request) {
-  if (request.client_certificate.empty())
-    return refuse(401, "no_certificate", "a ticket needs HTTPS and a client certificate");
-  return {.content_type = "text/plain",
-          .body = sessions_.issue_ticket(request.client_certificate, steady_now())};
+  const Identity client = proven_by(request);
+  if (client == Identity())
+    return refuse(401, "no_certificate",
+                  "a ticket needs the Unix socket, or HTTPS and a client certificate");
+  return {.content_type = "text/plain", .body = sessions_.issue_ticket(client, steady_now())};
 }
 
 http::Response Guard::sign_in(const http::Request& request) {
-  const auto session = sessions_.open(request.body, request.header("host"), steady_now());
-  if (session && request.tls) return set_session(request, *session);
-  return refuse(401, "bad_ticket", "this link was already used, or is older than five minutes");
+  const std::string host = request.header("host");
+  const auto session = sessions_.open(request.body, host, steady_now());
+  if (!session)
+    return refuse(401, "bad_ticket", "this link was already used, or is older than five minutes");
+  if (!counts_on(request, sessions_.holder_of(*session, host, steady_now()))) {
+    sessions_.close(*session, host);
+    return refuse(401, "bad_ticket", "this link does not work at this address");
+  }
+  if (request.tls) return set_session(request, *session);
+  return {.body = nlohmann::json{{"token", *session}}.dump() + "\n"};
+}
+
+http::Response Guard::describe_session(const http::Request& request) const {
+  nlohmann::json session{{"may_write", writer_of(request).has_value()}};
+  const Identity client = identity_of(request);
+  if (!client.local_user.empty()) session["name"] = client.local_user;
+  if (const auto member = member_of(client.certificate)) {
+    session["name"] = member->name;
+    session["role"] = member->role;
+  }
+  if (request.client_user) {
+    const std::lock_guard lock(mutex_);
+    session["http_address"] = http_address_;
+  }
+  return {.body = session.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace) + "\n"};
+}
+
+void Guard::set_http_address(std::string address) {
+  const std::lock_guard lock(mutex_);
+  http_address_ = std::move(address);
 }
 
 void Guard::add_routes(http::Server& server) {
@@ -127,14 +183,10 @@ void Guard::add_routes(http::Server& server) {
   server.route("POST", "/v1/sign-in", [this](const Request& request) { return sign_in(request); });
   server.route("DELETE", "/v1/session", [this](const Request& request) {
     sessions_.close(session_of(request), request.header("host"));
-    return set_session(request, "");
+    return request.tls ? set_session(request, "") : http::Response{.status = 204};
   });
-  server.route("GET", "/v1/session", [this](const Request& request) {
-    nlohmann::json session{{"may_write", may_write(request)}};
-    if (const auto member = member_of(certificate_of(request)))
-      session["name"] = member->name, session["role"] = member->role;
-    return http::Response{.body = session.dump() + "\n"};
-  });
+  server.route("GET", "/v1/session",
+               [this](const Request& request) { return describe_session(request); });
 }
 
 bool Guard::covers(const std::string& cell) const {

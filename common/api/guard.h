@@ -14,14 +14,20 @@
 namespace dunlin::api {
 
 // Decides who may read and write (common/doc/http.md, "Access"). Over HTTPS, a client needs the
-// certificate of a reader or of the operator, or a session that such a client started. Web pages of
-// other sites are always refused. Counts refusals, and logs them once a minute for each reason.
+// certificate of a reader or of the operator, or a session that such a client started. Plain HTTP
+// only reads, except in a session that a client of the Unix socket started. Web pages of other
+// sites are always refused. Counts refusals, and logs them once a minute for each reason.
 // Thread-safe.
 class Guard {
  public:
   // `hosts`: names of this machine for plain HTTP, besides IP addresses and localhost.
-  Guard(runtime::NodeView& node, std::vector<std::string> cells, std::vector<std::string> hosts)
-      : node_(node), cells_(std::move(cells)), hosts_(std::move(hosts)) {}
+  // `anonymous_writes`: every client on this machine may write over plain HTTP.
+  Guard(runtime::NodeView& node, std::vector<std::string> cells, std::vector<std::string> hosts,
+        bool anonymous_writes = false)
+      : node_(node),
+        cells_(std::move(cells)),
+        hosts_(std::move(hosts)),
+        anonymous_writes_(anonymous_writes) {}
 
   // These functions return the error response, or nothing if the request is allowed.
   std::optional<http::Response> https_refusal(const http::Request& request);
@@ -29,7 +35,12 @@ class Guard {
   // Returns an error response if the client may not write. Check its right to read first, with
   // http_refusal() or https_refusal().
   std::optional<http::Response> write_refusal(const http::Request& request);
+  // Returns the name under which the node records the client's writes, or nothing if the client may
+  // not write.
+  std::optional<std::string> writer_of(const http::Request& request) const;
 
+  // Sets the HOST:PORT on which plain HTTP listens, for `dunlin console`.
+  void set_http_address(std::string address);
   // Adds the endpoints for signing in and out. The guard must outlive the server.
   void add_routes(http::Server& server);
   // Counts a client whose TLS handshake failed.
@@ -39,9 +50,9 @@ class Guard {
   std::map<std::string, std::uint64_t> refused() const;
 
  private:
-  // Returns the client's certificate, or that of its session; empty if it has neither.
-  Bytes certificate_of(const http::Request& request) const;
-  bool may_write(const http::Request& request) const;
+  // Returns the client's own identity, or that of its session; empty if it has neither.
+  Identity identity_of(const http::Request& request) const;
+  http::Response describe_session(const http::Request& request) const;
   std::optional<http::Response> foreign_page(const http::Request& request);
   http::Response issue_ticket(const http::Request& request);
   http::Response sign_in(const http::Request& request);
@@ -52,10 +63,12 @@ class Guard {
 
   runtime::NodeView& node_;
   const std::vector<std::string> cells_, hosts_;
+  const bool anonymous_writes_;
   Sessions sessions_;
   RateLimit logged_;
   mutable std::mutex mutex_;
   std::map<std::string, std::uint64_t> refused_;
+  std::string http_address_;
 };
 
 }  // namespace dunlin::api

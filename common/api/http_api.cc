@@ -16,7 +16,7 @@ class Serving final : public HttpApi {
   Serving(runtime::NodeView& node, HttpApiOptions options)
       : node_(node),
         options_(std::move(options)),
-        guard_(node, options_.cells, options_.http_hosts),
+        guard_(node, options_.cells, options_.http_hosts, options_.anonymous_writes),
         metrics_({options_.version, options_.revision}) {
     log::set_level(options_.log_level);
     log::set_format(options_.log_format);
@@ -52,6 +52,7 @@ class Serving final : public HttpApi {
   }
   Result<void> listen(const std::string& address) override {
     DUNLIN_ASSIGN(port_, http_.start(address));
+    guard_.set_http_address(address.substr(0, address.rfind(':') + 1) + std::to_string(port_));
     if (options_.http_exposed) log::warn("http_exposed", {{"listen", address}});
     return {};
   }

@@ -50,8 +50,9 @@ struct HttpApiOptions {
   // Set if other machines can reach the plain HTTP port. The node then logs a warning.
   bool http_exposed = false;
   std::vector<std::string> http_hosts = {};  // names of this machine that HTTP clients may use
-  std::string https_listen = {};             // HTTPS for members of the fleet; "" = none
-  http::TlsFiles tls = {};                   // certificate and key files for HTTPS
+  bool anonymous_writes = false;  // every program on this machine may write over plain HTTP
+  std::string https_listen = {};  // HTTPS for members of the fleet; "" = none
+  http::TlsFiles tls = {};        // certificate and key files for HTTPS
   // The cells (groups of nodes) that this node stores. An HTTPS client needs access to all of them.
   std::vector<std::string> cells = {};
   std::string issuer = {};  // http://HOST:PORT that serves /v1/enrol; "" = none

@@ -150,8 +150,8 @@ http::Response refused_write(const Error& error) {
 }
 
 // Executes an SQL write. `body` may have the keys dry_run and wait_gateways.
-http::Response change_tables(SharedTables& tables, const json& body, const std::string& sql,
-                             const SqlValues& parameters) {
+http::Response change_tables(SharedTables& tables, const std::string& user, const json& body,
+                             const std::string& sql, const SqlValues& parameters) {
   const auto dry = body.find("dry_run"), wait = body.find("wait_gateways");
   const bool has_dry = dry != body.end(), has_wait = wait != body.end();
   // A mistyped "dry_run" must not become a real write.
@@ -162,11 +162,11 @@ http::Response change_tables(SharedTables& tables, const json& body, const std::
         {Errc::invalid_argument,
          "a write has the keys sql, params, dry_run (true or false) and wait_gateways (a number)"});
   if (has_dry && dry->get<bool>()) {
-    const Result<SqlResult> changes = tables.dry_run(sql, parameters);
+    const Result<SqlResult> changes = tables.dry_run_as(user, sql, parameters);
     if (!changes.ok()) return refused_write(changes.error());
     return {.body = query::format_json(*changes) + "\n"};
   }
-  const Result<SharedTables::Written> written = tables.write(sql, parameters);
+  const Result<SharedTables::Written> written = tables.write_as(user, sql, parameters);
   if (!written.ok()) return refused_write(written.error());
   const bool held =
       !has_wait ||
@@ -281,9 +281,11 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
   }
   const std::string sql = body["sql"].get<std::string>();
   if (query::statement_of(sql).kind != query::Statement::Kind::reads) {
+    // Ask for the name first: a session that has expired by then is also refused below.
+    const std::string user = guard.writer_of(request).value_or("anonymous");
     if (std::optional<http::Response> refused = guard.write_refusal(request)) return *refused;
     if (tables == nullptr) return no_tables();
-    return write([&] { return change_tables(*tables, body, sql, parameters); });
+    return write([&] { return change_tables(*tables, user, body, sql, parameters); });
   }
   if (const auto current = body.find("current"); current != body.end() && *current != false) {
     if (tables == nullptr) return no_tables();

@@ -18,10 +18,10 @@ std::string Sessions::add(Grants& grants, const std::string& host, Grant grant, 
   std::size_t held = 0;
   auto oldest = grants.end();
   for (auto it = grants.begin(); it != grants.end(); ++it) {
-    if (it->second.certificate != grant.certificate) continue;
+    if (it->second.holder != grant.holder) continue;
     if (held++ == 0 || it->second.until < oldest->second.until) oldest = it;
   }
-  if (held >= kPerCertificateMax) grants.erase(oldest);
+  if (held >= kPerIdentityMax) grants.erase(oldest);
   Bytes random(24);
   security::random_bytes(random);
   std::string secret = to_hex(random);
@@ -29,9 +29,9 @@ std::string Sessions::add(Grants& grants, const std::string& host, Grant grant, 
   return secret;
 }
 
-std::string Sessions::issue_ticket(const Bytes& certificate, Instant now) {
+std::string Sessions::issue_ticket(const Identity& holder, Instant now) {
   const std::lock_guard lock(mutex_);
-  return add(tickets_, "", {certificate, now + kTicketLifetime}, now);
+  return add(tickets_, "", {holder, now + kTicketLifetime}, now);
 }
 
 std::optional<std::string> Sessions::open(const std::string& ticket, const std::string& host,
@@ -39,15 +39,14 @@ std::optional<std::string> Sessions::open(const std::string& ticket, const std::
   const std::lock_guard lock(mutex_);
   const auto used = tickets_.extract(hash_of(ticket, ""));
   if (!used || used.mapped().until <= now) return std::nullopt;
-  return add(sessions_, host, {used.mapped().certificate, now + kSessionLifetime}, now);
+  return add(sessions_, host, {used.mapped().holder, now + kSessionLifetime}, now);
 }
 
-Bytes Sessions::certificate_of(const std::string& session, const std::string& host,
-                               Instant now) const {
+Identity Sessions::holder_of(const std::string& session, const std::string& host,
+                             Instant now) const {
   const std::lock_guard lock(mutex_);
   const auto found = sessions_.find(hash_of(session, host));
-  return found == sessions_.end() || found->second.until <= now ? Bytes()
-                                                                : found->second.certificate;
+  return found == sessions_.end() || found->second.until <= now ? Identity() : found->second.holder;
 }
 
 void Sessions::close(const std::string& session, const std::string& host) {

@@ -21,9 +21,17 @@ function parse(text: string) {
       ? BigInt(context!.source!) : value));
 }
 
+// Plain HTTP has a token in place of a cookie, because the browser keeps it apart for each port.
+export function setToken(token?: string) {
+  if (token) localStorage.setItem("token", token);
+  else localStorage.removeItem("token");
+}
+
 async function send(method: string, path: string, body?: string) {
   for (let attempt = 1; ; attempt++) {
-    const response = await fetch(path, { method, body }).catch(() => {
+    const token = localStorage.getItem("token");
+    const headers: HeadersInit = token ? { Authorization: `Bearer ${token}` } : {};
+    const response = await fetch(path, { method, body, headers }).catch(() => {
       throw new Refusal(0, "no_answer", "The node does not answer.");
     });
     const json = response.headers.get("Content-Type")?.includes("json");

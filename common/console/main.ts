@@ -1,5 +1,5 @@
 // Signs in, connects to the node, and shows the page that the address names.
-import { Refusal, request, session } from "./api";
+import { Refusal, request, session, setToken } from "./api";
 import { button, fill, h, muted, placeholder, update } from "./dom";
 import { connect, disconnect, listen, status } from "./fleet";
 import { Page } from "./page";
@@ -59,16 +59,22 @@ function showSignIn(reason?: string) {
 // Asks the node who is signed in. `failure` is the reason why a sign-in has just failed.
 async function checkSession(failure?: string) {
   try {
-    Object.assign(session, await request("GET", "v1/session"));
+    const known = await request<typeof session>("GET", "v1/session");
+    Object.assign(session, { name: undefined, role: undefined }, known);
   } catch (error) {
     const { status, message } = error as Refusal;
     if (status === 401 || status === 403) showSignIn(status === 403 ? message : failure);
     return;
   }
-  const signOut = () =>
-    page?.attempt("sign out", () => request("DELETE", "v1/session").then(() => showSignIn()));
+  const signOut = () => page?.attempt("sign out", async () => {
+    await request("DELETE", "v1/session");
+    setToken();
+    await start();
+  });
+  const rights = session.name ? "read-only"
+    : `read-only: ${failure ?? "`dunlin console` prints a link that signs you in"}`;
   update(element("#session"),
-    muted([session.name, !session.may_write && "read-only"].filter(Boolean).join(", ")),
+    muted([session.name, !session.may_write && rights].filter(Boolean).join(", ")),
     session.name && button("Sign out", signOut));
 }
 
@@ -77,7 +83,8 @@ async function start() {
   let failure: string | undefined;
   if (ticket) {
     history.replaceState(null, "", "#/");
-    await request("POST", "v1/sign-in", ticket).catch(error => (failure = error.message));
+    await request<{ token?: string }>("POST", "v1/sign-in", ticket)
+      .then(answer => setToken(answer.token), error => (failure = error.message));
   }
   page?.leave();
   page = undefined;

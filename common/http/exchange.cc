@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "common/base/local_user.h"
+
 namespace dunlin::http {
 
 namespace {
@@ -136,6 +138,7 @@ void Exchange::handle(const Router& router) {
   if (!admitted_) {
     request.client_certificate = certificate_;
     request.client_address = address_;
+    request.client_user = user_of_peer(fd());
     request.tls = options_.tls != nullptr;
     if (auto refused = options_.guard ? options_.guard(request) : std::nullopt)
       return answer(*std::move(refused), !whole_ || !reader_.keeps_alive());

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <sys/types.h>
+
 #include <functional>
 #include <map>
 #include <optional>
@@ -22,6 +24,7 @@ struct Request {
   Bytes client_certificate;    // the verified certificate as DER; empty if the client sent none
   std::string client_address;  // the IP address as bytes, from address_of_peer()
   bool tls = false;
+  std::optional<uid_t> client_user = {};  // set only for clients of a Unix socket
 
   // Returns the first value of a query parameter.
   std::optional<std::string> parameter(const std::string& name) const;

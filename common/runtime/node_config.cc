@@ -343,6 +343,7 @@ NodeConfig read_node_config(config::Table& root, Role role) {
         "listen",
         "is open to other machines without encryption; use [https], or allow it with plain = true");
   out.http_hosts = http.texts("hosts");
+  out.http_anonymous_writes = http.boolean("anonymous_writes", false);
   read_readings(http, out);
   if (role == Role::gateway) {
     read_https(root.table("https"), out);

@@ -25,6 +25,7 @@ struct NodeConfig {
   std::string http_listen;              // address for plain HTTP; "" = no HTTP
   bool http_exposed = false;            // allows plain HTTP to other machines
   std::vector<std::string> http_hosts;  // names of this machine that HTTP requests may use
+  bool http_anonymous_writes = false;   // plain HTTP takes writes from this machine
   std::string https_listen;             // address for HTTPS, which needs a certificate; "" = none
   std::string browser_certificate, browser_key;  // PEM files for HTTPS; "" = none
   std::string issuer;  // http://HOST:PORT that serves /v1/enrol; "" = none

@@ -176,6 +176,30 @@ Result<void> LocalChange::check_unique(const Row& row) {
   return {};
 }
 
+Result<void> LocalChange::record_user(const std::string& user) {
+  for (Row& row : rows_) {
+    if (user.empty() || row.action == SQLITE_DELETE || !row.table->name.starts_with("fleet_"))
+      continue;
+    std::optional<std::size_t> column = row.table->column("asked_by");
+    if (!column || row.table->columns[*column].definition.type != Type::text) continue;
+    Value value(user);
+    // A rollout keeps the name of the user who started it, so its reason names who stopped it.
+    const bool stops = row.action == SQLITE_UPDATE && row.writes.size() == 1 &&
+                       row.writes[0].column == row.table->column("stopped") &&
+                       !row.writes[0].after.bytes.empty();
+    if (stops) {
+      column = row.writes[0].column;
+      value = Value(row.writes[0].after.bytes + " by " + user);
+    }
+    std::erase_if(row.writes, [&](const Write& write) { return write.column == *column; });
+    const auto place = std::ranges::upper_bound(row.writes, *column, {}, &Write::column);
+    row.writes.insert(place, {*column, row.before.empty() ? Value() : row.before[*column], value});
+    row.after[*column] = std::move(value);
+    DUNLIN_TRY(store_.write_values(*row.table, row.key, row.after, RowState{.generation = 1}));
+  }
+  return {};
+}
+
 Result<Change> LocalChange::build(UtcMicros now) {
   Change change{.time = std::clamp<UtcMicros>(now, 1, kGatewayStamps - 1)};
   const Table* last = nullptr;

@@ -16,6 +16,9 @@ class LocalChange {
 
   // Reads a changeset of SQLite's session extension, and checks its rows.
   Result<void> read(ByteView changeset);
+  // Writes `user` into the column `asked_by` of each row that was written to a table fleet_*,
+  // whatever the statement put there. Does nothing if `user` is empty. Call it after read().
+  Result<void> record_user(const std::string& user);
   Result<Change> build(UtcMicros now);
 
  private:

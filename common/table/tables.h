@@ -19,6 +19,7 @@ namespace dunlin::table {
 struct Sql {
   std::string text;
   std::vector<Value> values = {};
+  std::string user = {};  // who asked, for the tables fleet_*; "" if the node itself writes
 };
 
 // The result of a local write, which the caller appends to the log.

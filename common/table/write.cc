@@ -97,6 +97,7 @@ Result<Change> Tables::record(std::span<const Sql> statements, UtcMicros now) {
   DUNLIN_ASSIGN(const std::uint32_t log, store_->number_of(self_.log));
   LocalChange change(*store_, self_, log);
   DUNLIN_TRY(change.read({static_cast<const std::uint8_t*>(data), static_cast<std::size_t>(size)}));
+  if (!statements.empty()) DUNLIN_TRY(change.record_user(statements.front().user));
   return change.build(now);
 }
 

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import http from 'node:http';
 import tls from 'node:tls';
 import { click, scenario, shows } from './browser.mjs';
+import { eventually } from './fleet.mjs';
 import { HOST, freePort } from './network.mjs';
 
 const WRITE = JSON.stringify({ sql: "INSERT INTO kv VALUES('a', 1)" });
@@ -50,6 +51,24 @@ scenario('a link signs in once, with the role of whoever asked for it', async (f
   await operator.context().addCookies([cookie]);
   assert.equal(await statusOf(operator, 'v1/status'), 401);
 }, { certificates: true });
+
+scenario('plain HTTP writes only after a link from the socket', async (fleet, browser) => {
+  await fleet.gateway({ anonymous: false });
+  const link = fleet.dunlin('console');
+  const owner = await browser.open(link);
+  await shows(owner, '#session', /@.*Sign out/);
+  assert.deepEqual(await owner.context().cookies(), []);
+  await owner.getByRole('link', { name: 'SQL' }).click();
+  await owner.locator('textarea').fill(JSON.parse(WRITE).sql);
+  await owner.locator('textarea').press('Control+Enter');
+  await eventually(() => fleet.dunlin('get', 'a') === '1');
+
+  const guest = await browser.open(link);
+  await shows(guest, '#session', /read-only.*already used/);
+  assert.equal(await statusOf(guest, 'v1/sql', WRITE), 403);
+  await click(owner, 'Sign out');
+  await shows(owner, '#session', /read-only/);
+});
 
 scenario('browsers get their own certificate, and devices that of the fleet', async (fleet, browser) => {
   fleet.run('openssl', 'req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=console',

@@ -92,7 +92,7 @@ export class Fleet {
   dunlin = (...args) => this.run(`${BIN}/dunlin`, ...args);
 
   // With `cuttable`, the member reaches the broker through `member.link`.
-  async #add(role, name, nodeKeys, { toml = '', level = 'info', cuttable }) {
+  async #add(role, name, nodeKeys, { toml = '', level = 'info', cuttable, anonymous = true }) {
     const member = new Member(this, role, name, await freePort());
     if (cuttable) {
       member.link = await startLink(this.port);
@@ -113,6 +113,7 @@ export class Fleet {
       max_bytes = 0
       [http]
       listen = "${HOST}:${member.port}"
+      anonymous_writes = ${anonymous}
       [log]
       format = "json"
       level = "${level}"

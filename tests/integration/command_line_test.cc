@@ -55,6 +55,43 @@ TEST_F(CommandLine, ShowsTheFleetAndWhatNeedsAttention) {
               ContainsRegex("is not running; .*dunlin doctor.*exit 1"));
 }
 
+TEST_F(CommandLine, PlainHttpOnlyReadsAndTheNodeRecordsWhoAsked) {
+  gateway_.stop();
+  ASSERT_THAT(sh("dunlin device add boss --gateway --manage --cell north"),
+              Not(HasSubstr("exit ")));
+  Member boss = make("boss", true);
+  boss.configure([](Member::Options& options) { options.anonymous_writes = false; });
+  DUNLIN_ASSERT_OK(boss.start());
+  const std::string me = sh("echo $(id -un)@$(uname -n)");
+  const std::string setup = "url=http://127.0.0.1:" + std::to_string(boss.http_port()) + R"sh(
+    sql() { dunlin sql --config boss.toml -o csv "$1" | tr -d '\r' | tail -n +2; }
+    status() { curl -s -o /dev/null -w '%{http_code} ' "$@"; }
+    write() {
+      status "$@" $url/v1/sql \
+        -d "{\"sql\": \"REPLACE INTO fleet_settings VALUES('fleet', 'a', '1', 'eve', 1)\"}"
+    }
+  )sh";
+  EXPECT_EQ(sh(setup + R"sh(write; status -X PUT -d 1 $url/v1/kv/a
+    for path in readings quarantine release sinks/replay ticket; do status -d '' $url/v1/$path; done
+    status -d '{"sql": "SELECT 1"}' $url/v1/sql)sh"),
+            "403 403 403 403 403 403 401 200 ");
+  EXPECT_EQ(sh(setup + R"sh(ticket=$(dunlin console --config boss.toml 2>/dev/null)
+    token=$(curl -s -d "${ticket#$url/#ticket=}" $url/v1/sign-in | jq -r .token)
+    write -H "Authorization: Bearer $token"
+    status -X DELETE -H "Authorization: Bearer $token" $url/v1/session
+    write -H "Authorization: Bearer $token"
+    sql 'SELECT asked_by FROM fleet_settings')sh"),
+            "200 204 403 " + me);
+  EXPECT_EQ(sh(setup + R"sh(sql "UPDATE fleet_settings SET asked_by = 'eve'" >/dev/null
+    SUDO_USER=eve dunlin set --config boss.toml --fleet log.level=debug >/dev/null
+    sql 'SELECT DISTINCT asked_by FROM fleet_settings')sh"),
+            me);
+  EXPECT_EQ(sh(setup + R"sh(sql "INSERT INTO fleet_rollouts(id) VALUES('r')" >/dev/null
+    sql "UPDATE fleet_rollouts SET stopped = 'stopped'" >/dev/null
+    sql 'SELECT stopped FROM fleet_rollouts')sh"),
+            "stopped by " + me);
+}
+
 TEST_F(CommandLine, UsesColoursAndProgressOnlyOnATerminal) {
   EXPECT_THAT(sh("script -qc 'dunlin status' /dev/null"), HasSubstr("\x1b["));
   EXPECT_THAT(sh("dunlin status; NO_COLOR=1 script -qc 'dunlin status' /dev/null"),

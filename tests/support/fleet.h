@@ -40,6 +40,7 @@ class Member {
     std::string data_dir = {};                  // "" = a folder beside the configuration
     std::vector<std::string> environment = {};  // NAME=value
     bool stdin_pipe = false;
+    bool anonymous_writes = true;  // most tests write over plain HTTP
   };
   Member(const TempDir& folder, Options options);
 

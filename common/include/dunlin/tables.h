@@ -64,6 +64,13 @@ class SharedTables {
   // Returns the changes that write() would make, without making them. The result has the columns
   // `table`, `key` and `change`.
   virtual Result<SqlResult> dry_run(const std::string& sql, const SqlValues& values = {}) = 0;
+  // Like write() and dry_run(), for a user whom the caller has authenticated. The node records
+  // `user` in the column `asked_by` of the tables fleet_*. After connect(), the node always records
+  // the user of the calling process instead.
+  virtual Result<Written> write_as(const std::string& user, const std::string& sql,
+                                   const SqlValues& values);
+  virtual Result<SqlResult> dry_run_as(const std::string& user, const std::string& sql,
+                                       const SqlValues& values);
 
   // Returns how many gateways have acknowledged a write, including this node if it is a gateway.
   virtual Result<std::size_t> gateways_holding(const Written& written) = 0;

@@ -48,6 +48,16 @@ SharedTables::SharedTables(const std::string& data_dir)
     : data_dir_(data_dir), readers_(new Readers{runtime::ChangeReader(data_dir)}) {}
 SharedTables::~SharedTables() = default;
 
+Result<SharedTables::Written> SharedTables::write_as(const std::string&, const std::string& sql,
+                                                     const SqlValues& values) {
+  return write(sql, values);
+}
+
+Result<SqlResult> SharedTables::dry_run_as(const std::string&, const std::string& sql,
+                                           const SqlValues& values) {
+  return dry_run(sql, values);
+}
+
 Result<SqlResult> SharedTables::query(const std::string& sql, const SqlValues& values) {
   const std::lock_guard lock(readers_->rows_mutex);
   if (!readers_->rows) {

@@ -54,9 +54,10 @@ TableService::~TableService() {
     job->done.set_value({Errc::closed, "the program is stopping; nothing was written"});
 }
 
-Result<TableService::Outcome> TableService::execute(const std::string& text,
+Result<TableService::Outcome> TableService::execute(const std::string& user,
+                                                    const std::string& text,
                                                     const SqlValues& values, bool dry) {
-  const auto sql = std::make_shared<table::Sql>(table::Sql{text});
+  const auto sql = std::make_shared<table::Sql>(table::Sql{.text = text, .user = user});
   for (const SqlValue& value : values) sql->values.push_back(value_of(value));
   const bool defines = query::statement_of(text).kind == query::Statement::Kind::defines;
   const auto step = [sql, defines](table::Tables& tables) {
@@ -89,12 +90,23 @@ Result<TableService::Outcome> TableService::submit(TableStep step, bool dry) {
 }
 
 Result<SharedTables::Written> TableService::write(const std::string& sql, const SqlValues& values) {
-  DUNLIN_ASSIGN(const Outcome outcome, execute(sql, values, false));
+  return write_as("", sql, values);
+}
+
+Result<SharedTables::Written> TableService::write_as(const std::string& user,
+                                                     const std::string& sql,
+                                                     const SqlValues& values) {
+  DUNLIN_ASSIGN(const Outcome outcome, execute(user, sql, values, false));
   return outcome.written;
 }
 
 Result<SqlResult> TableService::dry_run(const std::string& sql, const SqlValues& values) {
-  DUNLIN_ASSIGN(Outcome outcome, execute(sql, values, true));
+  return dry_run_as("", sql, values);
+}
+
+Result<SqlResult> TableService::dry_run_as(const std::string& user, const std::string& sql,
+                                           const SqlValues& values) {
+  DUNLIN_ASSIGN(Outcome outcome, execute(user, sql, values, true));
   return std::move(outcome.changes);
 }
 

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "common/base/local_user.h"
 #include "common/base/stop_event.h"
 #include "common/base/utf8.h"
 #include "common/runtime/tables/event_thread.h"
@@ -69,11 +70,13 @@ void TableSocket::answer(FileDescriptor asker) {
   if (asker.get() < 0 || ::poll(&polled, 1, kRequestTimeoutMs) <= 0) return;
   const Result<SqlValues> request = receive_values(asker);
   if (request.ok() && *request == SqlValues{"events"}) return add_listener(std::move(asker));
-  const Result<SqlValues> answer = request.ok() ? handle(*request) : request;
+  const std::optional<uid_t> user = user_of_peer(asker.get());
+  if (!user) return;
+  const Result<SqlValues> answer = request.ok() ? handle(*request, user_at_host(*user)) : request;
   (void)send_values(asker, answer.ok() ? *answer : message_of(answer.error()));
 }
 
-Result<SqlValues> TableSocket::handle(const SqlValues& request) {
+Result<SqlValues> TableSocket::handle(const SqlValues& request, const std::string& user) {
   using storage::stored;
   const auto verb = item_of<std::string>(request, 0), sql = item_of<std::string>(request, 1);
   const auto number = [&](std::size_t i) {
@@ -82,12 +85,12 @@ Result<SqlValues> TableSocket::handle(const SqlValues& request) {
   if (request.size() < 2) return {Errc::malformed, "a request has a verb and arguments"};
   if (verb == "write") {
     DUNLIN_ASSIGN(const auto written,
-                  tables_.write(sql, SqlValues(request.begin() + 2, request.end())));
+                  tables_.write_as(user, sql, SqlValues(request.begin() + 2, request.end())));
     return SqlValues{"ok", stored(written.rows), stored(written.entry), stored(written.epoch)};
   }
   if (verb == "dry_run") {
     DUNLIN_ASSIGN(const SqlResult changes,
-                  tables_.dry_run(sql, SqlValues(request.begin() + 2, request.end())));
+                  tables_.dry_run_as(user, sql, SqlValues(request.begin() + 2, request.end())));
     return message_of(changes);
   }
   if (verb == "holding")

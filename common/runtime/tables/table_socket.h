@@ -29,7 +29,7 @@ class TableSocket {
   };
   void run(const LocalSocket& socket, const std::stop_token& stop);
   void answer(FileDescriptor asker);
-  Result<SqlValues> handle(const SqlValues& request);
+  Result<SqlValues> handle(const SqlValues& request, const std::string& user);
   void add_listener(FileDescriptor socket);
   bool tell_of_misses();
 

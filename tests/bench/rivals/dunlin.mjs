@@ -34,7 +34,7 @@ export async function startDunlin(folder, bin) {
     fs.writeFileSync(`${folder}/${name}.toml`, [
       '[node]', `name = "${name}"`, `data_dir = "${name}"`,
       '[broker]', `url = "mqtt://${HOST}:${brokerPort}"`,
-      '[http]', `listen = "${HOST}:${port}"`,
+      '[http]', `listen = "${HOST}:${port}"`, 'anonymous_writes = true',
       role === 'agent' ? '[tables]' : '',
     ].join('\n'));
     launch(folder, name, `${bin}/dunlin-${role}`, ['run', '--config', `${name}.toml`]);

@@ -46,7 +46,7 @@ TEST_F(GuardTest, LetsReadersRead) {
   EXPECT_EQ(ask("/v1/sql", {}), "401 no_certificate");
 }
 
-TEST_F(GuardTest, OnlyTheOperatorWritesFromElsewhere) {
+TEST_F(GuardTest, OnlyTheSocketAndTheOperatorWrite) {
   const auto allows = [&](const std::string& address, Bytes der) {
     const bool tls = !der.empty();
     return !guard_.write_refusal({.path = "/v1/sql",
@@ -55,8 +55,14 @@ TEST_F(GuardTest, OnlyTheOperatorWritesFromElsewhere) {
                                   .tls = tls});
   };
   const std::string here("\x7f\0\0\1", 4), there("\x0a\0\0\1", 4), here6(8, '\0');
-  EXPECT_TRUE(allows(here, {}));
-  EXPECT_TRUE(allows(here6, {}));
+  EXPECT_FALSE(allows(here, {}));
+  EXPECT_FALSE(allows(here6, {}));
+  EXPECT_FALSE(guard_.write_refusal({.client_address = here, .client_user = 1000}));
+  const Guard open{node_, {}, {}, true};
+  EXPECT_EQ(open.writer_of({.client_address = here}), "anonymous");
+  EXPECT_EQ(open.writer_of({.client_address = here6}), "anonymous");
+  EXPECT_FALSE(open.writer_of({.client_address = there}));
+  EXPECT_FALSE(open.writer_of({.client_address = here, .tls = true}));
   EXPECT_FALSE(allows(there, {}));
   EXPECT_FALSE(allows("", {}));
   EXPECT_TRUE(guard_.write_refusal({.client_address = here, .tls = true})) << "has no session";

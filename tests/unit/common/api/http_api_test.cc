@@ -65,6 +65,7 @@ class HttpApiTest : public testing::Test {
     options.listen = "127.0.0.1:0";
     options.database = path_;
     options.readings = {{"air", {"temperature"}}};
+    options.anonymous_writes = true;
     api_ = HttpApi::start(node_, options).value();
   }
   std::uint16_t port() const { return static_cast<std::uint16_t>(api_->port()); }
@@ -109,6 +110,10 @@ TEST_F(HttpApiTest, WritesToTheTables) {
   options.listen = "127.0.0.1:0";
   options.database = path_;
   options.tables = &tables;
+  api_ = HttpApi::start(node_, options).value();
+  EXPECT_EQ(ask("DELETE FROM stock"), "403 not_allowed");
+  api_.reset();
+  options.anonymous_writes = true;
   api_ = HttpApi::start(node_, options).value();
   const std::string body = R"({"sql": "/* a */ update stock SET n = ?", "params": [1]})";
   EXPECT_EQ(test::http_post(port(), "/v1/sql", body)->body, "{\"changed\":2,\"entry\":7}\n");

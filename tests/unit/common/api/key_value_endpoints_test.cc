@@ -20,6 +20,7 @@ class KeyValueEndpointsTest : public testing::Test, protected test::TableNode {
     options.listen = "127.0.0.1:0";
     options.database = folder_.file("log.db");
     options.tables = tables;
+    options.anonymous_writes = true;
     api_ = HttpApi::start(*node_, options).value();
     client_ = std::make_unique<httplib::Client>("127.0.0.1", api_->port());
   }
