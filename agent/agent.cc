@@ -68,8 +68,13 @@ Result<void> serve(Device& device, Reconciler& reconciler, const std::stop_token
     if (started.ok()) started = http->listen(config.http_listen);
     if (started.ok()) {
       if (told) log::info("http_started", {{"http_port", http->port()}});
+      database.node().problems().clear("http");
     } else if (!std::exchange(told, true)) {
       log::error("http_not_started", {{"error", started.error().message()}});
+      database.node().problems().set(
+          "http", {Problem::Severity::warning, "http_not_started",
+                   "The agent cannot serve HTTP: " + started.error().context,
+                   "Stop the program that has the port, or change `listen` in [http]."});
     }
   };
   const auto answer_commands = [&](FileDescriptor listener) -> Result<void> {

@@ -26,6 +26,8 @@ constexpr auto kRestartMax = std::chrono::seconds(300);
 constexpr auto kStoredWithin = std::chrono::seconds(5);
 // An input that ran this long before it failed restarts with the shortest delay again.
 constexpr auto kRanWell = std::chrono::minutes(1);
+// An input counts as failing after this many errors without a reading in between.
+constexpr std::uint64_t kErrorsInARowMax = 3;
 
 std::int64_t seconds_since(Clock::time_point since) {
   return std::chrono::duration_cast<std::chrono::seconds>(Clock::now() - since).count();
@@ -45,7 +47,7 @@ class Sampler::Runner final : public InputSink {
   Runner(std::string type, std::string id, std::unique_ptr<Input> input, DatabaseGate& gate,
          std::shared_ptr<Books> books, OnReadings on_readings)
       : type_(std::move(type)),
-        id_(std::move(id)),
+        id_(id.empty() ? type_ : std::move(id)),
         input_(std::move(input)),
         gate_(gate),
         books_(std::move(books)),
@@ -61,6 +63,8 @@ class Sampler::Runner final : public InputSink {
   const std::string& id() const { return id_; }
   void look();
   bool down();
+  // Returns what a person should know about this input, for the node's status.
+  std::optional<Problem> problem();
   std::optional<Clock::time_point> stored_at();
 
   Stamp now() override;
@@ -76,6 +80,8 @@ class Sampler::Runner final : public InputSink {
   // `readings` is the number of readings to report as refused if `append` fails.
   Result<void> store(const StreamSchema& schema, std::size_t readings,
                      const DatabaseGate::Use& append);
+  // Notes an error for problem().
+  void note(const std::string& what);
   bool hangs() const { return patience_ && !storing_ && Clock::now() - since_ > *patience_; }
   void refused(const StreamSchema& schema, const Error& error, std::size_t readings);
   // Limits warnings to one a minute for each source (such as a file) and kind of error. Returns
@@ -101,6 +107,10 @@ class Sampler::Runner final : public InputSink {
   bool told_ = false;                           // the hang was logged
   bool failed_ = false;                         // the input failed and waits for its restart
   std::optional<Clock::time_point> stored_at_;  // when the latest reading was stored
+  // The first error of all, and the first since the latest stored reading. Later errors do not
+  // replace them, because each change of a problem costs a message to the gateways.
+  std::string first_error_, present_error_;
+  std::uint64_t errors_in_a_row_ = 0;
   bool storing_ = false;
   bool ended_ = false;
   bool cut_off_ = false;
@@ -152,7 +162,11 @@ Result<void> Sampler::Runner::store(const StreamSchema& schema, std::size_t read
   const std::lock_guard lock(mutex_);
   storing_ = false;
   since_ = Clock::now();
-  if (result.ok()) stored_at_ = since_;
+  if (result.ok()) {
+    stored_at_ = since_;
+    errors_in_a_row_ = 0;
+    present_error_.clear();
+  }
   changed_.notify_all();
   return result;
 }
@@ -172,6 +186,7 @@ Result<SourcePosition> Sampler::Runner::position(const std::string& source) {
 
 void Sampler::Runner::refused(const StreamSchema& schema, const Error& error,
                               std::size_t readings) {
+  note(schema.name + ": " + error.context);
   const auto repeated = may_warn(schema.name, error);
   if (!repeated) return;
   log::warn("readings_refused", {{"stream", schema.name},
@@ -187,6 +202,7 @@ std::optional<std::uint64_t> Sampler::Runner::may_warn(std::string_view place, c
 
 void Sampler::Runner::report(const std::string& where, const Error& error, std::uint64_t times) {
   refused_ += times;
+  note(where == type_ ? error.context : where + ": " + error.context);
   {
     const std::lock_guard lock(books_->mutex);
     books_->counts.errors[type_] += times;
@@ -233,6 +249,30 @@ bool Sampler::Runner::down() {
   return failed_ || hangs();
 }
 
+void Sampler::Runner::note(const std::string& what) {
+  const std::lock_guard lock(mutex_);
+  if (first_error_.empty()) first_error_ = what;
+  if (errors_in_a_row_++ == 0) present_error_ = what;
+}
+
+std::optional<Problem> Sampler::Runner::problem() {
+  const std::lock_guard lock(mutex_);
+  const std::string input = "The input " + id_ + (id_ == type_ ? "" : " (" + type_ + ")");
+  const char* const advice = "Check the sensor and the [[input]]. The node's log has all errors.";
+  const bool only_errors = errors_in_a_row_ >= kErrorsInARowMax &&
+                           (!stored_at_ || Clock::now() > *stored_at_ + kRanWell);
+  if (failed_ || hangs() || only_errors) {
+    return Problem{Problem::Severity::warning, "input_failing",
+                   input + " fails: " +
+                       (present_error_.empty() ? "its sensor does not answer" : present_error_),
+                   advice};
+  }
+  if (first_error_.empty()) return std::nullopt;
+  return Problem{
+      Problem::Severity::notice, "readings_refused",
+      input + " could not read or store everything. Its first error was: " + first_error_, advice};
+}
+
 std::optional<Clock::time_point> Sampler::Runner::stored_at() {
   const std::lock_guard lock(mutex_);
   return stored_at_;
@@ -257,6 +297,7 @@ void Sampler::Runner::run() {
     const auto set_failed = [&](bool failed) {
       const std::lock_guard lock(mutex_);
       failed_ = failed;
+      present_error_ = result.error().context;
     };
     set_failed(true);
     if (!wait_for(stop, pause)) break;
@@ -300,11 +341,20 @@ void Sampler::look_after() {
   for (const auto& [type, inputs] : counts().down) {
     if (inputs > 0) failing.push_back(type);
   }
-  (void)gate_.try_use([&](Database& database) {
-    return database.node().set_failing(std::move(failing)), Result<void>();
+  std::vector<Problem> problems;
+  {
+    const std::lock_guard lock(mutex_);
+    for (const auto& runner : runners_) {
+      runner->look();
+      if (std::optional<Problem> problem = runner->problem())
+        problems.push_back(*std::move(problem));
+    }
+  }
+  (void)gate_.try_use([&](Database& database) -> Result<void> {
+    database.node().problems().set("inputs", std::move(problems));
+    database.node().set_failing(std::move(failing));
+    return {};
   });
-  const std::lock_guard lock(mutex_);
-  for (const auto& runner : runners_) runner->look();
 }
 
 void Sampler::stop(std::chrono::milliseconds patience) {

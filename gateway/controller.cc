@@ -1,5 +1,6 @@
 #include "gateway/controller.h"
 
+#include "common/manage/problems.h"
 #include "common/runtime/topics.h"
 #include "common/telemetry/log.h"
 #include "gateway/plan_reader.h"
@@ -90,6 +91,28 @@ void FleetView::plan_rollouts(const Moment& now) {
   }
 }
 
+std::vector<Problem> FleetView::problems(const Moment& now) const {
+  std::vector<Problem> all;
+  for (const manage::Plan::Rollout& rollout : plan.rollouts) {
+    const auto step = rollouts.find(rollout.update.rollout);
+    if (step == rollouts.end()) continue;  // a newer rollout has replaced this one
+    if (auto stopped = manage::rollout_problem(rollout, step->second)) all.push_back(*stopped);
+  }
+  for (const auto& [node, device] : devices) {
+    std::ranges::move(manage::device_problems(plan, device, now), std::back_inserter(all));
+    const manage::Device::Heard* const received = device.heard("received");
+    const bool refuses = device.managed && received != nullptr &&
+                         received->report.state == "refused" &&
+                         received->report.data != manage::digest_of(desired_for(device, now.utc));
+    if (!refuses && !unsent.contains(node)) continue;
+    all.push_back({Problem::Severity::warning, "not_managed",
+                   "New settings, rules and commands do not reach the device: " +
+                       (refuses ? foreign_text(received->report.detail, 300) : unsent.at(node)),
+                   "Run `dunlin diff` to see what waits.", 0, node});
+  }
+  return all;
+}
+
 Controller::Controller(Database& database, SharedTables& tables, const runtime::NodeConfig& config)
     : database_(database), tables_(tables), options_(config.database) {}
 
@@ -153,6 +176,14 @@ void Controller::run(const std::stop_token& stop) {
                         done.error().code == Errc::not_connected;
     if (!passes && warnings_.pass("controller", now.mono))
       log::warn("devices_not_managed", {{"error", done.error().message()}});
+    if (passes) {
+      database_.node().problems().clear("controller");
+    } else {
+      database_.node().problems().set("controller",
+                                      {Problem::Severity::warning, "not_managed",
+                                       "The gateway cannot manage devices: " + done.error().context,
+                                       "Check the gateway's disk and its log."});
+    }
     view.unlock();
     // Lengthen the pause by four times the duration of this pass. In a large fleet a pass is slow,
     // and most of the CPU time must remain for storing readings.
@@ -189,6 +220,7 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
   if (nodes) read_nodes(now);
   if (!nodes && !reports) return false;
   view_.plan_rollouts(now);
+  database_.node().problems().set("devices", view_.problems(now));
   return true;
 }
 

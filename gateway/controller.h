@@ -23,6 +23,8 @@ struct FleetView {
 
   void plan_rollouts(const Moment& now);  // computes `rollouts` anew
   manage::DesiredState desired_for(const manage::Device& device, UtcMicros now) const;
+  // Returns what needs a person: refused settings, failed updates and stopped rollouts.
+  std::vector<Problem> problems(const Moment& now) const;
 };
 
 // Tells a gateway to wait while it knows of changes to the replicated tables that it has not

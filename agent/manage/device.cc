@@ -91,6 +91,8 @@ void Device::configure(AgentConfig next, const manage::Settings& settings) {
     if (running.contains(each.id)) each.input.reset();
   }
   next.node.database.on_progress = config_.node.database.on_progress;
+  next.node.reloading = config_.node.reloading;
+  next.node.reload_refused = config_.node.reload_refused;
   config_ = std::move(next);
   log::set_level(config_.node.log_level);
   log::set_format(config_.node.log_format);
@@ -108,6 +110,13 @@ Result<void> Device::restart_input(const std::string& id) {
     if (each.id == id) sampler_.start(each.type, std::move(each.input), id);
   }
   return {};
+}
+
+void Device::show(const std::string& source, std::optional<Problem> problem) {
+  if (database_ == nullptr) return;
+  if (!problem) return database_->node().problems().clear(source);
+  problem->node = NodeId::from_string(database_->node_id()).value();
+  database_->node().problems().set(source, *std::move(problem));
 }
 
 void Device::report(manage::Report report) {

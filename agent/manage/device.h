@@ -37,6 +37,9 @@ class Device {
   const AgentConfig& config() const { return config_; }
   Sampler& sampler() { return sampler_; }
   Database& database() { return *database_; }  // exists only between open() and close()
+  // Shows a problem in this agent's own status, or removes it if there is none. Gateways learn of
+  // such a problem from the reports.
+  void show(const std::string& source, std::optional<Problem> problem);
   // Returns the path of a file in the data directory.
   std::string file(const std::string& name) const;
   // Returns the present time if the system clock is set or a gateway has sent the time.

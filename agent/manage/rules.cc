@@ -4,6 +4,7 @@
 
 #include "common/base/files.h"
 #include "common/base/wall_clock.h"
+#include "common/manage/problems.h"
 #include "common/security/private_file.h"
 #include "common/telemetry/log.h"
 
@@ -184,8 +185,11 @@ void Rules::repeat_reports() {
 
 void Rules::store_and_report() {
   std::vector<manage::Report> reports;
-  for (const std::string& name : std::exchange(removed_, {}))
+  std::vector<std::pair<std::string, std::optional<Problem>>> shown;  // by rule
+  for (const std::string& name : std::exchange(removed_, {})) {
     reports.push_back(manage::report_of(name, {"removed"}));
+    shown.emplace_back(name, std::nullopt);
+  }
   Bytes bytes;
   CborWriter w(bytes);
   std::unique_lock lock(mutex_);
@@ -198,9 +202,11 @@ void Rules::store_and_report() {
     verdict.problem = running.rule.output.empty() ? "" : outputs_.problem(running.rule.output);
     if (verdict.problem.empty() || verdict.state == "broken") verdict.problem = running.trouble;
     report.detail = verdict.problem;
+    shown.emplace_back(running.rule.name, manage::firing_problem(running.rule.name, verdict));
     if (std::exchange(running.reported, verdict) != verdict) reports.push_back(std::move(report));
   }
   lock.unlock();
+  for (auto& [name, problem] : shown) device_.show("rule " + name, std::move(problem));
   // Store the verdicts first, so that a restart never reuses the id of a reported episode.
   if (bytes != stored_) {
     const Result<void> written =

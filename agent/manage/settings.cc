@@ -2,6 +2,7 @@
 
 #include "common/base/files.h"
 #include "common/base/wall_clock.h"
+#include "common/manage/problems.h"
 #include "common/security/private_file.h"
 #include "common/telemetry/log.h"
 
@@ -73,6 +74,7 @@ Duration RemoteSettings::work() {
   // that the new settings work.
   if (device_.reopening()) return kIdle;
   if (unreported_) repeat_reports();
+  device_.show("settings", manage::settings_problem(stored_.state, stored_.detail));
   if (!trying() && stuck_) return_to_good();
   if (!trying()) return stuck_ ? std::chrono::seconds(10) : kIdle;
   if (device_.reports_delivered()) {

@@ -82,8 +82,9 @@ class Examination {
   bool say_problem(const char* check, const std::string code) {
     for (auto [each, end] = problems_.equal_range(code); each != end; ++each) {
       const json& problem = each->second;
-      say(check, problem.at("severity") == "critical" ? "failed" : "warning", problem.at("cause"),
-          problem.at("advice"));
+      // A firing rule is urgent, but it is no fault of the installation.
+      const bool fails = problem.at("severity") == "critical" && code != "rule_firing";
+      say(check, fails ? "failed" : "warning", problem.at("cause"), problem.at("advice"));
     }
     return problems_.erase(code) > 0;
   }

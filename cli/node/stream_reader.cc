@@ -7,6 +7,7 @@
 #include "common/codec/entry_codec.h"
 #include "common/config/nearest.h"
 #include "common/config/units.h"
+#include "common/log/internal_stream.h"
 
 namespace dunlin::cli {
 
@@ -59,6 +60,7 @@ Result<std::vector<std::string>> stream_names(SharedTables& node) {
                 all_rows(node, "SELECT DISTINCT name FROM streams ORDER BY 1", {}));
   std::vector<std::string> names;
   for (const SqlValues& row : rows) names.push_back(plain_text(row.at(0)));
+  std::erase_if(names, is_internal_stream);
   return names;
 }
 

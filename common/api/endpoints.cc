@@ -10,6 +10,7 @@
 #include "common/api/readings.h"
 #include "common/api/replaced_nodes.h"
 #include "common/api/snapshot.h"
+#include "common/log/internal_stream.h"
 #include "common/storage/quarantine.h"
 
 namespace dunlin::api {
@@ -71,8 +72,10 @@ http::Response nodes(NodeReport report, const OneNode& only, const HttpApiOption
                       {"sealed", log.sealed}});
     }
     json streams = json::array();
-    for (const auto& [name, silent] : node.inputs.silent)
-      streams.push_back({{"name", name}, {"silent_seconds", silent}});
+    for (const auto& [name, silent] : node.inputs.silent) {
+      if (!is_internal_stream(name))
+        streams.push_back({{"name", name}, {"silent_seconds", silent}});
+    }
     const std::string id = node.node.to_string();
     out.push_back(
         {{"node", id},

@@ -27,14 +27,15 @@ const char* condition_of(const NodeStatus& node, bool offline, bool troubled, co
   return node.state == PeerState::remote ? "remote" : "ok";
 }
 
-// Returns the most urgent problems as JSON. Within one severity, cloned nodes come first and
-// offline nodes last, so that many offline nodes cannot push a rare problem off the list.
+// Returns the most urgent problems as JSON. Within one severity, cloned nodes come first. Offline
+// nodes and firing rules come last, so that many of them cannot push a rare problem off the list.
 json most_urgent(std::vector<NodeProblem> all) {
   constexpr const char* kSeverities[] = {"critical", "warning", "notice"};
   std::ranges::stable_sort(all, {}, [](const NodeProblem& each) {
     const Problem& problem = each.second;
     const std::string_view code = problem.code;
-    return std::tuple(problem.severity, code != "cloned", code == "offline", -problem.since);
+    return std::tuple(problem.severity, code != "cloned",
+                      code == "offline" || code == "rule_firing", -problem.since);
   });
   json out = json::array();
   for (const auto& [node, problem] : all) {
@@ -48,6 +49,14 @@ json most_urgent(std::vector<NodeProblem> all) {
                    {"since_us", problem.since}});
   }
   return out;
+}
+
+// Sorts the problems of the node's ProblemList by the node that has them.
+std::map<NodeId, std::vector<Problem>> listed_by_node(const runtime::NodeReport& report) {
+  std::map<NodeId, std::vector<Problem>> by_node;
+  for (const Problem& problem : report.problems)
+    by_node[problem.node.value_or(report.self)].push_back(problem);
+  return by_node;
 }
 
 json sinks_of(const std::vector<telemetry::Snapshot::Sink>& sinks) {
@@ -74,6 +83,7 @@ FleetStatus::FleetStatus(const runtime::NodeReport& report, const std::optional<
   const bool relayed = std::ranges::any_of(report.nodes, [&](const NodeStatus& node) {
     return node.role == Role::gateway && node.state == PeerState::up && node.node != report.self;
   });
+  std::map<NodeId, std::vector<Problem>> listed = listed_by_node(report);
   std::vector<NodeProblem> all;
   std::size_t devices = 0, reporting = 0, attention = 0;
   for (const NodeStatus& node : report.nodes) {
@@ -89,6 +99,8 @@ FleetStatus::FleetStatus(const runtime::NodeReport& report, const std::optional<
     };
     if (node.node == report.self) add(own_problems(report)), add(engine_problems(engines));
     if (!node.revoked) add(problems_of(node, offline, report));
+    if (const auto found = listed.find(node.node); found != listed.end() && !node.revoked)
+      add(std::move(found->second));
     if (node.role == Role::agent && !node.revoked) devices += 1, reporting += up ? 1U : 0U;
     attention += troubled ? 1U : 0U;
     const Lag lag = lag_of(node, report.now);

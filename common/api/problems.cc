@@ -3,6 +3,7 @@
 #include "common/api/snapshot.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/log/internal_stream.h"
 
 namespace dunlin::api {
 
@@ -20,14 +21,6 @@ constexpr Duration kRenewAhead = std::chrono::days(21);
 constexpr std::uint64_t kFreeBytesMin = 64 << 20;
 
 constexpr std::uint64_t kSilentSecondsMax = 3600;
-
-// Quotes and shortens a name that a device chose, so that a user cannot mistake the name for part
-// of our message.
-std::string foreign(std::string name) {
-  constexpr std::size_t kShownMax = 40;
-  std::erase(name, '"');
-  return '"' + name.substr(0, kShownMax) + (name.size() > kShownMax ? "...\"" : "\"");
-}
 
 void check_identity(const NodeStatus& node, UtcMicros now, Problems& out) {
   if (node.cloned)
@@ -76,19 +69,40 @@ void check_running(const NodeStatus& node, const Moment& now, Problems& out) {
                        (skew > 0 ? "ahead." : "behind."),
                    "Compare `timedatectl` on the node and on the gateway."});
   }
-  for (const std::string& type : node.inputs.failing) {
+}
+
+// Lists the problems that another node has reported. A device chooses these texts, so we show them
+// as quotations, with our own advice, and never as critical.
+void add_reported(const NodeStatus& node, Problems& out) {
+  for (const replication::Vector::Problem& said : node.inputs.problems) {
+    const bool of_input = said.code == "input_failing" || said.code == "readings_refused";
     out.push_back(
-        {warning, "input_failing", "An input of the type " + foreign(type) + " fails.",
+        {said.warning ? warning : notice, of_input ? said.code : "reported",
+         "The node reports: " + foreign_text(said.cause, replication::kProblemCauseBytesMax),
+         "Run `dunlin status` on the node for advice."});
+  }
+}
+
+void check_inputs(const NodeStatus& node, Problems& out) {
+  const auto has_details = [&](const char* code) {
+    return std::ranges::count(node.inputs.problems, code, &replication::Vector::Problem::code) > 0;
+  };
+  // Agents before protocol 1.3 report only the type of a failing input.
+  for (const std::string& type : node.inputs.failing) {
+    if (has_details("input_failing")) break;
+    out.push_back(
+        {warning, "input_failing", "An input of the type " + foreign_text(type) + " fails.",
          "The node's log says why: run `sudo journalctl -u dunlin-agent -g input_` there."});
   }
-  if (node.inputs.refused > 0)
+  if (node.inputs.refused > 0 && !has_details("readings_refused") && !has_details("input_failing"))
     out.push_back({notice, "readings_refused", "Some readings could not be read or stored.",
                    "The node's log names the input: run `sudo journalctl -u dunlin-agent` there."});
   for (const auto& [stream, silent] : node.inputs.silent) {
-    if (silent <= kSilentSecondsMax) continue;
-    out.push_back({notice, "stream_silent",
-                   "The stream " + foreign(stream) + " has had no reading for more than an hour.",
-                   "If that is unusual, check the sensor, its cable and the node's log."});
+    if (silent <= kSilentSecondsMax || is_internal_stream(stream)) continue;
+    out.push_back(
+        {notice, "stream_silent",
+         "The stream " + foreign_text(stream) + " has had no reading for more than an hour.",
+         "If that is unusual, check the sensor, its cable and the node's log."});
   }
 }
 
@@ -153,7 +167,11 @@ Problems problems_of(const NodeStatus& node, bool offline, const runtime::NodeRe
     out.push_back({warning, "offline", "The node is offline.",
                    "Check its power and its network. It sends its stored readings when it returns.",
                    node.last_seen});
-  if (!offline) check_running(node, report.now, out);
+  if (!offline) {
+    check_running(node, report.now, out);
+    if (node.node != report.self) add_reported(node, out);
+    check_inputs(node, out);
+  }
   check_logs(node, out);
   return out;
 }

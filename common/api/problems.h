@@ -3,22 +3,11 @@
 #include <string>
 #include <vector>
 
+#include "common/base/problem.h"
 #include "common/runtime/node_view.h"
 #include "common/telemetry/snapshot.h"
 
 namespace dunlin::api {
-
-// Something that is wrong with a node, in words for its owner.
-struct Problem {
-  // A `notice` reports something that is over or harmless. The other two need attention.
-  enum class Severity { critical, warning, notice };
-
-  Severity severity;
-  const char* code;  // a stable name by which programs recognise the problem
-  std::string cause;
-  const char* advice;
-  UtcMicros since = 0;  // when the problem began; 0: unknown
-};
 
 // Returns the problems of the node that made the report: with its broker, disk and quarantine.
 std::vector<Problem> own_problems(const runtime::NodeReport& report);

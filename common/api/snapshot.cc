@@ -8,6 +8,7 @@
 #include <iterator>
 #include <sstream>
 
+#include "common/log/internal_stream.h"
 #include "common/security/certificate.h"
 #include "common/security/private_file.h"
 
@@ -128,6 +129,8 @@ void add_nodes(const NodeReport& report, Snapshot& s) {
     }
     out.readings_refused = node.inputs.refused;
     out.streams_silent = totals(node.inputs.silent);
+    std::erase_if(out.streams_silent,
+                  [](const auto& each) { return is_internal_stream(each.label); });
   }
 }
 

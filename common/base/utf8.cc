@@ -1,5 +1,7 @@
 #include "common/base/utf8.h"
 
+#include <algorithm>
+
 #include <cstddef>
 #include <cstdint>
 
@@ -26,6 +28,15 @@ bool is_utf8(std::string_view text) {
     }
   }
   return true;
+}
+
+std::string fitted_utf8(std::string_view text, std::size_t bytes_max) {
+  std::size_t size = std::min(text.size(), bytes_max);
+  while (size < text.size() && size > 0 && (text[size] & 0xc0) == 0x80) --size;
+  std::string out(text.substr(0, size));
+  const auto beyond_ascii = [](unsigned char c) { return c >= 0x80; };
+  if (!is_utf8(out)) std::replace_if(out.begin(), out.end(), beyond_ascii, '?');
+  return out;
 }
 
 }  // namespace dunlin

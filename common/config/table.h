@@ -57,6 +57,10 @@ class Table {
   // Returns the key-value pairs of a free-form table, such as a column mapping, in file order.
   std::vector<std::pair<std::string, std::string>> text_pairs();
 
+  // Returns all keys and values as one text, to tell whether two tables say the same. The text may
+  // contain secrets.
+  std::string contents() const;
+
   // Records a mistake about a key of this table; `what` describes it.
   void mistake(std::string_view key, const std::string& what);
   // Records `error` as a configuration mistake. Its text must begin with where(key) for the faulty

@@ -1,23 +1,8 @@
 #include "common/manage/report.h"
 
-#include <algorithm>
-
 #include "common/base/utf8.h"
 
 namespace dunlin::manage {
-
-namespace {
-
-std::string fitted(std::string_view text, std::size_t bytes_max) {
-  std::size_t size = std::min(text.size(), bytes_max);
-  while (size < text.size() && size > 0 && (text[size] & 0xc0) == 0x80) --size;
-  std::string out(text.substr(0, size));
-  const auto beyond_ascii = [](unsigned char c) { return c >= 0x80; };
-  if (!is_utf8(out)) std::replace_if(out.begin(), out.end(), beyond_ascii, '?');
-  return out;
-}
-
-}  // namespace
 
 const StreamSchema& report_schema() {
   static const StreamSchema schema{kReports,
@@ -34,9 +19,9 @@ Rows report_row(const Report& report, std::int64_t time_us) {
   Rows rows(report_schema().fields.size());
   rows.begin_row(time_us);
   for (const std::string* text : {&report.kind, &report.subject, &report.state, &report.detail})
-    rows.add_text(fitted(*text, kDetailBytesMax));
+    rows.add_text(fitted_utf8(*text, kDetailBytesMax));
   rows.add_integer(report.number);
-  rows.add_text(fitted(report.data, kDataBytesMax));
+  rows.add_text(fitted_utf8(report.data, kDataBytesMax));
   return rows;
 }
 
@@ -47,11 +32,11 @@ Report report_from(const std::vector<std::pair<std::string, SqlValue>>& fields) 
     if (number != nullptr && name == "number") report.number = *number;
     const auto* const text = std::get_if<std::string>(&value);
     if (text == nullptr) continue;
-    if (name == "kind") report.kind = fitted(*text, kDetailBytesMax);
-    if (name == "subject") report.subject = fitted(*text, kDetailBytesMax);
-    if (name == "state") report.state = fitted(*text, kDetailBytesMax);
-    if (name == "detail") report.detail = fitted(*text, kDetailBytesMax);
-    if (name == "data") report.data = fitted(*text, kDataBytesMax);
+    if (name == "kind") report.kind = fitted_utf8(*text, kDetailBytesMax);
+    if (name == "subject") report.subject = fitted_utf8(*text, kDetailBytesMax);
+    if (name == "state") report.state = fitted_utf8(*text, kDetailBytesMax);
+    if (name == "detail") report.detail = fitted_utf8(*text, kDetailBytesMax);
+    if (name == "data") report.data = fitted_utf8(*text, kDataBytesMax);
   }
   return report;
 }

@@ -5,6 +5,7 @@
 
 #include "common/codec/entry_codec.h"
 #include "common/codec/log_state_codec.h"
+#include "common/log/internal_stream.h"
 
 namespace dunlin::query {
 
@@ -80,6 +81,7 @@ Result<Table> inspect_streams(Reader& reader, const std::string& node) {
     const Result<Op> op = decode_op(std::get<Bytes>(row[0]));
     const auto* define = op.ok() ? std::get_if<Define>(&*op) : nullptr;
     if (define == nullptr) return Error{Errc::corrupt, "cannot read the definition of a stream"};
+    if (is_internal_stream(define->schema.name)) continue;
     for (const Field& field : define->schema.fields) {
       std::string type(to_string(field.type));
       if (field.type == FieldType::decimal) type += "(" + std::to_string(field.decimals) + ")";

@@ -5,6 +5,7 @@
 #include <map>
 #include <tuple>
 
+#include "common/log/internal_stream.h"
 #include "common/query/aggregate.h"
 #include "common/query/constraints.h"
 #include "common/query/table_function.h"
@@ -160,6 +161,7 @@ class Latest {
 Result<std::vector<LatestLine>> latest_of_all(SamplesContext& context, const LatestQuery& query) {
   std::vector<LatestLine> all;
   for (const auto& [name, stream] : context.catalog->streams()) {
+    if (is_internal_stream(name)) continue;
     LatestQuery one{name, {}, query.node, query.name};
     for (const std::string& field : query.fields) {
       if (std::ranges::count(stream.columns, field, &Catalog::Column::name) > 0)

@@ -4,6 +4,7 @@
 #include <cmath>
 
 #include "common/codec/log_state_codec.h"
+#include "common/log/internal_stream.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::query {
@@ -138,6 +139,7 @@ std::optional<std::vector<Reading>> Tail::readings_of(const LogId& id,
         return std::nullopt;
       const Catalog::Shape& shape = *log->definitions->at(samples->stream);
       if (entry.seq > log->last || (!stream_.empty() && shape.stream->name != stream_)) continue;
+      if (stream_.empty() && !track_ && is_internal_stream(shape.stream->name)) continue;
       const Rows& rows = samples->rows;
       for (std::size_t row = 0; row < rows.size(); ++row) {
         readings.push_back({utc_of_row(*log, *samples, row),

@@ -158,7 +158,8 @@ struct MessageWriter {
   }
   void operator()(const Vector& m) {
     const bool failing = m.inputs && !m.inputs->failing.empty();
-    begin_message(w, failing ? 6 : m.inputs ? 5 : 4, later, Vector::kCode);
+    const bool problems = m.inputs && !m.inputs->problems.empty();
+    begin_message(w, problems ? 7 : failing ? 6 : m.inputs ? 5 : 4, later, Vector::kCode);
     write_items(w, m.logs), w.boolean(m.whole);
     if (m.storage) {
       w.array(3), w.uint(m.storage->log_bytes);
@@ -172,6 +173,15 @@ struct MessageWriter {
       w.array(2), w.text(stream), w.uint(silence);
     if (failing) w.array(m.inputs->failing.size());
     for (const std::string& type : m.inputs->failing) w.text(type);
+    if (!problems) return;
+    if (!failing) w.null();
+    w.array(m.inputs->problems.size());
+    for (const Vector::Problem& problem : m.inputs->problems) {
+      w.array(3);
+      w.text(problem.code);
+      w.text(problem.cause);
+      w.boolean(problem.warning);
+    }
   }
   void operator()(const Fetch& m) {
     begin_message(w, 4, later, Fetch::kCode);
@@ -338,6 +348,42 @@ Result<std::vector<std::string>> read_failing(CborReader& r) {
     DUNLIN_ASSIGN(types.emplace_back(), read_name(r));
   }
   return types;
+}
+
+Result<std::vector<Vector::Problem>> read_problems(CborReader& r) {
+  DUNLIN_ASSIGN(const std::uint64_t count, read_list(r, kVectorProblemsMax));
+  if (count == 0) return r.error(Errc::malformed, "the list of problems is empty");
+  std::vector<Vector::Problem> problems;
+  while (problems.size() < count) {
+    Vector::Problem& problem = problems.emplace_back();
+    DUNLIN_TRY(r.array_of(3));
+    DUNLIN_ASSIGN(problem.code, read_name(r));
+    DUNLIN_ASSIGN(problem.cause, r.text());
+    if (problem.cause.size() > kProblemCauseBytesMax)
+      return r.error(Errc::malformed, "the cause of a problem is too long");
+    DUNLIN_ASSIGN(problem.warning, r.boolean());
+  }
+  return problems;
+}
+
+// Reads the items that minor versions have added to a Vector, which has `items` more. Returns how
+// many are left.
+Result<std::uint64_t> read_vector_additions(CborReader& r, std::uint64_t items, Vector& vector) {
+  if (items == 0 || r.peek() != CborReader::Type::array) return items;
+  DUNLIN_ASSIGN(vector.inputs, read_inputs(r));
+  if (items == 1) return std::uint64_t{0};
+  if (r.peek() == CborReader::Type::array) {
+    DUNLIN_ASSIGN(vector.inputs->failing, read_failing(r));
+  } else {
+    // A null stands for the failing inputs only if problems follow it.
+    CborReader ahead = r;
+    if (items == 2 || !ahead.null().ok() || ahead.peek() != CborReader::Type::array)
+      return items - 1;
+    DUNLIN_TRY(r.null());
+  }
+  if (items == 2 || r.peek() != CborReader::Type::array) return items - 2;
+  DUNLIN_ASSIGN(vector.inputs->problems, read_problems(r));
+  return items - 3;
 }
 
 Result<Message> read_ack(CborReader& r) {
@@ -515,14 +561,8 @@ Result<Envelope> decode_envelope(ByteView bytes) {
     if (fields < layout.items) return r.error(Errc::malformed, "the message has too few items");
     DUNLIN_ASSIGN(envelope.message, layout.read(r));
     std::uint64_t later = fields - layout.items;
-    auto* const vector = std::get_if<Vector>(&envelope.message);
-    if (vector != nullptr && later > 0 && r.peek() == CborReader::Type::array) {
-      DUNLIN_ASSIGN(vector->inputs, read_inputs(r));
-      later -= 1;
-      if (later > 0 && r.peek() == CborReader::Type::array) {
-        DUNLIN_ASSIGN(vector->inputs->failing, read_failing(r));
-        later -= 1;
-      }
+    if (auto* const vector = std::get_if<Vector>(&envelope.message)) {
+      DUNLIN_ASSIGN(later, read_vector_additions(r, later, *vector));
     }
     DUNLIN_ASSIGN(envelope.later, read_later(r, later));
     DUNLIN_TRY(r.finish());

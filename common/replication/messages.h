@@ -21,7 +21,7 @@ namespace dunlin::replication {
 // message's number on the wire. The MQTT topic identifies the sender.
 
 inline constexpr std::uint64_t kProtocolVersion = 1;  // major version; peers must match it
-inline constexpr std::uint64_t kProtocolMinor = 2;    // minor version; announced, but never checked
+inline constexpr std::uint64_t kProtocolMinor = 3;    // minor version; announced, but never checked
 
 enum class NodeState : std::uint64_t { down = 0, up = 1 };
 enum class Lane : std::uint64_t { live = 0, bulk = 1 };
@@ -35,6 +35,7 @@ inline constexpr std::size_t kDigestPlacesMax = 128;
 inline constexpr std::size_t kSegmentCertificatesMax = 64;
 inline constexpr std::size_t kFollowsMax = 16;
 inline constexpr std::size_t kInputStreamsMax = 32;
+inline constexpr std::size_t kVectorProblemsMax = 8, kProblemCauseBytesMax = 300;
 
 // An agent announces with these strings whose logs it stores: those of its own group of nodes,
 // those of the whole fleet, or those of selected nodes.
@@ -88,11 +89,17 @@ struct Vector {
     std::uint64_t written_bytes = 0;  // bytes written to disk since the program started
     bool operator==(const Storage&) const = default;
   };
-  // The health of the sender's sensor inputs. Added in protocol 1.1.
+  struct Problem {
+    std::string code, cause;
+    bool warning = false;  // false for a notice
+    bool operator==(const Problem&) const = default;
+  };
+  // The health of the sender and its sensor inputs. Added in protocol 1.1.
   struct Inputs {
     std::uint64_t refused = 0;                    // readings refused since the program started
     std::map<std::string, std::uint64_t> silent;  // seconds since the last reading, by stream
     std::vector<std::string> failing = {};  // failed or hanging sensor inputs; since protocol 1.2
+    std::vector<Problem> problems = {};     // since protocol 1.3
     bool operator==(const Inputs&) const = default;
   };
   std::vector<Item> logs;

@@ -67,7 +67,13 @@ struct PeerRecord {
 
   struct Time {
     bool synchronised = false;
-    Duration ahead{};  // the peer's UTC minus our monotonic clock
+    // Bounds of the peer's UTC minus our monotonic clock. A Hello gives only the lower bound,
+    // because it may have been on its way for any time. The answer to a TimeQuery gives both.
+    Duration ahead{};
+    std::optional<Duration> ahead_max = {};
+    std::uint64_t request = 0;  // the TimeQuery that the peer has not answered yet; 0: none
+    Instant asked_at{};
+    Duration pause{};  // from `asked_at` until the next TimeQuery
   };
   std::optional<Time> time = {};
   CloneDetector clones = {};

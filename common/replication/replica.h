@@ -85,6 +85,11 @@ class Replica {
     context_.inputs.failing(std::move(types));
     uplink_.say_soon(now);
   }
+  // Sets the problems that this node reports to gateways, within the limits of messages.h.
+  void set_problems(const Moment& now, std::vector<Vector::Problem> problems) {
+    context_.inputs.problems(std::move(problems));
+    uplink_.say_soon(now);
+  }
   const NodeId& self() const { return context_.self(); }
   Epoch epoch() const { return context_.epoch; }
   bool revoked(const NodeId& node) const { return context_.members.revoked(node); }

@@ -5,7 +5,7 @@
 namespace dunlin::replication {
 
 Vector::Inputs InputStats::at(Instant now) const {
-  Vector::Inputs inputs{refused_, {}, failing_};
+  Vector::Inputs inputs{refused_, {}, failing_, problems_};
   for (const auto& [stream, last] : last_) {
     const auto silent = std::chrono::duration_cast<std::chrono::seconds>(now - last);
     inputs.silent[stream] = static_cast<std::uint64_t>(silent.count());

@@ -61,6 +61,7 @@ class InputStats {
   void took(const std::string& stream, Instant now) { last_[stream] = now; }
   void refused(std::uint64_t readings) { refused_ += readings; }
   void failing(std::vector<std::string> types) { failing_ = std::move(types); }
+  void problems(std::vector<Vector::Problem> problems) { problems_ = std::move(problems); }
 
   // Returns these statistics in the form that is sent to gateways. If not all streams fit, includes
   // those that have been silent longest.
@@ -70,6 +71,7 @@ class InputStats {
   std::uint64_t refused_ = 0;
   std::map<std::string, Instant> last_;
   std::vector<std::string> failing_;
+  std::vector<Vector::Problem> problems_;
 };
 
 }  // namespace dunlin::replication

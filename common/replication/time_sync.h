@@ -25,6 +25,15 @@ class TimeSync {
   Result<void> on_reply(const Moment& now, const NodeId& gateway, const TimeReply& reply,
                         const LaterFields& later, ByteView key);
 
+  // Notes the time in a peer's Hello. A Hello that was slow looks like one of a clock that is
+  // behind, so a gateway then asks the peer for its time.
+  void on_hello(const Moment& now, const Hello& hello, PeerRecord& peer);
+  // Takes the answer to such a question. `key` is the peer's public key.
+  Result<void> on_clock_reply(const Moment& now, const NodeId& peer, const TimeReply& reply,
+                              const LaterFields& later, ByteView key);
+  // Returns the peer's clock minus ours, as far as the messages prove it; nothing if unknown.
+  std::optional<Duration> skew_of(const Moment& now, const PeerRecord& peer) const;
+
   // Asks a gateway for the time if that is due. Returns whether the caller should announce this
   // node's time again (in a Hello message). Call it after each step.
   bool look(const Moment& now);
@@ -44,6 +53,7 @@ class TimeSync {
   };
 
   void ask(const Moment& now);
+  void check_clocks(const Moment& now);
 
   Context& c_;
   std::optional<Asked> asked_;

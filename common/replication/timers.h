@@ -27,6 +27,7 @@ enum class Timer : std::uint8_t {
   seal,          // SealSchedule: declare the end of an old log
   ask_time,      // TimeSync: ask a gateway for the time
   announce,      // TimeSync: announce our time after a clock change or to a new gateway
+  check_clocks,  // TimeSync: ask the peers whose clocks seem to be behind
   count
 };
 

@@ -37,4 +37,11 @@ void AckWatch::look(const NodeReport& report) {
   log::warn("not_acknowledged", {{"entries", waiting}, {"minutes", minutes}});
 }
 
+std::vector<Problem> AckWatch::problems() const {
+  if (warning_.empty()) return {};
+  return {{Problem::Severity::warning, "not_acknowledged",
+           "No gateway has acknowledged readings for more than five minutes.",
+           "Check that a gateway serves this cell, and the rights and size limits of the broker."}};
+}
+
 }  // namespace dunlin::runtime

@@ -16,6 +16,8 @@ class AckWatch {
   void look(const NodeReport& report);
   // Returns the current warning, or "" if no acknowledgement is overdue.
   const std::string& warning() const { return warning_; }
+  // Returns that warning for the node's status.
+  std::vector<Problem> problems() const;
 
  private:
   // When the wait began: at the last acknowledgement, or at the first unacknowledged reading.

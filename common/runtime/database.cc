@@ -159,6 +159,13 @@ void report_salvage(const storage::LogStore::Salvage& salvage) {
                                   {"refused_segments", salvage.refused}});
 }
 
+std::vector<Problem> problems_of(const std::vector<storage::LogStore::Salvage>& salvages) {
+  if (salvages.empty()) return {};
+  return {{Problem::Severity::warning, "database_damaged",
+           "The database was damaged, and the node has salvaged it: " + salvages.front().reason,
+           "Check the disk, and run `dunlin gaps`. This warning ends at the next start."}};
+}
+
 storage::LogStore::Options file_options(const DatabaseOptions& options, const std::string& path) {
   const bool gateway = options.role == Role::gateway;
   storage::LogStore::Options file;
@@ -352,6 +359,7 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   DUNLIN_ASSIGN(impl->node,
                 runtime::Node::start(std::move(node), std::move(shards), std::move(transport),
                                      *impl->key, *impl->verifier, std::move(ahead)));
+  impl->node->problems().set("salvage", problems_of(salvages));
   return std::unique_ptr<Database>(new Database(std::move(impl)));
 }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/base/utf8.h"
 #include "common/base/wall_clock.h"
 #include "common/runtime/replica_start.h"
 #include "common/runtime/topics.h"
@@ -223,6 +224,22 @@ void Node::set_failing(std::vector<std::string> types) {
   post([this, types = std::move(types)](const Moment& now) { replica_.set_failing(now, types); });
 }
 
+// Passes an agent's most urgent problems on to its gateways.
+void Node::report_problems() {
+  if (options_.replica.role != Role::agent) return;
+  post([this](const Moment& now) {
+    std::vector<Problem> all = problems_.all();
+    std::ranges::stable_sort(all, {}, &Problem::severity);
+    std::vector<replication::Vector::Problem> own;
+    for (const Problem& problem : all) {
+      if (problem.node || own.size() == replication::kVectorProblemsMax) continue;
+      own.push_back({problem.code, fitted_utf8(problem.cause, replication::kProblemCauseBytesMax),
+                     problem.severity != Problem::Severity::notice});
+    }
+    if (std::exchange(reported_problems_, own) != own) replica_.set_problems(now, std::move(own));
+  });
+}
+
 Result<void> Node::flush(std::chrono::milliseconds timeout) {
   std::unique_lock lock(mutex_);
   const Ticket ticket = last_ticket_;
@@ -352,7 +369,8 @@ NodeReport Node::report_after(const Moment& now, const NodeId* after) {
                   .broker_exposed = options_.broker_exposed,
                   .messages_dropped = messages_dropped_,
                   .mutes = mutes_,
-                  .disk = disks_->state()};
+                  .disk = disks_->state(),
+                  .problems = problems_.all()};
   const std::lock_guard lock(mutex_);
   part.messages_waiting = mailbox_.messages() + bulk_.messages();
   part.messages_waiting_bytes = mailbox_.bytes() + bulk_.bytes();
@@ -719,6 +737,10 @@ void Node::tell(const Moment& now, const Notice& notice) {
   const std::string peer = notice.node.to_string();
   const auto repeated = notices_.pass(std::string(name) + peer, now.mono);
   if (!repeated) return;
+  if (notice.kind == Notice::Kind::authority_log_too_long)
+    problems_.set("authority", {Problem::Severity::critical, "authority_log_too_long",
+                                "The list of revocations no longer fits into a message.",
+                                "Make a new fleet, because devices cannot learn of revocations."});
   const bool good = event && event->kind != Event::Kind::error;
   log::event(good ? log::Level::info : log::Level::warn, name,
              {{"node", peer}, {"detail", notice.detail}, {"repeated", *repeated}});

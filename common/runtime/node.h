@@ -73,6 +73,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   std::size_t gateways_holding(Epoch epoch, Seq entry) override;
   Result<bool> import_segment(Bytes segment, Bytes certificate) override;
   void on_event(OnEvent callback) override;
+  ProblemList& problems() override { return problems_; }
   bool keeps_tables() const {
     return options_.replica.role == Role::gateway || options_.replica.interest.tables;
   }
@@ -129,6 +130,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   void read_bulk();
   void send(const replication::Send& send);
   void leave_backbone();
+  void report_problems();
   void mute(const Muted::Writer& writer, const std::string& topic);
   std::vector<Transport::Subscription> all_subscriptions() const;
   void listen();
@@ -164,6 +166,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   std::mutex connection_mutex_;
   std::function<void()> on_connection_;  // guarded by connection_mutex_
   BrokerLink link_;
+  ProblemList problems_{[this] { report_problems(); }};
   std::atomic<std::uint64_t> messages_dropped_{0};
 
   // The following members belong to the event loop.
@@ -190,6 +193,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   // The earliest timestamp among this node's readings that are on their way to the disk.
   std::optional<UtcMicros> own_earliest_;
   RateLimit notices_;
+  std::vector<replication::Vector::Problem> reported_problems_;
   std::thread thread_;
 };
 

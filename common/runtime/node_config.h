@@ -2,6 +2,7 @@
 
 #include <map>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <vector>
 
@@ -33,6 +34,9 @@ struct NodeConfig {
   std::map<std::string, std::vector<std::string>> http_readings;
   log::Level log_level = log::Level::info;
   log::Format log_format = log::Format::logfmt;
+  // Triggered by a SIGHUP: `reloading` if the program stops in order to run again with a new
+  // configuration, and `reload_refused` if that configuration is invalid.
+  std::stop_token reloading, reload_refused;
 };
 
 // Parses [node] [broker] [storage] [http] [https] [enrol] [log] [[stream]] [[track]]. Records

@@ -4,6 +4,7 @@
 #include <map>
 #include <string>
 
+#include "common/base/problem.h"
 #include "common/replication/replica.h"
 #include "common/runtime/broker_link.h"
 
@@ -40,6 +41,7 @@ struct NodeReport {
   std::uint64_t messages_waiting = 0;
   std::uint64_t messages_waiting_bytes = 0;
   DiskState disk;
+  std::vector<Problem> problems = {};  // the contents of the node's ProblemList
 };
 
 // Interface for querying the status of a running node. Thread-safe.

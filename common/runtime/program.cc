@@ -106,7 +106,10 @@ sigset_t block_signals() {
 // configuration in `next`; if that configuration is invalid, keeps running instead.
 int run_once(const Program& program, const std::string& path, const Loaded& loaded,
              const sigset_t& signals, std::optional<Loaded>& next) {
-  const NodeConfig& config = loaded.config;
+  std::stop_source reloading, reload_refused;
+  NodeConfig config = loaded.config;
+  config.reloading = reloading.get_token();
+  config.reload_refused = reload_refused.get_token();
   if (config.bundle) {
     const Result<void> installed = security::install(*config.bundle, config.database.data_dir);
     if (!installed.ok()) return fail_to_start(installed.error());
@@ -124,8 +127,10 @@ int run_once(const Program& program, const std::string& path, const Loaded& load
       next = load(program, path);
       if (next) continue;
       log::error("not_reloaded", {{"config", path}});
+      reload_refused.request_stop();
       (void)manager.ready();
     }
+    if (next) reloading.request_stop();
     stop.request_stop();
   });
   const int code = loaded.run(config, stop.get_token());
@@ -265,7 +270,17 @@ void serve_until(const std::stop_token& stop, Database& database, const NodeConf
                       }});
   }
   AckWatch acks;
-  chores.push_back({kAcksEvery, [&] { acks.look(node.report()); }});
+  ProblemList& problems = database.node().problems();
+  chores.push_back({kAcksEvery, [&] {
+                      acks.look(node.report());
+                      problems.set("acks", acks.problems());
+                    }});
+  const std::stop_callback on_refused_reload(config.reload_refused, [&] {
+    problems.set("reload", {Problem::Severity::warning, "not_reloaded",
+                            "The configuration has mistakes, so the program still runs with the "
+                            "former one. It would not start again.",
+                            "Run `dunlin doctor` on the node, correct the mistakes, and reload."});
+  });
   if (duties.work) chores.push_back({{}, [&] { chores.back().every = duties.work(); }});
   const Result<HealthSocket> health = HealthSocket::listen(data_dir);
   if (!health.ok()) log::warn("no_healthcheck", {{"error", health.error().message()}});

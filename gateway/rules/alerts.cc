@@ -1,6 +1,7 @@
 #include "gateway/rules/alerts.h"
 
 #include "common/base/wall_clock.h"
+#include "common/manage/problems.h"
 #include "common/telemetry/log.h"
 
 namespace dunlin::gateway {
@@ -65,7 +66,8 @@ std::string some_of(std::vector<std::string> names) {
 
 Alerts::Alerts(Database& database, SharedTables& tables, Controller& controller,
                const runtime::NodeConfig& config, const Channels& channels)
-    : tables_(tables),
+    : problems_(database.node().problems()),
+      tables_(tables),
       options_(config.database),
       self_(database.node_id()),
       survey_(database, controller) {
@@ -107,6 +109,7 @@ void Alerts::run(const std::stop_token& stop) {
     if (done.ok()) rules_changed = told_changed = false;
     if (!done.ok() && done.error().code != Errc::backpressure && warnings_.pass("", began))
       log::warn("rules_not_run", {{"error", done.error().message()}});
+    show_problems(done);
     const bool idle = done.ok() && survey_.rules().empty() &&
                       std::ranges::all_of(notifiers_, [&](const auto& each) {
                         return each.second.idle() && notifications_for(each.first).empty();
@@ -243,6 +246,31 @@ std::vector<std::string> Alerts::problems_of(const SurveyedRule& rule) const {
   }
   std::erase(problems, "");
   return problems;
+}
+
+void Alerts::show_problems(const Result<void>& last_pass) {
+  using enum Problem::Severity;
+  std::vector<Problem> shown;
+  if (!last_pass.ok() && last_pass.error().code != Errc::backpressure)
+    shown.push_back({warning, "rule_problem",
+                     "The gateway cannot run its rules: " + last_pass.error().context,
+                     "Check the gateway's disk and its log."});
+  for (const auto& [name, rule] : survey_.rules()) {
+    for (const auto& [node, each] : rule.cases) {
+      std::optional<Problem> firing = manage::firing_problem(name, each.verdict);
+      if (!firing) continue;
+      firing->node = node;
+      shown.push_back(*std::move(firing));
+    }
+    // The devices of a rule may belong to the cells of another gateway, or may be yet to come.
+    const bool unused = rule.condition.ok() && rule.cases.empty();
+    for (const std::string& problem : problems_of(rule)) {
+      shown.push_back({unused ? notice : warning, "rule_problem",
+                       "The rule " + name + " has a problem: " + foreign_text(problem, 300),
+                       "The rule may miss an alarm. Run `dunlin rule list`."});
+    }
+  }
+  problems_.set("rules", std::move(shown));
 }
 
 Result<SqlResult> Alerts::list() {

@@ -29,7 +29,10 @@ class Alerts {
   Result<void> record(Instant now);
   Notifier::Notifications notifications_for(const std::string& channel) const;
   std::vector<std::string> problems_of(const SurveyedRule& rule) const;
+  // Lists the firing rules, and the problems of rules, in the node's status.
+  void show_problems(const Result<void>& last_pass);
 
+  ProblemList& problems_;
   SharedTables& tables_;
   const DatabaseOptions& options_;
   const std::string self_;

@@ -55,7 +55,7 @@ scenario('the pages follow a device that is cut off and returns', async (fleet, 
 scenario('an input that never worked needs attention', async (fleet, browser) => {
   const page = await browser.open((await fleet.gateway()).url);
   await fleet.agent('pond', { toml: '[[input]]\ntype = "csv"\nfile = "missing.csv"' });
-  await shows(page, '.problems', /pond An input of the type "csv" fails/);
+  await shows(page, '.problems', /pond The node reports: "The input csv fails: .*missing.csv/);
   await page.locator('.problems a').first().click();
   await shows(page, '.facts div', /Failing inputscsv/);
 });

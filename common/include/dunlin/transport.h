@@ -54,6 +54,9 @@ struct TransportOptions {
   std::chrono::seconds keep_alive{20};
   std::size_t in_flight_bytes_max = 1 << 20;  // publish() returns `backpressure` above this limit
   std::uint64_t seed = 0;                     // seeds the random delay before reconnecting
+  // How long the broker keeps the subscriptions and QoS 1 messages of `client_id` while the client
+  // is away; 0 = not at all. With MQTT 3.1.1, the broker chooses the time.
+  std::chrono::seconds session_expiry{0};
 };
 
 struct Will {

@@ -2,6 +2,7 @@
 
 #include <stop_token>
 
+#include "common/base/problem.h"
 #include "common/log/entry.h"
 #include "dunlin/tables.h"
 
@@ -28,6 +29,8 @@ class ChangeLog {
   // Sets the callback for node events. It runs on the event loop and must not block. A `change`
   // event carries no table name; it only signals that some log of table changes was modified.
   virtual void on_event(OnEvent callback) = 0;
+  // Returns the list whose problems appear in the node's status.
+  virtual ProblemList& problems() = 0;
 };
 
 }  // namespace dunlin::runtime

@@ -64,6 +64,30 @@ TEST_F(FleetStatusTest, ListsTheMostUrgentProblemsFirst) {
   EXPECT_EQ(status()["attention"], 8);
 }
 
+TEST_F(FleetStatusTest, ListsAProblemUnderTheNodeThatHasIt) {
+  ProblemList list;
+  list.set("rules", {Problem::Severity::critical, "rule_firing", "", "", 0, add().node});
+  list.set("reload", {Problem::Severity::warning, "not_reloaded", "", ""});
+  report_.problems = list.all();
+  EXPECT_THAT(codes(), ElementsAre("rule_firing", "not_reloaded"));
+  EXPECT_EQ(status()["problems"][0]["node"], report_.nodes[1].node.to_string());
+  EXPECT_EQ(status()["attention"], 2);
+  list.clear("rules");
+  report_.problems = list.all();
+  EXPECT_THAT(codes(), ElementsAre("not_reloaded"));
+}
+
+TEST_F(FleetStatusTest, QuotesWhatADeviceReportsAndHidesItsInternalStream) {
+  add().inputs = {
+      1,
+      {{"@reports", 9000}},
+      {"serial"},
+      {{"input_failing", "The input door fails: no port", true}, {"cloned", "x", true}}};
+  EXPECT_THAT(codes(), ElementsAre("input_failing", "reported"));
+  EXPECT_EQ(status()["problems"][0]["cause"],
+            "The node reports: \"The input door fails: no port\"");
+}
+
 TEST_F(FleetStatusTest, NamesTroubleWithEtcd) {
   const auto status_with = [&](const telemetry::Snapshot::Consensus& etcd) {
     return FleetStatus(report_, {}, [&](telemetry::Snapshot& out) { out.consensus = etcd; })

@@ -1,0 +1,56 @@
+#pragma once
+
+#include <functional>
+#include <map>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/base/ids.h"
+#include "common/base/time.h"
+
+namespace dunlin {
+
+// Something that needs a person, in words for the fleet's owner. `dunlin status` and the console
+// list it. common/doc/http.md has all codes.
+struct Problem {
+  // A `notice` reports something that is over or harmless. The other two need attention.
+  enum class Severity { critical, warning, notice };
+
+  Severity severity;
+  std::string code;  // a stable name by which programs recognise the problem
+  std::string cause;
+  std::string advice;
+  UtcMicros since = 0;  // when the problem began; 0: unknown
+  // The node that has the problem. If it is empty, the problem is the local node's own, and an
+  // agent reports it to its gateways.
+  std::optional<NodeId> node = {};
+  bool operator==(const Problem&) const = default;
+};
+
+// The present problems of a running node. Each part of the program keeps its problems under a
+// name of its choice, the `source`. Thread-safe.
+class ProblemList {
+ public:
+  // `on_change` runs on the thread that has changed the list, and must not block.
+  explicit ProblemList(std::function<void()> on_change = {}) : on_change_(std::move(on_change)) {}
+
+  // Replaces all problems of `source`. They stay until the next call, or until the node stops.
+  void set(const std::string& source, std::vector<Problem> problems);
+  void set(const std::string& source, Problem problem);
+  void clear(const std::string& source) { set(source, std::vector<Problem>()); }
+
+  std::vector<Problem> all() const;
+
+ private:
+  const std::function<void()> on_change_;
+  mutable std::mutex mutex_;
+  std::map<std::string, std::vector<Problem>> sources_;
+};
+
+// Quotes and shortens a text that a device chose, so that a user cannot mistake the text for part
+// of our message.
+std::string foreign_text(std::string text, std::size_t bytes_max = 40);
+
+}  // namespace dunlin

@@ -1,0 +1,65 @@
+#include "common/manage/problems.h"
+
+namespace dunlin::manage {
+
+namespace {
+
+constexpr std::size_t kShownDetailBytesMax = 300;
+
+std::string shown_detail(const std::string& detail) {
+  return foreign_text(detail, kShownDetailBytesMax);
+}
+
+}  // namespace
+
+std::optional<Problem> settings_problem(const std::string& state, const std::string& detail) {
+  if (state != "refused" && state != "reverted") return std::nullopt;
+  return Problem{Problem::Severity::warning, "settings_refused",
+                 "The device has " + state + " its new settings: " + shown_detail(detail),
+                 "Run `dunlin diff` to see the settings, and correct or remove the wrong one."};
+}
+
+std::optional<Problem> firing_problem(const std::string& rule, const Verdict& verdict) {
+  if (verdict.state != "firing") return std::nullopt;
+  return Problem{
+      Problem::Severity::critical, "rule_firing",
+      "The rule " + rule + " fires: " + verdict.condition + "." +
+          (verdict.value.empty() ? "" : " The value was " + foreign_text(verdict.value) + "."),
+      "Look at what the device measures. `dunlin rule list` shows all rules.",
+      verdict.episode.began};
+}
+
+std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const RolloutStep& step) {
+  if (rollout.stopped.empty()) return std::nullopt;
+  const auto failed = step.counts.find(Phase::failed);
+  const bool fails = failed != step.counts.end() && failed->second > 0;
+  return Problem{fails ? Problem::Severity::warning : Problem::Severity::notice, "rollout_stopped",
+                 "The rollout " + rollout.update.rollout + " of version " + rollout.version +
+                     " has stopped: " + rollout.stopped,
+                 "Start a new rollout with `dunlin update`, or delete this one's row from the "
+                 "table fleet_rollouts."};
+}
+
+std::vector<Problem> device_problems(const Plan& plan, const Device& device, const Moment& now) {
+  std::vector<Problem> problems;
+  if (device.replaced) return problems;
+  if (const Device::Heard* const heard = device.heard("settings")) {
+    const std::optional<Problem> refused =
+        settings_problem(heard->report.state, heard->report.detail);
+    // Leave out a refusal of settings that the operator has changed since.
+    if (refused && heard->report.number >= plan.desired_for(device, now.utc).settings_time)
+      problems.push_back(*refused);
+  }
+  if (const Plan::Rollout* const rollout = plan.rollout_for(device)) {
+    const Progress progress = progress_of(*rollout, device, now.mono);
+    if (progress.phase == Phase::failed)
+      problems.push_back({Problem::Severity::warning, "update_failed",
+                          "The update to version " + rollout->version +
+                              " has failed: " + shown_detail(progress.detail),
+                          "Remove the cause, and run `dunlin update` again."});
+  }
+  for (Problem& problem : problems) problem.node = device.node;
+  return problems;
+}
+
+}  // namespace dunlin::manage

@@ -1,0 +1,20 @@
+#pragma once
+
+#include "common/base/problem.h"
+#include "common/manage/rollout.h"
+#include "common/manage/verdict.h"
+
+namespace dunlin::manage {
+
+// These functions describe what needs a person, for the status of agents and gateways.
+
+// Returns a problem if the device has refused or reverted its settings.
+std::optional<Problem> settings_problem(const std::string& state, const std::string& detail);
+// Returns a problem if the rule fires.
+std::optional<Problem> firing_problem(const std::string& rule, const Verdict& verdict);
+// Returns a problem if the rollout has stopped. It is a notice if no device has failed.
+std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const RolloutStep& step);
+// Returns the parts of the plan that a device has not carried out. Each problem names the device.
+std::vector<Problem> device_problems(const Plan& plan, const Device& device, const Moment& now);
+
+}  // namespace dunlin::manage
