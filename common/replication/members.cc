@@ -15,6 +15,16 @@ void Members::start(const NodeId& node, Bytes certificate) {
 }
 
 Result<bool> Members::admit(const Hello& hello) {
+  constexpr std::size_t kTurnedDownMax = 1024;
+  Result<bool> admitted = examine(hello);
+  turned_down_.erase(hello.node);
+  if (admitted.ok()) return admitted;
+  if (turned_down_.size() == kTurnedDownMax) turned_down_.erase(turned_down_.begin());
+  turned_down_.insert(hello.node);
+  return admitted;
+}
+
+Result<bool> Members::examine(const Hello& hello) {
   if (admission_ == nullptr) return false;
   if (revoked(hello.node)) return refusal(Errc::revoked, hello.node, " was revoked");
   if (hello.certificate.empty())

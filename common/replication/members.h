@@ -3,6 +3,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -62,6 +63,8 @@ class Members {
     return admission_ == nullptr || shown_.contains(node) || revoked_.contains(node) ||
            node == admission_->authority();
   }
+  // Returns whether admit() has lately refused a Hello of the node.
+  bool was_turned_down(const NodeId& node) const { return turned_down_.contains(node); }
   // Returns the last valid entry of a revoked node's log; `last` is 0 if no entry is valid. Returns
   // nothing if the node is not revoked.
   std::optional<Revoke::End> end_of(const LogId& log) const;
@@ -82,10 +85,13 @@ class Members {
     Revoke revoke;
   };
 
+  Result<bool> examine(const Hello& hello);
+
   std::shared_ptr<Admission> admission_;
   std::map<NodeId, Shown> shown_;
   std::map<NodeId, Revoked> revoked_;
   std::vector<NodeId> news_;
+  std::set<NodeId> turned_down_;
 };
 
 }  // namespace dunlin::replication

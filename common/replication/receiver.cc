@@ -562,6 +562,10 @@ void Receiver::refuse(const Moment& now, const NodeId& peer,
   c_.refuse(peer, error);
   // Do not quarantine a segment that we refused only for overload. We will fetch it again.
   if (error.code == Errc::backpressure) return;
+  // The same holds for a segment that has overtaken its sender's Hello, which has the certificate.
+  const PeerRecord* const sender = c_.peers.find(peer);
+  const bool greeted = (sender != nullptr && sender->up) || c_.members.was_turned_down(peer);
+  if (error.code == Errc::untrusted && !greeted) return;
   if (quarantine_limit(peer).take(now.mono, kRow + static_cast<std::int64_t>(bytes->size())))
     quarantine(now, peer, bytes, error);
 }

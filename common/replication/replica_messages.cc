@@ -190,8 +190,16 @@ Result<void> Replica::on_ack(const Moment& now, const NodeId& sender, const Ack&
 
 Result<void> Replica::on_time_reply(const Moment& now, const NodeId& sender, const TimeReply& reply,
                                     const LaterFields& later) {
-  if (!context_.peers.is_gateway(sender))
-    return {Errc::bad_signature, "the sender of the time is not a gateway"};
+  const PeerRecord* const peer = context_.peers.find(sender);
+  const bool gateway = context_.peers.is_gateway(sender);
+  if (peer != nullptr && peer->time && peer->time->request == reply.request && reply.request != 0) {
+    const Bytes* const key = gateway ? &peer->public_key : key_of(sender);
+    return key == nullptr ? Result<void>()
+                          : time_sync_.on_clock_reply(now, sender, reply, later, *key);
+  }
+  // An agent's answer to a check of its clock may come twice, or after the next check.
+  if (!gateway && options_.role == Role::gateway) return {};
+  if (!gateway) return {Errc::bad_signature, "the sender of the time is not a gateway"};
   return time_sync_.on_reply(now, sender, reply, later, context_.peers.find(sender)->public_key);
 }
 

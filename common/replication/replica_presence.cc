@@ -162,8 +162,7 @@ bool Replica::update_peer(const Moment& now, const Received& received, const Hel
   peer.last_heard_utc = now.utc;
   context_.clock.heard(now, hello.hlc);
   if (!received.retained) {
-    peer.time = PeerRecord::Time{hello.utc.has_value(),
-                                 Duration(hello.utc.value_or(0)) - now.mono.time_since_epoch()};
+    time_sync_.on_hello(now, hello, peer);
   } else if (!same_instance) {
     peer.time.reset();
   }

@@ -131,7 +131,6 @@ std::vector<NodeStatus> Replica::status(const Moment& now, const NodeId* after,
 }
 
 void Replica::describe(const Moment& now, const PeerRecord& peer, NodeStatus& status) const {
-  const std::optional<UtcMicros> utc = context_.clock.utc(now);
   status.name = peer.name;
   status.cell = context_.peers.home(status.node);
   status.role = peer.role;
@@ -150,8 +149,7 @@ void Replica::describe(const Moment& now, const PeerRecord& peer, NodeStatus& st
       silence += static_cast<std::uint64_t>(since.count());
   }
   if (peer.time) status.synchronised = peer.time->synchronised;
-  if (utc && peer.time && peer.time->synchronised)
-    status.skew = now.mono.time_since_epoch() + peer.time->ahead - Duration(*utc);
+  status.skew = time_sync_.skew_of(now, peer);
   status.state = !peer.up                                   ? PeerState::down
                  : peer.last_heard + kStaleAfter < now.mono ? PeerState::stale
                                                             : PeerState::up;

@@ -16,6 +16,10 @@ constexpr Duration kAnnounceSpacing = seconds(10);
 // This node answers at most this many time queries a second, and at most one a second from each
 // peer.
 constexpr std::size_t kAnswersPerSecond = 100;
+// A Hello whose time is behind by no more than this gives the peer's skew without a check.
+constexpr Duration kSkewUnchecked = seconds(2);
+constexpr Duration kCheckAgainFirst = seconds(5), kCheckAgainMax = std::chrono::hours(1);
+constexpr std::size_t kChecksPerSecond = 100;
 
 }  // namespace
 
@@ -66,6 +70,62 @@ Result<void> TimeSync::on_reply(const Moment& now, const NodeId& gateway, const 
   return {};
 }
 
+// ---- the clocks of peers ----
+
+void TimeSync::on_hello(const Moment& now, const Hello& hello, PeerRecord& peer) {
+  peer.time = PeerRecord::Time{hello.utc.has_value(),
+                               Duration(hello.utc.value_or(0)) - now.mono.time_since_epoch()};
+  // Wait a moment, so that one pass over the peers serves many Hellos.
+  if (c_.role == Role::gateway && hello.utc && !skew_of(now, peer))
+    c_.timers.pull_forward(Timer::check_clocks, now.mono + std::chrono::milliseconds(100));
+}
+
+std::optional<Duration> TimeSync::skew_of(const Moment& now, const PeerRecord& peer) const {
+  const std::optional<UtcMicros> utc = c_.clock.utc(now);
+  if (!utc || !peer.time || !peer.time->synchronised) return std::nullopt;
+  const Duration own = Duration(*utc) - now.mono.time_since_epoch();
+  const Duration least = peer.time->ahead - own;
+  if (least >= -kSkewUnchecked) return least;
+  if (!peer.time->ahead_max) return std::nullopt;
+  return std::min(*peer.time->ahead_max - own, Duration());
+}
+
+// Sends a TimeQuery to each peer whose clock may be behind, until an answer is fast enough to tell.
+void TimeSync::check_clocks(const Moment& now) {
+  c_.timers[Timer::check_clocks].reset();
+  const std::optional<UtcMicros> utc = c_.clock.utc(now);
+  if (!utc || !c_.link_up) return;
+  const Duration own = Duration(*utc) - now.mono.time_since_epoch();
+  std::size_t asked = 0;
+  for (const auto& [node, peer] : c_.peers.all()) {
+    if (!peer.up || !peer.time || !peer.time->synchronised) continue;
+    PeerRecord::Time& time = *c_.peers.find(node)->time;
+    const bool precise = time.ahead_max && *time.ahead_max - time.ahead <= kSkewUnchecked;
+    if (precise || time.ahead - own >= -kSkewUnchecked) continue;
+    if (now.mono >= time.asked_at + time.pause && asked++ < kChecksPerSecond) {
+      time.request = std::max<std::uint64_t>(c_.random.next(), 1);
+      time.asked_at = now.mono;
+      time.pause = std::clamp(2 * time.pause, kCheckAgainFirst, kCheckAgainMax);
+      c_.send(TopicClass::inbox, node, Lane::live, TimeQuery{time.request});
+    }
+    c_.timers.pull_forward(Timer::check_clocks,
+                           std::max(time.asked_at + time.pause, now.mono + seconds(1)));
+  }
+}
+
+Result<void> TimeSync::on_clock_reply(const Moment& now, const NodeId& peer, const TimeReply& reply,
+                                      const LaterFields& later, ByteView key) {
+  if (reply.asker != c_.self()) return {};
+  DUNLIN_TRY(c_.verifier.verify(key, time_statement(peer, reply, later), reply.signature));
+  // The peer read its clock between our question and the arrival of its answer.
+  PeerRecord::Time& time = *c_.peers.find(peer)->time;
+  time.request = 0;
+  time.ahead = std::max(time.ahead, Duration(reply.utc) - now.mono.time_since_epoch());
+  const Duration most = Duration(reply.utc) - time.asked_at.time_since_epoch();
+  time.ahead_max = std::min(most, time.ahead_max.value_or(most));
+  return {};
+}
+
 // ---- the state of the clock ----
 
 bool TimeSync::look(const Moment& now) {
@@ -78,6 +138,7 @@ bool TimeSync::look(const Moment& now) {
     ask_after_ = std::clamp(ask_after_ * 2, kLookFirst, kLookMax);
     ask_at = now.mono + ask_after_;
   }
+  if (c_.timers.due(Timer::check_clocks, now.mono)) check_clocks(now);
   if (!c_.link_up || !announced_) return false;
   const Duration ahead = Duration(utc.value_or(0)) - now.mono.time_since_epoch();
   const bool same = announced_->synchronised == utc.has_value() &&
@@ -89,6 +150,9 @@ bool TimeSync::look(const Moment& now) {
 
 void TimeSync::announced(const Moment& now) {
   const std::optional<UtcMicros> utc = c_.clock.utc(now);
+  // After a jump of our own clock, the clocks of peers may seem to be behind.
+  if (c_.role == Role::gateway && announced_)
+    c_.timers.pull_forward(Timer::check_clocks, now.mono + seconds(1));
   announced_ =
       Announced{utc.has_value(), Duration(utc.value_or(0)) - now.mono.time_since_epoch(), now.mono};
   c_.timers[Timer::announce].reset();

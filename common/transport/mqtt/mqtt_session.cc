@@ -20,7 +20,8 @@ constexpr int kHandshakePolls = 100;
 // Buffer space for pings, acks and kernel overhead.
 constexpr std::size_t kSocketReserve = 32 << 10;
 constexpr std::size_t kFiltersMax = 64;  // maximum number of topic filters in one SUBSCRIBE
-constexpr int kReasonRefused = 0x80;     // this and higher MQTT 5 reason codes are failures
+constexpr std::int32_t kReceiveMaximum = 30'000;
+constexpr int kReasonRefused = 0x80;  // this and higher MQTT 5 reason codes are failures
 
 // Allows the ciphers of TLS 1.2 and 1.3. Paho has no option for the oldest TLS version, and the
 // system's OpenSSL configuration may permit older ones.
@@ -221,10 +222,18 @@ void MqttSession::listen(const std::vector<Transport::Subscription>& subscriptio
 mqtt::connect_options MqttSession::connect_options(const Will& will) const {
   mqtt::connect_options options;
   options.set_mqtt_version(options_.protocol);
+  const bool clean = options_.session_expiry.count() == 0;
   if (options_.protocol == 5) {
-    options.set_clean_start(true);
+    options.set_clean_start(clean);
+    // Without this, mosquitto sends only 20 messages of QoS 1 at a time, and those of QoS 0
+    // overtake the others.
+    mqtt::properties properties{{mqtt::property::RECEIVE_MAXIMUM, kReceiveMaximum}};
+    if (!clean)
+      properties.add({mqtt::property::SESSION_EXPIRY_INTERVAL,
+                      static_cast<std::int32_t>(options_.session_expiry.count())});
+    options.set_properties(std::move(properties));
   } else {
-    options.set_clean_session(true);
+    options.set_clean_session(clean);
   }
   options.set_keep_alive_interval(options_.keep_alive);
   options.set_connect_timeout(kPahoConnectTimeout);

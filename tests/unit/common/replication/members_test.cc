@@ -100,6 +100,21 @@ TEST_F(MembersTest, NeedACertificate) {
   EXPECT_EQ(untrusted(), before);
 }
 
+TEST_F(MembersTest, AreNotQuarantinedWhenTheirSegmentsOvertakeTheirHello) {
+  start_gateway();
+  peer_.certificate = certificate(authority_, peer_.key(), false, "peer");
+  hear_live(peer_, {peer_.open()});
+  serve();
+  EXPECT_TRUE(replica_->stats().quarantined.empty());
+  greet(peer_, Role::agent, {{peer_.log().epoch, kControlTrack, 1}});
+  pass(100ms);
+  EXPECT_EQ(sent<Fetch>().size(), 1u);
+
+  Peer stranger{Role::agent};
+  EXPECT_EQ(let_in(stranger), 0u);
+  EXPECT_FALSE(replica_->stats().quarantined.empty());
+}
+
 TEST_F(MembersTest, NeedACertificateThatMatchesTheirHello) {
   start_gateway();
   const auto other_key = NodeKey::generate().value();

@@ -280,6 +280,50 @@ TEST_F(TimeSyncTest, TheSkewComesFromTheLastFreshHello) {
   EXPECT_EQ(known(old.node())->skew, std::nullopt);
 }
 
+class ClockCheckTest : public TimeSyncTest {
+ protected:
+  ClockCheckTest() {
+    start(gateway_options());
+    serve();
+    EXPECT_TRUE(step(LinkUp{}).ok());
+    agent_.utc = now_.utc - 20'000'000;
+    hear(TopicClass::hello, agent_.node(), agent_.hello());
+    hear_live(agent_, {agent_.open()});
+    serve();
+    pass(100ms);
+  }
+  // Answers the gateway's newest TimeQuery from a clock with `skew`. The answer takes `delay`.
+  void answer(Duration skew, Duration delay) {
+    const std::vector<TimeQuery> queries = sent<TimeQuery>();
+    ASSERT_FALSE(queries.empty());
+    TimeReply reply{replica_->self(), queries.back().request, now_.utc + skew.count(), {}};
+    reply.signature = agent_.key().sign(time_statement(agent_.node(), reply)).value();
+    pass(delay);
+    hear(TopicClass::inbox, agent_.node(), agent_.wrap(reply));
+  }
+  std::optional<Duration> skew() { return known(agent_.node())->skew; }
+
+  Peer agent_;
+};
+
+TEST_F(ClockCheckTest, ASlowHelloIsNoWrongClock) {
+  EXPECT_EQ(skew(), std::nullopt);
+  answer(0s, 4s);
+  EXPECT_EQ(skew(), 0s);
+  pass(1s);
+  answer(0s, 0s);
+  EXPECT_EQ(skew(), 0s);
+  pass(10min);
+  EXPECT_TRUE(sent<TimeQuery>().empty());
+}
+
+TEST_F(ClockCheckTest, AClockThatIsBehindIsFound) {
+  answer(-20s, 10ms);
+  EXPECT_EQ(skew(), -20s);
+  pass(10min);
+  EXPECT_TRUE(sent<TimeQuery>().empty());
+}
+
 TEST_F(TimeSyncTest, PublishesHelloAfterAJumpAndForANewGateway) {
   start_agent(true);
   pass(1min);
