@@ -101,9 +101,9 @@ Result<void> serve(Device& device, Reconciler& reconciler, const std::stop_token
   return {};
 }
 
-int run(AgentConfig config, const std::stop_token& stop) {
+int run(AgentConfig config, RunningInputs& inputs, const std::stop_token& stop) {
   keep_heap_small();
-  Device device(std::move(config));
+  Device device(std::move(config), inputs);
   RemoteSettings settings(device);
   Commands commands(device);
   Rules rules(device);
@@ -114,7 +114,9 @@ int run(AgentConfig config, const std::stop_token& stop) {
     if (served.ok()) served = serve(device, reconciler, stop);
     const bool ends = served.ok() ? stop.stop_requested() || device.restarts()
                                   : !settings.revert(served.error().context);
-    if (ends) device.sampler().stop();
+    const bool reloads =
+        served.ok() && stop.stop_requested() && device.config().node.reloading.stop_requested();
+    if (ends && !reloads) device.sampler().stop();
     device.close();
     if (!ends) continue;
     if (!served.ok()) return runtime::fail_to_start(served.error());
@@ -125,16 +127,17 @@ int run(AgentConfig config, const std::stop_token& stop) {
 }  // namespace
 
 runtime::Program program() {
-  return {"dunlin-agent",
-          Role::agent,
-          [](config::Table& root) -> runtime::Program::Run {
-            const auto own = std::make_shared<AgentConfig>(read_agent_config(root));
-            return [own](const runtime::NodeConfig& config, std::stop_token stop) {
-              own->node = config;
-              return run(std::move(*own), stop);
-            };
-          },
-          {{"import", kImportHelp, import_file}, {"stream", kStreamTypesHelp, stream_types}}};
+  return {
+      "dunlin-agent",
+      Role::agent,
+      [inputs = std::make_shared<RunningInputs>()](config::Table& root) -> runtime::Program::Run {
+        const auto own = std::make_shared<AgentConfig>(read_agent_config(root));
+        return [own, inputs](const runtime::NodeConfig& config, std::stop_token stop) {
+          own->node = config;
+          return run(std::move(*own), *inputs, stop);
+        };
+      },
+      {{"import", kImportHelp, import_file}, {"stream", kStreamTypesHelp, stream_types}}};
 }
 
 }  // namespace dunlin::agent

@@ -13,8 +13,9 @@ void read_inputs(config::Table& root, AgentConfig& out) {
     const std::string type = table.required_text("type"), id = table.text("id", type);
     if (table.has("id") && (!runtime::is_topic_level(id) || id.find('.') != id.npos))
       table.mistake("id", "should have 1 to 64 letters, digits, '_' or '-'");
+    std::string contents = table.contents();
     Result<std::unique_ptr<Input>> input = make_input(table);
-    if (input.ok()) out.inputs.push_back({type, id, *std::move(input)});
+    if (input.ok()) out.inputs.push_back({type, id, *std::move(input), std::move(contents)});
     if (!input.ok()) table.mistake(input.error());
   }
 }

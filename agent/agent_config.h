@@ -16,6 +16,7 @@ struct AgentConfig {
     std::string type;
     std::string id;  // the input's name in settings and commands; defaults to its type
     std::unique_ptr<Input> input;
+    std::string contents = {};  // all keys and values; equal for inputs that do the same
   };
   // A program that `dunlin run` may start on this device.
   struct AllowedProgram {

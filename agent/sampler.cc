@@ -39,19 +39,20 @@ std::int64_t seconds_since(Clock::time_point since) {
 struct Sampler::Books {
   std::mutex mutex;
   api::InputCounts counts;
+  OnReadings on_readings;  // used only while the gate is open, and without the mutex
 };
 
 // An input with its thread. The thread keeps the Runner alive.
 class Sampler::Runner final : public InputSink {
  public:
-  Runner(std::string type, std::string id, std::unique_ptr<Input> input, DatabaseGate& gate,
-         std::shared_ptr<Books> books, OnReadings on_readings)
+  Runner(std::string type, std::string id, std::string settings, std::unique_ptr<Input> input,
+         DatabaseGate& gate, std::shared_ptr<Books> books)
       : type_(std::move(type)),
         id_(id.empty() ? type_ : std::move(id)),
+        settings_(std::move(settings)),
         input_(std::move(input)),
         gate_(gate),
-        books_(std::move(books)),
-        on_readings_(std::move(on_readings)) {}
+        books_(std::move(books)) {}
 
   static void start(const std::shared_ptr<Runner>& self) {
     self->thread_ = std::thread([self] { self->run(); });
@@ -61,7 +62,9 @@ class Sampler::Runner final : public InputSink {
 
   const std::string& type() const { return type_; }
   const std::string& id() const { return id_; }
+  const std::string& settings() const { return settings_; }
   void look();
+  bool runs();
   bool down();
   // Returns what a person should know about this input, for the node's status.
   std::optional<Problem> problem();
@@ -71,6 +74,7 @@ class Sampler::Runner final : public InputSink {
   Result<void> append(const StreamSchema& schema, Rows rows, bool since_boot) override;
   Result<void> append_new(const StreamSchema& schema, Rows rows) override;
   Result<SourcePosition> position(const std::string& source) override;
+  Result<Home> home() override;
   void report(const std::string& where, const Error& error, std::uint64_t times) override;
   void waiting(std::optional<std::chrono::microseconds> patience) override;
 
@@ -88,12 +92,11 @@ class Sampler::Runner final : public InputSink {
   // nullopt to suppress this warning, else the number of warnings suppressed before it.
   std::optional<std::uint64_t> may_warn(std::string_view place, const Error& error);
 
-  const std::string type_, id_;
+  const std::string type_, id_, settings_;
   const std::unique_ptr<Input> input_;
   // Do not use the database after the agent has abandoned this input as hanging (cut_off_).
   DatabaseGate& gate_;
   const std::shared_ptr<Books> books_;
-  const OnReadings on_readings_;
   RateLimit warnings_{std::chrono::minutes(1), kPlacesMax};
   std::stop_source stop_;
   std::thread thread_;
@@ -124,7 +127,7 @@ Stamp Sampler::Runner::now() {
 
 Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool since_boot) {
   return store(schema, rows.size(), [&](Database& database) {
-    if (on_readings_) on_readings_(schema, rows, since_boot);
+    if (books_->on_readings) books_->on_readings(schema, rows, since_boot);
     return since_boot ? database.append_since_boot(schema, std::move(rows), stop_.get_token())
                       : database.append(schema, std::move(rows), stop_.get_token());
   });
@@ -132,7 +135,7 @@ Result<void> Sampler::Runner::append(const StreamSchema& schema, Rows rows, bool
 
 Result<void> Sampler::Runner::append_new(const StreamSchema& schema, Rows rows) {
   return store(schema, rows.size(), [&](Database& database) -> Result<void> {
-    if (on_readings_) on_readings_(schema, rows, false);
+    if (books_->on_readings) books_->on_readings(schema, rows, false);
     DUNLIN_TRY(database.append_new(schema, std::move(rows), stop_.get_token()));
     return {};
   });
@@ -182,6 +185,16 @@ Result<SourcePosition> Sampler::Runner::position(const std::string& source) {
   };
   DUNLIN_TRY(gate_.use(stop_.get_token(), read));
   return reached;
+}
+
+Result<InputSink::Home> Sampler::Runner::home() {
+  Home home;
+  DUNLIN_TRY(gate_.use(stop_.get_token(), [&](Database& database) -> Result<void> {
+    const std::string path = database.path();
+    home = {database.node_id(), path.substr(0, path.rfind('/'))};
+    return {};
+  }));
+  return home;
 }
 
 void Sampler::Runner::refused(const StreamSchema& schema, const Error& error,
@@ -242,6 +255,11 @@ void Sampler::Runner::look() {
   }
   const std::lock_guard lock(books_->mutex);
   ++books_->counts.errors[type_];
+}
+
+bool Sampler::Runner::runs() {
+  const std::lock_guard lock(mutex_);
+  return !failed_ && !ended_;
 }
 
 bool Sampler::Runner::down() {
@@ -328,9 +346,26 @@ void Sampler::Runner::finish(Clock::time_point deadline) {
 
 Sampler::Sampler(DatabaseGate& gate) : gate_(gate), books_(std::make_shared<Books>()) {}
 
-void Sampler::start(const std::string& type, std::unique_ptr<Input> input, const std::string& id) {
-  const auto runner =
-      std::make_shared<Runner>(type, id, std::move(input), gate_, books_, on_readings_);
+void Sampler::on_readings(OnReadings callback) {
+  books_->on_readings = std::move(callback);
+}
+
+const Sampler::OnReadings& Sampler::on_readings() const {
+  return books_->on_readings;
+}
+
+std::multiset<std::string> Sampler::keep_only(std::multiset<std::string> wanted,
+                                              bool only_running) {
+  const auto unwanted = [&](Runner& runner) {
+    return (only_running && !runner.runs()) || wanted.extract(runner.settings()).empty();
+  };
+  stop_where(unwanted, kStopPatience);
+  return wanted;
+}
+
+void Sampler::start(const std::string& type, std::unique_ptr<Input> input, const std::string& id,
+                    const std::string& settings) {
+  const auto runner = std::make_shared<Runner>(type, id, settings, std::move(input), gate_, books_);
   const std::lock_guard lock(mutex_);
   runners_.push_back(runner);
   Runner::start(runner);
@@ -365,16 +400,15 @@ void Sampler::stop_input(const std::string& id) {
   stop_where([&](const Runner& runner) { return runner.id() == id; }, kStopPatience);
 }
 
-void Sampler::stop_where(const std::function<bool(const Runner&)>& chosen,
+void Sampler::stop_where(const std::function<bool(Runner&)>& chosen,
                          std::chrono::milliseconds patience) {
   const std::lock_guard lock(mutex_);
-  for (const auto& runner : runners_) {
-    if (chosen(*runner)) runner->request_stop();
-  }
+  std::vector<std::shared_ptr<Runner>> stopped;
+  for (const auto& runner : std::exchange(runners_, {}))
+    (chosen(*runner) ? stopped : runners_).push_back(runner);
+  for (const auto& runner : stopped) runner->request_stop();
   const Clock::time_point deadline = Clock::now() + patience;
-  std::erase_if(runners_, [&](const auto& runner) {
-    return chosen(*runner) && (runner->finish(deadline), true);
-  });
+  for (const auto& runner : stopped) runner->finish(deadline);
 }
 
 std::map<std::string, std::chrono::microseconds> Sampler::working() const {

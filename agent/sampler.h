@@ -2,6 +2,7 @@
 
 #include <memory>
 #include <mutex>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -22,16 +23,22 @@ class Sampler {
   explicit Sampler(DatabaseGate& gate);
   ~Sampler() { stop(); }
 
-  // Starts an input. `id` names it for stop_input(); several inputs may share an id.
-  void start(const std::string& type, std::unique_ptr<Input> input, const std::string& id = {});
+  // Starts an input. `id` names it for stop_input(); several inputs may share an id. `settings`
+  // identifies it for keep_only().
+  void start(const std::string& type, std::unique_ptr<Input> input, const std::string& id = {},
+             const std::string& settings = {});
+  // Stops the inputs whose settings are not `wanted`, and returns the wanted settings that have no
+  // input. With `only_running`, also removes the inputs that have failed or ended.
+  std::multiset<std::string> keep_only(std::multiset<std::string> wanted, bool only_running);
   // Stops the inputs with this id, in the same way as stop().
   void stop_input(const std::string& id);
 
   // Sets a function that sees each batch of readings before it is stored, also if storing fails.
-  // It runs on the thread of the input. Call this before you start an input.
+  // It runs on the thread of the input. Call this only while the gate is closed, or
+  // before you start an input.
   using OnReadings = std::function<void(const StreamSchema&, const Rows&, bool since_boot)>;
-  void on_readings(OnReadings callback) { on_readings_ = std::move(callback); }
-  const OnReadings& on_readings() const { return on_readings_; }
+  void on_readings(OnReadings callback);
+  const OnReadings& on_readings() const;
 
   // Logs inputs that hang, and reports failing inputs to the node. Call it every few seconds.
   void look_after();
@@ -50,11 +57,9 @@ class Sampler {
   struct Books;
   class Runner;
 
-  void stop_where(const std::function<bool(const Runner&)>& chosen,
-                  std::chrono::milliseconds patience);
+  void stop_where(const std::function<bool(Runner&)>& chosen, std::chrono::milliseconds patience);
 
   DatabaseGate& gate_;
-  OnReadings on_readings_;
   std::shared_ptr<Books> books_;
   mutable std::mutex mutex_;
   std::vector<std::shared_ptr<Runner>> runners_;

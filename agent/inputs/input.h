@@ -46,6 +46,13 @@ class InputSink {
   // resumes from there after a restart; see Rows::reached().
   virtual Result<SourcePosition> position(const std::string&) { return SourcePosition(); }
 
+  // Returns the agent's node id and its data directory, where a driver may keep a file. Both are
+  // empty if the readings do not go to a running agent.
+  struct Home {
+    std::string node, folder;
+  };
+  virtual Result<Home> home() { return Home(); }
+
   // Logs a malformed line, row or file, and adds `times` to the input's error count. `where` is the
   // position of the error, such as "data.csv:17".
   virtual void report(const std::string& where, const Error& error, std::uint64_t times = 1) = 0;

@@ -1,21 +1,23 @@
 #include "agent/inputs/mqtt.h"
 
-#include <unistd.h>
-
-#include <atomic>
+#include <algorithm>
 #include <condition_variable>
 #include <deque>
 #include <mutex>
 #include <random>
+#include <set>
 
 #include "agent/inputs/json_reader.h"
+#include "agent/inputs/last_payloads.h"
 #include "agent/inputs/number.h"
 #include "agent/inputs/schedule.h"
 #include "agent/inputs/senml.h"
 #include "agent/inputs/streams.h"
 #include "agent/inputs/text.h"
+#include "common/base/sha256.h"
 #include "common/base/text.h"
 #include "common/runtime/broker_access.h"
+#include "common/transport/topic_filter.h"
 #include "dunlin/transport.h"
 
 namespace dunlin::agent {
@@ -25,10 +27,12 @@ namespace {
 constexpr std::size_t kPayloadBytesMax = 64 * 1024;
 constexpr std::size_t kQueueMessagesMax = 10'000;
 constexpr std::size_t kQueueBytesMax = 4 << 20;
+constexpr std::chrono::days kSessionExpiry{7};
 
 struct Message {
   std::string topic, payload;
   Stamp stamp;
+  bool retained = false;
 };
 
 // Passes messages from the transport's thread to the driver's. Drops new messages when full.
@@ -55,7 +59,7 @@ class Mailbox final : public TransportEvents {
       ++lost_;
     } else {
       bytes_ += payload.size();
-      messages_.push_back({std::string(topic), std::string(as_text(payload)), stamp});
+      messages_.push_back({std::string(topic), std::string(as_text(payload)), stamp, retained});
     }
     filled_.notify_one();
   }
@@ -89,10 +93,42 @@ class Mailbox final : public TransportEvents {
   bool connected_ = false;
 };
 
-// Returns a unique client id, because a broker disconnects a client when another one uses its id.
-std::string fresh_client_id() {
-  std::random_device entropy;
-  return "dunlin-input-" + std::to_string(getpid()) + "-" + std::to_string(entropy());
+// Reserves a client id at a broker among the inputs of this process, because a broker disconnects
+// a client when another one uses its id.
+class ClientClaim {
+ public:
+  ClientClaim(const std::string& url, const std::string& client_id) : key_(url + " " + client_id) {
+    const std::lock_guard lock(claims().mutex);
+    held_ = claims().keys.insert(key_).second;
+  }
+  ~ClientClaim() {
+    const std::lock_guard lock(claims().mutex);
+    if (held_) claims().keys.erase(key_);
+  }
+  ClientClaim(const ClientClaim&) = delete;
+  ClientClaim& operator=(const ClientClaim&) = delete;
+  bool held() const { return held_; }
+
+ private:
+  struct Claims {
+    std::mutex mutex;
+    std::set<std::string> keys;
+  };
+  // The object is never destroyed, because an abandoned input may outlive main().
+  static Claims& claims() {
+    static Claims* const all = new Claims;
+    return *all;
+  }
+
+  const std::string key_;
+  bool held_ = false;
+};
+
+// Returns whether a subscription asks for a topic. A shared one begins with $share/GROUP/.
+bool asks_for(std::string_view filter, std::string_view topic) {
+  constexpr std::string_view kShared = "$share/";
+  if (filter.starts_with(kShared)) filter.remove_prefix(filter.find('/', kShared.size()) + 1);
+  return topic_matches(filter, topic);
 }
 
 class MqttInput final : public Input {
@@ -104,21 +140,51 @@ class MqttInput final : public Input {
     JsonReader reader;
     bool senml = false;
     bool retained = false;
+    std::string stream_text = {};
   };
   explicit MqttInput(Options options) : options_(std::move(options)) {}
 
   Result<void> run(InputSink& sink, std::stop_token stop) override {
-    DUNLIN_ASSIGN(const std::unique_ptr<Transport> transport, make_transport(options_.transport));
+    DUNLIN_ASSIGN(const InputSink::Home home, sink.home());
+    TransportOptions link = options_.transport;
+    std::optional<ClientClaim> claim;
+    for (int twin = 0; !claim || !claim->held(); ++twin) {
+      if (twin > 0 && !options_.transport.client_id.empty())
+        return {Errc::exists, "another input has the client_id " + link.client_id};
+      if (options_.transport.client_id.empty()) link.client_id = default_client_id(home.node, twin);
+      claim.emplace(link.url, link.client_id);
+    }
+    DUNLIN_ASSIGN(const std::unique_ptr<Transport> transport, make_transport(link));
+    const bool remembers = options_.retained && !home.folder.empty();
+    const std::string file =
+        home.folder + "/retained-" + std::to_string(short_hash(link.url + link.client_id));
+    if (remembers) last_payloads_.take_from(file);
     std::vector<Transport::Subscription> subscriptions;
-    for (const std::string& topic : options_.topics) subscriptions.push_back({topic, 0});
+    for (const std::string& topic : options_.topics) subscriptions.push_back({topic, 1});
     Mailbox mailbox(sink, options_.retained);
     DUNLIN_TRY(transport->start(mailbox, std::move(subscriptions), Will{}));
     Result<void> state = drain(mailbox, sink, stop);
     transport->stop(true);
+    // The broker does not send again what it has delivered, so store the rest of the queue, too.
+    if (state.ok()) state = store(mailbox.take(stop), sink);
+    // position() waits until the readings are on the disk.
+    if (state.ok() && remembers && sink.position(file).ok()) {
+      const Result<void> saved = last_payloads_.save_to(file);
+      if (!saved.ok()) sink.report(file, saved.error());
+    }
     return unless_closed(state);
   }
 
  private:
+  // Returns an id that stays the same across restarts, so that the broker finds the session. It has
+  // the 23 characters that every broker accepts. `twin` tells equal inputs apart.
+  std::string default_client_id(const std::string& node, int twin) const {
+    std::string identity = node + " " + options_.stream_text + " " + std::to_string(twin);
+    for (const std::string& topic : options_.topics) identity += " " + topic;
+    const auto digest = sha256(as_bytes(identity));
+    return "dunlin" + to_hex(digest).substr(0, 17);
+  }
+
   Result<void> drain(Mailbox& mailbox, InputSink& sink, const std::stop_token& stop) {
     // Set while the input is not connected to its broker, so that the agent reports it as failing.
     std::optional<SensorWait> unconnected;
@@ -127,20 +193,40 @@ class MqttInput final : public Input {
       if (content.problem) sink.report(options_.transport.url, *content.problem);
       if (content.problem && !unconnected) unconnected.emplace(sink, std::chrono::seconds(1));
       if (content.connected) unconnected.reset();
-      if (content.lost > 0) {
-        sink.report(options_.transport.url,
-                    {Errc::backpressure,
-                     count_of(content.lost, "message was", "messages were") +
-                         " lost, because messages arrived faster than the log can store them"});
-      }
-      for (const Message& message : content.messages) {
-        Result<void> taken = take(message, sink);
-        if (taken.ok()) continue;
-        if (taken.error().code == Errc::closed) return taken;
-        sink.report("topic " + excerpt(message.topic), taken.error());
-      }
-      DUNLIN_TRY(streams_.flush(sink));
+      DUNLIN_TRY(store(content, sink));
     }
+    return {};
+  }
+
+  Result<void> store(const Mailbox::Content& content, InputSink& sink) {
+    if (content.lost > 0) {
+      sink.report(options_.transport.url,
+                  {Errc::backpressure,
+                   count_of(content.lost, "message was", "messages were") +
+                       " lost, because messages arrived faster than the log can store them"});
+    }
+    for (const Message& message : content.messages) {
+      // A session keeps the subscriptions of earlier configurations.
+      const auto wants = [&](const std::string& filter) { return asks_for(filter, message.topic); };
+      if (std::ranges::none_of(options_.topics, wants)) continue;
+      const bool is_new = !options_.retained || last_payloads_.note(message.topic, message.payload);
+      if (message.retained && !is_new) continue;
+      DUNLIN_TRY(set_repeated(message.retained, sink));
+      Result<void> taken = take(message, sink);
+      if (taken.ok()) continue;
+      if (taken.error().code == Errc::closed) return taken;
+      sink.report("topic " + excerpt(message.topic), taken.error());
+    }
+    return streams_.flush(sink);
+  }
+
+  // Makes the log skip readings that it has. That catches a retained message with a time of its own
+  // even after a crash.
+  Result<void> set_repeated(bool repeated, InputSink& sink) {
+    if (std::exchange(repeated_, repeated) == repeated) return {};
+    DUNLIN_TRY(streams_.flush(sink));
+    if (repeated) (void)sink.position(options_.transport.url);  // flushes the log
+    streams_.set_repeated(repeated);
     return {};
   }
 
@@ -168,6 +254,8 @@ class MqttInput final : public Input {
 
   Options options_;
   SelfDefiningStreams streams_;
+  LastPayloads last_payloads_;
+  bool repeated_ = false;
   std::vector<Reading> readings_;  // readings parsed from the current message
 };
 
@@ -232,12 +320,16 @@ Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table) {
                              .retained = table.boolean("retained", false)};
   options.transport.url = table.required_text("url");
   options.transport.client_id = table.text("client_id");
-  if (options.transport.client_id.empty()) options.transport.client_id = fresh_client_id();
+  options.stream_text = table.text("stream", "{topic}");
+  if (table.boolean("persistent_session", true)) options.transport.session_expiry = kSessionExpiry;
   options.transport.plain = true;  // allow unencrypted MQTT: many sensors cannot use TLS
   runtime::read_broker_access(table, options.transport);
   options.transport.seed = std::random_device{}();
   if (options.topics.empty()) table.mistake("topics", "name at least one topic filter");
-  auto stream = StreamTemplate::from(table.text("stream", "{topic}"));
+  for (const std::string& filter : options.topics) {
+    if (!is_valid_filter(filter)) table.mistake("topics", excerpt(filter) + " is no topic filter");
+  }
+  auto stream = StreamTemplate::from(options.stream_text);
   if (stream.ok()) {
     options.stream = std::move(stream).value();
   } else {

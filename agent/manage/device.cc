@@ -27,9 +27,11 @@ std::set<std::string> changed_keys(const manage::Settings& a, const manage::Sett
 
 }  // namespace
 
-Device::Device(AgentConfig config)
+Device::Device(AgentConfig config, RunningInputs& inputs)
     : config_(std::move(config)),
       topic_root_(runtime::topic_root(config_.node.database.fleet, config_.node.database.cells[0])),
+      gate_(inputs.gate),
+      sampler_(inputs.sampler),
       wake_(::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)) {}
 
 std::string Device::file(const std::string& name) const {
@@ -57,7 +59,8 @@ Result<void> Device::open() {
   gate_.open(*database_);
   for (const auto& [filter, callback] : subscriptions_)
     database_->node().extra_topics().subscribe(filter, callback);
-  start_inputs();
+  if (!inputs_applied_) apply_inputs();
+  opened_before_ = true;
   return {};
 }
 
@@ -66,29 +69,28 @@ void Device::close() {
   database_.reset();
 }
 
-void Device::start_inputs() {
+// An input remembers how far it has read into a database, so another database needs a new input.
+std::string Device::identity_of(const AgentConfig::ConfiguredInput& input) const {
+  return input.contents + config_.node.database.data_dir;
+}
+
+void Device::apply_inputs() {
+  std::multiset<std::string> wanted;
+  for (const AgentConfig::ConfiguredInput& each : config_.inputs) wanted.insert(identity_of(each));
+  // A reload also gives the inputs that have failed or ended a new start.
+  std::multiset<std::string> missing = sampler_.keep_only(std::move(wanted), !opened_before_);
   for (AgentConfig::ConfiguredInput& each : config_.inputs) {
-    if (each.input != nullptr) sampler_.start(each.type, std::move(each.input), each.id);
+    std::unique_ptr<Input> input = std::move(each.input);
+    const std::string identity = identity_of(each);
+    if (!missing.extract(identity).empty())
+      sampler_.start(each.type, std::move(input), each.id, identity);
   }
+  inputs_applied_ = true;
 }
 
 void Device::configure(AgentConfig next, const manage::Settings& settings) {
-  std::set<std::string> changed_inputs;
   for (const std::string& key : changed_keys(std::exchange(settings_, settings), settings)) {
-    if (key.starts_with("input.")) changed_inputs.insert(key.substr(6, key.find('.', 6) - 6));
     if (!key.starts_with("input.")) session_.request_stop();
-  }
-  std::set<std::string> running;
-  for (const AgentConfig::ConfiguredInput& each : config_.inputs) {
-    const auto same = std::ranges::count(next.inputs, each.id, &AgentConfig::ConfiguredInput::id);
-    if (same == 0 || changed_inputs.contains(each.id)) {
-      sampler_.stop_input(each.id);
-    } else if (each.input == nullptr) {
-      running.insert(each.id);
-    }
-  }
-  for (AgentConfig::ConfiguredInput& each : next.inputs) {
-    if (running.contains(each.id)) each.input.reset();
   }
   next.node.database.on_progress = config_.node.database.on_progress;
   next.node.reloading = config_.node.reloading;
@@ -96,7 +98,8 @@ void Device::configure(AgentConfig next, const manage::Settings& settings) {
   config_ = std::move(next);
   log::set_level(config_.node.log_level);
   log::set_format(config_.node.log_format);
-  if (database_ != nullptr) start_inputs();
+  inputs_applied_ = false;
+  if (database_ != nullptr) apply_inputs();
 }
 
 Result<void> Device::restart_input(const std::string& id) {
@@ -107,7 +110,7 @@ Result<void> Device::restart_input(const std::string& id) {
     return {Errc::not_found, "no input is called \"" + id + "\"" + config::did_you_mean(id, ids)};
   sampler_.stop_input(id);
   for (AgentConfig::ConfiguredInput& each : fresh.inputs) {
-    if (each.id == id) sampler_.start(each.type, std::move(each.input), id);
+    if (each.id == id) sampler_.start(each.type, std::move(each.input), id, identity_of(each));
   }
   return {};
 }

@@ -28,11 +28,17 @@ class Part {
   virtual void repeat_reports() {}
 };
 
+// The agent's inputs. They outlive a Device, so that a reload does not interrupt them.
+struct RunningInputs {
+  DatabaseGate gate;
+  Sampler sampler{gate};
+};
+
 // The running agent, as each Part sees it. The object lives on while the database closes and
 // reopens. Use it on the main thread only, unless a comment says otherwise.
 class Device {
  public:
-  explicit Device(AgentConfig config);
+  Device(AgentConfig config, RunningInputs& inputs);
 
   const AgentConfig& config() const { return config_; }
   Sampler& sampler() { return sampler_; }
@@ -82,14 +88,18 @@ class Device {
   Result<void> publish(const std::string& topic, ByteView payload);
 
  private:
-  void start_inputs();
+  // Makes the sampler run the configured inputs, and leaves unchanged ones running.
+  void apply_inputs();
+  std::string identity_of(const AgentConfig::ConfiguredInput& input) const;
 
   AgentConfig config_;
   manage::Settings settings_;
   const std::string topic_root_;
   std::unique_ptr<Database> database_;
-  DatabaseGate gate_;
-  Sampler sampler_{gate_};
+  DatabaseGate& gate_;
+  Sampler& sampler_;
+  bool inputs_applied_ = false;  // the sampler runs the inputs of `config_`
+  bool opened_before_ = false;
   std::stop_source session_;
   bool restarts_ = false;
   std::deque<manage::Report> unwritten_;

@@ -46,7 +46,24 @@ std::string shown(double value) {
   return error == std::errc() ? std::string(buffer, end) : "?";
 }
 
+std::string contents_of(const Tree& tree) {
+  const auto counted = [](const std::string& text) {
+    return std::to_string(text.size()) + ":" + text;
+  };
+  std::string out = "(" + std::string(name_of(tree.kind)) + counted(tree.text) +
+                    std::to_string(tree.integer) + " " + shown(tree.real) +
+                    (tree.boolean ? "y" : "n");
+  for (const Tree::Member& member : tree.members)
+    out += counted(member.key) + contents_of(member.value);
+  for (const Tree& item : tree.items) out += contents_of(item);
+  return out + ")";
+}
+
 }  // namespace
+
+std::string Table::contents() const {
+  return tree_ == nullptr ? "" : contents_of(*tree_);
+}
 
 Table::Table(std::shared_ptr<State> state, Tree* tree, std::string path, bool in_array)
     : state_(std::move(state)), tree_(tree), path_(std::move(path)), in_array_(in_array) {
