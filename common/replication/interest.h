@@ -11,6 +11,12 @@
 
 namespace dunlin::replication {
 
+// An agent announces with these strings whose logs it stores: those of its own group of nodes,
+// those of the whole fleet, or those of selected nodes.
+inline constexpr std::string_view kKeepsCell = "keeps_cell";
+inline constexpr std::string_view kKeepsFleet = "keeps_fleet";
+inline constexpr std::string_view kFollows = "follows";
+
 // Subscribes an agent to one or all tracks (parallel logs) of the nodes named `node`. The
 // subscription always includes the metadata log, which holds a node's key and stream definitions.
 struct Followed {

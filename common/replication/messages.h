@@ -32,16 +32,9 @@ inline constexpr std::size_t kVectorLogsMax = 512;
 inline constexpr std::size_t kFetchLogsMax = 64;
 inline constexpr std::size_t kCertificateBytesMax = 2048;
 inline constexpr std::size_t kDigestPlacesMax = 128;
-inline constexpr std::size_t kSegmentCertificatesMax = 64;
-inline constexpr std::size_t kFollowsMax = 16;
+inline constexpr std::size_t kSegmentCertificatesMax = 64, kFollowsMax = 16;
 inline constexpr std::size_t kInputStreamsMax = 32;
 inline constexpr std::size_t kVectorProblemsMax = 8, kProblemCauseBytesMax = 300;
-
-// An agent announces with these strings whose logs it stores: those of its own group of nodes,
-// those of the whole fleet, or those of selected nodes.
-inline constexpr std::string_view kKeepsCell = "keeps_cell";
-inline constexpr std::string_view kKeepsFleet = "keeps_fleet";
-inline constexpr std::string_view kFollows = "follows";
 
 // Announces a node's identity and the newest sequence number of each of its logs. The broker
 // retains it. The node's MQTT last will is a Hello with state `down`.

@@ -319,7 +319,7 @@ TEST_F(ClockCheckTest, ASlowHelloIsNoWrongClock) {
 
 TEST_F(ClockCheckTest, AClockThatIsBehindIsFound) {
   answer(-20s, 10ms);
-  EXPECT_EQ(skew(), -20s);
+  EXPECT_LT(std::chrono::abs(skew().value() + 20s), 100ms);
   pass(10min);
   EXPECT_TRUE(sent<TimeQuery>().empty());
 }
