@@ -17,7 +17,6 @@
 #include "common/base/sha256.h"
 #include "common/base/text.h"
 #include "common/runtime/broker_access.h"
-#include "common/transport/topic_filter.h"
 #include "dunlin/transport.h"
 
 namespace dunlin::agent {
@@ -124,13 +123,6 @@ class ClientClaim {
   bool held_ = false;
 };
 
-// Returns whether a subscription asks for a topic. A shared one begins with $share/GROUP/.
-bool asks_for(std::string_view filter, std::string_view topic) {
-  constexpr std::string_view kShared = "$share/";
-  if (filter.starts_with(kShared)) filter.remove_prefix(filter.find('/', kShared.size()) + 1);
-  return topic_matches(filter, topic);
-}
-
 class MqttInput final : public Input {
  public:
   struct Options {
@@ -207,7 +199,9 @@ class MqttInput final : public Input {
     }
     for (const Message& message : content.messages) {
       // A session keeps the subscriptions of earlier configurations.
-      const auto wants = [&](const std::string& filter) { return asks_for(filter, message.topic); };
+      const auto wants = [&](const std::string& filter) {
+        return runtime::subscription_matches(filter, message.topic);
+      };
       if (std::ranges::none_of(options_.topics, wants)) continue;
       const bool is_new = !options_.retained || last_payloads_.note(message.topic, message.payload);
       if (message.retained && !is_new) continue;
@@ -313,7 +307,7 @@ Result<std::string> StreamTemplate::name(std::string_view topic) const {
 
 Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table) {
   MqttInput::Options options{.transport = {},
-                             .topics = table.texts("topics"),
+                             .topics = runtime::read_topic_filters(table, "topics"),
                              .stream = {},
                              .reader = JsonReader::from(table, ""),
                              .senml = table.choice("format", "json", {"json", "senml"}) == "senml",
@@ -326,9 +320,6 @@ Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table) {
   runtime::read_broker_access(table, options.transport);
   options.transport.seed = std::random_device{}();
   if (options.topics.empty()) table.mistake("topics", "name at least one topic filter");
-  for (const std::string& filter : options.topics) {
-    if (!is_valid_filter(filter)) table.mistake("topics", excerpt(filter) + " is no topic filter");
-  }
   auto stream = StreamTemplate::from(options.stream_text);
   if (stream.ok()) {
     options.stream = std::move(stream).value();

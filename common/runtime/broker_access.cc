@@ -4,6 +4,7 @@
 
 #include "common/security/private_file.h"
 #include "common/transport/mqtt/diagnosis.h"
+#include "common/transport/topic_filter.h"
 
 namespace dunlin::runtime {
 
@@ -30,6 +31,20 @@ void read_broker_access(config::Table& table, TransportOptions& options) {
     if (!read.ok()) table.mistake("ca_file", read.error().context);
   }
   options.protocol = static_cast<int>(table.integer("protocol", 5, 4, 5));
+}
+
+std::vector<std::string> read_topic_filters(config::Table& table, std::string_view key) {
+  std::vector<std::string> filters = table.texts(key);
+  for (const std::string& filter : filters) {
+    if (!is_valid_filter(filter)) table.mistake(key, '"' + filter + "\" is not a topic filter");
+  }
+  return filters;
+}
+
+bool subscription_matches(std::string_view filter, std::string_view topic) {
+  constexpr std::string_view kShared = "$share/";
+  if (filter.starts_with(kShared)) filter.remove_prefix(filter.find('/', kShared.size()) + 1);
+  return topic_matches(filter, topic);
 }
 
 }  // namespace dunlin::runtime
