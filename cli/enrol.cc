@@ -35,8 +35,7 @@ httplib::Client client_of(const std::string& gateway, const std::string& member 
 
 Error unreached(const std::string& gateway, const httplib::Result& answer) {
   if (answer.error() == httplib::Error::SSLServerVerification)
-    return {Errc::untrusted,
-            gateway + " has no valid certificate of this fleet for that host name"};
+    return {Errc::untrusted, gateway + " is no gateway of this fleet with that host name"};
   return {Errc::io, gateway + ": " + httplib::to_string(answer.error())};
 }
 

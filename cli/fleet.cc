@@ -372,7 +372,7 @@ Result<void> Fleet::publish() && {
   how.url = addresses_.broker;
   how.client_id = "dunlin-operator-" + authority().node().to_string().substr(0, 7);
   how.seed = security::random_u64();
-  how.ca_file = folder_ + "/broker/fleet.crt";
+  how.ca_file = certificate_path(folder_);  // not the copy that the broker's user can write
   how.cert_file = operator_path(folder_, "crt");
   how.key_file = operator_path(folder_, "key");
   lock_.reset();

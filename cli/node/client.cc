@@ -5,6 +5,7 @@
 
 #include <filesystem>
 
+#include "cli/fleet.h"
 #include "cli/json_text.h"
 #include "common/base/files.h"
 #include "common/security/bundle.h"
@@ -32,7 +33,8 @@ Error unanswered(const Target& target, httplib::Error why) {
     return not_running(target);
   if (why == httplib::Error::SSLServerVerification)
     return {Errc::untrusted, target.url +
-                                 " has no certificate of this fleet for that host name; use a name "
+                                 " has no certificate of this fleet for that host name, is "
+                                 "revoked, or is no gateway; use a name "
                                  "that `dunlin device add --host` gave to the gateway"};
   if (why == httplib::Error::SSLConnection)
     return {Errc::untrusted,
@@ -62,6 +64,16 @@ Result<security::Certificate> authority_in(const std::string& path, bool folder)
   if (folder) return security::Certificate::from_pem(text);
   DUNLIN_ASSIGN(const security::Bundle bundle, security::read_bundle(text));
   return bundle.membership.authority;
+}
+
+// Returns the revoked members if `credentials` is the fleet's folder. A bundle knows of none.
+Result<std::set<NodeId>> revoked_in(const std::string& credentials) {
+  std::set<NodeId> revoked;
+  if (::access((credentials + "/log.db").c_str(), W_OK) != 0) return revoked;
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(credentials));
+  DUNLIN_ASSIGN(const auto revocations, fleet.revocations());
+  for (const auto& [node, revoke] : revocations) revoked.insert(node);
+  return revoked;
 }
 
 }  // namespace
@@ -106,7 +118,8 @@ Result<void> NodeClient::open_https() {
     return {authority.error().code, authority.error().context +
                                         "; HTTPS needs the fleet's --dir or a reader's --bundle, "
                                         "which `dunlin context add` stores"};
-  DUNLIN_ASSIGN(trust_, Trust::make(*authority));
+  DUNLIN_ASSIGN(std::set<NodeId> revoked, revoked_in(path));
+  DUNLIN_ASSIGN(trust_, Trust::make(*authority, std::move(revoked)));
   http_ = std::make_unique<httplib::Client>(target_.url, folder ? path + "/operator.crt" : path,
                                             folder ? path + "/operator.key" : path);
   if (!http_->is_valid() || http_->ssl_context() == nullptr)

@@ -2,6 +2,7 @@ dunlin_library(transport COLD
   SOURCES
     registry.cc
     topic_filter.cc
+    mqtt/broker_role.cc
     mqtt/broker_url.cc
     mqtt/diagnosis.cc
     mqtt/mqtt_session.cc

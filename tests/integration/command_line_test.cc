@@ -92,6 +92,30 @@ TEST_F(CommandLine, PlainHttpOnlyReadsAndTheNodeRecordsWhoAsked) {
             "stopped by " + me);
 }
 
+TEST_F(CommandLine, TrustsNoRevokedGateway) {
+  EXPECT_THAT(sh("dunlin lag --url " + https()), Not(HasSubstr("exit ")));
+  sh("dunlin device revoke gateway");
+  EXPECT_THAT(sh("dunlin lag --url " + https()), HasSubstr("is revoked"));
+}
+
+TEST_F(CommandLine, AGatewayCannotPoseAsTheBroker) {
+  const std::string port = std::to_string(test::free_port());
+  const std::string files = gateway_.data_dir() + "/node";
+  const std::string config = folder_.write(
+      "rogue.conf", "user root\nlistener " + port + " 127.0.0.1\nallow_anonymous true\ncertfile " +
+                        files + ".crt\nkeyfile " + files + ".key\n");
+  const auto rogue = ChildProcess::start({.program = "mosquitto",
+                                          .args = {"-c", config},
+                                          .env = {},
+                                          .output_file = folder_.file("rogue.log")});
+  ASSERT_TRUE(rogue.ok());
+  agent_.configure(
+      [&](Member::Options& options) { options.broker_url = "mqtts://localhost:" + port; });
+  DUNLIN_ASSERT_OK(agent_.reload());
+  EXPECT_TRUE(prints("dunlin status --config agent.toml", "a member that is no broker"));
+  EXPECT_THAT(read_file(folder_.file("rogue.log")), Not(HasSubstr("New client connected")));
+}
+
 TEST_F(CommandLine, UsesColoursAndProgressOnlyOnATerminal) {
   EXPECT_THAT(sh("script -qc 'dunlin status' /dev/null"), HasSubstr("\x1b["));
   EXPECT_THAT(sh("dunlin status; NO_COLOR=1 script -qc 'dunlin status' /dev/null"),

@@ -4,6 +4,7 @@
 #include <fstream>
 #include <utility>
 
+#include "common/transport/mqtt/broker_role.h"
 #include "common/transport/topic_filter.h"
 
 namespace dunlin {
@@ -139,6 +140,8 @@ Result<void> MqttSession::open(const Will& will) {
   }
   const std::vector<TcpSocket> others = tcp_sockets_to(url_.port);
 
+  std::optional<BrokerRoleCheck> role;
+  if (url_.tls) role.emplace(url_.port);
   if (!url_.tls) leave_openssl_alone();
   client_ = std::make_unique<mqtt::async_client>((url_.tls ? "ssl://" : "tcp://") + url_.address(),
                                                  options_.client_id,
@@ -156,6 +159,8 @@ Result<void> MqttSession::open(const Will& will) {
     events_.on_handshake();
   DUNLIN_TRY(wait_for_answers("connecting"));
   connected_ = true;
+  if (role && !role->passed())
+    return {Errc::untrusted, url_.address() + ": the broker's certificate was not checked"};
   const mqtt::properties properties = connected->get_connect_response().get_properties();
   if (properties.contains(mqtt::property::RECEIVE_MAXIMUM)) {
     receive_maximum_ = mqtt::get<std::uint16_t>(properties, mqtt::property::RECEIVE_MAXIMUM);

@@ -39,6 +39,10 @@ TcpSocket describe(int fd) {
 
 }  // namespace
 
+std::uint16_t peer_port_of(int fd) {
+  return port_of(fd, getpeername);
+}
+
 std::vector<TcpSocket> tcp_sockets_to(std::uint16_t peer_port) {
   std::vector<TcpSocket> sockets;
   const std::unique_ptr<DIR, int (*)(DIR*)> folder(opendir("/proc/self/fd"), closedir);

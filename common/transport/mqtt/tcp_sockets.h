@@ -42,4 +42,7 @@ std::size_t unsent(const TcpSocket& socket);
 // nothing when another socket has the descriptor now.
 void cut(const TcpSocket& socket);
 
+// Returns the port to which a socket is connected; 0 if there is none.
+std::uint16_t peer_port_of(int fd);
+
 }  // namespace dunlin

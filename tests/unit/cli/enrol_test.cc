@@ -41,9 +41,9 @@ class EnrolTest : public testing::Test {
   }
   // Starts a fake gateway with a certificate issued by `by`. Each test supplies the request
   // handler.
-  void serve(Authority& by) {
+  void serve(Authority& by, const std::string& role = "gateway") {
     const auto key = NodeKey::generate().value();
-    const security::Member member{by.fleet(), "north", "gateway", "gate"};
+    const security::Member member{by.fleet(), "north", role, "gate"};
     const Certificate shown = by.issue(key->public_key(), member, kNoEnd, {"localhost"}).value();
     const http::TlsFiles files{write("gate.crt", shown.to_pem()),
                                write("gate.key", key->to_pem().value()),
@@ -147,6 +147,13 @@ TEST_F(EnrolTest, TheAuthorityVouchesForItsCertificate) {
   Bytes der = authority.certificate().der();
   der.back() ^= 1;  // corrupts the certificate's signature
   root_ = Certificate::from_der(der)->to_pem();
+  EXPECT_EQ(enrol(invite(), data_dir_, now_).error().code, Errc::untrusted);
+  EXPECT_EQ(asked_, 0);
+}
+
+TEST_F(EnrolTest, RefusesAServerWithAnotherRole) {
+  Authority authority = own();
+  serve(authority, "broker");
   EXPECT_EQ(enrol(invite(), data_dir_, now_).error().code, Errc::untrusted);
   EXPECT_EQ(asked_, 0);
 }

@@ -1,0 +1,30 @@
+#pragma once
+
+#include <openssl/x509.h>
+
+#include <cstdint>
+
+#include "dunlin/result.h"
+
+namespace dunlin {
+
+// Returns `untrusted` if a certificate names a member of a fleet with another role than "broker".
+// The authority signs a gateway's certificate, too, and often for the broker's host name.
+// Certificates of other authorities have no role, and pass.
+Result<void> check_broker_role(X509* certificate);
+
+// While this object lives, TLS handshakes with `port` fail unless the server's certificate passes
+// check_broker_role(). The server then gets neither our login nor a message. Only one object
+// may live at a time.
+class BrokerRoleCheck {
+ public:
+  explicit BrokerRoleCheck(std::uint16_t port);
+  ~BrokerRoleCheck();
+  BrokerRoleCheck(const BrokerRoleCheck&) = delete;
+  BrokerRoleCheck& operator=(const BrokerRoleCheck&) = delete;
+
+  // Returns whether a certificate has passed since this object was made.
+  bool passed() const;
+};
+
+}  // namespace dunlin
