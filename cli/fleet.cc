@@ -214,6 +214,11 @@ Result<void> Fleet::rotate(UtcMicros now) {
   DUNLIN_TRY(unlock());
   DUNLIN_ASSIGN(const std::string broker_pem, security::read_private_file(broker_path(folder_)));
   DUNLIN_ASSIGN(const Certificate broker, Certificate::from_pem(broker_pem));
+  // The broker's user can write this file, so its host names count only if we have signed them.
+  if (!verify(broker, authority(), std::nullopt).ok() || broker.member()->role != "broker")
+    return {Errc::untrusted,
+            broker_path(folder_) +
+                " is not the broker's certificate of this fleet; restore it from a backup"};
   DUNLIN_ASSIGN(const std::string operator_pem,
                 security::read_private_file(operator_path(folder_, "crt")));
   DUNLIN_ASSIGN(const Certificate former, Certificate::from_pem(operator_pem));

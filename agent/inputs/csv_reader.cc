@@ -90,7 +90,8 @@ Result<bool> CsvReader::begin(std::string_view line) {
   delimiter_ = format_.delimiter.value_or(delimiter_of(line));
   decimal_comma_ = format_.decimal_comma.value_or(delimiter_ != ',');
   DUNLIN_TRY(row_.split(line, delimiter_));
-  std::vector<std::string> names(row_.cells().begin(), row_.cells().end());
+  std::vector<std::string> names;
+  for (std::size_t i = 0; i < row_.cells().size(); ++i) names.emplace_back(cell(i));
   while (format_.header && !names.empty() && names.back().empty()) names.pop_back();
   if (names.empty()) return false;
   for (std::size_t i = 0; i < names.size(); ++i) {
@@ -210,9 +211,10 @@ void CsvReader::read_values(Reading& out) {
   }
 }
 
-// Returns the cell at index `at`, or "" if the current row is shorter.
+// Returns the cell at index `at`, or "" if the current row is shorter. Removes the apostrophe with
+// which an export marks a text as no formula.
 std::string_view CsvReader::cell(std::size_t at) const {
-  return at < row_.cells().size() ? row_.cells()[at] : std::string_view();
+  return at < row_.cells().size() ? unescape_formula(row_.cells()[at]) : std::string_view();
 }
 
 bool CsvReader::goes_on(std::string_view line) {

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "cli/commands/terminal.h"
+#include "cli/node/target.h"
 #include "common/base/time.h"
 #include "dunlin/result.h"
 
@@ -48,6 +49,14 @@ void add_backup_commands(CLI::App& app, Command& chosen);
 // Helpers for all commands.
 std::string day_of(UtcMicros time);  // returns a date such as "2026-11-22"
 CLI::Option* add_folder(CLI::App* command, std::string& folder);
+// Returns a command that calls `run` after it has filled in the default of the option --dir.
+template <typename Options, typename Run>
+Command in_fleet_folder(std::shared_ptr<Options> asked, Run run) {
+  return [asked, run]() -> Result<int> {
+    DUNLIN_ASSIGN(asked->folder, find_fleet_folder(asked->folder));
+    return run(*asked);
+  };
+}
 // Adds --bundle and --dir, which both name the credentials for HTTPS.
 void add_credentials(CLI::App* command, std::string& path);
 // Adds the option that names the file with the passphrase of the authority's key.

@@ -31,9 +31,10 @@ Result<int> add_context(const ContextOptions& asked) {
     return {Errc::invalid_argument, "this name means the local machine; choose another one"};
   Target gateway = asked.gateway;
   DUNLIN_ASSIGN(gateway.url, checked_url(gateway.url));
-  if (gateway.url.starts_with("https://"))
-    gateway.credentials = std::filesystem::absolute(
-        gateway.credentials.empty() ? default_fleet_folder() : gateway.credentials);
+  if (gateway.url.starts_with("https://")) {
+    DUNLIN_ASSIGN(const std::string credentials, find_fleet_folder(gateway.credentials));
+    gateway.credentials = std::filesystem::absolute(credentials);
+  }
   DUNLIN_ASSIGN(const auto node, NodeClient::open(gateway));
   DUNLIN_TRY(node->ask("/v1/lag"));  // fails now if the address or the credentials are wrong
   DUNLIN_ASSIGN(Contexts contexts, Contexts::load());

@@ -19,7 +19,7 @@ namespace dunlin::cli {
 namespace {
 
 struct DeviceOptions {
-  std::string folder = default_fleet_folder();
+  std::string folder;
   std::string passphrase_file;
   std::string name;
   // The cell (group of nodes) of the device. If it is empty, a new device joins the cell "default",
@@ -216,6 +216,9 @@ void add_roles(CLI::App& command, std::string& chosen) {
 
 void add_device_commands(CLI::App& app, Command& chosen) {
   const auto asked = std::make_shared<DeviceOptions>();
+  const auto choose = [&](Result<int> (*run)(const DeviceOptions&)) {
+    return [&chosen, asked, run] { chosen = in_fleet_folder(asked, run); };
+  };
   CLI::App* device =
       app.add_subcommand("device",
                          "Manage the members of the fleet. `dunlin fleet show` lists them")
@@ -246,7 +249,7 @@ void add_device_commands(CLI::App& app, Command& chosen) {
   network->needs(passphrase);
   passphrase->needs(network);
   command->add_option("--out", asked->out, "File for the bundle (default: NAME.bundle)");
-  command->callback([&chosen, asked] { chosen = [asked] { return cli::add(*asked); }; });
+  command->callback(choose(cli::add));
 
   command = device->add_subcommand(
       "renew", "Renew the certificate in a member's bundle or node.crt on this machine");
@@ -258,7 +261,7 @@ void add_device_commands(CLI::App& app, Command& chosen) {
       ->add_option("--days", asked->days, "Days until the new certificate expires (default: 825)")
       ->check(CLI::Range(1, 7300));
   command->add_flag("--manage", asked->manages, kManage);
-  command->callback([&chosen, asked] { chosen = [asked] { return renew_device(*asked); }; });
+  command->callback(choose(renew_device));
 
   command = device->add_subcommand(
       "revoke", "End a membership. Readings that a gateway already has stay valid");
@@ -271,7 +274,7 @@ void add_device_commands(CLI::App& app, Command& chosen) {
   command->add_option(
       "--gateway", asked->gateway_url,
       "Address of a gateway that has the node's readings (default: that of `dunlin status`)");
-  command->callback([&chosen, asked] { chosen = [asked] { return revoke(*asked); }; });
+  command->callback(choose(revoke));
 }
 
 }  // namespace dunlin::cli

@@ -12,6 +12,7 @@
 #include "common/base/wall_clock.h"
 #include "common/config/units.h"
 #include "common/query/export_format.h"
+#include "common/runtime/print_sql.h"
 
 namespace dunlin::cli {
 
@@ -33,7 +34,8 @@ class ExportOutput {
   }
   Result<void> flush() {
     const std::string bytes = query::compressed(std::exchange(text_, {}), compression_);
-    if (std::fwrite(bytes.data(), 1, bytes.size(), stdout) == bytes.size()) return {};
+    runtime::print_text(bytes);
+    if (std::ferror(stdout) == 0) return {};
     return {Errc::io, "cannot write to standard output: " + last_os_error()};
   }
 

@@ -17,7 +17,7 @@ namespace {
 constexpr int kDays = 825;
 
 struct FleetOptions {
-  std::string folder = default_fleet_folder();
+  std::string folder;
   Fleet::Plan plan{"", {"127.0.0.1", "localhost"}, 8883, "", ""};
   bool locked = false;
   std::string passphrase_file;
@@ -139,7 +139,7 @@ void add_fleet_commands(CLI::App& app, Command& chosen) {
                        Result<int> (*run)(const FleetOptions&)) {
     CLI::App* command = fleet->add_subcommand(name, what);
     add_folder(command, asked->folder);
-    command->callback([&chosen, asked, run] { chosen = [asked, run] { return run(*asked); }; });
+    command->callback([&chosen, asked, run] { chosen = in_fleet_folder(asked, run); });
     return command;
   };
   CLI::App* command = add("init", "Make a fleet: the authority and the files for the broker", init);
@@ -179,7 +179,8 @@ void add_fleet_commands(CLI::App& app, Command& chosen) {
   command->add_option("--days", asked->days, "Days until certificates expire (default: 825)")
       ->check(CLI::Range(1, 7300));
   command->callback([&chosen, asked] {
-    chosen = [asked] {
+    chosen = [asked]() -> Result<int> {
+      DUNLIN_ASSIGN(asked->folder, find_fleet_folder(asked->folder));
       pause_progress();
       return serve_enrolments(asked->folder, asked->listen, asked->days,
                               passphrase_from(asked->passphrase_file));

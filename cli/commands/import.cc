@@ -51,6 +51,7 @@ Result<SqlValues> read_record(std::istream& in) {
       open = !open, has_quotes = true;
     } else if (!open && (c == ',' || c == '\n' || c == '\r' || c == EOF)) {
       if (!is_utf8(text)) return {Errc::malformed, "save the file with the encoding UTF-8"};
+      text = std::string(unescape_formula(text));
       fields.push_back(has_quotes ? SqlValue(text) : bare_value(text));
       if (c != ',') return fields;
       text.clear(), has_quotes = false;

@@ -59,7 +59,7 @@ Result<int> print_keys(const NodeArguments& asked) {
       if (text) std::puts(query::printable(key).c_str());
       part.rows.push_back({key});
     }
-    if (!text) std::fputs(formatter.part(part).c_str(), stdout);
+    if (!text) runtime::print_text(formatter.part(part));
     if (keys.empty()) break;
     last = keys.back();
   }

@@ -5,6 +5,8 @@
 
 #include "cli/commands/node_command.h"
 #include "common/base/wall_clock.h"
+#include "common/query/format_table.h"
+#include "common/runtime/print_sql.h"
 #include "common/storage/quarantine.h"
 #include "common/storage/schema.h"
 #include "common/storage/shard_files.h"
@@ -70,13 +72,13 @@ Result<int> list(const QuarantineOptions& asked) {
     const std::string id = item.id == 0 ? "-" : std::to_string(item.id);
     std::printf("%-6s %-20s %-32s %-14s %5llu %7llu  %s%s\n", id.c_str(),
                 item.at == 0 ? "-" : utc_second_text(item.at).c_str(),
-                item.peer.to_string().c_str(), item.reason.c_str(),
+                item.peer.to_string().c_str(), query::printable(item.reason).c_str(),
                 static_cast<unsigned long long>(item.times),
-                static_cast<unsigned long long>(item.bytes), item.detail.c_str(),
+                static_cast<unsigned long long>(item.bytes), query::printable(item.detail).c_str(),
                 item.released ? " (released)" : "");
   }
   if (asked.json)
-    std::printf("%s\n", out.dump(2, ' ', false, nlohmann::json::error_handler_t::replace).c_str());
+    runtime::print_line(out.dump(2, ' ', false, nlohmann::json::error_handler_t::replace));
   return kOk;
 }
 

@@ -68,7 +68,7 @@ std::string reading_text(const std::string& line) {
 
 Result<int> tail_readings(TailOptions options, const NodeArguments& asked) {
   const auto print = [&](const std::string& line) {
-    std::puts((asked.format == "json" ? line : reading_text(line)).c_str());
+    std::puts((asked.format == "json" ? query::for_terminal(line) : reading_text(line)).c_str());
     options.count -= 1;
   };
   // Query the stored readings only after the live feed has started, so that no reading is missed in

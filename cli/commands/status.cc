@@ -37,7 +37,7 @@ std::string verdict_of(const json& status) {
 
 Result<int> print_status(const NodeArguments& asked) {
   DUNLIN_ASSIGN(const json status, report_of(asked, "status"));
-  if (asked.format == "json") return std::puts(status.dump().c_str()), kOk;
+  if (asked.format == "json") return runtime::print_line(status.dump()), kOk;
   std::string text = verdict_of(status) + "\n";
   for (const json& problem : status.at("problems")) {
     const auto said = [&](const char* key) { return query::printable(problem.at(key)); };
@@ -126,7 +126,7 @@ void add_status_commands(CLI::App& app, Command& chosen) {
     const auto run = [=](const NodeArguments& asked) -> Result<int> {
       DUNLIN_ASSIGN(json report, report_of(asked, name));
       if (asked.text) keep_nodes(*asked.text, report.at("nodes").get_ref<json::array_t&>());
-      if (asked.format == "json") return std::puts(report.dump().c_str()), kOk;
+      if (asked.format == "json") return runtime::print_line(report.dump()), kOk;
       const SqlResult table = rows_of(report);
       if (table.rows.empty() && asked.format == "text") return std::puts(if_empty), kOk;
       DUNLIN_TRY(runtime::print_result(table, asked.format));

@@ -95,7 +95,7 @@ Result<int> follow_changes(const NodeArguments& asked) {
   DUNLIN_ASSIGN(const auto node, NodeClient::open(asked.node));
   const auto print = [](const std::string& line) {
     constexpr std::string_view kData = "data: ";
-    if (line.starts_with(kData)) std::puts(line.c_str() + kData.size());
+    if (line.starts_with(kData)) runtime::print_line(line.substr(kData.size()));
     return !output_ended(0);
   };
   DUNLIN_TRY(node->follow("/v1/changes", {{"table", asked.table}},
@@ -118,7 +118,7 @@ Result<int> watch_table(const NodeArguments& asked) {
     const bool news = read.ok() && !read->events.empty();
     if (read.ok()) cursor = read->cursor;
     for (std::size_t i = 0; news && i < read->events.size(); ++i)
-      std::puts(read->events[i].json.c_str());
+      runtime::print_line(read->events[i].json);
     if (output_ended(news ? 0 : 50)) return kOk;
   }
 }
@@ -128,7 +128,7 @@ Result<int> print_events(const NodeArguments& asked) {
   DUNLIN_TRY(tables->on_event([](const Event& event) {
     const nlohmann::json line{
         {"kind", to_string(event.kind)}, {"subject", event.subject}, {"detail", event.detail}};
-    std::puts(line.dump().c_str());
+    runtime::print_line(line.dump());
     std::fflush(stdout);
   }));
   pause_progress();

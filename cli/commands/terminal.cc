@@ -10,6 +10,8 @@
 #include <mutex>
 #include <optional>
 
+#include "common/query/format_table.h"
+
 namespace dunlin::cli {
 
 namespace {
@@ -67,7 +69,7 @@ std::jthread show_progress() {
 
 void report_progress(std::string text) {
   const std::lock_guard lock(progress_mutex);
-  progress_text = std::move(text);
+  progress_text = query::printable(text);
 }
 
 void pause_progress() {

@@ -72,8 +72,8 @@ Result<int> roll_out(const NodeArguments& asked, const UpdateArguments& given) {
   DUNLIN_ASSIGN(const std::string scope, scope_of_update(asked, given));
   // A write that changes nothing shows a missing right before the long upload.
   DUNLIN_TRY(write_plan(asked, "DELETE FROM fleet_rollouts WHERE id = ''", {}));
-  std::string folder = given.folder.empty() ? asked.node.credentials : given.folder;
-  if (folder.empty()) folder = default_fleet_folder();
+  DUNLIN_ASSIGN(const std::string folder,
+                find_fleet_folder(given.folder.empty() ? asked.node.credentials : given.folder));
   DUNLIN_ASSIGN(Publisher publisher, Publisher::open(asked.node, folder));
   report_progress("reading " + asked.file);
   DUNLIN_ASSIGN(const image::ReleaseFiles files, image::read_release_files(asked.file));

@@ -109,8 +109,7 @@ Result<void> NodeClient::open_socket() {
 }
 
 Result<void> NodeClient::open_https() {
-  const std::string path =
-      target_.credentials.empty() ? default_fleet_folder() : target_.credentials;
+  DUNLIN_ASSIGN(const std::string path, find_fleet_folder(target_.credentials));
   std::error_code missing;
   const bool folder = std::filesystem::is_directory(path, missing);
   const Result<security::Certificate> authority = authority_in(path, folder);

@@ -79,9 +79,12 @@ std::string Target::describe() const {
   return !url.empty() ? url : config.empty() ? "the node in " + data_dir : "the node of " + config;
 }
 
-std::string default_fleet_folder() {
-  const std::string of_service = std::string(kStateFolder) + "dunlin-issuer";
-  return !may_exist("fleet") && may_exist(of_service) ? of_service : "fleet";
+Result<std::string> find_fleet_folder(const std::string& named) {
+  if (!named.empty()) return named;
+  const std::string here = "fleet", of_service = std::string(kStateFolder) + "dunlin-issuer";
+  if (!may_exist(here)) return may_exist(of_service) ? of_service : here;
+  DUNLIN_TRY(runtime::check_found_file(here, "--dir"));
+  return here;
 }
 
 Result<std::string> checked_url(std::string url) {

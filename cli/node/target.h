@@ -34,8 +34,9 @@ struct TargetOptions {
 Result<std::vector<Target>> find_targets(const TargetOptions& options,
                                          std::optional<Role> only = {});
 
-// Returns the folder of the fleet's authority for commands without --dir.
-std::string default_fleet_folder();
+// Returns the folder of the fleet's authority: `named`, or the default if that is empty. Returns
+// `untrusted` if the default is a ./fleet that another user could have made.
+Result<std::string> find_fleet_folder(const std::string& named);
 
 // Returns `url` without a slash at its end, or `invalid_argument` if it is no address of a node.
 Result<std::string> checked_url(std::string url);

@@ -14,6 +14,12 @@ std::string lower(std::string_view text);
 // Puts a text in double quotes and doubles those within it, as SQL names and CSV cells need.
 std::string double_quoted(std::string_view text);
 
+// Puts an apostrophe before a text that a spreadsheet would run as a formula, such as =1+2. Texts
+// that already have apostrophes there get another one, so that unescape_formula() restores every
+// text. Numbers such as -1.5 stay as they are.
+std::string escape_formula(std::string_view text);
+std::string_view unescape_formula(std::string_view cell);
+
 // Returns a text such as "1 device" or "3 devices". Pass `plural` unless it just adds an "s".
 template <std::integral Number>
 std::string count_of(Number number, const std::string& thing, const std::string& plural = "") {

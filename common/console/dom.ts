@@ -73,7 +73,9 @@ export function placeholder(title: string, advice = "") {
 // Saves rows as a CSV file.
 export function download(name: string, rows: (string | number | bigint | null)[][]) {
   // A leading apostrophe keeps spreadsheets from running a device's text as a formula.
-  const quote = (text: string) => `"${text.replace(/^[=+\-@\t\r]/, "'$&").replaceAll('"', '""')}"`;
+  // `dunlin import` removes it again, so this rule must equal that of escape_formula().
+  const formula = /^(?!'*[+-][\d.]+$)'*[=+\-@\t\r]/;
+  const quote = (text: string) => `"${text.replace(formula, "'$&").replaceAll('"', '""')}"`;
   const lines = rows.map(row =>
     row.map(cell => (typeof cell === "string" ? quote(cell) : cell)).join(",") + "\r\n");
   const href = URL.createObjectURL(new Blob(lines, { type: "text/csv" }));

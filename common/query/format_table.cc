@@ -34,6 +34,11 @@ bool is_control(unsigned char c) {
   return c < 0x20 || c == 0x7f;
 }
 
+// Returns whether a text begins with a C1 control character: 0xc2 0x80 to 0xc2 0x9f in UTF-8.
+bool is_c1(std::string_view text) {
+  return text.size() > 1 && text[0] == '\xc2' && (text[1] & 0xe0) == 0x80;
+}
+
 // Approximates the display width by counting code points. Inexact for wide and combining
 // characters.
 std::size_t width(const std::string& text) {
@@ -46,14 +51,16 @@ bool is_number(const Value& value) {
   return std::holds_alternative<std::int64_t>(value) || std::holds_alternative<double>(value);
 }
 
+// Semicolons and tabs need quotes, too, because spreadsheets may split a cell there.
 std::string csv_field(const std::string& text) {
-  if (!text.empty() && text.find_first_of(",\"\r\n") == std::string::npos) return text;
-  return double_quoted(text);
+  std::string cell = escape_formula(text);
+  if (!cell.empty() && cell.find_first_of(",;\t\"\r\n") == std::string::npos) return cell;
+  return double_quoted(cell);
 }
 
 std::string csv_field(const Value& value) {
-  return std::holds_alternative<std::monostate>(value) ? std::string()
-                                                       : csv_field(std::visit(PlainText{}, value));
+  if (is_number(value) || std::holds_alternative<std::monostate>(value)) return plain_text(value);
+  return csv_field(plain_text(value));
 }
 
 template <typename Fields>
@@ -95,9 +102,7 @@ std::string printable(const std::string& text) {
   std::string out;
   for (std::size_t i = 0; i < text.size(); ++i) {
     const auto c = static_cast<unsigned char>(text[i]);
-    // UTF-8 encodes C1 control characters as 0xc2 0x80 to 0xc2 0x9f.
-    const bool c1 = c == 0xc2 && i + 1 < text.size() &&
-                    (static_cast<unsigned char>(text[i + 1]) & 0xe0) == 0x80;
+    const bool c1 = is_c1(std::string_view(text).substr(i));
     if (c1) ++i;
     if (c == '\n') {
       out += "\\n";
@@ -106,6 +111,22 @@ std::string printable(const std::string& text) {
     } else if (c1 || is_control(c)) {
       const auto code = c1 ? static_cast<std::uint8_t>(text[i]) : static_cast<std::uint8_t>(c);
       out += "\\x" + to_hex(ByteView(&code, 1));
+    } else {
+      out += text[i];
+    }
+  }
+  return out;
+}
+
+std::string for_terminal(std::string_view text) {
+  std::string out;
+  for (std::size_t i = 0; i < text.size(); ++i) {
+    const bool c1 = is_c1(text.substr(i));
+    if (c1) ++i;
+    const auto code = static_cast<std::uint8_t>(text[i]);
+    const bool layout = code == '\n' || code == '\t' || text.substr(i).starts_with("\r\n");
+    if (c1 || (is_control(code) && !layout)) {
+      out += "\\u00" + to_hex(ByteView(&code, 1));
     } else {
       out += text[i];
     }

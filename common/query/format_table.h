@@ -8,6 +8,9 @@ namespace dunlin::query {
 
 // Escapes control characters to prevent terminal escape injection. A newline becomes \n.
 std::string printable(const std::string& text);
+// Escapes the control characters of CSV, JSON or lines of text as JSON does, such as \u001b. Keeps
+// tabs and line ends.
+std::string for_terminal(std::string_view text);
 
 // Formats a result as an aligned text table with a header. Numbers are right-aligned, NULL is
 // blank, and control characters are escaped. Columns such as `time` or `max(time)` appear as
@@ -15,7 +18,7 @@ std::string printable(const std::string& text);
 std::string format_text(const Table& table);
 
 // Formats CSV (RFC 4180) with a header line. NULL is an empty field, an empty text is "". Blobs are
-// hex text.
+// hex text. Texts that look like formulas get an apostrophe; see escape_formula().
 std::string format_csv(const Table& table);
 
 // Formats {"columns":[...],"rows":[[...],...],"truncated":bool}. NULL and non-finite numbers are

@@ -271,7 +271,7 @@ std::vector<std::string> default_config_paths(Role role) {
   return {name, "/etc/dunlin/" + name};
 }
 
-Result<void> check_found_file(const std::string& path) {
+Result<void> check_found_file(const std::string& path, const std::string& option) {
   struct stat file {
   }, folder{};
   if (path.starts_with('/')) return {};
@@ -284,8 +284,8 @@ Result<void> check_found_file(const std::string& path) {
       own(folder.st_uid) && ::stat(path.c_str(), &file) == 0 &&
       ((folder.st_mode | file.st_mode) & S_IWOTH) == 0)
     return {};
-  return {Errc::untrusted,
-          "another user could have written ./" + path + "; if you trust it, add --config " + path};
+  return {Errc::untrusted, "another user could have written ./" + path + "; if you trust it, add " +
+                               option + " " + path};
 }
 
 Result<std::string> data_dir_of(const std::string& path) {

@@ -49,8 +49,8 @@ std::vector<std::string> default_config_paths(Role role);
 
 // Returns `untrusted` if another user could have put the relative `path` into the working
 // directory. Programs call it for files that they find by themselves, because a configuration can
-// start programs and send files.
-Result<void> check_found_file(const std::string& path);
+// start programs and send files. The error advises the user to name the file with `option`.
+Result<void> check_found_file(const std::string& path, const std::string& option = "--config");
 
 // Reads data_dir from a configuration file. Does not validate the other keys, which may refer to
 // files and environment variables that only the service can access.

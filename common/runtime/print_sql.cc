@@ -21,6 +21,11 @@ constexpr auto kQueryMax = std::chrono::minutes(1);
 constexpr auto kExportMax = std::chrono::minutes(10);
 constexpr std::uint64_t kExportWalBytesMax = 8 * 1024 * 1024;  // twice the WAL's usual size
 
+std::string for_stdout(std::string_view text) {
+  static const bool terminal = ::isatty(STDOUT_FILENO) != 0;
+  return terminal ? query::for_terminal(text) : std::string(text);
+}
+
 // Writes to stdout. Fails at `deadline`, or if a slow consumer holds the query open for so long
 // that the database's WAL grows too large.
 Result<void> print(std::string_view text, std::chrono::steady_clock::time_point deadline,
@@ -50,14 +55,23 @@ Result<void> print(std::string_view text, std::chrono::steady_clock::time_point 
 
 }  // namespace
 
+void print_text(std::string_view text) {
+  const std::string shown = for_stdout(text);
+  std::fwrite(shown.data(), 1, shown.size(), stdout);
+}
+
+void print_line(std::string_view text) {
+  print_text(std::string(text) + '\n');
+}
+
 Result<void> print_result(const Result<SqlResult>& result, const std::string& format) {
   if (!result.ok()) return result.error();
   const std::string text = format == "json"  ? query::format_json(*result) + "\n"
                            : format == "csv" ? query::format_csv(*result)
                                              : query::format_text(*result);
-  std::fwrite(text.data(), 1, text.size(), stdout);
-  if (result->truncated && format == "csv") std::fprintf(stderr, "The result is incomplete.\n");
-  return {};
+  print_text(text);
+  if (!result->truncated || format != "csv") return {};
+  return {Errc::too_large, "the result has only its first " + count_of(result->rows.size(), "row")};
 }
 
 Result<void> print_query(const std::string& database, const std::string& sql,
@@ -69,7 +83,7 @@ Result<void> print_query(const std::string& database, const std::string& sql,
   bool begun = false;
   Result<void> done = reader.export_rows(sql, kExportMax, [&](const query::Table& part) {
     begun = true;
-    return print(formatter.part(part), deadline, database);
+    return print(for_stdout(formatter.part(part)), deadline, database);
   });
   if (done.ok()) done = print(formatter.end() + (format == "json" ? "\n" : ""), deadline, database);
   if (!done.ok() && begun) std::fprintf(stderr, "The result is incomplete.\n");

@@ -170,7 +170,7 @@ int restart(char** argv) {
 }
 
 int fail(const Error& error, int code = kFailure) {
-  std::fprintf(stderr, "%s\n", error.context.c_str());
+  std::fprintf(stderr, "%s\n", query::for_terminal(error.context).c_str());
   return code;
 }
 
@@ -180,7 +180,7 @@ std::string describe(const Health& health) {
                                   ? count_of(health.readings_refused, "reading") + " refused, "
                                   : "";
   return refused + (health.broker_connected ? "broker connected" : "broker not connected") +
-         (health.broker_reason.empty() ? "" : ": " + health.broker_reason);
+         (health.broker_reason.empty() ? "" : ": " + query::printable(health.broker_reason));
 }
 
 // Uses Docker's exit codes: 0 healthy, 1 unhealthy.

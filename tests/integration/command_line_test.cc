@@ -116,6 +116,32 @@ TEST_F(CommandLine, AGatewayCannotPoseAsTheBroker) {
   EXPECT_THAT(read_file(folder_.file("rogue.log")), Not(HasSubstr("New client connected")));
 }
 
+TEST_F(CommandLine, TextsOfDevicesControlNeitherTerminalNorSpreadsheet) {
+  ASSERT_EQ(
+      sh(R"(dunlin append air $'a=\e]0;x\a' $'b=\xc2\x9b2J' 'c==1+2' d=-3 --time 2026-01-01)"), "");
+  for (const std::string command :
+       {"export air", "export air -o line", "export air --json", "tail air --count 1 --json",
+        "sql \"SELECT * FROM samples\" -o csv", "sql \"SELECT * FROM samples\" --json"}) {
+    const std::string shown =
+        sh("script -qc 'dunlin " + command + " --config agent.toml' /dev/null");
+    EXPECT_THAT(shown, HasSubstr("\\u001b]0;x")) << command;
+    EXPECT_THAT(shown, Not(ContainsRegex("\x1b|\xc2\x9b"))) << command;
+  }
+  const std::string file = sh("dunlin export air --config agent.toml | tee air.csv");
+  EXPECT_THAT(file, HasSubstr(",\"\x1b]0;x\a\",\xc2\x9b"
+                              "2J,'=1+2,-3\r\n"));
+  EXPECT_EQ(sh(R"(dunlin import air.csv --stream copy >/dev/null
+    dunlin sql --config agent.toml --json "SELECT c, d FROM stream_copy" | jq -c .rows)"),
+            "[[\"=1+2\",-3]]\n");
+}
+
+TEST_F(CommandLine, UsesNoFleetThatAnotherUserCouldHaveMade) {
+  EXPECT_THAT(sh("chmod o+w .; dunlin fleet show"), HasSubstr("add --dir fleet"));
+  EXPECT_THAT(sh("dunlin device add d"), HasSubstr("add --dir fleet"));
+  EXPECT_THAT(sh("dunlin console " + https()), HasSubstr("add --dir fleet"));
+  EXPECT_THAT(sh("dunlin fleet show --dir fleet"), Not(HasSubstr("exit ")));
+}
+
 TEST_F(CommandLine, UsesColoursAndProgressOnlyOnATerminal) {
   EXPECT_THAT(sh("script -qc 'dunlin status' /dev/null"), HasSubstr("\x1b["));
   EXPECT_THAT(sh("dunlin status; NO_COLOR=1 script -qc 'dunlin status' /dev/null"),

@@ -411,5 +411,17 @@ TEST_F(FleetTest, ABrokerThatCannotBeToldOfItsRightsIsLogged) {
   EXPECT_EQ(said(std::to_string(::getpid())), "") << "another process by now";
 }
 
+TEST_F(FleetTest, RotationCertifiesNoHostsThatTheBrokersUserChose) {
+  Fleet fleet = create();
+  const std::string other = folder_.file("other");
+  ASSERT_TRUE(Fleet::create(other, {"mountain", {"evil.example.org"}}, kNow).ok());
+  const auto gate = fleet.add({"mountain", "north", "gateway", "gate"}, kNow, 10, {"gate"}).value();
+  for (const std::string& pem : {read(other + "/broker/broker.crt"), fleet.authority().to_pem(),
+                                 gate.membership.certificate.to_pem()}) {
+    std::ofstream(path_ + "/broker/broker.crt") << pem;
+    EXPECT_EQ(fleet.rotate(kNow).error().code, Errc::untrusted);
+  }
+}
+
 }  // namespace
 }  // namespace dunlin::cli

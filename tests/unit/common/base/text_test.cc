@@ -24,5 +24,17 @@ TEST(Text, LowersOnlyAsciiAndDoublesQuotes) {
   EXPECT_EQ(double_quoted("a\"b"), "\"a\"\"b\"");
 }
 
+TEST(Text, FormulasAreEscapedAndRestored) {
+  for (const std::string text :
+       {"=1+2", "+a", "-1+cmd|x", "@SUM(A1)", "\t=1", "\r=1", "'=1", "-"}) {
+    EXPECT_EQ(escape_formula(text), "'" + text);
+    EXPECT_EQ(unescape_formula(escape_formula(text)), text);
+  }
+  for (const std::string text : {"", "'", "-1.5", "+49", "'-1", "'tis", "a=b"}) {
+    EXPECT_EQ(escape_formula(text), text);
+    EXPECT_EQ(unescape_formula(text), text);
+  }
+}
+
 }  // namespace
 }  // namespace dunlin
