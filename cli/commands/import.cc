@@ -156,8 +156,11 @@ nlohmann::json posted_value(const Rows& rows, const Cell& cell, const Field& fie
 // Sends readings to the agent. Returns how many were new.
 Result<std::size_t> post_new(NodeClient& agent, const StreamSchema& schema, const Rows& rows,
                              const std::vector<std::uint32_t>& copies) {
-  nlohmann::json body{
-      {"stream", schema.name}, {"columns", {"time"}}, {"skip_known", true}, {"copies", copies}};
+  nlohmann::json body{{"stream", schema.name},
+                      {"columns", {"time"}},
+                      {"time_unit", "us"},
+                      {"skip_known", true},
+                      {"copies", copies}};
   for (const Field& field : schema.fields) {
     body["columns"].push_back(field.name);
     body["units"][field.name] = field.unit;

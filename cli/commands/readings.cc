@@ -119,9 +119,9 @@ Result<int> append_reading(const AppendOptions& options, const NodeArguments& as
   }
   const auto post = [&]() -> Result<json> {
     DUNLIN_ASSIGN(const auto agent, NodeClient::open(asked.node));
-    return agent->ask(
-        "/v1/readings",
-        {{"stream", asked.stream}, {"columns", columns}, {"rows", json::array({row})}});
+    json body{{"stream", asked.stream}, {"columns", columns}, {"rows", json::array({row})}};
+    if (!options.time.empty()) body["time_unit"] = "us";
+    return agent->ask("/v1/readings", body);
   };
   // The agent has no socket for a moment while it reloads its configuration.
   Result<json> answer = post();

@@ -106,14 +106,19 @@ Result<int> print_results(const NodeArguments& asked, const RunArguments& given)
     return {Errc::invalid_argument, "--output needs the id of a command"};
   DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
   DUNLIN_ASSIGN(
-      const SqlResult commands,
+      SqlResult commands,
       tables->query("SELECT id, time, trim(name || ' ' || ifnull(argument, '')) AS command,"
                     " iif(count(*) > 1 OR scope GLOB 'device:*', count(*) || ' named',"
                     " scope) AS devices, asked_by FROM fleet_commands"
-                    " WHERE ?1 IN (id, '') GROUP BY id ORDER BY id DESC LIMIT 50",
+                    " WHERE ?1 IN (id, '') GROUP BY id ORDER BY id DESC LIMIT 51",
                     {asked.text.value_or("")}));
   if (!asked.text) {
+    const bool more = commands.rows.size() > 50;
+    if (more) commands.rows.pop_back();
+    commands.truncated = more && asked.format == "json";
     DUNLIN_TRY(runtime::print_result(commands, asked.format));
+    if (more)
+      std::fputs("These are the newest 50 commands. The table fleet_commands has all.\n", stderr);
     return kOk;
   }
   if (commands.rows.empty())

@@ -61,9 +61,12 @@ class KeyValueEndpoints {
   http::Response list(const std::string& prefix, const http::Request& request) {
     const auto keys = tables_.keys(prefix, request.parameter("after").value_or(""));
     if (!keys.ok()) return http::problem(keys.error());
+    const auto more = keys->empty() ? keys : tables_.keys(prefix, keys->back());
+    if (!more.ok()) return http::problem(more.error());
     using Json = nlohmann::json;
-    return {.body =
-                Json{{"keys", *keys}}.dump(-1, ' ', false, Json::error_handler_t::replace) + "\n"};
+    return {.body = Json{{"keys", *keys}, {"truncated", !more->empty()}}.dump(
+                        -1, ' ', false, Json::error_handler_t::replace) +
+                    "\n"};
   }
 
   SharedTables& tables_;

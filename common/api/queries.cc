@@ -225,6 +225,11 @@ http::Response Queries::run(const Ask& ask, bool csv) {
   }
   const Result<query::Table> table = ask(*reader_);
   if (!table.ok()) return http::problem(table.error());
+  // CSV cannot say that rows are missing.
+  if (csv && table->truncated)
+    return http::problem({Errc::too_large, "the answer has more than " +
+                                               std::to_string(table->rows.size()) +
+                                               " rows; ask for a shorter time or longer buckets"});
   if (csv) return {.content_type = "text/csv; charset=utf-8", .body = query::format_csv(*table)};
   return {.body = query::format_json(*table) + "\n"};
 }

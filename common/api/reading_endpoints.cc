@@ -55,12 +55,32 @@ Result<void> add_value(const json& value, Field& field, Rows& rows) {
   return {};
 }
 
+// Converts a posted time to microseconds. `unit` is empty if the client named none.
+Result<UtcMicros> posted_time(const json& value, const std::string& unit) {
+  // Seconds and milliseconds up to the year 2286 are below this number. As microseconds, they would
+  // lie in the first 116 days of 1970.
+  constexpr std::int64_t kAmbiguousMax = 10'000'000'000'000;
+  const std::int64_t factor = unit == "s" ? 1'000'000 : unit == "ms" ? 1000 : 1;
+  if (!is_int64(value)) return {Errc::invalid_argument, "time must be a whole number since 1970"};
+  const std::int64_t time = value.get<std::int64_t>() / (unit == "ns" ? 1000 : 1);
+  if (std::abs(static_cast<double>(time)) * static_cast<double>(factor) >= kYear10000 ||
+      (unit.empty() && time >= 0 && time < kAmbiguousMax))
+    return {Errc::invalid_argument,
+            "the time " + value.dump() + " does not seem to count " + (unit.empty() ? "us" : unit) +
+                R"( since 1970; set "time_unit" to "s", "ms", "us" or "ns")"};
+  return time * factor;
+}
+
 // Throws if a key is missing or has the wrong type.
 Result<PostedReadings> posted_in(const json& body) {
   static const json::array_t kNoCopies;
-  if (body.size() > 3 + body.count("units") + body.count("skip_known") + body.count("copies"))
+  if (body.size() > 3 + body.count("units") + body.count("skip_known") + body.count("copies") +
+                        body.count("time_unit"))
     return {Errc::invalid_argument,
-            "the keys are stream, columns, rows, units, skip_known and copies"};
+            "the keys are stream, columns, rows, units, time_unit, skip_known and copies"};
+  const std::string unit = body.value("time_unit", "");
+  if (!unit.empty() && unit != "s" && unit != "ms" && unit != "us" && unit != "ns")
+    return {Errc::invalid_argument, "time_unit is s, ms, us or ns"};
   PostedReadings posted{.schema = {body.at("stream").get<std::string>()},
                         .skip_known = body.value("skip_known", false)};
   for (const json& count :
@@ -72,6 +92,8 @@ Result<PostedReadings> posted_in(const json& body) {
   const auto columns = body.at("columns").get<std::vector<std::string>>();
   auto units = body.value("units", std::map<std::string, std::string>());
   posted.timed = !columns.empty() && columns[0] == "time";
+  if (!unit.empty() && !posted.timed)
+    return {Errc::invalid_argument, "time_unit needs time as the first column"};
   const std::size_t first = posted.timed ? 1 : 0;
   std::vector<Field>& fields = posted.schema.fields;
   for (std::size_t i = first; i < columns.size(); ++i) {
@@ -85,9 +107,9 @@ Result<PostedReadings> posted_in(const json& body) {
   for (const json& row : rows) {
     if (!row.is_array() || row.size() != columns.size())
       return {Errc::invalid_argument, "each row must have one value for each column"};
-    if (posted.timed && (!is_int64(row[0]) || std::abs(row[0].get<double>()) >= kYear10000))
-      return {Errc::invalid_argument, "time must be a number of microseconds since 1970"};
-    posted.rows.begin_row(posted.timed ? row[0].get<std::int64_t>() : 0);
+    DUNLIN_ASSIGN(const UtcMicros time,
+                  posted.timed ? posted_time(row[0], unit) : Result<UtcMicros>(0));
+    posted.rows.begin_row(time);
     for (std::size_t i = 0; i < fields.size(); ++i)
       DUNLIN_TRY(add_value(row[first + i], fields[i], posted.rows));
   }

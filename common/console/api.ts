@@ -52,9 +52,17 @@ export function request<Answer>(method: string, path: string, body?: string): Pr
   return answer;
 }
 
-export function sql<Row = Value[]>(text: string, ...params: Value[]) {
+// Runs a statement. The caller must tell the user if the answer is `truncated`.
+export function anySql<Row = Value[]>(text: string, ...params: Value[]) {
   const body = JSON.stringify({ sql: text, params });
   return request<Rows<Row> & { changed?: number }>("POST", "v1/sql", body);
+}
+
+// Runs a statement, and throws if the node left out rows.
+export async function sql<Row = Value[]>(text: string, ...params: Value[]) {
+  const answer = await anySql<Row>(text, ...params);
+  if (answer.truncated) throw new Error("The answer is too large to show.");
+  return answer;
 }
 
 export const quoted = (name: string) => `"${name.replaceAll('"', '""')}"`;

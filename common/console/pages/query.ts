@@ -1,5 +1,5 @@
 // SQL: an editor with the names of streams and tables beside it, and the result.
-import { Rows, Value, quoted, sql, streams, tables } from "../api";
+import { Rows, Value, anySql, quoted, streams, tables } from "../api";
 import { Chart, LINES_MAX, Line } from "../chart";
 import { button, download, fill, h, muted, table, toggle, update } from "../dom";
 import { SECOND, count, moment, number } from "../format";
@@ -61,14 +61,14 @@ class Result {
     fill(this.element,
       h("div", { class: "row spread" },
         h("div", { class: "joined" }, choice("Table", false), choice("Chart", true)),
-        button("Download CSV", () => download("query", [columns, ...rows]))),
+        button("Download CSV", () => download(result.truncated ? "query-incomplete" : "query", [columns, ...rows]))),
       this.asChart ? [
         this.chart?.element ?? muted("A chart needs a column named time, and one with numbers."),
         lines.length > LINES_MAX && muted(`The chart has ${LINES_MAX} of ${lines.length} lines.`),
       ] : [
         table("Result", columns, rows.slice(0, ROWS_SHOWN)
           .map(row => row.map((value, index) => cell(value, columns[index])))),
-        rows.length > ROWS_SHOWN && muted(`These are the first ${ROWS_SHOWN}; the CSV has all.`),
+        rows.length > ROWS_SHOWN && muted(`These are the first ${ROWS_SHOWN}; the CSV has ${rows.length}.`),
       ]);
     const drawn = lines.slice(0, LINES_MAX);
     const ends = drawn.flatMap(({ points }) => [points[0].time, points[points.length - 1].time]);
@@ -91,7 +91,7 @@ export function query(page: Page) {
     update(outcome, "Running…");
     const began = performance.now();
     try {
-      const answer = await sql(editor.value);
+      const answer = await anySql(editor.value);
       const took = `${number(Math.round(performance.now() - began))} ms`;
       if (answer.changed !== undefined) update(outcome, `${count(answer.changed, "row")} changed`);
       else if (!page.signal.aborted) {

@@ -113,5 +113,11 @@ TEST_F(SeriesEndpoint, NamesEachMistake) {
   EXPECT_EQ(ask({{"from", "noon"}}).status, 400);
 }
 
+TEST_F(SeriesEndpoint, RefusesCsvThatWouldBeCut) {
+  const http::Response response = ask({{"format", "csv"}, {"bucket", "200ms"}, {"fill", "null"}});
+  EXPECT_EQ(response.status, 413);
+  EXPECT_NE(response.body.find("the answer has more than"), std::string::npos) << response.body;
+}
+
 }  // namespace
 }  // namespace dunlin::api
