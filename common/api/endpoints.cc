@@ -208,7 +208,7 @@ GET  /readyz      whether it can store and replicate
 }  // namespace
 
 void add_endpoints(http::Server& server, NodeView& node, telemetry::Metrics& metrics, Guard& guard,
-                   EventStream& events, const HttpApiOptions& options) {
+                   EventStream& events, const HttpApiOptions& options, std::stop_token stop) {
   const auto with_report = [&](http::Response (*make)(const NodeReport&)) {
     return [&node, &options, make](const http::Request&) {
       return make(in_service(node.report(), options.database));
@@ -242,8 +242,8 @@ void add_endpoints(http::Server& server, NodeView& node, telemetry::Metrics& met
                  return http::Response{.content_type = telemetry::Metrics::kContentType,
                                        .body = metrics.render(snapshot)};
                });
-  const auto queries =
-      std::make_shared<Queries>(options.database, options.history, options.agreed_writes_max);
+  const auto queries = std::make_shared<Queries>(options.database, options.history,
+                                                 options.agreed_writes_max, std::move(stop));
   server.route("POST", "/v1/sql",
                [queries, &guard, tables = options.tables](const http::Request& request) {
                  return queries->sql(request, guard, tables);

@@ -32,6 +32,7 @@ class Serving final : public HttpApi {
     add_routes(local_);
   }
   ~Serving() override {
+    stopping_.request_stop();
     node_.on_replicated({});
     node_.on_readings({});
     if (options_.tables != nullptr) (void)options_.tables->on_event({});
@@ -62,7 +63,7 @@ class Serving final : public HttpApi {
 
  private:
   void add_routes(http::Server& server) {
-    add_endpoints(server, node_, metrics_, guard_, events_, options_);
+    add_endpoints(server, node_, metrics_, guard_, events_, options_, stopping_.get_token());
     readings_.add_routes(server);
     if (options_.add_routes) options_.add_routes(server, guard_);
   }
@@ -99,6 +100,7 @@ class Serving final : public HttpApi {
 
   runtime::NodeView& node_;
   HttpApiOptions options_;
+  std::stop_source stopping_;
   Guard guard_;
   telemetry::Metrics metrics_;
   EventStream events_{node_, options_.database, [this] { wake_streams(); }, options_.add_engines};

@@ -222,6 +222,7 @@ http::Response Queries::run(const Ask& ask, bool csv) {
     Result<query::Reader> opened = query::Reader::open(path_);
     if (!opened.ok()) return http::problem(opened.error());
     reader_ = *std::move(opened);
+    reader_->stop_at(stop_);
   }
   const Result<query::Table> table = ask(*reader_);
   if (!table.ok()) return http::problem(table.error());

@@ -18,11 +18,13 @@ namespace dunlin::api {
 // Thread-safe.
 class Queries {
  public:
-  // See HttpApiOptions for `history` and `agreed_writes_max`.
-  explicit Queries(std::string path, query::History history = {}, std::size_t agreed_writes_max = 0)
+  // See HttpApiOptions for `history` and `agreed_writes_max`. `stop` ends a running query.
+  explicit Queries(std::string path, query::History history = {}, std::size_t agreed_writes_max = 0,
+                   std::stop_token stop = {})
       : path_(std::move(path)),
         history_(std::move(history)),
-        agreed_writes_max_(agreed_writes_max) {}
+        agreed_writes_max_(agreed_writes_max),
+        stop_(std::move(stop)) {}
 
   // Runs an SQL statement. A write gets an error response if `tables` is null or `guard` refuses.
   http::Response sql(const http::Request& request, Guard& guard, SharedTables* tables);
@@ -49,6 +51,7 @@ class Queries {
   const std::string path_;
   const query::History history_;
   const std::size_t agreed_writes_max_;
+  const std::stop_token stop_;
   std::mutex mutex_;
   std::condition_variable free_;
   bool busy_ = false;

@@ -18,14 +18,14 @@
 #include "common/query/time_functions.h"
 #include "common/storage/log_files.h"
 #include "common/storage/sandbox.h"
+#include "common/storage/slow_functions.h"
 
 namespace dunlin::query {
 
 namespace {
 
-// The query timeout cannot interrupt a single SQLite operation, such as a text search that takes
-// quadratic time. So we limit the size of values and statements. This also limits the memory that
-// one row needs.
+// The query timeout cannot interrupt a single SQLite operation (storage/slow_functions.h). So we
+// limit the size of values and statements. This also limits the memory that one row needs.
 constexpr int kValueBytesMax = 256 * 1024;  // size limit for a text or blob in a query
 constexpr std::size_t kStatementBytesMax = 16 * 1024;
 // Process-wide heap limit for SQLite, which has no per-connection limit. Normal use needs a few
@@ -128,6 +128,7 @@ Result<UserStatement> prepare_one(sqlite3* db, const std::string& sql) {
   if (sqlite3_stmt_readonly(statement.get()) == 0) {
     return {Errc::invalid_argument, "only statements that read are allowed"};
   }
+  DUNLIN_TRY(storage::check_program_size(statement.get()));
   return statement;
 }
 
@@ -187,6 +188,7 @@ struct Reader::Impl {
   Clock::time_point began{};  // when the current statement began
   std::chrono::nanoseconds used_before{}, time_max{};
   bool timed_out = false;
+  std::stop_token stop;
   std::unique_ptr<const Catalog> catalog;
   std::string path, tables_path;
   ino_t tables_file = 0;  // inode of the attached tables.db
@@ -232,12 +234,12 @@ struct Reader::Impl {
                       const QueryLimits& limits, const TakeRows& take);
 };
 
-// Returns whether the query has timed out. Tests wall time first, since CPU time needs a syscall.
+// Returns whether the query must end. Tests wall time first, since CPU time needs a syscall.
 bool Reader::Impl::expired() {
   const auto passed = Clock::now() - began;
   timed_out = passed >= time_max &&
               (passed >= kWaitShare * time_max || processor_time() - used_before >= time_max);
-  return timed_out;
+  return timed_out || stop.stop_requested();
 }
 
 Result<void> Reader::Impl::configure() {
@@ -249,6 +251,7 @@ Result<void> Reader::Impl::configure() {
   sqlite3_set_authorizer(raw, authorize, &access);
   context.db = &db;
   context.expired = [this] { return expired(); };
+  DUNLIN_TRY(storage::limit_slow_functions(db, [this] { return !access.trusted && expired(); }));
   DUNLIN_TRY(register_samples(context));
   DUNLIN_TRY(register_series(context));
   DUNLIN_TRY(register_latest(context));
@@ -438,6 +441,7 @@ Result<void> Reader::Impl::collect(sqlite3_stmt* stmt, const QueryLimits& limits
     table.rows.push_back(std::move(row));
   }
   if (code == SQLITE_DONE) return {};
+  if (stop.stop_requested()) return {Errc::closed, "the program is stopping"};
   if (timed_out) {
     return {Errc::timeout,
             "the query took more than " + std::to_string(limits.time_max.count()) + " ms"};
@@ -563,6 +567,10 @@ Result<std::optional<Reader::Span>> Reader::span_of(const std::string& stream) {
   if (first < day_of(span->first)) span->first = summarised.first;
   if (last > day_of(span->last)) span->last = summarised.last;
   return span;
+}
+
+void Reader::stop_at(std::stop_token stop) {
+  impl_->stop = std::move(stop);
 }
 
 const std::vector<std::string>& Reader::schemas() const {

@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <stop_token>
 #include <string>
 #include <variant>
 #include <vector>
@@ -61,6 +62,9 @@ class Reader {
   using TakeRows = std::function<Result<void>(const Table& part)>;
   Result<void> export_rows(const std::string& sql, std::chrono::milliseconds time_max,
                            const TakeRows& take, std::span<const Value> parameters = {});
+
+  // Makes running and later queries fail with `closed` once `stop` is requested.
+  void stop_at(std::stop_token stop);
 
   // Returns the SQL schema name of each database file: `main`, `shard1` and so on. An unqualified
   // table name refers to the rows of all files.

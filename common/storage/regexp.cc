@@ -198,6 +198,8 @@ bool matches(const Steps& steps, std::string_view text) {
   }
 }
 
+}  // namespace
+
 void sql_regexp(sqlite3_context* context, int, sqlite3_value** arguments) {
   std::string_view texts[2];
   for (const int i : {0, 1}) {
@@ -223,8 +225,6 @@ void sql_regexp(sqlite3_context* context, int, sqlite3_value** arguments) {
   // Cache the compiled pattern for later rows. Do this last, because SQLite may free it at once.
   if (fresh) sqlite3_set_auxdata(context, 0, steps, [](void* p) { delete static_cast<Steps*>(p); });
 }
-
-}  // namespace
 
 Result<void> register_regexp(Connection& db) {
   if (sqlite3_create_function(db.raw(), "regexp", 2,

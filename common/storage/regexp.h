@@ -8,5 +8,7 @@ namespace dunlin::storage {
 // in the text. It never backtracks, so its time is linear in the length of the text. docs/sql.md
 // describes the patterns.
 Result<void> register_regexp(Connection& db);
+// Implements the SQL function regexp(pattern, text).
+void sql_regexp(sqlite3_context* context, int count, sqlite3_value** arguments);
 
 }  // namespace dunlin::storage

@@ -1,6 +1,7 @@
 #include "common/table/guard.h"
 
 #include "common/storage/sandbox.h"
+#include "common/storage/slow_functions.h"
 
 namespace dunlin::table {
 
@@ -10,6 +11,8 @@ namespace {
 // instruction on a long string may take milliseconds.
 constexpr int kOperationsEach = 100;
 constexpr int kValueBytesMax = 32 << 20;
+// The limit for values and rows in a user's statement, which bounds the time of one function call.
+constexpr int kUserValueBytesMax = 1 << 20;
 // Limits LIKE patterns, because matching time may grow with pattern length times text length.
 constexpr int kPatternBytesMax = 100;
 constexpr sqlite3_int64 kRecordedMax = 16 << 20;  // limit on the bytes of recorded changes
@@ -40,12 +43,21 @@ Error mixes_tables() {
           "a write that has IF REVISION or changes an agreed table cannot change other tables"};
 }
 
-void Guard::install(sqlite3* db, Schema& schema) {
+Result<void> Guard::install(storage::Connection& connection, Schema& schema) {
+  sqlite3* const db = connection.raw();
+  db_ = db;
   schema_ = &schema;
   sqlite3_set_authorizer(db, authorize, this);
   sqlite3_progress_handler(db, kOperationsEach, progress, this);
   sqlite3_limit(db, SQLITE_LIMIT_LENGTH, kValueBytesMax);
   sqlite3_limit(db, SQLITE_LIMIT_LIKE_PATTERN_LENGTH, kPatternBytesMax);
+  return storage::limit_slow_functions(connection, [this] { return expired(); });
+}
+
+bool Guard::expired() {
+  if (session_ == nullptr || steady_time() <= deadline_) return false;
+  reason_ = Error{Errc::timeout, "the statement takes too long"};
+  return true;
 }
 
 void Guard::enter(sqlite3_session* session, bool agreed) {
@@ -53,6 +65,12 @@ void Guard::enter(sqlite3_session* session, bool agreed) {
   session_ = session;
   deadline_ = steady_time() + time_max_;
   reason_.reset();
+  sqlite3_limit(db_, SQLITE_LIMIT_LENGTH, kUserValueBytesMax);
+}
+
+void Guard::leave() {
+  session_ = nullptr;
+  sqlite3_limit(db_, SQLITE_LIMIT_LENGTH, kValueBytesMax);
 }
 
 const char* Guard::refuse(int action, std::string_view first) const {
@@ -113,9 +131,7 @@ int Guard::authorize(void* guard, int action, const char* first, const char* sec
 int Guard::progress(void* guard) {
   auto& self = *static_cast<Guard*>(guard);
   if (self.session_ == nullptr) return 0;
-  if (steady_time() > self.deadline_) {
-    self.reason_ = Error{Errc::timeout, "the statement takes too long"};
-  } else if (sqlite3session_memory_used(self.session_) > kRecordedMax) {
+  if (!self.expired() && sqlite3session_memory_used(self.session_) > kRecordedMax) {
     self.reason_ =
         Error{Errc::too_large,
               "the statement changes too many rows; write at most 1000 in a transaction"};

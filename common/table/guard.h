@@ -25,13 +25,13 @@ class Guard {
   // `time_max` limits the total run time of the statements between enter() and leave().
   explicit Guard(Duration time_max) : time_max_(time_max) {}
 
-  // Installs the guard's hooks and size limits on `db`, which must not outlive the guard.
-  void install(sqlite3* db, Schema& schema);
+  // Installs the guard's hooks and size limits on `connection`, which must not outlive the guard.
+  Result<void> install(storage::Connection& connection, Schema& schema);
 
   // Enforces the restrictions on all statements until leave(). `session` records their changes.
   // The statements may change only agreed tables if `agreed`, and otherwise only the other tables.
   void enter(sqlite3_session* session, bool agreed);
-  void leave() { session_ = nullptr; }
+  void leave();
   // Returns the guard's reason if the guard stopped the statement, and otherwise `error`.
   Error explain(const Error& error) const { return reason_.value_or(error); }
 
@@ -39,10 +39,12 @@ class Guard {
   static int authorize(void* guard, int action, const char* first, const char* second,
                        const char* schema, const char* trigger);
   static int progress(void* guard);
+  bool expired();
   const char* refuse(int action, std::string_view first) const;
   std::optional<Error> refuse_table(int action, std::string_view name,
                                     std::string_view column) const;
 
+  sqlite3* db_ = nullptr;
   Schema* schema_ = nullptr;
   bool agreed_ = false;
   sqlite3_session* session_ = nullptr;

@@ -94,7 +94,7 @@ Result<void> Tables::prepare() {
                               nullptr, nullptr) != SQLITE_OK) {
     return storage::sqlite_error(db, "cannot add dunlin_id()");
   }
-  guard_.install(db, store_->schema());
+  DUNLIN_TRY(guard_.install(store_->db(), store_->schema()));
   DUNLIN_TRY(begin(Scope::structure));
   DUNLIN_TRY(store_->number_of(self_.log));
   for (const char* const sql : kBuiltIn) {

@@ -3,6 +3,7 @@
 
 #include "common/base/owned.h"
 #include "common/base/text.h"
+#include "common/storage/slow_functions.h"
 #include "common/table/local_change.h"
 #include "common/table/tables.h"
 
@@ -110,6 +111,7 @@ Result<void> Tables::run(const Sql& sql) {
       if (statements_.size() >= kStatementsMax) statements_.clear();
       DUNLIN_ASSIGN(storage::Statement statement, store_->db().prepare(rest));
       if (!statement.prepared()) break;  // only an SQL comment was left
+      DUNLIN_TRY(storage::check_program_size(statement.raw()));
       known = statements_.emplace(std::string(rest), std::move(statement)).first;
     }
     sqlite3_stmt* raw = known->second.raw();

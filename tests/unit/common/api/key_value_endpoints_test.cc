@@ -46,8 +46,9 @@ TEST_F(KeyValueEndpointsTest, PutsGetsAndDeletes) {
   const auto bytes = get("config/a%20%C3%A9");
   EXPECT_EQ(bytes->body, std::string("\0\xff", 2));
   EXPECT_EQ(bytes->get_header_value("Content-Type"), "application/octet-stream");
-  EXPECT_EQ(get("config/")->body, "{\"keys\":[\"config/a é\",\"config/interval\"]}\n");
-  EXPECT_EQ(get("?after=config/b")->body, "{\"keys\":[\"config/interval\"]}\n");
+  EXPECT_EQ(get("config/")->body,
+            "{\"keys\":[\"config/a é\",\"config/interval\"],\"truncated\":false}\n");
+  EXPECT_EQ(get("?after=config/b")->body, "{\"keys\":[\"config/interval\"],\"truncated\":false}\n");
   EXPECT_EQ(del("config/interval"), 204);
   EXPECT_EQ(del("config/interval"), 204);
   EXPECT_EQ(get("config/interval")->status, 404);

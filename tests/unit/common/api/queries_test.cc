@@ -119,5 +119,18 @@ TEST_F(SeriesEndpoint, RefusesCsvThatWouldBeCut) {
   EXPECT_NE(response.body.find("the answer has more than"), std::string::npos) << response.body;
 }
 
+TEST_F(SeriesEndpoint, OneRowCannotOutlastTheTimeLimitOrAStop) {
+  query::Reader reader = query::Reader::open(path_).value();
+  std::string sql = "SELECT 1";
+  for (int i = 0; i < 1000; ++i) sql += ",regexp(?1,?2)";
+  const SqlValues values{"(a?){45}b", std::string(200'000, 'a')};
+  EXPECT_EQ(reader.query(sql, values, {.time_max = std::chrono::milliseconds(1)}).error().code,
+            Errc::timeout);
+  std::stop_source stop;
+  reader.stop_at(stop.get_token());
+  stop.request_stop();
+  EXPECT_EQ(reader.query(sql, values).error().code, Errc::closed);
+}
+
 }  // namespace
 }  // namespace dunlin::api
