@@ -7,6 +7,7 @@
 #include "agent/inputs/text.h"
 #include "common/base/wall_clock.h"
 #include "common/log/limits.h"
+#include "common/log/stream_quota.h"
 
 namespace dunlin::agent {
 
@@ -59,6 +60,18 @@ Result<std::size_t> SelfDefiningStreams::place(const Stream& stream, const Named
     return {Errc::too_large, "the stream already has 256 fields, so " + name + " is dropped"};
   added.push_back(value.field);
   return at;
+}
+
+// Counts a new version of a stream against the input's quota.
+Result<void> SelfDefiningStreams::charge(const Stream& stream, const std::vector<Field>& added) {
+  std::size_t cost = definition_cost(stream.schema);
+  for (const Field& field : added) cost += definition_cost(field);
+  if (defined_ + cost > kInputDefinitionsMax)
+    return {Errc::too_large,
+            "the input has used up its quota of streams and fields, so a reading of " +
+                excerpt(stream.schema.name) + " is dropped"};
+  defined_ += cost;
+  return {};
 }
 
 void SelfDefiningStreams::check_time(Reading& reading, const Stamp& stamp) const {
@@ -128,7 +141,9 @@ Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, Inpu
   }
   Stream& stream = found->second;
   std::vector<Field> added;
-  if (Result<void> placed = place(stream, reading, added); !placed.ok()) {
+  Result<void> placed = place(stream, reading, added);
+  if (placed.ok() && !added.empty()) placed = charge(stream, added);
+  if (!placed.ok()) {
     if (unknown) streams_.erase(found);
     return placed;
   }

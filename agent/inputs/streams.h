@@ -61,12 +61,14 @@ class SelfDefiningStreams {
   Result<void> place(const Stream& stream, Reading& reading, std::vector<Field>& added);
   Result<std::size_t> place(const Stream& stream, const NamedValue& value, std::size_t expected,
                             std::vector<Field>& added);
+  Result<void> charge(const Stream& stream, const std::vector<Field>& added);
   void append_row(Stream& stream, const Reading& reading, std::int64_t time_us);
   Result<void> flush(Stream& stream, InputSink& sink);
 
   const Times times_;
   std::string source_;
   bool repeated_ = false;
+  std::size_t defined_ = 0;  // the definition_cost() of all versions of all streams
   std::unordered_map<std::string, Stream> streams_;
   std::vector<Stream*> pending_;  // streams with unflushed rows, in order of arrival
   // For each value of the current reading, the index of its field in the stream.

@@ -56,8 +56,12 @@ std::int64_t round_down(std::int64_t time, std::int64_t step) {
 }  // namespace
 
 Result<std::vector<std::string>> stream_names(SharedTables& node) {
-  DUNLIN_ASSIGN(const auto rows,
-                all_rows(node, "SELECT DISTINCT name FROM streams ORDER BY 1", {}));
+  DUNLIN_ASSIGN(
+      const auto rows,
+      all_rows(
+          node,
+          "SELECT DISTINCT name FROM streams WHERE present_definition(node, epoch, id) ORDER BY 1",
+          {}));
   std::vector<std::string> names;
   for (const SqlValues& row : rows) names.push_back(plain_text(row.at(0)));
   std::erase_if(names, is_internal_stream);
@@ -80,10 +84,12 @@ Result<UtcMicros> time_from(SharedTables& node, const std::string& text, const s
 }
 
 Result<StreamReader> StreamReader::open(SharedTables& node, const std::string& stream) {
-  DUNLIN_ASSIGN(const auto definitions, all_rows(node,
-                                                 "SELECT lower(hex(definition)) FROM streams WHERE "
-                                                 "name = ? GROUP BY 1 ORDER BY version, 1",
-                                                 {stream}));
+  DUNLIN_ASSIGN(
+      const auto definitions,
+      all_rows(node,
+               "SELECT lower(hex(definition)) FROM streams WHERE "
+               "name = ? AND present_definition(node, epoch, id) GROUP BY 1 ORDER BY version, 1",
+               {stream}));
   if (definitions.empty()) {
     DUNLIN_ASSIGN(const std::vector<std::string> names, stream_names(node));
     return {Errc::invalid_argument,
@@ -106,13 +112,13 @@ Result<StreamReader> StreamReader::open(SharedTables& node, const std::string& s
 }
 
 Result<void> StreamReader::read(const Selection& selection, const Take& take) {
-  DUNLIN_ASSIGN(
-      const auto devices,
-      all_rows(node_,
-               "SELECT DISTINCT id, present_name(id, n.name) FROM"
-               " (SELECT present_node(lower(hex(node))) AS id FROM streams WHERE name = ?)"
-               " LEFT JOIN nodes n ON n.node = id ORDER BY 2, 1",
-               {stream_}));
+  DUNLIN_ASSIGN(const auto devices,
+                all_rows(node_,
+                         "SELECT DISTINCT id, present_name(id, n.name) FROM"
+                         " (SELECT present_node(lower(hex(node))) AS id FROM streams WHERE name = ?"
+                         " AND present_definition(node, epoch, id))"
+                         " LEFT JOIN nodes n ON n.node = id ORDER BY 2, 1",
+                         {stream_}));
   std::vector<std::string> known;
   for (const SqlValues& device : devices)
     std::ranges::transform(device, std::back_inserter(known), plain_text);
@@ -173,11 +179,15 @@ Result<void> StreamReader::read_device(const std::string& id, const Selection& s
 }
 
 Result<std::vector<query::Reading>> StreamReader::newest(std::int64_t count) {
-  DUNLIN_ASSIGN(const SqlResult times,
-                node_.query("SELECT time FROM " + double_quoted("stream_" + stream_) +
-                            " ORDER BY time DESC LIMIT " + std::to_string(count)));
-  SqlValue oldest;
-  for (const SqlValues& row : times.rows) oldest = row.at(0) == SqlValue() ? oldest : row[0];
+  // Find the time of the `count` newest readings. The stream's table cannot tell, because it also
+  // has the streams whose names differ in case. `samples` has a row for each field of a reading.
+  DUNLIN_ASSIGN(
+      const SqlResult times,
+      node_.query("SELECT min(time) FROM (SELECT DISTINCT time, node, epoch, seq, row"
+                  " FROM (SELECT time, node, epoch, seq, row FROM samples WHERE stream = ?1"
+                  " AND time IS NOT NULL ORDER BY time DESC LIMIT ?2) LIMIT ?3)",
+                  {stream_, count * std::ssize(fields_), count}));
+  const SqlValue oldest = times.rows.at(0).at(0);
   DUNLIN_ASSIGN(const auto rows,
                 all_rows(node_, kValues + std::string(" AND time >= ?2"), {stream_, oldest}));
   std::vector<query::Reading> readings = join_values(stream_, rows);

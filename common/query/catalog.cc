@@ -1,9 +1,15 @@
 #include "common/query/catalog.h"
 
 #include <algorithm>
+#include <functional>
 #include <set>
+#include <tuple>
+#include <utility>
 
+#include "common/base/sha256.h"
+#include "common/base/text.h"
 #include "common/codec/entry_codec.h"
+#include "common/log/stream_quota.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::query {
@@ -13,23 +19,32 @@ namespace {
 // The columns that every stream table has. A field with one of these names is renamed in SQL.
 constexpr const char* kFixedColumns[] = {"node", "name", "epoch", "seq", "row", "time"};
 
-// Returns the name in lower case, because SQL ignores the case of ASCII letters.
-std::string folded(std::string_view name) {
-  std::string out(name);
-  for (char& c : out) {
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  }
-  return out;
+constexpr std::size_t kRepeatedDefinitionCost = 32;  // of a schema that the node has had before
+
+std::string sql_name_of(std::string name) {
+  std::ranges::replace(name, '\0', '_');
+  return name.empty() ? "_" : name;
 }
 
-// Returns the first of `wanted`, `wanted_2`, ... that is not in `taken` (ignoring case), and adds
-// it.
-std::string unique_name(std::string wanted, std::set<std::string>& taken) {
-  std::replace(wanted.begin(), wanted.end(), '\0', '_');
-  if (wanted.empty()) wanted = "_";
-  std::string name = wanted;
-  for (int n = 2; !taken.insert(folded(name)).second; ++n) name = wanted + "_" + std::to_string(n);
-  return name;
+// Returns the SQL column of each field. A field whose name is taken, by a fixed column or by an
+// earlier field in another case, gets a suffix such as _2.
+std::vector<std::string> sql_columns_of(const std::vector<Field>& fields) {
+  std::set<std::string> taken(std::begin(kFixedColumns), std::end(kFixedColumns));
+  std::vector<std::string> columns;
+  for (const Field& field : fields) {
+    std::string name = sql_name_of(field.name);
+    columns.push_back(taken.insert(lower(name)).second ? std::move(name) : "");
+  }
+  std::map<std::string, int> suffixes;
+  for (std::size_t i = 0; i < fields.size(); ++i) {
+    if (!columns[i].empty()) continue;
+    const std::string name = sql_name_of(fields[i].name);
+    int& suffix = suffixes.try_emplace(lower(name), 1).first->second;
+    do {
+      columns[i] = name + "_" + std::to_string(++suffix);
+    } while (!taken.insert(lower(columns[i])).second);
+  }
+  return columns;
 }
 
 const char* sql_type(FieldType type) {
@@ -58,50 +73,141 @@ Epoch read_epoch(const storage::Statement& select, int column) {
   return Epoch{static_cast<std::uint64_t>(select.integer(column))};
 }
 
+// Calls `take` for the rows of a query whose first two columns are node and epoch, in that order.
+// `sql` selects the nodes after ?1. If `take` returns false, the node's other rows are not read.
+Result<void> read_by_node(
+    storage::Connection& db, const char* sql,
+    const std::function<Result<bool>(const storage::Statement&, const NodeId&)>& take) {
+  DUNLIN_ASSIGN(storage::Statement select, db.prepare(sql));
+  Bytes after{0};
+  select.bind(1, ByteView(after));
+  while (true) {
+    DUNLIN_ASSIGN(const bool more, select.step());
+    if (!more) return {};
+    DUNLIN_ASSIGN(const NodeId node, read_node(select, 0));
+    DUNLIN_ASSIGN(const bool has_room, take(select, node));
+    if (has_room) continue;
+    select.reset();
+    after.assign(node.bytes.begin(), node.bytes.end());
+    select.bind(1, ByteView(after));
+  }
+}
+
+// Makes the columns of one stream or table from the schemas that nodes have declared for it.
+class ColumnLayout {
+ public:
+  // Call it once for each schema of a node, and for one node after the other.
+  void add(const NodeId& node, Catalog::Shape& shape) { declared_.emplace_back(node, &shape); }
+
+  // Fills `out` and the placements of the schemas. Adds the nodes that lose columns to `crowded`.
+  void build(bool table, Catalog::Stream& out, std::set<NodeId>& crowded) const {
+    std::map<const Catalog::Shape*, Names> names;
+    std::set<std::string> keys;
+    for (const auto& [node, shape] : declared_) {
+      const auto [at, fresh] = names.try_emplace(shape);
+      if (!fresh) continue;
+      at->second = names_of(*shape, table);
+      for (const Name& name : at->second) keys.insert(name.key);
+    }
+    if (keys.size() > Catalog::kColumnsMax) keys = fair_share(names, crowded);
+    std::map<std::string, std::size_t> column_of_key;
+    for (const auto& [node, shape] : declared_) {
+      const Names own = std::exchange(names[shape], {});
+      for (std::size_t i = 0; i < own.size(); ++i) {
+        if (!keys.contains(own[i].key)) continue;
+        const char* const type = sql_type(shape->fields[i].type);
+        const auto [at, fresh] = column_of_key.try_emplace(own[i].key, out.columns.size());
+        if (fresh) out.columns.push_back({own[i].shown, type});
+        Catalog::Column& column = out.columns[at->second];
+        column.name = std::max(column.name, own[i].shown);  // prefers lower case
+        // Two nodes or schema versions give this field different types. Declare the SQL column as
+        // NUMERIC, so that its numbers still compare as numbers.
+        if (column.type != type) column.type = "NUMERIC";
+        (table ? shape->in_table : shape->in_stream).add(at->second, i);
+      }
+    }
+  }
+
+ private:
+  struct Name {
+    std::string shown, key;  // fields with the same key share a column
+  };
+  using Names = std::vector<Name>;
+
+  static Names names_of(const Catalog::Shape& shape, bool table) {
+    Names names;
+    if (table) {
+      for (const std::string& column : sql_columns_of(shape.fields))
+        names.push_back({column, lower(column)});
+    } else {
+      for (const Field& field : shape.fields) names.push_back({field.name, field.name});
+    }
+    return names;
+  }
+
+  // Takes the first column of every node, then the second of every node, and so on.
+  std::set<std::string> fair_share(const std::map<const Catalog::Shape*, Names>& names,
+                                   std::set<NodeId>& crowded) const {
+    std::vector<std::tuple<std::size_t, std::string_view, NodeId>> by_rank;
+    std::set<std::string_view> of_node;
+    for (std::size_t i = 0; i < declared_.size(); ++i) {
+      const auto& [node, shape] = declared_[i];
+      if (i > 0 && declared_[i - 1].first != node) of_node.clear();
+      for (const Name& name : names.at(shape)) {
+        if (of_node.insert(name.key).second) by_rank.emplace_back(of_node.size(), name.key, node);
+      }
+    }
+    std::ranges::sort(by_rank);
+    std::set<std::string> keys;
+    for (const auto& [rank, key, node] : by_rank) {
+      if (keys.size() < Catalog::kColumnsMax) keys.emplace(key);
+      if (!keys.contains(std::string(key))) crowded.insert(node);
+    }
+    return keys;
+  }
+
+  std::vector<std::pair<NodeId, Catalog::Shape*>> declared_;
+};
+
 }  // namespace
+
+void Catalog::Placement::add(std::size_t column, std::size_t field) {
+  const Place place(static_cast<std::uint16_t>(column), static_cast<std::uint16_t>(field));
+  places_.insert(std::ranges::upper_bound(places_, place), place);
+}
 
 class Catalog::Builder {
  public:
   explicit Builder(Catalog& catalog) : catalog_(catalog) {}
 
+  // Needs the revocations and the logs.
   Result<void> read_streams(storage::Connection& db) {
-    DUNLIN_ASSIGN(storage::Statement select,
-                  db.prepare("SELECT node, epoch, id, definition FROM streams"
-                             " ORDER BY node, epoch, version, id"));
-    while (true) {
-      DUNLIN_ASSIGN(const bool more, select.step());
-      if (!more) break;
-      Origin origin;
-      DUNLIN_ASSIGN(origin.node, read_node(select, 0));
-      origin.epoch = read_epoch(select, 1);
-      const Result<Op> op = decode_op(select.blob(3));
-      const auto* define = op.ok() ? std::get_if<Define>(&*op) : nullptr;
-      if (define == nullptr) {
-        return {Errc::corrupt, "cannot read the definition of stream " +
-                                   std::to_string(select.integer(2)) + " of node " +
-                                   origin.node.to_string()};
-      }
-      catalog_.definitions_[origin][define->id] = shape_of(define->schema);
-    }
-    std::set<std::string> tables;
-    for (auto& [name, stream] : catalog_.streams_)
-      stream.table = unique_name("stream_" + name, tables);
+    DUNLIN_TRY(read_by_node(db,
+                            "SELECT node, epoch, id, definition FROM streams WHERE node > ?1"
+                            " ORDER BY node, epoch, id",
+                            std::bind_front(&Builder::read_definition, this)));
+    for (const auto& [name, layout] : stream_layouts_)
+      layout.build(false, catalog_.streams_.at(name), catalog_.over_quota_);
+    for (const auto& [name, layout] : table_layouts_)
+      layout.build(true, catalog_.tables_.at(name), catalog_.over_quota_);
     return {};
   }
 
   Result<void> read_anchors(storage::Connection& db) {
-    DUNLIN_ASSIGN(storage::Statement select,
-                  db.prepare("SELECT node, epoch, boot, utc - monotonic FROM anchors"
-                             " ORDER BY node, epoch, boot, seq"));
-    while (true) {
-      DUNLIN_ASSIGN(const bool more, select.step());
-      if (!more) return {};
-      Origin origin;
-      DUNLIN_ASSIGN(origin.node, read_node(select, 0));
-      origin.epoch = read_epoch(select, 1);
+    std::map<NodeId, std::size_t> counts;
+    const auto take = [&](const storage::Statement& select, const NodeId& node) -> Result<bool> {
+      if (++counts[node] > kBootsMax) {
+        catalog_.over_quota_.insert(node);
+        return false;
+      }
       const auto boot = static_cast<std::uint64_t>(select.integer(2));
-      catalog_.boots_[origin].try_emplace(boot, select.integer(3));
-    }
+      catalog_.boots_[{node, read_epoch(select, 1)}].try_emplace(boot, select.integer(3));
+      return true;
+    };
+    return read_by_node(db,
+                        "SELECT node, epoch, boot, utc - monotonic FROM anchors WHERE node > ?1"
+                        " ORDER BY node, epoch, boot, seq",
+                        take);
   }
 
   Result<void> read_revocations(storage::Connection& db) {
@@ -134,23 +240,69 @@ class Catalog::Builder {
       DUNLIN_ASSIGN(log.log.node, read_node(select, 1));
       log.log.epoch = read_epoch(select, 2);
       log.log.track.value = static_cast<std::uint64_t>(select.integer(3));
-      const auto found = catalog_.definitions_.find({log.log.node, log.log.epoch});
-      if (found == catalog_.definitions_.end()) continue;
-      log.definitions = &found->second;
-      log.boots = &catalog_.boots_[found->first];
       log.node = replaced.present(log.log.node.to_string());
       log.name = replaced.name_of(log.node, names_of_nodes_[log.node]);
       log.epoch = epoch_text(log.log.epoch);
       log.last = last_that_counts(log.log);
+      if (log.last > 0 && log.log.track != kTablesTrack)
+        counting_.insert({log.log.node, log.log.epoch});
       catalog_.logs_.push_back(std::move(log));
     }
   }
 
+  // Gives the logs their definitions and boots, and removes the logs that have no definitions yet.
+  void link_logs() {
+    for (Log& log : catalog_.logs_) {
+      const Origin origin{log.log.node, log.log.epoch};
+      log.over_quota = cut_off_.contains(origin.node);
+      if (!log.over_quota && !revoked_.contains(origin.node) &&
+          !catalog_.definitions_.contains(origin))
+        continue;
+      log.definitions = &catalog_.definitions_[origin];
+      log.boots = &catalog_.boots_[origin];
+    }
+    std::erase_if(catalog_.logs_, [](const Log& log) { return log.definitions == nullptr; });
+  }
+
  private:
-  struct Names {
-    std::map<std::string, std::size_t> column_of_field;
-    std::set<std::string> taken{std::begin(kFixedColumns), std::end(kFixedColumns)};
+  // What the definitions of one node have cost so far.
+  struct Account {
+    NodeId node;
+    std::size_t cost = 0;
+    std::set<const Shape*> shapes = {};
   };
+
+  // Adds a row of the table `streams`. Returns false if the node has used up its quota.
+  Result<bool> read_definition(const storage::Statement& select, const NodeId& node) {
+    const Origin origin{node, read_epoch(select, 1)};
+    if (revoked_.contains(node) && !counting_.contains(origin)) return true;
+    const Result<Op> op = decode_op(select.blob(3));
+    const auto* define = op.ok() ? std::get_if<Define>(&*op) : nullptr;
+    if (define == nullptr) {
+      return {Errc::corrupt, "cannot read the definition of stream " +
+                                 std::to_string(select.integer(2)) + " of node " +
+                                 node.to_string()};
+    }
+    if (account_.node != node) account_ = {node};
+    Bytes key;
+    CborWriter writer(key);
+    encode_op(writer, Define{.id = 0, .version = 0, .schema = define->schema});
+    Shape*& shape = shapes_[sha256(key)];
+    const bool repeated = account_.shapes.contains(shape);
+    account_.cost += repeated ? kRepeatedDefinitionCost : definition_cost(define->schema);
+    if (account_.cost > kOriginDefinitionsMax) {
+      cut_off_.insert(node);
+      catalog_.over_quota_.insert(node);
+      return false;
+    }
+    if (shape == nullptr) shape = add_shape(define->schema);
+    if (account_.shapes.insert(shape).second) {
+      stream_layouts_[shape->stream->name].add(node, *shape);
+      table_layouts_[shape->table->name].add(node, *shape);
+    }
+    catalog_.definitions_[origin][define->id] = shape;
+    return true;
+  }
 
   Seq last_that_counts(const LogId& log) const {
     const auto revoked = revoked_.find(log.node);
@@ -159,45 +311,25 @@ class Catalog::Builder {
     return end != nullptr ? end->last : 0;
   }
 
-  const Shape* shape_of(const StreamSchema& schema) {
-    Bytes key;
-    CborWriter writer(key);
-    encode_op(writer, Define{.id = 0, .version = 0, .schema = schema});
-    const auto [known, added] = shapes_.try_emplace(std::move(key), nullptr);
-    if (!added) return known->second;
-
-    Stream& stream = catalog_.streams_[schema.name];
-    stream.name = schema.name;
-    Names& names = names_[schema.name];
+  Shape* add_shape(const StreamSchema& schema) {
+    const auto named = [](std::map<std::string, Stream>& all, const std::string& name) {
+      return &all.try_emplace(name, Stream{name, {}}).first->second;
+    };
     Shape& shape = catalog_.shapes_.emplace_back();
-    known->second = &shape;
-    shape.stream = &stream;
+    shape.stream = named(catalog_.streams_, schema.name);
+    shape.table = named(catalog_.tables_, lower(sql_name_of("stream_" + schema.name)));
     shape.fields = schema.fields;
-    for (std::size_t i = 0; i < schema.fields.size(); ++i) {
-      const Field& field = schema.fields[i];
-      auto found = names.column_of_field.find(field.name);
-      if (found == names.column_of_field.end()) {
-        if (stream.columns.size() == kColumnsMax) continue;
-        found = names.column_of_field.emplace(field.name, stream.columns.size()).first;
-        stream.columns.push_back({unique_name(field.name, names.taken), sql_type(field.type)});
-      }
-      Column& column = stream.columns[found->second];
-      // Two nodes or schema versions give this field different types. Declare the SQL column as
-      // NUMERIC, so that its numbers still compare as numbers.
-      if (column.type != sql_type(field.type)) column.type = "NUMERIC";
-      if (shape.field_of_column.size() <= found->second) {
-        shape.field_of_column.resize(found->second + 1, -1);
-      }
-      shape.field_of_column[found->second] = static_cast<int>(i);
-    }
     return &shape;
   }
 
   Catalog& catalog_;
-  // Lets nodes that declare identical streams share one schema object. The key is the encoded
+  // Lets nodes that declare identical streams share one schema object. The key is the hash of the
   // stream definition without its id and version.
-  std::map<Bytes, const Shape*> shapes_;
-  std::map<std::string, Names> names_;
+  std::map<Hash, Shape*> shapes_;
+  std::map<std::string, ColumnLayout> stream_layouts_, table_layouts_;
+  Account account_;
+  std::set<NodeId> cut_off_;   // the nodes whose further definitions were not read
+  std::set<Origin> counting_;  // the epochs in which readings count
   std::map<NodeId, Revoke> revoked_;
   std::map<std::string, std::string> names_of_nodes_;
 };
@@ -206,19 +338,18 @@ Result<std::unique_ptr<const Catalog>> Catalog::load(storage::Connection& db,
                                                      const Replacements& replaced) {
   std::unique_ptr<Catalog> catalog(new Catalog);
   Builder builder(*catalog);
-  DUNLIN_TRY(builder.read_streams(db));
-  DUNLIN_TRY(builder.read_anchors(db));
   DUNLIN_TRY(builder.read_revocations(db));
   DUNLIN_TRY(builder.read_names(db));
   DUNLIN_TRY(builder.read_logs(db, replaced));
+  DUNLIN_TRY(builder.read_streams(db));
+  DUNLIN_TRY(builder.read_anchors(db));
+  builder.link_logs();
   return std::unique_ptr<const Catalog>(std::move(catalog));
 }
 
-const Catalog::Stream* Catalog::stream_of_table(std::string_view table) const {
-  for (const auto& [name, stream] : streams_) {
-    if (stream.table == table) return &stream;
-  }
-  return nullptr;
+bool Catalog::has_definition(const NodeId& node, Epoch epoch, std::uint64_t id) const {
+  const auto found = definitions_.find({node, epoch});
+  return found != definitions_.end() && found->second.contains(id);
 }
 
 }  // namespace dunlin::query

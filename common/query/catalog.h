@@ -1,8 +1,10 @@
 #pragma once
 
+#include <algorithm>
 #include <deque>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -19,30 +21,42 @@ namespace dunlin::query {
 class Catalog {
  public:
   struct Column {
-    std::string name;  // name in SQL
+    std::string name;
     std::string type;  // SQL type; NUMERIC when versions or nodes disagree
   };
 
-  // Describes the table `stream_<name>`, which combines the streams of that name from all nodes.
+  // The readings of all nodes under one name. Either a stream, whose columns are its fields, or a
+  // table `stream_<name>`. SQL ignores case, so streams that differ only in case share a table, and
+  // such fields share a column. Which column a field gets depends only on its own definition.
   struct Stream {
     std::string name;
-    std::string table;
-    // Lists every field that any node has declared for this stream, once each. The fields are in
-    // the order of their declarations: by node, then by log, then by stream version.
+    // In the order of their declarations: by node, then by log, then by stream version.
     std::vector<Column> columns;
+  };
+
+  // Says which field of a schema each column shows. Its size depends only on the schema.
+  class Placement {
+   public:
+    // Returns the index of a column's field, or -1 if the schema has none for that column.
+    int field_at(std::size_t column) const {
+      if (column < places_.size() && places_[column].first == column) return places_[column].second;
+      const auto found = std::ranges::lower_bound(places_, column, {}, &Place::first);
+      return found != places_.end() && found->first == column ? found->second : -1;
+    }
+    void add(std::size_t column, std::size_t field);
+
+   private:
+    using Place = std::pair<std::uint16_t, std::uint16_t>;  // column and field
+    std::vector<Place> places_;                             // sorted
   };
 
   // One version of a stream's schema. Nodes that declare identical fields share one Shape.
   struct Shape {
-    const Stream* stream = nullptr;
+    const Stream *stream = nullptr, *table = nullptr;
     std::vector<Field> fields;
-    // For each SQL column of the stream, holds the index of its field in this schema version, or -1
-    // if the version lacks that field. The vector may be shorter than the list of columns.
-    std::vector<int> field_of_column;
+    Placement in_stream, in_table;
 
-    int field_at(std::size_t column) const {
-      return column < field_of_column.size() ? field_of_column[column] : -1;
-    }
+    int field_at(std::size_t column) const { return in_stream.field_at(column); }
   };
   // Maps the id of each stream definition to the schema that it declares.
   using Definitions = std::map<std::uint64_t, const Shape*>;
@@ -61,14 +75,19 @@ class Catalog {
     const Boots* boots = nullptr;
     // If the node's certificate was revoked, queries ignore the entries after this one.
     Seq last = kSeqMax;
+    bool over_quota = false;  // some definitions of the node are ignored, and will stay unknown
   };
 
-  // Maximum field columns in a `stream_<name>` table. Any others appear only in the table
-  // `samples`.
+  // The most columns of a stream or table. Beyond it, the nodes with the most fields lose columns.
+  // Their fields then appear only in the table `samples`.
   static constexpr std::size_t kColumnsMax = 1000;
 
+  static constexpr std::size_t kBootsMax = 100'000;  // of one node; further boots have no time
+
   // Builds the catalog from the tables `streams`, `anchors` and `logs` and the view `nodes`.
-  // Returns `corrupt` when a stream definition cannot be decoded.
+  // Leaves out definitions beyond a node's quota (log/stream_quota.h), and those of a revoked
+  // node's epochs in which no reading counts. Returns `corrupt` when a stream definition cannot be
+  // decoded.
   static Result<std::unique_ptr<const Catalog>> load(storage::Connection& db,
                                                      const Replacements& replaced = {});
   Catalog(const Catalog&) = delete;
@@ -78,8 +97,12 @@ class Catalog {
   const std::map<std::string, Stream>& streams() const { return streams_; }
   // Returns the logs of readings whose stream definitions are known, sorted by their LogId.
   const std::vector<Log>& logs() const { return logs_; }
-  // Returns the stream of a table `stream_<name>`; null if there is none.
-  const Stream* stream_of_table(std::string_view table) const;
+  // Returns the tables `stream_<name>`, keyed by their names, which are in lower case.
+  const std::map<std::string, Stream>& tables() const { return tables_; }
+  // Returns the nodes of which definitions, boot times or columns are left out for lack of room.
+  const std::set<NodeId>& over_quota() const { return over_quota_; }
+  // Returns whether the catalog has the definition in a row of the table `streams`.
+  bool has_definition(const NodeId& node, Epoch epoch, std::uint64_t id) const;
 
  private:
   struct Origin {
@@ -90,7 +113,8 @@ class Catalog {
   class Builder;
   Catalog() = default;
 
-  std::map<std::string, Stream> streams_;
+  std::map<std::string, Stream> streams_, tables_;
+  std::set<NodeId> over_quota_;
   std::deque<Shape> shapes_;
   std::map<Origin, Definitions> definitions_;
   std::map<Origin, Boots> boots_;

@@ -82,8 +82,11 @@ std::string ExportFormat::header() const {
   if (format_ != "csv") return "";
   Table table{{"time", "name"}, {}};
   for (const Field& field : fields_) {
-    const bool taken = field.name == "name" || field.name == "time";
-    table.columns.push_back(taken ? field.name + "_2" : field.name);
+    std::string column = field.name;
+    if (column == "name" || column == "time") {
+      while (has_field(column)) column += "_2";
+    }
+    table.columns.push_back(std::move(column));
   }
   return format_csv(table);
 }

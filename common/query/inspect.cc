@@ -72,9 +72,10 @@ Result<Table> inspect_streams(Reader& reader, const std::string& node) {
   DUNLIN_ASSIGN(const Table latest,
                 reader.query("SELECT definition FROM (SELECT *, max(version) FROM streams"
                              " WHERE ?1 IN ('', present_node(lower(hex(node))))"
+                             " AND present_definition(node, epoch, id)"
                              " GROUP BY name, node)"
                              " GROUP BY definition ORDER BY name, min(node)",
-                             only));
+                             only, {.rows_max = 1'000'000, .bytes_max = 64 << 20}));
   std::set<std::vector<Value>> listed;
   Table out{{"stream", "field", "type", "unit"}, {}, latest.truncated};
   for (const std::vector<Value>& row : latest.rows) {

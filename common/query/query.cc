@@ -199,8 +199,6 @@ struct Reader::Impl {
   // Member order matters: the connection must close after the statements below are destroyed, and
   // before the members above, which its virtual tables use.
   storage::Connection db;
-  // Maps the name of each `stream_<name>` table to the SQL that declares its columns.
-  std::map<std::string, std::string> tables;
   std::vector<std::int64_t> data_versions;
   // We compare these numbers to find out whether the cached list of streams is out of date. They
   // count stream definitions, logs, boot times, and revocations or rollbacks. The last is a hash of
@@ -220,7 +218,6 @@ struct Reader::Impl {
   Result<Counts> count();
   Result<bool> catalog_is_current();
   Result<void> reload_catalog();
-  Result<void> update_tables();
   Result<void> begin_current();
   void end();
   Result<void> show_names(bool shown);
@@ -340,54 +337,18 @@ Result<bool> Reader::Impl::catalog_is_current() {
 }
 
 Result<void> Reader::Impl::reload_catalog() {
-  // Drop cached statements, because a new stream's table may shadow a table that they read.
-  table_queries.clear();
   DUNLIN_TRY(db.execute("BEGIN"));
   const auto reload = [&]() -> Result<void> {
     DUNLIN_ASSIGN(const auto now, count());
     DUNLIN_ASSIGN(std::unique_ptr<const Catalog> fresh, Catalog::load(db, replacements));
-    context.catalog = fresh.get();
-    catalog = std::move(fresh);
-    DUNLIN_TRY(update_tables());
+    const auto former = std::exchange(catalog, std::move(fresh));
+    DUNLIN_TRY(use_catalog(context, *catalog));
     counts = now;
     return {};
   };
-  // Turn off the read-only mode (query_only) while we recreate the virtual tables of the streams.
-  // They live in SQLite's temp schema, so the database file does not change.
-  const auto tables_before = tables;
-  DUNLIN_TRY(db.execute("PRAGMA query_only = OFF"));
-  Result<void> done = reload();
-  if (done.ok()) done = db.execute("COMMIT");
-  if (!done.ok()) {
-    end();
-    tables = tables_before;
-  }
-  const Result<void> locked = db.execute("PRAGMA query_only = ON");
-  return done.ok() ? locked : done;
-}
-
-Result<void> Reader::Impl::update_tables() {
-  std::map<std::string, std::string> wanted;
-  for (const auto& [name, stream] : catalog->streams()) {
-    wanted[stream.table] = stream_declaration(stream, context.names);
-  }
-  for (auto it = tables.begin(); it != tables.end();) {
-    const auto found = wanted.find(it->first);
-    if (found != wanted.end() && found->second == it->second) {
-      wanted.erase(found);
-      ++it;
-      continue;
-    }
-    DUNLIN_TRY(db.execute(drop_stream_table(it->first).c_str()));
-    it = tables.erase(it);
-  }
-  for (const auto& [name, stream] : catalog->streams()) {
-    const auto missing = wanted.find(stream.table);
-    if (missing == wanted.end()) continue;
-    DUNLIN_TRY(db.execute(create_stream_table(stream).c_str()));
-    tables.insert(*missing);
-  }
-  return {};
+  const Result<void> done = reload();
+  end();
+  return done;
 }
 
 // Begins a read transaction, reloading the catalog until it matches the transaction's snapshot.

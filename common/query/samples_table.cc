@@ -25,7 +25,7 @@ std::string common_columns(bool names) {
 
 struct ReadingsTable : sqlite3_vtab {
   SamplesContext* context = nullptr;
-  std::optional<std::string> stream;  // the table's stream; empty for the table `samples`
+  std::optional<std::string> stream;  // a key of Catalog::tables(); empty for the table `samples`
   bool names = true;
   bool is_samples() const { return !stream; }
   int key_of(int column) const {
@@ -77,22 +77,18 @@ int connect_samples(sqlite3* db, void* context, int, const char* const*, sqlite3
 }
 
 int connect_stream(sqlite3* db, void* aux, int, const char* const* arguments, sqlite3_vtab** out,
-                   char** message) {
+                   char**) {
   auto* context = static_cast<SamplesContext*>(aux);
-  const Catalog::Stream* stream = context->catalog->stream_of_table(arguments[2]);
-  if (stream == nullptr) {
-    *message = sqlite3_mprintf("no stream has the table %s", arguments[2]);
-    return SQLITE_ERROR;
-  }
-  return declare(db, stream_declaration(*stream, context->names),
-                 {{}, context, stream->name, context->names}, out);
-}
-
-// This wrapper gives xCreate a different address than xConnect. If the two were equal, SQLite would
-// offer the module itself as a table (an "eponymous" virtual table).
-int create_stream(sqlite3* db, void* aux, int count, const char* const* arguments,
-                  sqlite3_vtab** out, char** message) {
-  return connect_stream(db, aux, count, arguments, out, message);
+  const auto found = context->catalog->tables().find(arguments[0]);
+  if (found == context->catalog->tables().end()) return SQLITE_ERROR;
+  std::string sql = "CREATE TABLE x(" + common_columns(context->names);
+  for (const Catalog::Column& column : found->second.columns)
+    sql += ", " + double_quoted(column.name) + " " + column.type;
+  // The limit for the values of a query also applies to this text, which may be longer.
+  const int length_max = sqlite3_limit(db, SQLITE_LIMIT_LENGTH, INT32_MAX);
+  const int code = declare(db, sql + ")", {{}, context, found->first, context->names}, out);
+  sqlite3_limit(db, SQLITE_LIMIT_LENGTH, length_max);
+  return code;
 }
 
 int disconnect(sqlite3_vtab* vtab) {
@@ -194,6 +190,7 @@ std::optional<ScanFilter> filter_of(const ReadingsTable& table, const char* plan
                                     sqlite3_value** values) {
   ScanFilter filter;
   filter.wanted.stream = table.stream;
+  filter.wanted.table = !table.is_samples();
   char* constraints = nullptr;
   const std::uint64_t used = std::strtoull(plan, &constraints, 10);
   if (!table.is_samples()) {
@@ -383,7 +380,7 @@ int column(sqlite3_vtab_cursor* base, sqlite3_context* out, int number) {
   const std::vector<Field>& fields = columns.shape->fields;
   const int key = cursor.table().key_of(number);
   if (!cursor.table().is_samples() && key >= kField) {
-    const int field = columns.shape->field_at(static_cast<std::size_t>(key - kField));
+    const int field = columns.shape->in_table.field_at(static_cast<std::size_t>(key - kField));
     const auto at = static_cast<std::size_t>(field);
     if (field >= 0 && at < cursor.fields)
       result_cell(out, columns.fields[at], reading.at, fields[at]);
@@ -423,11 +420,23 @@ int column(sqlite3_vtab_cursor* base, sqlite3_context* out, int number) {
   return SQLITE_OK;
 }
 
+void is_present_definition(sqlite3_context* out, int, sqlite3_value** values) {
+  const Catalog& catalog = *static_cast<SamplesContext*>(sqlite3_user_data(out))->catalog;
+  NodeId node;
+  const void* const bytes = sqlite3_value_blob(values[0]);
+  if (bytes == nullptr || sqlite3_value_bytes(values[0]) != std::ssize(node.bytes)) return;
+  std::memcpy(node.bytes.data(), bytes, node.bytes.size());
+  const auto number = [&](int i) {
+    return static_cast<std::uint64_t>(sqlite3_value_int64(values[i]));
+  };
+  sqlite3_result_int(out, catalog.has_definition(node, Epoch{number(1)}, number(2)) ? 1 : 0);
+}
+
 using Connect = int (*)(sqlite3*, void*, int, const char* const*, sqlite3_vtab**, char**);
 
-sqlite3_module module_of(Connect create, Connect connect) {
+// Without xCreate, SQLite offers the module itself as a table, and connects it at its first use.
+sqlite3_module module_of(Connect connect) {
   sqlite3_module module{};
-  module.xCreate = create;
   module.xConnect = connect;
   module.xBestIndex = best_index;
   module.xDisconnect = disconnect;
@@ -459,31 +468,28 @@ int fail_table(sqlite3_vtab* table, SamplesContext& context, const Error& error)
 }
 
 Result<void> register_samples(SamplesContext& context) {
-  // With a null xCreate, SQLite exposes the module itself as a table ("eponymous-only").
-  static const sqlite3_module samples = module_of(nullptr, connect_samples);
-  static const sqlite3_module streams = module_of(create_stream, connect_stream);
+  static const sqlite3_module samples = module_of(connect_samples);
   sqlite3* db = context.db->raw();
   if (sqlite3_create_module(db, "samples", &samples, &context) != SQLITE_OK ||
-      sqlite3_create_module(db, "dunlin_stream", &streams, &context) != SQLITE_OK) {
+      sqlite3_create_function(db, "present_definition", 3, SQLITE_UTF8, &context,
+                              is_present_definition, nullptr, nullptr) != SQLITE_OK)
     return storage::sqlite_error(db, "cannot register the table samples");
-  }
   return {};
 }
 
-std::string stream_declaration(const Catalog::Stream& stream, bool names) {
-  std::string sql = "CREATE TABLE x(" + common_columns(names);
-  for (const Catalog::Column& column : stream.columns) {
-    sql += ", " + double_quoted(column.name) + " " + column.type;
+Result<void> use_catalog(SamplesContext& context, const Catalog& catalog) {
+  static const sqlite3_module streams = module_of(connect_stream);
+  sqlite3* db = context.db->raw();
+  if (context.catalog != nullptr) {
+    for (const auto& [name, table] : context.catalog->tables())
+      sqlite3_create_module(db, name.c_str(), nullptr, nullptr);
   }
-  return sql + ")";
-}
-
-std::string create_stream_table(const Catalog::Stream& stream) {
-  return "CREATE VIRTUAL TABLE temp." + double_quoted(stream.table) + " USING dunlin_stream";
-}
-
-std::string drop_stream_table(std::string_view table) {
-  return "DROP TABLE temp." + double_quoted(table);
+  context.catalog = &catalog;
+  for (const auto& [name, table] : catalog.tables()) {
+    if (sqlite3_create_module(db, name.c_str(), &streams, &context) != SQLITE_OK)
+      return storage::sqlite_error(db, "cannot register the table of a stream");
+  }
+  return {};
 }
 
 }  // namespace dunlin::query

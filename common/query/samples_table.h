@@ -11,7 +11,7 @@ namespace dunlin::query {
 // Readings as SQL tables, decoded from stored segments during the query:
 //
 //   samples(stream, node, name, epoch, seq, row, time, field, value)   a row per reading and field
-//   temp."stream_<name>"(node, name, epoch, seq, row, time, <fields>)  a row per reading
+//   "stream_<name>"(node, name, epoch, seq, row, time, <fields>)       a row per reading
 //
 // `node` (32 hex digits) and `name` identify the device. `epoch` (16 hex digits) and `seq` locate
 // the log entry, and `row` numbers the stream's readings in it from 0. `time` is UTC microseconds.
@@ -38,13 +38,12 @@ struct SamplesContext {
 // Records a virtual table's error and returns the result code to pass to SQLite.
 int fail_table(sqlite3_vtab* table, SamplesContext& context, const Error& error);
 
-// Registers the virtual table modules for `samples` and `stream_<name>`.
+// Registers the table `samples`, and the function present_definition(node, epoch, id), which says
+// whether the catalog has a row of the table `streams`.
 Result<void> register_samples(SamplesContext& context);
 
-// Returns the CREATE TABLE statement that declares a stream's columns, including `name` if `names`
-// is true. If this text changes, the virtual table must be recreated.
-std::string stream_declaration(const Catalog::Stream& stream, bool names);
-std::string create_stream_table(const Catalog::Stream& stream);
-std::string drop_stream_table(std::string_view table);
+// Replaces the context's catalog and the tables `stream_<name>`. The former catalog must still
+// exist. No statement may be running.
+Result<void> use_catalog(SamplesContext& context, const Catalog& catalog);
 
 }  // namespace dunlin::query

@@ -55,8 +55,7 @@ Result<void> SegmentRows::read(ByteView payload, const Catalog::Log& log, Seq fi
     DUNLIN_TRY(in.samples(i, common[i], wanted.times));
     columns_[i].times = std::move(common[i].times);
     const auto defined = log.definitions->find(shape.stream);
-    if (defined != log.definitions->end() &&
-        (!wanted.stream || defined->second->stream->name == *wanted.stream))
+    if (defined != log.definitions->end() && wanted.includes(*defined->second))
       columns_[i].shape = defined->second;
     if (common[i].rows == 0) continue;
     columns_[i].fields.resize(static_cast<std::size_t>(shape.fields));
@@ -94,7 +93,7 @@ Result<void> SegmentRows::read_fields(ColumnReader& in, const WantedFields& want
                                       std::size_t rows, Columns& out) {
   std::vector<bool> needed(out.fields.size(), out.shape != nullptr && wanted.columns.empty());
   for (std::size_t column = 0; out.shape != nullptr && column < wanted.columns.size(); ++column) {
-    const int field = out.shape->field_at(column);
+    const int field = (wanted.table ? out.shape->in_table : out.shape->in_stream).field_at(column);
     if (wanted.columns[column] && field >= 0 && static_cast<std::size_t>(field) < needed.size())
       needed[static_cast<std::size_t>(field)] = true;
   }

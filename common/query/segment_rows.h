@@ -16,7 +16,12 @@ struct WantedFields {
   // Has one flag for each of the stream's columns, true to decode it. If empty, all are decoded.
   std::vector<bool> columns;
   bool times = true;
+  bool table = false;  // `stream` and `columns` refer to one of Catalog::tables()
   bool operator==(const WantedFields&) const = default;
+
+  bool includes(const Catalog::Shape& shape) const {
+    return !stream || (table ? shape.table : shape.stream)->name == *stream;
+  }
 };
 
 inline constexpr std::array<double, 19> kPowersOfTen = {1e0,  1e1,  1e2,  1e3,  1e4,  1e5,  1e6,

@@ -8,10 +8,10 @@
 
 namespace dunlin::query {
 
-StreamIds ids_of(const Catalog::Log& log, const std::string& stream) {
+StreamIds ids_of(const Catalog::Log& log, const WantedFields& wanted) {
   StreamIds ids;
   for (const auto& [id, shape] : *log.definitions) {
-    if (shape->stream->name == stream) ids.push_back(id);
+    if (wanted.includes(*shape)) ids.push_back(id);
   }
   return ids;
 }
@@ -110,7 +110,7 @@ Result<bool> SegmentScan::next_log() {
     if (filter_.name && *filter_.name != log.name) continue;
     if (filter_.epoch && *filter_.epoch != log.epoch) continue;
     if (filter_.wanted.stream) {
-      wanted_ids_ = ids_of(log, *filter_.wanted.stream);
+      wanted_ids_ = ids_of(log, filter_.wanted);
       if (wanted_ids_.empty()) continue;
     }
     log_ = &log;

@@ -34,7 +34,7 @@ struct ScanFilter {
 
 // The ids that a log assigned to the schema versions of one stream, in ascending order.
 using StreamIds = std::vector<std::uint64_t>;
-StreamIds ids_of(const Catalog::Log& log, const std::string& stream);
+StreamIds ids_of(const Catalog::Log& log, const WantedFields& wanted);
 // Returns whether a segment's encoded list of stream ids, `streams`, contains any of `ids`.
 Result<bool> has_stream(ByteView streams, const StreamIds& ids, const LogId& log);
 

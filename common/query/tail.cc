@@ -135,10 +135,14 @@ std::optional<std::vector<Reading>> Tail::readings_of(const LogId& id,
     for (const Op& op : entry.ops) {
       const auto* const samples = std::get_if<Samples>(&op);
       if (samples == nullptr) continue;
-      if (log == catalog_->logs().end() || !log->definitions->contains(samples->stream))
+      if (log == catalog_->logs().end()) return std::nullopt;
+      if (entry.seq > log->last) continue;
+      if (!log->definitions->contains(samples->stream)) {
+        if (log->over_quota) continue;
         return std::nullopt;
+      }
       const Catalog::Shape& shape = *log->definitions->at(samples->stream);
-      if (entry.seq > log->last || (!stream_.empty() && shape.stream->name != stream_)) continue;
+      if (!stream_.empty() && shape.stream->name != stream_) continue;
       if (stream_.empty() && !track_ && is_internal_stream(shape.stream->name)) continue;
       const Rows& rows = samples->rows;
       for (std::size_t row = 0; row < rows.size(); ++row) {

@@ -34,7 +34,7 @@ Result<void> TimeScan::start(const Catalog& catalog, ScanFilter filter, Order or
     if (filter_.epoch && *filter_.epoch != log.epoch) continue;
     StreamIds ids;
     if (filter_.wanted.stream) {
-      ids = ids_of(log, *filter_.wanted.stream);
+      ids = ids_of(log, filter_.wanted);
       if (ids.empty()) continue;
     }
     logs_.emplace(log.id, WantedLog{&log, std::move(ids)});

@@ -6,6 +6,7 @@
 #include "common/codec/table_ops.h"
 #include "common/log/chain.h"
 #include "common/log/limits.h"
+#include "common/log/stream_quota.h"
 
 namespace dunlin::replication {
 
@@ -65,6 +66,7 @@ Result<void> Origin::start(const Moment& now, const std::vector<Define>& streams
   perhaps_copied_ = uplink_.confirmed() && control_.next_seq > 1;
   defines_ = streams;
   for (const Define& define : streams) {
+    defines_cost_ += definition_cost(define.schema);
     c_.inputs.took(define.schema.name, now.mono);
     last_stream_id_ = std::max(last_stream_id_, define.id);
     StreamMapping& known = streams_[define.schema.name];
@@ -137,11 +139,17 @@ Result<void> Origin::take(const Moment& now, const Append& append) {
   }
   DUNLIN_ASSIGN(const std::vector<std::size_t> sizes,
                 row_sizes(fresh ? *fresh : known->second, rows));
+  const std::size_t cost = fresh && fresh->defines ? definition_cost(fresh->latest.schema) : 0;
+  if (cost > 0 && defines_cost_ + cost > kOwnDefinitionsMax)
+    return {Errc::too_large,
+            "this node has used up its quota of streams and fields, so it cannot add to " +
+                append.schema.name};
   // All checks are done. From here on nothing fails.
   if (fresh) {
     if (fresh->defines) {
       last_stream_id_ = fresh->latest.id;
       defines_.push_back(fresh->latest);
+      defines_cost_ += cost;
       cut_entry(now, control_, {fresh->latest});
     }
     known = streams_.insert_or_assign(append.schema.name, *std::move(fresh)).first;

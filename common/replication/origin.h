@@ -156,7 +156,8 @@ class Origin {
   std::vector<OwnTrack> tracks_;   // one log per configured track, then the log of table changes
   std::optional<Changed> change_;  // a table change whose entry is not durable yet
   std::map<std::string, StreamMapping> streams_;
-  std::vector<Define> defines_;  // the stream definitions in the current logs
+  std::vector<Define> defines_;   // the stream definitions in the current logs
+  std::size_t defines_cost_ = 0;  // their definition_cost()
   std::uint64_t last_stream_id_ = 0;
   BootTime boot_;
   std::size_t unwritten_bytes_ = 0;  // encoded size of all readings that are not durable yet

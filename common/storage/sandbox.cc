@@ -31,7 +31,7 @@ constexpr std::string_view kAllowedFunctions =
     // SQLite calls these in ALTER TABLE, and hides them from all other statements.
     " sqlite_rename_column sqlite_rename_quotefix sqlite_rename_table sqlite_rename_test"
     // Dunlin's own
-    " days hours minutes now present_name present_node time_of time_text"
+    " days hours minutes now present_definition present_name present_node time_of time_text"
     " dunlin_expect dunlin_id dunlin_null_id dunlin_touch ";
 
 // The tables and views of log.db, the virtual tables, and the table of lost writes.

@@ -46,7 +46,7 @@ std::vector<Field> declared_fields(const query::Catalog& catalog, const std::str
   for (const query::Catalog::Log& log : catalog.logs()) {
     for (const auto& [id, shape] : *log.definitions) {
       if (shape->stream->name != stream || !seen.insert(shape).second) continue;
-      for (std::size_t column = 0; column < shape->field_of_column.size(); ++column) {
+      for (std::size_t column = 0; column < shape->stream->columns.size(); ++column) {
         if (shape->field_at(column) < 0) continue;
         const Field& field = shape->fields[static_cast<std::size_t>(shape->field_at(column))];
         Field& known = by_column.try_emplace(column, field).first->second;

@@ -92,7 +92,8 @@ export class Picker {
     const writers = new Map<string, string[]>();
     for (const name of [stream, ...this.compared]) {
       const { rows } = await sql<string[]>(
-        "SELECT DISTINCT present_node(lower(hex(node))) FROM streams WHERE name = ?", name);
+        "SELECT DISTINCT present_node(lower(hex(node))) FROM streams" +
+        " WHERE name = ? AND present_definition(node, epoch, id)", name);
       writers.set(name, rows.flat());
     }
     this.streams = found;

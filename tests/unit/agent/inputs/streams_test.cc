@@ -158,5 +158,14 @@ TEST_F(SelfDefiningStreamsTest, OtherRefusalsAreReported) {
   EXPECT_EQ(sink_.reports()[0].where, "a");
 }
 
+TEST_F(SelfDefiningStreamsTest, KnownFieldsGoOnWhenTheQuotaIsUsedUp) {
+  std::string fields = " x=1";
+  for (int i = 0; i < 250; ++i) fields += "," + std::string(120, 'f') + std::to_string(i) + "=1";
+  int streams = 0;
+  while (streams < 100 && add("s" + std::to_string(streams) + fields).ok()) ++streams;
+  EXPECT_LT(streams, 100);
+  EXPECT_TRUE(add("s0 x=2").ok());
+}
+
 }  // namespace
 }  // namespace dunlin::agent

@@ -2,8 +2,11 @@
 
 #include <limits>
 
+#include "common/log/stream_quota.h"
+#include "common/query/catalog.h"
 #include "common/query/format_table.h"
 #include "common/query/query.h"
+#include "common/storage/log_files.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::query {
@@ -128,6 +131,72 @@ TEST_F(SamplesTableTest, ColumnsAreTheUnionOfVersionsAndNodes) {
   EXPECT_EQ(lines("SELECT count(*) FROM samples WHERE stream = 'air'"), Lines{"5"});
 }
 
+// Stores a reading whose fields have these names, and the values 1, 2 and so on.
+void store_one(Origin& origin, std::uint64_t id, const std::string& stream,
+               const std::vector<std::string>& names) {
+  StreamSchema schema{stream, {}};
+  Samples samples{.stream = id, .boot = {}, .base = kStart, .rows = Rows(names.size())};
+  samples.rows.begin_row(kStart);
+  for (const std::string& name : names) {
+    schema.fields.push_back({name, FieldType::int64, "", 0});
+    samples.rows.add_integer(std::ssize(schema.fields));
+  }
+  origin.define(id, id, schema);
+  origin.append({samples});
+  origin.flush();
+}
+
+std::vector<std::string> long_names(std::uint64_t part) {
+  std::vector<std::string> names;
+  for (std::uint64_t i = 0; i < 250; ++i)
+    names.push_back(std::to_string(1'000'000 + part * 250 + i) + std::string(121, '"'));
+  return names;
+}
+
+TEST_F(SamplesTableTest, NoNodeChangesWhatTheNamesOfAnotherMean) {
+  Origin one(*store_, 1), two(*store_, 1);
+  // The node with the smaller id comes first in the catalog.
+  Origin& evil = one.node() < two.node() ? one : two;
+  Origin& good = one.node() < two.node() ? two : one;
+  store_one(good, 1, "air", {"x", "t", "name", "row_2"});
+  store_one(good, 2, "air_2", {"t"});
+  store_one(evil, 1, "AIR", {"T", "row", "X"});
+  store_one(evil, 2, "air", {"T", "name_2"});
+  for (std::uint64_t part = 3; part < 8; ++part) store_one(evil, part, "air", long_names(part));
+  const std::string own = " WHERE node = '" + good.node() + "'";
+  EXPECT_EQ(lines("SELECT x, t, name_2, row_2 FROM stream_air" + own), Lines{"1,2,3,4"});
+  EXPECT_EQ(lines("SELECT t FROM stream_air_2"), Lines{"1"});
+  EXPECT_EQ(lines("SELECT field, value FROM latest('air', 't,name')"), (Lines{"t,2", "name,3"}));
+  EXPECT_EQ(lines("SELECT field, sum FROM series('air', 't', '1h')"), Lines{"t,2.0"});
+  storage::LogFiles files = storage::open_log_files(path_).value();
+  EXPECT_EQ(Catalog::load(files.db).value()->over_quota(), std::set{evil.log().node});
+
+  ASSERT_TRUE(store_->commit({.revocations = {{Hlc::of(1, 0), Revoke{evil.log().node, {}}}}}).ok());
+  EXPECT_EQ(lines("SELECT count(*) FROM pragma_table_info('stream_air')"), Lines{"10"});
+  EXPECT_EQ(lines("SELECT count(*) FROM streams WHERE present_definition(node, epoch, id)"),
+            Lines{"2"});
+  EXPECT_TRUE(Catalog::load(files.db).value()->over_quota().empty());
+}
+
+TEST_F(SamplesTableTest, DefinitionsBeyondTheQuotaOfANodeAreIgnored) {
+  Origin evil(*store_, 1), good(*store_, 1);
+  store_one(good, 1, "air", {"t"});
+  StreamSchema wide;
+  for (const std::string& name : long_names(0))
+    wide.fields.push_back({name, FieldType::int64, std::string(50, 'u'), 0});
+  const std::size_t fitting = kOriginDefinitionsMax / definition_cost(wide);
+  for (std::uint64_t id = 1; id <= fitting + 2; ++id) {
+    wide.name = "s" + std::to_string(id);
+    evil.append(kControlTrack, {Define{id, 1, wide}});
+  }
+  evil.flush(kControlTrack);
+  storage::LogFiles files = storage::open_log_files(path_).value();
+  const auto catalog = Catalog::load(files.db).value();
+  EXPECT_EQ(catalog->over_quota(), std::set{evil.log().node});
+  EXPECT_LE(catalog->streams().size(), fitting + 1);
+  EXPECT_EQ(lines("SELECT t FROM stream_air"), Lines{"1"});
+}
+
 TEST_F(SamplesTableTest, AwkwardNamesGetUniqueColumnsAndTables) {
   Origin origin(*store_, 5);
   const auto whole = [](std::string name) {
@@ -140,9 +209,10 @@ TEST_F(SamplesTableTest, AwkwardNamesGetUniqueColumnsAndTables) {
   origin.append({integers(1, {{kStart, {1, 2, 3, 4, 5}}}), integers(2, {{kStart, {6}}}),
                  integers(3, {{kStart, {7}}})});
   origin.flush();
-  EXPECT_EQ(lines("SELECT time, time_2, TIME_3, \"x\"\"y\", \"_\", \"a,b)\" FROM \"stream_a/b_2\""),
+  EXPECT_EQ(lines("SELECT time, time_2, TIME_3, \"x\"\"y\", \"_\", \"a,b)\" FROM \"stream_a/b\" "
+                  "WHERE v IS NULL"),
             Lines{"1700000000000000,1,2,3,4,5"});
-  EXPECT_EQ(lines("SELECT v FROM \"stream_A/B\""), Lines{"6"});
+  EXPECT_EQ(lines("SELECT v FROM \"stream_A/B\""), (Lines{"", "6"}));
   EXPECT_EQ(lines("SELECT \"_\" FROM \"stream_n_l; DROP\""), Lines{"7"});
   EXPECT_EQ(lines("SELECT field, value FROM samples WHERE stream = 'a/b' AND field = 'TIME'"),
             Lines{"TIME,2"});

@@ -232,5 +232,24 @@ TEST_F(DatabaseTest, TheDiskBoundDropsTheOldestAndSaysSo) {
   EXPECT_LT(kept, 300'000);
 }
 
+TEST_F(DatabaseTest, RefusesNewStreamsBeyondItsQuotaAlsoAfterARestart) {
+  StreamSchema wide;
+  for (int i = 0; i < 250; ++i)
+    wide.fields.push_back({std::string(120, 'f') + std::to_string(i), FieldType::int64, "", 0});
+  const auto append = [&](Database& database, int stream) {
+    wide.name = "s" + std::to_string(stream);
+    return database.append(wide, Rows(wide.fields.size())).ok();
+  };
+  int streams = 0;
+  {
+    const auto database = open().value();
+    while (streams < 200 && append(*database, streams)) ++streams;
+    EXPECT_LT(streams, 200);
+  }
+  const auto database = open().value();
+  EXPECT_FALSE(append(*database, streams));
+  EXPECT_TRUE(append(*database, 0));
+}
+
 }  // namespace
 }  // namespace dunlin

@@ -1,0 +1,29 @@
+#pragma once
+
+#include <cstddef>
+
+#include "dunlin/stream.h"
+
+// Every node that stores a log keeps the log's stream definitions in memory, in all their versions.
+// These quotas bound that memory for each origin, in the bytes of definition_cost().
+namespace dunlin {
+
+// An input defines no more than this in one run, so that one sensor leaves room for the others.
+inline constexpr std::size_t kInputDefinitionsMax = 4 << 20;
+// A node refuses readings that need further definitions in its own log.
+inline constexpr std::size_t kOwnDefinitionsMax = 8 << 20;
+// Queries, rules and sinks ignore the further definitions of one node, counted over all its epochs.
+inline constexpr std::size_t kOriginDefinitionsMax = 12 << 20;
+
+inline std::size_t definition_cost(const Field& field) {
+  return 96 + field.name.size() + field.unit.size();
+}
+
+// Returns about how many bytes of memory one version of a stream takes.
+inline std::size_t definition_cost(const StreamSchema& schema) {
+  std::size_t cost = 256 + schema.name.size();
+  for (const Field& field : schema.fields) cost += definition_cost(field);
+  return cost;
+}
+
+}  // namespace dunlin
