@@ -11,7 +11,7 @@ namespace {
 
 constexpr int kStepsMax = 1000;  // limits a pattern's bytes and its compiled instructions
 constexpr int kGroupDepthMax = 50;
-// Limits instructions times text length, because SQLite's timeout cannot interrupt a match.
+// Limits instructions times text length, also on connections without a time limit.
 constexpr std::uint64_t kWorkMax = 300'000'000;
 
 struct Step {
@@ -174,12 +174,14 @@ class PatternParser {
   std::string_view rest_;
 };
 
-bool matches(const Steps& steps, std::string_view text) {
+std::optional<bool> matches(const Steps& steps, std::string_view text,
+                            const std::function<bool()>& expired) {
   // Records the text position at which each instruction last ran, so that none runs twice for one
   // character.
   std::vector<std::size_t> visited(steps.size(), 0);
   std::vector<int> due, next;
   for (std::size_t round = 1;; ++round, due.swap(next)) {
+    if (round % 256 == 0 && expired()) return std::nullopt;
     const bool at_end = text.empty();
     const char32_t c = at_end ? 0 : take_character(text);
     for (due.push_back(0); !due.empty();) {  // a match may begin at each character
@@ -200,7 +202,8 @@ bool matches(const Steps& steps, std::string_view text) {
 
 }  // namespace
 
-void sql_regexp(sqlite3_context* context, int, sqlite3_value** arguments) {
+void sql_regexp(sqlite3_context* context, sqlite3_value** arguments,
+                const std::function<bool()>& expired) {
   std::string_view texts[2];
   for (const int i : {0, 1}) {
     const auto* const text = reinterpret_cast<const char*>(sqlite3_value_text(arguments[i]));
@@ -219,17 +222,22 @@ void sql_regexp(sqlite3_context* context, int, sqlite3_value** arguments) {
     work += std::uint64_t{1 + step.ranges.size() / 2} * texts[1].size();
   if (work > kWorkMax) {
     sqlite3_result_error(context, "the text is too long for this pattern of REGEXP", -1);
+  } else if (const std::optional<bool> found = matches(*steps, texts[1], expired)) {
+    sqlite3_result_int(context, *found ? 1 : 0);
   } else {
-    sqlite3_result_int(context, matches(*steps, texts[1]));
+    sqlite3_result_error(context, "the statement takes too long", -1);
   }
   // Cache the compiled pattern for later rows. Do this last, because SQLite may free it at once.
   if (fresh) sqlite3_set_auxdata(context, 0, steps, [](void* p) { delete static_cast<Steps*>(p); });
 }
 
 Result<void> register_regexp(Connection& db) {
+  const auto match = [](sqlite3_context* context, int, sqlite3_value** arguments) {
+    sql_regexp(context, arguments, [] { return false; });
+  };
   if (sqlite3_create_function(db.raw(), "regexp", 2,
-                              SQLITE_UTF8 | SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS, nullptr,
-                              sql_regexp, nullptr, nullptr) == SQLITE_OK)
+                              SQLITE_UTF8 | SQLITE_DETERMINISTIC | SQLITE_INNOCUOUS, nullptr, match,
+                              nullptr, nullptr) == SQLITE_OK)
     return {};
   return sqlite_error(db.raw(), "cannot add REGEXP");
 }

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <functional>
+
 #include "common/storage/sqlite.h"
 
 namespace dunlin::storage {
@@ -8,7 +10,8 @@ namespace dunlin::storage {
 // in the text. It never backtracks, so its time is linear in the length of the text. docs/sql.md
 // describes the patterns.
 Result<void> register_regexp(Connection& db);
-// Implements the SQL function regexp(pattern, text).
-void sql_regexp(sqlite3_context* context, int count, sqlite3_value** arguments);
+// Implements the SQL function regexp(pattern, text). Fails as soon as `expired` returns true.
+void sql_regexp(sqlite3_context* context, sqlite3_value** arguments,
+                const std::function<bool()>& expired);
 
 }  // namespace dunlin::storage

@@ -167,7 +167,7 @@ void call_limited(sqlite3_context* out, int count, sqlite3_value** values) {
     const std::string error = "the arguments of " + std::string(name) + "() are too large";
     return sqlite3_result_error(out, error.c_str(), -1);
   }
-  if (name == "regexp") return sql_regexp(out, count, values);
+  if (name == "regexp") return sql_regexp(out, values, limited.expired);
   if (match_directly(name, given, out)) return;
   if (const Result<void> called = limited.originals->call(name, given, out); !called.ok())
     sqlite3_result_error(out, called.error().context.c_str(), -1);

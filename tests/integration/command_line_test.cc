@@ -130,7 +130,7 @@ TEST_F(CommandLine, TextsOfDevicesControlNeitherTerminalNorSpreadsheet) {
   const std::string file = sh("dunlin export air --config agent.toml | tee air.csv");
   EXPECT_THAT(file, HasSubstr(",\"\x1b]0;x\a\",\xc2\x9b"
                               "2J,'=1+2,-3\r\n"));
-  EXPECT_EQ(sh(R"(dunlin import air.csv --stream copy >/dev/null
+  EXPECT_EQ(sh(R"(dunlin import air.csv --yes --stream copy >/dev/null
     dunlin sql --config agent.toml --json "SELECT c, d FROM stream_copy" | jq -c .rows)"),
             "[[\"=1+2\",-3]]\n");
 }

@@ -24,7 +24,7 @@ int verify_chain_and_role(X509_STORE_CTX* chain, void*) {
   if (verified <= 0 || port == 0 || tls == nullptr || SSL_is_server(tls) != 0 ||
       peer_port_of(SSL_get_fd(tls)) != port)
     return verified;
-  if (!check_broker_role(X509_STORE_CTX_get0_cert(chain)).ok()) {
+  if (!check_broker_role(tls, X509_STORE_CTX_get0_cert(chain)).ok()) {
     X509_STORE_CTX_set_error(chain, X509_V_ERR_INVALID_PURPOSE);
     return 0;
   }
@@ -42,7 +42,9 @@ void on_new_context(void* context, void*, CRYPTO_EX_DATA*, int, long, void*) {
 
 }  // namespace
 
-Result<void> check_broker_role(X509* certificate) {
+Result<void> check_broker_role(const SSL* session, X509* certificate) {
+  const X509* const own = SSL_get_certificate(session);
+  if (own != nullptr && X509_cmp(own, certificate) == 0) return {};
   const Owned<GENERAL_NAMES, GENERAL_NAMES_free> names(static_cast<GENERAL_NAMES*>(
       X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr)));
   for (int i = 0; i < sk_GENERAL_NAME_num(names.get()); ++i) {

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <openssl/x509.h>
+#include <openssl/ssl.h>
 
 #include <cstdint>
 
@@ -10,8 +10,9 @@ namespace dunlin {
 
 // Returns `untrusted` if a certificate names a member of a fleet with another role than "broker".
 // The authority signs a gateway's certificate, too, and often for the broker's host name.
-// Certificates of other authorities have no role, and pass.
-Result<void> check_broker_role(X509* certificate);
+// Certificates of other authorities have no role, and pass. So does the certificate that we show
+// in `session` ourselves, because its holder can act as this node anyway.
+Result<void> check_broker_role(const SSL* session, X509* certificate);
 
 // While this object lives, TLS handshakes with `port` fail unless the server's certificate passes
 // check_broker_role(). The server then gets neither our login nor a message. Only one object

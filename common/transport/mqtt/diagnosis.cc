@@ -118,7 +118,8 @@ Error explain_tls(const BrokerUrl& url, const TransportOptions& options, int fd)
   if (SSL_connect(session.get()) != 1) return handshake_fault(session.get(), host);
   const Owned<X509, X509_free> shown(SSL_get1_peer_certificate(session.get()));
   if (shown != nullptr) {
-    if (const Result<void> role = check_broker_role(shown.get()); !role.ok()) return role.error();
+    if (const Result<void> role = check_broker_role(session.get(), shown.get()); !role.ok())
+      return role.error();
   }
   // With TLS 1.3, SSL_connect() succeeds before the broker has checked our certificate. Wait
   // briefly to see whether the broker rejects it.

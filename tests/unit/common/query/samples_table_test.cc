@@ -135,8 +135,8 @@ TEST_F(SamplesTableTest, ColumnsAreTheUnionOfVersionsAndNodes) {
 void store_one(Origin& origin, std::uint64_t id, const std::string& stream,
                const std::vector<std::string>& names) {
   StreamSchema schema{stream, {}};
-  Samples samples{.stream = id, .boot = {}, .base = kStart, .rows = Rows(names.size())};
-  samples.rows.begin_row(kStart);
+  Samples samples{.stream = id, .boot = {}, .base = 1, .rows = Rows(names.size())};
+  samples.rows.begin_row(1);
   for (const std::string& name : names) {
     schema.fields.push_back({name, FieldType::int64, "", 0});
     samples.rows.add_integer(std::ssize(schema.fields));
