@@ -1,7 +1,7 @@
 dunlin_library(api COLD
   SOURCES
     change_streams.cc console.cc endpoints.cc enrolment.cc event_stream.cc fleet_status.cc guard.cc
-    http_api.cc key_value_endpoints.cc problems.cc queries.cc reading_endpoints.cc readings.cc
+    http_api.cc key_value_endpoints.cc problems.cc queries.cc quota_watch.cc reading_endpoints.cc readings.cc
     replaced_nodes.cc sessions.cc snapshot.cc
   DEPS dunlin::http dunlin::metrics dunlin::replication
   PRIVATE_DEPS dunlin::security dunlin::query dunlin::table_reading dunlin_console dunlin_httplib

@@ -36,12 +36,6 @@ http::Response answer(const json& body) {
   return {.body = body.dump() + "\n"};
 }
 
-http::Response status(NodeReport report, const OneNode& only, const HttpApiOptions& options) {
-  const FleetStatus fleet(in_service(std::move(report), options.database), only,
-                          options.add_engines);
-  return {.body = fleet.to_json() + "\n"};
-}
-
 json storage_of(const NodeStatus& node) {
   if (!node.storage) return nullptr;
   return {{"log_bytes", node.storage->log_bytes},
@@ -216,20 +210,23 @@ void add_endpoints(http::Server& server, NodeView& node, telemetry::Metrics& met
   };
   // Makes the handler for an endpoint that reports on all nodes, or on the one node that the URL
   // parameter `node` names.
-  const auto about_nodes =
-      [&](http::Response (*make)(NodeReport, const OneNode&, const HttpApiOptions&)) {
-        return [&node, &options, make](const http::Request& request) {
-          const std::optional<std::string> only = request.parameter("node");
-          if (!only) return make(node.report(), {}, options);
-          const Result<NodeId> id = NodeId::from_string(*only);
-          return id.ok() ? make(node.report(), *id, options) : http::problem(id.error());
-        };
-      };
+  const auto about_nodes = [&](const auto& make) {
+    return [&node, &options, make](const http::Request& request) {
+      const std::optional<std::string> only = request.parameter("node");
+      if (!only) return make(node.report(), OneNode(), options);
+      const Result<NodeId> id = NodeId::from_string(*only);
+      return id.ok() ? make(node.report(), *id, options) : http::problem(id.error());
+    };
+  };
   add_console(server, kOverview);
   guard.add_routes(server);
-  server.route("GET", "/v1/status", about_nodes(status));
+  server.route(
+      "GET", "/v1/status",
+      about_nodes([&events](NodeReport report, const OneNode& only, const HttpApiOptions&) {
+        return http::Response{.body = events.status_of(std::move(report), only).to_json() + "\n"};
+      }));
   server.route("GET", "/v1/stream", [&events](const http::Request&) { return events.open(); });
-  server.route("GET", "/v1/nodes", about_nodes(nodes));
+  server.route("GET", "/v1/nodes", about_nodes(&nodes));
   server.route("GET", "/v1/lag", with_report(lag));
   server.route("GET", "/v1/gaps", with_report(gaps));
   const auto readings = std::make_shared<Readings>(options.database, options.readings);

@@ -106,13 +106,17 @@ void EventStream::add_changes() {
   add_event("readings", times.dump());
 }
 
+FleetStatus EventStream::status_of(runtime::NodeReport report, const std::optional<NodeId>& only) {
+  quotas_.add_to(report);
+  return FleetStatus(in_service(std::move(report), database_), only, add_engines_);
+}
+
 // Recomputes the fleet's status. Releases the lock meanwhile to avoid a deadlock: report() waits
 // for the node's event loop, which takes this lock when it reports a change.
 void EventStream::update_status(std::unique_lock<std::mutex>& lock) {
   std::shared_ptr<const FleetStatus> before = status_;
   lock.unlock();
-  const auto status = std::make_shared<const FleetStatus>(in_service(node_.report(), database_),
-                                                          std::nullopt, add_engines_);
+  const auto status = std::make_shared<const FleetStatus>(status_of(node_.report(), {}));
   const auto changes = before ? status->changes_since(*before) : std::nullopt;
   lock.lock();
   status_ = status;

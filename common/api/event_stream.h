@@ -9,6 +9,7 @@
 #include <thread>
 
 #include "common/api/fleet_status.h"
+#include "common/api/quota_watch.h"
 #include "common/http/message.h"
 
 namespace dunlin::api {
@@ -29,6 +30,8 @@ class EventStream {
         add_engines_(std::move(add_engines)) {}
 
   http::Response open();
+  // Returns the status of the fleet, or of one node, for a report of this node.
+  FleetStatus status_of(runtime::NodeReport report, const std::optional<NodeId>& only);
   // Ends the thread for good.
   void stop();
 
@@ -48,6 +51,7 @@ class EventStream {
   const std::string database_;  // the path of the log
   const std::function<void()> wake_;
   const telemetry::AddEngines add_engines_;
+  QuotaWatch quotas_{database_};
 
   std::mutex mutex_;
   std::condition_variable_any changed_;

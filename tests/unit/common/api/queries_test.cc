@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "common/api/quota_watch.h"
 #include "common/query/summary_writer.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
@@ -130,6 +131,19 @@ TEST_F(SeriesEndpoint, OneRowCannotOutlastTheTimeLimitOrAStop) {
   reader.stop_at(stop.get_token());
   stop.request_stop();
   EXPECT_EQ(reader.query(sql, values).error().code, Errc::closed);
+}
+
+TEST_F(SeriesEndpoint, ANodeWithTooManyFieldsIsAProblem) {
+  for (std::uint64_t id = 2; id < 7; ++id) {
+    StreamSchema wide{"air", {}};
+    for (std::uint64_t i = 0; i < 250; ++i)
+      wide.fields.push_back({std::to_string(id * 250 + i), FieldType::int64, "", 0});
+    second_.define(id, id, wide);
+  }
+  runtime::NodeReport report;
+  QuotaWatch(path_).add_to(report);
+  ASSERT_EQ(report.problems.size(), 1U);
+  EXPECT_EQ(report.problems[0].node, second_.log().node);
 }
 
 }  // namespace

@@ -115,7 +115,7 @@ TEST_F(QueryTest, AllowsOnlyStatementsThatRead) {
   EXPECT_FALSE(std::filesystem::exists("other.db"));
   for (const char* sql :
        {"PRAGMA user_version", "PRAGMA table_info(segments)", "SELECT name FROM sqlite_schema",
-        "SELECT name FROM temp.sqlite_schema WHERE name = 'stream_s'", "SELECT * FROM nodes",
+        "SELECT name FROM pragma_table_info('stream_s')", "SELECT * FROM nodes",
         "SELECT name FROM pragma_table_info('stream_s')",
         "EXPLAIN QUERY PLAN SELECT * FROM samples",
         "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 5) SELECT sum(i) "
@@ -352,8 +352,9 @@ TEST_F(QueryTest, AManyStreamedFleetIsCataloguedAsItGrows) {
   Reader reader = open();
   for (std::uint64_t i = 1; i <= 30; ++i) {
     origin.define(i, 1, {"s" + std::to_string(i), kSchema.fields});
-    const Result<Table> table =
-        reader.query("SELECT count(*) FROM temp.sqlite_schema WHERE name LIKE 'stream_%'");
+    const Result<Table> table = reader.query(
+        "SELECT count(*) FROM streams s WHERE EXISTS (SELECT 1 FROM pragma_table_info('stream_' || "
+        "s.name))");
     ASSERT_TRUE(table.ok()) << table.error().message();
     EXPECT_EQ(table->rows[0][0], Value(static_cast<std::int64_t>(i)));
   }

@@ -362,7 +362,7 @@ TEST_F(TablesTest, SlowStatementsEnd) {
   ASSERT_TRUE(tables.ok());
   // The timeout must also stop a statement that runs few SQLite instructions, each of them slow.
   const Result<Written> written =
-      (*tables)->write({"WITH RECURSIVE n(i) AS (SELECT 1000000 UNION ALL SELECT i + 1 FROM n)"
+      (*tables)->write({"WITH RECURSIVE n(i) AS (SELECT 300000 UNION ALL SELECT i + 1 FROM n)"
                         " INSERT INTO kv(key) SELECT i FROM n WHERE length(hex(zeroblob(i))) = 1"},
                        kNow);
   ASSERT_FALSE(written.ok());

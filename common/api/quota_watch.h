@@ -1,0 +1,31 @@
+#pragma once
+
+#include <mutex>
+#include <set>
+#include <string>
+
+#include "common/runtime/node_view.h"
+
+namespace dunlin::api {
+
+// Finds the nodes whose streams or fields exceed their quota (log/stream_quota.h). Reads the
+// definitions only when they have changed, and at most a twentieth of the time. Thread-safe.
+class QuotaWatch {
+ public:
+  // `database` is the path of the log.
+  explicit QuotaWatch(std::string database) : database_(std::move(database)) {}
+
+  // Adds a problem for each such node.
+  void add_to(runtime::NodeReport& report);
+
+ private:
+  Result<void> look();
+
+  const std::string database_;
+  std::mutex mutex_;
+  Instant next_look_{};
+  std::string fingerprint_;  // of the definitions, boot times and revocations at the last look
+  std::set<NodeId> nodes_;
+};
+
+}  // namespace dunlin::api
