@@ -281,9 +281,14 @@ Result<void> check_found_file(const std::string& path, const std::string& option
            (caller != nullptr && std::to_string(owner) == caller);
   };
   if (::lstat(path.c_str(), &file) == 0 && ::stat(".", &folder) == 0 && own(file.st_uid) &&
-      own(folder.st_uid) && ::stat(path.c_str(), &file) == 0 &&
-      ((folder.st_mode | file.st_mode) & S_IWOTH) == 0)
-    return {};
+      own(folder.st_uid)) {
+    // In a sticky folder such as /tmp, others can add a hard link to our file, but not to our
+    // folder.
+    const bool fixed = S_ISDIR(file.st_mode) && (folder.st_mode & S_ISVTX) != 0;
+    if (::stat(path.c_str(), &file) == 0 && (file.st_mode & S_IWOTH) == 0 &&
+        (fixed || (folder.st_mode & S_IWOTH) == 0))
+      return {};
+  }
   return {Errc::untrusted, "another user could have written ./" + path + "; if you trust it, add " +
                                option + " " + path};
 }
