@@ -64,6 +64,7 @@ TEST_F(ClickHouseSink, NewFieldsBecomeColumnsAndNoValueIsLost) {
     rows.push_back({month * 31 * kUtcDay, nullptr, nullptr, nullptr, nullptr, nullptr, nullptr});
   post({{"stream", "b-" + std::string(90, 'x')},
         {"columns", {"time", "seq", std::string(60, 'L'), "not", "1", "_part", "t"}},
+        {"time_unit", "us"},
         {"units", {{"t", "Cel'"}}},
         {"rows", rows}});
   EXPECT_SOON(sql("SELECT field FROM dunlin.dunlin_fields WHERE unit = 'Cel\\''"), "t");

@@ -94,6 +94,7 @@ TEST_F(PostgresSink, TakesUnitsAndHostileNamesTextsAndTimes) {
   const nlohmann::json body = {
       {"stream", stream},
       {"columns", {"time", "seq", std::string(60, 'L'), "xmin", "t"}},
+      {"time_unit", "us"},
       {"units", {{"t", "Cel'\\"}}},
       {"rows",
        {{-100'000'000'000'000'000, 1, std::string("a\tb\\N\n\0'", 8), 2, 21.5},
