@@ -321,6 +321,7 @@ Result<std::unique_ptr<Input>> make_csv_input(config::Table& table) {
   if (!table.required_text("file").empty()) options.file = table.path("file");
   options.stream = stream_key(table, "csv");
   options.format = CsvFormat::from(table, true);
+  if (options.format.time.empty()) TimeFormat::refuse_keys(table);
   options.speed = table.real("speed", 0, 0, 1e9);
   options.repeat = table.boolean("repeat", false);
   options.shift_to_now = table.boolean("shift_to_now", false);

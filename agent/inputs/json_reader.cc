@@ -14,6 +14,9 @@ namespace {
 
 using Json = nlohmann::ordered_json;  // keeps fields in their original order
 constexpr int kDepthMax = 16;
+// Sensors that share an input may have different members. So a mapped member counts as missing only
+// after this many documents without it.
+constexpr int kObjectsBeforeMissing = 100;
 
 // Splits a JSON path, "/a~1b/c" or "a.b", into its components.
 std::vector<std::string> split_path(std::string_view key) {
@@ -131,8 +134,15 @@ struct JsonReader::Access {
   const bool wrapped;
   std::vector<Reading>& out;
 
+  const Json* outer = nullptr;  // the document, while the elements of `each` are read
+
   static const Json* find(const Json& json, const Key& key) {
-    if (key.text.empty()) return nullptr;
+    const Json* const found = key.text.empty() ? nullptr : follow(json, key);
+    if (found != nullptr) *key.seen = true;
+    return found;
+  }
+
+  static const Json* follow(const Json& json, const Key& key) {
     if (const Json* member = step(json, key.text))
       return member;  // a member's name may itself contain dots
     const Json* at = &json;
@@ -142,9 +152,11 @@ struct JsonReader::Access {
     return at;
   }
 
-  bool ignored(const std::string& name) const {
-    return (!name.empty() && (name == reader.time_.text || name == reader.name_.text)) ||
-           std::find(reader.ignore_.begin(), reader.ignore_.end(), name) != reader.ignore_.end();
+  bool ignored(const std::string& name, const Json& json) const {
+    const auto names = [&](const Key& key) { return name == key.text || name == key.dotted; };
+    if (name.empty()) return false;
+    return std::ranges::any_of(reader.ignore_, names) ||
+           (!json.is_structured() && (names(reader.time_) || names(reader.name_)));
   }
 
   Result<void> flatten(const std::string& name, const Json& json, int depth, Reading& to) {
@@ -153,8 +165,9 @@ struct JsonReader::Access {
           {Errc::too_large, "the JSON has more than 256 values; choose some in [input.fields]"});
       return {};
     }
+    if (ignored(name, json)) return {};
     if (!json.is_structured()) {
-      if (!ignored(name)) add_natural(name.empty() ? "value" : name, json, to);
+      add_natural(name.empty() ? "value" : name, json, to);
     } else if (depth == kDepthMax) {
       return {Errc::too_large, "the JSON is nested deeper than 16 levels"};
     }
@@ -175,6 +188,8 @@ struct JsonReader::Access {
     for (const Mapping& mapping : reader.mappings_) {
       const bool plain = !json.is_structured() && mapping.key.text == "value";
       const Json* value = plain ? &json : find(json, mapping.key);
+      if (plain) *mapping.key.seen = true;
+      if (value == nullptr && outer != nullptr) value = find(*outer, mapping.key);
       if (value == nullptr) continue;
       if (value->is_structured()) {
         to.complain({Errc::malformed, excerpt(mapping.key.text) + " is not a single value"});
@@ -231,6 +246,10 @@ struct JsonReader::Access {
   Result<void> read(const Json& json, Reading to) {
     const Json* elements = find(json, reader.each_);
     if (elements != nullptr) {
+      if (!elements->is_array())
+        to.complain({Errc::malformed,
+                     "`each` names " + excerpt(reader.each_.text) + ", which is not an array"});
+      if (elements->is_array()) outer = &json;
       read_time(json, to);
       if (const Json* name = find(json, reader.name_)) DUNLIN_TRY(read_name(*name, to));
     } else if (json.is_array() && !json.empty() && json.front().is_object()) {
@@ -247,11 +266,28 @@ struct JsonReader::Access {
     out.back().complain(*first);
     return {};
   }
+
+  // Reports the members that the settings name, and that no document has had so far.
+  void complain_of_unseen(Reading& to) const {
+    const auto check = [&](const char* setting, const Key& key) {
+      if (key.text.empty() || *key.seen) return;
+      to.complain({Errc::not_found, std::string(setting) + " names " + excerpt(key.text) +
+                                        ", which no message has had"});
+    };
+    check("`name`", reader.name_);
+    check("`each`", reader.each_);
+    check("`time`", reader.time_);
+    if (*reader.objects_ > kObjectsBeforeMissing || ++*reader.objects_ != kObjectsBeforeMissing)
+      return;
+    for (const Mapping& mapping : reader.mappings_) check("[input.fields]", mapping.key);
+  }
 };
 
 JsonReader::Key JsonReader::key_from(std::string text) {
   Path path = split_path(text);
-  return {std::move(text), std::move(path)};
+  std::string dotted;
+  for (const std::string& part : path) dotted += (&part == &path.front() ? "" : ".") + part;
+  return {std::move(text), std::move(path), std::move(dotted)};
 }
 
 JsonReader JsonReader::from(config::Table& table, const std::string& time_default) {
@@ -266,11 +302,15 @@ JsonReader JsonReader::from(config::Table& table, const std::string& time_defaul
     reader.mappings_.push_back({key_from(key), std::move(spec).value()});
   }
   reader.time_ = key_from(table.text("time", time_default));
+  *reader.time_.seen = !table.has("time");
   reader.each_ = key_from(table.text("each"));
   reader.name_ = key_from(table.text("name"));
   reader.time_format_ = TimeFormat::from(table);
-  reader.ignore_ =
-      table.has("ignore") ? table.texts("ignore") : std::vector<std::string>{"Time", "last_seen"};
+  if (reader.time_.text.empty()) TimeFormat::refuse_keys(table);
+  for (const std::string& name : table.texts("ignore")) reader.ignore_.push_back(key_from(name));
+  if (!reader.ignore_.empty() && !reader.mappings_.empty())
+    table.mistake("ignore", "has no effect, because [input.fields] already chooses the members");
+  if (!table.has("ignore")) reader.ignore_ = {key_from("Time"), key_from("last_seen")};
   return reader;
 }
 
@@ -286,7 +326,10 @@ Result<void> JsonReader::read(std::string_view json, const std::string& stream, 
     }
     Reading reading;
     reading.stream = stream;
-    read = Access{*this, wrapped, out}.read(document, std::move(reading));
+    Access access{*this, wrapped, out};
+    read = access.read(document, std::move(reading));
+    if (read.ok() && out.size() > before && document.is_structured())
+      access.complain_of_unseen(out.back());
   } catch (const std::exception& error) {
     read = {Errc::malformed, excerpt(error.what())};
   }

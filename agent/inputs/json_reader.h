@@ -1,5 +1,7 @@
 #pragma once
 
+#include <atomic>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -14,7 +16,7 @@
 namespace dunlin::agent {
 
 // Extracts readings from JSON documents. Treats null, NaN and Infinity as missing values; many
-// devices send the last two, although JSON does not allow them. Immutable and thread-safe.
+// devices send the last two, although JSON does not allow them. Thread-safe.
 // docs/inputs.md describes the keys.
 class JsonReader {
  public:
@@ -26,7 +28,7 @@ class JsonReader {
   // accepted, too. A single value, or a plain text such as "ON", becomes the field "value".
   //
   // Returns `malformed` and appends nothing for any other input. Sets Reading::complaint if a value
-  // does not fit its type.
+  // does not fit its type, or if no document so far has had a member that the settings name.
   Result<void> read(std::string_view json, const std::string& stream, bool wrapped,
                     std::vector<Reading>& out) const;
 
@@ -35,6 +37,9 @@ class JsonReader {
   struct Key {
     std::string text;
     Path path;
+    std::string dotted;  // the name that the member gets as a field
+    // Set once a document has had the member, or if its absence needs no report.
+    std::shared_ptr<std::atomic<bool>> seen = std::make_shared<std::atomic<bool>>(false);
   };
   struct Mapping {
     Key key;
@@ -46,7 +51,8 @@ class JsonReader {
   std::vector<Mapping> mappings_;
   Key time_, each_, name_;
   TimeFormat time_format_;
-  std::vector<std::string> ignore_;
+  std::vector<Key> ignore_;
+  std::shared_ptr<std::atomic<int>> objects_ = std::make_shared<std::atomic<int>>(0);
 };
 
 }  // namespace dunlin::agent

@@ -54,7 +54,11 @@ LineFormat line_format(config::Table& table, const std::string& stream_default) 
   if (name == "line_protocol") return line_protocol_format(table);
   std::string stream = stream_key(table, stream_default);
   if (name == "json") return JsonLinesFormat{JsonReader::from(table, "time"), std::move(stream)};
-  if (name == "csv") return CsvLinesFormat{CsvFormat::from(table, false), std::move(stream)};
+  if (name == "csv") {
+    CsvFormat csv = CsvFormat::from(table, false);
+    if (csv.time.empty()) TimeFormat::refuse_keys(table);
+    return CsvLinesFormat{std::move(csv), std::move(stream)};
+  }
   if (name == "senml") return SenmlFormat{std::move(stream)};
   const Result<FieldSpec> spec = parse_field_spec(table.text("field", "value:double"));
   if (!spec.ok()) table.mistake("field", spec.error().context);

@@ -5,7 +5,9 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <filesystem>
 #include <map>
+#include <mutex>
 #include <optional>
 #include <set>
 #include <utility>
@@ -40,6 +42,31 @@ void close_and_free(modbus_t* bus) {
   modbus_free(bus);
 }
 using Bus = Owned<modbus_t, close_and_free>;
+
+// A connection to Modbus slaves. Inputs on one serial port share it, and take turns with their
+// requests, because an answer does not say which request it belongs to.
+struct Connection {
+  std::mutex turn;  // guards the members below
+  FileDescriptor claim;
+  Bus bus;
+  SerialPort settings;  // of `bus`, on a serial port
+};
+
+std::shared_ptr<Connection> connection_of_port(const std::string& path) {
+  struct Ports {
+    std::mutex mutex;
+    std::map<std::string, std::weak_ptr<Connection>> connections;
+  };
+  // The object is never destroyed, because an abandoned input may outlive main().
+  static Ports* const ports = new Ports;
+  std::error_code absent;
+  const std::string device = std::filesystem::canonical(path, absent);
+  const std::lock_guard lock(ports->mutex);
+  std::weak_ptr<Connection>& known = ports->connections[absent ? path : device];
+  std::shared_ptr<Connection> connection = known.lock();
+  if (connection == nullptr) known = connection = std::make_shared<Connection>();
+  return connection;
+}
 
 // Why a Modbus request failed.
 enum class Failure {
@@ -78,9 +105,10 @@ class ModbusInput final : public Input {
 
   Result<void> run(InputSink& sink, std::stop_token stop) override {
     slaves_.clear();
-    DUNLIN_TRY(open());
+    connection_ =
+        options_.tcp ? std::make_shared<Connection>() : connection_of_port(options_.serial.path);
     Result<void> done = run_every(options_.interval, stop, [&] { return sample(sink, stop); });
-    bus_.reset();
+    connection_.reset();
     return done;
   }
 
@@ -96,18 +124,28 @@ class ModbusInput final : public Input {
                         : options_.serial.path;
   }
 
-  Result<void> open() {
-    const SerialPort& line = options_.serial;
-    bus_.reset(options_.tcp ? modbus_new_tcp_pi(options_.tcp->host.c_str(),
-                                                std::to_string(*options_.tcp->port).c_str())
-                            : modbus_new_rtu(line.path.c_str(), line.baud, line.parity,
-                                             line.data_bits, line.stop_bits));
-    if (!bus_) return to_error(errno, place());
+  void set_timeouts(modbus_t* bus) const {
     const auto seconds = static_cast<std::uint32_t>(options_.timeout.count() / 1'000'000);
     const auto micros = static_cast<std::uint32_t>(options_.timeout.count() % 1'000'000);
-    modbus_set_response_timeout(bus_.get(), seconds, micros);
-    modbus_set_byte_timeout(bus_.get(), seconds, micros);
-    if (modbus_connect(bus_.get()) != 0) return to_error(errno, place());
+    modbus_set_response_timeout(bus, seconds, micros);
+    modbus_set_byte_timeout(bus, seconds, micros);
+  }
+
+  Result<void> open() {
+    const SerialPort& line = options_.serial;
+    connection_->bus.reset();
+    if (!options_.tcp && connection_->claim.get() < 0) {
+      DUNLIN_ASSIGN(connection_->claim, line.claim());
+    }
+    Bus bus(options_.tcp ? modbus_new_tcp_pi(options_.tcp->host.c_str(),
+                                             std::to_string(*options_.tcp->port).c_str())
+                         : modbus_new_rtu(line.path.c_str(), line.baud, line.parity, line.data_bits,
+                                          line.stop_bits));
+    if (!bus) return to_error(errno, place());
+    set_timeouts(bus.get());
+    if (modbus_connect(bus.get()) != 0) return to_error(errno, place());
+    connection_->bus = std::move(bus);
+    connection_->settings = line;
     return {};
   }
 
@@ -137,11 +175,7 @@ class ModbusInput final : public Input {
   // connection cannot be opened. If the connection breaks, reconnects and retries once. If the
   // slave still does not answer, pauses the requests to it.
   Result<bool> ask(const ModbusRequest& request, Slave& slave, Rows& rows, InputSink& sink) {
-    int error = read_words(request);
-    if (error != 0 && failure_of(error) == Failure::broken) {
-      DUNLIN_TRY(open());  // reconnect, because many devices close idle connections
-      error = read_words(request);
-    }
+    DUNLIN_ASSIGN(const int error, exchange(request));
     std::string where = place() + " slave " + std::to_string(request.slave);
     if (error != 0) {
       const bool refused = failure_of(error) == Failure::refused;
@@ -188,13 +222,26 @@ class ModbusInput final : public Input {
     return answers > 0;
   }
 
+  // Waits for this input's turn, and returns the result of read_words().
+  Result<int> exchange(const ModbusRequest& request) {
+    const std::lock_guard turn(connection_->turn);
+    if (!connection_->bus || connection_->settings != options_.serial) DUNLIN_TRY(open());
+    const int error = read_words(request);
+    if (error == 0 || failure_of(error) != Failure::broken) return error;
+    connection_->claim = FileDescriptor();
+    DUNLIN_TRY(open());  // reconnect, because many devices close idle connections
+    return read_words(request);
+  }
+
   // Reads into words_. Returns 0, or an errno of the system or of libmodbus.
   int read_words(const ModbusRequest& request) {
-    if (modbus_set_slave(bus_.get(), request.slave) != 0) return errno;
-    modbus_flush(bus_.get());  // discard a late answer to an earlier request
+    modbus_t* const bus = connection_->bus.get();
+    set_timeouts(bus);
+    if (modbus_set_slave(bus, request.slave) != 0) return errno;
+    modbus_flush(bus);  // discard a late answer to an earlier request
     std::array<std::uint8_t, MODBUS_MAX_READ_BITS> bits{};
     const auto read_bits = [&](auto* read) {
-      const int n = read(bus_.get(), request.address, request.count, bits.data());
+      const int n = read(bus, request.address, request.count, bits.data());
       std::copy(bits.begin(), bits.begin() + request.count, words_.begin());
       return n;
     };
@@ -207,10 +254,10 @@ class ModbusInput final : public Input {
         n = read_bits(modbus_read_input_bits);
         break;
       case ModbusTable::input:
-        n = modbus_read_input_registers(bus_.get(), request.address, request.count, words_.data());
+        n = modbus_read_input_registers(bus, request.address, request.count, words_.data());
         break;
       case ModbusTable::holding:
-        n = modbus_read_registers(bus_.get(), request.address, request.count, words_.data());
+        n = modbus_read_registers(bus, request.address, request.count, words_.data());
         break;
     }
     if (n < 0) return errno;
@@ -228,7 +275,7 @@ class ModbusInput final : public Input {
   std::vector<ModbusRequest> requests_;
   bool replan_ = false;
   StreamSchema schema_;
-  Bus bus_;
+  std::shared_ptr<Connection> connection_;
   std::map<int, Slave> slaves_;
   std::array<std::uint16_t, MODBUS_MAX_READ_BITS> words_{};
 };

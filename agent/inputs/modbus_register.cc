@@ -66,6 +66,8 @@ ModbusRegister ModbusRegister::from(config::Table& table, int slave_default, boo
     out.type = type_of(
         table.choice("type", "u16", std::vector<std::string>(kTypes + 1, std::end(kTypes))));
     out.low_word_first = table.choice("word_order", "big", {"big", "little"}) == "little";
+    if (out.low_word_first && out.words() == 1)
+      table.mistake("word_order", "has no effect on a value of 16 bits");
   }
   const std::int64_t address = table.integer("address", 0, 0, 65535);
   out.address = static_cast<std::uint16_t>(address);

@@ -306,11 +306,12 @@ Result<std::string> StreamTemplate::name(std::string_view topic) const {
 }
 
 Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table) {
+  const bool senml = table.choice("format", "json", {"json", "senml"}) == "senml";
   MqttInput::Options options{.transport = {},
                              .topics = runtime::read_topic_filters(table, "topics"),
                              .stream = {},
-                             .reader = JsonReader::from(table, ""),
-                             .senml = table.choice("format", "json", {"json", "senml"}) == "senml",
+                             .reader = senml ? JsonReader() : JsonReader::from(table, ""),
+                             .senml = senml,
                              .retained = table.boolean("retained", false)};
   options.transport.url = table.required_text("url");
   options.transport.client_id = table.text("client_id");

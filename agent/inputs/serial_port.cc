@@ -1,9 +1,11 @@
 #include "agent/inputs/serial_port.h"
 
 #include <fcntl.h>
+#include <sys/file.h>
 #include <termios.h>
 
 #include <algorithm>
+#include <cerrno>
 
 #include "common/base/files.h"
 
@@ -76,10 +78,18 @@ SerialPort SerialPort::from(config::Table& table) {
   return port;
 }
 
-Result<FileDescriptor> SerialPort::open() const {
+Result<FileDescriptor> SerialPort::claim() const {
   FileDescriptor line(::open(path.c_str(), O_RDWR | O_NOCTTY | O_NONBLOCK | O_CLOEXEC));
+  if (line.get() < 0) return Error{Errc::io, path + ": " + last_os_error()};
+  if (::flock(line.get(), LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK)
+    return Error{Errc::exists, path + ": another input or program uses this port"};
+  return line;
+}
+
+Result<FileDescriptor> SerialPort::open() const {
+  DUNLIN_ASSIGN(FileDescriptor line, claim());
   termios settings{};
-  if (line.get() < 0 || tcgetattr(line.get(), &settings) != 0) {
+  if (tcgetattr(line.get(), &settings) != 0) {
     return Error{Errc::io, path + ": " + last_os_error()};
   }
   set(*this, settings);

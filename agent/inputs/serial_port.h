@@ -20,7 +20,12 @@ struct SerialPort {
   // Reads the settings from a TOML table. Reports invalid ones through table.mistake().
   static SerialPort from(config::Table& table);
 
-  // Opens the line for non-blocking reads and discards old input.
+  bool operator==(const SerialPort&) const = default;
+
+  // Opens and locks the device, and leaves its settings alone. Returns `exists` if another reader
+  // has it, because each of the two would get only a part of the bytes.
+  Result<FileDescriptor> claim() const;
+  // Like claim(), but also sets the line up for non-blocking reads and discards old input.
   Result<FileDescriptor> open() const;
 };
 

@@ -255,6 +255,12 @@ TimeFormat TimeFormat::from(config::Table& table) {
   return {};
 }
 
+void TimeFormat::refuse_keys(config::Table& table) {
+  for (const char* const key : {"time_format", "timezone"}) {
+    if (table.has(key)) table.mistake(key, "has no effect without `time`");
+  }
+}
+
 Result<TimeFormat> TimeFormat::from(std::string_view text, TimeZone zone) {
   constexpr std::pair<std::string_view, TimeUnit> kNumbers[] = {{"unix", TimeUnit::seconds},
                                                                 {"unix_ms", TimeUnit::millis},

@@ -40,6 +40,8 @@ class TimeFormat {
   //   time_format  "auto"
   //   timezone     "UTC": the zone of times without an offset; see TimeZone::from()
   static TimeFormat from(config::Table& table);
+  // Reports these keys as mistakes. Call it if the input has no `time`.
+  static void refuse_keys(config::Table& table);
 
   // Returns `malformed` when `text` does not follow the format or is beyond the year 9999. For the
   // hour that repeats when daylight saving ends, returns the first possible time after

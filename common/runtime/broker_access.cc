@@ -30,6 +30,12 @@ void read_broker_access(config::Table& table, TransportOptions& options) {
     const Result<void> read = check_authorities(options.ca_file);
     if (!read.ok()) table.mistake("ca_file", read.error().context);
   }
+  if (!password_file.empty() && options.username.empty())
+    table.mistake("password_file", "has no effect without `username`");
+  for (const char* const key : {"ca_file", "cert_file"}) {
+    if (options.url.starts_with("mqtt://") && options.more_urls.empty() && table.has(key))
+      table.mistake(key, "has no effect with mqtt://; use mqtts://");
+  }
   options.protocol = static_cast<int>(table.integer("protocol", 5, 4, 5));
 }
 

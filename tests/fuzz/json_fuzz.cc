@@ -20,8 +20,8 @@ agent::LineFormat format(std::string_view keys) {
 
 void take(ByteView input) {
   static const agent::LineFormat kFormats[] = {
-      format(""),
-      format("time_format = \"unix\"\nignore = [\"a\"]\n[fields]\n"
+      format("ignore = [\"a\"]\n"),
+      format("time_format = \"unix\"\n[fields]\n"
              "t = \"temperature:decimal(2):Cel\"\n\"b.volts\" = \"battery:decimal(3):V\"\n"
              "\"/AM2301/x\" = \"x:int64\"\nopen = \"open:bool\"\nnote = \"note:text\"\n"
              "d = \"d:double\"\nany = \"any\"\n"),

@@ -146,6 +146,27 @@ TEST(JsonReader, ElementsOfAnArrayAreReadings) {
             "a @1700000000000000 t:double=1.0000\nb @1700000001000000 t:double=2.0000");
 }
 
+TEST(JsonReader, IgnoresWholeObjectsAndTakesPointers) {
+  const JsonReader json = reader("ignore = ['wifi', 'list', '/a/b']\nname = '/a/id'\n");
+  EXPECT_EQ(shown(json, R"({"wifi":{"rssi":-60},"list":[1],"a":{"b":1,"c":2,"id":"x"}})"),
+            "x a.c:double=2.0000");
+}
+
+TEST(JsonReader, ElementsGetMappedMembersOfTheirDocument) {
+  const JsonReader json = reader("each = 'all'\n[fields]\nt = 't'\nvolts = 'volts'\n");
+  EXPECT_EQ(shown(json, R"({"volts":3,"all":[{"t":1},{"t":2,"volts":4}]})"),
+            "s t:double=1.0000 volts:double=3.0000\ns t:double=2.0000 volts:double=4.0000");
+  EXPECT_THAT(shown(json, R"({"volts":3,"all":5})"), HasSubstr("not an array"));
+}
+
+TEST(JsonReader, ReportsMembersThatNoMessageHasHad) {
+  for (const std::string key : {"name", "each", "time"})
+    EXPECT_THAT(shown(reader(key + " = 'typo'"), R"({"t":1})"), HasSubstr("`" + key + "` names"));
+  const JsonReader json = reader("[fields]\nt = 't'\ntypo = 'h'\n");
+  for (int i = 1; i < 100; ++i) ASSERT_EQ(shown(json, R"({"t":1})"), "s t:double=1.0000");
+  EXPECT_THAT(shown(json, R"({"t":1})"), HasSubstr("\"typo\", which no message has had"));
+}
+
 TEST(JsonReader, WrappedLinesNameTheirStream) {
   const JsonReader json = reader("", "time");
   EXPECT_EQ(shown(json, R"({"stream":"x y","time":1700000000,"fields":{"a":1}})", true),
@@ -194,7 +215,7 @@ TEST(JsonReader, EveryTruncationIsSurvived) {
 TEST(JsonReader, WrongMappingsAreMistakes) {
   auto document = config::Document::parse(
       "time_format = \"%Q\"\n[fields]\na = \"x:float\"\nb = \"\"\n", "test.toml", {});
-  JsonReader::from(document->root(), "");
+  JsonReader::from(document->root(), "time");
   EXPECT_THAT(document->mistakes(),
               ElementsAre(HasSubstr("test.toml:3: [fields] a: unknown field type"),
                           HasSubstr("test.toml:4: [fields] b: a field has no name"),

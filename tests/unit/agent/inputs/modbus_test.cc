@@ -72,6 +72,19 @@ TEST_F(ModbusInputTest, ReadsEveryTableOnASerialLine) {
   EXPECT_TRUE(run.stop().ok());
 }
 
+TEST_F(ModbusInputTest, TwoInputsOnOnePortTakeTurns) {
+  const auto slaves = test::ModbusSlaves::on_a_line({1});
+  const std::string port = "port = \"" + slaves->path() + "\"\n";
+  test::FakeSink other;
+  test::InputRun first(sink_, input(port, reg("a", 4))), second(other, input(port, reg("b", 9)));
+  ASSERT_TRUE(test::eventually([&] { return sink_.rows() >= 20 && other.rows() >= 20; })) << said();
+  test::InputRun third(other, test::make_input("type = 'serial'\n" + port).input);
+  EXPECT_THAT(third.wait().error().message(), HasSubstr("another input or program"));
+  EXPECT_TRUE(first.stop().ok() && second.stop().ok());
+  EXPECT_THAT(sink_.lines(), testing::Each(testing::EndsWith(" a=1004")));
+  EXPECT_THAT(other.lines(), testing::Each(testing::EndsWith(" b=1009")));
+}
+
 TEST_F(ModbusInputTest, ASlaveThatDoesNotAnswerStopsNobodyElse) {
   test::ModbusSlaves slaves({1, 2});
   slaves.silence(1, true);
