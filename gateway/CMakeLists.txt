@@ -17,8 +17,8 @@ dunlin_library(engines
 dunlin_library(sinks
   SOURCES
     sinks/backlog.cc sinks/pg_connection.cc sinks/pg_rows.cc sinks/pg_stream_table.cc
-    sinks/postgresql.cc sinks/progress.cc sinks/sink.cc sinks/sink_check.cc sinks/sink_config.cc
-    sinks/sinks.cc sinks/stored_logs.cc sinks/table_copies.cc
+    sinks/postgresql.cc sinks/progress.cc sinks/quota.cc sinks/sink.cc sinks/sink_check.cc
+    sinks/sink_config.cc sinks/sinks.cc sinks/stored_logs.cc sinks/table_copies.cc
   DEPS dunlin::engines PostgreSQL::PostgreSQL)
 add_subdirectory(consensus)
 dunlin_program(dunlin-gateway

@@ -75,7 +75,7 @@ Result<void> serve(runtime::NodeConfig config, const gateway::Channels& channels
   controller->reread_plan();  // the tables may have changed before on_event was installed
   alerts.reread_tables();
   releases->reread_rollouts();
-  const std::vector<std::jthread> feeding = sinks.start(database->node_id());
+  const std::vector<std::jthread> feeding = sinks.start(*database);
   const runtime::Summariser summariser(database->path());
   const auto answer_commands = [&](FileDescriptor listener) {
     return http->answer_commands(std::move(listener)), Result<void>();

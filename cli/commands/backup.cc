@@ -47,6 +47,21 @@ Result<void> copy_database(const std::string& from, const std::string& to) {
   return {done.error().code, "cannot copy " + from + ": " + done.error().context};
 }
 
+// Returns the files in which a gateway's sinks keep their progress, relative to `data_dir`.
+Result<std::vector<fs::path>> files_of_sinks(const fs::path& data_dir) {
+  std::vector<fs::path> names;
+  std::error_code error, absent;
+  if (!fs::exists(data_dir / "sinks", absent)) return names;
+  for (const fs::directory_entry& sink : fs::directory_iterator(data_dir / "sinks", error)) {
+    for (const char* const name : {"progress.db", "journal", "beat"}) {
+      if (fs::is_regular_file(sink.path() / name, absent))
+        names.push_back("sinks" / sink.path().filename() / name);
+    }
+  }
+  if (error) return {Errc::io, "cannot read " + data_dir.string() + "/sinks: " + error.message()};
+  return names;
+}
+
 // Copies key, certificates and databases into a new or empty folder. The folder's owner owns the
 // copies. Renames log.db into place last, so that an interrupted copy does not look complete.
 Result<void> copy_node(const fs::path& from, const fs::path& to) {
@@ -74,7 +89,17 @@ Result<void> copy_node(const fs::path& from, const fs::path& to) {
   if (error) return {Errc::io, "cannot read " + from.string() + ": " + error.message()};
   // Copy summaries.db before the logs, so that it never covers entries that the copied logs lack.
   std::ranges::sort(names, std::greater<>());
+  // The same holds for the progress of sinks. Without it, a sink would skip all stored readings.
+  DUNLIN_ASSIGN(const std::vector<fs::path> of_sinks, files_of_sinks(from));
+  names.insert(names.begin(), of_sinks.begin(), of_sinks.end());
   for (const fs::path& name : names) {
+    fs::path folder = to;
+    for (const fs::path& part : name.parent_path()) {
+      folder /= part;
+      if ((::mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST) ||
+          (::chown(folder.c_str(), owner.st_uid, owner.st_gid) != 0 && errno != EPERM))
+        return cannot_make(folder);
+    }
     const fs::path copy = to / (name == "log.db" ? "log.db.unfinished" : name);
     if (name.extension() == ".db") {
       DUNLIN_TRY(copy_database(from / name, copy));

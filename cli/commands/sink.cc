@@ -70,7 +70,8 @@ Result<int> check_one_sink(const NodeArguments& asked, SinkArguments given) {
       if (const auto* count = std::get_if<std::int64_t>(&row[i])) sums[table.columns[i]] += *count;
   }
   const bool counted = table.rows.empty() || sums.contains("missing");
-  const bool faulty = sums["missing"] + sums["surplus"] + sums["lost_entries"] > 0;
+  const bool faulty =
+      sums["missing"] + sums["surplus"] + sums["lost_entries"] + sums["refused"] > 0;
   DUNLIN_TRY(print_devices(std::move(table), asked.format));
   if (asked.format != "text") return faulty ? kFailure : kOk;
   const std::string replay = "`dunlin sink replay " + given.name + " --from TIME";
@@ -97,6 +98,11 @@ Result<int> check_one_sink(const NodeArguments& asked, SinkArguments given) {
   say("surplus", Colour::red,
       "The engine has " + count_of(sums["surplus"], "row") +
           " too many. To replace its rows, run " + replay + " --again`.");
+  say("refused", Colour::red,
+      "The engine refused " + readings("refused") +
+          ", or some of their values. The gateway's log "
+          "says why. When you have removed the cause, run " +
+          replay + " --again`.");
   say("lost_entries", Colour::red,
       "The gateway had to delete " + count_of(sums["lost_entries"], "log entry", "log entries") +
           " that the engine had not taken.");

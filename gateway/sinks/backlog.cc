@@ -14,6 +14,12 @@ IntervalSet entries_after(Seq last) {
   return entries;
 }
 
+void forget_refusals(Progress& progress, const IntervalSet& entries) {
+  if (progress.refused.readings == 0) return;
+  progress.refused.entries.erase(entries);
+  if (both(progress.refused.entries, progress.taken).empty()) progress.refused = {};
+}
+
 }  // namespace
 
 Backlog::Backlog(std::string self, const ProgressByLog& saved, bool engine_deletes)
@@ -28,7 +34,8 @@ Backlog::Log& Backlog::log_of(const LogId& log) {
 }
 
 // Uses rendezvous hashing. When a gateway comes or goes, only its own logs change their owner.
-const Engine::Feeder* Backlog::owner_of(std::string_view name) const {
+const Engine::Feeder* Backlog::owner_of(std::string_view name,
+                                        const std::set<std::string>& absent) const {
   if (others_.empty()) return nullptr;
   const auto score = [&](const std::string& id) {
     return sha256(as_bytes(id + std::string(name)));
@@ -36,6 +43,7 @@ const Engine::Feeder* Backlog::owner_of(std::string_view name) const {
   const Engine::Feeder* owner = nullptr;
   Hash best = score(self_);
   for (const Engine::Feeder& other : others_) {
+    if (absent.contains(other.id)) continue;
     if (const Hash its = score(other.id); its > best) best = its, owner = &other;
   }
   return owner;
@@ -61,6 +69,7 @@ void Backlog::stored(const StoredLog& stored, bool live, Instant now) {
   // Never erase entries that retention has deleted here, because the engine has their only copy.
   progress.to_erase.erase(stored.released), progress.replaced.erase(stored.released);
   progress.to_erase.insert(both(entries_after(stored.last), progress.taken));
+  forget_refusals(progress, stored.released);
   if (gained.empty() || !log.ours()) return;
   if (live) log.live.insert(gained);
   queue(live ? Lane::live : Lane::backlog).logs.insert(stored.feed.log);
@@ -92,6 +101,11 @@ void Backlog::set_cursors(const Entries& cursors, const std::vector<LogId>& logs
     // rows that a rollback of the log has replaced since, so erase those again.
     if (engine_deletes_ && !progress.replaced.empty() && !without(progress.taken, taken).empty())
       progress.to_erase.insert(both(progress.replaced, taken));
+    // The engine has entries that we know nothing of, so the sink is older than its progress file.
+    // Entries after the first of them were waiting for the engine, and must not stay skipped.
+    if (progress.taken.empty() && !taken.empty())
+      progress.skipped.erase(entries_after(*taken.first()));
+    forget_refusals(progress, without(progress.taken, taken));
     progress.taken = taken;
     // Entries that the engine holds no longer count as skipped, even if another gateway sent them.
     // So if the engine loses them later, we send them again.
@@ -115,6 +129,23 @@ void Backlog::delivered(const Entries& entries) {
   }
 }
 
+void Backlog::refused(const LogId& log, const RefusedReadings& refused) {
+  constexpr std::size_t kIntervalsMax = 64;
+  RefusedReadings& all = log_of(log).progress.refused;
+  all.readings += refused.readings;
+  all.entries.insert(refused.entries);
+  if (all.entries.intervals().size() > kIntervalsMax)
+    all.entries.insert(Interval{*all.entries.first(), *all.entries.last()});
+}
+
+std::map<NodeId, std::uint64_t> Backlog::refused_readings() const {
+  std::map<NodeId, std::uint64_t> readings;
+  for (const auto& [id, log] : logs_) {
+    if (log.progress.refused.readings > 0) readings[id.node] += log.progress.refused.readings;
+  }
+  return readings;
+}
+
 Entries Backlog::to_erase(std::size_t logs_max) {
   Entries entries;
   auto next = logs_.upper_bound(erased_last_);
@@ -130,6 +161,7 @@ void Backlog::erased(const Entries& entries) {
   for (const auto& [id, gone] : entries) {
     log_of(id).progress.taken.erase(gone);
     log_of(id).progress.to_erase.erase(gone);
+    forget_refusals(log_of(id).progress, gone);
   }
 }
 

@@ -34,6 +34,10 @@ class Backlog {
   // or of all logs if `logs` is empty.
   void set_cursors(const Entries& cursors, const std::vector<LogId>& logs);
   void delivered(const Entries& entries);
+  // Notes readings that the engine has refused among the entries that were just delivered.
+  void refused(const LogId& log, const RefusedReadings& refused);
+  // Returns the numbers of such readings, by device.
+  std::map<NodeId, std::uint64_t> refused_readings() const;
   void erased(const Entries& entries);
   // Notes that another gateway has delivered entries of this log first. If we have adopted the log,
   // we leave it to its owner again.
@@ -58,8 +62,11 @@ class Backlog {
   void put_back(const LogId& log, Lane lane);
   // Returns the entries that the engine must erase, for at most `logs_max` logs. Logs take turns.
   Entries to_erase(std::size_t logs_max);
-  // Returns whether this gateway, among all feeders, is responsible for a log or table.
-  bool owns(std::string_view name) const { return owner_of(name) == nullptr; }
+  // Returns whether this gateway, among all feeders, is responsible for a log or table. The
+  // feeders in `absent` do not count.
+  bool owns(std::string_view name, const std::set<std::string>& absent = {}) const {
+    return owner_of(name, absent) == nullptr;
+  }
 
   // Returns the logs whose cursors the caller must read now, because other gateways feed them.
   std::vector<LogId> logs_to_verify(Instant now) const;
@@ -109,7 +116,8 @@ class Backlog {
     LogId last{};  // the log that next() returned last
   };
   Log& log_of(const LogId& log);
-  const Engine::Feeder* owner_of(std::string_view name) const;
+  const Engine::Feeder* owner_of(std::string_view name,
+                                 const std::set<std::string>& absent = {}) const;
 
   static IntervalSet wanted(const Log& log, Lane lane);
   Queue& queue(Lane lane) { return lanes_[static_cast<std::size_t>(lane)]; }

@@ -14,6 +14,13 @@ namespace dunlin::gateway {
 // A set of log entries: for each log, the sequence numbers of the entries.
 using Entries = std::map<LogId, IntervalSet>;
 
+// Readings of one log that an engine has refused, and the entries that have them.
+struct RefusedReadings {
+  std::uint64_t readings = 0;
+  IntervalSet entries = {};
+  bool operator==(const RefusedReadings&) const = default;
+};
+
 // Readings of one stream that a device appended together. They are the rows [part.begin, part.end)
 // of part.columns. The log's id, part.seq and row() identify a reading on every gateway.
 struct Block {

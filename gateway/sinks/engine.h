@@ -25,7 +25,8 @@ class Engine {
   };
   struct Heartbeat {
     std::vector<Feeder> others = {};  // the gateways that called heartbeat() within kFeederTimeout
-    bool rewound = false;  // the engine has lost writes, for example because of a restore
+    bool rewound = false;      // the engine has lost writes, for example because of a restore
+    std::string problem = {};  // what needs a person, although the engine takes all readings
   };
   // Sends a heartbeat that says that this gateway is alive. The sink calls it about once a second.
   // It is the first call on a connection, so it also creates the tables for bookkeeping. Returns
@@ -43,6 +44,16 @@ class Engine {
   struct Refused {
     std::uint64_t readings = 0;
     std::string reason = {};
+    std::map<LogId, RefusedReadings> by_log = {};
+
+    // Counts refused readings of a block.
+    void add(const Block& block, std::uint64_t count, std::string_view why) {
+      readings += count;
+      reason = why;
+      RefusedReadings& of_log = by_log[block.log->log];
+      of_log.readings += count;
+      of_log.entries.insert(Interval{block.part.seq, block.part.seq});
+    }
   };
   // Stores the readings and adds batch.entries to the cursors. Returns `exists`, and stores
   // nothing, if another gateway has delivered one of the entries. Returns `invalid_argument` if the
@@ -85,8 +96,9 @@ struct EngineConfig {
   std::size_t batch_readings = 50'000;  // a batch ends with the segment that reaches this number
   Duration gather{0};                   // the least time between two batches that are not full
   bool deletes = false;                 // erase() also removes the readings
-  bool takes_tables = false;            // the engine implements write_table()
-  bool answers_series = false;          // the engine implements series()
+  bool takes_tables =
+      false;  // the engine implements write_table(), and has a table for each stream
+  bool answers_series = false;  // the engine implements series()
 };
 
 // Each of these functions reads the keys of one type of [[sink]]. They record mistakes in the

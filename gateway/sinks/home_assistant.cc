@@ -124,9 +124,9 @@ class HomeAssistant final : public Engine, private TransportEvents {
           fits &= take_newest(*block, i, latest);
         for (std::size_t at = block->part.begin; at < block->part.end; ++at) {
           if (fits && block->part.time(at).value_or(INT64_MAX) <= latest) continue;
-          refused = {refused.readings + 1,
-                     fits ? "the time of a reading is unknown or in the future"
-                          : "there are too many entities; set streams, or entities_per_device"};
+          refused.add(*block, 1,
+                      fits ? "the time of a reading is unknown or in the future"
+                           : "there are too many entities; set streams, or entities_per_device");
         }
       }
     }

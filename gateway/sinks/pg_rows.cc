@@ -83,10 +83,28 @@ Source source_of(const Block& block, const std::string& name) {
           decimals_of(*field)};
 }
 
+bool is_exact_double(std::int64_t mantissa, bool decimal) {
+  const std::int64_t exact = decimal ? 999'999'999'999'999 : std::int64_t{1} << 53;
+  return mantissa <= exact && mantissa >= -exact;
+}
+
+bool holds(NumberRange range, const Source& source, std::size_t at) {
+  if (range == NumberRange::all || range == NumberRange::none) return range == NumberRange::all;
+  const CellTag tag = source.values->tag(at);
+  if (tag == CellTag::real) return range == NumberRange::doubles;
+  if (tag != CellTag::integer) return true;
+  if (range == NumberRange::integers) return source.decimals == 0;
+  return range == NumberRange::doubles &&
+         is_exact_double(source.values->integer(at), source.decimals > 0);
+}
+
 void append_value(std::string& out, const Source& source, std::size_t at,
                   const CopyColumn& column) {
   const CellTag tag = source.values == nullptr ? CellTag::missing : source.values->tag(at);
-  if (tag == CellTag::missing || !(tag == CellTag::text ? column.texts : column.numbers)) {
+  const auto takes_number = [&] {
+    return holds(column.range, source, at) && !holds(column.other_range, source, at);
+  };
+  if (tag == CellTag::missing || !(tag == CellTag::text ? column.texts : takes_number())) {
     out += "\\N";
   } else if (tag == CellTag::integer) {
     append_decimal(out, source.values->integer(at), source.decimals);
@@ -104,12 +122,11 @@ void append_value(std::string& out, const Source& source, std::size_t at,
 void note_kinds(ValueKinds& kinds, const query::FieldColumn& values, const Field& field,
                 const query::SegmentRows::Part& part) {
   const bool decimal = decimals_of(field) > 0;
-  const std::int64_t exact = decimal ? 999'999'999'999'999 : std::int64_t{1} << 53;
   for (std::size_t at = part.begin; at < part.end; ++at) {
     const CellTag tag = values.tag(at);
     if (tag == CellTag::integer) {
       (decimal ? kinds.fractions : kinds.integers) = true;
-      kinds.wide = kinds.wide || values.integer(at) > exact || values.integer(at) < -exact;
+      kinds.wide = kinds.wide || !is_exact_double(values.integer(at), decimal);
     }
     kinds.fractions = kinds.fractions || tag == CellTag::real;
     kinds.texts = kinds.texts || tag == CellTag::text;

@@ -25,10 +25,15 @@ TableNeeds needs_of(const std::vector<Block>& blocks);
 // the second. One more partition takes all other times.
 inline constexpr int kFirstPartitionYear = 2000, kEndPartitionYear = 2100;
 
+// Which numbers a type of column holds exactly.
+enum class NumberRange { none, booleans, integers, doubles, all };
+
 // One column of a COPY, and which values of a field it takes.
 struct CopyColumn {
   std::string field;
-  bool numbers = false, texts = false;
+  // The column takes the numbers of `range`, except those that a column for `other_range` holds.
+  NumberRange range = NumberRange::none, other_range = NumberRange::none;
+  bool texts = false;
 };
 // Formats readings for COPY: node, name, epoch, track, seq, row, time, and then `columns`. Passes
 // the text to `send` in pieces, so that the server works meanwhile. A time outside the years 1 to

@@ -9,6 +9,15 @@ namespace dunlin::gateway {
 
 namespace {
 
+// If a column cannot be widened, the numbers that it does not hold go to one with this suffix.
+constexpr char kWideSuffix[] = "__wide";
+
+NumberRange range_of_type(const std::string& type) {
+  if (type == "boolean") return NumberRange::booleans;
+  if (type == "bigint") return NumberRange::integers;
+  return type == "double precision" ? NumberRange::doubles : NumberRange::all;
+}
+
 // Returns a month such as "2026-11".
 std::string month_text(int month) {
   return std::to_string(month / 12) + (month % 12 < 9 ? "-0" : "-") +
@@ -46,13 +55,50 @@ std::string PgStreamTable::type_of(const std::string& column) const {
 }
 
 Result<void> PgStreamTable::read_columns() {
-  DUNLIN_ASSIGN(const auto rows,
-                db_.run("SELECT attname, atttypid::regtype FROM pg_attribute WHERE attnum > 0"
-                        " AND NOT attisdropped AND attrelid = to_regclass(" +
-                        pg_literal(quoted()) + ")"));
+  DUNLIN_ASSIGN(
+      const auto rows,
+      db_.run(
+          "SELECT attname, atttypid::regtype, attname IN (SELECT used.attname"
+          " FROM pg_depend JOIN pg_attribute used ON (attrelid, attnum) = (refobjid, refobjsubid)"
+          " WHERE refclassid = 'pg_class'::regclass AND deptype = 'n'"
+          " AND classid <> 'pg_constraint'::regclass"
+          " AND refobjid IN (SELECT relid FROM pg_partition_tree(to_regclass(" +
+          pg_literal(quoted()) +
+          ")))) FROM pg_attribute WHERE attnum > 0"
+          " AND NOT attisdropped AND attrelid = to_regclass(" +
+          pg_literal(quoted()) + ")"));
   types_.clear();
-  for (const auto& row : rows) types_[row.at(0)] = row.at(1);
+  pinned_.clear();
+  for (const auto& row : rows) {
+    types_[row.at(0)] = row.at(1);
+    if (row.at(2) == "t") pinned_.insert(row.at(0));
+  }
+  next_look_ = steady_now() + std::chrono::seconds(10);
   return {};
+}
+
+bool PgStreamTable::may_widen(const std::string& column) const {
+  return !pinned_.contains(column) && !pinned_.contains(column + kWideSuffix) &&
+         steady_now() >= next_widening_;
+}
+
+void PgStreamTable::forget() {
+  types_.clear();
+  months_.clear();
+  units_.clear();
+}
+
+std::string PgStreamTable::problem() const {
+  for (const auto& [column, type] : types_) {
+    if (!column.ends_with(kWideSuffix)) continue;
+    const std::string narrow = column.substr(0, column.size() - (sizeof kWideSuffix - 1));
+    return "some numbers of " + name_ + "." + narrow + " are in the column " + column +
+           (steady_now() < next_widening_
+                ? ", because widening takes too long; raise the sink's timeout"
+                : ", because a view or the like fixes the column's type; drop the view, wait for "
+                  "the field's next reading, and create the view again");
+  }
+  return "";
 }
 
 std::string PgStreamTable::column_changes(const std::string& field, const ValueKinds& kinds,
@@ -63,15 +109,22 @@ std::string PgStreamTable::column_changes(const std::string& field, const ValueK
   const std::string wanted = kinds.numbers()   ? wider_type(present, kinds, was_wide)
                              : present.empty() ? "text"
                                                : present;
+  const std::string wide = pg_name(column + kWideSuffix);
+  const bool has_wide = types_.contains(column + kWideSuffix);
+  // Convert a double by way of text, because a direct cast to numeric keeps only 15 digits.
+  const std::string converted = name + (present == "boolean" ? "::int::" : "::text::");
   std::string sql;
   if (present == "text" && wanted != "text")
     sql += alter + " RENAME " + name + " TO " + aside + ";";
   if (present != wanted && (present.empty() || present == "text")) {
     sql += alter + " ADD " + name + " " + wanted + ";";
+  } else if (!may_widen(column)) {
+    if (present != wanted && !has_wide) sql += alter + " ADD " + wide + " numeric;";
+  } else if (has_wide) {
+    sql += alter + " ALTER " + name + " TYPE numeric USING coalesce(" + wide + ", " + converted +
+           "numeric);" + alter + " DROP " + wide + ";";
   } else if (present != wanted) {
-    // Convert a double by way of text, because a direct cast to numeric keeps only 15 digits.
-    sql += alter + " ALTER " + name + " TYPE " + wanted + " USING " + name +
-           (present == "boolean" ? "::int::" : "::text::") + wanted + ";";
+    sql += alter + " ALTER " + name + " TYPE " + wanted + " USING " + converted + wanted + ";";
   }
   if (kinds.texts && wanted != "text" && present != "text" && type_of(column + kTextSuffix).empty())
     sql += alter + " ADD " + aside + " text;";
@@ -108,7 +161,7 @@ Result<void> PgStreamTable::change(const TableNeeds& needs) {
   for (const auto& [field, kinds] : needs.fields) {
     const std::string column = column_of_field(field);
     bool was_wide = false;
-    if (type_of(column) == "bigint" && kinds.fractions) {
+    if (type_of(column) == "bigint" && kinds.fractions && may_widen(column)) {
       DUNLIN_ASSIGN(const auto rows,
                     db_.run("SELECT 1 FROM " + quoted() + " WHERE " + pg_name(column) +
                             " NOT BETWEEN -9007199254740992 AND 9007199254740992 LIMIT 1"));
@@ -132,28 +185,37 @@ Result<void> PgStreamTable::change(const TableNeeds& needs) {
 
 Result<void> PgStreamTable::prepare(const std::vector<Block>& blocks) {
   const TableNeeds needs = needs_of(blocks);
-  if (steady_now() >= next_change_) too_slow_.clear();
+  if (steady_now() >= next_look_ && !problem().empty()) DUNLIN_TRY(read_columns());
   const bool fits = !types_.empty() && std::ranges::includes(months_, needs.months) &&
                     std::ranges::all_of(needs.fields, [&](const auto& field) {
                       return column_changes(field.first, field.second, false).empty();
                     });
-  if (!fits && steady_now() >= next_change_) {
-    const Result<void> changed = change(needs);
-    if (!changed.ok() && changed.error().code != Errc::too_large) return changed;
-    if (!changed.ok())
-      too_slow_ = changed.error().context, next_change_ = steady_now() + std::chrono::minutes(10);
+  Result<void> changed = fits ? Result<void>() : change(needs);
+  if (!changed.ok() && changed.error().code == Errc::too_large) {
+    next_widening_ = steady_now() + std::chrono::hours(1);
+    changed = change(needs);
   }
-  if (!fits && steady_now() < next_change_)
-    return {Errc::invalid_argument, "cannot widen the table " + name_ + ": " + too_slow_};
+  // With `invalid_argument`, only the devices that need the change wait.
+  if (!changed.ok() && changed.error().code == Errc::too_large)
+    return {Errc::invalid_argument, "cannot change " + name_ + ": " + changed.error().context};
+  DUNLIN_TRY(changed);
   copy_columns_.clear();
   copy_names_ = "node, name, epoch, track, seq, \"row\", time";
   for (const auto& [field, kinds] : needs.fields) {
     const std::string column = column_of_field(field);
     const bool text = type_of(column) == "text";
-    copy_columns_.push_back({field, !text, text});
+    const bool has_wide = types_.contains(column + kWideSuffix);
+    const NumberRange range = text       ? NumberRange::none
+                              : has_wide ? range_of_type(type_of(column))
+                                         : NumberRange::all;
+    copy_columns_.push_back({.field = field, .range = range, .texts = text});
     copy_names_ += ", " + pg_name(column);
+    if (has_wide) {
+      copy_columns_.push_back({.field = field, .range = NumberRange::all, .other_range = range});
+      copy_names_ += ", " + pg_name(column + kWideSuffix);
+    }
     if (text || !kinds.texts) continue;
-    copy_columns_.push_back({field, false, true});
+    copy_columns_.push_back({.field = field, .texts = true});
     copy_names_ += ", " + pg_name(column + kTextSuffix);
   }
   return {};
@@ -172,8 +234,11 @@ Result<std::vector<query::HistoryLine>> PgStreamTable::series(
   for (std::size_t i = 0; i < question.fields.size(); ++i) {
     const std::string column = column_of_field(question.fields[i]), type = type_of(column);
     if (type.empty() || type == "text") continue;
-    values += (values.empty() ? "(" : ", (") + std::to_string(i) + ", t." + pg_name(column) +
-              (type == "boolean" ? "::int::float8)" : "::float8)");
+    values += (values.empty() ? "(" : ", (") + std::to_string(i) + ", coalesce(t." +
+              pg_name(column) + (type == "boolean" ? "::int::float8" : "::float8");
+    if (types_.contains(column + kWideSuffix))
+      values += ", t." + pg_name(column + kWideSuffix) + "::float8";
+    values += "))";
   }
   std::vector<query::HistoryLine> lines;
   if (values.empty()) return lines;

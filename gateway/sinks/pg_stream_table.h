@@ -16,11 +16,10 @@ class PgStreamTable {
 
   // Creates the table, columns and partitions that the blocks need, in a transaction of its own.
   Result<void> prepare(const std::vector<Block>& blocks);
-  // Clears the cached columns, partitions and units. Keeps them if a change of the table has timed
-  // out, because the sink then postpones further changes.
-  void forget() {
-    if (too_slow_.empty()) types_.clear(), months_.clear(), units_.clear();
-  }
+  // Clears the cached columns, partitions and units.
+  void forget();
+  // Says which numbers are in a second column because theirs cannot be widened; "" if none are.
+  std::string problem() const;
   // Inserts blocks with COPY. Pass the same blocks to prepare() first. Runs the SQL `before` first.
   Result<void> copy(const std::vector<Block>& blocks, const std::string& before);
   Result<std::vector<query::HistoryLine>> series(const query::HistoryQuestion& question);
@@ -30,6 +29,7 @@ class PgStreamTable {
     return schema_ + "." + pg_name(name_ + suffix);
   }
   std::string type_of(const std::string& column) const;
+  bool may_widen(const std::string& column) const;
   Result<void> read_columns();
   Result<void> change(const TableNeeds& needs);
   // Returns the SQL that adds or widens a field's columns and records its units; "" if none is due.
@@ -44,9 +44,9 @@ class PgStreamTable {
   std::set<std::pair<std::string, std::string>> units_;  // field and unit in dunlin_fields
   std::vector<CopyColumn> copy_columns_;
   std::string copy_names_;
-  // Why a change of the table took too long. We do not try another one before `next_change_`.
-  std::string too_slow_;
-  Instant next_change_{};
+  std::set<std::string> pinned_;  // the columns whose type a user's view or the like depends on
+  Instant next_look_{};           // when to look again whether such a view has gone
+  Instant next_widening_{};       // after a widening has timed out, we try none until then
 };
 
 }  // namespace dunlin::gateway

@@ -133,6 +133,9 @@ Result<Engine::Heartbeat> Postgres::heartbeat(bool behind) {
   heartbeat.rewound = heartbeats_ && *beats != *heartbeats_ + 1;
   heartbeats_ = beats;
   if (heartbeat.rewound) streams_.clear();
+  for (const auto& [stream, its] : streams_) {
+    if (heartbeat.problem.empty()) heartbeat.problem = its.problem();
+  }
   return heartbeat;
 }
 

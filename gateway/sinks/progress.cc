@@ -16,6 +16,10 @@ constexpr IntervalSet Progress::*kSavedSets[] = {&Progress::taken, &Progress::sk
                                                  &Progress::replayed, &Progress::to_erase,
                                                  &Progress::replaced};
 
+constexpr char kChargesTable[] =
+    "CREATE TABLE IF NOT EXISTS charges(stream TEXT, kind INTEGER, name TEXT, node BLOB,"
+    " PRIMARY KEY(stream, kind, name)) WITHOUT ROWID";
+
 }  // namespace
 
 IntervalSet without(IntervalSet a, const IntervalSet& b) {
@@ -43,6 +47,7 @@ Result<ProgressFile> ProgressFile::open_once(const std::string& path, ProgressBy
   DUNLIN_TRY(db.execute("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL"));
   DUNLIN_ASSIGN(const std::int64_t version, db.query_integer("PRAGMA user_version"));
   if (version > 1) return {Errc::unsupported, "a newer version of Dunlin wrote " + path};
+  DUNLIN_TRY(db.execute(kChargesTable));
   ProgressFile file(std::move(db));
   if (version == 1) {
     DUNLIN_ASSIGN(progress, file.read_rows());
@@ -66,6 +71,30 @@ Result<void> ProgressFile::save(const ProgressByLog& changed) {
   return transaction.commit();
 }
 
+Result<std::vector<Quota::Charge>> ProgressFile::charges() {
+  DUNLIN_ASSIGN(auto select,
+                db_.prepare("SELECT stream, kind, name, lower(hex(node)) FROM charges"));
+  std::vector<Quota::Charge> charges;
+  while (true) {
+    DUNLIN_ASSIGN(const bool more, select.step());
+    if (!more) return charges;
+    DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(select.text(3)));
+    charges.push_back({{std::string(select.text(0)), static_cast<Quota::Kind>(select.integer(1)),
+                        std::string(select.text(2))},
+                       node});
+  }
+}
+
+Result<void> ProgressFile::add_charges(const std::vector<Quota::Charge>& charges) {
+  DUNLIN_ASSIGN(auto transaction, storage::Transaction::begin(db_));
+  DUNLIN_ASSIGN(auto insert, db_.prepare("REPLACE INTO charges VALUES(?, ?, ?, ?)"));
+  for (const auto& [object, node] : charges) {
+    insert.bind(1, std::string_view(object.stream)).bind(2, static_cast<std::int64_t>(object.kind));
+    DUNLIN_TRY(insert.bind(3, std::string_view(object.name)).bind(4, ByteView(node.bytes)).run());
+  }
+  return transaction.commit();
+}
+
 Result<UtcMicros> ProgressFile::time(std::string_view name) {
   DUNLIN_ASSIGN(const std::uint64_t time, storage::read_meta_number(db_, name));
   return static_cast<UtcMicros>(time);
@@ -81,6 +110,10 @@ Result<void> ProgressFile::write_rows(const ProgressByLog& changed) {
     Bytes entries;
     CborWriter writer(entries);
     for (const auto set : kSavedSets) encode_intervals(writer, progress.*set);
+    if (progress.refused.readings > 0) {
+      encode_intervals(writer, progress.refused.entries);
+      writer.uint(progress.refused.readings);
+    }
     replace.bind(1, ByteView(log.node.bytes)).bind(2, storage::stored(log.epoch.value));
     replace.bind(3, storage::stored(log.track.value)).bind(4, storage::stored(progress.rollbacks));
     DUNLIN_TRY(replace.bind(5, ByteView(entries)).run());
@@ -104,6 +137,11 @@ Result<ProgressByLog> ProgressFile::read_rows() {
       if (!entries.ok()) return storage::as_corrupt(entries.error());
       progress.*set = *std::move(entries);
     }
+    if (reader.finish().ok()) continue;
+    const Result<IntervalSet> entries = decode_intervals(reader);
+    const Result<std::uint64_t> readings = entries.ok() ? reader.uint() : entries.error();
+    if (!readings.ok()) return storage::as_corrupt(readings.error());
+    progress.refused = {*readings, *entries};
   }
 }
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "gateway/sinks/quota.h"
 #include "gateway/sinks/stored_logs.h"
 
 namespace dunlin::gateway {
@@ -16,6 +17,9 @@ struct Progress {
   IntervalSet to_erase;         // the engine must delete these entries before it gets them again
   IntervalSet replaced;         // entries that a rollback replaced; a backup may have the old ones
   std::uint64_t rollbacks = 0;  // how often the log was rolled back
+  // Of the delivered entries that the gateway still stores. The count may be too high once some of
+  // these entries have been erased or deleted.
+  RefusedReadings refused = {};
 
   bool operator==(const Progress&) const = default;
   // Returns those of `entries` that the engine should have, but lacks.
@@ -33,6 +37,9 @@ class ProgressFile {
   static Result<ProgressFile> open(const std::string& path, ProgressByLog& progress);
   // Replaces the rows of these logs, durably and in one transaction.
   Result<void> save(const ProgressByLog& changed);
+  // These two read and extend the list of what devices have made the engine create.
+  Result<std::vector<Quota::Charge>> charges();
+  Result<void> add_charges(const std::vector<Quota::Charge>& charges);
   // Returns a named timestamp, or 0 if it was never set. "added" is when the file was created.
   Result<UtcMicros> time(std::string_view name);
   Result<void> set_time(std::string_view name, UtcMicros time);

@@ -4,6 +4,8 @@
 
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/query/format_table.h"
+#include "common/runtime/node.h"
 #include "common/telemetry/log.h"
 
 namespace dunlin::gateway {
@@ -55,7 +57,8 @@ Sink::Sink(SinkConfig config, const DatabaseOptions& gateway)
   }
 }
 
-void Sink::run(const std::string& gateway, const std::stop_token& stop) {
+void Sink::run(const std::string& gateway, const std::stop_token& stop, runtime::Node* node) {
+  node_ = node;
   std::unique_lock lock(mutex_);
   feeder_ = gateway + "/" + config_.name;
   lock.unlock();
@@ -127,6 +130,8 @@ Result<void> Sink::open() {
   DUNLIN_ASSIGN(ProgressFile file, ProgressFile::open(folder_ + "/progress.db", at_start_));
   DUNLIN_ASSIGN(const UtcMicros added, file.time("added"));
   DUNLIN_ASSIGN(const UtcMicros behind, file.time("behind"));
+  DUNLIN_ASSIGN(const std::vector<Quota::Charge> charges, file.charges());
+  if (config_.engine.takes_tables) quota_.emplace(config_.limits, charges);
   if (behind > 0) lag_at_start_ = Duration(std::max<UtcMicros>(utc_now() - behind, 0));
   const std::scoped_lock lock(save_mutex_, mutex_);
   added_ = added, saved_behind_ = behind;
@@ -189,6 +194,7 @@ Result<void> Sink::heartbeat() {
   const Instant now = steady_now();
   if (!cursors_read_) locked([](Backlog& backlog) { backlog.retry(true); });
   if (!cursors_read_ || heartbeat.rewound || regrouped) tables_.changed(""), next_cursors_ = now;
+  if (regrouped || now >= next_gateways_) look_at_gateways(heartbeat.others);
   if (now >= next_cursors_) {
     DUNLIN_TRY(read_cursors({}));
     cursors_read_ = true;
@@ -199,7 +205,14 @@ Result<void> Sink::heartbeat() {
   locked([&](Backlog& backlog) { backlog.verified(shared, now); });
   if (now >= next_erase_) DUNLIN_TRY(erase());
   review();
+  list_problems();
   const std::lock_guard lock(mutex_);
+  lasting_problem_ = heartbeat.problem;
+  if (absent_since_ && now - *absent_since_ > 2 * kScanEvery)
+    lasting_problem_ =
+        "the copies of tables may be outdated, because this gateway has no connection"
+        " to the one with the sink " +
+        query::printable(*absent_.begin());
   if (!state_.up || regrouped) {
     log::info("sink_connected", {{"sink", config_.name},
                                  {"gateways", heartbeat.others.size() + 1},
@@ -208,6 +221,58 @@ Result<void> Sink::heartbeat() {
   state_.up = true;
   state_.gateways = heartbeat.others.size() + 1;
   return {};
+}
+
+// A gateway that reaches the engine but not the other gateways misses changes of tables. So it must
+// not own a table, and the others must not leave one to it.
+void Sink::look_at_gateways(const std::vector<Engine::Feeder>& others) {
+  const Instant now = steady_now();
+  next_gateways_ = now + kScanEvery;
+  if (node_ == nullptr || !config_.engine.takes_tables) return;
+  std::set<std::string> absent;
+  if (!others.empty()) {
+    const runtime::NodeReport report = node_->report();
+    for (const Engine::Feeder& other : others) {
+      const auto is_its_gateway = [&](const replication::NodeStatus& node) {
+        return node.role == Role::gateway && node.state == replication::PeerState::up &&
+               other.id.starts_with(node.node.to_string());
+      };
+      if (std::ranges::none_of(report.nodes, is_its_gateway)) absent.insert(other.id);
+    }
+  }
+  const bool cut_off = !others.empty() && !node_->broker().connected;
+  absent_since_ = absent.empty() ? std::nullopt : std::optional(absent_since_.value_or(now));
+  if (absent == absent_ && cut_off == cut_off_) return;
+  absent_ = std::move(absent);
+  cut_off_ = cut_off;
+  // Copy all tables now, and again when the other gateways have noticed the change, too.
+  tables_.changed("");
+  copy_all_at_ = now + 3 * kScanEvery;
+}
+
+void Sink::list_problems() {
+  if (node_ == nullptr) return;
+  std::vector<Problem> problems;
+  const std::string sink = "The sink " + config_.name;
+  std::erase_if(quotas_reached_, [now = steady_now()](const auto& each) {
+    return now - each.second.at > kComplaintShownFor;
+  });
+  for (const auto& [node, reached] : quotas_reached_) {
+    problems.push_back(
+        {Problem::Severity::warning, "sink_quota",
+         sink + " holds readings back, because the device has reached " + reached.key + ".",
+         "Raise that key of the [[sink]] or narrow its `streams`, and reload the "
+         "gateway. Revoke the device if it is hostile.",
+         0, node});
+  }
+  for (const auto& [node, readings] :
+       locked([](Backlog& backlog) { return backlog.refused_readings(); })) {
+    problems.push_back({Problem::Severity::notice, "sink_refused",
+                        sink + " could not deliver " + count_of(readings, "reading") +
+                            ", because its engine refused them.",
+                        "Run `dunlin sink check`. The gateway's log says why.", 0, node});
+  }
+  node_->problems().set("sink " + config_.name, std::move(problems));
 }
 
 // Makes the engine erase invalid entries. After a failure, the sink waits before it tries again, so
@@ -269,7 +334,25 @@ Result<void> Sink::send(Lane lane, std::size_t weight_max) {
     if (!found.damage.empty()) complain("cannot read " + found.damage);
     if (alone) break;
   }
+  if (quota_) hold_back(batch);
   return batch.entries.empty() ? Result<void>() : write(batch, lane);
+}
+
+void Sink::hold_back(Batch& batch) {
+  const Quota::Outcome outcome = quota_->admit(batch, utc_now());
+  const Instant now = steady_now();
+  for (const auto& [node, key] : outcome.reached) {
+    quotas_reached_[node] = {key, now};
+    complain("readings of " + logs_->name_of(node) + " wait: the device has reached " + key);
+  }
+  locked([&](Backlog& backlog) {
+    for (const auto& [log, entries] : outcome.held_back) backlog.set_aside(log, entries, true, now);
+  });
+  if (outcome.charges.empty()) return;
+  std::unique_lock lock(save_mutex_);
+  const Result<void> saved = file_->add_charges(outcome.charges);
+  lock.unlock();
+  if (!saved.ok()) complain("cannot save the sink's progress: " + saved.error().context);
 }
 
 Result<void> Sink::write(const Batch& batch, Lane lane) {
@@ -281,14 +364,15 @@ Result<void> Sink::write(const Batch& batch, Lane lane) {
   if (refused.ok()) {
     last_write_ = steady_now();
     for (const LogId& log : logs) suspects_.erase(log);
-    locked([&](Backlog& backlog) {
+    const std::uint64_t total = locked([&](Backlog& backlog) {
       backlog.delivered(batch.entries);
+      for (const auto& [log, of_log] : refused->by_log) backlog.refused(log, of_log);
       state_.readings += batch.readings - refused->readings;
-      state_.refused_readings += refused->readings;
+      return state_.refused_readings += refused->readings;
     });
     if (refused->readings > 0)
-      complain(count_of(refused->readings, "reading was", "readings were") +
-               " refused: " + refused->reason);
+      complain(count_of(total, "reading was", "readings were") +
+               " refused since the gateway started; the last reason: " + refused->reason);
     return {};
   }
   const Error& error = refused.error();
@@ -312,8 +396,12 @@ Result<void> Sink::write(const Batch& batch, Lane lane) {
 Result<void> Sink::copy_tables() {
   const Instant began = steady_now();
   if (!config_.engine.takes_tables || began < next_table_) return {};
+  if (copy_all_at_ && began >= *copy_all_at_) {
+    copy_all_at_.reset();
+    tables_.changed("");
+  }
   const Result<bool> copied = tables_.copy_one(*engine_, [&](const std::string& table) {
-    return locked([&](Backlog& backlog) { return backlog.owns(table); });
+    return locked([&](Backlog& backlog) { return !cut_off_ && backlog.owns(table, absent_); });
   });
   more_tables_ = !copied.ok() || *copied;
   if (!more_tables_) return {};
@@ -342,8 +430,10 @@ telemetry::Snapshot::Sink Sink::state() const {
   telemetry::Snapshot::Sink state = state_;
   const Instant now = steady_now();
   state.lag = now - waits_since_.value_or(now);
+  if (config_.engine.takes_tables)
+    state.lag = std::max<Duration>(state.lag, now - tables_.waits_since().value_or(now));
   if (state.up) state.error.clear();
-  if (now - complained_at_ > kComplaintShownFor) state.problem.clear();
+  if (now - complained_at_ > kComplaintShownFor) state.problem = lasting_problem_;
   return state;
 }
 

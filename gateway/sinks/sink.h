@@ -19,8 +19,9 @@ class Sink {
   // stored at that moment.
   Sink(SinkConfig config, const DatabaseOptions& gateway);
 
-  // Feeds the engine until `stop` is requested. Logs errors and tries again.
-  void run(const std::string& gateway, const std::stop_token& stop);
+  // Feeds the engine until `stop` is requested. Logs errors and tries again. `node`, if given,
+  // lists the sink's problems and tells which other gateways are connected.
+  void run(const std::string& gateway, const std::stop_token& stop, runtime::Node* node = nullptr);
   void readings_stored();
   void table_changed(const std::string& table) { tables_.changed(table); }
 
@@ -49,6 +50,10 @@ class Sink {
   Result<void> save();
   Result<void> send(Lane lane, std::size_t weight_max);
   Result<void> write(const Batch& batch, Lane lane);
+  // Takes the entries out of a batch whose devices have reached their quota.
+  void hold_back(Batch& batch);
+  void look_at_gateways(const std::vector<Engine::Feeder>& others);
+  void list_problems();
   Result<void> copy_tables();
   void wait(const std::stop_token& stop);
   // Logs that some readings or a table cannot be delivered, and shows it in state() for a while.
@@ -76,6 +81,18 @@ class Sink {
   bool more_tables_ = false;   // further tables may have changed
   Duration lag_at_start_{0};   // how long entries had waited before this run
   RateLimit warnings_;
+  runtime::Node* node_ = nullptr;
+  std::optional<Quota> quota_;
+  struct QuotaReached {
+    const char* key;
+    Instant at;
+  };
+  std::map<NodeId, QuotaReached> quotas_reached_;
+  // The other feeders that are not connected to this gateway, and so may have other tables.
+  std::set<std::string> absent_;
+  bool cut_off_ = false;  // other gateways feed the engine, and this one has no broker
+  Instant next_gateways_{};
+  std::optional<Instant> absent_since_, copy_all_at_;
 
   std::mutex save_mutex_;  // lock it before mutex_
   // Since when entries have been waiting, as last saved in the file. Guarded by save_mutex_.
@@ -90,7 +107,8 @@ class Sink {
   telemetry::Snapshot::Sink state_;
   std::optional<Instant> waits_since_;
   Instant complained_at_{};
-  UtcMicros added_ = 0;  // when the sink first ran
+  std::string lasting_problem_;  // shown while there is no recent complaint
+  UtcMicros added_ = 0;          // when the sink first ran
 };
 
 }  // namespace dunlin::gateway

@@ -7,7 +7,8 @@ namespace dunlin::gateway {
 namespace {
 
 struct DeviceCounts {
-  std::int64_t delivered = 0, waiting = 0, skipped = 0, missing = 0, surplus = 0, lost = 0;
+  std::int64_t delivered = 0, waiting = 0, skipped = 0, missing = 0, surplus = 0, lost = 0,
+               refused = 0;
 };
 
 // Counts the readings of some entries that pass the filter. Removes those from `entries` that
@@ -32,12 +33,12 @@ Result<std::int64_t> count_readings_of(StoredLogs& logs, const storage::FeedLog&
 
 SqlResult table_of(const std::map<NodeId, DeviceCounts>& devices, const StoredLogs& logs,
                    bool counted) {
-  SqlResult out{
-      {"device", "delivered", "waiting", "skipped", "missing", "surplus", "lost_entries", "node"}};
+  SqlResult out{{"device", "delivered", "waiting", "skipped", "missing", "surplus", "lost_entries",
+                 "refused", "node"}};
   const auto known = [&](std::int64_t count) { return counted ? SqlValue(count) : SqlValue(); };
   for (const auto& [node, counts] : devices) {
     out.rows.push_back({logs.name_of(node), counts.delivered, counts.waiting, counts.skipped,
-                        known(counts.missing), known(counts.surplus), counts.lost,
+                        known(counts.missing), known(counts.surplus), counts.lost, counts.refused,
                         node.to_string()});
   }
   std::ranges::sort(out.rows);
@@ -70,6 +71,8 @@ Result<SqlResult> check_sink(const Sink& sink, const std::string& log_path, UtcM
     DeviceCounts& counts = devices[id.node];
     counts.waiting += waits, counts.skipped += skips, counts.delivered += expected[id];
     counts.lost += static_cast<std::int64_t>(progress.undelivered(log.released).count());
+    if (!both(progress.refused.entries, held).empty())
+      counts.refused += static_cast<std::int64_t>(progress.refused.readings);
   }
   DUNLIN_ASSIGN(std::optional<Engine::Counts> found, engine->count(delivered));
   if (!found) return table_of(devices, *logs, false);

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "common/base/sha256.h"
+#include "common/log/internal_stream.h"
 #include "common/runtime/topics.h"
 
 namespace dunlin::gateway {
@@ -24,6 +25,16 @@ void read_patterns(config::Table& table, const char* key, Patterns& out) {
     out.patterns.insert(out.patterns.begin(), "*");
 }
 
+Quota::Limits read_limits(config::Table& table) {
+  const auto limit = [&](const char* key, std::size_t fallback) {
+    return static_cast<std::size_t>(
+        table.integer(key, static_cast<std::int64_t>(fallback), 1, 1'000'000));
+  };
+  const Quota::Limits usual;
+  return {limit("tables_per_device", usual.tables), limit("columns_per_device", usual.columns),
+          limit("partitions_per_device", usual.partitions)};
+}
+
 }  // namespace
 
 bool Patterns::matches(const std::string& name) const {
@@ -33,6 +44,11 @@ bool Patterns::matches(const std::string& name) const {
     if (::fnmatch(pattern.c_str() + excludes, name.c_str(), 0) == 0) selected = !excludes;
   }
   return selected;
+}
+
+bool SinkFilter::takes_stream(const std::string& name) const {
+  return streams.matches(name) &&
+         (!is_internal_stream(name) || std::ranges::count(streams.patterns, name) > 0);
 }
 
 std::string SinkFilter::hash(const std::string& fleet) const {
@@ -62,6 +78,9 @@ std::vector<SinkConfig> read_sinks(config::Table& root) {
     if (timeout < std::chrono::seconds(1) || timeout > std::chrono::hours(24))
       table.mistake("timeout", "should be between 1s and 24h");
     if (!sink.type.empty()) sink.engine = kEngineTypes.at(sink.type)(table, timeout);
+    if (sink.engine.takes_tables) sink.limits = read_limits(table);
+    if (!sink.type.empty() && !sink.engine.takes_tables && table.has("tables"))
+      table.mistake("tables", "has no effect, because this type of sink copies no tables");
     // If the type is missing or wrong, mark the usual keys as read. Otherwise each of them would be
     // reported as a further mistake.
     for (const char* const key : {"url", "username", "password_file", "ca_file", "plain"})

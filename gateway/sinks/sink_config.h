@@ -1,6 +1,7 @@
 #pragma once
 
 #include "gateway/sinks/engine.h"
+#include "gateway/sinks/quota.h"
 
 namespace dunlin::gateway {
 
@@ -13,6 +14,8 @@ struct Patterns {
 
 struct SinkFilter {
   Patterns streams, devices, tables = {{"*", "!fleet_*", "!conflicts"}};
+  // Returns whether `streams` selects a stream. An internal one needs a pattern with its name.
+  bool takes_stream(const std::string& name) const;
   // Returns a hash in hex, which differs for other patterns and for another fleet.
   std::string hash(const std::string& fleet) const;
 };
@@ -21,6 +24,7 @@ struct SinkConfig {
   std::string name, type;
   SinkFilter filter;
   EngineConfig engine;
+  Quota::Limits limits = {};  // count only if the engine has tables
 };
 
 // Reads the [[sink]] sections, and records mistakes in the config::Document of `root`. Connects to

@@ -48,11 +48,11 @@ Sinks::Sinks(const std::vector<SinkConfig>& configs, const DatabaseOptions& gate
     sinks_.push_back(std::make_unique<Sink>(config, gateway));
 }
 
-std::vector<std::jthread> Sinks::start(const std::string& gateway) {
+std::vector<std::jthread> Sinks::start(Database& gateway) {
   std::vector<std::jthread> threads;
   for (const std::unique_ptr<Sink>& sink : sinks_) {
-    threads.emplace_back([this, sink = sink.get(), gateway](const std::stop_token& stop) {
-      sink->run(gateway, stop);
+    threads.emplace_back([this, sink = sink.get(), &gateway](const std::stop_token& stop) {
+      sink->run(gateway.node_id(), stop, &gateway.node());
       stopping_.request_stop();
     });
   }
@@ -171,7 +171,7 @@ query::HistoryAnswer Sinks::history(const query::HistoryQuestion& question) cons
   const Deadline deadline(kHistoryPatience, stopping_.get_token());
   for (const std::unique_ptr<Sink>& sink : sinks_) {
     const SinkConfig& config = sink->config();
-    if (!config.engine.answers_series || !config.filter.streams.matches(question.stream)) continue;
+    if (!config.engine.answers_series || !config.filter.takes_stream(question.stream)) continue;
     const auto engine = sink->state().up ? sink->connect(deadline.token())
                                          : Error{Errc::not_connected, "it is not connected"};
     const auto lines = engine.ok() ? (*engine)->series(question) : engine.error();

@@ -15,7 +15,7 @@ class Sinks {
   Sinks(const std::vector<SinkConfig>& configs, const DatabaseOptions& gateway);
 
   // Starts one thread for each sink. Destroy the threads before the database closes.
-  std::vector<std::jthread> start(const std::string& gateway);
+  std::vector<std::jthread> start(Database& gateway);
   // Returns whether retention by age may delete these entries, because no sink still needs them.
   bool are_settled(const LogId& log, const Interval& entries) const;
   // Adds the sinks to the gateway's metrics, status, events and series. Keeps the callbacks that

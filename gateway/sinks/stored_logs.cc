@@ -130,7 +130,7 @@ std::optional<std::size_t> StoredLogs::add(const storage::FeedSegment& segment,
     if (!segment.fresh.contains(part.seq)) continue;
     if (std::exchange(columns, part.columns) != part.columns) {
       const std::string& stream = columns->shape->stream->name;
-      blocks = filter_.streams.matches(stream) ? &batch.streams[stream] : nullptr;
+      blocks = filter_.takes_stream(stream) ? &batch.streams[stream] : nullptr;
     }
     if (blocks == nullptr) continue;
     blocks->push_back({log, part});

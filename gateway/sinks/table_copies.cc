@@ -1,6 +1,7 @@
 #include "gateway/sinks/table_copies.h"
 
 #include "common/base/text.h"
+#include "common/base/wall_clock.h"
 #include "common/storage/sqlite.h"
 
 namespace dunlin::gateway {
@@ -33,13 +34,26 @@ SqlValue value_at(const storage::Statement& select, int column) {
 }  // namespace
 
 void TableCopies::changed(const std::string& table) {
-  if (!table.empty() && !filter_.matches(table)) return;
-  const std::lock_guard lock(mutex_);
-  changed_.insert(table);
+  changed(table, steady_now());
 }
 
-// Returns "" if no table has changed.
-Result<std::string> TableCopies::next_table() {
+void TableCopies::changed(const std::string& table, Instant since) {
+  if (!table.empty() && !filter_.matches(table)) return;
+  const std::lock_guard lock(mutex_);
+  Instant& earliest = changed_.try_emplace(table, since).first->second;
+  earliest = std::min(earliest, since);
+}
+
+std::optional<Instant> TableCopies::waits_since() const {
+  const std::lock_guard lock(mutex_);
+  std::optional<Instant> earliest;
+  for (const auto& [table, since] : changed_) {
+    if (!table.empty()) earliest = std::min(earliest.value_or(since), since);
+  }
+  return earliest;
+}
+
+Result<std::pair<std::string, Instant>> TableCopies::next_table() {
   std::unique_lock lock(mutex_);
   if (changed_.contains("") && storage::database_exists(path_)) {
     changed_.erase("");
@@ -60,7 +74,9 @@ Result<std::string> TableCopies::next_table() {
   }
   auto next = changed_.upper_bound(last_);
   if (next == changed_.end()) next = changed_.upper_bound("");
-  return last_ = next == changed_.end() ? "" : changed_.extract(next).value();
+  if (next == changed_.end()) return std::pair<std::string, Instant>();
+  last_ = next->first;
+  return std::pair(last_, changed_.extract(next).mapped());
 }
 
 // Opens the file each time, because the gateway replaces it when it rebuilds the tables. Returns a
@@ -96,15 +112,16 @@ Result<TableCopy> TableCopies::read(const std::string& table) const {
 Result<bool> TableCopies::copy_one(Engine& engine,
                                    const std::function<bool(const std::string&)>& owns) {
   std::string table;
+  Instant since;
   do {
-    DUNLIN_ASSIGN(table, next_table());
+    DUNLIN_ASSIGN(std::tie(table, since), next_table());
     if (table.empty()) return false;
   } while (!owns(table));
   const Result<TableCopy> copy = read(table);
   if (copy.ok() && copy->columns.empty()) return true;
   const Result<void> written = copy.ok() ? engine.write_table(*copy) : copy.error();
   if (written.ok()) return true;
-  changed(table);
+  changed(table, since);
   if (!copy.ok() && copy.error().code == Errc::backpressure) return false;
   return {copy.ok() ? written.error().code : Errc::invalid_argument,
           "cannot copy the table " + table + ": " + written.error().context};

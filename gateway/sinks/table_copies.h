@@ -1,7 +1,7 @@
 #pragma once
 
+#include <map>
 #include <mutex>
-#include <set>
 
 #include "gateway/sinks/sink_config.h"
 
@@ -20,16 +20,21 @@ class TableCopies {
   // Copies one changed table that `owns` accepts. Returns whether it has tried one. After an error
   // the table counts as changed again.
   Result<bool> copy_one(Engine& engine, const std::function<bool(const std::string&)>& owns);
+  // Returns since when the most outdated copy has waited.
+  std::optional<Instant> waits_since() const;
 
  private:
-  Result<std::string> next_table();
+  void changed(const std::string& table, Instant since);
+  // Returns the next changed table and since when it has waited; "" if no table has changed.
+  Result<std::pair<std::string, Instant>> next_table();
   Result<TableCopy> read(const std::string& table) const;
 
   const std::string path_;
   const Patterns filter_;
   std::string last_;  // the table that was copied last; tables take turns
-  std::mutex mutex_;
-  std::set<std::string> changed_{""};  // guarded by mutex_
+  mutable std::mutex mutex_;
+  // The changed tables, and since when they have waited. Guarded by mutex_.
+  std::map<std::string, Instant> changed_{{"", Instant()}};
 };
 
 }  // namespace dunlin::gateway

@@ -3,6 +3,8 @@
 #include <gmock/gmock.h>
 #include <signal.h>
 
+#include <filesystem>
+
 #include "tests/engines/feeding.h"
 
 namespace dunlin::test {
@@ -321,6 +323,86 @@ TEST_F(PostgresSink, ReportsEntriesLostToTheDiskBoundAndDeliversTheRest) {
   EXPECT_EQ(check.code, 1);
   EXPECT_THAT(check.text, HasSubstr("that the engine had not taken"));
   EXPECT_FALSE(gateway_->events("sink_lost_entries").empty());
+}
+
+TEST_F(PostgresSink, AViewDoesNotBlockADeviceWhoseTypeWidens) {
+  DUNLIN_ASSERT_OK(fleet_->start());
+  count(*agent_, 0, 1);
+  ASSERT_EQ(await_numbers(server_, 1), "");
+  server_.sql("CREATE VIEW mine AS SELECT * FROM dunlin.stream_air");
+  ASSERT_TRUE(agent_->say("air n=1.5\n"));
+  EXPECT_SQL("SELECT n, n__wide FROM dunlin.stream_air ORDER BY seq", "0|\n|1.5");
+  EXPECT_TRUE(eventually([&] {
+    return gateway_->dunlin({"status"}).text.find("in the column n__wide") != std::string::npos;
+  }));
+  server_.sql("DROP VIEW mine");
+  restart_gateway([](auto&) {});
+  ASSERT_TRUE(agent_->say("air n=2.5\n"));
+  EXPECT_SQL("SELECT n FROM dunlin.stream_air ORDER BY seq", "0\n1.5\n2.5");
+}
+
+TEST_F(PostgresSink, ADeviceBeyondItsQuotaWaitsAndHoldsUpNobody) {
+  const auto with_quota = [&](const std::string& limit) {
+    return [&, limit](Member::Options& options) {
+      options.more =
+          sink_section(server_, "tables_per_device = " + limit + "\ncolumns_per_device = " + limit +
+                                    "\npartitions_per_device = " + limit);
+    };
+  };
+  const auto reports = [&](const std::string& key) {
+    return eventually([&] {
+      return gateway_->dunlin({"status"})
+                 .text.find(
+                     "north: The sink store holds readings back, "
+                     "because the device has reached " +
+                     key) != std::string::npos;
+    });
+  };
+  gateway_->configure(with_quota("2"));
+  Member& south = fleet_->add_agent("south");
+  DUNLIN_ASSERT_OK(fleet_->start());
+  ASSERT_TRUE(agent_->say("air a=1,b=1\nsoil a=1\n"));
+  EXPECT_SQL("SELECT count(*) FROM dunlin.stream_air, dunlin.stream_soil", "1");
+  restart_gateway(with_quota("2"));  // the gateway must remember what the device has created
+  ASSERT_TRUE(agent_->say("air c=1\n"));
+  EXPECT_TRUE(reports("columns_per_device"));
+  ASSERT_TRUE(agent_->say("water a=1\n"));
+  EXPECT_TRUE(reports("tables_per_device"));
+  ASSERT_TRUE(agent_->say("soil a=1 1000000000\nsoil a=1 1100000000\nsoil a=1 1200000000\n"));
+  EXPECT_TRUE(reports("partitions_per_device"));
+  ASSERT_TRUE(south.say("air d=1\n"));
+  EXPECT_SQL("SELECT count(*), count(d), to_regclass('dunlin.stream_water') FROM dunlin.stream_air",
+             "2|1|");
+  restart_gateway(with_quota("3"));
+  EXPECT_SQL("SELECT count(*) FROM dunlin.stream_air, dunlin.stream_soil, dunlin.stream_water",
+             "12");
+}
+
+TEST_F(PostgresSink, ARestoredGatewaySendsTheReadingsThatWaited) {
+  server_.kill(0);
+  DUNLIN_ASSERT_OK(fleet_->start());
+  count(*agent_, 0, 10);
+  ASSERT_TRUE(await_metric("waiting_entries", 1));
+  const std::string snapshot = fleet_->folder().file("monday");
+  ASSERT_EQ(gateway_->dunlin({"snapshot", "save", snapshot}).code, 0);
+  ASSERT_EQ(gateway_->stop(), 0);
+  std::filesystem::remove_all(gateway_->data_dir());
+  ASSERT_EQ(gateway_->dunlin({"snapshot", "restore", snapshot}).code, 0);
+  DUNLIN_ASSERT_OK(server_.start());
+  DUNLIN_ASSERT_OK(gateway_->start());
+  EXPECT_EQ(await_numbers(server_, 10), "");
+}
+
+TEST_F(PostgresSink, AGatewayWithoutABrokerOwnsNoTable) {
+  Member& alone = fleet_->add_gateway({.name = "alone", .more = sink_section(server_)});
+  alone.configure([](auto& options) { options.broker_url = "mqtt://127.0.0.1:1"; });
+  DUNLIN_ASSERT_OK(fleet_->start());
+  ASSERT_TRUE(await_metric("gateways", 2));
+  for (int i = 0; i < 12; ++i) {
+    const std::string table = "t" + std::to_string(i);
+    ASSERT_EQ(gateway_->dunlin({"sql", "CREATE TABLE " + table + "(k TEXT PRIMARY KEY)"}).code, 0);
+  }
+  EXPECT_SQL("SELECT count(*) FROM pg_tables WHERE tablename LIKE 'table_t%'", "12");
 }
 
 TEST_F(PostgresSink, SaysWhichRightIsMissing) {

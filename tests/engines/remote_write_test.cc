@@ -83,6 +83,17 @@ TEST_F(RemoteWriteSink, RefusesOnlyTheBadSamplesAndBoundsTheSeriesOfADevice) {
   EXPECT_SOON(values("dunlin_reading"), "1 0 2 3 7 7 ");
   EXPECT_TRUE(await_metric("refused_readings_total", 310));
   EXPECT_EQ(sink_metric(*gateway_, "refused_readings_total"), 310);
+  EXPECT_THAT(gateway_->dunlin({"sink", "list"}).text,
+              testing::HasSubstr("310 readings were refused"));
+  ASSERT_EQ(gateway_->stop(), 0);
+  gateway_->configure([&](auto& options) {
+    options.more = options.more.substr(0, options.more.find("query.url"));
+  });
+  DUNLIN_ASSERT_OK(gateway_->start());
+  ASSERT_TRUE(await_metric("up", 1));
+  const auto check = gateway_->dunlin({"sink", "check"});
+  EXPECT_EQ(check.code, 1);
+  EXPECT_THAT(check.text, testing::HasSubstr("refused 310 readings"));
 }
 
 TEST_F(RemoteWriteSink, OldReadingsWaitUntilPrometheusTakesSamplesOutOfOrder) {

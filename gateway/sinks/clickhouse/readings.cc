@@ -216,7 +216,7 @@ Result<void> Readings::write_units(const Batch& batch) {
 Result<Engine::Refused> Readings::write(const Batch& batch) {
   Engine::Refused refused;
   const auto refuse = [&](const Block& block, const char* reason) {
-    refused = {refused.readings + block.part.end - block.part.begin, reason};
+    refused.add(block, block.part.end - block.part.begin, reason);
   };
   // At the limit of tables, count them again now and then. The user may have dropped some.
   if (schema_.streams().size() >= kStreamsMax && steady_now() >= next_recount_) {

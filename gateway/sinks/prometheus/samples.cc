@@ -96,8 +96,7 @@ Samples::Samples(const Batch& batch, SeriesLimit& limit, Times times)
 }
 
 void Samples::refuse(std::size_t reading, std::string_view reason) {
-  refused_.insert(reading);
-  reason_ = reason;
+  if (refused_.insert(reading).second) refusals_.add(*readings_[reading], 1, reason);
 }
 
 const std::string* Samples::series_of(const Block& block, const Field* field) {
@@ -119,7 +118,8 @@ const std::string* Samples::series_of(const Block& block, const Field* field) {
 
 void Samples::add(const Block& block) {
   for (std::size_t at = block.part.begin; at < block.part.end; ++at) {
-    const std::size_t reading = readings_++;
+    const std::size_t reading = readings_.size();
+    readings_.push_back(&block);
     const UtcMicros time = block.part.time(at).value_or(0);
     // Refuse a reading without a time, or from the future. After a sample from the far future,
     // Prometheus would refuse all others as too old.

@@ -48,7 +48,7 @@ class Samples {
   std::span<Sample> all() { return samples_; }
   // Counts a reading as refused. A reading counts once, even if several of its values are refused.
   void refuse(std::size_t reading, std::string_view reason);
-  Engine::Refused refused() const { return {refused_.size(), reason_}; }
+  Engine::Refused refused() const { return refusals_; }
 
  private:
   // Returns the encoded labels of a field's series, or null if SeriesLimit does not admit the
@@ -61,9 +61,9 @@ class Samples {
   std::set<std::string> series_;
   std::map<std::tuple<const void*, const void*, const Field*>, const std::string*> found_;
   std::vector<Sample> samples_;
-  std::size_t readings_ = 0;
+  std::vector<const Block*> readings_;  // the block of each reading
   std::set<std::size_t> refused_;
-  std::string reason_;
+  Engine::Refused refusals_;
 };
 
 }  // namespace dunlin::gateway::remote_write

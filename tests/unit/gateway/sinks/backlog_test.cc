@@ -40,6 +40,23 @@ class BacklogTest : public testing::Test {
   Backlog backlog_{"self", {{log_, {.skipped = entries(1, 10)}}}};
 };
 
+TEST_F(BacklogTest, ASinkThatHasLostItsProgressSkipsNothingThatWaited) {
+  store(10, false);
+  backlog_.set_cursors({{log_, entries(3, 5)}}, {});
+  EXPECT_EQ(heartbeat(std::chrono::seconds(1)).skipped, 2U);
+  EXPECT_EQ(next(backlog), entries(6, 10));
+}
+
+TEST_F(BacklogTest, CountsRefusedReadingsUntilTheyAreSentAgain) {
+  store(20, false);
+  backlog_.delivered({{log_, entries(11, 20)}});
+  backlog_.refused(log_, {7, entries(11, 12)});
+  backlog_.refused(log_, {2, entries(19, 19)});
+  EXPECT_EQ(backlog_.refused_readings().at(log_.node), 9U);
+  backlog_.erased({{log_, entries(11, 20)}});
+  EXPECT_TRUE(backlog_.refused_readings().empty());
+}
+
 TEST_F(BacklogTest, KeepsLiveEntriesBacklogAndReplaysApart) {
   store(20, false), store(22, true);
   EXPECT_EQ(backlog_.replay({{log_, entries(6, 22)}}, false), 5U);
