@@ -61,7 +61,11 @@ class InputStats {
   void took(const std::string& stream, Instant now) { last_[stream] = now; }
   void refused(std::uint64_t readings) { refused_ += readings; }
   void failing(std::vector<std::string> types) { failing_ = std::move(types); }
-  void problems(std::vector<Vector::Problem> problems) { problems_ = std::move(problems); }
+  void problems(std::vector<Vector::Problem> problems) {
+    problems_ = std::move(problems);
+    has_had_problems_ = true;
+  }
+  bool has_had_problems() const { return has_had_problems_; }
 
   // Returns these statistics in the form that is sent to gateways. If not all streams fit, includes
   // those that have been silent longest.
@@ -72,6 +76,7 @@ class InputStats {
   std::map<std::string, Instant> last_;
   std::vector<std::string> failing_;
   std::vector<Vector::Problem> problems_;
+  bool has_had_problems_ = false;
 };
 
 }  // namespace dunlin::replication

@@ -108,9 +108,9 @@ void Uplink::expect_arrival(const Moment& now) {
 void Uplink::say_soon(const Moment& now) {
   if (!options_.pushes) return;
   expect_arrival(now);
-  // Also move `say_by_`, or the next pushed segment would postpone the report for minutes.
-  say_by_ = now.mono + Duration(c_.random.below(kGreetingSpread));
-  c_.timers[Timer::idle] = say_by_;
+  c_.timers[Timer::idle] = now.mono + Duration(c_.random.below(kGreetingSpread));
+  // The next pushed segment would postpone the report for minutes. Only the report has problems.
+  if (c_.inputs.has_had_problems()) say_by_ = *c_.timers[Timer::idle];
 }
 
 void Uplink::push_newest(const Moment& now) {
