@@ -13,8 +13,11 @@ void read_broker_access(config::Table& table, TransportOptions& options) {
   const std::string password_file = table.path("password_file");
   if (!password_file.empty()) {
     options.password_file = security::find_private_file(password_file);
-    if (!std::ifstream(options.password_file).good())
+    if (!std::ifstream(options.password_file).good()) {
       table.mistake("password_file", "cannot be read");
+    } else if (options.username.empty()) {
+      table.mistake("password_file", "has no effect without `username`");
+    }
   }
   const bool has_own = table.has("cert_file") || table.has("key_file");
   options.cert_file = security::find_private_file(table.path("cert_file", options.cert_file));
@@ -30,8 +33,6 @@ void read_broker_access(config::Table& table, TransportOptions& options) {
     const Result<void> read = check_authorities(options.ca_file);
     if (!read.ok()) table.mistake("ca_file", read.error().context);
   }
-  if (!password_file.empty() && options.username.empty())
-    table.mistake("password_file", "has no effect without `username`");
   for (const char* const key : {"ca_file", "cert_file"}) {
     if (options.url.starts_with("mqtt://") && options.more_urls.empty() && table.has(key))
       table.mistake(key, "has no effect with mqtt://; use mqtts://");

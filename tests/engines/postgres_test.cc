@@ -368,7 +368,9 @@ TEST_F(PostgresSink, ADeviceBeyondItsQuotaWaitsAndHoldsUpNobody) {
   EXPECT_TRUE(reports("columns_per_device"));
   ASSERT_TRUE(agent_->say("water a=1\n"));
   EXPECT_TRUE(reports("tables_per_device"));
-  ASSERT_TRUE(agent_->say("soil a=1 1000000000\nsoil a=1 1100000000\nsoil a=1 1200000000\n"));
+  ASSERT_TRUE(
+      agent_->say("soil a=1 1000000000000000\nsoil a=1 1100000000000000\n"
+                  "soil a=1 1200000000000000\n"));
   EXPECT_TRUE(reports("partitions_per_device"));
   ASSERT_TRUE(south.say("air d=1\n"));
   EXPECT_SQL("SELECT count(*), count(d), to_regclass('dunlin.stream_water') FROM dunlin.stream_air",
