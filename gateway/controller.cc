@@ -65,7 +65,7 @@ bool TableWait::lasts(const runtime::NodeReport& report) {
   const bool lacks = std::ranges::any_of(report.nodes, [&](const replication::NodeStatus& node) {
     if (gateways_only_ && node.role != Role::gateway) return false;
     return std::ranges::any_of(node.logs, [&](const replication::LogStatus& log) {
-      return log.log.track == kTablesTrack && log.behind_since &&
+      return holds_tables(log.log.track) && log.behind_since &&
              now < *log.behind_since + kCatchUpMax;
     });
   });

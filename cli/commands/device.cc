@@ -12,6 +12,7 @@
 #include "cli/wifi.h"
 #include "common/base/wall_clock.h"
 #include "common/config/nearest.h"
+#include "common/log/limits.h"
 #include "common/security/private_file.h"
 
 namespace dunlin::cli {
@@ -34,6 +35,7 @@ struct DeviceOptions {
   std::string wifi_passphrase_file;
   std::string gateway_url;
   bool nothing_counts = false;
+  std::size_t keep_logs = 0;
   bool manages = false;
 };
 
@@ -67,6 +69,22 @@ Result<Target> gateway_for(const DeviceOptions& asked) {
   return gateway;
 }
 
+// Cuts the list of logs that stay valid to `keep`, unless that is 0. Refuses a list that is too
+// long. All revocations share one message, so only a gateway gets a long list without being asked.
+Result<void> fit_into_revocation(std::vector<Revoke::End>& ends, std::size_t keep, bool gateway) {
+  if (keep == 0 && ends.size() > (gateway ? kRevokedLogsMax : kRevokedLogsShort)) {
+    return {Errc::too_large,
+            "the node is not revoked, because it has " + std::to_string(ends.size()) +
+                " logs. Add --keep-logs N, where N is at most " + std::to_string(kRevokedLogsMax) +
+                ". The N longest logs stay valid; the readings and rows in all others are lost"};
+  }
+  if (keep == 0 || ends.size() <= keep) return {};
+  std::fprintf(stderr, "The readings and rows in the %zu shortest logs of the node are lost.\n",
+               ends.size() - keep);
+  ends.resize(keep);
+  return {};
+}
+
 Result<int> revoke(const DeviceOptions& asked) {
   DUNLIN_ASSIGN(const security::Certificate member, find_member(asked));
   const NodeId node = member.node();
@@ -88,6 +106,7 @@ Result<int> revoke(const DeviceOptions& asked) {
         "ran\n");
     return ends.error();
   }
+  DUNLIN_TRY(fit_into_revocation(*ends, asked.keep_logs, member.member()->role == "gateway"));
   const std::size_t logs = ends->size();
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(asked.folder, passphrase_from(asked.passphrase_file)));
   DUNLIN_TRY(fleet.revoke(node, *std::move(ends), utc_now()));
@@ -270,6 +289,11 @@ void add_device_commands(CLI::App& app, Command& chosen) {
   command->add_option("name", asked->name, "Name or node id of the device")->required();
   command->add_flag("--nothing-counts", asked->nothing_counts,
                     "Also hide all readings of the device that gateways already have");
+  command
+      ->add_option("--keep-logs", asked->keep_logs,
+                   "Keep only this many logs valid, if the device has too many")
+      ->type_name("N")
+      ->check(CLI::Range(std::size_t{1}, kRevokedLogsMax));
   command->add_option("--cell", asked->cell, "Cell of the device, if several cells have this name");
   command->add_option(
       "--gateway", asked->gateway_url,

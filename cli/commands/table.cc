@@ -69,8 +69,7 @@ Result<int> run_statement(const NodeArguments& asked, SharedTables& tables,
   if (asked.dry_run) return print_rows(tables.dry_run(sql), asked);
   DUNLIN_ASSIGN(const SharedTables::Written written, tables.write(sql));
   DUNLIN_TRY(wait_as_asked(asked, tables, written));
-  runtime::print_written(storage::stored(written.rows), storage::stored(written.entry),
-                         asked.format);
+  runtime::print_written(written, asked.format);
   return kOk;
 }
 

@@ -135,7 +135,8 @@ Result<NodeClient::Answer> NodeClient::send(const std::string& path,
         body ? http_->Post(path, *body, "application/json") : http_->Get(path);
     if (!answer) return unanswered(target_, answer.error());
     if (answer->status / 100 == 2)
-      return Answer{answer->body, answer->get_header_value("Dunlin-Epoch")};
+      return Answer{answer->body, answer->get_header_value("Dunlin-Epoch"),
+                    answer->get_header_value("Dunlin-Track")};
     const Error error = refusal_in(target_, answer->status, answer->body);
     if (error.code != Errc::backpressure || std::chrono::steady_clock::now() > deadline)
       return error;

@@ -21,8 +21,8 @@ class NodeClient {
 
   struct Answer {
     std::string body;
-    // The response header Dunlin-Epoch. It says which generation of the node's logs has the write.
-    std::string epoch;
+    // The response headers Dunlin-Epoch and Dunlin-Track. They say which log has a write.
+    std::string epoch, track;
   };
   // Sends a GET request, or a POST request if there is a body. Repeats it while the node is busy.
   Result<Answer> send(const std::string& path, const std::optional<std::string>& body = {});

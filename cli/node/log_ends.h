@@ -8,8 +8,9 @@
 
 namespace dunlin::cli {
 
-// Asks a gateway (GET /v1/nodes) for the last stored entry of each of a node's logs. Returns at
-// most the 256 longest logs, which fit into a revocation, and none for an unknown node.
+// Asks a gateway (GET /v1/nodes) for the last stored entry of each of a node's logs, and for the
+// last one before each gap. Returns the longest logs first, and none for an unknown node. If there
+// are over 256, leaves out the metadata logs that no reading needs.
 //
 // Returns `invalid_argument` for plain HTTP to another machine, because the authority will sign the
 // answer and nobody may alter it in transit. Other errors are those of NodeClient.

@@ -33,7 +33,9 @@ class RemoteTables final : public SharedTables {
     DUNLIN_ASSIGN(const auto answer, node_->send("/v1/sql", statement_body(sql, values).dump()));
     const json written = json::parse(answer.body);
     return Written{written.at("changed"), written.at("entry"),
-                   std::strtoull(answer.epoch.c_str(), nullptr, 10)};
+                   std::strtoull(answer.epoch.c_str(), nullptr, 10),
+                   std::strtoull(answer.track.c_str(), nullptr, 10),
+                   written.contains("columns") ? rows_from(written) : SqlResult()};
   }
 
   Result<SqlResult> dry_run(const std::string& sql, const SqlValues& values) override {
@@ -46,6 +48,7 @@ class RemoteTables final : public SharedTables {
   Result<std::size_t> gateways_holding(const Written& written) override {
     DUNLIN_ASSIGN(const json answer,
                   node_->ask("/v1/holders?epoch=" + std::to_string(written.epoch) +
+                             "&track=" + std::to_string(written.track) +
                              "&entry=" + std::to_string(written.entry)));
     return answer.at("gateways").get<std::size_t>();
   }

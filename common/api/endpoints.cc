@@ -64,6 +64,8 @@ http::Response nodes(NodeReport report, const OneNode& only, const HttpApiOption
                       {"lost_readings", log.lost_readings},
                       {"forked", log.forked},
                       {"sealed", log.sealed}});
+      for (const auto& [last, hash] : log.before_gaps)
+        logs.back()["before_gaps"].push_back({{"proven", last}, {"proven_hash", to_hex(hash)}});
     }
     json streams = json::array();
     for (const auto& [name, silent] : node.inputs.silent) {
@@ -174,7 +176,8 @@ http::Response holders(SharedTables* tables, const http::Request& request) {
   const auto number = [&](const char* name) -> std::uint64_t {
     return std::strtoull(request.parameter(name).value_or("").c_str(), nullptr, 10);
   };
-  const SharedTables::Written written{.entry = number("entry"), .epoch = number("epoch")};
+  const SharedTables::Written written{
+      .entry = number("entry"), .epoch = number("epoch"), .track = number("track")};
   if (written.entry == 0 || written.epoch == 0)
     return http::problem({Errc::invalid_argument, "name a write: /v1/holders?epoch=N&entry=N"});
   const Result<std::size_t> gateways = tables->gateways_holding(written);

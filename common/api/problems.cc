@@ -41,7 +41,7 @@ void check_identity(const NodeStatus& node, UtcMicros now, Problems& out) {
   }
 }
 
-void check_logs(const NodeStatus& node, Problems& out) {
+void check_logs(const NodeStatus& node, bool self, Problems& out) {
   std::uint64_t lost = 0;
   bool forked = false;
   for (const auto& log : node.logs) lost += log.lost_readings, forked = forked || log.forked;
@@ -49,6 +49,15 @@ void check_logs(const NodeStatus& node, Problems& out) {
     out.push_back({notice, "lost",
                    "The node dropped " + count_of(lost, "reading") + " before a gateway had them.",
                    "Raise `max_bytes` in `[storage]`, so that the node can stay offline longer."});
+  if (node.tables_refused)
+    out.push_back(
+        {warning, "table_quota",
+         self
+             ? "Changes of tables take half of this node's storage, so it accepts no more of them."
+             : "The node's changes of tables exceed its quota, so no more of them are stored here.",
+         self
+             ? "Raise `max_bytes` in `[storage]`."
+             : "Revoke the node, or raise `table_quota` in `[storage]` on all nodes with tables."});
   if (forked)
     out.push_back({notice, "forked", "A log of this node had two different histories.",
                    "If nobody restored or copied its database, revoke the node."});
@@ -172,7 +181,7 @@ Problems problems_of(const NodeStatus& node, bool offline, const runtime::NodeRe
     if (node.node != report.self) add_reported(node, out);
     check_inputs(node, out);
   }
-  check_logs(node, out);
+  check_logs(node, node.node == report.self, out);
   return out;
 }
 

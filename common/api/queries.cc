@@ -174,8 +174,9 @@ http::Response change_tables(SharedTables& tables, const std::string& user, cons
   // The write is stored locally even if the gateways did not confirm it in time. Answer 202 then:
   // an error status would make the client retry and write twice.
   return {.status = held ? 200 : 202,
-          .body = json{{"changed", written->rows}, {"entry", written->entry}}.dump() + "\n",
-          .headers = {{"Dunlin-Epoch", std::to_string(written->epoch)}}};
+          .body = query::format_json(*written) + "\n",
+          .headers = {{"Dunlin-Epoch", std::to_string(written->epoch)},
+                      {"Dunlin-Track", std::to_string(written->track)}}};
 }
 
 }  // namespace

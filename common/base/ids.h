@@ -42,11 +42,18 @@ std::string epoch_text(Epoch epoch);  // returns 16 hex digits
 inline constexpr Track kControlTrack{0};
 inline constexpr Track kSamplesTrack{1};
 inline constexpr Track kTablesTrack{2};
+// Holds the changes of the tables that manage the fleet. Gateways do not pass it on to devices.
+inline constexpr Track kManagementTrack{3};
+
+// Returns whether a track holds changes of tables.
+constexpr bool holds_tables(Track track) {
+  return track == kTablesTrack || track == kManagementTrack;
+}
 
 // Returns whether entries of this track (one of a node's parallel logs) are never deleted, whatever
 // their age or size. A node that joins later needs such a log from its beginning.
 constexpr bool is_kept_whole(Track track) {
-  return track == kControlTrack || track == kTablesTrack;
+  return track == kControlTrack || holds_tables(track);
 }
 
 }  // namespace dunlin

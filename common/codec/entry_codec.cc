@@ -68,7 +68,10 @@ struct OpEncoder {
     w.integer(op.monotonic_us), w.integer(op.utc_us), w.uint(op.uncertainty_us);
   }
   void operator()(const Revoke& op) {
-    w.array(3), w.uint(Revoke::kCode), w.bytes(op.node.bytes), w.array(op.ends.size());
+    w.array(3);
+    w.uint(op.ends.size() > kRevokedLogsShort ? Revoke::kLongCode : Revoke::kCode);
+    w.bytes(op.node.bytes);
+    w.array(op.ends.size());
     for (const Revoke::End& end : op.ends) {
       w.array(4), w.uint(end.epoch.value), w.uint(end.track.value), w.uint(end.last);
       w.bytes(end.hash);
@@ -213,11 +216,13 @@ Result<Op> decode_time_anchor(CborReader& r) {
   return Op(std::move(op));
 }
 
+template <std::size_t kLeast, std::size_t kMost>
 Result<Op> decode_revoke(CborReader& r) {
   Revoke op;
   DUNLIN_TRY(r.bytes_into(op.node.bytes));
   DUNLIN_ASSIGN(const std::uint64_t count, r.array());
-  if (count > kRevokedLogsMax) return r.error(Errc::malformed, "more than 256 logs of a node");
+  if (count > kMost || count + 1 <= kLeast)
+    return r.error(Errc::malformed, "a revocation with " + std::to_string(count) + " logs");
   for (std::uint64_t i = 0; i < count; ++i) {
     Revoke::End end;
     DUNLIN_TRY(r.array_of(4));
@@ -237,10 +242,14 @@ struct Layout {
   Result<Op> (*decode)(CborReader&);
 };
 constexpr Layout kLayouts[] = {
-    {Open::kCode, 3, decode_open},     {Seal::kCode, 5, decode_seal},
-    {Define::kCode, 5, decode_define}, {Samples::kCode, 4, decode_samples},
-    {Lost::kCode, 4, decode_lost},     {TimeAnchor::kCode, 6, decode_time_anchor},
-    {Revoke::kCode, 3, decode_revoke}};
+    {Open::kCode, 3, decode_open},
+    {Seal::kCode, 5, decode_seal},
+    {Define::kCode, 5, decode_define},
+    {Samples::kCode, 4, decode_samples},
+    {Lost::kCode, 4, decode_lost},
+    {TimeAnchor::kCode, 6, decode_time_anchor},
+    {Revoke::kCode, 3, decode_revoke<0, kRevokedLogsShort>},
+    {Revoke::kLongCode, 3, decode_revoke<kRevokedLogsShort + 1, kRevokedLogsMax>}};
 
 }  // namespace
 

@@ -106,7 +106,7 @@ void note_boot(std::uint64_t boot, std::int64_t low, std::int64_t high, SegmentI
 void summarize(std::span<const Entry> entries, SegmentInfo& info) {
   bool timed = false;
   for (const Entry& entry : entries) {
-    if (info.log.track == kTablesTrack && restatement_of(entry))
+    if (holds_tables(info.log.track) && restatement_of(entry))
       info.restatement = restatement_of(entry);
     for (const Op& op : entry.ops) {
       const auto* samples = std::get_if<Samples>(&op);
@@ -296,7 +296,7 @@ Result<DecodedSegment> decode_segment(const SegmentHeader& header) {
     info.after = chain_next(info.after, entry_digest(entry, scratch));
     decoded.canonical_bytes += scratch.size();
     // Table operations are not counted as unknown, because common/table decodes them.
-    if (header.log.track != kTablesTrack) decoded.unknown_operations += count_unknown(entry);
+    if (!holds_tables(header.log.track)) decoded.unknown_operations += count_unknown(entry);
     if (scratch.size() > kEntryBytesMax || decoded.canonical_bytes > kSegmentDecodedBytesMax) {
       return {Errc::too_large,
               "entry " + std::to_string(entry.seq) + " of " + header.log.to_string()};

@@ -97,9 +97,10 @@ struct TimeAnchor {
 
 // Removes a node from the fleet; only the fleet's authority may write this operation. Each log in
 // `ends` stays valid up to entry `last`, whose hash must be `hash`. All other logs of the node
-// become invalid. A later Revoke for the same node replaces this one.
+// become invalid. Further items for a log name lower entries, which prove the part before a gap.
+// A later Revoke for the same node replaces this one.
 struct Revoke {
-  static constexpr std::uint64_t kCode = 9;
+  static constexpr std::uint64_t kCode = 9, kLongCode = 10;  // the latter lists over 256 logs
   struct End {
     Epoch epoch;
     Track track;

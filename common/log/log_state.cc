@@ -130,7 +130,7 @@ void LogState::roll_back(Seq last, const Hash& hash) {
   for (IntervalSet* set : {&lost_, &released_, &acked_}) set->erase({last + 1, ~Seq{0}});
   // Truncating a log of table changes may remove a snapshot. We deleted older changes only because
   // a snapshot had replaced them, so they now count as missing again.
-  if (id_.track == kTablesTrack) released_ = {};
+  if (holds_tables(id_.track)) released_ = {};
   if (lost_.empty()) lost_readings_ = 0;
   if (head_ > last) head_ = last, head_hash_ = last == 0 ? Hash{} : hash;
 }

@@ -177,6 +177,13 @@ std::string format_json(const Table& table) {
   return formatter.part(table) + formatter.end(table.truncated);
 }
 
+std::string format_json(const SharedTables::Written& written) {
+  const std::string head = "{\"changed\":" + std::to_string(written.rows) +
+                           ",\"entry\":" + std::to_string(written.entry);
+  if (written.returned.columns.empty()) return head + "}";
+  return head + "," + format_json(written.returned).substr(1);
+}
+
 std::string format_json(const Reading& reading) {
   Json fields = Json::object();
   for (const auto& [name, value] : reading.fields) fields[name] = std::visit(ToJson{}, value);

@@ -3,6 +3,7 @@
 #include <string>
 
 #include "common/query/query.h"
+#include "dunlin/tables.h"
 
 namespace dunlin::query {
 
@@ -24,6 +25,9 @@ std::string format_csv(const Table& table);
 // Formats {"columns":[...],"rows":[[...],...],"truncated":bool}. NULL and non-finite numbers are
 // null, blobs are hex text, and bytes that are not UTF-8 become U+FFFD.
 std::string format_json(const Table& table);
+
+// Formats {"changed":N,"entry":N}, and the members of a table if the write returned one.
+std::string format_json(const SharedTables::Written& written);
 
 // One reading, with the values that SQL gives for it.
 struct Reading {

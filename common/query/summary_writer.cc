@@ -35,7 +35,8 @@ Result<storage::Connection> open_summaries(const std::string& path) {
 Result<SummaryWriter> SummaryWriter::open(const std::string& database) {
   Result<SummaryWriter> writer = open_file(database);
   if (writer.ok() || writer.error().code != Errc::corrupt) return writer;
-  DUNLIN_ASSIGN(std::string renamed, storage::set_aside(summary_file(database)));
+  DUNLIN_ASSIGN(std::string renamed,
+                storage::set_aside(summary_file(database), storage::Keep::first_and_last));
   writer = open_file(database);
   if (writer.ok()) writer->damaged_file_ = std::move(renamed);
   return writer;
@@ -78,8 +79,9 @@ Result<void> SummaryWriter::update(const std::stop_token& stop) {
     const Result<std::string> verdict = db_.query_text("PRAGMA quick_check(1)");
     damaged_ = damaged_ || !verdict.ok() || *verdict != "ok";
   }
+  // The next open() creates a new file.
   if (damaged_)
-    DUNLIN_TRY(storage::set_aside(summary_file(database_)));  // the next open() creates a new file
+    DUNLIN_TRY(storage::set_aside(summary_file(database_), storage::Keep::first_and_last));
   return updated;
 }
 

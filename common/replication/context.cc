@@ -32,12 +32,17 @@ bool Context::receives(const LogId& log) const {
   // starts a new log after each restart and never appends to the old ones. It also fetches its old
   // metadata logs, which hold the key that verifies those changes.
   if (role == Role::gateway)
-    return log.track == kTablesTrack || (log.track == kControlTrack && log.epoch != epoch);
-  if (log.track != kTablesTrack || log.epoch == epoch) return false;
+    return holds_tables(log.track) || (log.track == kControlTrack && log.epoch != epoch);
+  if (!holds_tables(log.track) || log.epoch == epoch) return false;
   const LogRecord* const record = table.find(log);
   const LogRecord* const control = table.find(log.control());
   const bool written_here = control != nullptr && control->state.head() > 0;
   return !written_here || (record != nullptr && record->state.sealed());
+}
+
+bool Context::has_room_for(const LogId& log) const {
+  return !holds_tables(log.track) || log.node == self() ||
+         (!table_logs.full() && !table_logs.exceeded_by(log.node, members));
 }
 
 Vector Context::vector_of(const NodeId& origin, const std::set<LogId>* only) {

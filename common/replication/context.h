@@ -12,6 +12,7 @@
 #include "common/replication/members.h"
 #include "common/replication/peers.h"
 #include "common/replication/stats.h"
+#include "common/replication/table_log_quota.h"
 #include "common/replication/timers.h"
 
 namespace dunlin::replication {
@@ -40,6 +41,7 @@ struct Context {
   std::optional<Vector::Storage> storage = {};  // this node's disk usage, as last measured
   InputStats inputs = {};                       // statistics of this node's sensor inputs
   std::set<LogId> running_out = {};  // our logs that will soon drop entries for lack of space
+  TableLogQuota table_logs = {};
 
   const NodeId& self() const { return signer.node(); }
   Token next_token() { return ++last_token; }
@@ -76,6 +78,8 @@ struct Context {
   // that it can recover them after losing its database. A gateway also accepts its own control logs
   // of former epochs.
   bool receives(const LogId& log) const;
+  // Returns false if `log` has changes of tables, and storing more would exceed a quota.
+  bool has_room_for(const LogId& log) const;
   // Returns a report (Vector) of which entries we store of the logs that the node `origin` wrote.
   // If `only` is given, the report covers just those logs.
   Vector vector_of(const NodeId& origin, const std::set<LogId>* only = nullptr);

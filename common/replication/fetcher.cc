@@ -106,7 +106,7 @@ void Fetcher::on_relayed(const Moment& now, const NodeId& gateway, const LogId& 
 // Returns those of a peer's entries that this node still needs. It does not need entries that it
 // stores, is writing or has deleted, nor entries that are known to be lost or revoked.
 IntervalSet Fetcher::wanted_of_offer(const LogId& id, const Offer& offer) const {
-  IntervalSet wanted = offer.held;
+  IntervalSet wanted = c_.has_room_for(id) ? offer.held : IntervalSet();
   if (const auto end = c_.members.end_of(id)) wanted.erase({end->last + 1, kSeqMax});
   const LogRecord* log = c_.table.find(id);
   if (log == nullptr || wanted.empty()) return wanted;
@@ -153,7 +153,8 @@ bool Fetcher::add_wants(const Moment& now, const NodeId& peer, FetchState& sourc
     if (fetch.wants.size() == kFetchLogsMax) break;
     LogRecord& log = it->second;
     log.forget_claim(now.mono - kClaimLifetime);
-    const IntervalSet missing = wants_(it->first) ? log.wanted() : IntervalSet();
+    const IntervalSet missing =
+        wants_(it->first) && c_.has_room_for(it->first) ? log.wanted() : IntervalSet();
     const IntervalSet wanted = not_asked_of_others(now, it->first, missing);
     all = all && wanted == missing;
     if (wanted.empty()) continue;
@@ -190,7 +191,7 @@ void Fetcher::add_controls(const Moment& now, const NodeId& peer, Fetch& fetch) 
     const LogRecord* const known = c_.table.find(control);
     // If we lack the author's certificate, request its metadata log from entry 1, because peers
     // attach the certificate only to that entry.
-    const bool whole = known == nullptr || !c_.members.knows(control.node);
+    const bool whole = known == nullptr || !c_.members.has_certificate(control.node);
     const Seq understood = whole ? 0 : known->state.complete();
     IntervalSet wanted;
     wanted.insert({understood + 1, std::max(header->needs, understood + 1)});

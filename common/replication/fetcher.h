@@ -28,6 +28,7 @@ struct ReceiverOptions {
   // peer could wear out the flash and push other peers' segments out of the quarantine.
   std::int64_t quarantine_per_second = 16 * 1024;
   std::int64_t quarantine_burst = 1024 * 1024;
+  TableLogLimits tables = {};
 };
 
 // Fetches missing entries of other nodes' logs, from their author or from a peer that offers them.

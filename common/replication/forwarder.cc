@@ -56,7 +56,7 @@ void Forwarder::written(const std::vector<SegmentRecord>& segments) {
   if (!c_.peers.any_beyond(kEveryCell)) return;
   std::vector<Waiting> changes;
   for (const SegmentRecord& segment : segments) {
-    if (segment.info.log.track != kTablesTrack) continue;
+    if (!holds_tables(segment.info.log.track)) continue;
     changes.push_back({.origin = c_.self(), .bytes = segment.bytes, .to = *c_.peers.backbone()});
   }
   forward(changes);
@@ -65,7 +65,7 @@ void Forwarder::written(const std::vector<SegmentRecord>& segments) {
 // Sends table changes to the subscribed agents for which this gateway is responsible. An agent
 // fetches any change that it misses.
 void Forwarder::send_to_table_keepers(const std::vector<SegmentRecord>& segments, Lane lane) {
-  const auto is_change = [](const SegmentRecord& s) { return s.info.log.track == kTablesTrack; };
+  const auto is_change = [](const SegmentRecord& s) { return holds_tables(s.info.log.track); };
   if (!c_.link_up || std::ranges::none_of(segments, is_change)) return;
   for (const NodeId& agent : c_.peers.table_keepers()) {
     if (c_.peers.rank(agent, c_.peers.inbox_cell(agent)) > 0) continue;
@@ -79,6 +79,7 @@ void Forwarder::send_to_table_keepers(const std::vector<SegmentRecord>& segments
     };
     for (const SegmentRecord& segment : segments) {
       if (!is_change(segment) || segment.info.log.node == agent) continue;
+      if (segment.info.log.track == kManagementTrack && !c_.members.is_privileged(agent)) continue;
       if (bytes + segment.bytes->size() > kMessageBytes) send();
       message.segments.push_back(segment.bytes);
       bytes += segment.bytes->size();

@@ -81,6 +81,7 @@ struct StorageUsed {
   std::uint64_t disk_free = 0;         // free bytes on the file system, minus a reserve for the WAL
   std::uint64_t written = 0;           // bytes that this process has written to disks
   std::map<LogId, std::uint64_t> own;  // size of each data log that this node has written
+  std::map<NodeId, std::uint64_t> tables = {};  // size of each other node's changes of tables
 
   // Returns how many more bytes the database can store while `left` bytes of the file system stay
   // free. Includes the unused space inside the database file.

@@ -1,5 +1,7 @@
 #include "common/replication/members.h"
 
+#include <algorithm>
+
 namespace dunlin::replication {
 
 namespace {
@@ -53,7 +55,8 @@ Result<std::optional<NodeId>> Members::introduce(const Bytes& certificate) {
   if (admission_ == nullptr) return std::optional<NodeId>();
   DUNLIN_ASSIGN(Admitted says, admission_->examine(certificate));
   const NodeId node = says.node;
-  if (revoked(node)) return refusal(Errc::revoked, node, " was revoked");
+  if (revoked(node) && revoked_.at(node).revoke.ends.empty())
+    return refusal(Errc::revoked, node, " was revoked");
   const bool fresh = shown_.try_emplace(node, Shown{certificate, std::move(says)}).second;
   return fresh ? std::optional(node) : std::nullopt;
 }
@@ -66,6 +69,12 @@ bool Members::may_keep_cell(const NodeId& node) const {
 
 bool Members::may_keep_fleet(const NodeId& node) const {
   return may_keep_cell(node) && (admission_ == nullptr || shown_.at(node).says->fleet);
+}
+
+bool Members::is_privileged(const NodeId& node) const {
+  if (admission_ == nullptr) return true;
+  const Result<const Admitted*> says = examine(node);
+  return says.ok() && ((*says)->gateway || (*says)->manages);
 }
 
 bool Members::may_be_in(const NodeId& node, std::string_view cell) const {
@@ -85,8 +94,7 @@ UtcMicros Members::certified_until(const NodeId& node) const {
 }
 
 const Bytes* Members::certificate_of(const NodeId& node) {
-  const auto shown = shown_.find(node);
-  return shown == shown_.end() || !check(node).ok() ? nullptr : &shown->second.certificate;
+  return shown_.contains(node) && examine(node).ok() ? &shown_.at(node).certificate : nullptr;
 }
 
 void Members::revoke(Hlc at, const Revoke& revoke) {
@@ -98,16 +106,20 @@ void Members::revoke(Hlc at, const Revoke& revoke) {
 Result<void> Members::check(const NodeId& node) {
   if (admission_ == nullptr) return {};
   if (revoked(node)) return refusal(Errc::revoked, node, " was revoked");
+  DUNLIN_TRY(examine(node));
+  return {};
+}
+
+Result<const Admitted*> Members::examine(const NodeId& node) const {
   const auto known = shown_.find(node);
   if (known == shown_.end()) return refusal(Errc::untrusted, node, " has not sent a certificate");
-  if (known->second.says) return {};
+  if (known->second.says) return &*known->second.says;
   Result<Admitted> says = admission_->examine(known->second.certificate);
   if (!says.ok() || says->node != node) {
     shown_.erase(known);  // the stored certificate is not valid in this fleet
     return refusal(Errc::untrusted, node, " has not sent a certificate of this fleet");
   }
-  known->second.says = *std::move(says);
-  return {};
+  return &known->second.says.emplace(*std::move(says));
 }
 
 std::optional<Revoke::End> Members::end_of(const LogId& log) const {
@@ -133,8 +145,12 @@ Result<void> Members::check(const LogId& log, Seq last) {
 Result<void> Members::check(const SegmentInfo& info, bool vouched) const {
   const auto revoked = revoked_.find(info.log.node);
   if (revoked == revoked_.end()) return {};
-  const Revoke::End* end = revoked->second.revoke.end_of(info.log);
-  if (end != nullptr && end->last == info.last ? end->hash == info.after : vouched) return {};
+  // After the last valid entry of a log, the revocation may name the entry before each gap.
+  const std::vector<Revoke::End>& ends = revoked->second.revoke.ends;
+  const auto named = std::ranges::find_if(ends, [&](const Revoke::End& end) {
+    return end.epoch == info.log.epoch && end.track == info.log.track && end.last == info.last;
+  });
+  if (named != ends.end() ? named->hash == info.after : vouched) return {};
   return refusal(Errc::revoked, info.log.node, " was revoked, and nothing proves these entries");
 }
 

@@ -41,13 +41,17 @@ class Members {
   // whole fleet.
   bool may_keep_cell(const NodeId& node) const;
   bool may_keep_fleet(const NodeId& node) const;
+  // Returns whether a node is a gateway or has the operator's rights. Every node of an open fleet
+  // has them.
+  bool is_privileged(const NodeId& node) const;
   // Returns whether the node's certificate allows it to join `cell` (a group of nodes).
   bool may_be_in(const NodeId& node, std::string_view cell) const;
   // Returns the name in the node's certificate, or null without a verified certificate.
   const std::string* name_of(const NodeId& node) const;
   // Returns when the node's certificate expires, or 0 without a verified certificate.
   UtcMicros certified_until(const NodeId& node) const;
-  // Returns the node's certificate, or null if it is unknown, invalid or revoked.
+  // Returns the node's certificate, or null if it is unknown or invalid. The certificate of a
+  // revoked node still says which of its valid changes of tables count.
   const Bytes* certificate_of(const NodeId& node);
   // Applies a revocation from the authority's log. If a node has several, the latest wins.
   void revoke(Hlc at, const Revoke& revoke);
@@ -59,9 +63,10 @@ class Members {
   // certificate.
   Result<void> check(const NodeId& node);
   // Returns whether the node has ever proved that it belongs to the fleet.
-  bool knows(const NodeId& node) const {
-    return admission_ == nullptr || shown_.contains(node) || revoked_.contains(node) ||
-           node == admission_->authority();
+  bool knows(const NodeId& node) const { return has_certificate(node) || revoked(node); }
+  // Returns whether we have the node's certificate, or need none.
+  bool has_certificate(const NodeId& node) const {
+    return admission_ == nullptr || shown_.contains(node) || node == admission_->authority();
   }
   // Returns whether admit() has lately refused a Hello of the node.
   bool was_turned_down(const NodeId& node) const { return turned_down_.contains(node); }
@@ -71,7 +76,7 @@ class Members {
   // Checks whether the fleet accepts a log's entries up to `last`, regardless of their sender.
   Result<void> check(const LogId& log, Seq last);
   // Fails if a revoked node wrote the segment and nothing proves it valid. The node's signature is
-  // no proof, because its key may be stolen. The segment must end with the hash that the revocation
+  // no proof, because its key may be stolen. The segment must end with a hash that the revocation
   // names, or the caller sets `vouched` because a verified segment continues its hash chain.
   Result<void> check(const SegmentInfo& info, bool vouched) const;
 
@@ -86,9 +91,11 @@ class Members {
   };
 
   Result<bool> examine(const Hello& hello);
+  // Returns what the node's stored certificate says, after verifying it on first use.
+  Result<const Admitted*> examine(const NodeId& node) const;
 
   std::shared_ptr<Admission> admission_;
-  std::map<NodeId, Shown> shown_;
+  mutable std::map<NodeId, Shown> shown_;  // examine() fills in what a certificate says
   std::map<NodeId, Revoked> revoked_;
   std::vector<NodeId> news_;
   std::set<NodeId> turned_down_;

@@ -61,8 +61,10 @@ Result<void> Origin::start(const Moment& now, const std::vector<Define>& streams
     tracks_.emplace_back().policy = policy;
     open_track(tracks_.back());
   }
-  tracks_.emplace_back().policy = {.name = "tables", .track = kTablesTrack};
-  open_track(tracks_.back());
+  for (const Track track : {kManagementTrack, kTablesTrack}) {
+    tracks_.emplace_back().policy = {.name = "tables", .track = track};
+    open_track(tracks_.back());
+  }
   perhaps_copied_ = uplink_.confirmed() && control_.next_seq > 1;
   defines_ = streams;
   for (const Define& define : streams) {
@@ -197,8 +199,8 @@ Result<void> Origin::change(const Moment& now, const Change& change) {
                     });
   if (write_failed_ || full)
     return {Errc::storage_full, "the disk has no room for changes of the tables"};
-  OwnTrack& track = tracks_.back();
-  if (change.log != track.log)
+  OwnTrack& track = owner_of(change.log);
+  if (change.log != track.log || !holds_tables(track.log.track))
     return {Errc::revoked, "the log " + change.log.to_string() + " has ended with its epoch"};
   cut_entry(now, track, {change.op});
   change_ = Changed{track.log, track.next_seq - 1};
@@ -260,7 +262,7 @@ Result<Origin::OwnWrite> Origin::build_write() {
   // Each segment names the entry of our metadata log that a receiver must have first. Readings need
   // the newest entry, for the stream definitions. Table changes need only entry 1, our public key.
   for (const OwnTrack& track : tracks_)
-    DUNLIN_TRY(build(track, track.policy.track == kTablesTrack ? 1 : control_.next_seq - 1));
+    DUNLIN_TRY(build(track, holds_tables(track.policy.track) ? 1 : control_.next_seq - 1));
   return write;
 }
 
@@ -291,7 +293,7 @@ void Origin::start_write(const Moment& now) {
   if (!has_work() && !(acks_due_ && *acks_due_ <= now.mono)) return;
   // Write a table change without delay, because its caller is waiting. A delay would gain nothing,
   // because only one change can be pending at a time.
-  const bool urgent = !tracks_.back().cut.empty();
+  const bool urgent = change_ && !owner_of(change_->log).cut.empty();
   if (!urgent && cut_bytes_ < kWriteBytes && now.mono < wrote_at_ + kWriteSpacing) return;
   Result<OwnWrite> write = build_write();
   if (!write.ok()) return on_write_failed(now, write.error());
@@ -402,7 +404,7 @@ void Origin::became_durable(const OwnWrite& write, const std::vector<WriteOutcom
   for (const Rollback& rollback : write.rollbacks) {
     c_.table.log(rollback.log).state.roll_back(rollback.last, rollback.hash);
     uplink_.rolled_back(rollback.log, rollback.last);
-    if (rollback.log.track == kTablesTrack) c_.outputs.push_back(TablesBehind{});
+    if (holds_tables(rollback.log.track)) c_.outputs.push_back(TablesBehind{});
   }
   if (write.epoch || !write.rollbacks.empty()) move_pending_ = false;
   for (std::size_t i = 0; i < write.segments.size(); ++i) {
@@ -544,7 +546,7 @@ bool Origin::begin_move(const LogId& log) {
 
 void Origin::roll_back(const Moment& now, const LogId& log, Seq last, const Hash& hash) {
   move_pending_ = true;
-  if (log.track == kTablesTrack && c_.table.log(log).state.released().last().value_or(0) > last)
+  if (holds_tables(log.track) && c_.table.log(log).state.released().last().value_or(0) > last)
     c_.notice(Notice::Kind::lost, c_.self(),
               "deleted changes of " + log.to_string() +
                   " cannot move to the new epoch; check the counters that this node has changed");

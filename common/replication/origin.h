@@ -153,7 +153,7 @@ class Origin {
   Uplink& uplink_;
   OriginOptions options_;
   OwnTrack control_;
-  std::vector<OwnTrack> tracks_;   // one log per configured track, then the log of table changes
+  std::vector<OwnTrack> tracks_;   // one log per configured track, then the logs of table changes
   std::optional<Changed> change_;  // a table change whose entry is not durable yet
   std::map<std::string, StreamMapping> streams_;
   std::vector<Define> defines_;   // the stream definitions in the current logs

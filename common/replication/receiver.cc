@@ -83,7 +83,7 @@ void Receiver::on_segments(const Moment& now, const NodeId& peer, CellIndex cell
   if (segments.request != 0 || c_.role != Role::agent || !c_.peers.is_gateway(peer)) return;
   for (const auto& bytes : segments.segments) {
     const Result<SegmentHeader> header = parse_segment(*bytes);
-    if (header.ok() && header->log.track == kTablesTrack)
+    if (header.ok() && holds_tables(header->log.track))
       fetcher_.on_relayed(now, peer, header->log, header->last);
   }
 }
@@ -123,26 +123,54 @@ Result<void> Receiver::take(const Moment& now, const std::shared_ptr<const Bytes
   const bool brings_others = from != nullptr && from->up && c_.peers.keeps_others(batch.from);
   const bool own = id.node == c_.self();
   if (!own && brings_others && !c_.members.knows(id.node)) return wait();
-  if (!own) DUNLIN_TRY(c_.members.check(id, header.last));
-  // Defer the segment until we have its author's key and the stream definitions that it depends on.
-  const LogRecord* const control = c_.table.find(id.control());
-  const bool brings_key = header.first == 1 && id == id.control();
-  const Seq understood = control == nullptr ? 0 : control->state.complete();
-  if (!own && (header.needs > understood || (!has_key(id.node) && !brings_key))) return wait();
+  const std::optional<Revoke::End> end = c_.members.end_of(id);
+  if (!own && !spans_end(header)) DUNLIN_TRY(c_.members.check(id, header.last));
+  if (!own && lacks_control(header)) return wait();
+  if (!c_.has_room_for(id))
+    return {Errc::backpressure, "there is no room for more changes of tables in " + id.to_string()};
 
   const Prepared::Segment* const ahead = prepared.find(bytes);
   Result<DecodedSegment> read = ahead != nullptr ? ahead->decoded : decode_segment(header);
   batch.decoded += decoding_cost(read);
   c_.stats.decoded_bytes += decoding_cost(read);
   DUNLIN_ASSIGN(DecodedSegment decoded, std::move(read));
+  if (end) std::erase_if(decoded.entries, [&](const Entry& e) { return e.seq > end->last; });
   const std::set<LogId> named = named_by(id, decoded.entries);
-  DUNLIN_ASSIGN(const bool fresh, verify(now, header, decoded, named, bytes, prepared));
-  if (fresh) {
+  const Result<bool> fresh = verify(now, header, decoded, named, bytes, prepared);
+  // A fetched segment of a revoked node may overtake the one that proves it. We fetch it again.
+  if (!fresh.ok() && fresh.error().code == Errc::revoked && request != 0 && end &&
+      header.last < end->last)
+    return {Errc::backpressure, fresh.error().context + " yet"};
+  if (!fresh.ok()) return fresh.error();
+  if (*fresh) {
     accept(now, std::move(decoded), named, bytes, request, batch);
   } else {
     c_.stats.duplicates += 1;
   }
   return {};
+}
+
+// Returns whether a segment must wait for its author's key, certificate or stream definitions.
+bool Receiver::lacks_control(const SegmentHeader& header) const {
+  const LogId& id = header.log;
+  // Changes of tables need no stream definitions, so the key from any epoch will do.
+  if (holds_tables(id.track)) return !has_key(id.node) || !c_.members.has_certificate(id.node);
+  const LogRecord* const control = c_.table.find(id.control());
+  if (header.needs > (control == nullptr ? 0 : control->state.complete())) return true;
+  // A revocation proves a log from its end backwards, so the key arrives last.
+  const bool keyless = id == id.control() && (header.first == 1 || c_.members.revoked(id.node));
+  return !keyless && !has_key(id.node);
+}
+
+// Returns whether a segment of a revoked node has the last valid entry, which we lack, and further
+// ones. Compaction makes such segments if the node wrote on until its revocation arrived.
+bool Receiver::spans_end(const SegmentHeader& header) const {
+  const std::optional<Revoke::End> end = c_.members.end_of(header.log);
+  if (!end || header.first > end->last || header.last <= end->last) return false;
+  const LogRecord* const log = c_.table.find(header.log);
+  if (log != nullptr && log->state.head() >= end->last) return false;
+  const Result<EntryHashes> hashes = entry_hashes(header);
+  return hashes.ok() && hashes->at(end->last) == end->hash;
 }
 
 // Returns false for a duplicate, and an error for a segment that must not be stored.
@@ -152,7 +180,7 @@ Result<bool> Receiver::verify(const Moment& now, const SegmentHeader& header,
   const SegmentInfo& info = decoded.info;
   const LogId& id = header.log;
   const bool vouched = vouched_for(info);
-  DUNLIN_TRY(c_.members.check(info, vouched));
+  DUNLIN_TRY(c_.members.check(info, vouched || spans_end(header)));
   DUNLIN_ASSIGN(const Bytes* const key, key_of(header, decoded));
   DUNLIN_TRY(c_.table.check_room(now.mono, named, options_.logs_max));
   DUNLIN_TRY(check_lost(id, decoded.entries));
@@ -163,7 +191,7 @@ Result<bool> Receiver::verify(const Moment& now, const SegmentHeader& header,
     if (held || known->writing().contains(info.interval())) return false;
     DUNLIN_TRY(check_pieces(*known, info));
   }
-  if (!vouched) {
+  if (!vouched && key != nullptr) {
     const Result<void>* const checked = prepared.signature(bytes, *key);
     DUNLIN_TRY(checked != nullptr
                    ? *checked
@@ -179,7 +207,7 @@ void Receiver::accept(const Moment& now, DecodedSegment decoded, const std::set<
                       Batch& batch) {
   const SegmentInfo& info = decoded.info;
   const LogId id = info.log;
-  if (!has_key(id.node)) {
+  if (!has_key(id.node) && id == id.control() && info.first == 1) {
     const auto& open = std::get<Open>(decoded.entries.front().ops.front());
     c_.table.nodes[id.node].public_key = open.public_key;
     // Store the node's certificate now. If a peer relayed it, we may never receive the node's
@@ -200,6 +228,7 @@ void Receiver::accept(const Moment& now, DecodedSegment decoded, const std::set<
   log.begin_write(info.interval(), now.mono);
   arriving_.insert_or_assign({id, info.first}, info.before);
   batch.bytes += bytes->size();
+  if (holds_tables(id.track)) c_.table_logs.add(id.node, bytes->size());
   batch.memory += memory_of(decoded, bytes->size());
   c_.stats.unknown.operations += decoded.unknown_operations;
   // Apply revocations immediately, so that they take effect even if the write fails.
@@ -226,11 +255,12 @@ bool Receiver::has_key(const NodeId& node) const {
 }
 
 // Returns the public key of the segment's author. If the segment begins the author's metadata log,
-// the key comes from the segment itself.
+// the key comes from the segment itself. Returns null while the key of a revoked node is unknown.
 Result<const Bytes*> Receiver::key_of(const SegmentHeader& header,
                                       const DecodedSegment& decoded) const {
   const bool starts = header.log.track == kControlTrack && header.first == 1;
-  if (!starts) return &c_.table.nodes.at(header.log.node).public_key;
+  if (!starts)
+    return has_key(header.log.node) ? &c_.table.nodes.at(header.log.node).public_key : nullptr;
   const Entry& first = decoded.entries.front();
   const Open* open = first.ops.empty() ? nullptr : std::get_if<Open>(&first.ops.front());
   if (open == nullptr)
@@ -246,7 +276,7 @@ void Receiver::introduce(const Moment& now, const NodeId& peer, const Segments& 
   if (segments.certificates.empty()) return;
   const bool strangers = std::ranges::any_of(segments.segments, [&](const auto& bytes) {
     const Result<SegmentHeader> header = parse_segment(*bytes);
-    return header.ok() && !c_.members.knows(header->log.node);
+    return header.ok() && !c_.members.has_certificate(header->log.node);
   });
   if (!strangers) return;
   for (const Bytes& certificate : segments.certificates) {
@@ -462,7 +492,9 @@ void Receiver::admit(const Moment& now, const SegmentRecord& segment) {
   const UtcMicros earliest = info.readings > 0 && info.boots.empty() ? info.time_min : 0;
   c_.outputs.push_back(
       Replicated{info.log, info.hlc_last, info.last, entries, info.readings, earliest});
-  if (info.log.track == kTablesTrack) c_.outputs.push_back(TablesBehind{});
+  // A revocation may take back changes of tables.
+  if (holds_tables(info.log.track) || c_.members.is_authority(info.log.node))
+    c_.outputs.push_back(TablesBehind{});
 }
 
 // ---- replies to the authors of logs ----
@@ -477,7 +509,7 @@ void Receiver::acknowledge(const Moment& now, const NodeId& from, const NodeId& 
   // Acknowledge another gateway's table changes too, because the program that made them may be
   // waiting for that.
   if (c_.peers.gateways().contains(origin)) {
-    if (std::ranges::count(durable.logs, kTablesTrack, &LogId::track) > 0) sign_soon(now, origin);
+    if (std::ranges::any_of(durable.logs, holds_tables, &LogId::track)) sign_soon(now, origin);
     return;
   }
   // The signed acknowledgement comes with a delay. So that the author learns of the arrival sooner,

@@ -79,6 +79,8 @@ class Receiver {
                       const Prepared& prepared);
   void accept(const Moment& now, DecodedSegment decoded, const std::set<LogId>& named,
               const std::shared_ptr<const Bytes>& bytes, std::uint64_t request, Batch& batch);
+  bool lacks_control(const SegmentHeader& header) const;
+  bool spans_end(const SegmentHeader& header) const;
   bool has_key(const NodeId& node) const;
   Result<const Bytes*> key_of(const SegmentHeader& header, const DecodedSegment& decoded) const;
   bool vouched_for(const SegmentInfo& info) const;

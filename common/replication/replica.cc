@@ -33,6 +33,7 @@ Replica::Replica(ReplicaOptions options, Nonce nonce, Signer& signer, Verifier& 
       authority_relay_(context_, receiver_, options_.role == Role::gateway),
       responder_(context_),
       time_sync_(context_) {
+  context_.table_logs.limits = options_.receiver.tables;
   if (context_.peers.backbone()) anti_entropy_.keep(*context_.peers.backbone());
   if (options_.interest.keeps_cell()) anti_entropy_.keep(0);
 }
@@ -101,6 +102,7 @@ Result<void> Replica::on_input(const Moment& now, const Input& input) {
     DUNLIN_CHECK(origin_.on_oldest_listed(now, *listed));
   } else if (const auto* used = std::get_if<StorageUsed>(&input)) {
     context_.storage = {used->bytes, used->disk_free, used->written};
+    context_.table_logs.measured(used->tables);
     origin_.on_storage_used(*used);
   } else if (const auto* retire = std::get_if<Retire>(&input)) {
     on_retire(now, *retire);

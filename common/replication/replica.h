@@ -167,6 +167,8 @@ class Replica {
   bool wants(const LogId& log) const;
   bool takes(const Received& received, const LogId& log) const;
   bool may_have(const NodeId& requester, const LogId& log) const;
+  void complete_key_request(Fetch::Want& want);
+  std::vector<LogId> tables_of_epoch(const LogId& log) const;
 
   // Defined in status.cc: status reports for monitoring.
   void describe(const Moment& now, const PeerRecord& peer, NodeStatus& status) const;

@@ -211,7 +211,40 @@ Result<void> Replica::on_fetch(const Moment& now, const NodeId& requester, const
   std::erase_if(allowed.wants,
                 [&](const Fetch::Want& want) { return !may_have(requester, want.log); });
   if (allowed.wants.empty() && !fetch.wants.empty()) return {};
+  for (Fetch::Want& want : allowed.wants) {
+    if (want.log.track == kControlTrack && want.wanted.contains(1)) complete_key_request(want);
+  }
   return responder_.on_fetch(now, requester, allowed);
+}
+
+// Adapts a request for the first entry of a metadata log, which brings its author's key.
+void Replica::complete_key_request(Fetch::Want& want) {
+  const auto has_key = [&](const LogId& log) {
+    const LogRecord* const record = context_.table.find(log);
+    const std::optional<Revoke::End> end = context_.members.end_of(log);
+    return log.track == kControlTrack && record != nullptr && record->state.held().contains(1) &&
+           (!end || end->last > 0);
+  };
+  // Changes of tables may have outlived the metadata log of their epoch. Send another one then.
+  if (!has_key(want.log) && want.log.node != self() && !tables_of_epoch(want.log).empty()) {
+    const auto [begin, end] = context_.table.of(want.log.node);
+    const auto other =
+        std::find_if(begin, end, [&](const auto& log) { return has_key(log.first); });
+    if (other != end) want.log = other->first;
+  }
+  // Only the entries up to the end that a revocation names can prove the first one.
+  if (const auto end = context_.members.end_of(want.log); end && end->last > 0)
+    want.wanted.insert({1, end->last});
+}
+
+// Returns the stored logs with changes of tables that have the node and epoch of `log`.
+std::vector<LogId> Replica::tables_of_epoch(const LogId& log) const {
+  std::vector<LogId> logs;
+  for (const Track track : {kTablesTrack, kManagementTrack}) {
+    const LogRecord* const record = context_.table.find({log.node, log.epoch, track});
+    if (record != nullptr && record->state.head() > 0) logs.push_back(record->state.id());
+  }
+  return logs;
 }
 
 Result<void> Replica::on_segments(const Moment& now, const Received& received,
@@ -275,7 +308,7 @@ void Replica::send_followed(const NodeId& agent, CellIndex cell,
     const auto [begin, end] = context_.table.of(node);
     for (auto it = begin; it != end; ++it) {
       const LogId& log = it->first;
-      const bool wanted = (tables && log.track == kTablesTrack) || covers(follows, name, log.track);
+      const bool wanted = (tables && holds_tables(log.track)) || covers(follows, name, log.track);
       if (it->second.state.head() == 0 || !wanted || !may_have(agent, log)) continue;
       leaf.logs.push_back(anti_entropy_.log_of(log));
       if (leaf.logs.size() == kFollowAnswerLogs) answer();
@@ -326,14 +359,17 @@ bool Replica::may_have(const NodeId& requester, const LogId& log) const {
   const Peers& peers = context_.peers;
   if (log.node == self() && !uplink_.may_serve(log)) return false;
   if (peers.is_gateway(requester) || log.node == requester) return true;
-  // Every node of the fleet may fetch table changes. It may also fetch their author's metadata log,
-  // which holds the key to verify them.
-  const LogRecord* const tables = context_.table.find({log.node, log.epoch, kTablesTrack});
-  if (options_.role == Role::gateway && is_kept_whole(log.track) && tables != nullptr &&
-      tables->state.head() > 0)
+  // Every node of the fleet may fetch table changes, except those that manage the fleet. It may
+  // also fetch their author's metadata log, which holds the key to verify them.
+  const bool manages = log.track == kManagementTrack;
+  if (options_.role == Role::gateway && is_kept_whole(log.track) && !tables_of_epoch(log).empty() &&
+      (!manages || context_.members.is_privileged(requester)))
     return true;
   if (!peers.keeps_others(requester)) return false;
   if (context_.members.may_keep_fleet(requester)) return true;
+  // A keeper of one cell gets such changes only if the operator's agent made them in that cell.
+  if (manages && log.node != self() && (options_.role == Role::agent || peers.is_gateway(log.node)))
+    return false;
   if (options_.role == Role::agent && (log.node == self() || !options_.interest.beyond_cell()))
     return true;
   for (CellIndex cell = 0; cell < peers.cells(); ++cell) {

@@ -16,6 +16,9 @@ LogStatus status_of(const Moment& now, const LogId& id, const LogRecord& log, bo
   status.head = log.known_head(now.mono - kClaimLifetime);
   status.proven = state.head();
   status.proven_hash = state.head_hash();
+  for (const LogState::Run& run : state.runs()) {
+    if (run.last < state.head()) status.before_gaps.emplace_back(run.last, run.after);
+  }
   status.complete = state.complete();
   status.sealed = state.sealed().has_value();
   status.held_entries = state.held().count();
@@ -121,6 +124,9 @@ std::vector<NodeStatus> Replica::status(const Moment& now, const NodeId* after,
     const NodeId* const authority = context_.members.authority();
     status.authority = authority != nullptr && node == *authority;
     status.revoked = context_.members.revoked(node);
+    status.tables_refused =
+        node == self() ? context_.table_logs.full()
+                       : !status.revoked && context_.table_logs.exceeded_by(node, context_.members);
     status.certified_until = context_.members.certified_until(node);
     for (; log != context_.table.logs.end() && log->first.node == node; ++log) {
       status.logs.push_back(status_of(now, log->first, log->second, node == self()));

@@ -19,6 +19,8 @@ struct LogStatus {
   Seq head = 0;    // the newest entry that is known to exist
   Seq proven = 0;  // the newest entry that a signed segment proves to exist
   Hash proven_hash{};
+  // The last entry before each gap, with its hash. A revocation needs them to prove older entries.
+  std::vector<std::pair<Seq, Hash>> before_gaps = {};
   Seq complete = 0;  // no entry up to this sequence number is missing
   std::uint64_t held_entries = 0;
   std::uint64_t missing_entries = 0;
@@ -64,6 +66,9 @@ struct NodeStatus {
   bool revoked = false;                         // the fleet's authority has revoked the node
   // Since when we have refused new logs of this node, because our table of logs has no room.
   std::optional<Instant> turned_away = {};
+  // We store no more of the node's changes of tables, because they exceed its quota. In our own
+  // status: we store no more such changes of any node, because they take half of our storage.
+  bool tables_refused = false;
   bool authority = false;  // this is the fleet's certificate authority, not a peer
   std::vector<LogStatus> logs = {};
 };

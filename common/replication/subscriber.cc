@@ -15,7 +15,7 @@ constexpr std::size_t kAwaitedMax = 100'000;
 }  // namespace
 
 bool Subscriber::follows(const LogId& log) const {
-  if (interest_.tables && log.track == kTablesTrack) return true;
+  if (interest_.tables && holds_tables(log.track)) return true;
   const std::string& name = c_.name_of(log.node);
   if (!name.empty()) return covers(interest_.follows, name, log.track);
   return nodes_.contains(log.node) && std::ranges::any_of(interest_.follows, [&](const auto& each) {
@@ -55,8 +55,7 @@ void Subscriber::await(const NodeId& gateway, const Digest::Leaf& leaf) {
   CatchUp& catch_up = found->second;
   catch_up.answered = leaf.logs.size() < kFollowAnswerLogs;
   for (const auto& [item, floor] : leaf.logs) {
-    if (item.log.track == kTablesTrack && floor <= item.head &&
-        catch_up.awaited.size() < kAwaitedMax)
+    if (holds_tables(item.log.track) && floor <= item.head && catch_up.awaited.size() < kAwaitedMax)
       catch_up.awaited[item.log] = item.missing.complement({floor, item.head});
   }
 }
@@ -81,7 +80,7 @@ std::vector<LogId> Subscriber::on_answer(const Moment& now, const NodeId& gatewa
     await(gateway, leaf);
     for (const Digest::Log& log : leaf.logs) {
       const LogId& id = log.item.log;
-      if (id.track != kTablesTrack) learn(id.node);
+      if (!holds_tables(id.track)) learn(id.node);
       if (!follows(id)) continue;
       fetcher_.on_offer(now, gateway, log);
       if (!c_.receives(id) && (!unsettled_ || id.epoch != c_.epoch)) unsettled_ = id;
@@ -96,15 +95,22 @@ std::vector<LogId> Subscriber::on_answer(const Moment& now, const NodeId& gatewa
 std::vector<LogId> Subscriber::lacking_at(const NodeId& gateway) {
   std::vector<LogId> logs;
   for (const auto& [id, log] : c_.table.logs) {
-    if (id.track != kTablesTrack || id.node == c_.self() || logs.size() + 2 > kFollowAnswerLogs)
+    if (!holds_tables(id.track) || !c_.receives(id) || logs.size() + 2 > kFollowAnswerLogs)
       continue;
     IntervalSet lacking = log.state.held();
     lacking.erase(listed_[gateway][id]);
     if (lacking.empty()) continue;
-    if (c_.table.find(id.control()) != nullptr) logs.push_back(id.control());
+    // The gateway needs the author's key, which any of the author's metadata logs has.
+    const auto [begin, end] = c_.table.of(id.node);
+    const auto control = std::find_if(begin, end, [](const auto& each) {
+      return each.first.track == kControlTrack && each.second.state.held().contains(1);
+    });
+    if (control != end && std::ranges::count(logs, control->first) == 0)
+      logs.push_back(control->first);
     logs.push_back(id);
   }
   listed_.erase(gateway);
+  std::ranges::sort(logs);
   return logs;
 }
 

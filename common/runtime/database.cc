@@ -221,6 +221,8 @@ void bound_storage(const DatabaseOptions& options, storage::LogStore::Options& f
   if (bound > 0)
     node.disk.look_bytes = std::clamp<std::uint64_t>(bound / 64, 16 * 1024, node.disk.look_bytes);
 
+  node.replica.receiver.tables = {options.table_quota, bound / 2};
+
   // Retention by age deletes whole segments, so a segment may span only a fraction of age_max.
   for (const TrackOptions& track : options.tracks) {
     const Track id = replication::track_of(track.name);

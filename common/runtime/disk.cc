@@ -472,10 +472,15 @@ void Disk::look_after_space(bool force) {
     }
   }
   if (!used.ok()) return log::warn("disk_not_measured", {{"error", used.error().message()}});
-  const Held here{used->bytes, store_->track_bytes()};
+  Held here{used->bytes, store_->track_bytes()};
+  for (const LogId& id : store_->logs()) {
+    if (holds_tables(id.track) && id.node != options_.node)
+      here.tables[id.node] += store_->log_bytes(id);
+  }
   const Held all = together_ ? together_(here) : here;
   const std::uint64_t room = used->room(options_.free_min);
   used->bytes = all.bytes;
+  used->tables = all.tables;
   for (const LogId& id : store_->logs_of(options_.node)) {
     if (!is_kept_whole(id.track)) used->own[id] = store_->log_bytes(id);
   }

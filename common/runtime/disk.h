@@ -22,8 +22,9 @@ namespace dunlin::runtime {
 
 // Disk usage of one database file (shard), or of all shards combined.
 struct Held {
-  std::uint64_t bytes = 0;                     // used bytes, including indexes and metadata
-  std::map<Track, std::uint64_t> tracks = {};  // bytes stored for each kind of log (track)
+  std::uint64_t bytes = 0;                      // used bytes, including indexes and metadata
+  std::map<Track, std::uint64_t> tracks = {};   // bytes stored for each kind of log (track)
+  std::map<NodeId, std::uint64_t> tables = {};  // bytes of each other node's changes of tables
 };
 
 struct DiskOptions {

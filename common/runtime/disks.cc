@@ -92,6 +92,7 @@ Held Disks::together(std::size_t shard, const Held& held) {
   for (const Held& each : held_) {
     all.bytes += each.bytes;
     for (const auto& [track, bytes] : each.tracks) all.tracks[track] += bytes;
+    all.tables.insert(each.tables.begin(), each.tables.end());
   }
   return all;
 }

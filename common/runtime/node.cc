@@ -302,9 +302,15 @@ Result<Seq> Node::change(const LogId& log, UnknownOp op, const std::stop_token& 
   return done.get();
 }
 
-std::size_t Node::gateways_holding(Epoch epoch, Seq entry) {
-  const LogId log{replica_.self(), epoch, kTablesTrack};
-  return ask([&](const Moment&) { return replica_.gateways_holding(log, entry); }).value_or(0);
+replication::TableLogLimits Node::table_limits() const {
+  return options_.replica.receiver.tables;
+}
+
+std::size_t Node::gateways_holding(const SharedTables::Written& written) {
+  const Track track = written.track == kManagementTrack.value ? kManagementTrack : kTablesTrack;
+  const LogId log{replica_.self(), Epoch{written.epoch}, track};
+  return ask([&](const Moment&) { return replica_.gateways_holding(log, written.entry); })
+      .value_or(0);
 }
 
 bool Node::delivered(Track track) {
@@ -631,7 +637,7 @@ void Node::carry_out(const Moment& now) {
       }
       // Notify the listener even if the entries hold no readings. They may record when a device
       // booted, which gives its earlier readings a UTC time.
-      if (on_readings_ && replicated->log.track != kTablesTrack)
+      if (on_readings_ && !holds_tables(replicated->log.track))
         on_readings_(replicated->log.node, replicated->earliest);
       if (on_replicated_) on_replicated_(*replicated, Duration(now.utc - appended));
     } else if (auto* notice = std::get_if<Notice>(&*output)) {
@@ -651,7 +657,7 @@ void Node::carry_out(const Moment& now) {
 void Node::note_own_readings(const Write& write) {
   for (const SegmentRecord& segment : write.segments) {
     const SegmentInfo& info = segment.info;
-    if (info.log.node != replica_.self() || info.log.track == kTablesTrack) continue;
+    if (info.log.node != replica_.self() || holds_tables(info.log.track)) continue;
     const UtcMicros earliest = info.readings > 0 && info.boots.empty() ? info.time_min : 0;
     own_earliest_ = std::min(own_earliest_.value_or(earliest), earliest);
   }

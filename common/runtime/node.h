@@ -70,7 +70,8 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
 
   LogId tables_log() override;
   Result<Seq> change(const LogId& log, UnknownOp op, const std::stop_token& stop) override;
-  std::size_t gateways_holding(Epoch epoch, Seq entry) override;
+  std::size_t gateways_holding(const SharedTables::Written& written) override;
+  replication::TableLogLimits table_limits() const override;
   Result<bool> import_segment(Bytes segment, Bytes certificate) override;
   void on_event(OnEvent callback) override;
   ProblemList& problems() override { return problems_; }
@@ -172,8 +173,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   // The following members belong to the event loop.
   std::deque<Parked> parked_;  // appends that wait for room, in order
   bool flush_wanted_ = false;
-  // These promises answer the callers who wait for a table change or an imported segment to be
-  // durable.
+  // These promises answer callers who wait for a table change or an import to be durable.
   std::shared_ptr<std::promise<Result<Seq>>> change_;
   std::shared_ptr<std::promise<Result<bool>>> import_;
   OnEvent on_event_;

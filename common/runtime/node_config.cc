@@ -314,6 +314,9 @@ NodeConfig read_node_config(config::Table& root, Role role) {
     storage.mistake("max_bytes", "should be at least 1MiB, or 0");
   options.disk_free_min = storage.size(
       "min_free_bytes", role == Role::gateway ? kGatewayDiskFreeMin : options.disk_free_min);
+  options.table_quota = storage.size("table_quota", options.table_quota);
+  if (options.table_quota < (64 << 10) || options.table_quota > (std::uint64_t{1} << 40))
+    storage.mistake("table_quota", "must be between 64KiB and 1024GiB");
   if (role == Role::gateway)
     options.shards = static_cast<std::size_t>(storage.integer("shards", 1, 1, storage::kShardsMax));
   const Overflow overflow = read_overflow(storage, Overflow::drop_oldest);

@@ -90,12 +90,13 @@ Result<void> print_query(const std::string& database, const std::string& sql,
   return done;
 }
 
-void print_written(std::int64_t rows, std::int64_t entry, const std::string& format) {
-  const long long changed = rows, number = entry;
+void print_written(const SharedTables::Written& written, const std::string& format) {
   if (format == "json") {
-    std::printf("{\"changed\":%lld,\"entry\":%lld}\n", changed, number);
+    std::printf("%s\n", query::format_json(written).c_str());
+  } else if (!written.returned.columns.empty()) {
+    (void)print_result(written.returned, format);
   } else {
-    std::printf("%s changed\n", count_of(rows, "row").c_str());
+    std::printf("%s changed\n", count_of(written.rows, "row").c_str());
   }
 }
 

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "dunlin/result.h"
-#include "dunlin/sql.h"
+#include "dunlin/tables.h"
 
 namespace dunlin::runtime {
 
@@ -19,6 +19,6 @@ Result<void> print_result(const Result<SqlResult>& result, const std::string& fo
 // `database` and `tables` are as for query::Reader::open().
 Result<void> print_query(const std::string& database, const std::string& sql,
                          const std::string& format, const std::string& tables = {});
-void print_written(std::int64_t rows, std::int64_t entry, const std::string& format);
+void print_written(const SharedTables::Written& written, const std::string& format);
 
 }  // namespace dunlin::runtime

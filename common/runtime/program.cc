@@ -198,7 +198,7 @@ Result<void> run_sql(const std::string& data_dir, const std::string& sql,
   if (query::statement_of(sql).kind == query::Statement::Kind::reads)
     return print_query(data_dir + kDatabase, sql, format);
   DUNLIN_ASSIGN(const SqlValues answer, ask_tables(data_dir, {"write", sql}));
-  print_written(item_of<std::int64_t>(answer, 0), item_of<std::int64_t>(answer, 1), format);
+  print_written(written_of(answer), format);
   return {};
 }
 

@@ -476,8 +476,8 @@ class CertificateAdmission final : public Admission {
     const std::vector<std::string> cells = cells_of(member.cell);
     const bool fleet = keeper && std::ranges::find(cells, kBackboneName) != cells.end();
     return Admitted{
-        certificate.node(),          member.role == "gateway", member.name, keeper, fleet,
-        certificate.validity().until};
+        certificate.node(),           member.role == "gateway", member.name, keeper, fleet,
+        certificate.validity().until, member.may_manage()};
   }
   bool is_for(ByteView der, std::string_view cell) const override {
     const Result<Certificate> certificate = Certificate::from_der(der);

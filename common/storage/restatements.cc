@@ -72,7 +72,7 @@ Result<void> note_restatement(Connection& db, const SegmentInfo& segment) {
 
 Result<void> roll_back_restatement(Connection& db, const LogState& before, std::int64_t row,
                                    Seq kept) {
-  if (before.id().track != kTablesTrack) return {};
+  if (!holds_tables(before.id().track)) return {};
   DUNLIN_ASSIGN(const std::string known, read_meta(db, restatement_key(before.id())));
   if (before.released().empty() && parse_restatement(known).last <= kept) return {};
   DUNLIN_TRY(forget_restatement(db, before.id()));
@@ -96,7 +96,7 @@ Result<std::vector<OldSegment>> LogStore::restated(Role role) {
   DUNLIN_ASSIGN(const auto restatements, read_restatements(db_));
   if (restatements.empty()) return found;
   for (const auto& [log, row] : rows_) {
-    if (log.track != kTablesTrack) continue;
+    if (!holds_tables(log.track)) continue;
     const auto known = restatements.find(restatement_key(log));
     if (known == restatements.end() || !row.state.held().contains(known->second)) continue;
     Seq keep = known->second.first;

@@ -4,6 +4,7 @@
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
+#include <set>
 
 #include "common/base/wall_clock.h"
 
@@ -19,9 +20,25 @@ std::string utc_stamp() {
   return text;
 }
 
+// Deletes the damaged copies of a database, except the oldest.
+void delete_later_copies(const std::filesystem::path& path) {
+  const std::string prefix = path.filename().string() + ".damaged-";
+  std::set<std::string> copies;
+  std::error_code ignored;
+  for (const auto& entry : std::filesystem::directory_iterator(path.parent_path(), ignored)) {
+    if (entry.path().filename().string().starts_with(prefix)) copies.insert(entry.path());
+  }
+  for (const std::string& copy : copies) {
+    const std::string& first = *copies.begin();
+    if (copy != first && copy != first + "-wal" && copy != first + "-shm")
+      std::filesystem::remove(copy, ignored);
+  }
+}
+
 }  // namespace
 
-Result<std::string> set_aside(const std::string& path) {
+Result<std::string> set_aside(const std::string& path, Keep keep) {
+  if (keep == Keep::first_and_last) delete_later_copies(path);
   const std::string stem = path + ".damaged-" + utc_stamp();
   std::string target = stem;
   for (int n = 2; std::filesystem::exists(target); ++n) target = stem + "-" + std::to_string(n);

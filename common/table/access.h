@@ -1,5 +1,7 @@
 #pragma once
 
+#include <limits>
+
 #include "common/table/change.h"
 
 namespace dunlin::table {
@@ -12,6 +14,9 @@ struct Author {
   LogId log;
   Role role = Role::agent;
   bool may_define = true;  // whether the node may define tables, columns and indexes
+  // How many bytes of the tables the node's writes may take (Store::used_by()). It refuses its own
+  // writes beyond that, and other nodes stop applying its changes at twice as much.
+  std::int64_t quota = std::numeric_limits<std::int64_t>::max() / 2;
 };
 
 // Returns `untrusted` if the author of a change may not write this row. `node` is the original

@@ -41,6 +41,8 @@ struct TableDefinition {
   std::vector<std::string> checks = {};  // the expressions of CHECK; only agreed tables have any
 
   bool agreed() const { return rule == RowRule::agreed; }
+  // Returns whether the key is one INTEGER column, which an INSERT may leave out.
+  bool has_id() const { return key.size() == 1 && key[0].type == Type::integer; }
   bool operator==(const TableDefinition&) const = default;
 };
 
@@ -89,6 +91,15 @@ struct KnownTable {
 
 // Splits SQL into statements, and strips the semicolons and surrounding comments.
 std::vector<std::string_view> split_statements(std::string_view sql);
+
+// Describes which columns an INSERT or a REPLACE assigns.
+struct InsertForm {
+  bool whole_row = false;            // the statement is a REPLACE, or has no list of columns
+  bool or_ignore = false;            // the statement begins with INSERT OR IGNORE
+  std::vector<std::string> columns;  // the list of columns, in lower case
+};
+// Parses one statement that SQLite has accepted. Returns nothing if it inserts no rows.
+std::optional<InsertForm> insert_form(std::string_view statement);
 
 // Returns whether SQL can stand in parentheses as one expression, and has no subquery.
 bool is_plain_expression(std::string_view sql);

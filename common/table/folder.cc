@@ -65,8 +65,15 @@ Folder::Outcome Folder::refuse(const std::string& reason) {
 Result<Folder::Outcome> Folder::define(const Change& change) {
   if (!change.definitions.empty() && !author_.may_define)
     return refuse("the node may not define tables");
+  UtcMicros previous = 0, offset = 0;
   for (const Change::Defined& defined : change.definitions) {
-    const Result<bool> added = store_.schema().add(defined.definition, defined.time);
+    // Times decide the order of columns. Earlier versions gave one time to all definitions of a
+    // change, so count on from there.
+    offset = defined.time == std::exchange(previous, defined.time) ? offset + 1 : 0;
+    const bool column = std::holds_alternative<ColumnDefinition>(defined.definition);
+    const UtcMicros time = std::min(defined.time + (column ? offset : 0), kGatewayStamps - 1);
+    DUNLIN_ASSIGN(const std::uint32_t log, store_.number_of(author_.log));
+    const Result<bool> added = store_.define(defined.definition, time, log);
     if (added.ok()) {
       defined_ = defined_ || *added;
       if (*added) store_.note(Event::Kind::schema, author_.log.node.to_string());
@@ -160,11 +167,13 @@ Result<void> Folder::fold_row(const Change& change, const Change::Row& row, cons
     before = values;
   }
   const bool later = in.generation > state.generation;
+  store_.charge(table, key, state, values, -1);
   std::vector<Loss> losses;
   const bool changed = merge_row(store_.rules(table), in, state, values, losses);
   // An agreed table has no conflicts. Its rows only arrive late, or from several gateways.
   const bool agreed = table.definition.agreed();
   if (!losses.empty() && !agreed) DUNLIN_TRY(list_losses(table, row.key, losses));
+  store_.charge(table, key, state, values, 1);
   if (!changed) return {};
   if (agreed && store_.on_agreed_row && (later || (existed && values != before)))
     store_.on_agreed_row(table, key);

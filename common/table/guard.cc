@@ -15,7 +15,7 @@ constexpr int kValueBytesMax = 32 << 20;
 constexpr int kUserValueBytesMax = 1 << 20;
 // Limits LIKE patterns, because matching time may grow with pattern length times text length.
 constexpr int kPatternBytesMax = 100;
-constexpr sqlite3_int64 kRecordedMax = 16 << 20;  // limit on the bytes of recorded changes
+constexpr std::size_t kRecordedMax = 16 << 20;  // limit on the bytes of recorded changes
 
 constexpr const char* kOnlyRows =
     "a write has INSERT, UPDATE, DELETE and SELECT only; definitions are made separately";
@@ -55,21 +55,27 @@ Result<void> Guard::install(storage::Connection& connection, Schema& schema) {
 }
 
 bool Guard::expired() {
-  if (session_ == nullptr || steady_time() <= deadline_) return false;
+  if (!entered_ || steady_time() <= deadline_) return false;
   reason_ = Error{Errc::timeout, "the statement takes too long"};
   return true;
 }
 
-void Guard::enter(sqlite3_session* session, bool agreed) {
+void Guard::enter(const Recorder* recorder, bool agreed) {
   agreed_ = agreed;
-  session_ = session;
+  recorder_ = recorder;
   deadline_ = steady_time() + time_max_;
   reason_.reset();
+  resume();
+}
+
+void Guard::resume() {
+  entered_ = true;
   sqlite3_limit(db_, SQLITE_LIMIT_LENGTH, kUserValueBytesMax);
 }
 
 void Guard::leave() {
-  session_ = nullptr;
+  entered_ = false;
+  recorder_ = nullptr;
   sqlite3_limit(db_, SQLITE_LIMIT_LENGTH, kValueBytesMax);
 }
 
@@ -92,8 +98,6 @@ const char* Guard::refuse(int action, std::string_view first) const {
       if (first.starts_with("sqlite_")) return kOnlyRows;
       return internal || first == "conflicts" ? "this table is read-only" : nullptr;
     case SQLITE_PRAGMA:
-      // SQLite's session extension, which records changed rows, runs these PRAGMAs internally.
-      if (first == "table_xinfo" || first == "table_info") return nullptr;
       return "a write has no PRAGMA";
     case SQLITE_TRANSACTION:
     case SQLITE_SAVEPOINT:
@@ -118,11 +122,13 @@ int Guard::authorize(void* guard, int action, const char* first, const char* sec
                      const char*) {
   auto& self = *static_cast<Guard*>(guard);
   if (!storage::sandbox_allows(action, second)) return SQLITE_DENY;
-  if (self.session_ == nullptr) return SQLITE_OK;
+  if (!self.entered_) return SQLITE_OK;
   const char* reason = self.refuse(action, view(first));
   std::optional<Error> error = reason != nullptr
                                    ? Error{Errc::invalid_argument, reason}
                                    : self.refuse_table(action, view(first), view(second));
+  if (action == SQLITE_UPDATE && self.schema_->find_name(view(first)) != nullptr)
+    self.updated_.emplace_back(view(second));
   if (!error) return SQLITE_OK;
   self.reason_ = std::move(error);
   return SQLITE_DENY;
@@ -130,8 +136,8 @@ int Guard::authorize(void* guard, int action, const char* first, const char* sec
 
 int Guard::progress(void* guard) {
   auto& self = *static_cast<Guard*>(guard);
-  if (self.session_ == nullptr) return 0;
-  if (!self.expired() && sqlite3session_memory_used(self.session_) > kRecordedMax) {
+  if (!self.entered_) return 0;
+  if (!self.expired() && self.recorder_ != nullptr && self.recorder_->bytes() > kRecordedMax) {
     self.reason_ =
         Error{Errc::too_large,
               "the statement changes too many rows; write at most 1000 in a transaction"};

@@ -6,10 +6,8 @@
 #include <string_view>
 
 #include "common/base/time.h"
-#include "common/table/schema.h"
+#include "common/table/recorder.h"
 #include "dunlin/result.h"
-
-struct sqlite3_session;
 
 namespace dunlin::table {
 
@@ -28,10 +26,14 @@ class Guard {
   // Installs the guard's hooks and size limits on `connection`, which must not outlive the guard.
   Result<void> install(storage::Connection& connection, Schema& schema);
 
-  // Enforces the restrictions on all statements until leave(). `session` records their changes.
+  // Enforces the restrictions on all statements until leave(). `recorder` records their changes.
   // The statements may change only agreed tables if `agreed`, and otherwise only the other tables.
-  void enter(sqlite3_session* session, bool agreed);
+  void enter(const Recorder* recorder, bool agreed);
   void leave();
+  // Enforces the restrictions again, for queries that belong to the last write and share its time.
+  void resume();
+  // Returns the columns after SET in the statements that were prepared since the last call.
+  std::vector<std::string> take_updated() { return std::exchange(updated_, {}); }
   // Returns the guard's reason if the guard stopped the statement, and otherwise `error`.
   Error explain(const Error& error) const { return reason_.value_or(error); }
 
@@ -47,7 +49,9 @@ class Guard {
   sqlite3* db_ = nullptr;
   Schema* schema_ = nullptr;
   bool agreed_ = false;
-  sqlite3_session* session_ = nullptr;
+  bool entered_ = false;
+  const Recorder* recorder_ = nullptr;
+  std::vector<std::string> updated_;
   const Duration time_max_;
   Duration deadline_{};  // a time on the steady clock
   std::optional<Error> reason_;

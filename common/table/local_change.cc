@@ -1,6 +1,7 @@
 #include "common/table/local_change.h"
 
 #include <algorithm>
+#include <numeric>
 
 #include "common/base/utf8.h"
 #include "common/log/limits.h"
@@ -9,10 +10,6 @@ namespace dunlin::table {
 
 namespace {
 
-struct FinishChangeset {
-  void operator()(sqlite3_changeset_iter* iterator) const { sqlite3changeset_finalize(iterator); }
-};
-
 Error refused(Errc code, const Table& table, const std::vector<Value>& key, std::string_view why) {
   return {code, table.name + " [" + key_text(key) + "]: " + std::string(why)};
 }
@@ -20,6 +17,17 @@ Error refused(Errc code, const Table& table, const std::vector<Value>& key, std:
 constexpr const char* kLastStamp =
     "another node wrote this row with the last possible time; delete it, and insert it again in"
     " another write";
+
+// Returns the generation that a row has after a write. In a register each write begins a
+// generation, whose number comes from the clock. So the later write wins, whether it is a put or a
+// delete.
+std::uint64_t next_generation(const Table& table, const RowState& state, bool exists,
+                              UtcMicros now) {
+  const std::uint64_t next = state.generation + (state.exists() == exists ? 0 : 1);
+  if (!table.is_register()) return next;
+  return std::max(next == state.generation ? next + 2 : next,
+                  2 * static_cast<std::uint64_t>(now) + (exists ? 1 : 0));
+}
 
 // Lists in `part` only those columns of the table that were written, and renumbers each value's
 // column to its position in that list.
@@ -40,79 +48,60 @@ void name_columns_of(Change::Part& part, const Table& table) {
 
 }  // namespace
 
-Result<void> LocalChange::read(ByteView changeset) {
-  sqlite3_changeset_iter* made = nullptr;
-  // The const_cast is safe: SQLite only reads the buffer.
-  if (sqlite3changeset_start(&made, static_cast<int>(changeset.size()),
-                             const_cast<std::uint8_t*>(changeset.data())) != SQLITE_OK) {
-    return {Errc::io, "cannot read the recorded changes"};
-  }
-  const std::unique_ptr<sqlite3_changeset_iter, FinishChangeset> iterator(made);
-  while (true) {
-    const int code = sqlite3changeset_next(made);
-    if (code == SQLITE_DONE) break;
-    if (code != SQLITE_ROW) return {Errc::io, "cannot read the recorded changes"};
-    if (rows_.size() >= kChangeRowsMax) {
+Result<void> LocalChange::read(Recorder::Rows recorded) {
+  for (auto& [place, row] : recorded) {
+    DUNLIN_TRY(read_row(std::move(row), place.second));
+    if (rows_.size() > kChangeRowsMax)
       return {Errc::too_large, "the write changes more than 1000 rows; split it"};
-    }
-    DUNLIN_TRY(read_row(made));
   }
-  for (const Row& row : rows_) DUNLIN_TRY(check(row));
-  // Sort the rows, so that consecutive rows touch neighbouring database pages.
-  std::sort(rows_.begin(), rows_.end(), [](const Row& a, const Row& b) {
-    return a.table != b.table ? a.table->number < b.table->number : a.key_cbor < b.key_cbor;
-  });
   return {};
 }
 
-Result<void> LocalChange::read_row(sqlite3_changeset_iter* iterator) {
-  const char* name = nullptr;
-  int columns = 0, indirect = 0;
-  Row row;
-  sqlite3changeset_op(iterator, &name, &columns, &row.action, &indirect);
-  row.table = store_.schema().find_name(name);
-  if (row.table == nullptr) return {Errc::corrupt, std::string(name) + " is not in the schema"};
-  const auto value = [&](auto* get, std::size_t column) {
-    sqlite3_value* found = nullptr;
-    get(iterator, static_cast<int>(column), &found);
-    return found;
-  };
-  const bool insert = row.action == SQLITE_INSERT;
-  const std::vector<TableDefinition::Key>& key = row.table->definition.key;
-  for (std::size_t i = 0; i < key.size(); ++i) {
-    const Value part = read_value(value(insert ? sqlite3changeset_new : sqlite3changeset_old, i));
-    row.key.push_back(key[i].type == Type::real ? as_real(part) : part);
+Result<void> LocalChange::read_row(Recorder::Row recorded, Bytes key_cbor) {
+  if (!recorded.before && !recorded.exists) return {};
+  Table& table = *recorded.table;
+  const int action = !recorded.before  ? SQLITE_INSERT
+                     : recorded.exists ? SQLITE_UPDATE
+                                       : SQLITE_DELETE;
+  Row row{&table, action, std::move(recorded.key), std::move(key_cbor)};
+  for (std::size_t i = 0; i < row.key.size(); ++i) {
+    if (fits_key(table.definition.key[i].type, row.key[i])) continue;
+    return refused(Errc::invalid_argument, table, row.key, "a key without a type holds no reals");
   }
-  row.key_cbor = encode_key(row.key);
-  for (std::size_t i = 0; i < row.table->columns.size(); ++i) {
-    const ColumnDefinition& column = row.table->columns[i].definition;
-    const auto typed = [&](Value any) {
-      return column.type == Type::real ? as_real(any) : std::move(any);
-    };
-    const auto read = [&](auto* get) { return typed(read_value(value(get, key.size() + i))); };
-    if (row.action == SQLITE_DELETE) {
-      row.before.push_back(read(sqlite3changeset_old));
-      continue;
-    }
-    // Skip columns that the UPDATE did not change.
-    if (value(sqlite3changeset_new, key.size() + i) == nullptr) continue;
-    Write write{i, insert ? typed(column.fallback) : read(sqlite3changeset_old),
-                read(sqlite3changeset_new)};
-    if (insert) row.after.push_back(write.after);
-    const bool whole = insert && row.table->definition.rule == RowRule::versions;
-    if (whole || write.after != write.before) row.writes.push_back(std::move(write));
+  DUNLIN_ASSIGN(row.state, store_.read_state(table, row.key_cbor));
+  if (row.state.exists() != recorded.before.has_value())
+    return {Errc::corrupt, "a row and its state disagree"};
+  DUNLIN_ASSIGN(row.after, store_.read_values(table, row.key));
+  row.before.reserve(table.columns.size());
+  for (std::size_t i = 0; i < table.columns.size(); ++i) {
+    // A column without a timestamp holds its DEFAULT, whatever SQLite has reported.
+    const bool stamped = recorded.before && row.state.find(table.columns[i].number) != nullptr;
+    row.before.push_back(stamped ? std::move((*recorded.before)[i])
+                                 : table.columns[i].definition.fallback);
+    if (recorded.exists && (row.changes(i) || (recorded.named[i] && renews(row, i))))
+      row.writes.push_back(i);
   }
-  if (row.action == SQLITE_UPDATE) {
-    if (row.writes.empty()) return {};
-    DUNLIN_ASSIGN(row.after, store_.read_values(*row.table, row.key));
-    row.before = row.after;
-    for (const Write& write : row.writes) row.before[write.column] = write.before;
+  if (action == SQLITE_UPDATE && row.writes.empty()) return {};
+  if (recorded.exists && (table.definition.rule == RowRule::versions || table.is_register())) {
+    row.writes.resize(table.columns.size());
+    std::iota(row.writes.begin(), row.writes.end(), 0);
   }
-  DUNLIN_ASSIGN(row.state, store_.read_state(*row.table, row.key_cbor));
-  if (row.state.exists() == insert) return {Errc::corrupt, "a row and its state disagree"};
   DUNLIN_TRY(check_unique(row));
+  DUNLIN_TRY(check(row));
   rows_.push_back(std::move(row));
   return {};
+}
+
+bool LocalChange::renews(Row& row, std::size_t column) const {
+  const MergeColumn& merged = row.table->columns[column];
+  const TableDefinition& table = row.table->definition;
+  // No timestamp decides a counter or an extreme, and writes to an agreed table never conflict.
+  if (merged.definition.rule != Rule::latest || table.agreed()) return false;
+  if (table.rule != RowRule::gateways) return true;
+  // Agents cannot overwrite a gateway's value, so a gateway leaves an unused column to them.
+  const CellState* const cell = row.state.find(merged.number);
+  if (self_.role != Role::agent) return cell != nullptr;
+  return cell == nullptr || cell->stamp.time < kGatewayStamps;
 }
 
 Result<void> LocalChange::check(const Row& row) const {
@@ -121,20 +110,16 @@ Result<void> LocalChange::check(const Row& row) const {
   if (!allowed.ok()) {
     return refused(allowed.error().code, table, row.key, allowed.error().context);
   }
-  if (row.action != SQLITE_UPDATE && row.state.generation >= kSeqMax) {
+  if (next_generation(table, row.state, row.action != SQLITE_DELETE, 0) > kSeqMax) {
     return refused(Errc::invalid_argument, table, row.key,
                    "this key can never be used again; take another one");
-  }
-  for (std::size_t i = 0; i < row.key.size(); ++i) {
-    if (fits_key(table.definition.key[i].type, row.key[i])) continue;
-    return refused(Errc::invalid_argument, table, row.key, "a key without a type holds no reals");
   }
   const auto is_text = [](const Value& value) {
     return value.kind != Value::Kind::text || is_utf8(value.bytes);
   };
   if (!std::all_of(row.key.begin(), row.key.end(), is_text) ||
       !std::all_of(row.writes.begin(), row.writes.end(),
-                   [&](const Write& write) { return is_text(write.after); })) {
+                   [&](std::size_t column) { return is_text(row.after[column]); })) {
     return refused(Errc::invalid_argument, table, row.key, "text must be UTF-8");
   }
   if (table.definition.rule != RowRule::gateways || self_.role != Role::agent) return {};
@@ -143,8 +128,8 @@ Result<void> LocalChange::check(const Row& row) const {
   // to a counter, except if its own last addition came from a time when it was a gateway.
   for (const CellState& cell : row.state.cells) {
     if (cell.stamp.time < kGatewayStamps) continue;
-    const auto loses = [&](const Write& write) {
-      const MergeColumn& column = table.columns[write.column];
+    const auto loses = [&](std::size_t written) {
+      const MergeColumn& column = table.columns[written];
       const Rule rule = column.definition.rule;
       return column.number == cell.column &&
              (rule == Rule::latest || (rule == Rule::counter && cell.stamp.log == log_));
@@ -158,13 +143,13 @@ Result<void> LocalChange::check(const Row& row) const {
 }
 
 Result<void> LocalChange::check_unique(const Row& row) {
-  for (std::size_t i = 0; i < row.table->unique.size(); ++i) {
-    const std::vector<std::string>& columns = row.table->unique[i].columns;
-    const bool written = row.action == SQLITE_INSERT ||
-                         std::any_of(row.writes.begin(), row.writes.end(), [&](const Write& write) {
-                           const std::string& name = row.table->sql_columns[write.column].name;
-                           return std::find(columns.begin(), columns.end(), name) != columns.end();
-                         });
+  for (std::size_t i = 0; i < row.table->unique.size() && row.action != SQLITE_DELETE; ++i) {
+    const auto changes = [&](const std::string& name) {
+      const std::optional<std::size_t> column = row.table->column(name);
+      return column && row.changes(*column);
+    };
+    const bool written =
+        row.action == SQLITE_INSERT || std::ranges::any_of(row.table->unique[i].columns, changes);
     if (!written) continue;
     DUNLIN_ASSIGN(const auto twins, store_.twins(*row.table, i, row.key));
     if (twins.empty()) continue;
@@ -178,22 +163,19 @@ Result<void> LocalChange::check_unique(const Row& row) {
 
 Result<void> LocalChange::record_user(const std::string& user) {
   for (Row& row : rows_) {
-    if (user.empty() || row.action == SQLITE_DELETE || !row.table->name.starts_with("fleet_"))
-      continue;
     std::optional<std::size_t> column = row.table->column("asked_by");
-    if (!column || row.table->columns[*column].definition.type != Type::text) continue;
+    if (user.empty() || row.action == SQLITE_DELETE || !row.table->built_in() || !column) continue;
     Value value(user);
     // A rollout keeps the name of the user who started it, so its reason names who stopped it.
     const bool stops = row.action == SQLITE_UPDATE && row.writes.size() == 1 &&
-                       row.writes[0].column == row.table->column("stopped") &&
-                       !row.writes[0].after.bytes.empty();
+                       row.writes[0] == row.table->column("stopped") &&
+                       !row.after[row.writes[0]].bytes.empty();
     if (stops) {
-      column = row.writes[0].column;
-      value = Value(row.writes[0].after.bytes + " by " + user);
+      column = row.writes[0];
+      value = Value(row.after[*column].bytes + " by " + user);
     }
-    std::erase_if(row.writes, [&](const Write& write) { return write.column == *column; });
-    const auto place = std::ranges::upper_bound(row.writes, *column, {}, &Write::column);
-    row.writes.insert(place, {*column, row.before.empty() ? Value() : row.before[*column], value});
+    std::erase(row.writes, *column);
+    row.writes.insert(std::ranges::upper_bound(row.writes, *column), *column);
     row.after[*column] = std::move(value);
     DUNLIN_TRY(store_.write_values(*row.table, row.key, row.after, RowState{.generation = 1}));
   }
@@ -212,11 +194,12 @@ Result<Change> LocalChange::build(UtcMicros now) {
     Change::Row out;
     DUNLIN_ASSIGN(const bool changed, stamp(row, change.time, out));
     if (!changed) continue;
+    change.parts.back().rows.push_back(std::move(out));
+    if (row.action == SQLITE_UPDATE && row.before == row.after) continue;
     store_.note(Event::Kind::change, row.table->name);
     DUNLIN_TRY(store_.changes().add(
         *row.table, row.key, row.action == SQLITE_INSERT ? nullptr : &row.before,
         row.action == SQLITE_DELETE ? nullptr : &row.after, log_, change.time));
-    change.parts.back().rows.push_back(std::move(out));
   }
   if (last != nullptr) name_columns_of(change.parts.back(), *last);
   std::erase_if(change.parts, [](const Change::Part& part) { return part.rows.empty(); });
@@ -224,68 +207,61 @@ Result<Change> LocalChange::build(UtcMicros now) {
 }
 
 Result<bool> LocalChange::stamp(Row& row, UtcMicros now, Change::Row& out) {
-  const TableDefinition& table = row.table->definition;
-  out.generation = row.state.generation + (row.action == SQLITE_UPDATE ? 0 : 1);
+  Table& table = *row.table;
+  out.generation = next_generation(table, row.state, row.action != SQLITE_DELETE, now);
   out.seen = row.state.latest();
-  const UtcMicros time = stamp_of(table, self_.role, now, out);
-  if (row.action == SQLITE_UPDATE && time % kGatewayStamps == out.seen % kGatewayStamps) {
-    return refused(Errc::invalid_argument, *row.table, row.key, kLastStamp);
+  const bool same_generation = out.generation == row.state.generation;
+  const UtcMicros time = stamp_of(table.definition, self_.role, now, out);
+  if (same_generation && time % kGatewayStamps == out.seen % kGatewayStamps) {
+    return refused(Errc::invalid_argument, table, row.key, kLastStamp);
   }
-  if (row.action != SQLITE_UPDATE) {
-    row.state.generation = out.generation;
-    row.state.cells.clear();
-  } else if (table.rule == RowRule::versions) {
-    row.writes.clear();
-    for (std::size_t i = 0; i < row.after.size(); ++i) row.writes.push_back({i, {}, row.after[i]});
-  }
-  std::vector<const Write*> kept;
-  for (const Write& write : row.writes) {
-    std::optional<Value> value = stamp_cell(row, write, {time, log_}, out.seen);
-    if (value) {
-      out.cells.push_back({static_cast<std::uint32_t>(write.column), *std::move(value)});
-      if (row.table->columns[write.column].definition.rule == Rule::counter)
-        out.cells.back().added = counter_difference(write.after.number, write.before.number);
-    } else {
-      kept.push_back(&write);
+  store_.charge(table, row.key_cbor, row.state, row.before, -1);
+  if (!same_generation) row.state = {.generation = out.generation};
+  bool undone = false;
+  for (const std::size_t column : row.writes) {
+    std::optional<Value> value = stamp_cell(row, column, {time, log_}, out.seen);
+    if (!value) {
+      row.after[column] = row.before[column];  // a MAX or MIN that did not beat the stored value
+      undone = true;
+      continue;
     }
+    out.cells.push_back({static_cast<std::uint32_t>(column), *std::move(value)});
+    if (table.columns[column].definition.rule == Rule::counter)
+      out.cells.back().added =
+          counter_difference(row.after[column].number, row.before[column].number);
   }
-  if (!kept.empty()) DUNLIN_TRY(put_back(row, kept));
-  if (out.cells.empty()) {
-    if (row.action == SQLITE_UPDATE) return false;
-    row.state.cell(0) = {0, {time, log_}, out.seen, 0};
-  }
+  if (undone) DUNLIN_TRY(store_.write_values(table, row.key, row.after, row.state));
+  if (out.cells.empty() && !same_generation) row.state.cell(0) = {0, {time, log_}, out.seen, 0};
+  store_.charge(table, row.key_cbor, row.state, row.after, 1);
+  if (out.cells.empty() && same_generation) return false;
   out.key = row.key;
-  DUNLIN_TRY(store_.write_state(*row.table, row.key_cbor, row.state));
+  DUNLIN_TRY(store_.write_state(table, row.key_cbor, row.state));
   return true;
 }
 
-std::optional<Value> LocalChange::stamp_cell(Row& row, const Write& write, const Stamp& stamp,
+std::optional<Value> LocalChange::stamp_cell(Row& row, std::size_t column, const Stamp& stamp,
                                              UtcMicros seen) {
-  const MergeColumn& column = row.table->columns[write.column];
-  const Rule rule = column.definition.rule;
+  const std::uint32_t number = row.table->columns[column].number;
+  const Rule rule = row.table->columns[column].definition.rule;
+  const Value& before = row.before[column];
+  const Value& after = row.after[column];
   if (rule == Rule::counter) {
-    CellState& cell = row.state.cell(column.number, &log_);
-    const std::int64_t of_others = counter_difference(write.before.number, cell.total);
+    CellState& cell = row.state.cell(number, &log_);
+    const std::int64_t of_others = counter_difference(before.number, cell.total);
     cell.stamp = stamp;
     cell.seen = seen;
-    cell.total = counter_difference(write.after.number, of_others);
+    cell.total = counter_difference(after.number, of_others);
     return Value(cell.total);
   }
   const bool extreme = rule == Rule::max || rule == Rule::min;
-  if (extreme && row.state.find(column.number) != nullptr && !write.before.is_null() &&
-      (write.after.is_null() || (write.after < write.before) == (rule == Rule::max))) {
+  if (extreme && row.state.find(number) != nullptr && !before.is_null() &&
+      (after.is_null() || (after < before) == (rule == Rule::max))) {
     return std::nullopt;
   }
-  CellState& cell = row.state.cell(column.number);
+  CellState& cell = row.state.cell(number);
   cell.stamp = stamp;
   cell.seen = seen;
-  return write.after;
-}
-
-// Undoes a write to a MAX or MIN column that did not beat the stored value.
-Result<void> LocalChange::put_back(Row& row, const std::vector<const Write*>& writes) {
-  for (const Write* write : writes) row.after[write->column] = write->before;
-  return store_.write_values(*row.table, row.key, row.after, row.state);
+  return after;
 }
 
 }  // namespace dunlin::table

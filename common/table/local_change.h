@@ -1,9 +1,8 @@
 #pragma once
 
 #include "common/table/access.h"
+#include "common/table/recorder.h"
 #include "common/table/store.h"
-
-struct sqlite3_changeset_iter;
 
 namespace dunlin::table {
 
@@ -11,32 +10,34 @@ namespace dunlin::table {
 // timestamps that resolve later conflicts on these rows.
 class LocalChange {
  public:
+  // `log` is the store's number for the log of `self`.
   LocalChange(Store& store, const Author& self, std::uint32_t log)
       : store_(store), self_(self), log_(log) {}
 
-  // Reads a changeset of SQLite's session extension, and checks its rows.
-  Result<void> read(ByteView changeset);
+  // Reads the present values of the recorded rows, and checks them.
+  Result<void> read(Recorder::Rows recorded);
   // Writes `user` into the column `asked_by` of each row that was written to a table fleet_*,
   // whatever the statement put there. Does nothing if `user` is empty. Call it after read().
   Result<void> record_user(const std::string& user);
   Result<Change> build(UtcMicros now);
 
  private:
-  struct Write {
-    std::size_t column = 0;  // an index into Table::columns
-    Value before, after;
-  };
   struct Row {
     Table* table = nullptr;
     int action = 0;  // SQLITE_INSERT, SQLITE_UPDATE or SQLITE_DELETE
     std::vector<Value> key;
     Bytes key_cbor;
-    std::vector<Write> writes;         // the written columns; empty for a delete
-    std::vector<Value> before, after;  // all columns; empty if there was no row
+    std::vector<std::size_t> writes;  // the written columns, as indexes into Table::columns
+    // The values of all non-key columns. A row that does not exist has the default values.
+    std::vector<Value> before, after;
     RowState state;
+
+    bool changes(std::size_t column) const { return before[column] != after[column]; }
   };
 
-  Result<void> read_row(sqlite3_changeset_iter* iterator);
+  Result<void> read_row(Recorder::Row recorded, Bytes key_cbor);
+  // Returns whether a column that a statement has set to its former value gets a new timestamp.
+  bool renews(Row& row, std::size_t column) const;
   Result<void> check(const Row& row) const;
   Result<void> check_unique(const Row& row);
   // Timestamps a modified row and stores its merge state. Returns false if the row has no change to
@@ -44,8 +45,7 @@ class LocalChange {
   Result<bool> stamp(Row& row, UtcMicros now, Change::Row& out);
   // Records the timestamp of a write to one cell and returns the value to replicate. Returns
   // nothing if the write does not replace the stored value.
-  std::optional<Value> stamp_cell(Row& row, const Write& write, const Stamp& stamp, UtcMicros seen);
-  Result<void> put_back(Row& row, const std::vector<const Write*>& writes);
+  std::optional<Value> stamp_cell(Row& row, std::size_t column, const Stamp& stamp, UtcMicros seen);
 
   Store& store_;
   const Author& self_;

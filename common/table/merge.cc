@@ -45,14 +45,16 @@ class RowMerge {
   }
 
  private:
-  // Records a conflict for each incoming write that lost to a concurrent delete of the row.
+  // Records a conflict for each incoming write that lost to a later generation of the row.
   void list_late_cells() {
     if (in_.restated || in_.generation % 2 == 0) return;
     const CellState* row = state_.cells.empty() ? nullptr : &state_.cells.front();
     if (row == nullptr || row->stamp.log == in_.log) return;
     for (const IncomingCell& cell : in_.cells) {
       if (cell.time <= row->seen || is_counter(cell.column)) continue;
-      losses_.push_back({cell.column, *cell.value, {}, {cell.time, in_.log}, row->stamp, true});
+      const Value kept = state_.exists() ? values_[cell.column] : Value();
+      if (kept != *cell.value)
+        losses_.push_back({cell.column, *cell.value, kept, {cell.time, in_.log}, row->stamp});
     }
   }
 
@@ -69,7 +71,10 @@ class RowMerge {
           continue;
         }
         const UtcMicros time = in_.time > 0 ? in_.time : in_.cells.front().time;
-        losses_.push_back({i, values_[i], {}, cell->stamp, {time, in_.log}, true});
+        const auto coming = std::ranges::find(in_.cells, i, &IncomingCell::column);
+        const Value kept = coming != in_.cells.end() ? *coming->value : Value();
+        if (kept != values_[i])
+          losses_.push_back({i, values_[i], kept, cell->stamp, {time, in_.log}});
       }
     }
     state_.generation = in_.generation;

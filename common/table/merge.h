@@ -90,9 +90,8 @@ struct IncomingRow {
 // A write that was discarded in favour of a concurrent one.
 struct Loss {
   std::size_t column = 0;  // an index into MergeRules::columns
-  Value lost, kept;
+  Value lost, kept;        // `kept` is null if the row was deleted
   Stamp lost_stamp, kept_stamp;
-  bool deleted = false;  // the row was deleted, so nothing was kept
 };
 
 // Merges a change into a row and returns whether `state` changed. `values` holds one value per

@@ -345,17 +345,20 @@ Result<std::vector<Definition>> parse_table(Connection& db, std::string sql,
 }
 
 // Recreates an existing table in the scratch database, so ALTER TABLE or CREATE INDEX can run.
-Result<const KnownTable*> make_known(Connection& db, std::span<const KnownTable> known,
-                                     const std::vector<Word>& words, std::size_t at) {
+// Leaves out the column `added`, so that a schema file may add the same column again.
+Result<KnownTable> make_known(Connection& db, std::span<const KnownTable> known,
+                              const std::vector<Word>& words, std::size_t at,
+                              const std::string& added = {}) {
   const std::string name = at < words.size() ? words[at].text : "";
-  const auto table = std::find_if(known.begin(), known.end(),
-                                  [&](const KnownTable& each) { return each.name == name; });
-  if (table == known.end()) return {Errc::not_found, "there is no table '" + name + "'"};
+  const auto found = std::ranges::find(known, name, &KnownTable::name);
+  if (found == known.end()) return {Errc::not_found, "there is no table '" + name + "'"};
+  KnownTable table = *found;
+  if (added != table.columns.front()) std::erase(table.columns, added);
   std::string sql = "CREATE TABLE \"" + name + "\"(";
-  for (const std::string& column : table->columns) sql += '"' + column + "\",";
+  for (const std::string& column : table.columns) sql += '"' + column + "\",";
   sql.back() = ')';
   DUNLIN_TRY(db.execute(sql.c_str()));
-  return &*table;
+  return table;
 }
 
 Result<std::vector<Definition>> parse_index(Connection& db, const std::string& sql,
@@ -363,22 +366,24 @@ Result<std::vector<Definition>> parse_index(Connection& db, const std::string& s
                                             std::span<const KnownTable> known) {
   std::size_t on = 0;
   while (on < words.size() && !is(words, on, "on")) ++on;
-  DUNLIN_ASSIGN(const KnownTable* table, make_known(db, known, words, on + 1));
+  DUNLIN_ASSIGN(const KnownTable table, make_known(db, known, words, on + 1));
   DUNLIN_TRY(db.execute(sql.c_str()));
   std::vector<Definition> out;
-  DUNLIN_TRY(read_indexes(db, table->name, table->id, out));
+  DUNLIN_TRY(read_indexes(db, table.name, table.id, out));
   return out;
 }
 
 Result<std::vector<Definition>> parse_column(Connection& db, const std::string& sql,
                                              const std::vector<Word>& words,
                                              std::span<const KnownTable> known) {
-  DUNLIN_ASSIGN(const KnownTable* table, make_known(db, known, words, 2));
+  const std::size_t name = is(words, 4, "column") ? 5 : 4;
+  DUNLIN_ASSIGN(const KnownTable table,
+                make_known(db, known, words, 2, name < words.size() ? words[name].text : ""));
   DUNLIN_TRY(db.execute(sql.c_str()));
-  DUNLIN_ASSIGN(const TableInfo info, read_table_info(db, table->name, table->columns));
+  DUNLIN_ASSIGN(const TableInfo info, read_table_info(db, table.name, table.columns));
   std::vector<Definition> out;
   for (ColumnDefinition column : info.columns) {
-    column.table = table->id;
+    column.table = table.id;
     out.emplace_back(std::move(column));
   }
   return out;
@@ -398,6 +403,23 @@ std::vector<std::string_view> split_statements(std::string_view sql) {
     statements.back() = sql.substr(*begin, word.end - *begin);
   }
   return statements;
+}
+
+std::optional<InsertForm> insert_form(std::string_view statement) {
+  const std::vector<Word> words = words_of(statement);
+  std::size_t at = 1;
+  while (at < words.size() && !is(words, at, "into")) ++at;  // no other statement has this keyword
+  if (at >= words.size()) return std::nullopt;
+  InsertForm form{is(words, at - 1, "replace"), is(words, at - 1, "ignore"), {}};
+  at += 2;
+  while (is(words, at, ".") || is(words, at, "as")) at += 2;
+  if (!is(words, at, "(")) {
+    form.whole_row = form.whole_row || !is(words, at, "default");
+    return form;
+  }
+  for (++at; at < words.size() && !is(words, at - 1, ")"); at += 2)
+    form.columns.push_back(words[at].text);
+  return form;
 }
 
 bool is_plain_expression(std::string_view sql) {

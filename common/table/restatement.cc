@@ -20,7 +20,9 @@ class Restatement::Builder {
     Bytes size;
     CborWriter writer(size);
     encode_definition(writer, definition);
-    if (!fits_in(size.size() + kNumberBytes)) finish();
+    // Readers change equal times within one operation (Folder::define()), so keep them apart.
+    const bool tie = !change_.definitions.empty() && change_.definitions.back().time == time;
+    if (tie || !fits_in(size.size() + kNumberBytes)) finish();
     bytes_ += size.size() + kNumberBytes;
     change_.definitions.push_back({std::move(definition), time});
   }
@@ -123,13 +125,16 @@ Result<std::optional<UnknownOp>> Restatement::step() {
   return op;
 }
 
-// Adds the schema definitions of all nodes, because the store does not record their authors. Skips
-// the built-in definitions, which have time 0.
+// Adds the definitions that this log has made. Those of other nodes stay in their logs, so that a
+// revocation can take them back.
 Result<void> Restatement::add_definitions(bool agreed) {
   builder_of(self_.log).finish();
+  DUNLIN_ASSIGN(const std::uint32_t log, store_.number_of(self_.log));
   DUNLIN_ASSIGN(storage::Statement select,
-                store_.db().prepare("SELECT definition, time FROM dunlin_definitions WHERE time > 0"
-                                    " ORDER BY number"));
+                store_.db().prepare("SELECT d.definition, time FROM dunlin_definitions d"
+                                    " JOIN dunlin_authors a ON a.definition = id"
+                                    " WHERE log = ?1 AND time > 0 ORDER BY number"));
+  select.bind(1, std::int64_t{log});
   while (true) {
     DUNLIN_ASSIGN(const bool more, select.step());
     if (!more) return {};
@@ -162,7 +167,9 @@ Result<void> Restatement::read_rows() {
     std::set<std::uint32_t> own;
     for (const CellState& cell : state->cells) {
       if (cell.stamp.log >= store_.logs().size()) return {Errc::corrupt, "a log is missing"};
-      if (store_.logs()[cell.stamp.log].control() == self_.log.control())
+      const LogId& log = store_.logs()[cell.stamp.log];
+      const Track track = log.track == kManagementTrack ? log.track : kTablesTrack;
+      if (log.control() == self_.log.control() && track == self_.log.track)
         own.insert(cell.stamp.log);
     }
     for (const std::uint32_t log : own) DUNLIN_TRY(add_row(*state, log));

@@ -16,6 +16,7 @@ namespace dunlin::table {
 // because cells retain their original timestamps, so newer writes still win.
 class Restatement {
  public:
+  // Covers the log `self.log` alone.
   Restatement(Store& store, const Author& self);
   ~Restatement();
 

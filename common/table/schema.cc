@@ -2,10 +2,12 @@
 
 #include <algorithm>
 #include <functional>
+#include <numeric>
 #include <tuple>
 
 #include "common/base/big_endian.h"
 #include "common/storage/row_values.h"
+#include "common/storage/sandbox.h"
 
 namespace dunlin::table {
 
@@ -29,25 +31,48 @@ std::string in_quotes(std::string_view name) {
   return '"' + std::string(name) + '"';
 }
 
-// Formats a value as an SQL literal, without loss of precision.
-Result<std::string> literal(storage::Connection& db, const Value& value) {
+// Returns the SQL that declares a column, with its DEFAULT as a literal that loses no precision.
+Result<std::string> declare_column(storage::Connection& db, const std::string& name,
+                                   const ColumnDefinition& column) {
   DUNLIN_ASSIGN(Statement quote, db.prepare("SELECT quote(?1)"));
-  bind_value(quote.raw(), 1, value);
+  bind_value(quote.raw(), 1, column.fallback);
   DUNLIN_TRY(quote.step());
-  return std::string(quote.text(0));
+  return in_quotes(name) + " " + std::string(to_string(column.type)) +
+         (column.required ? " NOT NULL" : "") + " DEFAULT " + std::string(quote.text(0));
 }
 
-std::string create_table(const std::string& name, const TableDefinition& table) {
+// `others` declares the columns outside the key, each with a comma after it.
+std::string create_table(const std::string& name, const Table& table,
+                         const std::string& others = {}) {
+  // If an INSERT omits an integer key or sets it to NULL, generate one that is unique in the fleet.
+  const char* const id =
+      table.definition.has_id() ? " ON CONFLICT REPLACE DEFAULT (dunlin_id())" : "";
   std::string columns, key;
-  // If an INSERT omits an integer key, generate one that does not collide with other nodes' keys.
-  const bool ids = table.key.size() == 1 && table.key[0].type == Type::integer;
-  for (const TableDefinition::Key& part : table.key) {
-    columns += in_quotes(part.name) + " " + std::string(to_string(part.type)) + " NOT NULL" +
-               (ids ? " DEFAULT (dunlin_id())" : "") + ", ";
+  for (const TableDefinition::Key& part : table.definition.key) {
+    columns +=
+        in_quotes(part.name) + " " + std::string(to_string(part.type)) + " NOT NULL" + id + ", ";
     key += (key.empty() ? "" : ", ") + in_quotes(part.name);
   }
-  return "CREATE TABLE " + in_quotes(name) + "(" + columns + "PRIMARY KEY(" + key +
-         ")) STRICT, WITHOUT ROWID";
+  return "CREATE TABLE " + in_quotes(name) + "(" + columns + others + "PRIMARY KEY(" + key +
+         ")) STRICT, WITHOUT ROWID;";
+}
+
+// INSERT OR IGNORE would silently skip a row whose id is NULL, so a trigger reports such ids.
+std::string create_trigger(const std::string& name, const Table& table) {
+  if (!table.definition.has_id()) return {};
+  return "CREATE TRIGGER dunlin_id_" + hex_id(table.id) + " BEFORE INSERT ON " + in_quotes(name) +
+         " WHEN NEW." + in_quotes(table.definition.key[0].name) +
+         " IS NULL BEGIN SELECT dunlin_null_id(); END;";
+}
+
+// Creates a plain SQLite index even for UNIQUE, because rows from other nodes must never be
+// refused. We check uniqueness ourselves, for local writes only.
+std::string create_index(const Table& table, const IndexDefinition& index) {
+  std::string columns;
+  for (const std::string& column : index.columns)
+    columns += (columns.empty() ? "" : ", ") + in_quotes(column);
+  return "CREATE INDEX dunlin_index_" + hex_id(id_of(index)) + " ON " + in_quotes(table.name) +
+         "(" + columns + ");";
 }
 
 }  // namespace
@@ -135,7 +160,7 @@ Result<void> Schema::load() {
 }
 
 // Checks a column or index definition against its table.
-Result<void> Schema::check(const Definition& definition) {
+Result<void> Schema::check(const Definition& definition, UtcMicros time) {
   const auto* column = std::get_if<ColumnDefinition>(&definition);
   const auto* index = std::get_if<IndexDefinition>(&definition);
   if (column == nullptr && index == nullptr) return {};
@@ -145,6 +170,9 @@ Result<void> Schema::check(const Definition& definition) {
     return std::any_of(table->definition.key.begin(), table->definition.key.end(),
                        [&](const TableDefinition::Key& key) { return key.name == name; });
   };
+  // Any gateway may define a column, which would break the statements that list no columns.
+  if (column != nullptr && table->built_in() && time > 0)
+    return {Errc::invalid_argument, table->name + " is built in, and takes no further columns"};
   if (column != nullptr && is_key(column->name)) {
     return {Errc::invalid_argument, table->name + "." + column->name + " is in the key"};
   }
@@ -159,7 +187,7 @@ Result<void> Schema::check(const Definition& definition) {
   }
   if (index == nullptr) return {};
   // Any gateway may define an index, and a UNIQUE one would let it block the operator's writes.
-  if (index->unique && table->time == 0 && table->name != "kv")
+  if (index->unique && table->built_in() && table->name != "kv")
     return {Errc::invalid_argument, table->name + " is built in, and takes no UNIQUE index"};
   for (const std::string& name : index->columns) {
     if (!is_key(name) && !table->column(name)) {
@@ -180,7 +208,7 @@ Result<bool> Schema::add(const Definition& definition, UtcMicros time) {
   const DefinitionId id = id_of(definition);
   DUNLIN_ASSIGN(const std::optional<UtcMicros> known, time_of(id));
   if (known && *known <= time) return false;
-  if (!known) DUNLIN_TRY(check(definition));
+  if (!known) DUNLIN_TRY(check(definition, time));
   // SQLite may still refuse the definition. The savepoint then undoes all its effects.
   DUNLIN_TRY(db_->execute("SAVEPOINT definition"));
   const Result<void> done = known ? set_time(id, time) : make(definition, id, time);
@@ -240,28 +268,19 @@ Result<void> Schema::place(const Definition& definition, std::uint32_t number, D
   const auto* index = std::get_if<IndexDefinition>(&definition);
   Table* table = find(column != nullptr ? column->table : index->table);
   if (table == nullptr) return {Errc::corrupt, "a definition without its table"};
-  if (column == nullptr) return add_index(*table, *index, id, ddl);
+  if (column == nullptr) return add_index(*table, *index, ddl);
   table->columns.push_back({number, *column});
   table->sql_columns.push_back({"", id, time});
   return name_columns(*table, ddl);
 }
 
-// Creates a plain SQLite index even for UNIQUE, because rows from other nodes must never be
-// refused. We check uniqueness ourselves, for local writes only.
-Result<void> Schema::add_index(Table& table, const IndexDefinition& index, DefinitionId id,
-                               Ddl ddl) {
+Result<void> Schema::add_index(Table& table, const IndexDefinition& index, Ddl ddl) {
+  table.indexes.push_back(index);
   if (index.unique) {
     table.unique.push_back(index);
     table.twins.emplace_back();
   }
-  if (ddl == Ddl::skip) return {};
-  std::string columns;
-  for (const std::string& column : index.columns) {
-    columns += (columns.empty() ? "" : ", ") + in_quotes(column);
-  }
-  const std::string sql = "CREATE INDEX " + in_quotes("dunlin_index_" + hex_id(id)) + " ON " +
-                          in_quotes(table.name) + "(" + columns + ")";
-  return db_->execute(sql.c_str());
+  return ddl == Ddl::skip ? Result<void>() : db_->execute(create_index(table, index).c_str());
 }
 
 struct Schema::Named {
@@ -270,6 +289,7 @@ struct Schema::Named {
   DefinitionId id;
   std::string* name;
   bool preferred = false;  // this definition wins a name collision, even against older ones
+  bool reserved = false;   // no definition gets this name
 
   // Assigns each definition its SQL name, resolving collisions. Calls `apply(definition, new_name)`
   // for each definition that is renamed, or named for the first time.
@@ -284,7 +304,7 @@ struct Schema::Named {
     // Rename those others before it, because one of them may still hold the name.
     for (const bool plain : {false, true}) {
       for (std::size_t i = 0; i < all.size(); ++i) {
-        const bool first = i == 0 || *all[i - 1].wanted != *all[i].wanted;
+        const bool first = !all[i].reserved && (i == 0 || *all[i - 1].wanted != *all[i].wanted);
         if (first != plain) continue;
         const std::string name = *all[i].wanted + (first ? "" : "_" + hex_id(all[i].id));
         if (*all[i].name == name) continue;
@@ -302,15 +322,17 @@ Result<void> Schema::name_tables(Ddl ddl) {
     // If an ordinary table took the name of an agreed one, writes to that name would bypass etcd.
     // Built-in tables have the time 0, so they come before both.
     all.push_back({&table->definition.name, table->time, table->id, &table->name,
-                   table->time == 0 || table->definition.agreed()});
+                   table->built_in() || table->definition.agreed(),
+                   storage::is_built_in_table(table->definition.name)});
   }
   return Named::settle(all, [&](const Named& named, const std::string& name) -> Result<void> {
     Table& table = *find(named.id);
     table.forget_statements();
     if (ddl == Ddl::skip) return {};
-    const std::string sql = table.name.empty() ? create_table(name, table.definition)
-                                               : "ALTER TABLE " + in_quotes(table.name) +
-                                                     " RENAME TO " + in_quotes(name);
+    const std::string sql =
+        table.name.empty()
+            ? create_table(name, table) + create_trigger(name, table)
+            : "ALTER TABLE " + in_quotes(table.name) + " RENAME TO " + in_quotes(name);
     return db_->execute(sql.c_str());
   });
 }
@@ -322,19 +344,59 @@ Result<void> Schema::name_columns(Table& table, Ddl ddl) {
     all.push_back({&table.columns[i].definition.name, column.time, column.id, &column.name});
   }
   table.forget_statements();
-  return Named::settle(all, [&](const Named& named, const std::string& name) -> Result<void> {
+  const auto apply = [&](const Named& named, const std::string& name) -> Result<void> {
     if (ddl == Ddl::skip) return {};
-    const ColumnDefinition& column = table.columns[*table.column(named.id)].definition;
     std::string sql = "ALTER TABLE " + in_quotes(table.name);
     if (named.name->empty()) {
-      DUNLIN_ASSIGN(const std::string fallback, literal(*db_, column.fallback));
-      sql += " ADD COLUMN " + in_quotes(name) + " " + std::string(to_string(column.type)) +
-             (column.required ? " NOT NULL" : "") + " DEFAULT " + fallback;
+      const ColumnDefinition& column = table.columns[*table.column(named.id)].definition;
+      DUNLIN_ASSIGN(const std::string declared, declare_column(*db_, name, column));
+      sql += " ADD COLUMN " + declared;
     } else {
       sql += " RENAME COLUMN " + in_quotes(*named.name) + " TO " + in_quotes(name);
     }
     return db_->execute(sql.c_str());
-  });
+  };
+  DUNLIN_TRY(Named::settle(all, apply));
+  return sort_columns(table, ddl);
+}
+
+// Definitions arrive in any order, but `SELECT *` and `INSERT ... VALUES` must mean the same on
+// every node. The columns of a built-in table all have the time 0, and keep their order.
+Result<void> Schema::sort_columns(Table& table, Ddl ddl) {
+  std::vector<std::size_t> order(table.columns.size());
+  std::iota(order.begin(), order.end(), 0);
+  const auto place = [&](std::size_t i) {
+    return std::pair(table.sql_columns[i].time, table.sql_columns[i].id);
+  };
+  if (table.built_in() || std::ranges::is_sorted(order, {}, place)) return {};
+  std::ranges::sort(order, {}, place);
+  const std::vector<MergeColumn> columns = std::exchange(table.columns, {});
+  const std::vector<Table::Column> sql_columns = std::exchange(table.sql_columns, {});
+  for (const std::size_t i : order) {
+    table.columns.push_back(columns[i]);
+    table.sql_columns.push_back(sql_columns[i]);
+  }
+  return ddl == Ddl::skip ? Result<void>() : rebuild(table);
+}
+
+// Copies the rows into a new SQLite table, because SQLite cannot move a column.
+Result<void> Schema::rebuild(Table& table) {
+  std::string declared, names;
+  for (const TableDefinition::Key& key : table.definition.key)
+    names += (names.empty() ? "" : ", ") + in_quotes(key.name);
+  for (std::size_t i = 0; i < table.columns.size(); ++i) {
+    DUNLIN_ASSIGN(const std::string column,
+                  declare_column(*db_, table.sql_columns[i].name, table.columns[i].definition));
+    declared += column + ", ";
+    names += ", " + in_quotes(table.sql_columns[i].name);
+  }
+  const std::string name = in_quotes(table.name);
+  std::string sql = create_table("dunlin_copy", table, declared) +
+                    "INSERT INTO dunlin_copy SELECT " + names + " FROM " + name + "; DROP TABLE " +
+                    name + "; ALTER TABLE dunlin_copy RENAME TO " + name + ";" +
+                    create_trigger(table.name, table);
+  for (const IndexDefinition& index : table.indexes) sql += create_index(table, index);
+  return db_->execute(sql.c_str());
 }
 
 }  // namespace dunlin::table

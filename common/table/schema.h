@@ -9,7 +9,8 @@
 
 namespace dunlin::table {
 
-// A replicated table in tables.db. In SQL, the key columns come first, followed by `columns`.
+// A replicated table in tables.db. In SQL, the key columns come first, followed by `columns`
+// in the order of their creation times, which is the same on every node.
 struct Table {
   struct Column {
     std::string name;  // the name in SQL; has the id appended if the name was taken
@@ -24,12 +25,23 @@ struct Table {
   TableDefinition definition;
   std::vector<MergeColumn> columns;
   std::vector<Column> sql_columns;  // one SQL column for each element of `columns`
-  std::vector<IndexDefinition> unique;
+  std::vector<IndexDefinition> indexes;
+  std::vector<IndexDefinition> unique;  // those of `indexes` that are UNIQUE
 
   // These SQL statements are prepared on first use, and discarded when a column is added.
   storage::Statement select, replace, erase;
   // For each UNIQUE index, holds a query that finds rows with the same indexed values.
   std::vector<storage::Statement> twins;
+
+  bool built_in() const { return time == 0; }
+  // Returns whether each write replaces a whole row, and the later of a put and a delete wins.
+  bool is_register() const { return built_in() && (name == "kv" || name == "fleet_rules"); }
+  // Returns the track that logs the table's changes. Devices need to know replaced devices, but
+  // must not read the settings, rules, commands or alerts of others.
+  Track track() const {
+    const bool manages = built_in() && name != "kv" && name != "fleet_replacements";
+    return manages ? kManagementTrack : kTablesTrack;
+  }
 
   // Returns the index of a column; nothing for an unknown one.
   std::optional<std::size_t> column(DefinitionId column) const;
@@ -41,7 +53,8 @@ struct Table {
 
 // Stores schema definitions and creates their SQLite tables, columns and indexes. Two offline nodes
 // may define the same name differently. The earlier definition then gets the name on every node,
-// and the later one has its id appended: stock_1a2b3c4d5e6f7081.
+// and the later one has its id appended: stock_1a2b3c4d5e6f7081. So has a table whose name SQL
+// uses for something else (storage::is_built_in_table()).
 class Schema {
  public:
   explicit Schema(storage::Connection& db) : db_(&db) {}
@@ -67,13 +80,15 @@ class Schema {
   struct Named;
   enum class Ddl : bool { skip, run };  // whether to run CREATE and ALTER; loading skips them
 
-  Result<void> check(const Definition& definition);
+  Result<void> check(const Definition& definition, UtcMicros time);
   Result<void> make(const Definition& definition, DefinitionId id, UtcMicros time);
   Result<void> place(const Definition& definition, std::uint32_t number, DefinitionId id,
                      UtcMicros time, Ddl ddl);
-  Result<void> add_index(Table& table, const IndexDefinition& index, DefinitionId id, Ddl ddl);
+  Result<void> add_index(Table& table, const IndexDefinition& index, Ddl ddl);
   Result<void> name_tables(Ddl ddl);
   Result<void> name_columns(Table& table, Ddl ddl);
+  Result<void> sort_columns(Table& table, Ddl ddl);
+  Result<void> rebuild(Table& table);
   Result<void> set_time(DefinitionId id, UtcMicros time);
 
   storage::Connection* db_;

@@ -19,7 +19,10 @@ constexpr const char* kCreate =
     "CREATE TABLE IF NOT EXISTS dunlin_definitions(number INTEGER PRIMARY KEY, id INTEGER UNIQUE,"
     " time INTEGER, definition BLOB);"
     "CREATE TABLE IF NOT EXISTS dunlin_logs(number INTEGER PRIMARY KEY, node BLOB, epoch INTEGER,"
-    " track INTEGER, taken BLOB, rollbacks INTEGER, bytes INTEGER, UNIQUE(node, epoch, track));"
+    " track INTEGER, taken BLOB, rollbacks INTEGER, bytes INTEGER, used INTEGER,"
+    " UNIQUE(node, epoch, track));"
+    "CREATE TABLE IF NOT EXISTS dunlin_authors(log INTEGER, definition INTEGER,"
+    " PRIMARY KEY(log, definition)) WITHOUT ROWID;"
     "CREATE TABLE IF NOT EXISTS dunlin_rows(\"table\" INTEGER, key BLOB, state BLOB,"
     " PRIMARY KEY(\"table\", key)) WITHOUT ROWID;"
     "CREATE TABLE IF NOT EXISTS conflicts(id INTEGER PRIMARY KEY, \"table\" TEXT, row TEXT,"
@@ -28,7 +31,12 @@ constexpr const char* kCreate =
     "CREATE TABLE IF NOT EXISTS dunlin_changes(number INTEGER PRIMARY KEY, mark INTEGER,"
     " \"table\" TEXT, before BLOB, after BLOB, log INTEGER, time INTEGER);"
     "CREATE TABLE dunlin_building AS SELECT 1;"
-    "PRAGMA user_version = 3";
+    "PRAGMA user_version = 4";
+
+// What each thing counts against its author's quota, besides keys, texts and blobs. Definitions
+// count more than their size, because every connection keeps the whole schema in memory.
+constexpr std::int64_t kCellCharge = 12, kLogCharge = 256, kColumnCharge = 8 << 10,
+                       kTableCharge = 128 << 10;
 
 constexpr const char* kConflictsMax = "10000";
 constexpr std::size_t kConflictValueBytesMax = 1024;
@@ -74,9 +82,8 @@ Result<void> Store::create() {
                   // those pages into the database less often.
                   " PRAGMA wal_autocheckpoint = 2048; PRAGMA journal_size_limit = 8388608"));
   DUNLIN_ASSIGN(const std::int64_t version, db_.query_integer("PRAGMA user_version"));
-  if (version > 3) return {Errc::unsupported, "tables.db is of a later version"};
-  // Report an old format as an error, so that the caller rebuilds the file from the logs.
-  if (version > 0 && version < 3) return {Errc::corrupt, "tables.db is of an earlier version"};
+  if (version > 4) return {Errc::unsupported, "tables.db is of a later version"};
+  if (version > 0 && version < 4) return {Errc::stale, "tables.db is of an earlier version"};
   if (version == 0) {
     DUNLIN_ASSIGN(storage::Transaction transaction, storage::Transaction::begin(db_));
     DUNLIN_TRY(db_.execute(kCreate));
@@ -90,6 +97,9 @@ Result<void> Store::prepare() {
                 db_.prepare("SELECT taken, rollbacks, bytes FROM dunlin_logs WHERE number = ?1"));
   DUNLIN_ASSIGN(update_cursor_, db_.prepare("UPDATE dunlin_logs SET taken = ?2, rollbacks = ?3,"
                                             " bytes = ?4 WHERE number = ?1"));
+  DUNLIN_ASSIGN(select_used_, db_.prepare("SELECT sum(used) FROM dunlin_logs WHERE node = ?1"));
+  DUNLIN_ASSIGN(update_used_,
+                db_.prepare("UPDATE dunlin_logs SET used = used + ?2 WHERE number = ?1"));
   DUNLIN_ASSIGN(select_state_, db_.prepare("SELECT state FROM dunlin_rows"
                                            " WHERE \"table\" = ?1 AND key = ?2"));
   DUNLIN_ASSIGN(upsert_state_, db_.prepare("REPLACE INTO dunlin_rows VALUES(?1, ?2, ?3)"));
@@ -119,9 +129,9 @@ Result<std::uint32_t> Store::number_of(const LogId& log) {
   const auto known = numbers_.find(log);
   if (known != numbers_.end()) return known->second;
   DUNLIN_ASSIGN(Statement insert, db_.prepare("INSERT INTO dunlin_logs VALUES(?1, ?2, ?3, ?4,"
-                                              " x'80', 0, 0)"));
+                                              " x'80', 0, 0, ?5)"));
   const auto number = static_cast<std::uint32_t>(logs_.size());
-  insert.bind(1, std::int64_t{number}).bind(2, ByteView(log.node.bytes));
+  insert.bind(1, std::int64_t{number}).bind(2, ByteView(log.node.bytes)).bind(5, kLogCharge);
   DUNLIN_TRY(insert.bind(3, stored(log.epoch.value)).bind(4, stored(log.track.value)).run());
   logs_.push_back(log);
   numbers_[log] = number;
@@ -144,11 +154,46 @@ Result<LogCursor> Store::cursor(const LogId& log) {
 
 Result<void> Store::set_cursor(const LogId& log, const LogCursor& cursor) {
   DUNLIN_ASSIGN(const std::uint32_t number, number_of(log));
+  for (const auto& [charged, bytes] : std::exchange(charges_, {})) {
+    if (bytes != 0) DUNLIN_TRY(update_used_.bind(1, std::int64_t{charged}).bind(2, bytes).run());
+  }
   Bytes taken;
   CborWriter writer(taken);
   encode_intervals(writer, cursor.taken);
   update_cursor_.bind(1, std::int64_t{number}).bind(2, ByteView(taken));
   return update_cursor_.bind(3, stored(cursor.rollbacks)).bind(4, stored(cursor.bytes)).run();
+}
+
+Result<bool> Store::define(const Definition& definition, UtcMicros time, std::uint32_t log) {
+  DUNLIN_ASSIGN(const bool added, schema_.add(definition, time));
+  DUNLIN_ASSIGN(Statement insert,
+                db_.prepare("INSERT OR IGNORE INTO dunlin_authors VALUES(?1, ?2)"));
+  DUNLIN_TRY(insert.bind(1, std::int64_t{log}).bind(2, stored(id_of(definition))).run());
+  if (added)
+    charges_[log] +=
+        std::holds_alternative<TableDefinition>(definition) ? kTableCharge : kColumnCharge;
+  return added;
+}
+
+void Store::charge(const Table& table, ByteView key, const RowState& state,
+                   const std::vector<Value>& values, std::int64_t sign) {
+  if (state.cells.empty()) return;
+  charges_[state.cells.front().stamp.log] += sign * static_cast<std::int64_t>(key.size());
+  for (const CellState& cell : state.cells) charges_[cell.stamp.log] += sign * kCellCharge;
+  for (std::size_t i = 0; i < values.size() && state.exists(); ++i) {
+    if (values[i].bytes.empty()) continue;
+    const auto cell = std::ranges::find(state.cells, table.columns[i].number, &CellState::column);
+    if (cell != state.cells.end())
+      charges_[cell->stamp.log] += sign * static_cast<std::int64_t>(values[i].bytes.size());
+  }
+}
+
+Result<std::int64_t> Store::used_by(const NodeId& node) {
+  DUNLIN_TRY(select_used_.bind(1, ByteView(node.bytes)).step());
+  std::int64_t used = select_used_.integer(0);
+  select_used_.reset();
+  for (const auto& [log, bytes] : charges_) used += logs_[log].node == node ? bytes : 0;
+  return used;
 }
 
 Result<RowState> Store::read_state(const Table& table, ByteView key) {

@@ -21,7 +21,8 @@ struct LogCursor : storage::FeedCursor {
 // merge state, applied log positions, conflicts and recent changes. Not thread-safe.
 class Store {
  public:
-  // Creates the file when it is absent. Returns `corrupt` for a damaged one.
+  // Creates the file when it is absent. Returns `corrupt` for a damaged one, and `stale` for one
+  // that an earlier version wrote.
   static Result<std::unique_ptr<Store>> open(const std::string& path);
 
   storage::Connection& db() { return db_; }
@@ -36,7 +37,18 @@ class Store {
   // Returns the index of `log` in logs(), registering the log if it is new.
   Result<std::uint32_t> number_of(const LogId& log);
   Result<LogCursor> cursor(const LogId& log);
+  // Also stores what charge() has counted, so call it at the end of each transaction.
   Result<void> set_cursor(const LogId& log, const LogCursor& cursor);
+
+  // Adds a definition as Schema::add() does, and records that the log with this number has it.
+  Result<bool> define(const Definition& definition, UtcMicros time, std::uint32_t log);
+
+  // Counts each cell of a row against the log that wrote it. Call it with the `sign` -1 before the
+  // row changes, and with 1 afterwards.
+  void charge(const Table& table, ByteView key, const RowState& state,
+              const std::vector<Value>& values, std::int64_t sign);
+  // Returns about how many bytes a node's definitions, values and deleted rows take in the tables.
+  Result<std::int64_t> used_by(const NodeId& node);
 
   // Read and write a row's merge state. `key` is the result of encode_key().
   Result<RowState> read_state(const Table& table, ByteView key);
@@ -61,6 +73,11 @@ class Store {
   // Records an event of the open transaction. Ignores duplicates.
   void note(Event::Kind kind, const std::string& subject, const std::string& detail = {});
   std::vector<Event> take_events() { return std::exchange(events_, {}); }
+  // Drops the events and charges of a transaction that was rolled back.
+  void begin_transaction() {
+    events_.clear();
+    charges_.clear();
+  }
 
   // If set, runs for each row of an agreed table that a log changes. `key` is from encode_key().
   std::function<void(const Table& table, const Bytes& key)> on_agreed_row;
@@ -78,7 +95,9 @@ class Store {
   std::vector<Event> events_;
   std::vector<LogId> logs_;  // indexed by our number for each log; 0 is unused
   std::map<LogId, std::uint32_t> numbers_;
+  std::map<std::uint32_t, std::int64_t> charges_;  // bytes by log number that are not stored yet
   storage::Statement select_state_, upsert_state_, insert_conflict_, select_cursor_, update_cursor_;
+  storage::Statement select_used_, update_used_;
 };
 
 std::string key_text(const std::vector<Value>& key);  // formats a key for display

@@ -1,10 +1,8 @@
 #include "common/table/tables.h"
 
-#include <limits>
-
-#include "common/base/sha256.h"
-#include "common/codec/varint.h"
+#include "common/base/random.h"
 #include "common/log/limits.h"
+#include "common/storage/sandbox.h"
 #include "common/storage/set_aside.h"
 #include "common/table/describe.h"
 #include "common/table/folder.h"
@@ -40,6 +38,9 @@ constexpr std::size_t kOwnColumnsMax = 500;
 // name.
 Result<void> check_own(Schema& schema, const Definition& definition) {
   if (const auto* table = std::get_if<TableDefinition>(&definition)) {
+    if (storage::is_built_in_table(table->name))
+      return {Errc::invalid_argument,
+              "queries use the name '" + table->name + "' for something else; choose another one"};
     const Table* known = schema.find_name(table->name);
     if (known == nullptr || known->id == id_of(definition)) return {};
     return {Errc::exists, "the table '" + table->name + "' exists with another key, MERGE or " +
@@ -59,44 +60,75 @@ Result<void> check_own(Schema& schema, const Definition& definition) {
   return {};
 }
 
+// Returns the time for a new definition. Columns are sorted by their times, so a new column must be
+// later than all others of its table, whatever the clock says.
+UtcMicros time_for(Schema& schema, const Definition& definition, UtcMicros earliest) {
+  const auto* column = std::get_if<ColumnDefinition>(&definition);
+  const Table* owner = column == nullptr ? nullptr : schema.find(column->table);
+  if (owner != nullptr && !owner->sql_columns.empty())
+    earliest = std::max(earliest, owner->sql_columns.back().time + 1);
+  return std::min(earliest, kGatewayStamps - 1);
+}
+
+// Refuses a script that lists the columns of a table in another order than the table has them.
+// An INSERT without a list of columns would put its values into the wrong ones.
+Result<void> check_order(Schema& schema, const std::vector<ColumnDefinition>& listed) {
+  std::map<DefinitionId, std::size_t> last;
+  std::set<DefinitionId> seen;
+  for (const ColumnDefinition& column : listed) {
+    const Table& table = *schema.find(column.table);
+    if (!seen.insert(id_of(column)).second) continue;
+    if (table.definition.agreed() && column.name == kRevisionColumn) continue;
+    const std::size_t place = *table.column(id_of(column));
+    const std::size_t previous = last.try_emplace(table.id, place).first->second;
+    if (place < previous) {
+      return {Errc::exists, "the table " + table.name + " has the column " + column.name +
+                                " before " + table.sql_columns[previous].name +
+                                "; list the columns in that order, and new ones at the end"};
+    }
+    last[table.id] = place;
+  }
+  return {};
+}
+
+// Returns a random first id. Each run of a node counts up from there, so two runs collide only if
+// their ranges overlap. All ids are below 2^53, so a JavaScript number holds them exactly.
+std::int64_t first_id(std::uint64_t seed) {
+  constexpr std::uint64_t kMargin = std::uint64_t{1} << 40, kEnd = std::uint64_t{1} << 53;
+  return static_cast<std::int64_t>(kMargin + Random(seed).below(kEnd - 2 * kMargin));
+}
+
 }  // namespace
 
+Tables::Tables(std::unique_ptr<Store> store, const Author& self, const TablesOptions& options)
+    : self_(self),
+      next_id_(first_id(options.seed)),
+      guard_(options.write_time_max),
+      store_(std::move(store)) {}
 Tables::~Tables() = default;
 
 Result<std::unique_ptr<Tables>> Tables::open(const std::string& path, const Author& self,
-                                             Duration write_time_max) {
+                                             const TablesOptions& options) {
   Result<std::unique_ptr<Store>> store = Store::open(path);
   if (!store.ok() && store.error().code == Errc::corrupt) {
-    DUNLIN_TRY(storage::set_aside(path));
+    DUNLIN_TRY(storage::set_aside(path, storage::Keep::first_and_last));
+    store = Store::open(path);
+  } else if (!store.ok() && store.error().code == Errc::stale) {
+    DUNLIN_TRY(storage::delete_database(path));
     store = Store::open(path);
   }
   if (!store.ok()) return store.error();
-  std::unique_ptr<Tables> tables(new Tables(*std::move(store), self, write_time_max));
+  std::unique_ptr<Tables> tables(new Tables(*std::move(store), self, options));
   DUNLIN_TRY(tables->prepare());
   return tables;
 }
 
-std::int64_t Tables::Ids::next() {
-  constexpr int kLogBits = 21;
-  last = std::max(last + 1, static_cast<std::uint64_t>(std::max<UtcMicros>(now, 0)) >> 10);
-  return static_cast<std::int64_t>((last << kLogBits | log) &
-                                   std::numeric_limits<std::int64_t>::max());
-}
-
 Result<void> Tables::prepare() {
-  const Hash hash = sha256(log_id_bytes(self_.log));
-  ids_.log = load_le64(hash.data()) & 0x1fffff;
-  sqlite3* db = store_->db().raw();
-  const auto next_id = [](sqlite3_context* context, int, sqlite3_value**) {
-    sqlite3_result_int64(context, static_cast<Ids*>(sqlite3_user_data(context))->next());
-  };
-  if (sqlite3_create_function(db, "dunlin_id", 0, SQLITE_UTF8 | SQLITE_INNOCUOUS, &ids_, next_id,
-                              nullptr, nullptr) != SQLITE_OK) {
-    return storage::sqlite_error(db, "cannot add dunlin_id()");
-  }
+  DUNLIN_TRY(add_functions());
   DUNLIN_TRY(guard_.install(store_->db(), store_->schema()));
   DUNLIN_TRY(begin(Scope::structure));
-  DUNLIN_TRY(store_->number_of(self_.log));
+  for (const Track track : {kTablesTrack, kManagementTrack})
+    DUNLIN_TRY(store_->number_of({self_.log.node, self_.log.epoch, track}));
   for (const char* const sql : kBuiltIn) {
     DUNLIN_ASSIGN(const std::vector<Definition> definitions, parse_definitions(sql, {}));
     for (const Definition& definition : definitions)
@@ -118,13 +150,14 @@ Result<void> Tables::begin(Scope scope) {
   DUNLIN_ASSIGN(storage::Transaction transaction, storage::Transaction::begin(store_->db()));
   transaction_.emplace(std::move(transaction));
   scope_ = scope;
-  (void)store_->take_events();  // drop the events of a rolled-back transaction
+  self_.log.track = kTablesTrack;
+  store_->begin_transaction();
   return {};
 }
 
 Result<void> Tables::check_complete() const {
   if (!missed_) return {};
-  return {Errc::backpressure, "the tables lack entry " + std::to_string(*missed_) +
+  return {Errc::backpressure, "the tables lack entry " + std::to_string(missed_->second) +
                                   " of the own log, because its commit failed; fold it first"};
 }
 
@@ -152,7 +185,7 @@ Result<void> Tables::commit(Seq seq) {
   if (!done.ok()) {
     // The entry is in the log but not in the tables. Block writes until fold() applies it, or else
     // the next write would compute counter totals without this entry's increments.
-    missed_ = seq;
+    missed_ = {self_.log, seq};
     roll_back();
     return done;
   }
@@ -177,8 +210,8 @@ SqlResult Tables::describe(const Written& written) {
 }
 
 Result<Written> Tables::finish(const Result<Change>& change) {
+  Written written{.track = self_.log.track, .returned = std::exchange(running_.returned, {})};
   if (!change.ok()) return roll_back(), change.error();
-  Written written;
   for (const Change::Part& part : change->parts) written.rows += part.rows.size();
   if (written.rows == 0 && change->definitions.empty()) return roll_back(), written;
   written.op = encode_change(*change);
@@ -196,30 +229,52 @@ Result<Written> Tables::define(std::string_view sql, UtcMicros now) {
   if (!self_.may_define) return {Errc::untrusted, "this node may not define tables"};
   DUNLIN_TRY(check_complete());
   DUNLIN_TRY(begin(Scope::structure));
+  guard_.enter(nullptr, rehearsing_);  // starts the time limit for has_row()
+  guard_.leave();
   return finish(apply_definitions(sql, now));
 }
 
 Result<Change> Tables::apply_definitions(std::string_view sql, UtcMicros now) {
   Schema& schema = store_->schema();
-  Change change{.time = std::max<UtcMicros>(now, 1)};
+  Change change{.time = std::clamp<UtcMicros>(now, 1, kGatewayStamps - 1)};
   statements_.clear();
+  DUNLIN_ASSIGN(const std::uint32_t log, store_->number_of(self_.log));
+  DUNLIN_ASSIGN(const std::int64_t used, store_->used_by(self_.log.node));
+  std::vector<ColumnDefinition> listed;
   for (const std::string_view statement : split_statements(sql)) {
     DUNLIN_ASSIGN(const std::vector<Definition> definitions,
                   parse_definitions(statement, schema.known()));
     for (const Definition& definition : definitions) {
       DUNLIN_TRY(check_own(schema, definition));
+      if (const auto* column = std::get_if<ColumnDefinition>(&definition))
+        listed.push_back(*column);
       DUNLIN_ASSIGN(const std::optional<UtcMicros> known, schema.time_of(id_of(definition)));
       // Skip a definition that exists already, so that its creation time stays the same on all
       // nodes.
       if (known) continue;
       if (schema.is_agreed(definition) != rehearsing_)
         return rehearsing_ ? mixes_tables() : needs_consensus();
-      DUNLIN_TRY(schema.add(definition, change.time));
-      change.definitions.push_back({definition, change.time});
+      const UtcMicros time =
+          time_for(schema, definition,
+                   change.definitions.empty() ? change.time : change.definitions.back().time + 1);
+      DUNLIN_TRY(store_->define(definition, time, log));
+      change.definitions.push_back({definition, time});
     }
   }
+  DUNLIN_TRY(check_order(schema, listed));
+  DUNLIN_TRY(check_quota(used));
   store_->note(Event::Kind::schema, self_.log.node.to_string());
   return change;
+}
+
+// Refuses the open transaction if it makes this node's writes grow beyond their quota.
+Result<void> Tables::check_quota(std::int64_t used_before) {
+  DUNLIN_ASSIGN(const std::int64_t used, store_->used_by(self_.log.node));
+  if (used <= std::max(self_.quota, used_before)) return {};
+  return {Errc::storage_full,
+          "the rows that this node wrote have reached its quota of " +
+              std::to_string(self_.quota >> 10) +
+              " KiB; delete some, or raise table_quota in [storage] on all nodes with tables"};
 }
 
 Result<Written> Tables::adopt(const Change& change) {
@@ -235,19 +290,25 @@ Result<Written> Tables::adopt(const Change& change) {
 
 Result<Written> Tables::restate(const RestatePolicy& policy) {
   DUNLIN_TRY(check_complete());
-  if (!restating()) {
-    DUNLIN_ASSIGN(const LogCursor own, store_->cursor(self_.log));
-    if (own.bytes < std::max(policy.bytes_min, restating_.measure_at)) return Written{};
-    restating_ = {.pass = std::make_unique<Restatement>(*store_, self_)};
+  for (const Track track : {kTablesTrack, kManagementTrack}) {
+    if (restating()) break;
+    Author author = self_;
+    author.log.track = track;
+    DUNLIN_ASSIGN(const LogCursor own, store_->cursor(author.log));
+    if (own.bytes >= std::max(policy.bytes_min, measure_at_[track]))
+      restating_ = {std::make_unique<Restatement>(*store_, author), track};
   }
+  if (!restating()) return Written{};
   DUNLIN_TRY(begin(Scope::restatement));
+  self_.log.track = restating_.track;
   Result<std::optional<UnknownOp>> op = restate_step(policy);
   if (!op.ok()) return roll_back(), op.error();
   if (!*op) transaction_.reset();
-  return Written{*std::move(op)};
+  return Written{.op = *std::move(op), .track = self_.log.track};
 }
 
 Result<std::optional<UnknownOp>> Tables::restate_step(const RestatePolicy& policy) {
+  const Track track = restating_.track;
   if (restating_.first > 0 && restating_.pass->done()) {
     op_bytes_.reset();
     return std::optional(restated_op(std::exchange(restating_, {}).first));
@@ -260,11 +321,14 @@ Result<std::optional<UnknownOp>> Tables::restate_step(const RestatePolicy& polic
     DUNLIN_ASSIGN(const LogCursor own, store_->cursor(self_.log));
     const std::uint64_t worth_at = policy.times * restating_.bytes;
     if (own.bytes < worth_at) {
-      restating_ = {.measure_at = std::max(worth_at, own.bytes + own.bytes / 4)};
+      measure_at_[track] = std::max(worth_at, own.bytes + own.bytes / 4);
+      restating_ = {};
     } else {
       // Start writing the snapshot. It is built from the tables, so it can replace only those log
       // entries that the tables already contain.
-      restating_ = {std::make_unique<Restatement>(*store_, self_), own.taken.first_absent(1)};
+      measure_at_[track] = 0;
+      restating_ = {std::make_unique<Restatement>(*store_, self_), track,
+                    own.taken.first_absent(1)};
     }
   }
   return std::optional<UnknownOp>();
@@ -288,7 +352,8 @@ Result<Folded> Tables::fold(const Author& author, std::uint64_t rollbacks,
   if (!all.ok()) return roll_back(), all.error();
   committed();
   if (folded.defined) statements_.clear();
-  if (missed_ && author.log == self_.log && folded.taken.contains(*missed_)) missed_.reset();
+  if (missed_ && author.log == missed_->first && folded.taken.contains(missed_->second))
+    missed_.reset();
   return folded;
 }
 
@@ -301,6 +366,11 @@ Result<void> Tables::fold_entries(const Author& author, std::span<const Entry> e
       folded.more = true;
       break;
     }
+    // The author keeps within its quota as it sees the tables. We may lack deletes that it had
+    // seen, so allow twice as much.
+    DUNLIN_ASSIGN(const std::int64_t used, store_->used_by(author.log.node));
+    folded.over_quota = used > 2 * author.quota && author.log.node != self_.log.node;
+    if (folded.over_quota) break;
     ++folded.next;
     if (const auto restatement = restatement_of(entry); restatement && !taken.contains(entry.seq)) {
       // This entry marks the end of a snapshot. Once the whole snapshot is applied, all earlier

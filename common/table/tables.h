@@ -10,44 +10,9 @@
 #include "common/table/access.h"
 #include "common/table/guard.h"
 #include "common/table/restatement.h"
-#include "dunlin/sql.h"
+#include "common/table/types.h"
 
 namespace dunlin::table {
-
-// One or more statements of plain SQL, separated by semicolons. `values` fill the parameters ?1, ?2
-// and so on.
-struct Sql {
-  std::string text;
-  std::vector<Value> values = {};
-  std::string user = {};  // who asked, for the tables fleet_*; "" if the node itself writes
-};
-
-// The result of a local write, which the caller appends to the log.
-struct Written {
-  std::optional<UnknownOp> op;  // the operation to append to our log; empty if no row changed
-  std::size_t rows = 0;
-};
-
-// Controls log compaction, in which a node replaces its logged table changes with a snapshot
-// (Restatement). Compaction starts when the bytes logged since the last one reach both thresholds.
-struct RestatePolicy {
-  std::uint64_t bytes_min = 256 << 10;
-  // The logged changes must be this many times as large as the snapshot that would replace them.
-  std::uint64_t times = 2;
-};
-
-struct Folded {
-  IntervalSet taken;          // the given entries that are now applied to the tables
-  std::uint64_t rows = 0;     // number of changed rows
-  std::uint64_t refused = 0;  // changes that are malformed, or that the author may not make
-  // Number of entries that cannot be applied yet, because they need a missing table definition or a
-  // newer Dunlin. Retry them whenever a later call reports a new definition (`defined`).
-  std::uint64_t waiting = 0;
-  bool defined = false;
-  std::size_t next = 0;  // the first entry that the call did not look at
-  // True if the call stopped early to let other writers in. Call again with the remaining entries.
-  bool more = false;
-};
 
 // Stores replicated tables in one SQLite file. Other connections may read the file at any time, but
 // must not write to it. Not thread-safe. Starts no threads and does no network I/O.
@@ -67,11 +32,10 @@ struct Folded {
 // commit() leaves an entry unapplied, and new writes depend on all earlier ones.
 class Tables {
  public:
-  // Opens or creates the file. A corrupt file is renamed and replaced with an empty one; the caller
-  // must then fold() all logs again. `self` identifies this node's log and permissions. Writes that
-  // run longer than `write_time_max` fail with `timeout`.
+  // Opens or creates the file. Replaces a corrupt or outdated file with an empty one; the caller
+  // must then fold() all logs again. `self` has this node's permissions and its log on track 2.
   static Result<std::unique_ptr<Tables>> open(const std::string& path, const Author& self,
-                                              Duration write_time_max = std::chrono::seconds(5));
+                                              const TablesOptions& options);
   ~Tables();
 
   // Starts recording row changes, so that programs can watch tables (runtime::ChangeReader). `mark`
@@ -97,6 +61,7 @@ class Tables {
   // - `untrusted`: this node may not write one of the rows.
   // - `exists`: a UNIQUE constraint is violated.
   // - `too_large`: the change exceeds 1,000 rows or 47 KiB.
+  // - `storage_full`: the node has used up its quota.
   // - `invalid_argument`: the SQL is invalid or forbidden.
   // - `unsupported`: the write concerns agreed tables, so it needs a gateway with [consensus].
   Result<Written> write(std::span<const Sql> statements, UtcMicros now);
@@ -112,6 +77,9 @@ class Tables {
 
   // Like define() or write(), but changes only agreed tables. The caller must roll_back().
   Result<Written> rehearse(const Sql& sql, bool defines, UtcMicros now);
+  // Runs a query with an expression from another node, under the limits of a write. Returns whether
+  // it has a row.
+  Result<bool> has_row(const Sql& query);
   // Applies a change that etcd has decided. Handle the result as for write().
   Result<Written> adopt(const Change& change);
   Store& store() { return *store_; }
@@ -128,6 +96,10 @@ class Tables {
   Result<Folded> fold(const Author& author, std::uint64_t rollbacks,
                       std::span<const Entry> entries);
 
+  // Tells whether an entry of this node's own log waits for a definition. Writes that change a
+  // counter then return `backpressure`, because they would miss that entry's additions.
+  void set_own_entry_waits(bool waits) { own_entry_waits_ = waits; }
+
   // Runs one step of log compaction, which replaces this node's logged changes with a snapshot. The
   // first steps measure the snapshot. Later steps write it, if `policy` finds that worthwhile.
   //
@@ -137,9 +109,13 @@ class Tables {
   bool restating() const { return restating_.pass != nullptr; }
 
  private:
-  Tables(std::unique_ptr<Store> store, const Author& self, Duration write_time_max)
-      : self_(self), guard_(write_time_max), store_(std::move(store)) {}
+  struct Prepared {
+    storage::Statement statement;
+    Assignments assignments;
+  };
+  Tables(std::unique_ptr<Store> store, const Author& self, const TablesOptions& options);
   Result<void> prepare();
+  Result<void> add_functions();
   // What a transaction may modify.
   // - `rows`: table rows.
   // - `structure`: rows, the schema and the list of known logs.
@@ -150,25 +126,27 @@ class Tables {
   Result<void> check_complete() const;
   void committed();
   Result<void> run(const Sql& sql);
+  Result<void> run(Prepared& prepared);
   Result<Change> record(std::span<const Sql> statements, UtcMicros now);
+  Result<void> choose_log(const Recorder::Rows& rows);
   Result<Change> apply_definitions(std::string_view sql, UtcMicros now);
+  Result<void> check_quota(std::int64_t used_before);
   Result<Written> finish(const Result<Change>& change);
   Result<void> fold_entries(const Author& author, std::span<const Entry> entries, LogCursor& cursor,
                             Folded& folded);
   Result<std::optional<UnknownOp>> restate_step(const RestatePolicy& policy);
 
-  Author self_;
+  Author self_;  // its log has the track that the open transaction writes
   OnEvent on_event_;
   std::any attachment_;
-  bool rehearsing_ = false;
-  // Generates integer keys for INSERTs that omit them. The keys increase with time and are unlikely
-  // to collide with those of other nodes.
-  struct Ids {
-    std::uint64_t log = 0;  // 21 bits that identify this node's log
-    UtcMicros now = 0;
-    std::uint64_t last = 0;
-    std::int64_t next();
-  } ids_;
+  bool rehearsing_ = false, own_entry_waits_ = false;
+  std::int64_t next_id_;  // the key for the next INSERT that omits an INTEGER PRIMARY KEY
+  // The state of the write whose statements are running.
+  struct Running {
+    std::optional<Recorder> recorder;
+    std::optional<std::int64_t> changes;  // how many rows its last statement changed
+    SqlResult returned;
+  } running_;
   Guard guard_;
   std::unique_ptr<Store> store_;
   std::optional<storage::Transaction> transaction_;
@@ -177,16 +155,17 @@ class Tables {
   std::optional<std::size_t> op_bytes_;
   struct Restating {
     std::unique_ptr<Restatement> pass;
+    Track track;
     Seq first = 0;  // the snapshot's first log entry; 0 while its size is only being measured
     std::uint64_t bytes = 0;  // the snapshot's size so far
-    // Check again whether a snapshot is worthwhile when this many bytes of changes have been logged
-    // since the last snapshot.
-    std::uint64_t measure_at = 0;
   } restating_;
-  std::optional<Seq> missed_;  // an entry in our log whose commit to the tables failed
-  Scope scope_ = Scope::rows;  // what the open transaction may modify
+  // For each track, check again whether a snapshot is worthwhile when this many bytes of changes
+  // have been logged since the last snapshot.
+  std::map<Track, std::uint64_t> measure_at_;
+  std::optional<std::pair<LogId, Seq>> missed_;  // an own entry whose commit to the tables failed
+  Scope scope_ = Scope::rows;                    // what the open transaction may modify
   // Cache of prepared user statements, keyed by SQL text.
-  std::map<std::string, storage::Statement, std::less<>> statements_;
+  std::map<std::string, Prepared, std::less<>> statements_;
 };
 
 }  // namespace dunlin::table

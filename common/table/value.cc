@@ -76,6 +76,22 @@ Value as_real(const Value& value) {
                                             : value;
 }
 
+SqlValue to_sql_value(Value value) {
+  switch (value.kind) {
+    case Value::Kind::null:
+      return {};
+    case Value::Kind::integer:
+      return value.number;
+    case Value::Kind::real:
+      return std::bit_cast<double>(value.number);
+    case Value::Kind::text:
+      return std::move(value.bytes);
+    case Value::Kind::blob:
+      break;
+  }
+  return Bytes(value.bytes.begin(), value.bytes.end());
+}
+
 Value read_value(sqlite3_value* value) {
   Value out;
   switch (sqlite3_value_type(value)) {

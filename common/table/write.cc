@@ -1,8 +1,8 @@
 #include <algorithm>
 #include <cstring>
 
-#include "common/base/owned.h"
 #include "common/base/text.h"
+#include "common/base/utf8.h"
 #include "common/storage/slow_functions.h"
 #include "common/table/local_change.h"
 #include "common/table/tables.h"
@@ -13,16 +13,8 @@ namespace {
 
 constexpr std::size_t kStatementsMax = 100;  // maximum number of prepared statements to cache
 
-struct DeleteSession {
-  void operator()(sqlite3_session* session) const { sqlite3session_delete(session); }
-};
-struct FreeChangeset {
-  void operator()(void* changeset) const { sqlite3_free(changeset); }
-};
-
-Error cannot_record(int code) {
-  return {Errc::io, std::string("cannot record a write: ") + sqlite3_errstr(code)};
-}
+// The returned rows must fit into one message on the local socket.
+constexpr std::size_t kReturnedBytesMax = 96 << 10;
 
 // Translates an SQLite constraint violation into `exists` or `invalid_argument`.
 Error as_mistake(sqlite3* db, const Error& error) {
@@ -46,7 +38,61 @@ bool speaks_of_consensus(const Sql& sql) {
          });
 }
 
+void answer_with(sqlite3_context* context, std::optional<std::int64_t> value, const char* error) {
+  if (value) return sqlite3_result_int64(context, *value);
+  sqlite3_result_error(context, error, -1);
+}
+
+bool changes_a_counter(const Change& change) {
+  for (const Change::Part& part : change.parts) {
+    for (const Change::Row& row : part.rows) {
+      if (std::ranges::any_of(row.cells, [](const Change::Cell& cell) { return cell.added != 0; }))
+        return true;
+    }
+  }
+  return false;
+}
+
 }  // namespace
+
+Result<void> Tables::add_functions() {
+  static constexpr auto self = [](sqlite3_context* context) -> Tables& {
+    return *static_cast<Tables*>(sqlite3_user_data(context));
+  };
+  static constexpr auto insert = [](sqlite3_context* context) -> const InsertForm* {
+    const std::optional<Recorder>& recorder = self(context).running_.recorder;
+    return recorder && recorder->statement().insert ? &*recorder->statement().insert : nullptr;
+  };
+  const std::pair<const char*, void (*)(sqlite3_context*, int, sqlite3_value**)> functions[] = {
+      {"dunlin_id",
+       [](sqlite3_context* context, int, sqlite3_value**) {
+         if (insert(context) == nullptr) return answer_with(context, {}, "a key cannot be NULL");
+         sqlite3_result_int64(context, self(context).next_id_++);
+       }},
+      {"dunlin_null_id",
+       [](sqlite3_context* context, int, sqlite3_value**) {
+         if (insert(context) != nullptr && insert(context)->or_ignore)
+           answer_with(context, {}, "INSERT OR IGNORE takes no NULL as an id; leave the id out");
+       }},
+      {"last_insert_rowid",
+       [](sqlite3_context* context, int, sqlite3_value**) {
+         const std::optional<Recorder>& recorder = self(context).running_.recorder;
+         answer_with(context, recorder ? recorder->last_id() : std::nullopt,
+                     "last_insert_rowid() must follow an INSERT of the same write, into a table"
+                     " with an INTEGER PRIMARY KEY");
+       }},
+      {"changes", [](sqlite3_context* context, int, sqlite3_value**) {
+         answer_with(context, self(context).running_.changes,
+                     "changes() must follow an INSERT, UPDATE or DELETE of the same write");
+       }}};
+  sqlite3* const db = store_->db().raw();
+  for (const auto& [name, call] : functions) {
+    if (sqlite3_create_function(db, name, 0, SQLITE_UTF8 | SQLITE_INNOCUOUS, this, call, nullptr,
+                                nullptr) != SQLITE_OK)
+      return storage::sqlite_error(db, std::string("cannot add the function ") + name);
+  }
+  return {};
+}
 
 Result<Written> Tables::write(std::span<const Sql> statements, UtcMicros now) {
   DUNLIN_TRY(check_complete());
@@ -67,39 +113,59 @@ Result<Written> Tables::rehearse(const Sql& sql, bool defines, UtcMicros now) {
   return written;
 }
 
+Result<bool> Tables::has_row(const Sql& query) {
+  const auto find = [&]() -> Result<bool> {
+    DUNLIN_ASSIGN(storage::Statement select, store_->db().prepare(query.text));
+    for (std::size_t i = 0; i < query.values.size(); ++i)
+      bind_value(select.raw(), static_cast<int>(i + 1), query.values[i]);
+    return select.step();
+  };
+  guard_.resume();
+  const Result<bool> found = find();
+  guard_.leave();
+  return found.ok() ? found : guard_.explain(found.error());
+}
+
 Result<Change> Tables::record(std::span<const Sql> statements, UtcMicros now) {
   sqlite3* db = store_->db().raw();
-  sqlite3_session* made = nullptr;
-  // Create the session, which records changed rows, before preparing any statement. Otherwise
-  // SQLite optimises a DELETE without WHERE into a truncation that the session cannot see.
-  if (const int code = sqlite3session_create(db, "main", &made); code != SQLITE_OK) {
-    return cannot_record(code);
-  }
-  const std::unique_ptr<sqlite3_session, DeleteSession> session(made);
-  sqlite3session_attach(made, nullptr);
-
-  ids_.now = now;
-  guard_.enter(made, rehearsing_);
+  running_.changes.reset();
+  guard_.enter(&running_.recorder.emplace(db, store_->schema()), rehearsing_);
   Result<void> done;
   for (const Sql& sql : statements) {
     done = run(sql);
     if (!done.ok()) break;
   }
   guard_.leave();
+  Recorder::Rows rows = std::move(running_.recorder->rows());
+  running_.recorder.reset();
   if (!done.ok()) return guard_.explain(as_mistake(db, done.error()));
 
-  int size = 0;
-  void* data = nullptr;
-  if (const int code = sqlite3session_changeset(made, &size, &data); code != SQLITE_OK) {
-    return cannot_record(code);
-  }
-  const std::unique_ptr<void, FreeChangeset> changeset(data);
-  sqlite3session_enable(made, 0);
+  DUNLIN_TRY(choose_log(rows));
   DUNLIN_ASSIGN(const std::uint32_t log, store_->number_of(self_.log));
-  LocalChange change(*store_, self_, log);
-  DUNLIN_TRY(change.read({static_cast<const std::uint8_t*>(data), static_cast<std::size_t>(size)}));
-  if (!statements.empty()) DUNLIN_TRY(change.record_user(statements.front().user));
-  return change.build(now);
+  DUNLIN_ASSIGN(const std::int64_t used, store_->used_by(self_.log.node));
+  LocalChange local(*store_, self_, log);
+  DUNLIN_TRY(local.read(std::move(rows)));
+  if (!statements.empty()) DUNLIN_TRY(local.record_user(statements.front().user));
+  DUNLIN_ASSIGN(Change change, local.build(now));
+  DUNLIN_TRY(check_quota(used));
+  if (own_entry_waits_ && changes_a_counter(change))
+    return {Errc::backpressure,
+            "this node cannot change a counter while an earlier write of its own waits for a"
+            " table or a column; see `dunlin status`"};
+  return change;
+}
+
+// Selects the log for a write by the tables that it changes.
+Result<void> Tables::choose_log(const Recorder::Rows& rows) {
+  if (rows.empty()) return {};
+  const Table& first = *rows.begin()->second.table;
+  for (const auto& [place, row] : rows) {
+    if (row.table->track() == first.track()) continue;
+    return {Errc::invalid_argument, "one write cannot change both " + first.name + " and " +
+                                        row.table->name + ", because devices get only one of them"};
+  }
+  self_.log.track = first.track();
+  return {};
 }
 
 // Executes each statement of `sql` in order.
@@ -109,25 +175,57 @@ Result<void> Tables::run(const Sql& sql) {
     auto known = statements_.find(rest);
     if (known == statements_.end()) {
       if (statements_.size() >= kStatementsMax) statements_.clear();
+      (void)guard_.take_updated();  // SQLite may have prepared an earlier statement again
       DUNLIN_ASSIGN(storage::Statement statement, store_->db().prepare(rest));
       if (!statement.prepared()) break;  // only an SQL comment was left
       DUNLIN_TRY(storage::check_program_size(statement.raw()));
-      known = statements_.emplace(std::string(rest), std::move(statement)).first;
+      Assignments assignments{guard_.take_updated(), insert_form(sqlite3_sql(statement.raw()))};
+      known =
+          statements_.emplace(rest, Prepared{std::move(statement), std::move(assignments)}).first;
     }
-    sqlite3_stmt* raw = known->second.raw();
+    sqlite3_stmt* raw = known->second.statement.raw();
     const auto parameters = static_cast<std::size_t>(sqlite3_bind_parameter_count(raw));
     used = std::max(used, parameters);
     if (used > sql.values.size()) break;
     for (std::size_t i = 0; i < parameters; ++i) {
       bind_value(raw, static_cast<int>(i + 1), sql.values[i]);
     }
-    DUNLIN_TRY(known->second.run());
+    DUNLIN_TRY(run(known->second));
     rest = without_blanks(rest.substr(std::strlen(sqlite3_sql(raw))));
   }
   if (used == sql.values.size()) return {};
   return {Errc::invalid_argument, "the statement has " + count_of(used, "parameter") +
                                       ", but got " + count_of(sql.values.size(), "value") + ": " +
                                       sql.text};
+}
+
+// Executes one statement, and keeps the rows that it returns.
+Result<void> Tables::run(Prepared& prepared) {
+  sqlite3_stmt* const raw = prepared.statement.raw();
+  running_.recorder->begin_statement(prepared.assignments);
+  SqlResult result;
+  std::size_t bytes = 0;
+  while (bytes <= kReturnedBytesMax) {
+    DUNLIN_ASSIGN(const bool more, prepared.statement.step());
+    if (!more) break;
+    SqlValues& row = result.rows.emplace_back();
+    for (int i = 0; i < sqlite3_column_count(raw); ++i) {
+      Value value = read_value(sqlite3_column_value(raw, i));
+      if (value.kind == Value::Kind::text && !is_utf8(value.bytes)) value.kind = Value::Kind::blob;
+      bytes += value.bytes.size() + sizeof value.number + 1;
+      row.push_back(to_sql_value(std::move(value)));
+    }
+  }
+  prepared.statement.reset();
+  if (sqlite3_stmt_readonly(raw) == 0) running_.changes = sqlite3_changes64(sqlite3_db_handle(raw));
+  for (int i = 0; i < sqlite3_column_count(raw); ++i)
+    bytes += result.columns.emplace_back(sqlite3_column_name(raw, i)).size();
+  if (bytes > kReturnedBytesMax)
+    return {Errc::too_large, "a statement of the write returns more than 96 KiB"};
+  // The statements that check IF REVISION call an internal function, and return nothing of use.
+  if (!result.columns.empty() && !result.columns.front().starts_with("dunlin_"))
+    running_.returned = std::move(result);
+  return {};
 }
 
 }  // namespace dunlin::table

@@ -290,7 +290,8 @@ class Consensus final : public runtime::Agreement {
       const bool writes = proposal && proposal->ok() && !(*proposal)->empty() && !dry;
       if (proposal && !writes && current) {
         if (!proposal->ok()) return proposal->error();
-        return WriteOutcome{{}, std::move((*proposal)->description)};
+        return WriteOutcome{{.returned = std::move((*proposal)->returned)},
+                            std::move((*proposal)->description)};
       }
       current = true;
       if (writes) {
@@ -300,7 +301,7 @@ class Consensus final : public runtime::Agreement {
           return news.error().code == Errc::timeout ? perhaps_written(news.error().context)
                                                     : nothing_written(news.error());
         }
-        if (news->written) return conclude(*std::move(news), (*proposal)->rows);
+        if (news->written) return conclude(*std::move(news), **proposal);
         if (const Result<bool> advanced = advance(*std::move(news)); advanced.ok() && *advanced)
           continue;
       }
@@ -312,7 +313,7 @@ class Consensus final : public runtime::Agreement {
 
   // Applies our own write locally after etcd has stored it. The write has succeeded even if this
   // gateway cannot apply it now.
-  Result<WriteOutcome> conclude(Ledger::News news, std::size_t rows) {
+  Result<WriteOutcome> conclude(Ledger::News news, const Proposal& proposal) {
     const bool same_cluster = news.cluster == cluster_;
     logged_ = {};
     if (const Result<bool> advanced = advance(std::move(news)); advanced.ok() && *advanced) {
@@ -321,7 +322,8 @@ class Consensus final : public runtime::Agreement {
       (void)catch_up();
     }
     if (!same_cluster) return perhaps_written("etcd was restored, so agreed tables are halted");
-    return WriteOutcome{{rows, logged_.entry, logged_.epoch}};
+    return WriteOutcome{
+        {proposal.rows, logged_.entry, logged_.epoch, logged_.track, proposal.returned}};
   }
 
   Result<WriteOutcome> recover() {

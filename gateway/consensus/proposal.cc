@@ -157,15 +157,14 @@ Result<void> check_condition(table::Store& store, const Touches::Condition& cond
 }
 
 // Tests a table's CHECK constraints on the row with this key, or on all rows if `key` is empty.
-Result<void> check_checks(table::Store& store, const Table& table, const std::vector<Value>& key) {
+Result<void> check_checks(table::Tables& tables, const Table& table,
+                          const std::vector<Value>& key) {
   for (const std::string& check : table.definition.checks) {
-    DUNLIN_ASSIGN(storage::Statement broken,
-                  store.db().prepare("SELECT 1 FROM \"" + table.name + "\" WHERE " +
-                                     (key.empty() ? "1" : table.key_condition()) + " AND NOT (" +
-                                     check + ")"));
-    for (std::size_t i = 0; i < key.size(); ++i)
-      table::bind_value(broken.raw(), static_cast<int>(i + 1), key[i]);
-    DUNLIN_ASSIGN(const bool found, broken.step());
+    DUNLIN_ASSIGN(const bool found,
+                  tables.has_row({"SELECT 1 FROM \"" + table.name + "\" WHERE " +
+                                      (key.empty() ? "1" : table.key_condition()) + " AND NOT (" +
+                                      check + ")",
+                                  key}));
     if (found) {
       return {Errc::invalid_argument, table.name + " [" + table::key_text(key) +
                                           "]: the write breaks CHECK(" + check + ")"};
@@ -175,9 +174,10 @@ Result<void> check_checks(table::Store& store, const Table& table, const std::ve
 }
 
 // Checks that the present rows satisfy a new definition.
-Result<void> check_defined(table::Store& store, const table::Definition& definition) {
+Result<void> check_defined(table::Tables& tables, const table::Definition& definition) {
+  table::Store& store = tables.store();
   if (std::holds_alternative<table::TableDefinition>(definition))
-    return check_checks(store, *store.schema().find(table::id_of(definition)), {});
+    return check_checks(tables, *store.schema().find(table::id_of(definition)), {});
   const auto* const index = std::get_if<table::IndexDefinition>(&definition);
   if (index == nullptr || !index->unique) return {};
   const std::string& name = store.schema().find(index->table)->name;
@@ -195,25 +195,31 @@ Result<void> check_defined(table::Store& store, const table::Definition& definit
 }
 
 // Builds the proposal from SQL that has just run on trial. Its transaction must still be open.
-Result<Proposal> read_rehearsal(table::Store& store, const table::Written& written,
+Result<Proposal> read_rehearsal(table::Tables& tables, const table::Written& written,
                                 std::uint64_t revision) {
-  if (!written.op) return Proposal{};
+  table::Store& store = tables.store();
+  if (!written.op) return Proposal{.returned = written.returned};
+  // The rows get their revision after the statements have run, so these would return an old one.
+  if (std::ranges::count(written.returned.columns, table::kRevisionColumn) > 0)
+    return {Errc::invalid_argument,
+            "a write cannot return the column revision; query it afterwards"};
   if (written.rows > Ledger::kRowsMax)
     return {Errc::too_large, "a write changes at most 100 rows of agreed tables; split it"};
   DUNLIN_ASSIGN(const table::Change change, table::decode_change(written.op->cbor));
   for (const table::Change::Defined& defined : change.definitions)
-    DUNLIN_TRY(check_defined(store, defined.definition));
+    DUNLIN_TRY(check_defined(tables, defined.definition));
   std::vector<AgreedRow> rows;
   for (const table::Change::Part& part : change.parts) {
     Table& table = *store.schema().find(part.table);
     for (const table::Change::Row& row : part.rows) {
-      DUNLIN_TRY(check_checks(store, table, row.key));
+      DUNLIN_TRY(check_checks(tables, table, row.key));
       DUNLIN_ASSIGN(rows.emplace_back(), AgreedRow::read(store, table, row.key));
       rows.back().set_revision(revision);
     }
   }
   Proposal proposal{change_with(rows), rows.size()};
   proposal.change.definitions = change.definitions;
+  proposal.returned = written.returned;
   if (table::encode_change(proposal.change).cbor.size() <= kWriteBytesMax) return proposal;
   return {Errc::too_large, "the changed rows of agreed tables take more than 32 KiB together"};
 }
@@ -229,7 +235,7 @@ Result<Proposal> propose(table::Tables& tables, const table::Sql& sql, std::uint
   DUNLIN_ASSIGN(const table::Sql plain, defines ? sql : with_expectations(sql));
   const Result<table::Written> written = tables.rehearse(plain, defines, utc_now());
   Result<Proposal> proposal =
-      written.ok() ? read_rehearsal(store, *written, revision) : written.error();
+      written.ok() ? read_rehearsal(tables, *written, revision) : written.error();
   if (proposal.ok() && describe) proposal->description = tables.describe(*written);
   tables.roll_back();
   // Report a failed IF REVISION before any other error, because it may be the cause of that error.

@@ -9,6 +9,7 @@ struct Proposal {
   table::Change change;  // has whole rows, or definitions
   std::size_t rows = 0;
   SqlResult description = {};  // as SharedTables::dry_run() returns it; only made on request
+  SqlResult returned = {};     // the rows of RETURNING
 
   bool empty() const { return rows == 0 && change.definitions.empty(); }
 };

@@ -72,7 +72,7 @@ Result<std::vector<StoredLog>> StoredLogs::changed(bool all) {
   DUNLIN_ASSIGN(const std::vector<storage::FeedLog> logs, feed_.changed());
   std::vector<StoredLog> out;
   for (const storage::FeedLog& log : logs) {
-    if (log.log.track == kTablesTrack) continue;
+    if (holds_tables(log.log.track)) continue;
     DUNLIN_ASSIGN(StoredLog stored, read(log));
     // The catalog changes with a node's control log, and when a log is new.
     const Seq entries = log.log.track == kControlTrack ? stored.held.count() : 0;

@@ -176,8 +176,8 @@ Result<void> measure_writes(Figures& out) {
   return {};
 }
 
-// Measures plain SQLite while its session extension records the changed rows. Dunlin records its
-// writes in the same way, so it cannot be faster than this figure.
+// Measures plain SQLite while its session extension records the changed rows. That is the
+// usual way to record them, and shows what recording alone costs.
 Result<void> measure_recording(Figures& out) {
   const test::TempDir one, other;
   DUNLIN_ASSIGN(storage::Connection recorded, open_plain(one));
@@ -357,8 +357,8 @@ Result<void> measure_cell(Figures& out) {
 Result<std::vector<SegmentRecord>> make_backlog(std::int64_t changes) {
   test::TempDir folder;
   test::SegmentMaker device;
-  DUNLIN_ASSIGN(const auto tables,
-                table::Tables::open(folder.file("tables.db"), {.log = device.log(kTablesTrack)}));
+  DUNLIN_ASSIGN(const auto tables, table::Tables::open(folder.file("tables.db"),
+                                                       {.log = device.log(kTablesTrack)}, {}));
   std::vector<SegmentRecord> segments{device.open()};
   const auto add = [&](const Result<table::Written>& written) -> Result<void> {
     if (!written.ok()) return written.error();

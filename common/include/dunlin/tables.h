@@ -50,16 +50,19 @@ class SharedTables {
   struct Written {
     std::size_t rows = 0;     // number of rows inserted, changed or deleted
     std::uint64_t entry = 0;  // number of the log entry that holds the write; 0 if nothing changed
-    std::uint64_t epoch = 0;  // identifies which of the node's logs has the entry
+    std::uint64_t epoch = 0;  // with `track`, identifies which of the node's logs has the entry
+    std::uint64_t track = 0;
+    // The rows of the last statement that has RETURNING or is a SELECT; no columns without one.
+    SqlResult returned = {};
   };
   // Runs statements in one transaction: either INSERT, UPDATE and DELETE, or CREATE TABLE, CREATE
   // INDEX and ALTER TABLE. Returns once the change is durable on this node.
   // On these errors nothing was written: `invalid_argument` for invalid SQL, `untrusted` if
   // permission is denied, `exists` for a duplicate key or UNIQUE value, `too_large` above 1,000
-  // rows or 47 KiB, `storage_full`, `backpressure`. On `timeout` or `closed`, the error message
-  // states whether the write may still take effect.
-  // Agreed tables (docs/agreement.md) add these errors, after which nothing was written: `stale`
-  // with the present row, `not_connected` without etcd, `unsupported` without [consensus].
+  // rows or 47 KiB, `storage_full` for a full disk or quota, `backpressure`. On `timeout` or
+  // `closed`, the error message states whether the write may still take effect. Agreed tables
+  // (docs/agreement.md) add these errors, after which nothing was written: `stale` with the present
+  // row, `not_connected` without etcd, `unsupported` without [consensus].
   virtual Result<Written> write(const std::string& sql, const SqlValues& values = {}) = 0;
   // Returns the changes that write() would make, without making them. The result has the columns
   // `table`, `key` and `change`.

@@ -4,6 +4,7 @@
 
 #include "common/base/problem.h"
 #include "common/log/entry.h"
+#include "common/replication/table_log_quota.h"
 #include "dunlin/tables.h"
 
 namespace dunlin::runtime {
@@ -13,8 +14,9 @@ class ChangeLog {
  public:
   virtual ~ChangeLog() = default;
 
-  // Returns the id of the log to which this node currently appends table changes.
+  // Returns the id of the log to which this node currently appends changes, on track 2.
   virtual LogId tables_log() = 0;
+  virtual replication::TableLogLimits table_limits() const = 0;
   // Appends a change to `log` and returns its sequence number once it is durable. Calls must not
   // overlap. Nothing was appended if the error is `revoked` (`log` is no longer current),
   // `storage_full` or `too_large`. After `closed` (shutdown or cancellation) the outcome is
@@ -22,7 +24,7 @@ class ChangeLog {
   virtual Result<Seq> change(const LogId& log, UnknownOp op, const std::stop_token& stop) = 0;
   // Returns how many gateways are known to store an entry that this node wrote. Includes this node
   // if it is a gateway.
-  virtual std::size_t gateways_holding(Epoch epoch, Seq entry) = 0;
+  virtual std::size_t gateways_holding(const SharedTables::Written& written) = 0;
   // Verifies and stores a segment delivered out of band (replication::Import). Returns false if the
   // node already had its entries. Calls must not overlap.
   virtual Result<bool> import_segment(Bytes segment, Bytes certificate) = 0;

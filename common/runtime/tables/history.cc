@@ -5,6 +5,7 @@
 #include "common/base/wall_clock.h"
 #include "common/codec/log_state_codec.h"
 #include "common/runtime/tables/table_logs.h"
+#include "common/security/bundle.h"
 #include "common/security/keys.h"
 #include "common/security/private_file.h"
 #include "common/table/describe.h"
@@ -30,7 +31,7 @@ class History {
     DUNLIN_TRY(db.execute("BEGIN"));
     DUNLIN_ASSIGN(const std::vector<storage::FeedLog> all, storage::Feed(stored_->files).changed());
     for (const storage::FeedLog& log : all) {
-      if (log.log.track != kTablesTrack) continue;
+      if (!holds_tables(log.log.track)) continue;
       DUNLIN_ASSIGN(const std::optional<table::Author> author, stored_->author_of(log.log));
       DUNLIN_ASSIGN(storage::Statement select, db.prepare("SELECT state FROM logs WHERE id = ?1"));
       DUNLIN_TRY(select.bind(1, log.id).step());
@@ -95,7 +96,7 @@ Result<void> build_tables_as_of(const std::string& data_dir, UtcMicros time,
                                 const std::string& file) {
   History history;
   DUNLIN_TRY(history.open(data_dir));
-  DUNLIN_ASSIGN(const auto tables, table::Tables::open(file, {}));
+  DUNLIN_ASSIGN(const auto tables, table::Tables::open(file, {}, {}));
   // A change may need a definition from a later log, so repeat until a pass adds no definition.
   for (bool defined = true; std::exchange(defined, false);) {
     for (const History::Log& log : history.logs) {
@@ -172,7 +173,8 @@ Result<SqlResult> outbox(const std::string& data_dir) {
           for (const Entry& entry : entries) {
             // Ask the running node too, because the acknowledgements on disk lag by some seconds.
             DUNLIN_ASSIGN(const std::size_t holding,
-                          node->gateways_holding({0, entry.seq, log.feed.log.epoch.value}));
+                          node->gateways_holding(
+                              {0, entry.seq, log.feed.log.epoch.value, log.feed.log.track.value}));
             const table::Change change = change_of(entry);
             if (holding > 0 || change.restates) continue;
             for (const table::RowText& row : table::describe(change, log.author, names.schema))

@@ -137,7 +137,7 @@ Result<bool> SharedTables::put_if(const std::string& key, const std::optional<st
   while (true) {
     DUNLIN_ASSIGN(const std::optional<std::string> present, get(key));
     if (!accepts(present)) return false;
-    if (present == value) return true;
+    if (!present && !value) return true;
     std::vector<Value> values{key,
                               present ? Value(Bytes(present->begin(), present->end())) : Value()};
     if (value) values.push_back(stored_form(*value));

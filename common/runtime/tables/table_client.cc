@@ -23,8 +23,7 @@ class TableClient final : public SharedTables {
 
   Result<Written> write(const std::string& sql, const SqlValues& values) override {
     DUNLIN_ASSIGN(const SqlValues answer, ask({"write", sql}, values));
-    return Written{static_cast<std::size_t>(number(answer, 0)), number(answer, 1),
-                   number(answer, 2)};
+    return runtime::written_of(answer);
   }
 
   Result<SqlResult> dry_run(const std::string& sql, const SqlValues& values) override {
@@ -38,7 +37,8 @@ class TableClient final : public SharedTables {
 
   Result<std::size_t> gateways_holding(const Written& written) override {
     DUNLIN_ASSIGN(const SqlValues answer,
-                  ask({"holding", storage::stored(written.entry), storage::stored(written.epoch)}));
+                  ask({"holding", storage::stored(written.entry), storage::stored(written.epoch),
+                       storage::stored(written.track)}));
     return static_cast<std::size_t>(number(answer, 0));
   }
 

@@ -7,9 +7,42 @@ namespace dunlin::runtime {
 
 using table::Author;
 
+namespace {
+
+// A change often arrives before its definition or certificate, so report only a longer wait.
+constexpr UtcMicros kUsualDelay = 120'000'000;
+
+bool is_near(std::int64_t used, std::int64_t quota) {
+  return used > quota - quota / 10;
+}
+
+// Lists a few of the tables and columns that did not get the name in their definition.
+std::vector<Problem> name_problems(const table::Schema& schema) {
+  constexpr std::size_t kListedMax = 5;
+  std::vector<Problem> found;
+  const auto check = [&](const std::string& wanted, const std::string& given) {
+    if (wanted == given || found.size() == kListedMax) return;
+    found.push_back(
+        {Problem::Severity::notice, "table_name_taken",
+         "The name " + wanted + " was taken, so one definition has the name " + given + ".",
+         "Check that your programs use the table or column that they mean."});
+  };
+  for (const auto& table : schema.tables()) {
+    check(table->definition.name, table->name);
+    for (std::size_t i = 0; i < table->columns.size(); ++i) {
+      if (table->columns[i].definition.name == table->sql_columns[i].name) continue;
+      check(table->name + "." + table->columns[i].definition.name, table->sql_columns[i].name);
+    }
+  }
+  return found;
+}
+
+}  // namespace
+
 Result<TableFeed> TableFeed::open(Options options) {
   TableFeed feed(std::move(options));
-  DUNLIN_ASSIGN(feed.stored_, TableLogs::open(feed.options_.data_dir));
+  DUNLIN_ASSIGN(feed.stored_, TableLogs::open(feed.options_.data_dir, feed.options_.limits,
+                                              feed.options_.role_of));
   DUNLIN_TRY(feed.open_tables());
   return feed;
 }
@@ -17,22 +50,24 @@ Result<TableFeed> TableFeed::open(Options options) {
 Result<void> TableFeed::open_tables() {
   DUNLIN_ASSIGN(const std::optional<Author> author, stored_->author_of(self()));
   if (!author) return {Errc::untrusted, "this node has no certificate"};
-  DUNLIN_ASSIGN(tables_, table::Tables::open(path(), *author));
+  DUNLIN_ASSIGN(tables_, table::Tables::open(path(), *author, {.seed = options_.random()}));
   DUNLIN_ASSIGN(building_, tables_->building());
   tables_->on_event(options_.on_event);
   return tables_->list_changes(static_cast<std::uint32_t>(options_.random()), options_.now());
 }
 
 Result<void> TableFeed::begin_anew(const Error& why) {
+  if (!options_.may_rebuild()) return why;
   log::warn("tables_rebuilt", {{"reason", why.message()}});
   tables_.reset();
   if (why.code == Errc::corrupt) {
-    DUNLIN_TRY(storage::set_aside(path()));
+    DUNLIN_TRY(storage::set_aside(path(), storage::Keep::first_and_last));
   } else {
     DUNLIN_TRY(storage::delete_database(path()));
   }
   logs_.clear();
   due_.clear();
+  delays_.clear();
   batch_ = {};
   look_at_all();
   return open_tables();
@@ -44,18 +79,72 @@ Result<void> TableFeed::look() {
   branches_ = std::move(branches);
   DUNLIN_ASSIGN(const std::vector<storage::FeedLog> changed, feed_->changed());
   for (const storage::FeedLog& log : changed) {
-    if (log.log.track != kTablesTrack) continue;
+    if (!holds_tables(log.log.track)) continue;
     const Result<void> added = add(log);
     if (added.ok()) continue;
     if (added.error().code != Errc::revoked) return added;
-    DUNLIN_TRY(begin_anew(added.error()));
+    DUNLIN_TRY(on_replaced(log.log, added.error()));
+    if (!delays_.contains(log.log)) return look();
+  }
+  for (const Track track : {kTablesTrack, kManagementTrack}) {
+    const LogId own{self().node, self().epoch, track};
+    if (logs_.contains(own)) continue;
+    DUNLIN_ASSIGN(const table::LogCursor cursor, tables_->cursor(own));
+    if (cursor.taken.empty()) continue;
+    DUNLIN_TRY(begin_anew({Errc::revoked, "log.db has lost " + own.to_string()}));
     return look();
   }
-  if (logs_.contains(self())) return {};
-  DUNLIN_ASSIGN(const table::LogCursor own, tables_->cursor(self()));
-  if (own.taken.empty()) return {};
-  DUNLIN_TRY(begin_anew({Errc::revoked, "log.db has lost " + self().to_string()}));
-  return look();
+  return {};
+}
+
+// Rebuilds the tables, because they have entries that a log has lost. If there were too many
+// rebuilds, only sets another node's log aside until the next look_at_all().
+Result<void> TableFeed::on_replaced(const LogId& log, const Error& why) {
+  const Result<void> begun = begin_anew(why);
+  if (begun.ok() || begun.error().code != Errc::revoked || log.node == self().node) return begun;
+  delays_[log] = {Delay::Cause::rebuild};
+  due_.erase(log);
+  if (batch_.log == log) batch_ = {};
+  if (const auto known = logs_.find(log); known != logs_.end()) known->second.waits = false;
+  return {};
+}
+
+Result<void> TableFeed::note_usage(const Author& author) {
+  DUNLIN_ASSIGN(const std::int64_t used, tables_->store().used_by(author.log.node));
+  if (is_near(used, author.quota)) crowded_[author.log.node] = author.quota;
+  return {};
+}
+
+Result<std::vector<Problem>> TableFeed::problems() {
+  std::vector<Problem> found = name_problems(tables_->store().schema());
+  const auto add = [&](const NodeId& node, const char* code, std::string cause,
+                       const char* advice) {
+    if (!found.empty() && found.back().node == node && found.back().code == code) return;
+    found.push_back({Problem::Severity::warning, code, std::move(cause), advice, 0, node});
+  };
+  for (const auto& [node, quota] : std::exchange(crowded_, {})) {
+    DUNLIN_ASSIGN(const std::int64_t used, tables_->store().used_by(node));
+    if (!is_near(used, quota)) continue;
+    crowded_[node] = quota;
+    add(node, "table_quota",
+        "The node's rows take " + std::to_string(used >> 10) +
+            " KiB of the tables, and its quota is " + std::to_string(quota >> 10) + " KiB." +
+            (used > 2 * quota ? " Its further changes wait." : ""),
+        "Delete some of its rows, or raise `table_quota` in `[storage]` on all nodes with tables.");
+  }
+  for (const auto& [log, delay] : delays_) {
+    if (options_.now() - delay.since < kUsualDelay) continue;
+    constexpr std::pair<const char*, const char*> kTexts[] = {
+        {"The node's changes of tables wait for its certificate.",
+         "Start the node, or a gateway that has met it."},
+        {"Some of the node's changes of tables need an unknown table or column.",
+         "Run the statements that define it again, or update Dunlin here."},
+        {"The node has replaced changes that the tables here still contain.",
+         "The tables will be rebuilt within minutes. If this repeats, revoke the node."}};
+    const auto& [cause, advice] = kTexts[static_cast<int>(delay.cause)];
+    add(log.node, "table_changes_wait", cause, advice);
+  }
+  return found;
 }
 
 // Queues a log's new entries for applying to the tables. Returns `revoked` if the tables contain
@@ -63,7 +152,11 @@ Result<void> TableFeed::look() {
 Result<void> TableFeed::add(const storage::FeedLog& log) {
   DUNLIN_ASSIGN(const std::optional<Author> author, stored_->author_of(log.log));
   // The author's certificate may not have arrived yet. In that case, try this log again later.
-  if (!author) return look_at_all(), Result<void>{};
+  if (!author) {
+    delays_.try_emplace(log.log, Delay{Delay::Cause::certificate, options_.now()});
+    look_at_all();
+    return {};
+  }
   DUNLIN_ASSIGN(const table::LogCursor cursor, tables_->cursor(log.log));
   DUNLIN_ASSIGN(const Seq last, stored_->last_of(log));
   const bool replaced = !cursor.taken.empty() && cursor.rollbacks != log.rollbacks.times;
@@ -73,7 +166,7 @@ Result<void> TableFeed::add(const storage::FeedLog& log) {
   known = {log, *author, cursor.taken};
   known.seen.insert({last + 1, kSeqMax});
   due_.insert(log.log);
-  return {};
+  return note_usage(*author);
 }
 
 bool TableFeed::own_is_due() const {
@@ -97,6 +190,12 @@ Result<bool> TableFeed::next_batch() {
       return true;
     }
     due_.erase(id);
+    if (log.waits) {
+      delays_.try_emplace(id, Delay{{}, options_.now()}).first->second.cause =
+          Delay::Cause::definition;
+    } else {
+      delays_.erase(id);
+    }
   }
   if (std::exchange(building_, false)) DUNLIN_TRY(tables_->finish_building());
   return false;
@@ -113,11 +212,17 @@ Result<bool> TableFeed::step() {
   if (!folded.ok()) {
     const Errc code = folded.error().code;
     if (code != Errc::revoked && code != Errc::corrupt) return folded.error();
-    DUNLIN_TRY(begin_anew(folded.error()));
+    DUNLIN_TRY(code == Errc::revoked ? on_replaced(LogId(batch_.log), folded.error())
+                                     : begin_anew(folded.error()));
     DUNLIN_TRY(look());
     return true;
   }
+  DUNLIN_TRY(note_usage(log.author));
   batch_.next += folded->next;
+  if (folded->over_quota) {
+    due_.erase(batch_.log);  // the next look_at_all() tries the log again
+    batch_ = {};
+  }
   log.waits = log.waits || folded->waiting > 0;
   if (!folded->defined) return true;
   for (auto& [id, each] : logs_) {
@@ -138,10 +243,9 @@ Result<void> TableFeed::complete_own(const std::stop_token& stop) {
     if (stop.stop_requested())
       return {Errc::closed, "the program is stopping; nothing was written"};
     DUNLIN_ASSIGN(const bool more, step());
-    if (!more && own_waits())
-      return {Errc::backpressure,
-              "the tables lack a change of this node, because its definition is not here yet"};
+    if (!more) break;
   }
+  tables_->set_own_entry_waits(own_waits());
   return {};
 }
 

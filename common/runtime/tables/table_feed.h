@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/problem.h"
 #include "common/base/wall_clock.h"
 #include "common/runtime/tables/table_logs.h"
 #include "common/security/keys.h"
@@ -26,6 +27,11 @@ class TableFeed {
     std::function<UtcMicros()> now = utc_now;
     std::function<std::uint64_t()> random = security::random_u64;
     OnEvent on_event = {};  // receives the tables' events; see table::Tables::on_event()
+    replication::TableLogLimits limits = {};
+    TableLogs::RoleOf role_of = {};  // see TableLogs::open()
+    // Asked before each rebuild, so that neither a fault nor another node can cause them without
+    // end.
+    std::function<bool()> may_rebuild = [] { return true; };
   };
   static Result<TableFeed> open(Options options);
 
@@ -35,14 +41,16 @@ class TableFeed {
   // error, open the feed again.
   Result<bool> step();
   // Applies all pending changes of this node's own log. Call it before a write, which must see
-  // them. During a rebuild it applies all logs, or else an UPDATE would miss rows. Returns
-  // `backpressure` if a change needs a schema definition that has not arrived yet.
+  // them. During a rebuild it applies all logs, or else an UPDATE would miss rows.
   Result<void> complete_own(const std::stop_token& stop);
   // Builds the tables again from all logs. Renames the old file if `why` is `corrupt`, and deletes
-  // it otherwise. Call look() next.
+  // it otherwise. Call look() next. Returns `why` if Options::may_rebuild forbids it.
   Result<void> begin_anew(const Error& why);
   // Makes the next look() rescan all logs. Call it when a change may have been missed.
   void look_at_all() { all_ = true; }
+
+  // Returns what keeps the tables from being complete, or needs a person for another reason.
+  Result<std::vector<Problem>> problems();
 
   const LogId& self() const { return options_.self; }
   table::Tables& tables() { return *tables_; }
@@ -67,6 +75,8 @@ class TableFeed {
   Result<bool> next_batch();
   bool own_is_due() const;
   bool own_waits() const;
+  Result<void> on_replaced(const LogId& log, const Error& why);
+  Result<void> note_usage(const table::Author& author);
 
   Options options_;
   std::unique_ptr<TableLogs> stored_;
@@ -79,6 +89,13 @@ class TableFeed {
   std::map<LogId, Log> logs_;
   std::set<LogId> due_;
   Batch batch_;
+  // Why the changes of a log are not all applied, and since when.
+  struct Delay {
+    enum class Cause { certificate, definition, rebuild } cause;
+    UtcMicros since = 0;
+  };
+  std::map<LogId, Delay> delays_;
+  std::map<NodeId, std::int64_t> crowded_;  // the quota of each node that was near it
 };
 
 }  // namespace dunlin::runtime

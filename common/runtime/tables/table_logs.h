@@ -1,9 +1,10 @@
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
 
-#include "common/security/bundle.h"
+#include "common/replication/table_log_quota.h"
 #include "common/storage/feed.h"
 #include "common/table/access.h"
 
@@ -13,7 +14,14 @@ namespace dunlin::runtime {
 // concurrently. Not thread-safe.
 class TableLogs {
  public:
-  static Result<std::unique_ptr<TableLogs>> open(const std::string& data_dir);
+  // Returns the role in a node's certificate, or nothing without a valid one. `stored` is the
+  // certificate in log.db, and may be empty.
+  using RoleOf = std::function<std::optional<table::Role>(const NodeId& node, ByteView stored)>;
+  // Without `role_of`, reads the fleet's certificates from `data_dir`. Without `limits`, authors
+  // have no quota.
+  static Result<std::unique_ptr<TableLogs>> open(
+      const std::string& data_dir, std::optional<replication::TableLogLimits> limits = {},
+      RoleOf role_of = {});
 
   // Returns the log's author, with the permissions granted by its certificate. Returns nothing if
   // the certificate has not arrived yet.
@@ -25,7 +33,8 @@ class TableLogs {
   storage::LogFiles files;
 
  private:
-  std::optional<security::Membership> membership_;  // empty if the fleet uses no certificates
+  std::optional<replication::TableLogLimits> limits_;
+  RoleOf role_of_;
 };
 
 }  // namespace dunlin::runtime

@@ -8,6 +8,7 @@
 #include "common/base/files.h"
 #include "common/codec/cbor.h"
 #include "common/runtime/local_socket.h"
+#include "common/storage/row_values.h"
 
 namespace dunlin::runtime {
 
@@ -69,6 +70,39 @@ Result<SqlValues> decode_values(ByteView cbor) {
   }
   DUNLIN_TRY(reader.finish());
   return values;
+}
+
+SqlValues message_of_write(const SharedTables::Written& written) {
+  using storage::stored;
+  SqlValues answer{"ok",
+                   stored(written.rows),
+                   stored(written.entry),
+                   stored(written.epoch),
+                   stored(written.track),
+                   stored(written.returned.columns.size())};
+  answer.insert(answer.end(), written.returned.columns.begin(), written.returned.columns.end());
+  for (const SqlValues& row : written.returned.rows)
+    answer.insert(answer.end(), row.begin(), row.end());
+  return answer;
+}
+
+SharedTables::Written written_of(const SqlValues& answer) {
+  const auto number = [&](std::size_t i) {
+    return storage::loaded(item_of<std::int64_t>(answer, i));
+  };
+  SharedTables::Written written{static_cast<std::size_t>(number(0)), number(1), number(2),
+                                number(3)};
+  SqlResult& returned = written.returned;
+  for (std::size_t i = 5; i < answer.size() && number(4) > 0; ++i) {
+    if (returned.columns.size() < number(4)) {
+      returned.columns.push_back(item_of<std::string>(answer, i));
+      continue;
+    }
+    if (returned.rows.empty() || returned.rows.back().size() == number(4))
+      returned.rows.emplace_back();
+    returned.rows.back().push_back(answer[i]);
+  }
+  return written;
 }
 
 Result<void> send_values(const FileDescriptor& socket, const SqlValues& values) {

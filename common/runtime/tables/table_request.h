@@ -2,7 +2,7 @@
 
 #include "common/base/file_descriptor.h"
 #include "dunlin/result.h"
-#include "dunlin/sql.h"
+#include "dunlin/tables.h"
 
 namespace dunlin::runtime {
 
@@ -31,5 +31,10 @@ T item_of(const SqlValues& message, std::size_t index) {
 // null, it receives the open connection.
 Result<SqlValues> ask_tables(const std::string& data_dir, const SqlValues& request,
                              FileDescriptor* kept = nullptr);
+
+// Convert the outcome of a write to its answer, and back. written_of() takes what ask_tables()
+// returns.
+SqlValues message_of_write(const SharedTables::Written& written);
+SharedTables::Written written_of(const SqlValues& answer);
 
 }  // namespace dunlin::runtime

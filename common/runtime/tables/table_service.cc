@@ -111,7 +111,7 @@ Result<SqlResult> TableService::dry_run_as(const std::string& user, const std::s
 }
 
 Result<std::size_t> TableService::gateways_holding(const Written& written) {
-  return log_.gateways_holding(Epoch{written.epoch}, written.entry);
+  return log_.gateways_holding(written);
 }
 
 Result<void> TableService::on_event(OnEvent callback) {
@@ -148,6 +148,7 @@ void TableService::run(const std::stop_token& stop) {
   next_look_ = steady_now() + kLookAgain;
   while (!stop.stop_requested()) {
     const Result<bool> more = fold();
+    if (!more.ok() || !*more) note_problems(more);
     if (!more.ok()) {
       warn("tables_behind", more.error());
       feed_.reset();
@@ -158,6 +159,16 @@ void TableService::run(const std::stop_token& stop) {
   }
 }
 
+void TableService::note_problems(const Result<bool>& folded) {
+  const Result<std::vector<Problem>> found = folded.ok() ? feed_->problems() : folded.error();
+  if (found.ok()) return log_.problems().set("tables", *found);
+  if (found.error().code == Errc::closed) return;
+  log_.problems().set("tables",
+                      {Problem::Severity::critical, "tables_behind",
+                       "The tables are not kept up to date: " + found.error().context,
+                       "Check the disk. If it is sound, stop the node and delete tables.db."});
+}
+
 // Applies the next batch of logged changes to the tables. Returns false when nothing is left.
 Result<bool> TableService::fold() {
   bool changed = false;
@@ -166,7 +177,8 @@ Result<bool> TableService::fold() {
     changed = std::exchange(changed_, false);
   }
   if (!feed_) DUNLIN_TRY(open_feed());
-  if (changed) DUNLIN_TRY(feed_->look());
+  if (damage_) DUNLIN_TRY(feed_->begin_anew(*damage_));
+  if (std::exchange(damage_, {}) || changed) DUNLIN_TRY(feed_->look());
   DUNLIN_ASSIGN(const bool more, feed_->step());
   const std::lock_guard lock(mutex_);
   if (!more && !changed_ && caught_up_) publish(*std::exchange(caught_up_, std::nullopt));
@@ -186,8 +198,12 @@ Result<void> TableService::open_feed() {
                 {{"node", event.subject}, {"reason", event.detail}, {"repeated", *repeated}});
     publish(event);
   };
-  DUNLIN_ASSIGN(feed_,
-                TableFeed::open({.data_dir = data_dir_, .self = self, .on_event = on_event}));
+  const auto may_rebuild = [this] { return rebuilds_.take(steady_now(), kRebuildCost); };
+  DUNLIN_ASSIGN(feed_, TableFeed::open({.data_dir = data_dir_,
+                                        .self = self,
+                                        .on_event = on_event,
+                                        .limits = log_.table_limits(),
+                                        .may_rebuild = may_rebuild}));
   return feed_->look();
 }
 
@@ -208,19 +224,24 @@ std::shared_ptr<TableService::Job> TableService::next_job(const std::stop_token&
 }
 
 Result<TableService::Outcome> TableService::run_job(const Job& job, const std::stop_token& stop) {
+  bool rebuilt = false;
   while (true) {
     if (!feed_) DUNLIN_TRY(open_feed());
     if (const Result<void> folded = feed_->complete_own(stop); !folded.ok()) {
-      if (folded.error().code != Errc::backpressure) feed_.reset();
+      feed_.reset();
       return folded.error();
     }
     const Result<table::Written> written = job.step(feed_->tables());
-    if (!written.ok() && written.error().code == Errc::corrupt) {
+    if (!written.ok() && written.error().code == Errc::corrupt && !std::exchange(rebuilt, true)) {
       // tables.db is damaged. Rebuild it now, because the background work may never read the
       // damaged page and so would never start a rebuild.
       Result<void> begun = feed_->begin_anew(written.error());
       if (begun.ok()) begun = feed_->look();
-      if (!begun.ok()) return feed_.reset(), begun.error();
+      if (!begun.ok()) {
+        damage_ = begun.error();
+        feed_.reset();
+        return begun.error();
+      }
       continue;
     }
     if (!written.ok()) return written.error();
@@ -229,9 +250,12 @@ Result<TableService::Outcome> TableService::run_job(const Job& job, const std::s
       feed_->tables().roll_back();
       return outcome;
     }
-    if (!written->op) return Outcome{};
-    const Result<Seq> entry = append(*written->op, stop);
-    if (entry.ok()) return Outcome{{written->rows, *entry, feed_->self().epoch.value}};
+    if (!written->op) return Outcome{{.returned = written->returned}};
+    const Result<Seq> entry = append(*written, stop);
+    if (entry.ok()) {
+      return Outcome{{written->rows, *entry, feed_->self().epoch.value, written->track.value,
+                      written->returned}};
+    }
     if (entry.error().code != Errc::revoked) return entry.error();
     DUNLIN_TRY(open_feed());  // the node has switched to a new log, so redo the write for that log
   }
@@ -243,7 +267,7 @@ bool TableService::restate(const std::stop_token& stop) {
   if (!wrote_) return false;
   const auto step = [&]() -> Result<void> {
     DUNLIN_ASSIGN(const table::Written written, feed_->tables().restate({}));
-    if (written.op) DUNLIN_TRY(append(*written.op, stop));
+    if (written.op) DUNLIN_TRY(append(written, stop));
     return {};
   }();
   if (!step.ok()) warn("tables_not_restated", step.error());
@@ -253,8 +277,9 @@ bool TableService::restate(const std::stop_token& stop) {
 
 // Appends a change durably to this node's log, then commits the open transaction of tables.db.
 // Rolls the transaction back if the append fails.
-Result<Seq> TableService::append(const UnknownOp& op, const std::stop_token& stop) {
-  const Result<Seq> entry = log_.change(feed_->self(), op, stop);
+Result<Seq> TableService::append(const table::Written& written, const std::stop_token& stop) {
+  const LogId log{feed_->self().node, feed_->self().epoch, written.track};
+  const Result<Seq> entry = log_.change(log, *written.op, stop);
   if (!entry.ok()) return feed_->tables().roll_back(), entry;
   wrote_ = true;
   if (const Result<void> done = feed_->tables().commit(*entry); !done.ok()) {

@@ -8,6 +8,7 @@
 #include <string>
 #include <thread>
 
+#include "common/base/token_bucket.h"
 #include "common/runtime/tables/agreement.h"
 #include "common/runtime/tables/change_log.h"
 #include "common/runtime/tables/event_thread.h"
@@ -63,13 +64,18 @@ class TableService final : public SharedTables {
   std::shared_ptr<Job> next_job(const std::stop_token& stop, bool busy);
   Result<Outcome> run_job(const Job& job, const std::stop_token& stop);
   bool restate(const std::stop_token& stop);
-  Result<Seq> append(const UnknownOp& op, const std::stop_token& stop);
+  void note_problems(const Result<bool>& folded);
+  Result<Seq> append(const table::Written& written, const std::stop_token& stop);
 
   ChangeLog& log_;
   std::optional<TableFeed> feed_;  // worker thread only; empty until opened and after an error
-  bool wrote_ = false;  // worker thread only: our log has grown, so it may need compacting
-  RateLimit warnings_;  // worker thread only
-  Instant next_look_;   // time of the next periodic check of all logs; worker thread only
+  bool wrote_ = false;           // worker thread only: our log has grown, so it may need compacting
+  std::optional<Error> damage_;  // worker thread only: why tables.db must still be rebuilt
+  RateLimit warnings_;           // worker thread only
+  Instant next_look_;            // time of the next periodic check of all logs; worker thread only
+  // Counts seconds. It allows 10 rebuilds of tables.db at once, and then one in 5 minutes.
+  static constexpr std::int64_t kRebuildCost = 300;
+  TokenBucket rebuilds_{1, 10 * kRebuildCost};  // worker thread only
 
   std::mutex mutex_;
   std::condition_variable_any wake_;

@@ -86,7 +86,7 @@ Result<SqlValues> TableSocket::handle(const SqlValues& request, const std::strin
   if (verb == "write") {
     DUNLIN_ASSIGN(const auto written,
                   tables_.write_as(user, sql, SqlValues(request.begin() + 2, request.end())));
-    return SqlValues{"ok", stored(written.rows), stored(written.entry), stored(written.epoch)};
+    return message_of_write(written);
   }
   if (verb == "dry_run") {
     DUNLIN_ASSIGN(const SqlResult changes,
@@ -94,7 +94,7 @@ Result<SqlValues> TableSocket::handle(const SqlValues& request, const std::strin
     return message_of(changes);
   }
   if (verb == "holding")
-    return SqlValues{"ok", stored(log_.gateways_holding(Epoch{number(2)}, number(1)))};
+    return SqlValues{"ok", stored(log_.gateways_holding({0, number(1), number(2), number(3)}))};
   if (verb == "import") {
     const std::lock_guard lock(import_mutex_);
     DUNLIN_ASSIGN(const bool fresh,

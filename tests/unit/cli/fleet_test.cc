@@ -364,12 +364,33 @@ TEST_F(FleetTest, AFullLogOfTheAuthorityStaysWhole) {
 
 TEST_F(FleetTest, TheAuthorityRefusesToSignAnUnreadableRevocation) {
   Fleet fleet = create();
-  EXPECT_EQ(fleet.revoke(NodeId{}, std::vector<Revoke::End>(257), kNow).error().code,
+  EXPECT_EQ(fleet.revoke(NodeId{}, std::vector<Revoke::End>(801), kNow).error().code,
             Errc::malformed);
   EXPECT_EQ(fleet.revoke(NodeId{}, {{.last = kSeqMax + 1}}, kNow).error().code, Errc::malformed);
   EXPECT_TRUE(fleet.revocations()->empty());
   EXPECT_TRUE(fleet.revoke(NodeId{}, std::vector<Revoke::End>(256), kNow).ok());
   EXPECT_EQ(fleet.revocations()->size(), 1u);
+}
+
+TEST_F(FleetTest, ALongRevocationFollowsOneThatOlderNodesUnderstand) {
+  Fleet fleet = create();
+  std::vector<Revoke::End> ends(800);
+  for (std::uint64_t i = 0; i < ends.size(); ++i)
+    ends[i] = {Epoch{~i}, kTablesTrack, 100'000 + i, sha256(as_bytes(std::to_string(i)))};
+  ASSERT_TRUE(fleet.revoke(NodeId{}, ends, kNow).ok());
+  EXPECT_EQ(fleet.revocations()->at(NodeId{}).ends, ends);
+  const auto key = security::NodeKey::from_pem(read(path_ + "/authority.key")).value();
+  const Bytes message = AuthorityLog::open(path_ + "/log.db", key->node())->message().value();
+  const auto envelope = replication::decode_envelope(message).value();
+  std::vector<std::size_t> sizes;
+  for (const auto& bytes : std::get<replication::Segments>(envelope.message).segments) {
+    const DecodedSegment segment = decode_segment(parse_segment(*bytes).value()).value();
+    for (const Entry& entry : segment.entries) {
+      if (const auto* revoke = std::get_if<Revoke>(&entry.ops[0]))
+        sizes.push_back(revoke->ends.size());
+    }
+  }
+  EXPECT_EQ(sizes, (std::vector<std::size_t>{256, 800}));
 }
 
 TEST_F(FleetTest, TheAuthoritysLogIsLikeAnyOther) {

@@ -22,12 +22,12 @@ class GatewayTest : public testing::Test {
     });
     url_ = "http://127.0.0.1:" + std::to_string(server_.start("127.0.0.1:0").value());
   }
-  static json log(std::uint64_t epoch, std::uint64_t proven) {
+  static json log(std::uint64_t epoch, std::uint64_t proven, int track = 1) {
     Bytes epoch_bytes;
     for (int shift = 56; shift >= 0; shift -= 8)
       epoch_bytes.push_back(static_cast<std::uint8_t>(epoch >> shift));
     return {{"epoch", to_hex(epoch_bytes)},
-            {"track", 1},
+            {"track", track},
             {"proven", proven},
             {"proven_hash", to_hex(Bytes(32, 7))}};
   }
@@ -54,12 +54,31 @@ TEST_F(GatewayTest, RefusesPlainHttpToOtherMachines) {
     EXPECT_EQ(ends_of({url}, NodeId{}).error().code, Errc::invalid_argument) << url;
 }
 
-TEST_F(GatewayTest, KeepsTheLongestOfAThousandLogs) {
+TEST_F(GatewayTest, ListsEveryLogWithTheLongestFirst) {
   for (std::uint64_t n = 1; n <= 1000; ++n) logs_.push_back(log(n, n));
   const auto ends = ends_of({url_}, NodeId{}).value();
-  ASSERT_EQ(ends.size(), kRevokedLogsMax);
+  ASSERT_EQ(ends.size(), 1000u);
   EXPECT_EQ(ends.front().last, 1000u);
-  EXPECT_EQ(ends.back().last, 1000u - kRevokedLogsMax + 1);
+}
+
+TEST_F(GatewayTest, KeepsAllChangesOfAGatewayThatRestartedOften) {
+  for (std::uint64_t n = 1; n <= 300; ++n) {
+    logs_.push_back(log(n, 1, 0));
+    logs_.push_back(log(n, 1, 2));
+  }
+  logs_.push_back(log(77, 9, 1));
+  const auto ends = ends_of({url_}, NodeId{}).value();
+  EXPECT_EQ(std::ranges::count(ends, kTablesTrack, &Revoke::End::track), 300);
+  EXPECT_EQ(std::ranges::count(ends, kControlTrack, &Revoke::End::track), 2) << "1 and 77";
+  EXPECT_EQ(ends.front().track, kControlTrack);
+}
+
+TEST_F(GatewayTest, NamesTheEntryBeforeEachGap) {
+  logs_.push_back(log(5, 12));
+  logs_[0]["before_gaps"].push_back(log(5, 7));
+  const Revoke revoke{NodeId{}, ends_of({url_}, NodeId{}).value()};
+  ASSERT_EQ(revoke.ends.size(), 2u);
+  EXPECT_EQ(revoke.end_of({NodeId{}, Epoch{5}, kSamplesTrack})->last, 12u);
 }
 
 TEST_F(GatewayTest, RefusesImpossibleLogs) {

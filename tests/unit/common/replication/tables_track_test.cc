@@ -216,6 +216,35 @@ TEST_F(ServingTablesTest, AnAgentMayFetchTheTablesOnly) {
   EXPECT_THAT(got(), ElementsAre(kControlTrack, kTablesTrack));
 }
 
+TEST_F(ServingTablesTest, ADeviceGetsNoChangesOfTheFleetsManagement) {
+  follow(reader_);
+  Change change = change_of(*replica_);
+  change.log.track = kManagementTrack;
+  ASSERT_TRUE(step(change).ok());
+  serve();
+  ASSERT_EQ(stored(change.log).head(), 1u);
+  pass(10s);
+  follow(reader_);
+  EXPECT_THAT(sent<Digest>().back().leaves.at(0).logs, IsEmpty());
+  hear(TopicClass::inbox, reader_.node(),
+       reader_.wrap(Fetch{9, 100'000, {{change.log, set_of(1, 1)}}}));
+  serve();
+  EXPECT_THAT(got(), IsEmpty());
+}
+
+TEST_F(ServingTablesTest, StoresNoChangesBeyondTheQuotaOfTheirAuthor) {
+  const std::uint64_t limit = 4 * TableLogLimits().quota;
+  ASSERT_TRUE(step(StorageUsed{.disk_free = 1ULL << 40, .tables = {{writer_.node(), limit}}}).ok());
+  hear_live(writer_, {writer_.change(), writer_.samples()});
+  hear_live(reader_, {reader_.change()});
+  serve();
+  EXPECT_EQ(stored(writer_.log(kTablesTrack)).head(), 0u);
+  EXPECT_EQ(stored(writer_.log()).head(), 1u);
+  EXPECT_EQ(stored(reader_.log(kTablesTrack)).head(), 1u);
+  for (const NodeStatus& status : replica_->status(now_))
+    EXPECT_EQ(status.tables_refused, status.node == writer_.node());
+}
+
 // ---- an agent that keeps tables ----
 
 class KeepingTablesTest : public ReplicaTest {
@@ -224,6 +253,7 @@ class KeepingTablesTest : public ReplicaTest {
     ReplicaOptions options = agent_options();
     options.interest.tables = true;
     options.receiver.archives = false;
+    options.receiver.tables.bytes_max = 1'000'000;
     start(std::move(options));
     serve();
     ASSERT_TRUE(step(LinkUp{}).ok());
@@ -254,6 +284,19 @@ TEST_F(KeepingTablesTest, FetchesTheTrackZeroOfTheWriter) {
   serve();
   EXPECT_EQ(stored(writer_.log(kTablesTrack)).head(), 1u);
   EXPECT_EQ(stored(writer_.log()).head(), 0u);
+}
+
+TEST_F(KeepingTablesTest, LeavesRoomForItsOwnReadings) {
+  hear(TopicClass::inbox, gateway_.node(), gateway_.segments({writer_.open(), writer_.change()}));
+  serve();
+  ASSERT_EQ(stored(writer_.log(kTablesTrack)).head(), 1u);
+  ASSERT_TRUE(
+      step(StorageUsed{.disk_free = 1ULL << 40, .tables = {{gateway_.node(), 1'000'000}}}).ok());
+  hear(TopicClass::inbox, gateway_.node(), gateway_.segments({writer_.change()}));
+  serve();
+  pass(10s);
+  EXPECT_EQ(stored(writer_.log(kTablesTrack)).head(), 1u);
+  EXPECT_THAT(sent<Fetch>(), IsEmpty());
 }
 
 TEST_F(KeepingTablesTest, FetchesAChangeThatWasLostOnItsWay) {

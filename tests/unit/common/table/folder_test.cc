@@ -66,18 +66,22 @@ TEST_F(FolderTest, AKeyWithTheLastGenerationIsRefusedHere) {
 TEST_F(FolderTest, TheLastStampStaysInItsRow) {
   const std::string plan = "CREATE TABLE plan(key TEXT PRIMARY KEY, value) MERGE versions";
   a_.define(plan);
-  a_.write("INSERT INTO kv VALUES('own', 1)");
+  const std::string pairs = "CREATE TABLE pairs(key TEXT PRIMARY KEY, value)";
+  a_.define(pairs);
+  a_.write("INSERT INTO pairs VALUES('own', 1)");
   b_.pull(a_);
   const Change::Row row{.key = {"x"}, .cells = {{0, 1}}};
-  EXPECT_EQ(spread(change_kv(kGatewayStamps - 2, row)), 0U);
+  Change columns{.time = kGatewayStamps - 2, .parts = {part_for(pairs)}};
+  columns.parts[0].rows = {row};
+  EXPECT_EQ(spread(columns), 0U);
   Change versions{.time = kNow, .parts = {part_for(plan)}};
   versions.parts[0].rows = {row};
   versions.parts[0].rows[0].seen = 2 * kGatewayStamps - 2;
   EXPECT_EQ(spread(versions), 0U);
 
-  a_.write("UPDATE kv SET value = 2");
-  a_.write("UPDATE kv SET value = 3 WHERE key = 'own'");
-  for (const std::string table : {"kv", "plan"}) {
+  a_.write("UPDATE pairs SET value = 2");
+  a_.write("UPDATE pairs SET value = 3 WHERE key = 'own'");
+  for (const std::string table : {"pairs", "plan"}) {
     const std::string reason = a_.refusal("UPDATE " + table + " SET value = 4");
     EXPECT_TRUE(reason.starts_with("invalid_argument: " + table + " [x]: another node wrote"))
         << reason;
@@ -86,7 +90,7 @@ TEST_F(FolderTest, TheLastStampStaysInItsRow) {
     a_.write("UPDATE " + table + " SET value = 6 WHERE key = 'x'");
   }
   b_.pull(a_);
-  EXPECT_EQ(b_.query("SELECT * FROM kv ORDER BY key"), "own|3\nx|6\n");
+  EXPECT_EQ(b_.query("SELECT * FROM pairs ORDER BY key"), "own|3\nx|6\n");
   EXPECT_EQ(b_.query("SELECT * FROM plan"), "x|6\n");
 }
 
@@ -103,8 +107,8 @@ TEST_F(FolderTest, RefusedChangesCountAsWorkAndLeaveNoLog) {
   EXPECT_LT(folded.next, entries.size());
   EXPECT_EQ(folded.refused, folded.next);
   // Refused changes must not register the logs that they name. The replica still knows only its own
-  // log and the sender's.
-  EXPECT_EQ(a_.query("SELECT count(*) FROM dunlin_logs"), "2\n");
+  // two logs and the sender's.
+  EXPECT_EQ(a_.query("SELECT count(*) FROM dunlin_logs"), "3\n");
 }
 
 TEST_F(FolderTest, ConflictsHaveTheBeginningOfLongValues) {
@@ -120,15 +124,15 @@ TEST_F(FolderTest, ConflictsHaveTheBeginningOfLongValues) {
 // the definitions get ids with the same first 32 bits. They must still become separate columns.
 TEST_F(FolderTest, DefinitionsOfOneNameKeepApart) {
   Replica c(3);
-  a_.define("ALTER TABLE kv ADD COLUMN size TEXT", kNow + 10);
-  b_.define("ALTER TABLE kv ADD COLUMN size INTEGER DEFAULT 25952", kNow + 20);
-  c.define("ALTER TABLE kv ADD COLUMN size INTEGER DEFAULT 43316", kNow + 30);
+  a_.define("CREATE TABLE t(k TEXT PRIMARY KEY, size TEXT)", kNow + 10);
+  b_.define("CREATE TABLE t(k TEXT PRIMARY KEY, size INTEGER DEFAULT 143871)", kNow + 20);
+  c.define("CREATE TABLE t(k TEXT PRIMARY KEY, size INTEGER DEFAULT 176377)", kNow + 30);
   test::exchange({&a_, &b_, &c});
   for (Replica* each : {&a_, &b_, &c}) {
     each->open();
-    EXPECT_EQ(each->query("SELECT name, type FROM pragma_table_info('kv') WHERE cid > 1"
-                          " ORDER BY name"),
-              "size|TEXT\nsize_492035d61eac363b|INTEGER\nsize_492035d6deb0af1f|INTEGER\n");
+    EXPECT_EQ(each->query("SELECT name, type FROM pragma_table_info('t') WHERE cid > 0"
+                          " ORDER BY cid"),
+              "size|TEXT\nsize_4486e14daa1c201d|INTEGER\nsize_4486e14d0d0d4bcf|INTEGER\n");
   }
 }
 

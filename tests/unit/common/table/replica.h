@@ -15,7 +15,8 @@ inline constexpr UtcMicros kNow = 1'700'000'000'000'000;
 // A test node with replicated tables and an in-memory log. Its methods fail the test on error.
 class Replica {
  public:
-  explicit Replica(std::uint8_t number, Role role = Role::agent) {
+  explicit Replica(std::uint8_t number, Role role = Role::agent, std::int64_t quota = 1LL << 40) {
+    self_.quota = quota;
     self_.log = {NodeId{{number}}, Epoch{7}, Track{2}};
     self_.role = role;
     open();
@@ -23,7 +24,8 @@ class Replica {
 
   void open() {
     tables_.reset();
-    Result<std::unique_ptr<Tables>> opened = Tables::open(path(), self_);
+    Result<std::unique_ptr<Tables>> opened =
+        Tables::open(path(), self_, {.seed = ++opens_ << 8 | self_.log.node.bytes[0]});
     EXPECT_TRUE(opened.ok()) << opened.error().message();
     tables_ = *std::move(opened);
   }
@@ -95,6 +97,7 @@ class Replica {
   std::unique_ptr<Tables> tables_;
   std::vector<Entry> log_;
   Seq last_ = 0;
+  std::uint64_t opens_ = 0;
 };
 
 // Lets every replica read all logs.

@@ -358,7 +358,8 @@ TEST_F(TablesTest, RefusedWritesLeaveNothingBehind) {
 
 TEST_F(TablesTest, SlowStatementsEnd) {
   const dunlin::test::TempDir folder;
-  const auto tables = Tables::open(folder.file("tables.db"), a_.self(), Duration(10'000));
+  const auto tables =
+      Tables::open(folder.file("tables.db"), a_.self(), {.write_time_max = Duration(10'000)});
   ASSERT_TRUE(tables.ok());
   // The timeout must also stop a statement that runs few SQLite instructions, each of them slow.
   const Result<Written> written =
@@ -396,20 +397,11 @@ TEST_F(TablesTest, ReplacingARowIsAnUpdate) {
 
 TEST_F(TablesTest, AWriteWithoutAChangeMakesNoEntry) {
   a_.write("INSERT INTO stock(item) VALUES('bolt')");
-  const Result<Written> same = a_.tables().write({"UPDATE stock SET place = 'hall'"}, kNow);
+  const Result<Written> same = a_.tables().write({"UPDATE stock SET amount = amount"}, kNow);
   ASSERT_TRUE(same.ok());
   EXPECT_FALSE(same->op);
   EXPECT_FALSE(a_.tables().define(kStock, kNow)->op);
   EXPECT_EQ(a_.tables().commit(5).error().code, Errc::invalid_argument);
-}
-
-TEST_F(TablesTest, AnIntegerKeyThatIsLeftOutIsUnique) {
-  a_.define("CREATE TABLE notes(id INTEGER PRIMARY KEY, text)");
-  exchange();
-  a_.write("INSERT INTO notes(text) VALUES('a'), ('b')");
-  b_.write("INSERT INTO notes(text) VALUES('c')");
-  exchange();
-  expect_all("SELECT count(*), count(DISTINCT id), min(id) > 0 FROM notes", "3|3|1\n");
 }
 
 TEST_F(TablesTest, EveryNodeHasTheTableKv) {
@@ -465,15 +457,19 @@ TEST_F(TablesTest, ManyConflictsMakeFewEvents) {
   EXPECT_EQ(events, 101U);
 }
 
-TEST_F(TablesTest, ARestatementHasTheDefinitionsOfOthers) {
+// A revocation can take a definition back only if no other node's log has repeated it.
+TEST_F(TablesTest, ARestatementHasOnlyItsOwnDefinitions) {
   b_.define("CREATE TABLE notes(id INTEGER PRIMARY KEY, text)", kNow + 10);
+  Replica thief(8);
+  thief.define("CREATE TABLE stock(other TEXT PRIMARY KEY)", 1);
   a_.define("CREATE TABLE notes(id INTEGER PRIMARY KEY, text)", kNow + 20);
-  a_.write("INSERT INTO notes VALUES(1, 'a')");
+  a_.write("INSERT INTO notes VALUES(1, 'a'); INSERT INTO stock(item) VALUES('nut')");
   exchange();
+  a_.pull(thief);
   a_.restate();
   Replica late(9);
-  late.pull(a_);  // the new node never reads the log of the node that first defined the table
-  EXPECT_EQ(late.query("SELECT * FROM notes"), "1|a\n");
+  late.pull(a_);
+  EXPECT_EQ(late.query("SELECT * FROM notes, stock"), "1|a|nut|0|||hall\n");
 }
 
 TEST_F(TablesTest, ARestatementRepeatsALongKeyWithinTheLimit) {

@@ -57,7 +57,7 @@ TEST_F(TableServiceTest, WritesAreInTheLogAndInTheTables) {
   EXPECT_EQ(written.rows, 1u);
   EXPECT_EQ(written.entry, 2u);
   EXPECT_EQ(text("SELECT item || n FROM stock"), "nut5");
-  EXPECT_EQ(write("UPDATE stock SET n = 5").entry, 0u) << "nothing changed";
+  EXPECT_EQ(write("UPDATE stock SET n = n").entry, 0u) << "nothing changed";
   const auto refused = tables_->write("INSERT INTO stock VALUES(NULL, 1)", {});
   ASSERT_FALSE(refused.ok());
   EXPECT_EQ(refused.error().code, Errc::invalid_argument) << refused.error().message();
@@ -72,10 +72,10 @@ TEST_F(TableServiceTest, QueriesSeeTablesBesideTheLog) {
     return table.ok() && !table->rows.empty() ? std::get<std::int64_t>(table->rows[0].at(0)) : -1;
   };
   write("CREATE TABLE limits(node TEXT PRIMARY KEY, high INTEGER)");
-  write("CREATE TABLE nodes(id INTEGER PRIMARY KEY)");
+  EXPECT_FALSE(tables_->write("CREATE TABLE nodes(id INTEGER PRIMARY KEY)").ok());
   write("INSERT INTO limits VALUES(?1, 8)", {key_->node().to_string()});
   EXPECT_EQ(ask("SELECT high FROM limits JOIN nodes USING (node)"), 8);
-  EXPECT_EQ(ask("SELECT count(*) FROM tables.nodes"), 0) << "the log has a table of this name";
+  EXPECT_EQ(ask("SELECT count(*) FROM tables.limits"), 1);
   EXPECT_EQ(ask("SELECT count(*) FROM dunlin_rows"), -1);
   EXPECT_EQ(ask("DELETE FROM limits RETURNING high"), -1);
   stop();
@@ -153,12 +153,42 @@ TEST_F(TableServiceTest, BuildsTheTablesAgainFromTheLog) {
   EXPECT_EQ(text("SELECT n FROM stock"), "7");
 }
 
+TEST_F(TableServiceTest, AnotherProcessGetsTheReturnedRows) {
+  write("CREATE TABLE notes(id INTEGER PRIMARY KEY, text)");
+  const auto written =
+      client_->write("INSERT INTO notes(text) VALUES('a'), (2.5) RETURNING id, text");
+  ASSERT_TRUE(written.ok()) << written.error().message();
+  EXPECT_EQ(written->returned.columns, (std::vector<std::string>{"id", "text"}));
+  EXPECT_EQ(written->returned.rows, client_->query("SELECT * FROM notes")->rows);
+  EXPECT_EQ(client_->query("SELECT last_insert_rowid()").error().code, Errc::invalid_argument);
+}
+
+TEST_F(TableServiceTest, ADamageThatRepeatsNeitherLoopsNorFillsTheDisk) {
+  write("INSERT INTO kv VALUES('a', 1)");
+  int refused = 0;
+  for (int round = 0; round < 14; ++round) {
+    auto db = storage::Connection::open(folder_.file("tables.db"), SQLITE_OPEN_READWRITE);
+    ASSERT_TRUE(db->execute("DELETE FROM dunlin_rows").ok());
+    refused += tables_->write("UPDATE kv SET value = value + 1").ok() ? 0 : 1;
+  }
+  EXPECT_EQ(refused, 4);
+  const auto is_copy = [](const std::filesystem::path& file) {
+    return file.string().find(".damaged-") != std::string::npos &&
+           !file.string().ends_with("-wal") && !file.string().ends_with("-shm");
+  };
+  const std::filesystem::directory_iterator files(folder_.path());
+  EXPECT_EQ(std::count_if(begin(files), end(files), is_copy), 2);
+  EXPECT_TRUE(eventually([&] {
+    return std::ranges::count(node_->problems().all(), "tables_behind", &Problem::code) == 1;
+  }));
+}
+
 // An UPDATE must wait until all logged changes are applied, including those from other nodes.
 TEST_F(TableServiceTest, WritesWaitUntilTheTablesAreBuilt) {
   test::SegmentMaker other;
   const test::TempDir elsewhere;
   auto tables = table::Tables::open(elsewhere.file("tables.db"),
-                                    {other.log(kTablesTrack), table::Role::fleet_operator});
+                                    {other.log(kTablesTrack), table::Role::fleet_operator}, {});
   ASSERT_TRUE(tables.ok());
   std::vector<SegmentRecord> segments{other.open()};
   const auto add = [&](const Result<table::Written>& written) {

@@ -1,0 +1,59 @@
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/log/interval_set.h"
+#include "common/table/change.h"
+#include "dunlin/sql.h"
+
+// The arguments and results of the class Tables.
+
+namespace dunlin::table {
+
+// One or more statements of plain SQL, separated by semicolons. `values` fill the parameters ?1, ?2
+// and so on.
+struct Sql {
+  std::string text;
+  std::vector<Value> values = {};
+  std::string user = {};  // who asked, for the tables fleet_*; "" if the node itself writes
+};
+
+// The result of a local write, which the caller appends to the log.
+struct Written {
+  std::optional<UnknownOp> op;  // the operation to append to our log; empty if no row changed
+  std::size_t rows = 0;
+  Track track = kTablesTrack;  // the track of that log; see Table::track()
+  SqlResult returned = {};     // the rows of the last statement with RETURNING, or a SELECT
+};
+
+struct TablesOptions {
+  // Chooses the generated ids. It must be a new random number each time, also after a restore.
+  std::uint64_t seed = 0;
+  Duration write_time_max = std::chrono::seconds(5);  // slower writes fail with `timeout`
+};
+
+// Controls log compaction, in which a node replaces its logged table changes with a snapshot
+// (Restatement). Compaction starts when the bytes logged since the last one reach both thresholds.
+struct RestatePolicy {
+  std::uint64_t bytes_min = 256 << 10;
+  // The logged changes must be this many times as large as the snapshot that would replace them.
+  std::uint64_t times = 2;
+};
+
+struct Folded {
+  IntervalSet taken;          // the given entries that are now applied to the tables
+  std::uint64_t rows = 0;     // number of changed rows
+  std::uint64_t refused = 0;  // changes that are malformed, or that the author may not make
+  // Number of entries that cannot be applied yet, because they need a missing table definition or a
+  // newer Dunlin. Retry them whenever a later call reports a new definition (`defined`).
+  std::uint64_t waiting = 0;
+  bool defined = false;
+  bool over_quota = false;  // the call stopped, because the author's writes take too much room
+  std::size_t next = 0;     // the first entry that the call did not look at
+  // True if the call stopped early to let other writers in. Call again with the remaining entries.
+  bool more = false;
+};
+
+}  // namespace dunlin::table
