@@ -228,14 +228,14 @@ void HostileNode::look(Problems& problems) const {
   }
 }
 
-void revoke(Cluster& cluster, const NodeId& node) {
-  const std::unique_ptr<Signer> authority = authority_key(false);
+void revoke(Cluster& cluster, const std::vector<Revoke>& revocations) {
+  const std::unique_ptr<Signer> authority = authority_key(cluster.options().light);
   const LogId log{authority->node(), Epoch{1}, kControlTrack};
   const Hash start = chain_start(log);
   Chain chain;
   const Hash open =
       chain.add({1, Hlc::of(1, 0), {Open{authority->public_key(), "authority"}}}, start)->after;
-  (void)chain.add({2, Hlc::of(2, 0), {Revoke{node, {}}}}, open);
+  (void)chain.add({2, Hlc::of(2, 0), {revocations.begin(), revocations.end()}}, open);
   Segments message{Lane::live, 0, true, {}};
   const auto built = build_segments(log, start, 0, chain, *authority).value();
   for (const SegmentRecord& segment : built) message.segments.push_back(segment.bytes);

@@ -61,7 +61,7 @@ class HostileNode {
   std::vector<Bytes> heard_;
 };
 
-// Makes the fleet's certificate authority revoke the node, invalidating all of its entries.
-void revoke(Cluster& cluster, const NodeId& node);
+// Makes the fleet's certificate authority publish these revocations, as the whole of its log.
+void revoke(Cluster& cluster, const std::vector<Revoke>& revocations);
 
 }  // namespace dunlin::simulation

@@ -22,7 +22,8 @@ RunResult hostile_gateway(const RunOptions& options) {
   gateway.act_for(3000, milliseconds(50));
   cluster.run_for(seconds(160));
   // Send the revocation repeatedly. This stands in for a message that the broker retains.
-  for (int n = 0; n < 20; ++n) cluster.after(seconds(n), [&] { revoke(cluster, gateway.id()); });
+  for (int n = 0; n < 20; ++n)
+    cluster.after(seconds(n), [&] { revoke(cluster, {{gateway.id(), {}}}); });
   gateway.act_for(200, milliseconds(50));
   cluster.run_for(seconds(30));
   Problems problems = settle(cluster, {.forks = true, .settles_within = minutes(2)});

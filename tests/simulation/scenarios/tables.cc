@@ -1,4 +1,5 @@
 // Tests replicated tables under faults. TableFleet checks the invariants.
+#include "tests/simulation/hostile_node.h"
 #include "tests/simulation/tables/table_fleet.h"
 
 namespace dunlin::simulation {
@@ -79,7 +80,162 @@ RunResult tables_after_a_year(const RunOptions& options) {
   return result;
 }
 
+void in_one_cell(ClusterOptions& options) {
+  options.cell_size = options.gateways_per_cell = 0;
+}
+
+// Returns the revocation that `dunlin device revoke` would make from the first gateway's status.
+Revoke revocation_of(Cluster& cluster, const NodeId& node) {
+  Revoke revocation{node, {}};
+  for (const auto& status : cluster.gateway().replica().status(cluster.gateway().moment())) {
+    for (const replication::LogStatus& log : status.logs) {
+      if (status.node != node || log.proven == 0) continue;
+      revocation.ends.push_back({log.log.epoch, log.log.track, log.proven, log.proven_hash});
+    }
+  }
+  return revocation;
+}
+
+RunResult tables_revoked(const RunOptions& options) {
+  TableFleet fleet(options, in_one_cell, true);
+  Cluster& cluster = fleet.cluster();
+  const std::size_t gateway = 1, agent = cluster.first_agent();
+  for (int starts = 0; starts < 4; ++starts) {
+    fleet.use(1s, 80s);
+    cluster.crash_for(gateway, 1s);
+  }
+  fleet.check("before the revocations");
+  const std::string before = fleet.rows_of(Cluster::kGateway);
+  std::vector<Revoke> revocations;
+  for (const std::size_t node : {gateway, agent}) {
+    revocations.push_back(revocation_of(cluster, cluster.node(node).id()));
+    // The node writes on until the revocation arrives. None of that may count afterwards.
+    fleet.tables(node).restates = false;
+    for (std::uint64_t left = cluster.random().below(3) * 20; left > 0; --left)
+      fleet.write_now(node, "UPDATE counts SET n = n + 1");
+    cluster.run_for(10min);
+    cluster.abandon(node);
+  }
+  revoke(cluster, revocations);
+  cluster.run_for(1min);
+  fleet.check("after the revocations");
+  for (const std::size_t newcomer : {agent + 1, Cluster::kGateway}) {
+    cluster.reflash(newcomer);
+    fleet.check("with a node that joined after the revocations");
+    if (fleet.rows_of(newcomer) != before) cluster.on_problem("a revocation changed the tables");
+  }
+  return fleet.finish();
+}
+
+// The only copy of some changes moves from a gateway to a reflashed agent, and on to a new gateway.
+RunResult tables_handed_on(const RunOptions& options) {
+  TableFleet fleet(options, [](ClusterOptions& cluster) {
+    in_one_cell(cluster);
+    cluster.gateways = 1;
+    cluster.agents = 2;
+  });
+  Cluster& cluster = fleet.cluster();
+  const std::size_t agent = cluster.first_agent();
+  cluster.abandon(agent + 1);
+  fleet.use(1s, 400s);
+  for (const std::size_t node : {agent, Cluster::kGateway, agent, Cluster::kGateway}) {
+    fleet.check("before a reflash");
+    cluster.reflash(node);
+  }
+  fleet.check("after the last reflash");
+  cluster.bring_back(agent + 1);
+  return fleet.finish();
+}
+
+// Nodes take turns, so the fleet has one history. Plain SQLite runs the same history.
+RunResult tables_like_sqlite(const RunOptions& options) {
+  TableFleet fleet(options);
+  Cluster& cluster = fleet.cluster();
+  Random& random = cluster.random();
+  RandomSql sql(random, true);
+  storage::Connection plain = *storage::Connection::open(":memory:", SQLITE_OPEN_READWRITE);
+  const auto run_plain = [&](const std::string& text) {
+    const bool done = plain.execute(("BEGIN;" + text + ";COMMIT").c_str()).ok();
+    if (!done) (void)plain.execute("ROLLBACK");
+    return done;
+  };
+  run_plain(
+      "CREATE TABLE counts(id, n, high); CREATE TABLE items(id, value); CREATE TABLE notes(id, "
+      "text)");
+  const auto expected = [&] {
+    return dump_tables([&](const auto& q) { return *plain.query_text(q); });
+  };
+  for (int turn = 0; turn < 60 && cluster.problems().empty(); ++turn) {
+    const std::size_t node = turn < 6 ? random.below(2) : random.below(cluster.size());
+    if (random.below(3) == 0) cluster.crash(node);
+    if (random.below(20) == 0) cluster.reflash(node);
+    cluster.start(node);
+    if (random.below(10) == 0) fleet.tables(node).delete_file();
+    if (!fleet.converge()) cluster.on_problem("the nodes differ after a restart");
+    for (int left = 12; left > 0; --left) {
+      const bool defines = node < cluster.gateways() && random.below(turn < 6 ? 2 : 8) == 0;
+      const std::string text = defines ? sql.definition() : sql.write();
+      // Dunlin also takes a definition that exists already, which SQLite refuses.
+      const bool accepted = run_plain(text);
+      const std::string refusal = accepted || !defines ? fleet.write_now(node, text) : "exists";
+      if (accepted != refusal.empty())
+        cluster.on_problem("unlike SQLite: " + text + ": " + refusal);
+    }
+    if (fleet.rows_of(node) != expected())
+      cluster.on_problem("a node has" + fleet.rows_of(node) + ", but SQLite has" + expected());
+    // Wait for the writes that changed no value, too. converge() cannot see them.
+    cluster.run_for(15min);
+    if (!fleet.converge() || fleet.rows_of(0) != expected()) cluster.on_problem("the nodes differ");
+  }
+  return finish(cluster, cluster.problems());
+}
+
+// All clocks are right, so the last write to a key must win, whatever its author knew.
+RunResult tables_last_write_wins(const RunOptions& options) {
+  TableFleet fleet(options, [](ClusterOptions& cluster) { cluster.clocks = false; });
+  Cluster& cluster = fleet.cluster();
+  Random& random = cluster.random();
+  for (std::size_t node = 0; node < cluster.size(); ++node)
+    cluster.node(node).options().clock.battery = true;
+  if (!fleet.converge()) cluster.on_problem("the nodes differ at the start");
+  const std::string read[] = {"SELECT max(value) FROM kv", "SELECT max(value) FROM items"};
+  std::string last[2];
+  for (int round = 0; round < 30; ++round) {
+    for (std::size_t node = 0; node < cluster.size(); ++node) cluster.partition_for(node, 1min);
+    for (int left = 4; left > 0; --left) {
+      const std::size_t node = random.below(cluster.size()), table = random.below(2);
+      const bool erases = table == 0 && random.below(3) == 0;
+      if (erases && fleet.tables(node).query(read[0]).empty()) continue;
+      const std::uint64_t number = erases ? 0 : random.below(3);
+      last[table] = number == 0 && (erases || table == 1) ? "" : std::to_string(number);
+      const std::string row = std::string(table == 0 ? "kv VALUES('a', " : "items VALUES(1, ") +
+                              (last[table].empty() ? "NULL)" : last[table] + ")");
+      const std::string put =
+          random.below(2) == 0
+              ? "REPLACE INTO " + row
+              : "INSERT INTO " + row + " ON CONFLICT DO UPDATE SET value = excluded.value";
+      fleet.write_now(node, erases ? "DELETE FROM kv" : put);
+      cluster.run_for(1s);
+    }
+    cluster.run_for(30min);
+    for (std::size_t node = 0; node < 2 * cluster.size(); ++node) {
+      const std::string found = fleet.tables(node / 2).query(read[node % 2]);
+      if (found != last[node % 2])
+        cluster.on_problem(read[node % 2] + " gives '" + found + "', not '" + last[node % 2] + "'");
+    }
+  }
+  return finish(cluster, cluster.problems());
+}
+
 const Register kTableScenarios[] = {
+    Register(
+        {"tables_revoked", "nodes join after the authors of tables were revoked", tables_revoked}),
+    Register({"tables_handed_on", "a gateway and its only agent lose their databases in turn",
+              tables_handed_on}),
+    Register({"tables_like_sqlite", "nodes take turns, and must end like plain SQLite",
+              tables_like_sqlite}),
+    Register({"tables_last_write_wins", "nodes that are apart put the same keys",
+              tables_last_write_wins}),
     Register(
         {"tables_in_chaos", "nodes write to tables between kills and partitions", tables_in_chaos}),
     Register({"tables_restored", "nodes with tables get an old database, or an empty one",

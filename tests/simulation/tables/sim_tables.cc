@@ -1,13 +1,32 @@
 #include "tests/simulation/tables/sim_tables.h"
 
 #include <nlohmann/json.hpp>
+#include <sstream>
 
 #include "common/query/statement.h"
 #include "common/runtime/tables/change_reader.h"
 
 namespace dunlin::simulation {
 
-SimTables::SimTables(Cluster& cluster, std::size_t index) : cluster_(cluster), index_(index) {
+std::string dump_tables(const std::function<std::string(const std::string& sql)>& query) {
+  std::istringstream names(query(
+      "SELECT group_concat(name, ' ') FROM (SELECT name FROM sqlite_schema WHERE type = 'table'"
+      " AND name NOT GLOB 'dunlin_*' AND name NOT GLOB 'fleet_*'"
+      " AND name NOT IN ('conflicts', 'kv') ORDER BY name)"));
+  std::string all;
+  for (std::string table; names >> table;) {
+    const std::string columns = " FROM pragma_table_info('" + table + "')";
+    const std::string row =
+        query("SELECT group_concat('quote(' || name || ')', '||'' ''||')" + columns);
+    all += " " + table + "(" + query("SELECT group_concat(name)" + columns) + ") " +
+           query("SELECT group_concat(row) FROM (SELECT " + row + " AS row FROM " + table +
+                 " ORDER BY 1)");
+  }
+  return all;
+}
+
+SimTables::SimTables(Cluster& cluster, std::size_t index, bool roles)
+    : cluster_(cluster), index_(index), roles_(roles) {
   node().on_crash = [this] { feed_.reset(), acknowledged_ = nullptr, wrote_ = false; };
 }
 
@@ -21,6 +40,15 @@ void SimTables::on_output(const replication::Output& output) {
   }
 }
 
+std::optional<table::Role> SimTables::role_of(const NodeId& author, ByteView certificate) {
+  if (!roles_) return table::Role::fleet_operator;
+  const replication::ReplicaOptions& own = node().options().replica;
+  const Result<Admitted> says =
+      own.admission->examine(author == node().id() ? ByteView(own.certificate) : certificate);
+  if (!says.ok()) return std::nullopt;
+  return says->gateway ? table::Role::fleet_operator : table::Role::agent;
+}
+
 void SimTables::work_soon() {
   if (std::exchange(scheduled_, true)) return;
   cluster_.after(Duration(cluster_.random().below(3000)), [this] { scheduled_ = false, work(); });
@@ -28,11 +56,9 @@ void SimTables::work_soon() {
 
 bool SimTables::work() {
   if (!node().up() || node().store() == nullptr) return false;
+  node().run(cluster_.now());  // an idle node's clock stands still until then
   const Result<void> done = step();
   if (done.ok()) return !acknowledged_;
-  // The error `backpressure` is no failure and only means "try again later". It occurs while a
-  // change waits for a table definition from another node.
-  if (done.error().code == Errc::backpressure) return false;
   cluster_.on_problem(node().client_id() + "'s tables: " + done.error().message());
   feed_.reset();
   return false;
@@ -49,9 +75,12 @@ Result<void> SimTables::step() {
   const LogId self{node().id(), node().replica().epoch(), kTablesTrack};
   if (!feed_ || feed_->self() != self) {
     feed_.reset();
-    DUNLIN_ASSIGN(feed_, runtime::TableFeed::open({node().store()->data_dir(), self,
-                                                   [this] { return node().moment().utc; },
-                                                   [this] { return cluster_.random().next(); }}));
+    DUNLIN_ASSIGN(
+        feed_, runtime::TableFeed::open({.data_dir = node().store()->data_dir(),
+                                         .self = self,
+                                         .now = [this] { return node().moment().utc; },
+                                         .random = [this] { return cluster_.random().next(); },
+                                         .role_of = std::bind_front(&SimTables::role_of, this)}));
     behind_ = true;
   }
   // Delete the log entries that a snapshot has replaced before applying the log to the tables. A
@@ -66,17 +95,17 @@ Result<void> SimTables::step() {
   DUNLIN_TRY(feed_->complete_own({}));
   // Write a snapshot of this node's table changes step by step. Sometimes stop early, so that
   // writes and faults happen while the snapshot is incomplete.
-  while (wrote_ && !acknowledged_ && cluster_.random().below(8) != 0) {
+  while (restates && wrote_ && !acknowledged_ && cluster_.random().below(8) != 0) {
     DUNLIN_ASSIGN(const table::Written written, feed_->tables().restate({.bytes_min = 1000}));
     wrote_ = feed_->tables().restating();
-    if (written.op) append(*written.op, [] {});
+    if (written.op) append(written, [] {});
   }
   return {};
 }
 
-void SimTables::append(const UnknownOp& op, std::function<void()> acknowledged) {
+void SimTables::append(const table::Written& written, std::function<void()> acknowledged) {
   entry_.reset();
-  if (node().change({feed_->self(), op}).ok()) {
+  if (node().change({{node().id(), feed_->self().epoch, written.track}, *written.op}).ok()) {
     acknowledged_ = std::move(acknowledged);
   } else {
     feed_->tables().roll_back();
@@ -88,10 +117,11 @@ bool SimTables::write(const std::string& sql, std::function<void()> acknowledged
   const bool defines = query::statement_of(sql).kind == query::Statement::Kind::defines;
   const Result<table::Written> written =
       defines ? feed_->tables().define(sql, now) : feed_->tables().write(table::Sql{sql}, now);
-  cluster_.trace(node().client_id() + " " + sql + (written.ok() ? "" : " (refused)"));
+  refusal_ = written.ok() ? "" : written.error().message();
+  cluster_.trace(node().client_id() + " " + sql + (written.ok() ? "" : " (" + refusal_ + ")"));
   if (!written.ok() && written.error().code == Errc::corrupt)
     cluster_.on_problem(sql + ": " + written.error().message());
-  if (written.ok() && written->op) append(*written->op, std::move(acknowledged));
+  if (written.ok() && written->op) append(*written, std::move(acknowledged));
   return acknowledged_ != nullptr;
 }
 

@@ -9,11 +9,17 @@
 
 namespace dunlin::simulation {
 
+// Returns all tables that are not built in as text, with their columns in order. `query` returns
+// the first value of a query.
+std::string dump_tables(const std::function<std::string(const std::string& sql)>& query);
+
 // The replicated tables of one simulated node. Does the work of runtime::TableService in virtual
 // time. The tables are stored on the node's simulated disk, so crashes and power failures hit them.
 class SimTables {
  public:
-  SimTables(Cluster& cluster, std::size_t index);
+  // With `roles`, certificates decide who may write what, and gateways have the operator's rights.
+  // Otherwise every node has all rights, as in a fleet without certificates.
+  SimTables(Cluster& cluster, std::size_t index, bool roles);
 
   void on_output(const replication::Output& output);
   // Applies new log entries to the tables, writes snapshots, and deletes the entries that the
@@ -23,6 +29,9 @@ class SimTables {
   // once the write is durable, unless the node dies first. Requires that work() returned true.
   bool write(const std::string& sql, std::function<void()> acknowledged);
   void delete_file();
+  // Returns why the last write() was refused, or "".
+  const std::string& refusal() const { return refusal_; }
+  bool restates = true;  // whether the node writes snapshots
 
   // Returns the first value of a query as text, or the error.
   std::string query(const std::string& sql);
@@ -33,11 +42,14 @@ class SimTables {
  private:
   SimNode& node() { return cluster_.node(index_); }
   Result<void> step();
-  void append(const UnknownOp& op, std::function<void()> acknowledged);
+  void append(const table::Written& written, std::function<void()> acknowledged);
   void work_soon();
+  std::optional<table::Role> role_of(const NodeId& author, ByteView certificate);
 
   Cluster& cluster_;
   const std::size_t index_;
+  const bool roles_;
+  std::string refusal_;
   std::optional<runtime::TableFeed> feed_;
   std::function<void()> acknowledged_;  // called when the pending write is durable
   std::optional<Seq> entry_;            // the entry that the log assigned to the pending write

@@ -1,14 +1,13 @@
 #include "tests/simulation/tables/table_fleet.h"
 
-#include <sstream>
-
 #include "common/telemetry/log.h"
 
 namespace dunlin::simulation {
 
 namespace {
 
-ClusterOptions table_fleet_options(const RunOptions& run) {
+ClusterOptions table_fleet_options(const RunOptions& run,
+                                   const std::function<void(ClusterOptions&)>& adjust) {
   Random random(run.seed ^ 0x7ab1e);
   ClusterOptions options{.seed = run.seed, .agents = 3, .gateways = 2};
   options.cell_size = random.below(3);
@@ -18,54 +17,46 @@ ClusterOptions table_fleet_options(const RunOptions& run) {
   options.link.duplicate = 0.03;
   options.light = options.real_stores = options.clocks = true;
   options.trace = run.trace;
+  if (adjust) adjust(options);
   return options;
 }
 
 }  // namespace
 
-TableFleet::TableFleet(const RunOptions& options) : cluster_(table_fleet_options(options)) {
+TableFleet::TableFleet(const RunOptions& options,
+                       const std::function<void(ClusterOptions&)>& adjust, bool roles)
+    : cluster_(table_fleet_options(options, adjust)), roles_(roles || options.seed % 3 == 0) {
   log::set_level(log::Level::error);  // hides warnings about the expected table rebuilds
   cluster_.watch([this](std::size_t node, const auto& output) { tables(node).on_output(output); });
   // Set one node's clock to 2099. No clock needs setting back, because some agents boot in 1970.
-  if (options.seed % 2 == 0) cluster_.node(3).jump_clock(std::chrono::days(74 * 365));
+  if (options.seed % 2 == 0 && cluster_.options().clocks)
+    cluster_.node(cluster_.size() - 2).jump_clock(std::chrono::days(74 * 365));
   for (const char* sql :
        {"CREATE TABLE counts(id TEXT PRIMARY KEY, n INTEGER COUNTER, high INTEGER MAX)",
-        "CREATE TABLE items(id INTEGER PRIMARY KEY, value)"}) {
+        "CREATE TABLE items(id INTEGER PRIMARY KEY, value)",
+        "CREATE TABLE notes(id INTEGER PRIMARY KEY, text)"}) {
     if (!tables(0).work() || !tables(0).write(sql, [] {})) cluster_.on_problem(sql);
     cluster_.run_for(std::chrono::seconds(5));
   }
 }
 
 SimTables& TableFleet::tables(std::size_t node) {
-  while (tables_.size() <= node) tables_.emplace_back(cluster_, tables_.size());
+  while (tables_.size() <= node) tables_.emplace_back(cluster_, tables_.size(), roles_);
   return tables_[node];
 }
 
-// Partitioned nodes may independently create different tables and columns with the same names.
-std::string TableFleet::random_definition() {
-  constexpr const char* kTypes[] = {
-      "", "TEXT", "INTEGER COUNTER", "INTEGER MAX", "INTEGER MIN", "INTEGER DEFAULT 7"};
-  constexpr const char* kRules[] = {"", "", "MERGE versions", "MERGE gateways"};
-  Random& random = cluster_.random();
-  const std::string table = "t" + draw(3), column = " c" + draw(3) + " ";
-  if (random.below(2) == 0)
-    return "ALTER TABLE " + table + " ADD COLUMN" + column + kTypes[random.below(6)];
-  return "CREATE TABLE " + table + "(id INTEGER PRIMARY KEY, c0) " + kRules[random.below(4)];
-}
-
-std::string TableFleet::random_statement() {
-  const std::string table = "t" + draw(3), column = "c" + draw(3), key = draw(5), value = draw(99);
-  switch (cluster_.random().below(6)) {
-    case 0:
-      return "DELETE FROM " + table + " WHERE id = " + key;
-    case 1:
-      return "UPDATE " + table + " SET " + column + " = " + value + " WHERE id <= " + key;
-    case 2:
-      return "INSERT INTO " + table + "(id) VALUES(" + key + ")";
-    default:
-      return "INSERT INTO " + table + "(id, " + column + ") VALUES(" + key + ", " + value +
-             ") ON CONFLICT DO UPDATE SET " + column + " = " + value;
+std::string TableFleet::write_now(std::size_t node, const std::string& sql) {
+  SimTables& own = tables(node);
+  const auto durable = std::make_shared<bool>(false);
+  // A node that begins a new epoch drops the write, which is then made again.
+  for (int step = 0; step < 10'000; ++step) {
+    const bool idle = own.work();
+    if (*durable) return "";
+    if (idle && !own.write(sql, [durable] { *durable = true; })) return own.refusal();
+    cluster_.run_for(std::chrono::milliseconds(5));
   }
+  cluster_.on_problem("a write does not end: " + sql);
+  return "";
 }
 
 void TableFleet::count(SimTables& tables) {
@@ -88,12 +79,19 @@ void TableFleet::write_randomly(std::size_t node) {
   if (!own.work()) return;
   const std::uint64_t what = cluster_.random().below(100);
   const std::string item = draw(items_ + 1);
-  if (what < 40) {
+  if (what < 30) {
     count(own);
-  } else if (what < 75) {
-    own.write(random_statement(), [] {});
+  } else if (what < 34) {
+    const auto acknowledged = [this] { notes_.acknowledged += 1; };
+    if (own.write("REPLACE INTO notes VALUES(NULL, 0)", acknowledged)) notes_.begun += 1;
+  } else if (what < 37) {
+    const std::string value = draw(3);
+    own.write("REPLACE INTO fleet_settings(scope, key, value) VALUES('s', 'k', " + value + ")",
+              [] {});
+  } else if (what < 72) {
+    own.write(sql_.write(), [] {});
   } else if (what < 82) {
-    own.write(random_definition(), [] {});
+    own.write(sql_.definition(), [] {});
   } else if (what < 85) {
     own.write("INSERT INTO items VALUES(" + std::to_string(++items_) + ", 0)", [] {});
   } else if (what < 89) {
@@ -119,23 +117,16 @@ void TableFleet::use(Duration mean, Duration length, bool kills) {
   }
 }
 
-// Returns all tables of a node as text. Sorts the columns, whose order differs between nodes.
 std::string TableFleet::rows_of(std::size_t node) {
-  SimTables& own = tables(node);
-  std::istringstream names(own.query(
-      "SELECT group_concat(name, ' ') FROM (SELECT name FROM sqlite_schema WHERE type = 'table'"
-      " AND name NOT GLOB 'dunlin_*' AND name NOT GLOB 'fleet_*'"
-      " AND name NOT IN ('conflicts', 'kv') ORDER BY name)"));
-  std::string all;
-  for (std::string table; names >> table;) {
-    const std::string columns = own.query(
-        "SELECT group_concat(name) FROM (SELECT name FROM"
-        " pragma_table_info('" +
-        table + "') ORDER BY name)");
-    all += " " + table + "(" + columns + ") " +
-           own.query("SELECT group_concat(json_array(" + columns + ")) FROM " + table);
+  return dump_tables(std::bind_front(&SimTables::query, &tables(node)));
+}
+
+bool TableFleet::converge() {
+  for (Duration wait = std::chrono::milliseconds(200); !agree(); wait *= 2) {
+    if (wait > std::chrono::hours(1)) return false;
+    cluster_.run_for(wait);
   }
-  return all;
+  return true;
 }
 
 bool TableFleet::agree() {
@@ -178,6 +169,15 @@ void TableFleet::check(const std::string& when) {
   for (auto& [key, range] : counts_)
     expect("SELECT sum(n) FROM counts WHERE id = '" + key + "'", range);
   expect("SELECT max(high) FROM counts", maximum_);
+  expect("SELECT count(*) FROM notes", notes_);
+  // All gateways have the same settings, and devices have none.
+  const std::string settings = "SELECT group_concat(value) FROM fleet_settings";
+  for (std::size_t node = 0; node < cluster_.size(); ++node) {
+    if (cluster_.gone(node) || (!roles_ && node >= cluster_.first_agent())) continue;
+    const std::string wanted = node < cluster_.first_agent() ? tables(0).query(settings) : "";
+    if (tables(node).query(settings) != wanted)
+      cluster_.on_problem(when + ", " + cluster_.node(node).client_id() + " has other settings");
+  }
   Range none;
   expect("SELECT count(*) FROM items WHERE id IN (" + deleted_ + ")", none);
 }
@@ -190,6 +190,7 @@ RunResult TableFleet::finish() {
   check("with a newcomer");
   std::uint64_t released = 0;
   for (std::size_t node = 0; node < cluster_.size(); ++node) {
+    if (cluster_.gone(node)) continue;
     const Result<SimStore::Contents> contents = cluster_.node(node).contents();
     for (const LogState& log : contents->logs) {
       if (log.id().track != kTablesTrack) continue;
