@@ -259,7 +259,7 @@ void Sampler::Runner::look() {
 
 bool Sampler::Runner::runs() {
   const std::lock_guard lock(mutex_);
-  return !failed_ && !ended_;
+  return !failed_ && !ended_ && !hangs();
 }
 
 bool Sampler::Runner::down() {

@@ -28,7 +28,7 @@ class Sampler {
   void start(const std::string& type, std::unique_ptr<Input> input, const std::string& id = {},
              const std::string& settings = {});
   // Stops the inputs whose settings are not `wanted`, and returns the wanted settings that have no
-  // input. With `only_running`, also removes the inputs that have failed or ended.
+  // input. With `only_running`, also removes the inputs that hang, have failed or have ended.
   std::multiset<std::string> keep_only(std::multiset<std::string> wanted, bool only_running);
   // Stops the inputs with this id, in the same way as stop().
   void stop_input(const std::string& id);

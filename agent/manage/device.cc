@@ -77,7 +77,7 @@ std::string Device::identity_of(const AgentConfig::ConfiguredInput& input) const
 void Device::apply_inputs() {
   std::multiset<std::string> wanted;
   for (const AgentConfig::ConfiguredInput& each : config_.inputs) wanted.insert(identity_of(each));
-  // A reload also gives the inputs that have failed or ended a new start.
+  // A reload also gives the inputs that hang, have failed or have ended a new start.
   std::multiset<std::string> missing = sampler_.keep_only(std::move(wanted), !opened_before_);
   for (AgentConfig::ConfiguredInput& each : config_.inputs) {
     std::unique_ptr<Input> input = std::move(each.input);
