@@ -75,6 +75,7 @@ class Sampler::Runner final : public InputSink {
   Result<void> append_new(const StreamSchema& schema, Rows rows) override;
   Result<SourcePosition> position(const std::string& source) override;
   Result<Home> home() override;
+  void recovered() override;
   void report(const std::string& where, const Error& error, std::uint64_t times) override;
   void waiting(std::optional<std::chrono::microseconds> patience) override;
 
@@ -267,6 +268,12 @@ bool Sampler::Runner::down() {
   return failed_ || hangs();
 }
 
+void Sampler::Runner::recovered() {
+  const std::lock_guard lock(mutex_);
+  errors_in_a_row_ = 0;
+  present_error_.clear();
+}
+
 void Sampler::Runner::note(const std::string& what) {
   const std::lock_guard lock(mutex_);
   if (first_error_.empty()) first_error_ = what;
@@ -276,7 +283,9 @@ void Sampler::Runner::note(const std::string& what) {
 std::optional<Problem> Sampler::Runner::problem() {
   const std::lock_guard lock(mutex_);
   const std::string input = "The input " + id_ + (id_ == type_ ? "" : " (" + type_ + ")");
-  const char* const advice = "Check the sensor and the [[input]]. The node's log has all errors.";
+  const char* const advice =
+      "Check the sensor and its [[input]]. For all errors, run `sudo journalctl -u dunlin-agent -g "
+      "input_`.";
   const bool only_errors = errors_in_a_row_ >= kErrorsInARowMax &&
                            (!stored_at_ || Clock::now() > *stored_at_ + kRanWell);
   if (failed_ || hangs() || only_errors) {
@@ -320,6 +329,7 @@ void Sampler::Runner::run() {
     set_failed(true);
     if (!wait_for(stop, pause)) break;
     set_failed(false);
+    recovered();
     pause = std::min<std::chrono::seconds>(pause * 2, kRestartMax);
   }
   // Log the total of refused values, because the rate limit may have hidden their warnings.

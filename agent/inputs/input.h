@@ -57,6 +57,9 @@ class InputSink {
   // position of the error, such as "data.csv:17".
   virtual void report(const std::string& where, const Error& error, std::uint64_t times = 1) = 0;
 
+  // Says that the cause of the errors so far is gone, although no reading has come yet.
+  virtual void recovered() {}
+
   // Reports that the driver starts to wait for a sensor. Pass nullopt when the wait is over. A
   // driver that waits longer than `patience` is reported as hanging. Time in append() does not
   // count. See SensorWait.

@@ -184,7 +184,10 @@ class MqttInput final : public Input {
       const Mailbox::Content content = mailbox.take(stop);
       if (content.problem) sink.report(options_.transport.url, *content.problem);
       if (content.problem && !unconnected) unconnected.emplace(sink, std::chrono::seconds(1));
-      if (content.connected) unconnected.reset();
+      if (content.connected) {
+        unconnected.reset();
+        sink.recovered();
+      }
       DUNLIN_TRY(store(content, sink));
     }
     return {};
