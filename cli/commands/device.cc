@@ -114,6 +114,11 @@ Result<int> revoke(const DeviceOptions& asked) {
                             : logs == 0 ? "; none of its readings stay valid"
                                         : "; its readings on " + gateway.describe() + " stay valid";
   std::printf("revoked %s%s\n", node.to_string().c_str(), valid.c_str());
+  if (logs == 0 && (member.member()->role == "gateway" || member.member()->may_manage()))
+    std::fputs(
+        "Its writes to tables are undone, too. If it defined tables or columns that others\n"
+        "wrote to, run those definitions again to get their rows back.\n",
+        stderr);
   const Result<void> published = std::move(fleet).publish();
   if (published.ok()) return kOk;
   std::fprintf(

@@ -244,7 +244,7 @@ class Catalog::Builder {
       log.name = replaced.name_of(log.node, names_of_nodes_[log.node]);
       log.epoch = epoch_text(log.log.epoch);
       log.last = last_that_counts(log.log);
-      if (log.last > 0 && log.log.track != kTablesTrack)
+      if (log.last > 0 && !holds_tables(log.log.track))
         counting_.insert({log.log.node, log.log.epoch});
       catalog_.logs_.push_back(std::move(log));
     }

@@ -62,6 +62,7 @@ bool AntiEntropy::belongs(CellIndex cell, const LogId& log) const {
   // log.
   if (c_.members.is_authority(log.node)) return false;
   if (cell == c_.peers.backbone() || only_cell_) return true;
+  if (log.track == kManagementTrack && c_.members.is_gateway(log.node)) return false;
   if (log.node == c_.self()) return role_ == Role::agent;
   return c_.peers.in_cell(log.node, cell) && !c_.peers.gateways().contains(log.node);
 }

@@ -41,8 +41,12 @@ bool Context::receives(const LogId& log) const {
 }
 
 bool Context::has_room_for(const LogId& log) const {
-  return !holds_tables(log.track) || log.node == self() ||
-         (!table_logs.full() && !table_logs.exceeded_by(log.node, members));
+  if (!holds_tables(log.track) || log.node == self()) return true;
+  if (table_logs.exceeded_by(log.node, members)) return false;
+  // Other tables must not stop the management of the fleet, in which devices have no say.
+  if (log.track == kManagementTrack)
+    return !members.has_certificate(log.node) || members.is_privileged(log.node);
+  return !table_logs.full();
 }
 
 Vector Context::vector_of(const NodeId& origin, const std::set<LogId>* only) {

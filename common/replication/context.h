@@ -78,6 +78,13 @@ struct Context {
   // that it can recover them after losing its database. A gateway also accepts its own control logs
   // of former epochs.
   bool receives(const LogId& log) const;
+  // Returns whether the author's certificate travels with a segment that begins at entry `first`.
+  // It does so with the author's key. It also does so with changes of tables by a node that
+  // manages, because a renewal may have given it that right: in the first push, and in each answer.
+  bool needs_certificate(const LogId& log, Seq first, bool answer) const {
+    if (log.track == kControlTrack) return first == 1;
+    return holds_tables(log.track) && (answer || first == 1) && members.manages(log.node);
+  }
   // Returns false if `log` has changes of tables, and storing more would exceed a quota.
   bool has_room_for(const LogId& log) const;
   // Returns a report (Vector) of which entries we store of the logs that the node `origin` wrote.

@@ -33,7 +33,7 @@ void Forwarder::stored(const Moment& now, const std::vector<SegmentRecord>& segm
       if (now.mono < late_until_ && c_.peers.any_serves(served))
         rank = std::max<std::size_t>(rank, 1);
       const Instant until = now.mono + kTakeOver * static_cast<Duration::rep>(rank);
-      const bool begins = info.log.track == kControlTrack && info.first == 1;
+      const bool begins = c_.needs_certificate(info.log, info.first, false);
       Waiting item{until, info.log.node, begins, segment.bytes, to, served, lane};
       if (rank == 0) {
         due.push_back(std::move(item));
@@ -83,6 +83,11 @@ void Forwarder::send_to_table_keepers(const std::vector<SegmentRecord>& segments
       if (bytes + segment.bytes->size() > kMessageBytes) send();
       message.segments.push_back(segment.bytes);
       bytes += segment.bytes->size();
+      if (!c_.needs_certificate(segment.info.log, segment.info.first, false) ||
+          message.certificates.size() == kSegmentCertificatesMax)
+        continue;
+      message.certificates.push_back(*c_.members.certificate_of(segment.info.log.node));
+      bytes += message.certificates.back().size();
     }
     send();
   }

@@ -55,10 +55,19 @@ Result<std::optional<NodeId>> Members::introduce(const Bytes& certificate) {
   if (admission_ == nullptr) return std::optional<NodeId>();
   DUNLIN_ASSIGN(Admitted says, admission_->examine(certificate));
   const NodeId node = says.node;
-  if (revoked(node) && revoked_.at(node).revoke.ends.empty())
-    return refusal(Errc::revoked, node, " was revoked");
-  const bool fresh = shown_.try_emplace(node, Shown{certificate, std::move(says)}).second;
-  return fresh ? std::optional(node) : std::nullopt;
+  if (nothing_counts(node)) return refusal(Errc::revoked, node, " was revoked");
+  // A renewal may have changed the node's rights. As in admit(), the later expiry counts.
+  if (const Result<const Admitted*> known = examine(node);
+      known.ok() &&
+      std::pair(says.until, says.manages) <= std::pair((*known)->until, (*known)->manages))
+    return std::optional<NodeId>();
+  shown_[node] = {certificate, std::move(says)};
+  return std::optional(node);
+}
+
+bool Members::holds(const NodeId& node, const Bytes& certificate) const {
+  const auto shown = shown_.find(node);
+  return shown != shown_.end() && shown->second.certificate == certificate;
 }
 
 bool Members::may_keep_cell(const NodeId& node) const {
@@ -75,6 +84,17 @@ bool Members::is_privileged(const NodeId& node) const {
   if (admission_ == nullptr) return true;
   const Result<const Admitted*> says = examine(node);
   return says.ok() && ((*says)->gateway || (*says)->manages);
+}
+
+bool Members::manages(const NodeId& node) const {
+  const Result<const Admitted*> says = examine(node);
+  return says.ok() && (*says)->manages;
+}
+
+bool Members::is_gateway(const NodeId& node) const {
+  if (!shown_.contains(node)) return false;
+  const Result<const Admitted*> says = examine(node);
+  return says.ok() && (*says)->gateway;
 }
 
 bool Members::may_be_in(const NodeId& node, std::string_view cell) const {
@@ -94,7 +114,8 @@ UtcMicros Members::certified_until(const NodeId& node) const {
 }
 
 const Bytes* Members::certificate_of(const NodeId& node) {
-  return shown_.contains(node) && examine(node).ok() ? &shown_.at(node).certificate : nullptr;
+  const bool counts = shown_.contains(node) && !nothing_counts(node) && examine(node).ok();
+  return counts ? &shown_.at(node).certificate : nullptr;
 }
 
 void Members::revoke(Hlc at, const Revoke& revoke) {
@@ -150,7 +171,8 @@ Result<void> Members::check(const SegmentInfo& info, bool vouched) const {
   const auto named = std::ranges::find_if(ends, [&](const Revoke::End& end) {
     return end.epoch == info.log.epoch && end.track == info.log.track && end.last == info.last;
   });
-  if (named != ends.end() ? named->hash == info.after : vouched) return {};
+  const bool valid = info.last <= end_of(info.log)->last;
+  if (named != ends.end() ? named->hash == info.after : vouched && valid) return {};
   return refusal(Errc::revoked, info.log.node, " was revoked, and nothing proves these entries");
 }
 

@@ -35,8 +35,9 @@ class Members {
   // certificate is missing or does not match the Hello.
   Result<bool> admit(const Hello& hello);
   // Verifies a certificate that a peer has relayed for another node, which costs a signature check.
-  // Returns that node's id if we had no certificate for it before.
+  // Returns that node's id if we had no certificate for it before, or an older one.
   Result<std::optional<NodeId>> introduce(const Bytes& certificate);
+  bool holds(const NodeId& node, const Bytes& certificate) const;
   // These return whether an agent is authorised to replicate its cell (group of nodes), or the
   // whole fleet.
   bool may_keep_cell(const NodeId& node) const;
@@ -44,6 +45,9 @@ class Members {
   // Returns whether a node is a gateway or has the operator's rights. Every node of an open fleet
   // has them.
   bool is_privileged(const NodeId& node) const;
+  // These return what the node's certificate says; false without a certificate.
+  bool manages(const NodeId& node) const;
+  bool is_gateway(const NodeId& node) const;
   // Returns whether the node's certificate allows it to join `cell` (a group of nodes).
   bool may_be_in(const NodeId& node, std::string_view cell) const;
   // Returns the name in the node's certificate, or null without a verified certificate.
@@ -66,7 +70,8 @@ class Members {
   bool knows(const NodeId& node) const { return has_certificate(node) || revoked(node); }
   // Returns whether we have the node's certificate, or need none.
   bool has_certificate(const NodeId& node) const {
-    return admission_ == nullptr || shown_.contains(node) || node == admission_->authority();
+    return admission_ == nullptr || shown_.contains(node) || node == admission_->authority() ||
+           nothing_counts(node);
   }
   // Returns whether admit() has lately refused a Hello of the node.
   bool was_turned_down(const NodeId& node) const { return turned_down_.contains(node); }
@@ -91,6 +96,9 @@ class Members {
   };
 
   Result<bool> examine(const Hello& hello);
+  bool nothing_counts(const NodeId& node) const {
+    return revoked(node) && revoked_.at(node).revoke.ends.empty();
+  }
   // Returns what the node's stored certificate says, after verifying it on first use.
   Result<const Admitted*> examine(const NodeId& node) const;
 

@@ -4,6 +4,7 @@
 
 #include "common/base/check.h"
 #include "common/base/text.h"
+#include "common/codec/table_ops.h"
 #include "common/log/chain.h"
 #include "common/log/limits.h"
 
@@ -37,6 +38,15 @@ std::set<LogId> named_by(const LogId& log, const std::vector<Entry>& entries) {
     }
   }
   return named;
+}
+
+// Keeps the entries after `last` from having any effect. They are stored all the same.
+void ignore_after(Seq last, DecodedSegment& decoded) {
+  std::erase_if(decoded.entries, [&](const Entry& entry) { return entry.seq > last; });
+  if (!std::exchange(decoded.info.restatement, {})) return;
+  for (const Entry& entry : decoded.entries) {
+    if (restatement_of(entry)) decoded.info.restatement = restatement_of(entry);
+  }
 }
 
 Imported imported(const WriteFinished& finished) {
@@ -120,11 +130,15 @@ Result<void> Receiver::take(const Moment& now, const std::shared_ptr<const Bytes
   // A peer may relay a segment of a node that we do not know. Buffer it instead of refusing it, and
   // fetch the node's first entries, which come with its certificate.
   const PeerRecord* const from = c_.peers.find(batch.from);
-  const bool brings_others = from != nullptr && from->up && c_.peers.keeps_others(batch.from);
+  const bool brings_others =
+      from != nullptr && from->up &&
+      (c_.peers.keeps_others(batch.from) || (request != 0 && is_kept_whole(id.track)));
   const bool own = id.node == c_.self();
   if (!own && brings_others && !c_.members.knows(id.node)) return wait();
   const std::optional<Revoke::End> end = c_.members.end_of(id);
-  if (!own && !spans_end(header)) DUNLIN_TRY(c_.members.check(id, header.last));
+  const bool spans_end = end && header.first <= end->last && end->last < header.last;
+  if (spans_end && valid_news(header, *end).empty()) return {};
+  if (!own && !spans_end) DUNLIN_TRY(c_.members.check(id, header.last));
   if (!own && lacks_control(header)) return wait();
   if (!c_.has_room_for(id))
     return {Errc::backpressure, "there is no room for more changes of tables in " + id.to_string()};
@@ -134,13 +148,14 @@ Result<void> Receiver::take(const Moment& now, const std::shared_ptr<const Bytes
   batch.decoded += decoding_cost(read);
   c_.stats.decoded_bytes += decoding_cost(read);
   DUNLIN_ASSIGN(DecodedSegment decoded, std::move(read));
-  if (end) std::erase_if(decoded.entries, [&](const Entry& e) { return e.seq > end->last; });
+  if (spans_end) ignore_after(end->last, decoded);
   const std::set<LogId> named = named_by(id, decoded.entries);
   const Result<bool> fresh = verify(now, header, decoded, named, bytes, prepared);
-  // A fetched segment of a revoked node may overtake the one that proves it. We fetch it again.
-  if (!fresh.ok() && fresh.error().code == Errc::revoked && request != 0 && end &&
-      header.last < end->last)
-    return {Errc::backpressure, fresh.error().context + " yet"};
+  // A relayed segment of a revoked node may repeat stored entries, or overtake the segment that
+  // proves it. Neither is a sign of a forgery, and we fetch again what we lack.
+  const bool relayed = request != 0 || c_.peers.is_gateway(batch.from);
+  if (!fresh.ok() && fresh.error().code == Errc::revoked && relayed && header.last < end->last)
+    return {};
   if (!fresh.ok()) return fresh.error();
   if (*fresh) {
     accept(now, std::move(decoded), named, bytes, request, batch);
@@ -162,15 +177,27 @@ bool Receiver::lacks_control(const SegmentHeader& header) const {
   return !keyless && !has_key(id.node);
 }
 
-// Returns whether a segment of a revoked node has the last valid entry, which we lack, and further
-// ones. Compaction makes such segments if the node wrote on until its revocation arrived.
-bool Receiver::spans_end(const SegmentHeader& header) const {
+// Returns the entries of a revoked node's segment that count, and that we lack.
+IntervalSet Receiver::valid_news(const SegmentHeader& header, const Revoke::End& end) const {
+  IntervalSet known;
+  known.insert({end.last + 1, kSeqMax});
+  if (const LogRecord* const log = c_.table.find(header.log)) {
+    known.insert(log->state.held());
+    known.insert(log->writing());
+  }
+  return known.complement({header.first, header.last});
+}
+
+// Returns whether a hash within a revoked node's segment proves all that the segment brings. Nodes
+// merge segments in their own ways, so one may reach into stored entries or beyond the log's end.
+bool Receiver::proven_within(const SegmentHeader& header) const {
   const std::optional<Revoke::End> end = c_.members.end_of(header.log);
-  if (!end || header.first > end->last || header.last <= end->last) return false;
-  const LogRecord* const log = c_.table.find(header.log);
-  if (log != nullptr && log->state.head() >= end->last) return false;
+  const std::optional<Seq> newest = end ? valid_news(header, *end).last() : std::nullopt;
+  if (!newest || *newest == header.last) return false;
   const Result<EntryHashes> hashes = entry_hashes(header);
-  return hashes.ok() && hashes->at(end->last) == end->hash;
+  if (!hashes.ok()) return false;
+  const Hash& hash = hashes->at(*newest);
+  return *newest == end->last ? hash == end->hash : vouched_for(header.log, *newest, hash);
 }
 
 // Returns false for a duplicate, and an error for a segment that must not be stored.
@@ -179,8 +206,8 @@ Result<bool> Receiver::verify(const Moment& now, const SegmentHeader& header,
                               const std::shared_ptr<const Bytes>& bytes, const Prepared& prepared) {
   const SegmentInfo& info = decoded.info;
   const LogId& id = header.log;
-  const bool vouched = vouched_for(info);
-  DUNLIN_TRY(c_.members.check(info, vouched || spans_end(header)));
+  const bool vouched = vouched_for(id, info.last, info.after);
+  if (!proven_within(header)) DUNLIN_TRY(c_.members.check(info, vouched));
   DUNLIN_ASSIGN(const Bytes* const key, key_of(header, decoded));
   DUNLIN_TRY(c_.table.check_room(now.mono, named, options_.logs_max));
   DUNLIN_TRY(check_lost(id, decoded.entries));
@@ -271,20 +298,23 @@ Result<const Bytes*> Receiver::key_of(const SegmentHeader& header,
 }
 
 // Verifies the certificates attached to a message. This is expensive, so it is skipped unless the
-// message has a segment from an unknown node.
+// message has a segment from an unknown node, or changes of tables with another certificate.
 void Receiver::introduce(const Moment& now, const NodeId& peer, const Segments& segments) {
   if (segments.certificates.empty()) return;
-  const bool strangers = std::ranges::any_of(segments.segments, [&](const auto& bytes) {
+  const bool news = std::ranges::any_of(segments.segments, [&](const auto& bytes) {
     const Result<SegmentHeader> header = parse_segment(*bytes);
-    return header.ok() && !c_.members.has_certificate(header->log.node);
+    if (!header.ok()) return false;
+    const NodeId& author = header->log.node;
+    const auto held = [&](const Bytes& each) { return c_.members.holds(author, each); };
+    return !c_.members.has_certificate(author) ||
+           (holds_tables(header->log.track) && std::ranges::none_of(segments.certificates, held));
   });
-  if (!strangers) return;
+  if (!news) return;
   for (const Bytes& certificate : segments.certificates) {
     const Result<std::optional<NodeId>> met = c_.members.introduce(certificate);
     if (!met.ok()) c_.refuse(peer, met.error());
-    if (!met.ok() || !*met || !has_key(**met)) continue;
-    // We stored this node's key before the fleet had its current certificate authority. So its new
-    // certificate is not on disk yet.
+    if (!met.ok() || !*met || !has_key(**met) || **met == c_.self()) continue;
+    // We have stored this node's key, but with an older certificate or with none.
     const auto node = c_.table.nodes.find(**met);
     keep({node->first, node->second.public_key, node->second.name, certificate});
     retry_waiting(now, node->first);
@@ -319,14 +349,14 @@ void Receiver::retry_waiting(const Moment& now, const NodeId& origin) {
 
 // ---- checking received segments ----
 
-// Returns whether the next segment of the log is already verified and continues this segment's hash
-// chain. That proves this segment too, so its signature needs no check.
-bool Receiver::vouched_for(const SegmentInfo& info) const {
-  const LogRecord* known = c_.table.find(info.log);
-  const Hash* successor = known == nullptr ? nullptr : known->state.hash_before(info.last + 1);
-  if (successor != nullptr && *successor == info.after) return true;
-  const auto arriving = arriving_.find({info.log, info.last + 1});
-  return arriving != arriving_.end() && arriving->second == info.after;
+// Returns whether a verified segment continues the log after the entry `last` with this hash. That
+// proves the entries up to `last` too, so their signature needs no check.
+bool Receiver::vouched_for(const LogId& log, Seq last, const Hash& hash) const {
+  const LogRecord* known = c_.table.find(log);
+  const Hash* successor = known == nullptr ? nullptr : known->state.hash_before(last + 1);
+  if (successor != nullptr && *successor == hash) return true;
+  const auto arriving = arriving_.find({log, last + 1});
+  return arriving != arriving_.end() && arriving->second == hash;
 }
 
 // Returns `backpressure` if the segment would add a gap to a log that has too many already, because

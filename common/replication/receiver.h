@@ -80,10 +80,11 @@ class Receiver {
   void accept(const Moment& now, DecodedSegment decoded, const std::set<LogId>& named,
               const std::shared_ptr<const Bytes>& bytes, std::uint64_t request, Batch& batch);
   bool lacks_control(const SegmentHeader& header) const;
-  bool spans_end(const SegmentHeader& header) const;
+  IntervalSet valid_news(const SegmentHeader& header, const Revoke::End& end) const;
+  bool proven_within(const SegmentHeader& header) const;
   bool has_key(const NodeId& node) const;
   Result<const Bytes*> key_of(const SegmentHeader& header, const DecodedSegment& decoded) const;
-  bool vouched_for(const SegmentInfo& info) const;
+  bool vouched_for(const LogId& log, Seq last, const Hash& hash) const;
   Result<void> check_pieces(const LogRecord& log, const SegmentInfo& info) const;
   Result<void> check_lost(const LogId& log, const std::vector<Entry>& entries) const;
   void introduce(const Moment& now, const NodeId& peer, const Segments& segments);

@@ -368,7 +368,9 @@ bool Replica::may_have(const NodeId& requester, const LogId& log) const {
   if (!peers.keeps_others(requester)) return false;
   if (context_.members.may_keep_fleet(requester)) return true;
   // A keeper of one cell gets such changes only if the operator's agent made them in that cell.
-  if (manages && log.node != self() && (options_.role == Role::agent || peers.is_gateway(log.node)))
+  if (manages &&
+      (options_.role == Role::agent ? log.node != self()
+                                    : log.node == self() || context_.members.is_gateway(log.node)))
     return false;
   if (options_.role == Role::agent && (log.node == self() || !options_.interest.beyond_cell()))
     return true;

@@ -136,7 +136,7 @@ void Responder::answer(const NodeId& requester, Request& request,
   // not know the author.
   const Bytes* certificate = c_.members.certificate_of(request.log.node);
   const bool others = request.log.node != c_.self() && request.log.node != requester;
-  if (certificate != nullptr && others && request.log.track == kControlTrack && lowest == 1)
+  if (certificate != nullptr && others && c_.needs_certificate(request.log, lowest, true))
     message.certificates.push_back(*certificate);
   // Mark the whole range as answered, including gaps between the segments that storage returned.
   // This node does not have the entries in those gaps.

@@ -14,7 +14,8 @@ namespace dunlin::storage {
 namespace {
 
 std::string restatement_key(const LogId& log) {
-  return "restated " + log.node.to_string() + " " + std::to_string(log.epoch.value);
+  return "restated " + log.node.to_string() + " " + std::to_string(log.epoch.value) +
+         (log.track == kTablesTrack ? "" : " " + std::to_string(log.track.value));
 }
 
 // Parses "FIRST LAST". An empty string yields two zeros.
@@ -99,6 +100,9 @@ Result<std::vector<OldSegment>> LogStore::restated(Role role) {
     if (!holds_tables(log.track)) continue;
     const auto known = restatements.find(restatement_key(log));
     if (known == restatements.end() || !row.state.held().contains(known->second)) continue;
+    // A snapshot that a revocation has taken back replaces nothing.
+    DUNLIN_ASSIGN(const std::optional<LogState::Sealed> end, end_of(row));
+    if (end && end->last < known->second.last) continue;
     Seq keep = known->second.first;
     if (role == Role::agent && is_own(log)) keep = std::min(keep, row.state.acked().prefix() + 1);
     DUNLIN_ASSIGN(const std::optional<Release> release, release_before(*this, log, keep));

@@ -34,10 +34,10 @@ constexpr std::string_view kAllowedFunctions =
     " days hours minutes now present_definition present_name present_node time_of time_text"
     " dunlin_expect dunlin_id dunlin_null_id dunlin_touch ";
 
-// The tables and views of log.db, the virtual tables, and the table of lost writes.
-constexpr std::string_view kBuiltInTables =
+constexpr std::string_view kLogTables =
     " anchored_spans anchors boot_spans forks logs meta nodes quarantine revocations segments"
-    " sightings streams samples latest series json_each json_tree conflicts ";
+    " sightings streams ";
+constexpr std::string_view kVirtualTables = " samples latest series json_each json_tree ";
 
 bool is_listed(std::string_view list, std::string_view name) {
   return name.find(' ') == name.npos && list.find(' ' + lower(name) + ' ') != list.npos;
@@ -85,7 +85,11 @@ bool sandbox_allows(int action, const char* name) {
 }
 
 bool is_built_in_table(std::string_view name) {
-  return is_listed(kBuiltInTables, name) || name.starts_with("stream_") ||
+  return is_listed(kLogTables, name) || could_be_hidden(name);
+}
+
+bool could_be_hidden(std::string_view name) {
+  return is_listed(kVirtualTables, name) || name.starts_with("stream_") ||
          name.starts_with("pragma_");
 }
 

@@ -19,7 +19,10 @@ Result<void> enter_sandbox(Connection& db);
 bool sandbox_allows(int action, const char* name);
 
 // Returns whether SQL gives a table name in lower case a fixed meaning, such as `samples`, `nodes`,
-// `json_each` or `stream_air`. A shared table never gets such a name.
+// `json_each` or `stream_air`. Users cannot give such a name to a new shared table.
 bool is_built_in_table(std::string_view name);
+// Returns whether a shared table of this name would hide a built-in one. That holds for all of them
+// except the tables of log.db, which come first.
+bool could_be_hidden(std::string_view name);
 
 }  // namespace dunlin::storage

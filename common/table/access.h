@@ -15,8 +15,11 @@ struct Author {
   Role role = Role::agent;
   bool may_define = true;  // whether the node may define tables, columns and indexes
   // How many bytes of the tables the node's writes may take (Store::used_by()). It refuses its own
-  // writes beyond that, and other nodes stop applying its changes at twice as much.
-  std::int64_t quota = std::numeric_limits<std::int64_t>::max() / 2;
+  // writes beyond that, and other nodes stop applying its changes at limit().
+  std::int64_t quota = std::numeric_limits<std::int64_t>::max() / 10;
+
+  // Readers may see inserts long before the deletes that the author had seen, so they allow more.
+  std::int64_t limit() const { return 10 * quota; }
 };
 
 // Returns `untrusted` if the author of a change may not write this row. `node` is the original

@@ -94,9 +94,9 @@ std::vector<std::string_view> split_statements(std::string_view sql);
 
 // Describes which columns an INSERT or a REPLACE assigns.
 struct InsertForm {
-  bool whole_row = false;            // the statement is a REPLACE, or has no list of columns
-  bool or_ignore = false;            // the statement begins with INSERT OR IGNORE
-  std::vector<std::string> columns;  // the list of columns, in lower case
+  bool whole_row = false;                 // the statement has values, but no list of columns
+  bool or_ignore = false;                 // the statement begins with INSERT OR IGNORE
+  std::vector<std::string> columns = {};  // the list of columns, in lower case
 };
 // Parses one statement that SQLite has accepted. Returns nothing if it inserts no rows.
 std::optional<InsertForm> insert_form(std::string_view statement);

@@ -63,7 +63,7 @@ Folder::Outcome Folder::refuse(const std::string& reason) {
 }
 
 Result<Folder::Outcome> Folder::define(const Change& change) {
-  if (!change.definitions.empty() && !author_.may_define)
+  if (!change.definitions.empty() && (!author_.may_define || author_.log.track == kManagementTrack))
     return refuse("the node may not define tables");
   UtcMicros previous = 0, offset = 0;
   for (const Change::Defined& defined : change.definitions) {
@@ -111,6 +111,9 @@ Result<Folder::Outcome> Folder::resolve(const Change& change, std::vector<Target
 
 bool Folder::is_valid(const Change& change, const Change::Row& row, const Target& target) const {
   const TableDefinition& table = target.table->definition;
+  // Devices would never get this row. Older logs have the rows of all tables on the other track.
+  if (author_.log.track == kManagementTrack && target.table->track() != kManagementTrack)
+    return false;
   if (row.key.size() != table.key.size()) return false;
   for (std::size_t i = 0; i < row.key.size(); ++i) {
     if (!fits_key(table.key[i].type, row.key[i])) return false;

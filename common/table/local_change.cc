@@ -72,14 +72,20 @@ Result<void> LocalChange::read_row(Recorder::Row recorded, Bytes key_cbor) {
   if (row.state.exists() != recorded.before.has_value())
     return {Errc::corrupt, "a row and its state disagree"};
   DUNLIN_ASSIGN(row.after, store_.read_values(table, row.key));
+  if (recorded.exists && !recorded.extremes.empty()) {
+    for (auto& [column, best] : recorded.extremes) row.after[column] = std::move(best);
+    DUNLIN_TRY(store_.write_values(table, row.key, row.after, RowState{.generation = 1}));
+  }
   row.before.reserve(table.columns.size());
   for (std::size_t i = 0; i < table.columns.size(); ++i) {
     // A column without a timestamp holds its DEFAULT, whatever SQLite has reported.
     const bool stamped = recorded.before && row.state.find(table.columns[i].number) != nullptr;
     row.before.push_back(stamped ? std::move((*recorded.before)[i])
                                  : table.columns[i].definition.fallback);
-    if (recorded.exists && (row.changes(i) || (recorded.named[i] && renews(row, i))))
-      row.writes.push_back(i);
+    // A replacement leaves alone a column that nobody has set. Its writer may never have heard of
+    // that column, so the write must not depend on its definition.
+    const bool named = recorded.named[i] || (recorded.replaced && stamped);
+    if (recorded.exists && (row.changes(i) || (named && renews(row, i)))) row.writes.push_back(i);
   }
   if (action == SQLITE_UPDATE && row.writes.empty()) return {};
   if (recorded.exists && (table.definition.rule == RowRule::versions || table.is_register())) {

@@ -410,11 +410,11 @@ std::optional<InsertForm> insert_form(std::string_view statement) {
   std::size_t at = 1;
   while (at < words.size() && !is(words, at, "into")) ++at;  // no other statement has this keyword
   if (at >= words.size()) return std::nullopt;
-  InsertForm form{is(words, at - 1, "replace"), is(words, at - 1, "ignore"), {}};
+  InsertForm form{.or_ignore = is(words, at - 1, "ignore")};
   at += 2;
   while (is(words, at, ".") || is(words, at, "as")) at += 2;
   if (!is(words, at, "(")) {
-    form.whole_row = form.whole_row || !is(words, at, "default");
+    form.whole_row = !is(words, at, "default");
     return form;
   }
   for (++at; at < words.size() && !is(words, at - 1, ")"); at += 2)

@@ -52,6 +52,18 @@ Recorder::Row& Recorder::touch(Table& table, ReadColumn get, bool existed) {
   return row;
 }
 
+// Remembers the best value of each MAX and MIN column, which a later statement must not undo.
+void Recorder::note_extremes(Row& row) const {
+  for (std::size_t i = 0; i < row.table->columns.size(); ++i) {
+    const ColumnDefinition& column = row.table->columns[i].definition;
+    if (!row.named[i] || (column.rule != Rule::max && column.rule != Rule::min)) continue;
+    Value value = read(sqlite3_preupdate_new, row.key.size() + i, column.type);
+    if (value.is_null()) continue;
+    Value& best = row.extremes.try_emplace(i, value).first->second;
+    if ((best < value) == (column.rule == Rule::max)) best = std::move(value);
+  }
+}
+
 void Recorder::on_change(int action, const char* name) {
   Table* const table = schema_.find_name(name);
   if (table == nullptr) return;  // the guard lets statements change replicated tables only
@@ -64,11 +76,12 @@ void Recorder::on_change(int action, const char* name) {
   const std::optional<InsertForm>& insert = statement_->insert;
   if (action == SQLITE_UPDATE) mark_named(row, statement_->updated);
   // A row that takes the place of another one replaces all its columns.
-  const bool whole = (&row != old_row && row.before) ||
-                     (action == SQLITE_INSERT && (!insert || insert->whole_row));
-  if (whole) row.named.assign(row.named.size(), true);
+  row.replaced = row.replaced || (&row != old_row && row.before);
+  if (action == SQLITE_INSERT && (!insert || insert->whole_row))
+    row.named.assign(row.named.size(), true);
+  if (action == SQLITE_INSERT && insert) mark_named(row, insert->columns);
+  note_extremes(row);
   if (action != SQLITE_INSERT) return;
-  if (insert) mark_named(row, insert->columns);
   last_id_ = table->definition.has_id() ? std::optional(row.key[0].number) : std::nullopt;
 }
 

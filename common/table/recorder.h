@@ -27,6 +27,8 @@ class Recorder {
     std::optional<std::vector<Value>> before;
     bool exists = false;      // the row exists after the write
     std::vector<bool> named;  // for each of Table::columns, whether a statement assigned it
+    bool replaced = false;    // the row was deleted, and another one has taken its key
+    std::map<std::size_t, Value> extremes;  // the best value written to each MAX or MIN column
   };
   // Sorted by the table's number, and then by the result of encode_key().
   using Rows = std::map<std::pair<std::uint32_t, Bytes>, Row>;
@@ -50,6 +52,7 @@ class Recorder {
  private:
   using ReadColumn = int (*)(sqlite3*, int, sqlite3_value**);
   void on_change(int action, const char* name);
+  void note_extremes(Row& row) const;
   Value read(ReadColumn get, std::size_t column, Type type) const;
   // Returns the record of the row whose key `get` reads. `existed` matters only for a new record.
   Row& touch(Table& table, ReadColumn get, bool existed);

@@ -170,8 +170,8 @@ Result<void> Schema::check(const Definition& definition, UtcMicros time) {
     return std::any_of(table->definition.key.begin(), table->definition.key.end(),
                        [&](const TableDefinition::Key& key) { return key.name == name; });
   };
-  // Any gateway may define a column, which would break the statements that list no columns.
-  if (column != nullptr && table->built_in() && time > 0)
+  // Any gateway may define a column, which could break the management of the fleet.
+  if (column != nullptr && table->built_in() && time > 0 && table->name != "kv")
     return {Errc::invalid_argument, table->name + " is built in, and takes no further columns"};
   if (column != nullptr && is_key(column->name)) {
     return {Errc::invalid_argument, table->name + "." + column->name + " is in the key"};
@@ -323,7 +323,7 @@ Result<void> Schema::name_tables(Ddl ddl) {
     // Built-in tables have the time 0, so they come before both.
     all.push_back({&table->definition.name, table->time, table->id, &table->name,
                    table->built_in() || table->definition.agreed(),
-                   storage::is_built_in_table(table->definition.name)});
+                   storage::could_be_hidden(table->definition.name)});
   }
   return Named::settle(all, [&](const Named& named, const std::string& name) -> Result<void> {
     Table& table = *find(named.id);
@@ -361,14 +361,15 @@ Result<void> Schema::name_columns(Table& table, Ddl ddl) {
 }
 
 // Definitions arrive in any order, but `SELECT *` and `INSERT ... VALUES` must mean the same on
-// every node. The columns of a built-in table all have the time 0, and keep their order.
+// every node. Built-in columns all have the time 0, and keep their order.
 Result<void> Schema::sort_columns(Table& table, Ddl ddl) {
   std::vector<std::size_t> order(table.columns.size());
   std::iota(order.begin(), order.end(), 0);
   const auto place = [&](std::size_t i) {
-    return std::pair(table.sql_columns[i].time, table.sql_columns[i].id);
+    const Table::Column& column = table.sql_columns[i];
+    return std::pair(column.time, column.time == 0 ? DefinitionId{i} : column.id);
   };
-  if (table.built_in() || std::ranges::is_sorted(order, {}, place)) return {};
+  if (std::ranges::is_sorted(order, {}, place)) return {};
   std::ranges::sort(order, {}, place);
   const std::vector<MergeColumn> columns = std::exchange(table.columns, {});
   const std::vector<Table::Column> sql_columns = std::exchange(table.sql_columns, {});

@@ -35,7 +35,9 @@ struct Table {
 
   bool built_in() const { return time == 0; }
   // Returns whether each write replaces a whole row, and the later of a put and a delete wins.
-  bool is_register() const { return built_in() && (name == "kv" || name == "fleet_rules"); }
+  bool is_register() const {
+    return built_in() && ((name == "kv" && columns.size() == 1) || name == "fleet_rules");
+  }
   // Returns the track that logs the table's changes. Devices need to know replaced devices, but
   // must not read the settings, rules, commands or alerts of others.
   Track track() const {
@@ -53,8 +55,8 @@ struct Table {
 
 // Stores schema definitions and creates their SQLite tables, columns and indexes. Two offline nodes
 // may define the same name differently. The earlier definition then gets the name on every node,
-// and the later one has its id appended: stock_1a2b3c4d5e6f7081. So has a table whose name SQL
-// uses for something else (storage::is_built_in_table()).
+// and the later one has its id appended: stock_1a2b3c4d5e6f7081. So has a table that could hide
+// a built-in one (storage::could_be_hidden()).
 class Schema {
  public:
   explicit Schema(storage::Connection& db) : db_(&db) {}

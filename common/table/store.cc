@@ -19,7 +19,7 @@ constexpr const char* kCreate =
     "CREATE TABLE IF NOT EXISTS dunlin_definitions(number INTEGER PRIMARY KEY, id INTEGER UNIQUE,"
     " time INTEGER, definition BLOB);"
     "CREATE TABLE IF NOT EXISTS dunlin_logs(number INTEGER PRIMARY KEY, node BLOB, epoch INTEGER,"
-    " track INTEGER, taken BLOB, rollbacks INTEGER, bytes INTEGER, used INTEGER,"
+    " track INTEGER, taken BLOB, rollbacks INTEGER, bytes INTEGER, used INTEGER, role INTEGER,"
     " UNIQUE(node, epoch, track));"
     "CREATE TABLE IF NOT EXISTS dunlin_authors(log INTEGER, definition INTEGER,"
     " PRIMARY KEY(log, definition)) WITHOUT ROWID;"
@@ -93,10 +93,11 @@ Result<void> Store::create() {
 }
 
 Result<void> Store::prepare() {
-  DUNLIN_ASSIGN(select_cursor_,
-                db_.prepare("SELECT taken, rollbacks, bytes FROM dunlin_logs WHERE number = ?1"));
+  DUNLIN_ASSIGN(
+      select_cursor_,
+      db_.prepare("SELECT taken, rollbacks, bytes, role FROM dunlin_logs WHERE number = ?1"));
   DUNLIN_ASSIGN(update_cursor_, db_.prepare("UPDATE dunlin_logs SET taken = ?2, rollbacks = ?3,"
-                                            " bytes = ?4 WHERE number = ?1"));
+                                            " bytes = ?4, role = ?5 WHERE number = ?1"));
   DUNLIN_ASSIGN(select_used_, db_.prepare("SELECT sum(used) FROM dunlin_logs WHERE node = ?1"));
   DUNLIN_ASSIGN(update_used_,
                 db_.prepare("UPDATE dunlin_logs SET used = used + ?2 WHERE number = ?1"));
@@ -129,7 +130,7 @@ Result<std::uint32_t> Store::number_of(const LogId& log) {
   const auto known = numbers_.find(log);
   if (known != numbers_.end()) return known->second;
   DUNLIN_ASSIGN(Statement insert, db_.prepare("INSERT INTO dunlin_logs VALUES(?1, ?2, ?3, ?4,"
-                                              " x'80', 0, 0, ?5)"));
+                                              " x'80', 0, 0, ?5, 0)"));
   const auto number = static_cast<std::uint32_t>(logs_.size());
   insert.bind(1, std::int64_t{number}).bind(2, ByteView(log.node.bytes)).bind(5, kLogCharge);
   DUNLIN_TRY(insert.bind(3, stored(log.epoch.value)).bind(4, stored(log.track.value)).run());
@@ -147,9 +148,10 @@ Result<LogCursor> Store::cursor(const LogId& log) {
   CborReader reader(select.blob(0));
   Result<IntervalSet> taken = decode_intervals(reader);
   const std::uint64_t rollbacks = loaded(select.integer(1)), bytes = loaded(select.integer(2));
+  const auto role = static_cast<Role>(select.integer(3));
   select.reset();
   if (!taken.ok()) return storage::as_corrupt(taken.error());
-  return LogCursor{{*std::move(taken), rollbacks}, bytes};
+  return LogCursor{{*std::move(taken), rollbacks}, bytes, role};
 }
 
 Result<void> Store::set_cursor(const LogId& log, const LogCursor& cursor) {
@@ -161,11 +163,14 @@ Result<void> Store::set_cursor(const LogId& log, const LogCursor& cursor) {
   CborWriter writer(taken);
   encode_intervals(writer, cursor.taken);
   update_cursor_.bind(1, std::int64_t{number}).bind(2, ByteView(taken));
+  update_cursor_.bind(5, static_cast<std::int64_t>(cursor.role));
   return update_cursor_.bind(3, stored(cursor.rollbacks)).bind(4, stored(cursor.bytes)).run();
 }
 
 Result<bool> Store::define(const Definition& definition, UtcMicros time, std::uint32_t log) {
+  DUNLIN_ASSIGN(const std::optional<UtcMicros> known, schema_.time_of(id_of(definition)));
   DUNLIN_ASSIGN(const bool added, schema_.add(definition, time));
+  if (known && time < *known) charges_[log] += kTableCharge;  // this may have moved a column
   DUNLIN_ASSIGN(Statement insert,
                 db_.prepare("INSERT OR IGNORE INTO dunlin_authors VALUES(?1, ?2)"));
   DUNLIN_TRY(insert.bind(1, std::int64_t{log}).bind(2, stored(id_of(definition))).run());

@@ -5,7 +5,7 @@
 #include <memory>
 
 #include "common/storage/feed.h"
-#include "common/table/change.h"
+#include "common/table/access.h"
 #include "common/table/change_list.h"
 #include "common/table/schema.h"
 #include "dunlin/event.h"
@@ -15,6 +15,7 @@ namespace dunlin::table {
 // Records which entries of a log have been applied to the tables.
 struct LogCursor : storage::FeedCursor {
   std::uint64_t bytes = 0;  // bytes of changes logged since the log's last snapshot
+  Role role = Role::agent;  // the author's role when its entries were applied
 };
 
 // Provides access to tables.db. The file holds the user tables and their metadata: schema, per-row

@@ -38,7 +38,7 @@ constexpr std::size_t kOwnColumnsMax = 500;
 // name.
 Result<void> check_own(Schema& schema, const Definition& definition) {
   if (const auto* table = std::get_if<TableDefinition>(&definition)) {
-    if (storage::is_built_in_table(table->name))
+    if (storage::is_built_in_table(table->name) && schema.find_name(table->name) == nullptr)
       return {Errc::invalid_argument,
               "queries use the name '" + table->name + "' for something else; choose another one"};
     const Table* known = schema.find_name(table->name);
@@ -54,6 +54,8 @@ Result<void> check_own(Schema& schema, const Definition& definition) {
     return {Errc::exists, "the column '" + owner->name + "." + column->name +
                               "' exists with another type, rule or DEFAULT"};
   }
+  if (!known && owner->built_in())
+    return {Errc::invalid_argument, owner->name + " is built in, and takes no further columns"};
   if (!known && owner->columns.size() >= kOwnColumnsMax) {
     return {Errc::invalid_argument, owner->name + " has 500 columns already"};
   }
@@ -176,6 +178,7 @@ Result<void> Tables::commit(Seq seq) {
   Result<void> done;
   if (cursor.ok()) {
     cursor->taken.insert({seq, seq});
+    cursor->role = self_.role;
     cursor->bytes = op_bytes_ ? cursor->bytes + *op_bytes_ : 0;
     done = store_->set_cursor(self_.log, *cursor);
   } else {
@@ -274,7 +277,8 @@ Result<void> Tables::check_quota(std::int64_t used_before) {
   return {Errc::storage_full,
           "the rows that this node wrote have reached its quota of " +
               std::to_string(self_.quota >> 10) +
-              " KiB; delete some, or raise table_quota in [storage] on all nodes with tables"};
+              " KiB, in which deleted rows still count their keys; delete large rows, or raise "
+              "table_quota in [storage] on all nodes with tables"};
 }
 
 Result<Written> Tables::adopt(const Change& change) {
@@ -345,6 +349,7 @@ Result<Folded> Tables::fold(const Author& author, std::uint64_t rollbacks,
                                  " were replaced, so the tables must be built again"};
     }
     cursor.rollbacks = rollbacks;
+    cursor.role = author.role;
     DUNLIN_TRY(fold_entries(author, entries, cursor, folded));
     DUNLIN_TRY(store_->set_cursor(author.log, cursor));
     return transaction_->commit();
@@ -366,10 +371,8 @@ Result<void> Tables::fold_entries(const Author& author, std::span<const Entry> e
       folded.more = true;
       break;
     }
-    // The author keeps within its quota as it sees the tables. We may lack deletes that it had
-    // seen, so allow twice as much.
     DUNLIN_ASSIGN(const std::int64_t used, store_->used_by(author.log.node));
-    folded.over_quota = used > 2 * author.quota && author.log.node != self_.log.node;
+    folded.over_quota = used > author.limit() && author.log.node != self_.log.node;
     if (folded.over_quota) break;
     ++folded.next;
     if (const auto restatement = restatement_of(entry); restatement && !taken.contains(entry.seq)) {

@@ -351,9 +351,9 @@ void Cluster::heal() {
   }
 }
 
-void Cluster::inject(const std::string& topic, ByteView payload) {
+void Cluster::inject(const std::string& topic, ByteView payload, bool retain) {
   // Ignore the error: the message is simply lost if the injecting client is not connected yet.
-  (void)intruder_->publish(topic, payload, {});
+  (void)intruder_->publish(topic, payload, {.retain = retain});
 }
 
 // ---- observation ----

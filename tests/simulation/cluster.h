@@ -109,7 +109,7 @@ class Cluster final : private SimObserver {
   // Ends all faults and starts all nodes.
   void heal();
 
-  void inject(const std::string& topic, ByteView payload);
+  void inject(const std::string& topic, ByteView payload, bool retain = false);
   using Watch = std::function<void(std::size_t node, const replication::Output&)>;
   void watch(Watch watch) { watch_ = std::move(watch); }
   void trace(const std::string& line);

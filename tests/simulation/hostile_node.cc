@@ -240,7 +240,7 @@ void revoke(Cluster& cluster, const std::vector<Revoke>& revocations) {
   const auto built = build_segments(log, start, 0, chain, *authority).value();
   for (const SegmentRecord& segment : built) message.segments.push_back(segment.bytes);
   cluster.inject(name_of(TopicClass::authority, authority->node(), {}),
-                 encode_envelope({Nonce{1}, 1, std::move(message)}));
+                 encode_envelope({Nonce{1}, 1, std::move(message)}), true);
 }
 
 }  // namespace dunlin::simulation

@@ -60,8 +60,8 @@ struct DatabaseOptions {
   std::uint64_t bytes_max = 64 * 1024 * 1024;  // size limit of the database; 0 = none
   std::uint64_t disk_free_min = 16 * 1024 * 1024;
   // How many bytes of the shared tables one device may fill. Gateways, the operator, and the nodes
-  // of a fleet without certificates may fill 64 times as much. Use one value on all nodes.
-  std::uint64_t table_quota = 4 * 1024 * 1024;
+  // of a fleet without certificates may fill 128 times as much. Use one value on all nodes.
+  std::uint64_t table_quota = 2 * 1024 * 1024;
   std::size_t shards = 1;  // for gateways: number of database files, at most 8
   std::vector<TrackOptions> tracks{TrackOptions{}};
   // Maps a stream's name to the track (log) that stores it. Other streams go to the first track.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/codec/log_state_codec.h"
 #include "common/runtime/tables/table_logs.h"
@@ -85,6 +86,21 @@ struct Names {
   }
 };
 
+// Returns a key as describe() shows it, given its parts with ", " between them. So 1 becomes 1.0 in
+// a REAL column.
+std::string shown_key(const table::TableDefinition& table, std::string_view key) {
+  std::vector<table::Value> parts;
+  for (const table::TableDefinition::Key& column : table.key) {
+    const std::size_t end = &column == &table.key.back() ? key.npos : key.find(", ");
+    const std::string_view part = key.substr(0, end);
+    const std::optional<double> real =
+        column.type == table::Type::real ? number_from<double>(part) : std::nullopt;
+    parts.push_back(real ? table::Value::real(*real) : table::Value(std::string(part)));
+    key.remove_prefix(end == key.npos ? key.size() : end + 2);
+  }
+  return table::key_text(parts);
+}
+
 void sort_by_time(SqlResult& result) {
   std::ranges::stable_sort(result.rows, {},
                            [](const SqlValues& row) { return std::get<std::int64_t>(row[0]); });
@@ -133,11 +149,11 @@ Result<SqlResult> row_history(const std::string& data_dir, const std::string& ta
   DUNLIN_TRY(history.open(data_dir));
   Names names;
   DUNLIN_TRY(names.load(data_dir));
-  if (names.schema.find_name(table) == nullptr)
-    return {Errc::not_found, "no replicated table has the name " + table};
+  const table::Table* const found = names.schema.find_name(table);
+  if (found == nullptr) return {Errc::not_found, "no replicated table has the name " + table};
   // Long keys are shortened when rows are formatted. Shorten the requested key in the same way, so
   // that it can match them.
-  const std::string wanted = table::to_text(key);
+  const std::string wanted = shown_key(found->definition, key);
   SqlResult result{{"time", "node", "change"}, {}};
   for (const History::Log& log : history.logs) {
     DUNLIN_TRY(history.read(log, {}, [&](const std::vector<Entry>& entries) -> Result<void> {

@@ -10,7 +10,7 @@ using table::Author;
 namespace {
 
 // A change often arrives before its definition or certificate, so report only a longer wait.
-constexpr UtcMicros kUsualDelay = 120'000'000;
+constexpr UtcMicros kUsualDelay = 50'000'000;
 
 bool is_near(std::int64_t used, std::int64_t quota) {
   return used > quota - quota / 10;
@@ -111,7 +111,7 @@ Result<void> TableFeed::on_replaced(const LogId& log, const Error& why) {
 
 Result<void> TableFeed::note_usage(const Author& author) {
   DUNLIN_ASSIGN(const std::int64_t used, tables_->store().used_by(author.log.node));
-  if (is_near(used, author.quota)) crowded_[author.log.node] = author.quota;
+  if (is_near(used, author.quota)) crowded_[author.log.node] = author;
   return {};
 }
 
@@ -122,15 +122,15 @@ Result<std::vector<Problem>> TableFeed::problems() {
     if (!found.empty() && found.back().node == node && found.back().code == code) return;
     found.push_back({Problem::Severity::warning, code, std::move(cause), advice, 0, node});
   };
-  for (const auto& [node, quota] : std::exchange(crowded_, {})) {
+  for (const auto& [node, author] : std::exchange(crowded_, {})) {
     DUNLIN_ASSIGN(const std::int64_t used, tables_->store().used_by(node));
-    if (!is_near(used, quota)) continue;
-    crowded_[node] = quota;
+    if (!is_near(used, author.quota)) continue;
+    crowded_[node] = author;
     add(node, "table_quota",
-        "The node's rows take " + std::to_string(used >> 10) +
-            " KiB of the tables, and its quota is " + std::to_string(quota >> 10) + " KiB." +
-            (used > 2 * quota ? " Its further changes wait." : ""),
-        "Delete some of its rows, or raise `table_quota` in `[storage]` on all nodes with tables.");
+        "The node's rows and deleted keys take " + std::to_string(used >> 10) +
+            " KiB of the tables, and its quota is " + std::to_string(author.quota >> 10) + " KiB." +
+            (used > author.limit() ? " Its further changes wait." : ""),
+        "Delete its large rows, or raise `table_quota` in `[storage]` on all nodes with tables.");
   }
   for (const auto& [log, delay] : delays_) {
     if (options_.now() - delay.since < kUsualDelay) continue;
@@ -149,6 +149,7 @@ Result<std::vector<Problem>> TableFeed::problems() {
 
 // Queues a log's new entries for applying to the tables. Returns `revoked` if the tables contain
 // entries that the log no longer has, for example after a rollback or a certificate revocation.
+// Also does so if a new certificate has changed which of the entries count.
 Result<void> TableFeed::add(const storage::FeedLog& log) {
   DUNLIN_ASSIGN(const std::optional<Author> author, stored_->author_of(log.log));
   // The author's certificate may not have arrived yet. In that case, try this log again later.
@@ -162,6 +163,8 @@ Result<void> TableFeed::add(const storage::FeedLog& log) {
   const bool replaced = !cursor.taken.empty() && cursor.rollbacks != log.rollbacks.times;
   if (replaced || cursor.taken.last().value_or(0) > last)
     return {Errc::revoked, "the tables have entries that " + log.log.to_string() + " has lost"};
+  if (!cursor.taken.empty() && cursor.role != author->role)
+    return {Errc::revoked, "the author of " + log.log.to_string() + " has other rights now"};
   Log& known = logs_[log.log];
   known = {log, *author, cursor.taken};
   known.seen.insert({last + 1, kSeqMax});
@@ -197,7 +200,13 @@ Result<bool> TableFeed::next_batch() {
       delays_.erase(id);
     }
   }
-  if (std::exchange(building_, false)) DUNLIN_TRY(tables_->finish_building());
+  if (!std::exchange(building_, false)) return false;
+  DUNLIN_TRY(tables_->finish_building());
+  // Rows and tables that are missing from the new file have caused no event of their own.
+  if (!options_.on_event) return false;
+  options_.on_event({Event::Kind::schema, self().node.to_string(), ""});
+  for (const auto& table : tables_->store().schema().tables())
+    options_.on_event({Event::Kind::change, table->name, ""});
   return false;
 }
 

@@ -95,7 +95,7 @@ class TableFeed {
     UtcMicros since = 0;
   };
   std::map<LogId, Delay> delays_;
-  std::map<NodeId, std::int64_t> crowded_;  // the quota of each node that was near it
+  std::map<NodeId, table::Author> crowded_;  // the nodes that were near their quota
 };
 
 }  // namespace dunlin::runtime

@@ -188,8 +188,8 @@ TEST_F(AntiEntropyWalkTest, TheIdleDigestIsSmallHoweverManyLogsThereAre) {
 }
 
 TEST_F(AntiEntropyWalkTest, AWalkNeedsOneMessagePerLevel) {
-  // Together with the six logs of the gateways and the agent, there are 100,000 logs.
-  constexpr std::uint64_t kLogs = 100'000 - 6;
+  // Together with the seven logs of the gateways and the agent, there are 100,000 logs.
+  constexpr std::uint64_t kLogs = 100'000 - 7;
   add_two(kLogs);
   Peer north = agent(1);
   const std::vector<SegmentRecord> both{north.open(), north.samples(3)};

@@ -327,6 +327,36 @@ TEST_F(MembersTest, CannotFillGapsAfterARevocation) {
 }
 
 // A revocation takes effect before it is stored, even if the write fails.
+TEST_F(MembersTest, StayValidBeforeAGapThatTheRevocationNames) {
+  peer_.certificate = certificate(authority_, peer_.key(), false, "peer");
+  const SegmentRecord open = peer_.open(), first = peer_.samples(4);
+  (void)peer_.samples(2);
+  const SegmentRecord last = peer_.samples(3);
+  Peer authority = authority_log();
+  start_gateway();
+  hear_authority(
+      authority,
+      {authority.open("fleet"),
+       authority.control({Revoke{peer_.node(), {end_of(open), end_of(last), end_of(first)}}})});
+  for (const SegmentRecord& record : {open, first, last}) {
+    hear_live(peer_, {record});
+    serve();
+  }
+  EXPECT_EQ(stored(peer_.log()).held().count(), 7u);
+}
+
+TEST_F(MembersTest, GetARenewedCertificateWithChangesOfTables) {
+  Members members(security::make_admission(authority_.certificate()));
+  const security::Member plain{"fleet", "default", "gateway", "peer"};
+  security::Member manager = plain;
+  manager.manages = true;
+  const Bytes before = certificate(authority_, peer_.key(), plain);
+  ASSERT_TRUE(members.introduce(before).value());
+  EXPECT_TRUE(members.introduce(certificate(authority_, peer_.key(), manager, 2'000'000)).value());
+  EXPECT_FALSE(members.introduce(before).value());
+  EXPECT_TRUE(members.manages(peer_.node()));
+}
+
 TEST_F(MembersTest, AreRevokedAtOnce) {
   peer_.certificate = certificate(authority_, peer_.key(), false, "peer");
   start_gateway();

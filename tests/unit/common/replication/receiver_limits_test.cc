@@ -247,8 +247,8 @@ TEST_F(ReceiverLimitsTest, AChangedSegmentIsRefused) {
 }
 
 TEST_F(ReceiverLimitsTest, ALogWithoutRoomDoesNotKeepOthersFromBeingFetched) {
-  // The limit of five logs leaves room for the gateway's own three and two of the peer.
-  start_linked({.logs_max = 5});
+  // The limit of six logs leaves room for the gateway's own four and two of the peer.
+  start_linked({.logs_max = 6});
   meet();
   hear_live(peer_, {peer_.samples()});
   serve();

@@ -232,8 +232,25 @@ TEST_F(ServingTablesTest, ADeviceGetsNoChangesOfTheFleetsManagement) {
   EXPECT_THAT(got(), IsEmpty());
 }
 
+TEST_F(ServingTablesTest, TheKeeperOfACellGetsNoSuchChangesEither) {
+  Peer keeper{Role::agent};
+  keeper.capabilities = {std::string(kKeepsCell)};
+  keeper.certificate =
+      simulation::fixed_certificate(*authority_, {keeper.node(), false, keeper.name, true});
+  hear(TopicClass::gate, keeper.node(), keeper.hello());
+  Change change = change_of(*replica_);
+  change.log.track = kManagementTrack;
+  ASSERT_TRUE(step(change).ok());
+  serve();
+  outputs_.clear();
+  hear(TopicClass::inbox, keeper.node(),
+       keeper.wrap(Fetch{9, 100'000, {{change.log, set_of(1, 1)}}}));
+  serve();
+  EXPECT_THAT(sent<Segments>(), IsEmpty());
+}
+
 TEST_F(ServingTablesTest, StoresNoChangesBeyondTheQuotaOfTheirAuthor) {
-  const std::uint64_t limit = 4 * TableLogLimits().quota;
+  const std::uint64_t limit = 10 * TableLogLimits().quota;
   ASSERT_TRUE(step(StorageUsed{.disk_free = 1ULL << 40, .tables = {{writer_.node(), limit}}}).ok());
   hear_live(writer_, {writer_.change(), writer_.samples()});
   hear_live(reader_, {reader_.change()});

@@ -134,6 +134,21 @@ TEST_F(WriteTest, ALaterWriteWinsAlsoWithTheValueThatItsNodeHad) {
   expect_both("SELECT count(*) FROM conflicts WHERE lost = 'open'", "4\n");
 }
 
+TEST_F(WriteTest, AReplacementNeedsNoColumnThatNobodySet) {
+  a_.define("CREATE TABLE t(k PRIMARY KEY, v)");
+  a_.fold(other_, defining("CREATE TABLE t(k PRIMARY KEY, added DEFAULT 1)"));
+  a_.write("REPLACE INTO t(k, v) VALUES(1, 1)");
+  a_.write("REPLACE INTO t(k, v) VALUES(1, 2)");
+  EXPECT_EQ(b_.pull(a_).waiting, 0U);
+  EXPECT_EQ(b_.query("SELECT * FROM t"), "1|2\n");
+}
+
+TEST_F(WriteTest, AnExtremeAlsoStaysWithinOneWrite) {
+  a_.define("CREATE TABLE t(k PRIMARY KEY, high INTEGER MAX, low REAL MIN)");
+  a_.write("INSERT INTO t VALUES(1, 5, 1), (1, 2, 3) ON CONFLICT DO UPDATE SET high = 2, low = 3");
+  expect_both("SELECT * FROM t", "1|5|1.0\n");
+}
+
 TEST_F(WriteTest, TheLaterOfPutAndDeleteWinsInKv) {
   a_.write("INSERT INTO kv VALUES('mode', 'x'), ('gone', 1)", kNow + 1);
   a_.write("DELETE FROM kv", kNow + 2);
@@ -148,8 +163,7 @@ TEST_F(WriteTest, TheLaterOfPutAndDeleteWinsInKv) {
 
 TEST_F(WriteTest, NoTableGetsABuiltInName) {
   Author author = other_;
-  for (const std::string name :
-       {"latest", "json_each", "samples", "nodes", "stream_air", "pragma_x"}) {
+  for (const std::string name : {"latest", "json_each", "samples", "stream_air", "pragma_x"}) {
     const std::string sql = "CREATE TABLE " + name + "(k PRIMARY KEY)";
     EXPECT_THAT(refused_definition(sql), HasSubstr("choose another one"));
     author.log.epoch.value += 1;
@@ -160,7 +174,27 @@ TEST_F(WriteTest, NoTableGetsABuiltInName) {
                        name + "*'"),
               "1|0\n");
   }
+  EXPECT_THAT(refused_definition("CREATE TABLE nodes(k PRIMARY KEY)"), HasSubstr("another one"));
   EXPECT_THAT(refused_definition("ALTER TABLE kv ADD COLUMN extra"), HasSubstr("built in"));
+}
+
+TEST_F(WriteTest, OlderLogsKeepTheirColumnsInKvAndTheirTableLogs) {
+  a_.fold(other_, defining("CREATE TABLE kv(key TEXT PRIMARY KEY, value, n INTEGER COUNTER)"));
+  Author author = other_;
+  author.log.epoch.value += 1;
+  a_.fold(author, defining("CREATE TABLE logs(k PRIMARY KEY)"));
+  a_.define("CREATE TABLE logs(k PRIMARY KEY, more)");
+  a_.write("INSERT INTO kv VALUES('a', 1, 2); INSERT INTO logs VALUES(3, 4)");
+  a_.write("UPDATE kv SET n = n + 1");
+  EXPECT_EQ(a_.query("SELECT * FROM kv, logs"), "a|1|3|3|4\n");
+}
+
+TEST_F(WriteTest, NothingThatDevicesNeedCountsOnTheTrackOfManagement) {
+  b_.define("CREATE TABLE t(k PRIMARY KEY)");
+  b_.write("INSERT INTO kv VALUES('a', 1)");
+  Author hiding = b_.self();
+  hiding.log.track = kManagementTrack;
+  EXPECT_EQ(a_.fold(hiding, b_.log()).refused, 2U);
 }
 
 TEST_F(WriteTest, ManagementHasALogOfItsOwn) {
@@ -190,7 +224,7 @@ TEST_F(WriteTest, OthersStopFoldingANodeThatIgnoresItsQuota) {
   for (int n = 0; n < 10; ++n)
     b_.write("INSERT INTO kv VALUES(hex(randomblob(9)), zeroblob(45000))");
   Author limited = b_.self();
-  limited.quota = 100'000;
+  limited.quota = 20'000;
   EXPECT_TRUE(a_.fold(limited, b_.log()).over_quota);
   EXPECT_EQ(a_.query("SELECT count(*) FROM kv"), "5\n");
   a_.write("DELETE FROM kv");

@@ -163,6 +163,48 @@ TEST_F(TableServiceTest, AnotherProcessGetsTheReturnedRows) {
   EXPECT_EQ(client_->query("SELECT last_insert_rowid()").error().code, Errc::invalid_argument);
 }
 
+TEST_F(TableServiceTest, ARebuildReportsAChangeOfEveryTable) {
+  write("INSERT INTO kv VALUES('a', 1)");
+  std::atomic<bool> reported = false;
+  ASSERT_TRUE(tables_
+                  ->on_event([&](const Event& event) {
+                    if (event.kind == Event::Kind::change && event.subject == "fleet_commands")
+                      reported = true;
+                  })
+                  .ok());
+  auto db = storage::Connection::open(folder_.file("tables.db"), SQLITE_OPEN_READWRITE);
+  ASSERT_TRUE(db->execute("DELETE FROM dunlin_rows").ok());
+  write("UPDATE kv SET value = 2");
+  EXPECT_TRUE(eventually([&] { return reported.load(); }));
+  ASSERT_TRUE(tables_->on_event({}).ok());
+}
+
+TEST_F(TableServiceTest, EachTrackIsRestatedAlone) {
+  write("INSERT INTO kv VALUES('kept', 1)");
+  for (int n = 0; n < 12; ++n)
+    write(
+        "REPLACE INTO fleet_settings(scope, key, value) VALUES('s', 'k', hex(randomblob(20000)))");
+  for (int n = 0; n < 12; ++n) write("INSERT INTO kv VALUES(hex(randomblob(9)), 1)");
+  ASSERT_TRUE(eventually([&] {
+    write("UPDATE fleet_settings SET value = hex(randomblob(20000))");
+    const auto first = client_->query(
+        "SELECT min(first) FROM segments JOIN logs ON log = logs.id WHERE track = 3");
+    return std::get<std::int64_t>(first->rows[0][0]) > 1;
+  }));
+  stop();
+  remove_tables();
+  start();
+  write("");
+  EXPECT_EQ(text("SELECT (SELECT count(*) FROM kv) || ' ' || count(*) FROM fleet_settings"),
+            "13 1");
+}
+
+TEST_F(TableServiceTest, AKeyOfHistoryMayBeSpelledAsAnInteger) {
+  write("CREATE TABLE t(a TEXT, b REAL, v, PRIMARY KEY(a, b))");
+  write("INSERT INTO t VALUES('x', 1, 2)");
+  EXPECT_EQ(row_history(folder_.path(), "t", "x, 1")->rows.size(), 1u);
+}
+
 TEST_F(TableServiceTest, ADamageThatRepeatsNeitherLoopsNorFillsTheDisk) {
   write("INSERT INTO kv VALUES('a', 1)");
   int refused = 0;
