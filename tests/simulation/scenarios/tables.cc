@@ -137,7 +137,7 @@ RunResult tables_handed_on(const RunOptions& options) {
   Cluster& cluster = fleet.cluster();
   const std::size_t agent = cluster.first_agent();
   cluster.abandon(agent + 1);
-  fleet.use(1s, 400s);
+  fleet.use(1s, 900s);
   for (const std::size_t node : {agent, Cluster::kGateway, agent, Cluster::kGateway}) {
     fleet.check("before a reflash");
     cluster.reflash(node);
