@@ -92,10 +92,15 @@ Result<void> serve(Device& device, Reconciler& reconciler, const std::stop_token
     if (pause == Part::kIdle) drop_startup_pages();  // frees the pages of code that rarely runs
     return pause;
   };
+  const auto beat = [&] {
+    device.sampler().look_after();
+    reconciler.look_after();
+    start_http();
+  };
   runtime::serve_until(session.get_token(), database, config,
                        {.http_port = http ? http->port() : 0,
                         .answer_commands = answer_commands,
-                        .beat = [&] { device.sampler().look_after(), start_http(); },
+                        .beat = beat,
                         .work = work,
                         .wake_fd = device.wake_fd()});
   return {};

@@ -169,7 +169,7 @@ void Controller::run(const std::stop_token& stop) {
       return stopped;
     }();
     Duration pause = kLookForReports;
-    if (done.ok() && reports_ == nullptr) pause = std::chrono::hours(1);
+    if (done.ok() && idle()) pause = kLookAtNodes;
     if (!done.ok() && done.error().code == Errc::backpressure && resume_at_ != NodeId())
       pause = std::chrono::milliseconds(1);
     const bool passes = done.ok() || done.error().code == Errc::backpressure ||
@@ -205,15 +205,16 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
     Result<query::Replacements> replacements = query::Replacements::beside(database_.path());
     if (!replacements.ok()) return lock.lock(), plan_changed_ = true, replacements.error();
     view_.plan = *std::move(read);
+    had_plan_ = had_plan_ || !view_.plan.empty();
     view_.replacements = *std::move(replacements);
   }
   if (reports_ == nullptr) {
-    if (view_.plan.empty()) return false;
     DUNLIN_ASSIGN(reports_, query::Tail::open_track(database_.path(),
                                                     replication::track_of(manage::kReports)));
   }
   const std::size_t known = view_.devices.size();
   const bool reports = read_reports(now);
+  if (idle()) return false;
   // Also call read_nodes() if reports have added devices, because it removes the revoked ones.
   const bool nodes =
       plan || peers || known != view_.devices.size() || now.mono >= nodes_at_ + kLookAtNodes;
@@ -303,6 +304,9 @@ bool Controller::is_due(const manage::Device& device, const manage::DesiredState
       now.mono < std::max(connected_at_, settings->at) + kCatchUpMax)
     return false;
   const manage::Device::Heard* const received = device.heard("received");
+  // A new gateway with empty tables must not take the devices' settings away, unless their signer
+  // was revoked.
+  if (!had_plan_ && (received == nullptr || received->report.state != "revoked")) return false;
   const auto published = published_.find(device.node);
   if (published == published_.end()) return received != nullptr || state != manage::DesiredState();
   const std::string digest = manage::digest_of(state);

@@ -44,7 +44,7 @@ class TableWait {
 // Keeps a FleetView, and publishes the desired state of each device in the gateway's cells.
 //
 // Gateways need no leader for this. They read the same replicated rows, so they publish the same
-// state. The controller has one thread, which sleeps while the plan is empty.
+// state. The controller has one thread.
 class Controller {
  public:
   // `database` and `tables` must outlive the controller.
@@ -56,7 +56,7 @@ class Controller {
   void reread_plan();
   // Calls `read` with the present view, while the controller waits. Any thread may call it. With
   // `fresh`, reads the tables first, so that a client sees the rows that it has just written. The
-  // view lists no devices until the controller has first seen a plan that is not empty.
+  // view lists no devices until the controller has seen a report, or a plan that is not empty.
   Result<void> look(const std::function<void(const FleetView&)>& read, bool fresh = false);
 
  private:
@@ -71,6 +71,7 @@ class Controller {
   void run(const std::stop_token& stop);
   // Brings the view up to date. Returns whether it has changed.
   Result<bool> refresh(const Moment& now, bool fresh = false);
+  bool idle() const { return !had_plan_ && view_.devices.empty(); }
   void read_nodes(const Moment& now);
   bool read_reports(const Moment& now);
   Result<void> stop_rollouts();
@@ -91,6 +92,7 @@ class Controller {
   std::map<NodeId, Published> published_;
   std::uint64_t connects_ = 0;
   Instant connected_at_{}, nodes_at_{};
+  bool had_plan_ = false;       // the plan has had a row since the start
   bool tables_behind_ = false;  // changes of the tables are still on their way to this gateway
   bool unfinished_ = false;     // publish_all() has to run again
   NodeId resume_at_;            // publish_all() was interrupted at this device

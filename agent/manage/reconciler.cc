@@ -4,6 +4,7 @@
 
 #include "common/base/files.h"
 #include "common/base/wall_clock.h"
+#include "common/manage/problems.h"
 #include "common/security/bundle.h"
 #include "common/security/private_file.h"
 #include "common/telemetry/log.h"
@@ -46,8 +47,29 @@ Duration Reconciler::work() {
       for (Part* const part : parts_) part->repeat_reports();
     }
   }
+  // Only work() starts a command or an update, so check the signer right before it.
+  if (signer_newly_revoked()) disown_state();
+  device_.show("signer", disowned_ ? std::optional(manage::signer_problem()) : std::nullopt);
   for (Part* const part : parts_) pause = std::min(pause, part->work());
   return pause;
+}
+
+void Reconciler::look_after() {
+  if (signer_newly_revoked()) device_.wake();
+}
+
+bool Reconciler::signer_newly_revoked() {
+  return desired_ && !disowned_ && self_->authority &&
+         device_.database().node().revoked(desired_->signer);
+}
+
+void Reconciler::disown_state() {
+  disowned_ = true;
+  manage::DesiredMessage rest = *desired_;
+  rest.state.commands.clear();
+  rest.state.update.reset();
+  for (Part* const part : parts_) part->desire(rest);
+  report_received();
 }
 
 // Loads the stored desired state, and subscribes to new ones.
@@ -84,7 +106,7 @@ Result<void> Reconciler::receive(ByteView bytes) {
     return {Errc::revoked, "the signer of the desired state was revoked"};
   if (message.revision > manage::highest_revision_after(desired_ ? desired_->revision : 0))
     return {Errc::malformed, "the revision of the desired state is too far ahead"};
-  const bool differs = !desired_ || desired_->state != message.state;
+  const bool differs = !desired_ || disowned_ || desired_->state != message.state;
   // Ignore a message whose revision is not above the stored one, unless the signer of the stored
   // one was revoked. A thief of that key could have chosen a very high revision.
   if (desired_ && message.revision <= desired_->revision && !node.revoked(desired_->signer)) {
@@ -96,6 +118,7 @@ Result<void> Reconciler::receive(ByteView bytes) {
   DUNLIN_TRY(security::write_private_file(device_.file(kDesiredFile), as_text(bytes)));
   const bool first = !desired_;
   desired_ = std::move(message);
+  disowned_ = false;
   if (!differs) return {};
   for (Part* const part : parts_) part->desire(*desired_);
   if (!first) report_received();  // work() reports the first desired state
@@ -103,6 +126,8 @@ Result<void> Reconciler::receive(ByteView bytes) {
 }
 
 void Reconciler::report_received(const std::string& refusal) {
+  // Without a digest, the report confirms no state. So a gateway also signs an equal state anew.
+  if (disowned_) return device_.report({"received", "", "revoked", refusal, desired_->revision});
   device_.report({"received", "", refusal.empty() ? "ok" : "refused", refusal,
                   desired_ ? desired_->revision : 0,
                   manage::digest_of(desired_ ? desired_->state : manage::DesiredState())});

@@ -10,6 +10,10 @@ namespace dunlin::agent {
 
 // Receives the device's desired state, verifies it, stores it in the file `desired`, and passes it
 // to each Part. Runs on the main thread, and starts no other thread.
+//
+// If the signer of the stored state is revoked, the parts lose its commands and its update. They
+// keep its settings and rules until a gateway replaces the state, because the signer may have been
+// an honest gateway that broke.
 class Reconciler {
  public:
   // The device and the parts must outlive the reconciler. Close the device's database before you
@@ -19,17 +23,22 @@ class Reconciler {
 
   // Does what is due, and returns the pause until the next call. The database must be open.
   Duration work();
+  // Wakes the device if the signer of its state was revoked. Call it regularly, even while idle.
+  void look_after();
 
  private:
   Result<void> begin();
   Result<void> receive(ByteView bytes);
+  bool signer_newly_revoked();
+  void disown_state();
   void report_received(const std::string& refusal = {});
 
   Device& device_;
   const std::vector<Part*> parts_;
   std::optional<manage::Recipient> self_;
   std::optional<manage::DesiredMessage> desired_;
-  Instant repeat_at_{};  // when the device repeats its reports
+  bool disowned_ = false;  // the signer of `desired_` was revoked, and the parts know it
+  Instant repeat_at_{};    // when the device repeats its reports
   bool knew_time_ = false;
   RateLimit refusals_{std::chrono::hours(1)};
 

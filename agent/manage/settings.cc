@@ -92,7 +92,6 @@ Duration RemoteSettings::work() {
 void RemoteSettings::repeat_reports() {
   if (device_.reopening()) return (void)(unreported_ = true);
   unreported_ = false;
-  if (stored_.wanted_time == 0 && stored_.wanted.empty()) return;
   device_.report({"settings", "", stored_.state, stored_.detail, stored_.wanted_time,
                   manage::settings_text(running_)});
 }

@@ -19,6 +19,13 @@ std::optional<Problem> settings_problem(const std::string& state, const std::str
                  "Run `dunlin diff` to see the settings, and correct or remove the wrong one."};
 }
 
+Problem signer_problem() {
+  return {Problem::Severity::warning, "signer_revoked",
+          "The device still has the settings and rules that a revoked gateway gave it.",
+          "Run a gateway with the right to manage in the device's cell. It replaces them with "
+          "those of its tables."};
+}
+
 std::optional<Problem> firing_problem(const std::string& rule, const Verdict& verdict) {
   if (verdict.state != "firing") return std::nullopt;
   return Problem{
@@ -43,6 +50,9 @@ std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const Rollo
 std::vector<Problem> device_problems(const Plan& plan, const Device& device, const Moment& now) {
   std::vector<Problem> problems;
   if (device.replaced) return problems;
+  const Device::Heard* const received = device.heard("received");
+  if (received != nullptr && received->report.state == "revoked")
+    problems.push_back(signer_problem());
   if (const Device::Heard* const heard = device.heard("settings")) {
     const std::optional<Problem> refused =
         settings_problem(heard->report.state, heard->report.detail);

@@ -10,6 +10,8 @@ namespace dunlin::manage {
 
 // Returns a problem if the device has refused or reverted its settings.
 std::optional<Problem> settings_problem(const std::string& state, const std::string& detail);
+// Returns the problem of a device whose desired state has a revoked signer.
+Problem signer_problem();
 // Returns a problem if the rule fires.
 std::optional<Problem> firing_problem(const std::string& rule, const Verdict& verdict);
 // Returns a problem if the rollout has stopped. It is a notice if no device has failed.

@@ -246,6 +246,48 @@ TEST_F(Membership, ARevokedNodeIsCutOffAndWhatItWroteBeforeStays) {
 
 // A keeper (an agent that stores other nodes' logs) announces itself with a retained message on the
 // gateways' topic. Revoking the keeper must clear that message, too.
+TEST_F(Membership, ADeviceRunsNoCommandOfARevokedGatewayAndGetsANewState) {
+  for (const char* name : {"thief", "heir"})
+    ASSERT_EQ(dunlin({"device", "add", name, "--gateway", "--manage", "--cell", "north", "--out",
+                      bundle(name)}),
+              0);
+  Member thief = make("thief", true), heir = make("heir", true), watch = make("watch", true);
+  Member a = make("a");
+  const std::string mark = folder_.file("mark");
+  a.configure([&](Member::Options& options) {
+    options.more = "[[program]]\nname = 'mark'\ncommand = ['touch', '" + mark + "']\n";
+  });
+  const auto shows = [](const Member& member, const std::string& text) {
+    return member.get("/v1/status").body.find(text) != std::string::npos;
+  };
+  ASSERT_TRUE(thief.start().ok() && a.start().ok());
+  ASSERT_TRUE(test::eventually([&] { return thief.dunlin({"run", "a", "flush"}).code == 0; }));
+  a.stop();
+  const std::string id = thief.dunlin({"run", "--timeout", "0", "a", "mark"}).text.substr(8, 14);
+  ChildProcess listener = subscribe(a, "a");
+  ASSERT_TRUE(hears("a", id));
+  listener.kill(SIGKILL);
+  thief.stop();
+  // The device stores the command, and waits for any gateway to answer.
+  ASSERT_TRUE(a.start().ok());
+  const auto stores_command = [&] {
+    return read_file(a.data_dir() + "/desired").find(id) != std::string::npos;
+  };
+  ASSERT_TRUE(test::eventually(stores_command));
+  ASSERT_EQ(dunlin({"device", "revoke", "thief", "--nothing-counts"}), 0);
+  ASSERT_TRUE(test::eventually([&] { return shows(a, "signer_revoked"); })) << a.log();
+  a.stop();
+  ASSERT_TRUE(a.start().ok() && watch.start().ok());
+  EXPECT_TRUE(test::eventually([&] { return shows(watch, "signer_revoked"); })) << watch.log();
+
+  ASSERT_TRUE(heir.start().ok());  // its plan is empty
+  EXPECT_TRUE(test::eventually([&] { return !stores_command(); })) << heir.log();
+  EXPECT_TRUE(test::eventually(
+      [&] { return !shows(a, "signer_revoked") && !shows(watch, "signer_revoked"); }));
+  EXPECT_TRUE(test::eventually([&] { return heir.dunlin({"run", "a", "flush"}).code == 0; }));
+  EXPECT_FALSE(std::filesystem::exists(mark));
+}
+
 TEST_F(Membership, ARevokedKeeperLeavesNothingAtTheBroker) {
   ASSERT_EQ(dunlin({"device", "add", "k", "--keeper", "--cell", "north", "--out", bundle("k")}), 0);
   Member gateway = make("gate", true);
