@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "agent/inputs/csv_layout.h"
+#include "agent/inputs/lines.h"
 #include "agent/inputs/text.h"
 #include "common/base/text.h"
 
@@ -13,6 +14,7 @@ namespace dunlin::agent {
 namespace {
 
 constexpr std::size_t kRowsMax = 500;
+constexpr std::size_t kRowBytesMax = 1 << 20;
 
 constexpr std::string_view kDates[] = {"date", "datum", "day", "tag"};
 constexpr std::string_view kTimesOfDay[] = {"time", "zeit", "uhrzeit", "hour"};
@@ -84,6 +86,19 @@ Result<std::string> format_of(const std::vector<std::string>& times) {
                                       "\" or \"" + best[1] + "\""};
 }
 
+std::vector<std::string> first_rows(std::istream& file) {
+  std::vector<std::string> rows;
+  const LineSplitter::OnLine keep = [&](std::uint64_t, Result<std::string_view> row) {
+    if (row.ok() && rows.size() < kRowsMax) rows.emplace_back(*row);
+  };
+  LineSplitter lines(kRowBytesMax, [](std::string_view line, bool) { return delimiter_of(line); });
+  for (std::string line; rows.size() < kRowsMax && std::getline(file, line);)
+    lines.feed(line + '\n', keep);
+  lines.finish(keep);
+  if (!rows.empty() && rows[0].starts_with("\xef\xbb\xbf")) rows[0].erase(0, 3);
+  return rows;
+}
+
 // Finds the time column of a CSV file by its name. If `usual` is set, the whole name must be a
 // well-known one. Otherwise it is enough that the name contains a word such as "time" or "date".
 Result<TimeColumn> find_column(const std::string& path, bool usual) {
@@ -94,10 +109,7 @@ Result<TimeColumn> find_column(const std::string& path, bool usual) {
   std::vector<std::size_t> cells;
   std::vector<std::string> times;
   CsvRow row;
-  std::string line;
-  for (std::size_t n = 0; n < kRowsMax && std::getline(file, line); ++n) {
-    if (line.ends_with('\r')) line.pop_back();
-    if (n == 0 && line.starts_with("\xef\xbb\xbf")) line.erase(0, 3);
+  for (const std::string& line : first_rows(file)) {
     if (cells.empty()) delimiter = delimiter_of(line);
     if (!row.split(line, delimiter).ok()) continue;
     if (cells.empty()) {

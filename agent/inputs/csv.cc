@@ -13,6 +13,7 @@
 #include "agent/inputs/streams.h"
 #include "common/base/files.h"
 #include "common/base/stop_event.h"
+#include "common/base/wall_clock.h"
 
 namespace dunlin::agent {
 
@@ -21,6 +22,8 @@ namespace {
 using Clock = std::chrono::steady_clock;
 constexpr std::size_t kCsvLineBytesMax = 1 << 20;
 constexpr std::chrono::seconds kLookEvery(1);  // how often to poll a file for new rows
+// In a file that grows, a quote that stays open for this long counts as a stray one.
+constexpr std::chrono::minutes kFileQuotePatience(1);
 // The input stops following a renamed file after this many reads that find no new rows.
 constexpr int kLastLooks = 5;
 // Re-read this many bytes before the saved position. When daylight saving ends, an hour repeats.
@@ -106,7 +109,8 @@ class Replay {
       return true;
     }
     if (file.get() < 0) return os_error(path);
-    LineSplitter lines(kCsvLineBytesMax);
+    LineSplitter lines(kCsvLineBytesMax,
+                       [this](std::string_view line, bool) { return reader_.delimiter_for(line); });
     path_ = path;
     pass_ = pass;
     first_of_pass_ = first_line_ = true;
@@ -132,7 +136,9 @@ class Replay {
         lines.feed(std::string_view(buffer).substr(0, static_cast<std::size_t>(n)), on_line);
         continue;
       }
+      if (skip_to_) lines.release(on_line);  // an earlier run may have read past a stray quote
       if (!follows || skip_to_) break;
+      lines.release_overdue(steady_now(), kFileQuotePatience, on_line);
       DUNLIN_TRY(streams_.flush(sink_));
       streams_.set_repeated(false);
       const Place place = place_of(file.get(), size);

@@ -27,6 +27,7 @@ std::string_view trimmed(std::string_view text, char delimiter) {
 Result<void> CsvRow::split(std::string_view line, char delimiter) {
   cells_.clear();
   unquoted_.clear();
+  unclosed_ = false;
   // Reserve the space now: cells_ will point into this buffer, so it must not reallocate.
   unquoted_.reserve(line.size());
   for (;;) {
@@ -42,7 +43,8 @@ Result<void> CsvRow::split(std::string_view line, char delimiter) {
     const std::size_t start = unquoted_.size();
     std::size_t at = 1;
     for (;; ++at) {
-      if (at >= line.size()) return {Errc::malformed, "a quote is not closed"};
+      unclosed_ = at >= line.size();
+      if (unclosed_) return {Errc::malformed, "a quote is not closed"};
       if (line[at] == '"' && (at + 1 >= line.size() || line[at + 1] != '"')) break;
       if (line[at] == '"') ++at;
       unquoted_.push_back(line[at]);

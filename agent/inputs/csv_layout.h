@@ -14,18 +14,21 @@
 
 namespace dunlin::agent {
 
-// Splits a line of CSV into cells and strips surrounding blanks (RFC 4180, but a quoted cell must
-// end on its line). The cells point into the line or into this object; both must outlive them.
+// Splits a row of CSV into cells and strips surrounding blanks (RFC 4180). The cells point into the
+// row or into this object; both must outlive them. LineSplitter finds the end of a row.
 class CsvRow {
  public:
   // Returns `malformed` for a quote that is not closed, or that is followed by anything but the
   // delimiter.
   Result<void> split(std::string_view line, char delimiter);
   const std::vector<std::string_view>& cells() const { return cells_; }
+  // Returns whether split() has failed because the text ends inside a quoted cell.
+  bool unclosed() const { return unclosed_; }
 
  private:
   std::vector<std::string_view> cells_;
   std::string unquoted_;
+  bool unclosed_ = false;
 };
 
 // Returns the first of tab, semicolon and comma that `line` has outside of quotes; else a comma.

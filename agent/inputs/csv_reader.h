@@ -34,6 +34,10 @@ class CsvReader {
   bool goes_on(std::string_view line);
   // Returns whether the columns are known, so that read() accepts rows from any place in the file.
   bool ready() const { return width_ > 0; }
+  // Returns the delimiter with which read() would split `line`.
+  char delimiter_for(std::string_view line) const {
+    return ready() ? delimiter_ : format_.delimiter.value_or(delimiter_of(line));
+  }
 
  private:
   struct Column {

@@ -92,9 +92,10 @@ class ExecInput final : public Input {
                         {program.end(), POLLIN, 0},
                         {more ? program.out() : -1, POLLIN, 0},
                         {more_errors ? program.err() : -1, POLLIN, 0}};
-      if (poll(waits, 4, wait_ms(program, event, heard)) < 0 && errno != EINTR) {
+      if (poll(waits, 4, lines.limit_wait(wait_ms(program, event, heard))) < 0 && errno != EINTR) {
         return {Errc::io, place() + ": " + last_os_error()};
       }
+      DUNLIN_TRY(lines.release_overdue());
       // Check whether the program has ended before reading, so that we miss none of its last
       // output.
       const std::optional<std::string> end = program.ended();

@@ -71,6 +71,13 @@ LineIntake::LineIntake(LineFormat format, InputSink& sink)
       rows_(std::holds_alternative<CsvLinesFormat>(format_) ? std::get<CsvLinesFormat>(format_).csv
                                                             : plain_rows()) {}
 
+std::optional<char> LineIntake::csv_delimiter(std::string_view line, bool continues) const {
+  const bool bare_row = std::holds_alternative<JsonLinesFormat>(format_) && document_.empty() &&
+                        (continues || has_numbers_in_cells(line));
+  if (!bare_row && !std::holds_alternative<CsvLinesFormat>(format_)) return std::nullopt;
+  return rows_.delimiter_for(line);
+}
+
 Result<void> LineIntake::parse(std::string_view line) {
   readings_.clear();
   if (const auto* protocol = std::get_if<LineProtocolFormat>(&format_)) {

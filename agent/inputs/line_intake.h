@@ -55,6 +55,8 @@ class LineIntake {
   // `closed`.
   Result<void> take(const std::string& place, std::uint64_t number, Result<std::string_view> line);
   Result<void> flush() { return streams_.flush(sink_); }
+  // Serves as LineSplitter::CsvDelimiter.
+  std::optional<char> csv_delimiter(std::string_view line, bool continues) const;
   // Call it at the end of the input. Reports an incomplete document.
   void finish(const std::string& place);
 

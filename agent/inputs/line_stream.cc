@@ -7,8 +7,17 @@
 
 #include "common/base/files.h"
 #include "common/base/stop_event.h"
+#include "common/base/wall_clock.h"
 
 namespace dunlin::agent {
+
+namespace {
+
+// A sensor sends a row at once, so a quote that stays open for this long is a stray one.
+constexpr Duration kSensorQuotePatience = std::chrono::seconds(5);
+constexpr int kLookAtQuoteMs = 500;
+
+}  // namespace
 
 Result<ReadState> read_lines(int fd, const std::string& place, LineSplitter& lines,
                              const LineSplitter::OnLine& on_line) {
@@ -22,13 +31,29 @@ Result<ReadState> read_lines(int fd, const std::string& place, LineSplitter& lin
   return ReadState::end;
 }
 
-Result<ReadState> LineStream::read_some(int fd) {
-  Result<void> state;
-  const LineSplitter::OnLine on_line = [&](std::uint64_t number, Result<std::string_view> line) {
+LineSplitter::OnLine LineStream::taker(Result<void>& state) {
+  return [this, &state](std::uint64_t number, Result<std::string_view> line) {
     if (std::exchange(skip_, false) || !state.ok()) return;
     state = intake_.take(place_, number, std::move(line));
   };
-  DUNLIN_ASSIGN(const ReadState read, read_lines(fd, place_, lines_, on_line));
+}
+
+Result<void> LineStream::release_overdue() {
+  if (!lines_.holds_lines()) return {};
+  Result<void> state;
+  lines_.release_overdue(steady_now(), kSensorQuotePatience, taker(state));
+  DUNLIN_TRY(state);
+  return intake_.flush();
+}
+
+int LineStream::limit_wait(int wait_ms) const {
+  const bool too_long = wait_ms < 0 || wait_ms > kLookAtQuoteMs;
+  return lines_.holds_lines() && too_long ? kLookAtQuoteMs : wait_ms;
+}
+
+Result<ReadState> LineStream::read_some(int fd) {
+  Result<void> state;
+  DUNLIN_ASSIGN(const ReadState read, read_lines(fd, place_, lines_, taker(state)));
   DUNLIN_TRY(state);
   if (read == ReadState::end) intake_.finish(place_);
   DUNLIN_TRY(intake_.flush());
@@ -39,9 +64,10 @@ Result<void> LineStream::read_all(int fd, const std::stop_token& stop) {
   const StopEvent event(stop);
   while (!stop.stop_requested()) {
     pollfd waits[] = {{fd, POLLIN, 0}, {event.fd(), POLLIN, 0}};
-    if (poll(waits, 2, event.timeout_ms()) < 0 && errno != EINTR) {
+    if (poll(waits, 2, limit_wait(event.timeout_ms())) < 0 && errno != EINTR) {
       return {Errc::io, place_ + ": " + last_os_error()};
     }
+    DUNLIN_TRY(release_overdue());
     if (stop.stop_requested() || waits[0].revents == 0) continue;
     DUNLIN_ASSIGN(const ReadState read, read_some(fd));
     if (read == ReadState::end) break;

@@ -51,6 +51,13 @@ TEST_F(ImportTest, AFileMayBeImportedAgain) {
   EXPECT_EQ(count("attic"), "42 99.5");
 }
 
+TEST_F(ImportTest, ALineOfAQuotedTextIsNoRow) {
+  const std::string text = "x\n2026-01-01,forged\n1.2.2026,y\n1.2.2026,z";
+  const std::string file = folder_.write("notes.csv", "time,v\n2024-01-01,\"" + text + "\"\n");
+  ASSERT_EQ(import_file(config_, {file, "--yes"}), 0);
+  EXPECT_EQ(count("notes"), "1 " + text);
+}
+
 TEST_F(ImportTest, AGrownFileMayRepeatItsEarlierRows) {
   std::string text = "time,v\n";
   for (const char* const wanted : {"2 1", "4 1", "6 1"}) {

@@ -209,6 +209,13 @@ TEST_F(CsvInputTest, ResumesAtItsPositionAfterARestart) {
   EXPECT_THAT(sink_.reports(), IsEmpty());
 }
 
+TEST_F(CsvInputTest, AQuotedCellMayHaveLineBreaks) {
+  const std::string text = "ts,v\r\n100001,\"x\n100002,forged\r\n\n\"\"y\"\r\nwrong,1\n";
+  for (int again = 0; again < 2; ++again) ASSERT_TRUE(replay(text, "time = \"ts\"\n").ok());
+  EXPECT_THAT(lines(), ElementsAre("v='x\n100002,forged\r\n\n\"y'"));
+  EXPECT_THAT(sink_.reports().at(0).where, testing::EndsWith(":6"));
+}
+
 TEST_F(CsvInputTest, RowsWithoutATimeAreStoredOnce) {
   ASSERT_TRUE(replay("v\n1\n2\n", "").ok());
   ASSERT_TRUE(replay("v\n1\n2\n3\n", "").ok());

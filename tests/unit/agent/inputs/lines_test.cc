@@ -38,6 +38,26 @@ TEST(LineSplitter, OverLongLinesAreDiscardedAndTheRestGoesOn) {
   EXPECT_THAT(seen.lines, ElementsAre("1:abcd", "2:!", "3:ok", "4:!", "5:ok"));
 }
 
+TEST(LineSplitter, AStrayQuoteHoldsLinesBackOnlyWithinBounds) {
+  LineSplitter splitter(12, [](std::string_view, bool) { return ','; });
+  std::string got;
+  const LineSplitter::OnLine take = [&](std::uint64_t, Result<std::string_view> line) {
+    got += std::string(*line) + "@" + std::to_string(splitter.offset()) + " ";
+  };
+  splitter.feed("\"a\nb\n1,\"c\nd\"\n", take);  // text follows the quote that would close it
+  EXPECT_EQ(std::exchange(got, ""), "\"a@3 b@5 1,\"c\nd\"@13 ");
+  splitter.feed("\"a\n12345\n67890\n", take);  // the row gets too long
+  EXPECT_EQ(std::exchange(got, ""), "\"a@16 12345@22 67890@28 ");
+  const Duration patience = std::chrono::seconds(5);
+  splitter.feed("\"a\nb", take);
+  splitter.release_overdue(Instant(), patience, take);
+  splitter.release_overdue(Instant() + patience, patience, take);
+  EXPECT_EQ(got, "") << "the writer is in the middle of a line";
+  splitter.feed("\n", take);
+  splitter.release_overdue(Instant() + patience, patience, take);
+  EXPECT_EQ(got, "\"a@31 b@33 ");
+}
+
 TEST(LineSplitter, TheWayTheBytesAreCutDoesNotMatter) {
   const std::string text = "a\nbb\n\nccccccc\nd\r\neeeeeeeeeeeeeee\nf";
   Collected whole;

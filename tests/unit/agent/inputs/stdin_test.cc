@@ -122,6 +122,17 @@ TEST_F(LinesInputTest, ReadsCsvRows) {
   EXPECT_EQ(sink_.reports().size(), 2u);
 }
 
+TEST_F(LinesInputTest, AQuotedCellMayHaveLineBreaksButAStrayQuoteLosesOneRow) {
+  CsvLinesFormat format{{}, "board"};
+  format.csv.header = false;
+  test::InputRun run(sink_, make_lines_input(format, out_.get(), "in"));
+  send("1,\"a\n2,b\nc\"\n3,\"stray\n4,d\n");
+  ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 2; }));
+  EXPECT_THAT(sink_.lines(), ElementsAre(testing::EndsWith("column_1=1 column_2='a\n2,b\nc'"),
+                                         testing::EndsWith("column_1=4 column_2='d'")));
+  EXPECT_EQ(sink_.reports().size(), 1u);
+}
+
 TEST_F(LinesInputTest, StopsWhileWaitingForInput) {
   test::InputRun run(sink_, make_lines_input(json_format(), out_.get(), "stdin"));
   EXPECT_TRUE(run.stop().ok());
