@@ -123,10 +123,11 @@ Result<int> append_reading(const AppendOptions& options, const NodeArguments& as
     if (!options.time.empty()) body["time_unit"] = "us";
     return agent->ask("/v1/readings", body);
   };
-  // The agent has no socket for a moment while it reloads its configuration.
+  // A script may have started the agent just now.
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::seconds(3);
   Result<json> answer = post();
-  for (int tries = 0; tries < 30 && !answer.ok() && answer.error().code == Errc::not_connected;
-       ++tries) {
+  while (!answer.ok() && answer.error().code == Errc::not_connected &&
+         std::chrono::steady_clock::now() < deadline) {
     std::this_thread::sleep_for(std::chrono::milliseconds(100));
     answer = post();
   }

@@ -17,6 +17,24 @@ namespace {
 
 constexpr auto kBusyPatience = std::chrono::seconds(30);
 constexpr std::size_t kFollowedLineBytesMax = 1 << 20;
+constexpr auto kReopensWithin = std::chrono::seconds(3);
+
+// Opens a node's socket as a path. A node removes its socket for a moment when it applies a new
+// configuration. That changes the socket's folder, so we wait only if the change is recent.
+FileDescriptor await_socket(const std::filesystem::path& path) {
+  std::error_code failed;
+  const std::filesystem::path linked = std::filesystem::read_symlink(path, failed);
+  const std::filesystem::path folder = (failed ? path : linked).parent_path();
+  const auto deadline = std::chrono::steady_clock::now() + kBusyPatience;
+  while (true) {
+    FileDescriptor socket(::open(path.c_str(), O_PATH | O_CLOEXEC));
+    const auto changed = std::filesystem::last_write_time(folder, failed);
+    if (socket.get() >= 0 || failed || std::chrono::steady_clock::now() > deadline ||
+        std::chrono::abs(std::chrono::file_clock::now() - changed) > kReopensWithin)
+      return socket;
+    std::this_thread::sleep_for(std::chrono::milliseconds(20));
+  }
+}
 
 Error not_running(const Target& target) {
   if (!target.url.empty())
@@ -98,7 +116,7 @@ Result<void> NodeClient::open_socket() {
     return {Errc::untrusted, "you may not use " + path +
                                  "; run the command with sudo, or join the group with `sudo "
                                  "adduser $USER dunlin` and log in again"};
-  socket_file_.reset(::open(path.c_str(), O_PATH | O_CLOEXEC));
+  socket_file_ = await_socket(path);
   if (socket_file_.get() < 0) return not_running(target_);
   // Connect through a short path in /proc, because the socket's real path may exceed the 107 bytes
   // that connect() accepts.
@@ -130,9 +148,16 @@ Result<void> NodeClient::open_https() {
 Result<NodeClient::Answer> NodeClient::send(const std::string& path,
                                             const std::optional<std::string>& body) {
   const auto deadline = std::chrono::steady_clock::now() + kBusyPatience;
+  const auto request = [&] {
+    return body ? http_->Post(path, *body, "application/json") : http_->Get(path);
+  };
   while (true) {
-    const httplib::Result answer =
-        body ? http_->Post(path, *body, "application/json") : http_->Get(path);
+    httplib::Result answer = request();
+    if (answer.error() == httplib::Error::Connection && target_.url.empty()) {
+      // The node may have replaced its socket. Give the new one the number that `http_` uses.
+      const FileDescriptor socket = await_socket(target_.socket());
+      if (::dup3(socket.get(), socket_file_.get(), O_CLOEXEC) >= 0) answer = request();
+    }
     if (!answer) return unanswered(target_, answer.error());
     if (answer->status / 100 == 2)
       return Answer{answer->body, answer->get_header_value("Dunlin-Epoch"),

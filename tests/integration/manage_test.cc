@@ -116,6 +116,32 @@ TEST(Settings, AWrongSettingIsRefusedWithTheReason) {
   EXPECT_TRUE(desk.sees({"diff", "pump"}, "may name a program"));
 }
 
+TEST(Settings, LeaveTheDiffWhenTheirLastRowIsDeleted) {
+  DUNLIN_OPEN_FLEET(fleet);
+  const Desk desk(fleet);
+  fleet.add_agent("pump", {.more = kSlowHost});
+  DUNLIN_ASSERT_OK(fleet.start());
+  // The row has no time, so the gateway does not wait for newer rows after the deletion.
+  ASSERT_TRUE(desk.does({"sql",
+                         "INSERT INTO fleet_settings(scope, key, value)"
+                         " VALUES('fleet', 'input.host.interval', '2h')"}));
+  ASSERT_TRUE(desk.sees({"diff", "pump"}, "2h,2h,fleet,applied"));
+  ASSERT_TRUE(desk.does({"sql", "DELETE FROM fleet_settings"}));
+  EXPECT_TRUE(desk.does({"diff"}));
+}
+
+TEST(Settings, TheCommandLineWaitsWhileTheDatabaseReopens) {
+  DUNLIN_OPEN_FLEET(fleet);
+  Member& pump = fleet.add_agent("pump");
+  DUNLIN_ASSERT_OK(fleet.start());
+  std::atomic<bool> done = false;
+  const std::jthread reloads([&] {
+    for (int i = 0; i < 3; ++i) EXPECT_TRUE(pump.reload().ok());
+    done = true;
+  });
+  while (!done) EXPECT_THAT(pump.dunlin({"nodes"}).text, testing::Not(HasSubstr("not running")));
+}
+
 TEST(Settings, LoseNoReadingWhileTheDatabaseReopens) {
   DUNLIN_OPEN_FLEET(fleet);
   const Desk desk(fleet);
