@@ -327,7 +327,7 @@ TEST_F(Agreed, CommandsOfTheGuidePrintTheDocumentedOutput) {
       const std::string script =
           "set -e; dunlin() { " + built_program("dunlin") + " \"$@\" --data-dir " +
           north_->data_dir() + "; }\n" +
-          std::regex_replace(block, std::regex("7380"), std::to_string(north_->http_port()));
+          std::regex_replace(block, std::regex("/run/dunlin-gateway"), north_->data_dir());
       const std::string output = fleet_->folder().write("guide.out", "");
       const bool fails = block.find("n - 2") != block.npos || block.find("'bob'") != block.npos;
       EXPECT_EQ(run_program({"sh", {"-c", script}, {}, output}) != 0, fails) << block;
