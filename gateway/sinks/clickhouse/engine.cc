@@ -12,7 +12,8 @@ namespace dunlin::gateway {
 namespace clickhouse {
 namespace {
 
-constexpr std::uint32_t kProbeSeconds = 120;  // how often to retry a server that has failed
+// The pause before the sink retries a server that has failed doubles within these bounds.
+constexpr std::uint32_t kProbeSecondsMin = 2, kProbeSecondsMax = 120;
 
 // Returns whether two values of Clock::started differ by more than their rounding.
 bool is_other_start(std::uint32_t a, std::uint32_t b) {
@@ -60,9 +61,11 @@ class ClickHouse final : public Engine {
     const std::uint32_t started = clock_.started;
     DUNLIN_ASSIGN(clock_, read_clock());
     Heartbeat heartbeat{.rewound = !first && is_other_start(clock_.started, started)};
-    if (clock_.now - probed_ >= kProbeSeconds) {
+    if (!schema_.skips_a_server()) {
+      probed_ = clock_.now, probe_seconds_ = kProbeSecondsMin;
+    } else if (clock_.now - probed_ >= probe_seconds_) {
       heartbeat.rewound |= schema_.server_returned();
-      probed_ = clock_.now;
+      probed_ = clock_.now, probe_seconds_ = std::min(2 * probe_seconds_, kProbeSecondsMax);
     }
     if (first || heartbeat.rewound) DUNLIN_TRY(schema_.repair());
     DUNLIN_ASSIGN(const bool lost, read_feeders(heartbeat));
@@ -247,7 +250,7 @@ class ClickHouse final : public Engine {
   Readings readings_{client_, schema_};
   std::vector<std::uint32_t> slots_;  // for each shard, a sharding key that selects it
   Clock clock_;                       // ClickHouse's clock at the last heartbeat()
-  std::uint32_t settled_ = 0, probed_ = 0;
+  std::uint32_t settled_ = 0, probed_ = 0, probe_seconds_ = kProbeSecondsMin;
   std::uint64_t serial_ = 0;
 };
 

@@ -50,6 +50,7 @@ class Schema {
   // Calls `visit` for each server. A server that fails is skipped from then on, provided that each
   // shard still has a working server. Otherwise the function returns the error.
   Result<void> on_each_server(const std::function<Result<void>(Client&)>& visit);
+  bool skips_a_server() const { return !skipped_.empty(); }
   // Returns whether a server that was skipped answers again. It then needs repair().
   bool server_returned();
 
