@@ -60,6 +60,17 @@ manage::Report run_to_its_end(const AgentConfig::AllowedProgram& allowed,
   return outcome("failed", "the program did not end in time and was killed", output);
 }
 
+// Returns how far the clocks of all connected gateways are ahead of ours. One gateway with a fast
+// clock therefore cannot make commands expire, unless it is the only one.
+Duration lead_of_gateways(const runtime::NodeReport& report) {
+  std::optional<Duration> least;
+  for (const replication::NodeStatus& node : report.nodes) {
+    if (node.role == Role::gateway && node.state == replication::PeerState::up && node.skew)
+      least = std::min(*node.skew, least.value_or(*node.skew));
+  }
+  return std::max(least.value_or(Duration()), Duration());
+}
+
 }  // namespace
 
 Commands::Commands(Device& device) : device_(device) {
@@ -118,7 +129,9 @@ Duration Commands::work() {
   gateway_is_there_ = gateway_is_there_ || device_.reports_delivered();
   if (!now || !gateway_is_there_)
     return std::chrono::milliseconds(device_.database().node().broker().connected ? 200 : 5000);
-  begin(waiting_.front(), std::max(*now, signed_at_));
+  // A gateway that has just started answers before it withdraws anything, so use its clock, too.
+  const Duration lead = lead_of_gateways(device_.database().node().report());
+  begin(waiting_.front(), std::max(*now + lead.count(), signed_at_));
   return Duration(0);
 }
 
