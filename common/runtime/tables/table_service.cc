@@ -253,6 +253,7 @@ Result<TableService::Outcome> TableService::run_job(const Job& job, const std::s
     if (!written->op) return Outcome{{.returned = written->returned}};
     const Result<Seq> entry = append(*written, stop);
     if (entry.ok()) {
+      if (written->rows == 0) look_again();  // changes of others may wait for these definitions
       return Outcome{{written->rows, *entry, feed_->self().epoch.value, written->track.value,
                       written->returned}};
     }
@@ -286,11 +287,15 @@ Result<Seq> TableService::append(const table::Written& written, const std::stop_
     // The write is durable in the log, but committing it to tables.db failed. It will be applied
     // from the log later.
     warn("tables_behind", done.error());
-    feed_->look_at_all();
-    const std::lock_guard lock(mutex_);
-    changed_ = true;
+    look_again();
   }
   return entry;
+}
+
+void TableService::look_again() {
+  feed_->look_at_all();
+  const std::lock_guard lock(mutex_);
+  changed_ = true;
 }
 
 }  // namespace dunlin::runtime

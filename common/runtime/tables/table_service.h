@@ -64,6 +64,7 @@ class TableService final : public SharedTables {
   std::shared_ptr<Job> next_job(const std::stop_token& stop, bool busy);
   Result<Outcome> run_job(const Job& job, const std::stop_token& stop);
   bool restate(const std::stop_token& stop);
+  void look_again();
   void note_problems(const Result<bool>& folded);
   Result<Seq> append(const table::Written& written, const std::stop_token& stop);
 

@@ -255,6 +255,25 @@ TEST_F(TableServiceTest, WritesWaitUntilTheTablesAreBuilt) {
   EXPECT_EQ(write("UPDATE stock SET n = 1 WHERE item = 4998").rows, 1u) << "after damage";
 }
 
+TEST_F(TableServiceTest, AnOwnDefinitionReleasesTheChangesThatWaitForIt) {
+  const auto create = "CREATE TABLE stock(item TEXT PRIMARY KEY)";
+  test::SegmentMaker other;
+  const test::TempDir elsewhere;
+  const auto tables = table::Tables::open(elsewhere.file("tables.db"),
+                                          {other.log(kTablesTrack), table::Role::gateway}, {})
+                          .value();
+  ASSERT_TRUE(tables->define(create, 1).ok() && tables->commit(1).ok());
+  const table::Written written = tables->write({"INSERT INTO stock VALUES('nut')"}, 2).value();
+  stop();
+  remove_tables();
+  store({other.open(), other.change(*written.op)});  // without the definition
+  start();
+  // Get past the scan of all logs that follows each start.
+  for (const auto* const key : {"a", "b"}) write("INSERT INTO kv VALUES(?1, 1)", {key});
+  write(create);
+  EXPECT_TRUE(eventually([&] { return text("SELECT max(item) FROM stock") == "nut"; }));
+}
+
 // Simulates a crash after a change was logged but before it was committed to tables.db.
 TEST_F(TableServiceTest, FoldsAnOwnEntryBeforeTheFirstWrite) {
   write("CREATE TABLE stock(item TEXT PRIMARY KEY, n INTEGER COUNTER)");
