@@ -40,11 +40,26 @@ Rules::Rules(Device& device) : device_(device), outputs_(device.config().outputs
   device_.sampler().on_readings(std::bind_front(&Rules::take, this));
 }
 
+// A sensor that reports only changes sends no further reading that could start the duration again.
+// The file gets these durations only now, because a noisy sensor would otherwise wear out the disk.
+Rules::~Rules() {
+  const std::lock_guard lock(mutex_);
+  Bytes bytes = stored_;
+  CborWriter w(bytes);
+  for (const Running& each : running_) {
+    if (!each.watch || !each.watch->due() || each.condition.is_missing()) continue;
+    w.array(3), w.bytes(as_bytes(each.rule.name));
+    w.integer(uptime_us() - each.lag.count() - *each.watch->since());
+    w.bytes(as_bytes(manage::value_text(each.value)));
+  }
+  if (!stored_.empty() && bytes != stored_) store(std::move(bytes));
+}
+
 std::int64_t Rules::new_id() const {
   return std::max(revision_, utc_now());
 }
 
-Rules::Running Rules::start(const manage::Rule& rule, const manage::Verdict* before) const {
+Rules::Running Rules::start(const manage::Rule& rule, const Stored* before) const {
   Running running{rule};
   running.verdict.condition = rule.condition;
   // Start with a new episode id. If the device has forgotten an episode, the higher id tells the
@@ -60,16 +75,23 @@ Rules::Running Rules::start(const manage::Rule& rule, const manage::Verdict* bef
   // The gateways raise the alerts for missing readings. So the device evaluates a `missing` rule
   // only if the rule switches one of its outputs.
   if (condition->is_missing() && !outputs_.has(rule.output)) return running;
-  if (before != nullptr && before->condition == rule.condition && before->state != "broken")
-    running.verdict = *before;
-  running.watch.emplace(*condition, uptime_us(), running.verdict.state == "firing");
+  const bool goes_on = before != nullptr && before->verdict.condition == rule.condition &&
+                       before->verdict.state != "broken";
+  if (goes_on) running.verdict = before->verdict;
+  const std::int64_t now = uptime_us();
+  running.watch.emplace(*condition, now, running.verdict.state == "firing");
+  if (goes_on && before->pending && running.verdict.state != "firing") {
+    running.verdict.state = "ok";
+    running.value = before->value;
+    if (running.watch->take(now - before->pending->count(), true, now)) note_change(running, now);
+  }
   return running;
 }
 
 void Rules::desire(const manage::DesiredMessage& desired) {
-  std::map<std::string, manage::Verdict> before;
+  std::map<std::string, Stored> before;
   if (!std::exchange(desired_, true)) {
-    Result<std::map<std::string, manage::Verdict>> stored = read();
+    Result<std::map<std::string, Stored>> stored = read();
     if (stored.ok()) {
       before = *std::move(stored);
     } else if (stored.error().code != Errc::not_found) {
@@ -78,7 +100,7 @@ void Rules::desire(const manage::DesiredMessage& desired) {
   }
   const std::lock_guard lock(mutex_);
   revision_ = std::max(revision_, desired.revision);
-  for (const Running& each : running_) before[each.rule.name] = each.verdict;
+  for (const Running& each : running_) before[each.rule.name] = {each.verdict};
   std::vector<Running> next;
   for (const manage::Rule& rule : desired.state.rules) {
     const auto same = std::ranges::find(running_, rule, &Running::rule);
@@ -208,20 +230,22 @@ void Rules::store_and_report() {
   lock.unlock();
   for (auto& [name, problem] : shown) device_.show("rule " + name, std::move(problem));
   // Store the verdicts first, so that a restart never reuses the id of a reported episode.
-  if (bytes != stored_) {
-    const Result<void> written =
-        security::write_private_file(device_.file(kVerdictsFile), as_text(bytes));
-    if (written.ok()) stored_ = std::move(bytes);
-    if (!written.ok()) log::warn("verdicts_not_stored", {{"error", written.error().message()}});
-  }
+  if (bytes != stored_) store(std::move(bytes));
   if (!reports.empty()) report_at_ = steady_now() + kVerdictSpacing;
   for (manage::Report& report : reports) device_.report(std::move(report));
 }
 
-Result<std::map<std::string, manage::Verdict>> Rules::read() const {
+void Rules::store(Bytes bytes) {
+  const Result<void> written =
+      security::write_private_file(device_.file(kVerdictsFile), as_text(bytes));
+  if (written.ok()) stored_ = std::move(bytes);
+  if (!written.ok()) log::warn("verdicts_not_stored", {{"error", written.error().message()}});
+}
+
+Result<std::map<std::string, Rules::Stored>> Rules::read() const {
   DUNLIN_ASSIGN(const std::string bytes, read_small_file(device_.file(kVerdictsFile)));
   CborReader r(as_bytes(bytes));
-  std::map<std::string, manage::Verdict> verdicts;
+  std::map<std::string, Stored> verdicts;
   DUNLIN_ASSIGN(std::uint64_t left, r.array());
   for (; left > 0; --left) {
     manage::Report report;
@@ -231,7 +255,16 @@ Result<std::map<std::string, manage::Verdict>> Rules::read() const {
     DUNLIN_ASSIGN(report.number, r.integer());
     DUNLIN_ASSIGN(const ByteView data, r.bytes());
     report.data = as_text(data);
-    verdicts[std::string(as_text(name))] = manage::verdict_from(report);
+    verdicts[std::string(as_text(name))] = {manage::verdict_from(report)};
+  }
+  while (!r.at_end()) {
+    DUNLIN_TRY(r.array_of(3));
+    DUNLIN_ASSIGN(const ByteView name, r.bytes());
+    DUNLIN_ASSIGN(const std::int64_t pending, r.integer());
+    DUNLIN_ASSIGN(const ByteView value, r.bytes());
+    Stored& stored = verdicts[std::string(as_text(name))];
+    stored.pending = Duration(std::clamp<std::int64_t>(pending, 0, kLatestUtc));
+    stored.value = as_text(value);
   }
   return verdicts;
 }

@@ -19,6 +19,8 @@ class Rules final : public Part {
  public:
   // Create this object before Device::open(), and stop the inputs before you destroy it.
   explicit Rules(Device& device);
+  // Stores how long the conditions of pending rules have been met, so that the next run goes on.
+  ~Rules() override;
 
   void desire(const manage::DesiredMessage& desired) override;
   Duration work() override;
@@ -41,9 +43,16 @@ class Rules final : public Part {
     std::optional<std::int64_t> began = {}, ended = {};
   };
 
+  // What the file `verdicts` keeps of a rule.
+  struct Stored {
+    manage::Verdict verdict;
+    std::optional<Duration> pending = {};  // how long its condition had been met, without firing
+    std::string value = {};                // the value that met it
+  };
+
   // Returns an episode id that is higher than all earlier ones, even those that the device forgot.
   std::int64_t new_id() const;
-  Running start(const manage::Rule& rule, const manage::Verdict* before) const;
+  Running start(const manage::Rule& rule, const Stored* before) const;
   // Tests new readings against the rules. Runs on the threads that append the readings.
   void take(const StreamSchema& schema, const Rows& rows, bool since_boot);
   void take_value(Running& running, const manage::FieldValue& value, Duration age,
@@ -52,7 +61,8 @@ class Rules final : public Part {
   // Brings the verdicts and outputs up to date. Returns the pause until that is due again.
   Duration judge(std::optional<UtcMicros> utc);
   void store_and_report();
-  Result<std::map<std::string, manage::Verdict>> read() const;
+  void store(Bytes bytes);
+  Result<std::map<std::string, Stored>> read() const;
 
   Device& device_;
   Outputs outputs_;

@@ -190,6 +190,21 @@ TEST(Rules, ADeviceWithoutLinkOrClockSwitchesAndIsHeardLater) {
   DUNLIN_HEARS(webhook, heard + "warm firing on pond; warm withdrawn on pond; ");
 }
 
+TEST(Rules, ADurationGoesOnAfterAReloadAndARestart) {
+  DUNLIN_FLEET(fleet);
+  const Desk desk(fleet);
+  Member& agent = fleet.add_agent("pond");
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_TRUE(desk.does({"rule", "add", "warm", "freezer.temperature > -15 for 8s"}));
+  ASSERT_TRUE(has_reported(agent, "waiting"));
+  ASSERT_TRUE(agent.say("freezer temperature=3\n"));  // the only reading
+  ASSERT_TRUE(has_reported(agent, "ok"));
+  DUNLIN_ASSERT_OK(agent.reload());
+  ASSERT_EQ(agent.stop(), 0);
+  DUNLIN_ASSERT_OK(agent.start());
+  EXPECT_TRUE(has_reported(agent, "firing")) << agent.log();
+}
+
 TEST(Rules, GatewaysJudgeMissingReadingsAndDevicesThatRunNoRules) {
   DUNLIN_FLEET(fleet);
   const Webhook webhook, silence;
