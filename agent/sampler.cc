@@ -235,13 +235,13 @@ void Sampler::Runner::report(const std::string& where, const Error& error, std::
   if (const auto repeated = may_warn(place, error)) {
     log::warn(
         "input_malformed",
-        {{"input", type_}, {"where", where}, {"error", error.message()}, {"repeated", *repeated}});
+        {{"input", id_}, {"where", where}, {"error", error.message()}, {"repeated", *repeated}});
   }
 }
 
 void Sampler::Runner::waiting(std::optional<std::chrono::microseconds> patience) {
   const std::lock_guard lock(mutex_);
-  if (told_) log::info("input_answers", {{"input", type_}, {"seconds", seconds_since(since_)}});
+  if (told_) log::info("input_answers", {{"input", id_}, {"seconds", seconds_since(since_)}});
   told_ = false;
   patience_ = patience;
   since_ = Clock::now();
@@ -252,7 +252,7 @@ void Sampler::Runner::look() {
     const std::lock_guard lock(mutex_);
     if (told_ || !hangs()) return;
     told_ = true;
-    log::warn("input_hangs", {{"input", type_}, {"seconds", seconds_since(since_)}});
+    log::warn("input_hangs", {{"input", id_}, {"seconds", seconds_since(since_)}});
   }
   const std::lock_guard lock(books_->mutex);
   ++books_->counts.errors[type_];
@@ -313,13 +313,13 @@ void Sampler::Runner::run() {
     const Result<void> result = input_->run(*this, stop);
     if (stop.stop_requested()) break;
     if (result.ok()) {
-      log::info("input_ended", {{"input", type_}});
+      log::info("input_ended", {{"input", id_}});
       break;
     }
     if (Clock::now() - began >= kRanWell) pause = kRestartFirst;
-    log::warn("input_failed", {{"input", type_},
-                               {"error", result.error().message()},
-                               {"again_in_seconds", pause.count()}});
+    log::warn(
+        "input_failed",
+        {{"input", id_}, {"error", result.error().message()}, {"again_in_seconds", pause.count()}});
     report(type_, result.error(), 1);
     const auto set_failed = [&](bool failed) {
       const std::lock_guard lock(mutex_);
@@ -333,7 +333,7 @@ void Sampler::Runner::run() {
     pause = std::min<std::chrono::seconds>(pause * 2, kRestartMax);
   }
   // Log the total of refused values, because the rate limit may have hidden their warnings.
-  if (refused_ > 0) log::warn("input_refused", {{"input", type_}, {"values", refused_.load()}});
+  if (refused_ > 0) log::warn("input_refused", {{"input", id_}, {"values", refused_.load()}});
   const std::lock_guard lock(mutex_);
   ended_ = true;
   changed_.notify_all();
@@ -350,7 +350,7 @@ void Sampler::Runner::finish(Clock::time_point deadline) {
     return thread_.join();
   }
   cut_off_ = true;
-  log::warn("input_abandoned", {{"input", type_}, {"seconds", seconds_since(since_)}});
+  log::warn("input_abandoned", {{"input", id_}, {"seconds", seconds_since(since_)}});
   thread_.detach();
 }
 
