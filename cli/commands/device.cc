@@ -45,15 +45,19 @@ Result<security::Certificate> find_member(const DeviceOptions& asked) {
   DUNLIN_ASSIGN(const auto members, fleet.members());
   DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
   std::vector<security::Certificate> found;
+  bool was_member = false;
   for (const security::Certificate& each : members) {
-    const NodeId node = each.node();
-    if (revoked.contains(node)) continue;
-    if (node.to_string() == asked.name) return each;
     const security::Member& member = *each.member();
-    if (member.name == asked.name && (asked.cell.empty() || member.cell == asked.cell))
-      found.push_back(each);
+    const bool by_id = each.node().to_string() == asked.name;
+    if (!by_id && (member.name != asked.name || (!asked.cell.empty() && member.cell != asked.cell)))
+      continue;
+    was_member = true;
+    if (revoked.contains(each.node())) continue;
+    if (by_id) return each;
+    found.push_back(each);
   }
   if (found.size() == 1) return found[0];
+  if (found.empty() && was_member) return {Errc::invalid_argument, asked.name + " is revoked"};
   return {Errc::invalid_argument,
           found.empty() ? "no member is named " + asked.name + "; see `dunlin fleet show`"
                         : "several cells have a member " + asked.name + "; choose one with --cell"};

@@ -141,7 +141,8 @@ class Examination {
     if (say_problem("broker", "broker_not_connected")) return;
     if (connected_ && !has_gateway_)
       return say("broker", "warning", "The node is connected, but hears no gateway.",
-                 "Start a gateway with the same broker, fleet and cell. The agent keeps its "
+                 "Start a gateway with the same broker, fleet and cell. If one runs, see in "
+                 "`dunlin fleet show` whether this node is revoked. The agent keeps its "
                  "readings meanwhile.");
     if (connected_) return say("broker", "ok", "The node is connected.");
     if (!self_.is_null())

@@ -78,7 +78,8 @@ Result<int> add_rule(const NodeArguments& asked, const RuleArguments& given) {
   std::puts("Saved. `dunlin rule list` shows where it runs, and what is wrong.");
   if (!before.rows.empty()) explain_change(before.rows[0], given.condition);
   if (tell.empty() && given.output.empty())
-    std::puts("Without --tell or --switch, only that list shows when the rule fires.");
+    std::puts(
+        "Without --tell or --switch, only that list and the status show when the rule fires.");
   check_subject(asked, condition);
   return kOk;
 }

@@ -129,8 +129,9 @@ std::optional<http::Response> Guard::write_refusal(const http::Request& request)
   if (request.tls) return refuse(403, "not_allowed", "a reader may not write");
   return refuse(403, "not_allowed",
                 http::is_loopback(request.client_address)
-                    ? "plain HTTP only reads; use the node's socket dunlin.sock, which `dunlin` "
-                      "finds with --config, or sign in with a link from `dunlin console`"
+                    ? "plain HTTP only reads; use the node's socket, with `dunlin --config` or "
+                      "`curl --unix-socket DATA_DIR/dunlin.sock`, or sign in with a link from "
+                      "`dunlin console`"
                     : "to write from another machine, use HTTPS with the operator's certificate");
 }
 
