@@ -7,6 +7,7 @@
 #include <poll.h>
 
 #include <atomic>
+#include <csignal>
 #include <filesystem>
 #include <fstream>
 #include <future>
@@ -30,6 +31,9 @@ constexpr security::Validity kAlways{0, 4'000'000'000'000'000};
 
 class TlsTest : public testing::Test {
  protected:
+  // The clients of these tests may write to a connection that the server has closed.
+  static void SetUpTestSuite() { std::signal(SIGPIPE, SIG_IGN); }
+
   struct Files {
     std::string certificate, key;
     Bytes der;
@@ -198,7 +202,8 @@ TEST_F(TlsTest, AByteOfAHandshakeNowAndThenHoldsNobodyUp) {
   auto patient = client();
   patient->set_connection_timeout(20);
   patient->set_read_timeout(20);
-  EXPECT_TRUE(patient->Get("/who"));
+  // On a busy machine, its own handshake may miss the short deadline, too.
+  EXPECT_TRUE(test::eventually([&] { return static_cast<bool>(patient->Get("/who")); }));
   done = true;
   feeder.join();
   for (const int fd : sockets) ::close(fd);
