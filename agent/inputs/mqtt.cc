@@ -217,8 +217,8 @@ class MqttInput final : public Input {
     return streams_.flush(sink);
   }
 
-  // Makes the log skip readings that it has. That catches a retained message with a time of its own
-  // even after a crash.
+  // Switches the deduplication of readings against the log on or off. With it, a retained message
+  // that has its own timestamp is stored only once, even after a crash.
   Result<void> set_repeated(bool repeated, InputSink& sink) {
     if (std::exchange(repeated_, repeated) == repeated) return {};
     DUNLIN_TRY(streams_.flush(sink));
