@@ -30,7 +30,7 @@ enum class Errc {
   backpressure,  // a bounded queue is full; try again later
   not_connected,
   timeout,
-  config,     // a mistake in a configuration file
+  config,     // an error in a configuration file
   closed,     // the object has been shut down
   compacted,  // the history that the caller asked for was deleted
   stale,      // a row has another revision than the write expects
@@ -38,10 +38,16 @@ enum class Errc {
 
 std::string_view to_string(Errc code);
 
-// An error has a kind and a `context`, which says what failed and where.
+// An error has a kind and a `context`, which says what failed and where. The context is for people,
+// and its wording may change. A program decides by `code` and `reason`.
 struct Error {
   Errc code;
   std::string context;
+  // Tells errors of one kind apart, as a stable name in snake case; usually empty. The header of
+  // the function that fails names its reasons. HTTP responses carry the reason, too.
+  std::string reason = {};
+  // A JSON object with the data that a caller needs to recover; usually empty.
+  std::string payload = {};
 
   // Returns the error as text, in the form "kind: context".
   std::string message() const;
@@ -107,9 +113,18 @@ class [[nodiscard]] Result : public detail::Status {
     if (ok()) value_.~T();
   }
 
-  T& value() & { return check(), value_; }
-  const T& value() const& { return check(), value_; }
-  T&& value() && { return check(), std::move(value_); }
+  T& value() & {
+    check();
+    return value_;
+  }
+  const T& value() const& {
+    check();
+    return value_;
+  }
+  T&& value() && {
+    check();
+    return std::move(value_);
+  }
   T& operator*() & { return value(); }
   const T& operator*() const& { return value(); }
   T&& operator*() && { return std::move(*this).value(); }
