@@ -1,8 +1,5 @@
 dunlin_library(gateway COLD
-  SOURCES
-    controller.cc device_endpoints.cc plan_reader.cc releases.cc remote_server.cc
-    rules/alerts.cc rules/channel.cc rules/curl_channels.cc rules/judge.cc rules/mqtt_channel.cc
-    rules/survey.cc rules/notifier.cc
+  SOURCES remote_server.cc
   DEPS dunlin::api dunlin::manage dunlin::runtime dunlin::shared_tables dunlin::update
   PRIVATE_DEPS CURL::libcurl nlohmann_json::nlohmann_json)
 dunlin_library(engines
@@ -21,8 +18,10 @@ dunlin_library(sinks
     sinks/sink_config.cc sinks/sinks.cc sinks/stored_logs.cc sinks/table_copies.cc
   DEPS dunlin::engines PostgreSQL::PostgreSQL)
 add_subdirectory(consensus)
+add_subdirectory(manage)
+add_subdirectory(rules)
 dunlin_program(dunlin-gateway
   SOURCES main.cc
-  DEPS dunlin::consensus dunlin::sinks)
+  DEPS dunlin::consensus dunlin::rules dunlin::sinks)
 install(TARGETS dunlin-gateway RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT gateway)
 add_subdirectory(packaging)

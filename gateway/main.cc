@@ -7,8 +7,8 @@
 #include "common/runtime/tables/table_service.h"
 #include "common/runtime/version.h"
 #include "gateway/consensus/consensus.h"
-#include "gateway/device_endpoints.h"
-#include "gateway/releases.h"
+#include "gateway/manage/device_endpoints.h"
+#include "gateway/manage/releases.h"
 #include "gateway/rules/alerts.h"
 #include "gateway/sinks/sinks.h"
 

@@ -4,8 +4,8 @@
 #include <functional>
 #include <string>
 
+#include "cli/client/target.h"
 #include "cli/commands/terminal.h"
-#include "cli/node/target.h"
 #include "common/base/time.h"
 #include "dunlin/result.h"
 

@@ -2,8 +2,8 @@
 #include <memory>
 
 #include "cli/commands/node_command.h"
-#include "cli/json_text.h"
 #include "common/base/host_port.h"
+#include "common/http/json_text.h"
 
 namespace dunlin::cli {
 

@@ -2,8 +2,8 @@
 #include <cstdio>
 #include <filesystem>
 
+#include "cli/client/contexts.h"
 #include "cli/commands/node_command.h"
-#include "cli/node/contexts.h"
 #include "common/runtime/print_sql.h"
 
 namespace dunlin::cli {

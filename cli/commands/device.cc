@@ -5,11 +5,11 @@
 #include <filesystem>
 #include <memory>
 
+#include "cli/authority/fleet_folder.h"
+#include "cli/client/log_ends.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/passphrase.h"
-#include "cli/fleet.h"
-#include "cli/node/log_ends.h"
-#include "cli/wifi.h"
+#include "cli/image/wifi.h"
 #include "common/base/wall_clock.h"
 #include "common/config/nearest.h"
 #include "common/log/limits.h"

@@ -2,8 +2,8 @@
 #include <fstream>
 #include <memory>
 
+#include "cli/authority/enrolment_client.h"
 #include "cli/commands/commands.h"
-#include "cli/enrol.h"
 #include "common/base/wall_clock.h"
 
 namespace dunlin::cli {

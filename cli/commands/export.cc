@@ -4,8 +4,8 @@
 #include <cstdio>
 #include <utility>
 
+#include "cli/client/stream_reader.h"
 #include "cli/commands/node_command.h"
-#include "cli/node/stream_reader.h"
 #include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/base/time_zone.h"

@@ -2,12 +2,12 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 
+#include "cli/authority/fleet_folder.h"
+#include "cli/authority/issuer.h"
+#include "cli/authority/tokens.h"
+#include "cli/client/target.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/passphrase.h"
-#include "cli/fleet.h"
-#include "cli/issuer.h"
-#include "cli/node/target.h"
-#include "cli/tokens.h"
 #include "common/base/wall_clock.h"
 
 namespace dunlin::cli {

@@ -4,8 +4,8 @@
 #include "cli/commands/commands.h"
 #include "cli/commands/image_write.h"
 #include "cli/image/build.h"
+#include "cli/image/emulator.h"
 #include "cli/image/inspect.h"
-#include "cli/image/run.h"
 
 namespace dunlin::cli {
 

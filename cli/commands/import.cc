@@ -7,8 +7,8 @@
 #include <span>
 
 #include "agent/import.h"
+#include "cli/client/stream_reader.h"
 #include "cli/commands/node_command.h"
-#include "cli/node/stream_reader.h"
 #include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/base/utf8.h"

@@ -1,7 +1,7 @@
 #pragma once
 
+#include "cli/client/client.h"
 #include "cli/commands/commands.h"
-#include "cli/node/client.h"
 
 namespace dunlin::cli {
 

@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "cli/fleet.h"
+#include "cli/authority/fleet_folder.h"
 
 namespace dunlin::cli {
 

@@ -4,8 +4,8 @@
 #include <cstdio>
 #include <set>
 
+#include "cli/client/stream_reader.h"
 #include "cli/commands/node_command.h"
-#include "cli/node/stream_reader.h"
 #include "common/base/wall_clock.h"
 #include "common/query/inspect.h"
 #include "common/runtime/print_sql.h"

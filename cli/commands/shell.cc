@@ -3,9 +3,9 @@
 #include <filesystem>
 #include <fstream>
 
+#include "cli/client/contexts.h"
 #include "cli/commands/commands.h"
 #include "cli/commands/help.h"
-#include "cli/node/contexts.h"
 #include "common/base/files.h"
 
 namespace dunlin::cli {

@@ -1,8 +1,8 @@
 // The command sink (docs/sinks.md).
 #include <cstdio>
 
+#include "cli/client/stream_reader.h"
 #include "cli/commands/scope.h"
-#include "cli/node/stream_reader.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/config/nearest.h"

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <cstdio>
 
-#include "cli/node/stream_reader.h"
+#include "cli/client/stream_reader.h"
 #include "common/config/nearest.h"
 
 namespace dunlin::cli {

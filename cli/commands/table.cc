@@ -5,9 +5,9 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
+#include "cli/client/stream_reader.h"
 #include "cli/commands/node_command.h"
 #include "cli/commands/sql_advice.h"
-#include "cli/node/stream_reader.h"
 #include "common/base/files.h"
 #include "common/query/statement.h"
 #include "common/runtime/print_sql.h"

@@ -2,8 +2,8 @@
 #include <charconv>
 #include <cstdio>
 
+#include "cli/client/publisher.h"
 #include "cli/commands/scope.h"
-#include "cli/node/publisher.h"
 #include "common/base/wall_clock.h"
 #include "common/config/units.h"
 #include "common/query/format_table.h"

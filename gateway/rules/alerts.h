@@ -1,6 +1,6 @@
 #pragma once
 
-#include "gateway/plan_reader.h"
+#include "gateway/manage/plan_reader.h"
 #include "gateway/rules/notifier.h"
 #include "gateway/rules/survey.h"
 

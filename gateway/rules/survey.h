@@ -1,7 +1,7 @@
 #pragma once
 
 #include "common/query/tail.h"
-#include "gateway/controller.h"
+#include "gateway/manage/controller.h"
 #include "gateway/rules/judge.h"
 
 namespace dunlin::gateway {

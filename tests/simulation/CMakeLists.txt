@@ -32,4 +32,4 @@ dunlin_program(dunlin-sim
 
 dunlin_tests(simulation_tests
   LABELS simulation PROCESSES 8
-  DEPS dunlin_scenarios dunlin_scale dunlin_simulation dunlin::gateway dunlin::runtime)
+  DEPS dunlin_scenarios dunlin_scale dunlin_simulation dunlin::gateway_manage dunlin::runtime)

@@ -4,7 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "common/base/random.h"
-#include "gateway/device_endpoints.h"
+#include "gateway/manage/device_endpoints.h"
 
 namespace dunlin::test {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <gmock/gmock.h>
 
-#include "gateway/controller.h"
+#include "gateway/manage/controller.h"
 #include "gateway/rules/notifier.h"
 #include "tests/support/temp_dir.h"
 

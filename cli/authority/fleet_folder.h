@@ -1,0 +1,123 @@
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "cli/authority/authority_log.h"
+#include "common/base/file_descriptor.h"
+#include "common/security/bundle.h"
+#include "dunlin/transport.h"
+
+namespace dunlin::cli {
+
+// The operator's folder, which defines a fleet. It contains:
+//
+//   authority.key, authority.crt   the authority's key (0600, perhaps with a passphrase)
+//   log.db                         the authority's log
+//   operator.key, operator.crt     the operator's login for broker and gateways
+//   members/NODE.crt               the certificate of every member
+//   tokens/                        see tokens.h
+//   broker/                        files for the broker
+//
+// Anybody with the authority's key can make members, so never put it on a device. Only functions
+// that sign read it: add, admit, renew, answer, revoke, rotate. They return `untrusted` for a wrong
+// passphrase and `invalid_argument` if there is none. An object locks the folder, and other
+// processes wait for it.
+class Fleet {
+ public:
+  // Supplies the passphrase. Called once, when an encrypted authority key is first needed.
+  using Passphrase = std::function<Result<std::string>()>;
+  static constexpr int kYears = 20;  // validity of the authority's certificate
+
+  struct Plan {
+    std::string name;
+    std::vector<std::string> broker_hosts;  // names and addresses of the broker, for devices
+    std::uint16_t broker_port = 8883;
+    std::string gateway;     // https://HOST[:PORT] for enrolment and renewal; may be ""
+    std::string passphrase;  // encrypts the authority's key; "" = no encryption
+  };
+  // Creates a fleet. Returns `exists` if the folder has one. The certificates of authority and
+  // broker expire kYears after `now`. They are valid from 1970, for devices without a clock
+  // battery.
+  static Result<Fleet> create(const std::string& folder, const Plan& plan, UtcMicros now);
+  static Result<Fleet> open(const std::string& folder, Passphrase passphrase = {});
+
+  const std::string& name() const { return authority_.common_name(); }
+  const security::Certificate& authority() const { return authority_; }
+  const security::Addresses& addresses() const { return addresses_; }
+  const std::string& folder() const { return folder_; }
+
+  // Checks that `node` may join the fleet as `member`. Returns `exists` when another node in the
+  // same cell (group of nodes) has that name, and `invalid_argument` when `member` is invalid.
+  Result<void> check_free(const security::Member& member, const NodeId& node);
+  // Checks that an enrolment token may be made for `member`, whose node id is not known yet. The
+  // token may reuse the name of a node whose certificate has expired.
+  Result<void> check_inviting(const security::Member& member, UtcMicros now);
+  // Issues a certificate for the holder of a key, who must have proved possession of it. The broker
+  // accepts the member after its next reload. A gateway's certificate is valid from 1970, so that
+  // devices without a clock can enrol.
+  Result<security::Certificate> admit(ByteView public_key, const security::Member& member,
+                                      UtcMicros now, int days,
+                                      const std::vector<std::string>& hosts = {});
+  // Makes a key and a certificate for a new member; returns them as the bundle for the device.
+  Result<security::Bundle> add(const security::Member& member, UtcMicros now, int days,
+                               const std::vector<std::string>& hosts = {});
+  // Reissues a member's certificate with a new validity period. Returns `not_found`, `revoked`, or
+  // `expired` when the previous certificate has expired; the device then needs a token.
+  Result<security::Certificate> renew(const NodeId& node, UtcMicros now, int days);
+  // Returns a member's certificate; `not_found` when the node never had one.
+  Result<security::Certificate> member(const NodeId& node) const;
+  // Returns the signed enrolment answer that delivers a certificate; see
+  // cli/authority/enrolment_answer.h.
+  Result<std::string> answer(const security::Certificate& certificate);
+  // Returns all issued certificates by cell and name, including revoked ones.
+  Result<std::vector<security::Certificate>> members() const;
+  // Replaces the keys of operator and broker and revokes the operator's old key. Also extends the
+  // authority's certificate by kYears with the same key. Members still trust the new certificate,
+  // and get it with their next renewal. After a crash, call it again.
+  Result<void> rotate(UtcMicros now);
+  // Reads the authority's key now, to find a wrong passphrase early.
+  Result<void> unlock();
+  // Revokes a node and removes it from the broker's files. `ends` gives the last valid entry of
+  // each of its logs.
+  Result<void> revoke(const NodeId& node, std::vector<Revoke::End> ends, UtcMicros now);
+  Result<std::map<NodeId, Revoke>> revocations();
+  // Writes the broker's files, and publishes the log of revocations to all groups of nodes (cells);
+  // see cli/broker/broker_client.h. Releases the folder's lock before waiting for the broker.
+  Result<void> publish() &&;
+  // Writes broker/acl again and makes a broker on this machine reload it. Only logs a failed
+  // reload; until the next one the broker uses the old rights.
+  Result<void> write_rights();
+
+ private:
+  Fleet(FileDescriptor lock, std::string folder, security::Certificate authority,
+        security::Addresses addresses, Passphrase passphrase)
+      : lock_(std::move(lock)),
+        folder_(std::move(folder)),
+        authority_(std::move(authority)),
+        addresses_(std::move(addresses)),
+        passphrase_(std::move(passphrase)) {}
+
+  // Returns the certificate of the node that now has this member's name. Ignores revoked nodes.
+  Result<std::optional<security::Certificate>> holder(const security::Member& member);
+  Result<AuthorityLog> log() const;
+  Result<void> append(UtcMicros now, Revoke revoke);
+  Result<security::Certificate> issue(ByteView public_key, const security::Member& member,
+                                      UtcMicros now, int days,
+                                      const std::vector<std::string>& hosts);
+  Result<void> write_authority() const;
+  Result<void> make_operator(security::Validity validity);
+  Result<void> make_broker(security::Validity validity, const std::vector<std::string>& hosts);
+
+  FileDescriptor lock_;
+  std::string folder_;
+  security::Certificate authority_;
+  security::Addresses addresses_;
+  Passphrase passphrase_;
+  std::optional<security::Authority> unlocked_;
+};
+
+}  // namespace dunlin::cli

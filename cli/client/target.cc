@@ -1,0 +1,115 @@
+#include "cli/client/target.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+
+#include "cli/client/contexts.h"
+#include "common/base/files.h"
+#include "common/base/host_port.h"
+#include "common/runtime/local_socket.h"
+#include "common/runtime/node_config.h"
+
+namespace dunlin::cli {
+
+namespace {
+
+constexpr std::string_view kStateFolder = "/var/lib/";
+
+bool may_exist(const std::string& path) {
+  return ::access(path.c_str(), F_OK) == 0 || errno == EACCES;
+}
+
+Result<std::vector<Target>> at_url(const std::string& given) {
+  DUNLIN_ASSIGN(const std::string url, checked_url(given));
+  Target target{url, environment_variable("DUNLIN_CREDENTIALS")};
+  DUNLIN_ASSIGN(const Contexts contexts, Contexts::load());
+  for (const auto& [name, stored] : contexts.all) {
+    if (stored.url == url && target.credentials.empty()) target.credentials = stored.credentials;
+  }
+  return std::vector{target};
+}
+
+Result<std::vector<Target>> on_this_machine(std::optional<Role> only) {
+  std::vector<Target> found;
+  for (const bool installed : {false, true}) {
+    for (const Role role : {Role::gateway, Role::agent}) {
+      if (only && role != only) continue;
+      const std::string config = runtime::default_config_paths(role)[installed];
+      if (!installed && ::access(config.c_str(), F_OK) != 0) continue;
+      DUNLIN_TRY(runtime::check_found_file(config));
+      const std::string usual =
+          std::string(kStateFolder) + (role == Role::agent ? "dunlin-agent" : "dunlin-gateway");
+      const Result<std::string> data_dir = runtime::data_dir_of(config);
+      if (data_dir.ok()) {
+        found.push_back({.data_dir = *data_dir, .config = config});
+      } else if (installed && may_exist(usual)) {
+        found.push_back({.data_dir = usual, .config = may_exist(config) ? config : ""});
+      } else if (::access(config.c_str(), R_OK) == 0) {
+        return data_dir.error();
+      }
+    }
+    if (!found.empty()) break;
+  }
+  // Prefer nodes that have a data directory, because a package installs a configuration even if the
+  // user never starts the program.
+  std::stable_partition(found.begin(), found.end(),
+                        [](const Target& each) { return may_exist(each.data_dir); });
+  if (!found.empty()) return found;
+  if (only != Role::agent) return at_url("http://127.0.0.1:7380");
+  return {Errc::not_found,
+          "this command needs an agent, but neither ./agent.toml nor /etc/dunlin/agent.toml "
+          "exists; name the agent's file with --config"};
+}
+
+}  // namespace
+
+bool Target::has_files() const {
+  return url.empty() && (::access(data_dir.c_str(), R_OK | X_OK) == 0 || errno != EACCES);
+}
+
+std::string Target::socket() const {
+  const bool service = !has_files() && data_dir.starts_with(kStateFolder);
+  return (service ? "/run/" + data_dir.substr(kStateFolder.size()) : data_dir) + "/" +
+         runtime::kCommandSocket;
+}
+
+std::string Target::describe() const {
+  return !url.empty() ? url : config.empty() ? "the node in " + data_dir : "the node of " + config;
+}
+
+Result<std::string> find_fleet_folder(const std::string& named) {
+  if (!named.empty()) return named;
+  const std::string here = "fleet", of_service = std::string(kStateFolder) + "dunlin-issuer";
+  if (!may_exist(here)) return may_exist(of_service) ? of_service : here;
+  DUNLIN_TRY(runtime::check_found_file(here, "--dir"));
+  return here;
+}
+
+Result<std::string> checked_url(std::string url) {
+  if (url.ends_with('/')) url.pop_back();
+  if (HostPort::parse_url(url, "http://") || HostPort::parse_url(url, "https://")) return url;
+  return {Errc::invalid_argument, url + ": use http://HOST:PORT or https://HOST:PORT"};
+}
+
+Result<std::vector<Target>> find_targets(const TargetOptions& options, std::optional<Role> only) {
+  if (!options.url.empty()) return at_url(options.url);
+  if (!options.data_dir.empty()) return std::vector{Target{.data_dir = options.data_dir}};
+  if (!options.config.empty()) {
+    DUNLIN_ASSIGN(const std::string data_dir, runtime::data_dir_of(options.config));
+    return std::vector{Target{.data_dir = data_dir, .config = options.config}};
+  }
+  const TargetOptions environment{.url = environment_variable("DUNLIN_URL"),
+                                  .data_dir = environment_variable("DUNLIN_DIR")};
+  if (options.context.empty() && !(environment.url + environment.data_dir).empty())
+    return find_targets(environment, only);
+  DUNLIN_ASSIGN(const Contexts contexts, Contexts::load());
+  const std::string name =
+      options.context.empty() && only != Role::agent ? contexts.current : options.context;
+  if (name.empty() || name == Contexts::kLocal) return on_this_machine(only);
+  DUNLIN_ASSIGN(const Target stored, contexts.find(name));
+  return std::vector{stored};
+}
+
+}  // namespace dunlin::cli

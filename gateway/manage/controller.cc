@@ -1,0 +1,338 @@
+#include "gateway/manage/controller.h"
+
+#include "common/manage/problems.h"
+#include "common/runtime/topics.h"
+#include "common/telemetry/log.h"
+#include "gateway/manage/plan_reader.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+using std::chrono::seconds;
+
+constexpr Duration kLookForReports = std::chrono::milliseconds(100);
+constexpr Duration kLookAtNodes = seconds(2);
+// After a connect, the gateway needs this long to learn of table changes that it has missed.
+constexpr Duration kCatchUpFirst = seconds(1);
+// The gateway waits at most this long for missing table changes, because their author may be gone.
+constexpr Duration kCatchUpMax = seconds(60);
+// The gateway repeats a desired state that a connected device does not confirm, with back-off.
+constexpr Duration kConfirmFirst = seconds(5), kConfirmMax = std::chrono::hours(1);
+
+// The gateway keeps a command in its plan for this long after the command has expired, so that it
+// can still list the devices that never answered.
+constexpr UtcMicros kResultsFor = 30 * kUtcDay;
+
+void describe(const replication::NodeStatus& status, manage::Device& device) {
+  device.node = status.node;
+  device.name = status.name;
+  device.cell = status.cell;
+  device.replaced = false;
+  device.inherited.clear();
+  device.up = status.state == replication::PeerState::up;
+  if (status.speaks == nullptr) return;
+  device.managed = false;
+  device.device_class.clear();
+  for (const std::string& capability : status.speaks->capabilities) {
+    const std::string value = capability.substr(capability.find('/') + 1);
+    if (capability == manage::kManagedCapability) device.managed = true;
+    if (capability.starts_with(manage::kClassCapability)) device.device_class = value;
+    if (capability.starts_with("dunlin/")) device.version = value;
+  }
+}
+
+// Marks the devices whose hardware was replaced, and gives their names and scopes to the
+// successors.
+void hand_over(const query::Replacements& replacements, std::map<NodeId, manage::Device>& devices) {
+  if (replacements.successors.empty()) return;
+  for (auto& [node, device] : devices) {
+    const std::string id = node.to_string();
+    device.replaced = replacements.successors.contains(id);
+    device.name = replacements.name_of(id, device.name);
+  }
+  for (const auto& [former, present] : replacements.successors) {
+    const Result<NodeId> node = NodeId::from_string(present);
+    if (node.ok() && devices.contains(*node))
+      devices.at(*node).inherited.push_back("device:" + former);
+  }
+}
+
+}  // namespace
+
+bool TableWait::lasts(const runtime::NodeReport& report) {
+  const Instant now = report.now.mono;
+  const bool lacks = std::ranges::any_of(report.nodes, [&](const replication::NodeStatus& node) {
+    if (gateways_only_ && node.role != Role::gateway) return false;
+    return std::ranges::any_of(node.logs, [&](const replication::LogStatus& log) {
+      return holds_tables(log.log.track) && log.behind_since &&
+             now < *log.behind_since + kCatchUpMax;
+    });
+  });
+  since_ = lacks ? std::optional(since_.value_or(now)) : std::nullopt;
+  return since_ && now < *since_ + kCatchUpMax;
+}
+
+manage::DesiredState FleetView::desired_for(const manage::Device& device, UtcMicros now) const {
+  manage::DesiredState state = plan.desired_for(device, now);
+  const manage::Plan::Rollout* const rollout = plan.rollout_for(device);
+  const auto step = rollout == nullptr ? rollouts.end() : rollouts.find(rollout->update.rollout);
+  if (step != rollouts.end() && step->second.offered.contains(device.node))
+    state.update = rollout->update;
+  return state;
+}
+
+void FleetView::plan_rollouts(const Moment& now) {
+  rollouts.clear();
+  std::set<std::pair<std::string, std::string>> taken;  // a newer rollout replaces older ones
+  for (const manage::Plan::Rollout& rollout : plan.rollouts) {
+    if (taken.emplace(rollout.scope, rollout.device_class).second)
+      rollouts[rollout.update.rollout] = manage::plan_rollout(plan, rollout, devices, now);
+  }
+}
+
+std::vector<Problem> FleetView::problems(const Moment& now) const {
+  std::vector<Problem> all;
+  for (const manage::Plan::Rollout& rollout : plan.rollouts) {
+    const auto step = rollouts.find(rollout.update.rollout);
+    if (step == rollouts.end()) continue;  // a newer rollout has replaced this one
+    if (auto stopped = manage::rollout_problem(rollout, step->second)) all.push_back(*stopped);
+  }
+  for (const auto& [node, device] : devices) {
+    std::ranges::move(manage::device_problems(plan, device, now), std::back_inserter(all));
+    const manage::Device::Heard* const received = device.heard("received");
+    const bool refuses = device.managed && received != nullptr &&
+                         received->report.state == "refused" &&
+                         received->report.data != manage::digest_of(desired_for(device, now.utc));
+    if (!refuses && !unsent.contains(node)) continue;
+    all.push_back({Problem::Severity::warning, "not_managed",
+                   "New settings, rules and commands do not reach the device: " +
+                       (refuses ? foreign_text(received->report.detail, 300) : unsent.at(node)),
+                   "Run `dunlin diff` to see what waits.", 0, node});
+  }
+  return all;
+}
+
+Controller::Controller(Database& database, SharedTables& tables, const runtime::NodeConfig& config)
+    : database_(database), tables_(tables), options_(config.database) {}
+
+Result<std::unique_ptr<Controller>> Controller::start(Database& database, SharedTables& tables,
+                                                      const runtime::NodeConfig& config) {
+  std::unique_ptr<Controller> self(new Controller(database, tables, config));
+  const std::string& data_dir = config.database.data_dir;
+  DUNLIN_ASSIGN(const auto membership, security::load_membership(data_dir));
+  DUNLIN_ASSIGN(const auto key, security::NodeKey::load_or_create(security::key_file(data_dir)));
+  DUNLIN_ASSIGN(self->signer_, security::make_openssl_signer(*key));
+  if (membership) self->certificate_ = membership->certificate.der();
+  self->view_.manages = !membership || membership->certificate.member()->may_manage();
+  self->thread_ = std::jthread(std::bind_front(&Controller::run, self.get()));
+  return self;
+}
+
+void Controller::on_event(const Event& event) {
+  const bool of_plan = event.subject.starts_with("fleet_") && event.subject != "fleet_alerts";
+  if (event.kind == Event::Kind::change && of_plan) reread_plan();
+  if (event.kind != Event::Kind::peer_up && event.kind != Event::Kind::peer_down) return;
+  const std::lock_guard lock(mutex_);
+  peers_changed_ = true;
+}
+
+void Controller::reread_plan() {
+  const std::lock_guard lock(mutex_);
+  plan_changed_ = woken_ = true;
+  wake_.notify_all();
+}
+
+Result<void> Controller::look(const std::function<void(const FleetView&)>& read, bool fresh) {
+  const std::lock_guard lock(view_mutex_);
+  if (fresh) {
+    unfinished_ = true;
+    DUNLIN_TRY(refresh(runtime::Node::now(), true));
+  }
+  read(view_);
+  return {};
+}
+
+void Controller::run(const std::stop_token& stop) {
+  while (!stop.stop_requested()) {
+    const Moment now = runtime::Node::now();
+    std::unique_lock view(view_mutex_);
+    Result<void> done = [&]() -> Result<void> {
+      // The connection to the broker takes only so many messages at a time. If that has interrupted
+      // publish_all(), resume it without refreshing the view first.
+      if (resume_at_ != NodeId() && now.mono < nodes_at_ + kLookAtNodes) return publish_all(now);
+      DUNLIN_ASSIGN(const bool changed, refresh(now));
+      if (!view_.manages || (!changed && !unfinished_)) return {};
+      unfinished_ = true;
+      const Result<void> stopped = stop_rollouts();
+      DUNLIN_TRY(publish_all(now));
+      return stopped;
+    }();
+    Duration pause = kLookForReports;
+    if (done.ok() && idle()) pause = kLookAtNodes;
+    if (!done.ok() && done.error().code == Errc::backpressure && resume_at_ != NodeId())
+      pause = std::chrono::milliseconds(1);
+    const bool passes = done.ok() || done.error().code == Errc::backpressure ||
+                        done.error().code == Errc::not_connected;
+    if (!passes && warnings_.pass("controller", now.mono))
+      log::warn("devices_not_managed", {{"error", done.error().message()}});
+    if (passes) {
+      database_.node().problems().clear("controller");
+    } else {
+      database_.node().problems().set("controller",
+                                      {Problem::Severity::warning, "not_managed",
+                                       "The gateway cannot manage devices: " + done.error().context,
+                                       "Check the gateway's disk and its log."});
+    }
+    view.unlock();
+    // Lengthen the pause by four times the duration of this pass. In a large fleet a pass is slow,
+    // and most of the CPU time must remain for storing readings.
+    const Duration took = runtime::Node::now().mono - now.mono;
+    std::unique_lock lock(mutex_);
+    wake_.wait_for(lock, stop, pause + 4 * took, [this] { return woken_; });
+    woken_ = false;
+  }
+}
+
+Result<bool> Controller::refresh(const Moment& now, bool fresh) {
+  std::unique_lock lock(mutex_);
+  const bool plan = std::exchange(plan_changed_, false) || fresh;
+  const bool peers = std::exchange(peers_changed_, false);
+  lock.unlock();
+  if (plan) {
+    Result<manage::Plan> read = read_plan(options_.data_dir, now.utc - kResultsFor);
+    if (!read.ok()) return lock.lock(), plan_changed_ = true, read.error();
+    Result<query::Replacements> replacements = query::Replacements::beside(database_.path());
+    if (!replacements.ok()) return lock.lock(), plan_changed_ = true, replacements.error();
+    view_.plan = *std::move(read);
+    had_plan_ = had_plan_ || !view_.plan.empty();
+    view_.replacements = *std::move(replacements);
+  }
+  if (reports_ == nullptr) {
+    DUNLIN_ASSIGN(reports_, query::Tail::open_track(database_.path(),
+                                                    replication::track_of(manage::kReports)));
+  }
+  const std::size_t known = view_.devices.size();
+  const bool reports = read_reports(now);
+  if (idle()) return false;
+  // Also call read_nodes() if reports have added devices, because it removes the revoked ones.
+  const bool nodes =
+      plan || peers || known != view_.devices.size() || now.mono >= nodes_at_ + kLookAtNodes;
+  if (nodes) read_nodes(now);
+  if (!nodes && !reports) return false;
+  view_.plan_rollouts(now);
+  database_.node().problems().set("devices", view_.problems(now));
+  return true;
+}
+
+void Controller::read_nodes(const Moment& now) {
+  const runtime::NodeReport report = database_.node().report();
+  nodes_at_ = now.mono;
+  tables_behind_ = table_wait_.lasts(report);
+  for (const replication::NodeStatus& status : report.nodes) {
+    if (status.role == Role::agent && !status.authority && !status.revoked) {
+      describe(status, view_.devices[status.node]);
+    } else {
+      view_.devices.erase(status.node);
+    }
+  }
+  hand_over(view_.replacements, view_.devices);
+}
+
+bool Controller::read_reports(const Moment& now) {
+  bool any = false;
+  do {
+    const Result<std::vector<query::Reading>> readings = reports_->next();
+    // One damaged log must not keep the gateway from managing all other devices.
+    if (!readings.ok() && warnings_.pass("reports", now.mono))
+      log::warn("reports_not_read", {{"error", readings.error().message()}});
+    if (!readings.ok()) continue;
+    for (const query::Reading& reading : *readings) {
+      const NodeId node = NodeId::from_string(reading.node).value();
+      manage::Device& device = view_.devices.try_emplace(node, manage::Device{node}).first->second;
+      device.hear(manage::report_from(reading.fields), reading.logged, now);
+      any = true;
+    }
+  } while (reports_->has_more());
+  return any;
+}
+
+// Writes the reason into the row of each rollout that must stop, so that all gateways stop it and
+// later successes do not start it again.
+Result<void> Controller::stop_rollouts() {
+  for (const auto& [id, step] : view_.rollouts) {
+    if (step.stop.empty()) continue;
+    DUNLIN_ASSIGN(const SharedTables::Written written,
+                  tables_.write("UPDATE fleet_rollouts SET stopped = ?2"
+                                " WHERE id = ?1 AND ifnull(stopped, '') = ''",
+                                {id, step.stop}));
+    if (written.rows > 0) log::warn("rollout_stopped", {{"rollout", id}, {"reason", step.stop}});
+  }
+  return {};
+}
+
+Result<void> Controller::publish_all(const Moment& now) {
+  const runtime::BrokerState broker = database_.node().broker();
+  if (std::exchange(connects_, broker.connects) != broker.connects) {
+    // After a reconnect, publish everything again. The broker may have restarted and lost its
+    // retained messages.
+    for (auto& [node, published] : published_) published.digest = "lost";
+    connected_at_ = now.mono;
+  }
+  if (!broker.connected || tables_behind_ || now.mono < connected_at_ + kCatchUpFirst) return {};
+  const NodeId first = std::exchange(resume_at_, {});
+  for (auto each = view_.devices.lower_bound(first); each != view_.devices.end(); ++each) {
+    const auto& [node, device] = *each;
+    if (!device.managed || std::ranges::count(options_.cells, device.cell) == 0) continue;
+    manage::DesiredState state = view_.desired_for(device, now.utc);
+    if (!is_due(device, state, now)) continue;
+    const Result<void> sent = publish(device, std::move(state), now);
+    view_.unsent.erase(node);
+    if (!sent.ok() && sent.error().code != Errc::too_large) return resume_at_ = node, sent;
+    if (!sent.ok()) view_.unsent[node] = sent.error().context;
+  }
+  unfinished_ = first != NodeId();  // the devices before `first` may have changed meanwhile
+  return {};
+}
+
+bool Controller::is_due(const manage::Device& device, const manage::DesiredState& state,
+                        const Moment& now) {
+  // Hold back for up to kCatchUpMax if the device reports newer settings than ours. This gateway
+  // has then not received the latest table changes yet.
+  const manage::Device::Heard* const settings = device.heard("settings");
+  if (settings != nullptr && settings->report.number > state.settings_time &&
+      now.mono < std::max(connected_at_, settings->at) + kCatchUpMax)
+    return false;
+  const manage::Device::Heard* const received = device.heard("received");
+  // A new gateway with empty tables must not take the devices' settings away, unless their signer
+  // was revoked.
+  if (!had_plan_ && (received == nullptr || received->report.state != "revoked")) return false;
+  const auto published = published_.find(device.node);
+  if (published == published_.end()) return received != nullptr || state != manage::DesiredState();
+  const std::string digest = manage::digest_of(state);
+  if (published->second.digest != digest) return true;
+  const bool confirmed = received != nullptr && received->report.data == digest;
+  return !confirmed && device.up && now.mono >= published->second.at + published->second.patience;
+}
+
+Result<void> Controller::publish(const manage::Device& device, manage::DesiredState state,
+                                 const Moment& now) {
+  const manage::Device::Heard* const received = device.heard("received");
+  const auto found = published_.find(device.node);
+  const Published before = found == published_.end() ? Published() : found->second;
+  const std::int64_t reported = received == nullptr ? 0 : received->report.number;
+  const std::int64_t highest = manage::highest_revision_after(reported);
+  const std::int64_t known = std::min(std::max(before.revision, reported), highest - 1);
+  Published next{manage::digest_of(state), std::max(now.utc, known + 1), now.mono, kConfirmFirst};
+  if (next.digest == before.digest) next.patience = std::min(2 * before.patience, kConfirmMax);
+  DUNLIN_ASSIGN(const Bytes message,
+                manage::sign_message({device.node, next.revision, now.utc, std::move(state)},
+                                     *signer_, certificate_));
+  const std::string topic = runtime::topic_root(options_.fleet, device.cell) +
+                            manage::kDesiredTopic + device.node.to_string();
+  DUNLIN_TRY(database_.node().extra_topics().publish(topic, message, {.qos = 1, .retain = true}));
+  published_[device.node] = std::move(next);
+  return {};
+}
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,177 @@
+#include "gateway/manage/device_endpoints.h"
+
+#include <algorithm>
+
+namespace dunlin::gateway {
+
+namespace {
+
+using manage::Device;
+using Answer = Result<SqlResult>;
+
+// Explains why a device has not confirmed its desired state.
+std::string why_waiting(const FleetView& view, const Device& device) {
+  const Device::Heard* const received = device.heard("received");
+  if (device.cell.empty()) return "this gateway does not hear the device; ask one of its cell";
+  if (!device.managed) return "the agent is too old, or its configuration disables [manage]";
+  if (view.unsent.contains(device.node)) return view.unsent.at(device.node);
+  if (!device.up) return "the device is not connected";
+  if (received != nullptr && received->report.state == "refused") return received->report.detail;
+  if (!view.manages) return "unless another gateway may manage devices, give this one --manage";
+  return "the device has not confirmed yet; if this takes minutes, check the device's disk and the "
+         "broker's ACL";
+}
+
+SqlValue value_in(const manage::Settings& settings, const std::string& key) {
+  return settings.contains(key) ? SqlValue(settings.at(key)) : SqlValue();
+}
+
+void add_settings(const FleetView& view, const Device& device, UtcMicros now, SqlResult& out) {
+  const manage::DesiredState wanted = view.plan.desired_for(device, now);
+  const Device::Heard* const heard = device.heard("settings");
+  const manage::Report report = heard == nullptr ? manage::Report() : heard->report;
+  const manage::Settings running = manage::settings_from(report.data);
+  std::map<std::string, std::string> scopes = view.plan.scopes_of_settings(device);
+  for (const auto& [key, value] : running) scopes.try_emplace(key);
+  const bool answered = report.number == wanted.settings_time &&
+                        (report.state == "refused" || report.state == "reverted");
+  for (const auto& [key, scope] : scopes) {
+    const SqlValue should = value_in(wanted.settings, key), has = value_in(running, key);
+    std::string state = "applied", why;
+    if (should == has && report.state == "trying") {
+      state = report.state, why = "the device keeps it once a gateway has answered";
+    } else if (should != has && answered) {
+      state = report.state, why = report.detail;
+    } else if (should != has) {
+      state = "waiting", why = why_waiting(view, device);
+      if (!device.up && key.starts_with("broker."))
+        why += "; if this setting has cut it off, it returns by itself";
+    }
+    out.rows.push_back({device.name, key, should, has, scope, state, why, device.node.to_string()});
+  }
+}
+
+Answer settings_of(const FleetView& view, const http::Request& request, const Moment& now) {
+  SqlResult out{{"device", "key", "wanted", "reported", "scope", "state", "why", "node"}, {}};
+  const std::string scope = request.parameter("scope").value_or("fleet");
+  std::set<std::string> used;
+  for (const auto& [node, device] : view.devices) {
+    for (std::string& each : device.scopes()) used.insert(std::move(each));
+    // Leave out a device whose cell is unknown, because its settings depend on the cell. List it
+    // anyway if the client has asked for this one device.
+    if (device.is_in(scope) && (!device.cell.empty() || scope.starts_with("device:")))
+      add_settings(view, device, now.utc, out);
+  }
+  for (const auto& [of, setting] : view.plan.settings) {
+    if (!setting.value || used.contains(of) || (scope != "fleet" && scope != of)) continue;
+    out.rows.push_back({{},
+                        setting.key,
+                        *setting.value,
+                        {},
+                        of,
+                        "unused",
+                        "this gateway hears no device in this scope",
+                        {}});
+  }
+  std::ranges::sort(out.rows);
+  return out;
+}
+
+Answer results_of(const FleetView& view, const http::Request& request, const Moment& now) {
+  SqlResult out{{"device", "state", "detail", "node"}, {}};
+  const std::string id = request.parameter("id").value_or("");
+  std::map<std::string, UtcMicros> expiries;  // by scope
+  for (const auto& [scope, command] : view.plan.commands) {
+    if (command.id == id) expiries[scope] = command.expires;
+  }
+  for (const auto& [node, device] : view.devices) {
+    const std::vector<std::string> scopes = device.scopes();
+    const auto scope = std::ranges::find_first_of(scopes, expiries, {}, {},
+                                                  [](const auto& each) { return each.first; });
+    SqlValues row{device.name, "waiting", "", node.to_string()};
+    if (const Device::Heard* const result = device.heard("command", id)) {
+      row[1] = result->report.state, row[2] = result->report.detail;
+    } else if (scope == scopes.end()) {
+      continue;
+    } else if (now.utc >= expiries.at(*scope)) {
+      row[1] = "expired", row[2] = "the device did not report before the command expired";
+    } else {
+      row[2] = why_waiting(view, device);
+    }
+    out.rows.push_back(std::move(row));
+  }
+  std::ranges::sort(out.rows);
+  return out;
+}
+
+Answer rollouts_of(const FleetView& view, const http::Request& request, const Moment& now) {
+  using manage::Phase;
+  SqlResult out{{"rollout", "time", "version", "class", "scope", "state", "kept", "failed", "busy",
+                 "waiting", "why", "asked_by"},
+                {}};
+  const std::optional<std::string> id = request.parameter("id");
+  for (const manage::Plan::Rollout& rollout : view.plan.rollouts) {
+    if (id == rollout.update.rollout) return rollout_report(view, rollout, now);
+    if (id) continue;
+    auto counts = manage::plan_rollout(view.plan, rollout, view.devices, now).counts;
+    const auto count = [&](Phase phase) { return static_cast<std::int64_t>(counts[phase]); };
+    const std::int64_t busy = count(Phase::downloading) + count(Phase::trying);
+    const char* const state = !rollout.stopped.empty()                        ? "stopped"
+                              : busy + count(Phase::waiting) > 0              ? "running"
+                              : count(Phase::kept) + count(Phase::failed) > 0 ? "finished"
+                                                                              : "no devices";
+    out.rows.push_back({rollout.update.rollout, rollout.time, rollout.version, rollout.device_class,
+                        rollout.scope, state, count(Phase::kept), count(Phase::failed), busy,
+                        count(Phase::waiting), rollout.stopped, rollout.asked_by});
+  }
+  if (id) return {Errc::not_found, "no rollout has the id " + *id};
+  return out;
+}
+
+}  // namespace
+
+SqlResult rollout_report(const FleetView& view, const manage::Plan::Rollout& rollout,
+                         const Moment& now) {
+  SqlResult out{{"device", "state", "seconds", "why", "node"}, {}};
+  const manage::RolloutStep step = manage::plan_rollout(view.plan, rollout, view.devices, now);
+  for (const auto& [node, device] : view.devices) {
+    const bool took_part = device.heard("update", rollout.update.rollout) != nullptr;
+    if (!took_part && view.plan.rollout_for(device) != &rollout) continue;
+    manage::Progress progress = manage::progress_of(rollout, device, now.mono);
+    const bool is_next = step.offered.contains(node) || !device.up || !device.managed;
+    if (progress.phase == manage::Phase::waiting) {
+      progress.detail = !rollout.stopped.empty() ? "the rollout has stopped"
+                        : is_next                ? why_waiting(view, device)
+                                                 : "other devices update first";
+    }
+    out.rows.push_back({device.name, std::string(to_string(progress.phase)),
+                        std::int64_t{progress.took / std::chrono::seconds(1)}, progress.detail,
+                        node.to_string()});
+  }
+  std::ranges::sort(out.rows, {}, [](const SqlValues& row) { return std::tie(row[1], row[0]); });
+  return out;
+}
+
+void add_device_endpoints(http::Server& server, Controller& controller) {
+  const auto add = [&](const char* path,
+                       Answer (*make)(const FleetView&, const http::Request&, const Moment&)) {
+    server.route("GET", path, [&controller, make](const http::Request& request) {
+      Answer answer = SqlResult();
+      const auto read = [&](const FleetView& view) {
+        answer = make(view, request, runtime::Node::now());
+      };
+      // Clients poll /v1/results, so answer them from the cached view. Read the tables again only
+      // if that gives no rows, because the cached plan may not have the command yet.
+      const bool polls = make == results_of && controller.look(read).ok() && !answer->rows.empty();
+      const Result<void> seen = polls ? Result<void>() : controller.look(read, true);
+      if (!seen.ok()) return http::problem(seen.error());
+      if (!answer.ok()) return http::problem(answer.error());
+      return http::Response{.body = query::format_json(*answer) + "\n"};
+    });
+  };
+  add("/v1/settings", settings_of);
+  add("/v1/results", results_of);
+  add("/v1/rollouts", rollouts_of);
+}
+
+}  // namespace dunlin::gateway

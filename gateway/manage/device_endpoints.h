@@ -1,0 +1,16 @@
+#pragma once
+
+#include "common/http/server.h"
+#include "gateway/manage/controller.h"
+
+namespace dunlin::gateway {
+
+// Lists the devices of a rollout with their states, the time that each took, and the reasons.
+SqlResult rollout_report(const FleetView& view, const manage::Plan::Rollout& rollout,
+                         const Moment& now);
+
+// Adds /v1/settings, /v1/results and /v1/rollouts (common/doc/management.md, "HTTP"). The
+// controller must outlive the server.
+void add_device_endpoints(http::Server& server, Controller& controller);
+
+}  // namespace dunlin::gateway
