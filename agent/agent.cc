@@ -15,15 +15,15 @@
 #include "agent/posted.h"
 #include "agent/sampler.h"
 #include "agent/stream_types.h"
-#include "common/runtime/node.h"
-#include "common/runtime/version.h"
+#include "common/base/version.h"
+#include "common/node/node.h"
 #include "common/telemetry/log.h"
 
 namespace dunlin::agent {
 
 namespace {
 
-api::HttpApiOptions api_options(const runtime::NodeConfig& config, Database& database,
+api::HttpApiOptions api_options(const daemon::NodeConfig& config, Database& database,
                                 Sampler& sampler, SharedTables* tables, std::stop_token stop) {
   return {.database = database.path(),
           .version = kVersion,
@@ -44,7 +44,7 @@ api::HttpApiOptions api_options(const runtime::NodeConfig& config, Database& dat
 // Serves HTTP, tables and the desired state while the database is open. Returns when the program
 // stops, or when the device must open its database anew.
 Result<void> serve(Device& device, Reconciler& reconciler, const std::stop_token& stop) {
-  const runtime::NodeConfig config = device.config().node;
+  const daemon::NodeConfig config = device.config().node;
   Database& database = device.database();
   std::stop_source session = device.session();
   const std::stop_callback on_stop(stop, [&] { session.request_stop(); });
@@ -97,12 +97,12 @@ Result<void> serve(Device& device, Reconciler& reconciler, const std::stop_token
     reconciler.look_after();
     start_http();
   };
-  runtime::serve_until(session.get_token(), database, config,
-                       {.http_port = http ? http->port() : 0,
-                        .answer_commands = answer_commands,
-                        .beat = beat,
-                        .work = work,
-                        .wake_fd = device.wake_fd()});
+  daemon::serve_until(session.get_token(), database, config,
+                      {.http_port = http ? http->port() : 0,
+                       .answer_commands = answer_commands,
+                       .beat = beat,
+                       .work = work,
+                       .wake_fd = device.wake_fd()});
   return {};
 }
 
@@ -124,20 +124,20 @@ int run(AgentConfig config, RunningInputs& inputs, const std::stop_token& stop) 
     if (ends && !reloads) device.sampler().stop();
     device.close();
     if (!ends) continue;
-    if (!served.ok()) return runtime::fail_to_start(served.error());
-    return stop.stop_requested() ? 0 : runtime::Program::kRestart;
+    if (!served.ok()) return daemon::fail_to_start(served.error());
+    return stop.stop_requested() ? 0 : daemon::Program::kRestart;
   }
 }
 
 }  // namespace
 
-runtime::Program program() {
+daemon::Program program() {
   return {
       "dunlin-agent",
       Role::agent,
-      [inputs = std::make_shared<RunningInputs>()](config::Table& root) -> runtime::Program::Run {
+      [inputs = std::make_shared<RunningInputs>()](config::Table& root) -> daemon::Program::Run {
         const auto own = std::make_shared<AgentConfig>(read_agent_config(root));
-        return [own, inputs](const runtime::NodeConfig& config, std::stop_token stop) {
+        return [own, inputs](const daemon::NodeConfig& config, std::stop_token stop) {
           own->node = config;
           return run(std::move(*own), *inputs, stop);
         };

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/runtime/topics.h"
+#include "common/node/topics.h"
 
 namespace dunlin::agent {
 
@@ -11,7 +11,7 @@ namespace {
 void read_inputs(config::Table& root, AgentConfig& out) {
   for (config::Table& table : root.tables("input")) {
     const std::string type = table.required_text("type"), id = table.text("id", type);
-    if (table.has("id") && (!runtime::is_topic_level(id) || id.find('.') != id.npos))
+    if (table.has("id") && (!node::is_topic_level(id) || id.find('.') != id.npos))
       table.mistake("id", "should have 1 to 64 letters, digits, '_' or '-'");
     std::string contents = table.contents();
     Result<std::unique_ptr<Input>> input = make_input(table);
@@ -55,7 +55,7 @@ AgentConfig read_agent_config(config::Table& root) {
   config::Table manage = root.table("manage");
   out.managed = manage.boolean("enabled", true);
   out.device_class = manage.text("class");
-  if (!out.device_class.empty() && !runtime::is_topic_level(out.device_class))
+  if (!out.device_class.empty() && !node::is_topic_level(out.device_class))
     manage.mistake("class", "should have 1 to 64 letters, digits, '_', '.' or '-'");
   out.revert_after = manage.duration("revert_after", std::chrono::minutes(10));
   if (out.revert_after < std::chrono::seconds(3))
@@ -72,7 +72,7 @@ Result<AgentConfig> load_agent_config(const std::string& file, const manage::Set
   DUNLIN_ASSIGN(auto document,
                 config::Document::load({file, config::process_environment(), settings}));
   AgentConfig out = read_agent_config(document.root());
-  out.node = runtime::read_node_config(document.root(), Role::agent);
+  out.node = daemon::read_node_config(document.root(), Role::agent);
   out.node.file = file;
   std::string mistakes;
   for (const std::string& mistake : document.mistakes())

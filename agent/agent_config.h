@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "agent/inputs/input.h"
+#include "common/daemon/node_config.h"
 #include "common/manage/desired_state.h"
-#include "common/runtime/node_config.h"
 
 namespace dunlin::agent {
 
@@ -30,7 +30,7 @@ struct AgentConfig {
     bool active_low = false;
   };
 
-  runtime::NodeConfig node;
+  daemon::NodeConfig node;
   std::vector<ConfiguredInput> inputs;
   bool managed = true;       // accept settings, rules, commands and updates from gateways
   std::string device_class;  // such as "raspberrypi-arm64"; may be empty

@@ -15,7 +15,7 @@
 #include "agent/stream_types.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
-#include "common/runtime/new_rows.h"
+#include "common/node/new_rows.h"
 
 namespace dunlin::agent {
 
@@ -177,7 +177,7 @@ class Counter final : public InputSink {
     for (std::size_t row = 0; row < rows.size(); ++row) {
       const auto [begin, end] = std::equal_range(times.begin(), times.end(), rows.time(row));
       if (end - begin < 2) continue;
-      counts.push_back(&copies_[{rows.time(row), runtime::hash_of_values(schema, rows, row)}]);
+      counts.push_back(&copies_[{rows.time(row), node::hash_of_values(schema, rows, row)}]);
       copies[row] = *counts.back();
     }
     for (std::uint32_t* const each : counts) ++*each;
@@ -291,7 +291,7 @@ Result<void> store_file(const Wanted& wanted, std::vector<std::int64_t> times,
           ". Wait until gateways have the stored readings, and import again: it continues there"};
 }
 
-Result<void> run_import(const runtime::NodeConfig& config, Wanted wanted) {
+Result<void> run_import(const daemon::NodeConfig& config, Wanted wanted) {
   DUNLIN_ASSIGN(auto times, preview(wanted));
   if (times.empty()) return {};
   DUNLIN_ASSIGN(const std::unique_ptr<Database> database, open_offline(careful(config.database)));
@@ -311,7 +311,7 @@ Result<void> import_through(const StoreNew& store, const std::vector<std::string
   return times.empty() ? Result<void>() : store_file(wanted, std::move(times), store, nullptr);
 }
 
-int import_file(const runtime::NodeConfig& config, const std::vector<std::string>& arguments) {
+int import_file(const daemon::NodeConfig& config, const std::vector<std::string>& arguments) {
   Result<Wanted> wanted = parse(arguments);
   const Result<void> done =
       wanted.ok() ? run_import(config, *std::move(wanted)) : Result<void>(wanted.error());

@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "common/runtime/node_config.h"
+#include "common/daemon/node_config.h"
 
 namespace dunlin::agent {
 
@@ -14,7 +14,7 @@ inline constexpr const char* kImportHelp =
     "stores anything, unless --yes is given, and stores no reading twice";
 
 // Runs the command `import` and returns the exit code. The agent must be stopped first.
-int import_file(const runtime::NodeConfig& config, const std::vector<std::string>& arguments);
+int import_file(const daemon::NodeConfig& config, const std::vector<std::string>& arguments);
 
 // Stores the readings of a batch that the database lacks, and returns their number. `copies` gives,
 // for each row, the number of identical rows in earlier batches.

@@ -4,7 +4,7 @@
 
 #include <filesystem>
 
-#include "common/runtime/version.h"
+#include "common/base/version.h"
 
 namespace dunlin::agent {
 
@@ -29,20 +29,20 @@ Result<void*> load(const std::string& module, const char* name) {
 
 }  // namespace
 
-Result<std::unique_ptr<api::HttpApi>> load_http_api(runtime::NodeView& node,
+Result<std::unique_ptr<api::HttpApi>> load_http_api(node::NodeView& node,
                                                     api::HttpApiOptions options) {
   using Start =
-      void (*)(runtime::NodeView&, api::HttpApiOptions&, Result<std::unique_ptr<api::HttpApi>>&);
+      void (*)(node::NodeView&, api::HttpApiOptions&, Result<std::unique_ptr<api::HttpApi>>&);
   DUNLIN_ASSIGN(void* const start, load("dunlin-agent-http.so", "dunlin_start_http_api"));
   Result<std::unique_ptr<api::HttpApi>> result{Errc::io, "the HTTP module did not start"};
   reinterpret_cast<Start>(start)(node, options, result);
   return result;
 }
 
-Result<std::unique_ptr<SharedTables>> load_tables(runtime::ChangeLog& log,
-                                                  const runtime::NodeConfig& config) {
-  using Start = void (*)(runtime::ChangeLog&, const runtime::NodeConfig&,
-                         Result<std::unique_ptr<SharedTables>>&);
+Result<std::unique_ptr<SharedTables>> load_tables(node::ChangeLog& log,
+                                                  const daemon::NodeConfig& config) {
+  using Start =
+      void (*)(node::ChangeLog&, const daemon::NodeConfig&, Result<std::unique_ptr<SharedTables>>&);
   DUNLIN_ASSIGN(void* const start, load("dunlin-agent-tables.so", "dunlin_start_tables"));
   Result<std::unique_ptr<SharedTables>> result{Errc::io, "the tables did not start"};
   reinterpret_cast<Start>(start)(log, config, result);

@@ -4,8 +4,8 @@
 #include <string>
 
 #include "common/api/http_api.h"
-#include "common/runtime/node_config.h"
-#include "common/runtime/tables/change_log.h"
+#include "common/daemon/node_config.h"
+#include "common/node/change_log.h"
 
 namespace dunlin::agent {
 
@@ -13,11 +13,11 @@ namespace dunlin::agent {
 // are in lib/dunlin beside bin/. Both functions return `io` when their module is missing.
 
 // Loads dunlin-agent-http.so and starts the HTTP endpoints.
-Result<std::unique_ptr<api::HttpApi>> load_http_api(runtime::NodeView& node,
+Result<std::unique_ptr<api::HttpApi>> load_http_api(node::NodeView& node,
                                                     api::HttpApiOptions options);
 // Loads dunlin-agent-tables.so and starts the service for the tables of `log`, which must outlive
 // it.
-Result<std::unique_ptr<SharedTables>> load_tables(runtime::ChangeLog& log,
-                                                  const runtime::NodeConfig& config);
+Result<std::unique_ptr<SharedTables>> load_tables(node::ChangeLog& log,
+                                                  const daemon::NodeConfig& config);
 
 }  // namespace dunlin::agent

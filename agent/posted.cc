@@ -5,7 +5,7 @@
 #include "agent/inputs/field_spec.h"
 #include "agent/inputs/text.h"
 #include "common/log/limits.h"
-#include "common/runtime/node.h"
+#include "common/node/node.h"
 
 namespace dunlin::agent {
 
@@ -15,7 +15,7 @@ constexpr auto kDurableWithin = std::chrono::seconds(20);
 
 // Returns whether readings that no gateway has received may already fill half of the log's storage
 // limit.
-bool is_half_full(const runtime::NodeReport& report, const DatabaseOptions& options) {
+bool is_half_full(const node::NodeReport& report, const DatabaseOptions& options) {
   const std::uint64_t used = report.disk.database_bytes, free = report.disk.disk_free;
   std::uint64_t room = used + free - std::min(free, options.disk_free_min);
   if (options.bytes_max > 0) room = std::min(room, options.bytes_max);
@@ -40,7 +40,7 @@ Result<std::size_t> store_posted(Database& database, const DatabaseOptions& opti
   for (const Field& field : posted.schema.fields) DUNLIN_TRY(check_field_name(field.name));
   Rows& rows = posted.rows;
   std::size_t stored = rows.size();
-  const Moment now = runtime::Node::now();
+  const Moment now = node::Node::now();
   const auto uptime = std::chrono::duration_cast<Duration>(now.mono.time_since_epoch()).count();
   for (std::size_t row = 0; !posted.timed && row < rows.size(); ++row)
     rows.set_time(row, now.synchronised ? now.utc : uptime);

@@ -7,7 +7,7 @@
 #include <thread>
 #include <utility>
 
-#include "common/runtime/node.h"
+#include "common/node/node.h"
 #include "common/telemetry/log.h"
 #include "common/telemetry/rate_limit.h"
 
@@ -121,7 +121,7 @@ class Sampler::Runner final : public InputSink {
 };
 
 Stamp Sampler::Runner::now() {
-  const Moment moment = runtime::Node::now();
+  const Moment moment = node::Node::now();
   if (moment.synchronised) return {moment.utc, false};
   return {std::chrono::duration_cast<Duration>(moment.mono.time_since_epoch()).count(), true};
 }
@@ -211,7 +211,7 @@ void Sampler::Runner::refused(const StreamSchema& schema, const Error& error,
 
 std::optional<std::uint64_t> Sampler::Runner::may_warn(std::string_view place, const Error& error) {
   const std::string key = std::string(to_string(error.code)) + " " + std::string(place);
-  return warnings_.pass(key, runtime::Node::now().mono);
+  return warnings_.pass(key, node::Node::now().mono);
 }
 
 void Sampler::Runner::report(const std::string& where, const Error& error, std::uint64_t times) {

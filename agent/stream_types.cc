@@ -4,7 +4,7 @@
 #include <cstdio>
 
 #include "agent/inputs/field_spec.h"
-#include "common/runtime/program.h"
+#include "common/daemon/program.h"
 
 namespace dunlin::agent {
 
@@ -16,7 +16,7 @@ Result<void> declare(const DatabaseOptions& options, const std::vector<std::stri
   }
   DUNLIN_ASSIGN(const FieldSpec spec, parse_field_spec(arguments[1] + ":" + arguments[2]));
   const auto type = [&] {
-    return runtime::describe_field(options.data_dir, arguments[0], arguments[1]);
+    return daemon::describe_field(options.data_dir, arguments[0], arguments[1]);
   };
   DUNLIN_ASSIGN(const std::string before, type());
   DUNLIN_ASSIGN(const std::unique_ptr<Database> database, open_offline(options));
@@ -39,14 +39,14 @@ Result<std::unique_ptr<Database>> open_offline(DatabaseOptions options) {
   return Error{Errc::exists, "the agent is running and uses the database; stop it first"};
 }
 
-int stream_types(const runtime::NodeConfig& config, const std::vector<std::string>& arguments) {
+int stream_types(const daemon::NodeConfig& config, const std::vector<std::string>& arguments) {
   if (!arguments.empty()) {
     if (const Result<void> declared = declare(config.database, arguments); !declared.ok()) {
       std::fprintf(stderr, "%s\n", declared.error().context.c_str());
       return 1;
     }
   }
-  const Result<std::string> streams = runtime::describe_streams(config.database.data_dir);
+  const Result<std::string> streams = daemon::describe_streams(config.database.data_dir);
   if (!streams.ok()) {
     std::fprintf(stderr, "%s\n", streams.error().context.c_str());
     return 1;

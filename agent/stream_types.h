@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "common/runtime/node_config.h"
+#include "common/daemon/node_config.h"
 
 namespace dunlin::agent {
 
@@ -14,7 +14,7 @@ inline constexpr const char* kStreamTypesHelp =
 // Runs the command `stream`, which shows or widens the types of a stream's fields, and returns the
 // exit code. A type cannot be narrowed, because stored values are never rewritten. Widening writes
 // to the database, so the agent must be stopped.
-int stream_types(const runtime::NodeConfig& config, const std::vector<std::string>& arguments);
+int stream_types(const daemon::NodeConfig& config, const std::vector<std::string>& arguments);
 
 // Opens the agent's database without a broker. Returns `exists` when the agent is running.
 Result<std::unique_ptr<Database>> open_offline(DatabaseOptions options);

@@ -5,7 +5,7 @@ configure_file(dashboards/panels_toml.h.in ${PROJECT_BINARY_DIR}/generated/cli/d
 
 dunlin_library(dashboards COLD
   SOURCES dashboards/grafana.cc dashboards/panels.cc dashboards/promql.cc
-  DEPS dunlin::config dunlin::runtime
+  DEPS dunlin::config dunlin::daemon
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
 
 add_subdirectory(image)

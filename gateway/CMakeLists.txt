@@ -1,6 +1,6 @@
 dunlin_library(gateway COLD
-  SOURCES remote_server.cc
-  DEPS dunlin::api dunlin::manage dunlin::runtime dunlin::shared_tables dunlin::update
+  SOURCES remote_server.cc summaries/summariser.cc
+  DEPS dunlin::api dunlin::manage dunlin::daemon dunlin::shared_tables dunlin::update
   PRIVATE_DEPS CURL::libcurl nlohmann_json::nlohmann_json)
 dunlin_library(engines
   SOURCES

@@ -1,22 +1,22 @@
 #include <malloc.h>
 
 #include "common/api/http_api.h"
-#include "common/runtime/node.h"
-#include "common/runtime/program.h"
-#include "common/runtime/summariser.h"
-#include "common/runtime/tables/table_service.h"
-#include "common/runtime/version.h"
+#include "common/base/version.h"
+#include "common/daemon/program.h"
+#include "common/node/node.h"
+#include "common/table/service/table_service.h"
 #include "gateway/consensus/consensus.h"
 #include "gateway/manage/device_endpoints.h"
 #include "gateway/manage/releases.h"
 #include "gateway/rules/alerts.h"
 #include "gateway/sinks/sinks.h"
+#include "gateway/summaries/summariser.h"
 
 namespace {
 
 using namespace dunlin;
 
-api::HttpApiOptions api_options(const runtime::NodeConfig& config, const Database& database,
+api::HttpApiOptions api_options(const daemon::NodeConfig& config, const Database& database,
                                 SharedTables& tables) {
   return {.listen = config.http_listen,
           .database = database.path(),
@@ -38,7 +38,7 @@ api::HttpApiOptions api_options(const runtime::NodeConfig& config, const Databas
 
 // Replicates the agents' logs, manages the devices and serves HTTP until `stop` is requested. The
 // parts end in the reverse order of their start, so each can use the earlier ones until its end.
-Result<void> serve(runtime::NodeConfig config, const gateway::Channels& channels,
+Result<void> serve(daemon::NodeConfig config, const gateway::Channels& channels,
                    const std::vector<gateway::SinkConfig>& sink_configs,
                    const std::optional<gateway::Etcd>& etcd, const std::stop_token& stop) {
   if (!channels.empty()) config.database.capabilities.push_back(gateway::capability_of(channels));
@@ -46,14 +46,14 @@ Result<void> serve(runtime::NodeConfig config, const gateway::Channels& channels
   config.database.may_expire = std::bind_front(&gateway::Sinks::are_settled, &sinks);
   DUNLIN_ASSIGN(const std::unique_ptr<Database> database, Database::open(config.database));
   gateway::ConsensusHealth consensus;
-  const auto tables = runtime::TableService::start(
+  const auto tables = table::TableService::start(
       database->node(), config.database.data_dir,
       gateway::consensus_through(etcd, config.database.fleet, consensus));
   DUNLIN_ASSIGN(const auto controller, gateway::Controller::start(*database, *tables, config));
   gateway::Alerts alerts(*database, *tables, *controller, config, channels);
   DUNLIN_ASSIGN(const auto releases, gateway::Releases::start(*database, config));
   api::HttpApiOptions options = api_options(config, *database, *tables);
-  if (etcd) options.agreed_writes_max = runtime::Agreement::kWaitingMax;
+  if (etcd) options.agreed_writes_max = table::Agreement::kWaitingMax;
   options.add_engines = [&](telemetry::Snapshot& snapshot) {
     if (etcd) snapshot.consensus = consensus.snapshot();
   };
@@ -76,21 +76,20 @@ Result<void> serve(runtime::NodeConfig config, const gateway::Channels& channels
   alerts.reread_tables();
   releases->reread_rollouts();
   const std::vector<std::jthread> feeding = sinks.start(*database);
-  const runtime::Summariser summariser(database->path());
+  const gateway::Summariser summariser(database->path());
   const auto answer_commands = [&](FileDescriptor listener) {
     return http->answer_commands(std::move(listener)), Result<void>();
   };
-  runtime::serve_until(stop, *database, config,
-                       {http->port(), http->https_port(), answer_commands});
+  daemon::serve_until(stop, *database, config, {http->port(), http->https_port(), answer_commands});
   return {};
 }
 
-runtime::Program::Run configure(config::Table& root) {
+daemon::Program::Run configure(config::Table& root) {
   return [channels = gateway::read_channels(root), sinks = gateway::read_sinks(root),
-          etcd = gateway::Etcd::read(root)](const runtime::NodeConfig& config,
+          etcd = gateway::Etcd::read(root)](const daemon::NodeConfig& config,
                                             const std::stop_token& stop) {
     const Result<void> served = serve(config, channels, sinks, etcd, stop);
-    return served.ok() ? 0 : runtime::fail_to_start(served.error());
+    return served.ok() ? 0 : daemon::fail_to_start(served.error());
   };
 }
 
@@ -101,6 +100,6 @@ int main(int argc, char** argv) {
   // its largest response needed.
   mallopt(M_MMAP_THRESHOLD, 256 * 1024);
   mallopt(M_TRIM_THRESHOLD, 256 * 1024);
-  const runtime::Program program{"dunlin-gateway", Role::gateway, configure};
-  return runtime::run_program(program, argc, argv);
+  const daemon::Program program{"dunlin-gateway", Role::gateway, configure};
+  return daemon::run_program(program, argc, argv);
 }

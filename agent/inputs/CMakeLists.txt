@@ -5,5 +5,5 @@ dunlin_library(inputs COLD
     line_socket.cc line_stream.cc line_udp.cc lines.cc modbus.cc modbus_register.cc model.cc mqtt.cc
     number.cc registry.cc schedule.cc senml.cc sensors.cc serial.cc serial_port.cc stdin.cc streams.cc
     sysfs.cc text.cc thermal.cc time_format.cc w1.cc
-  DEPS dunlin::base dunlin::runtime Threads::Threads
+  DEPS dunlin::base dunlin::daemon Threads::Threads
   PRIVATE_DEPS nlohmann_json::nlohmann_json dunlin_modbus)

@@ -16,7 +16,7 @@
 #include "agent/inputs/text.h"
 #include "common/base/sha256.h"
 #include "common/base/text.h"
-#include "common/runtime/broker_access.h"
+#include "common/daemon/broker_access.h"
 #include "dunlin/transport.h"
 
 namespace dunlin::agent {
@@ -203,7 +203,7 @@ class MqttInput final : public Input {
     for (const Message& message : content.messages) {
       // A session keeps the subscriptions of earlier configurations.
       const auto wants = [&](const std::string& filter) {
-        return runtime::subscription_matches(filter, message.topic);
+        return daemon::subscription_matches(filter, message.topic);
       };
       if (std::ranges::none_of(options_.topics, wants)) continue;
       const bool is_new = !options_.retained || last_payloads_.note(message.topic, message.payload);
@@ -311,7 +311,7 @@ Result<std::string> StreamTemplate::name(std::string_view topic) const {
 Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table) {
   const bool senml = table.choice("format", "json", {"json", "senml"}) == "senml";
   MqttInput::Options options{.transport = {},
-                             .topics = runtime::read_topic_filters(table, "topics"),
+                             .topics = daemon::read_topic_filters(table, "topics"),
                              .stream = {},
                              .reader = senml ? JsonReader() : JsonReader::from(table, ""),
                              .senml = senml,
@@ -321,7 +321,7 @@ Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table) {
   options.stream_text = table.text("stream", "{topic}");
   if (table.boolean("persistent_session", true)) options.transport.session_expiry = kSessionExpiry;
   options.transport.plain = true;  // allow unencrypted MQTT: many sensors cannot use TLS
-  runtime::read_broker_access(table, options.transport);
+  daemon::read_broker_access(table, options.transport);
   options.transport.seed = std::random_device{}();
   if (options.topics.empty()) table.mistake("topics", "name at least one topic filter");
   auto stream = StreamTemplate::from(options.stream_text);

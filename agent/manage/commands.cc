@@ -7,7 +7,7 @@
 #include "agent/manage/diagnosis.h"
 #include "common/base/files.h"
 #include "common/base/wall_clock.h"
-#include "common/runtime/service_manager.h"
+#include "common/daemon/service_manager.h"
 #include "common/security/private_file.h"
 #include "common/telemetry/log.h"
 
@@ -62,7 +62,7 @@ manage::Report run_to_its_end(const AgentConfig::AllowedProgram& allowed,
 
 // Returns how far the clocks of all connected gateways are ahead of ours. One gateway with a fast
 // clock therefore cannot make commands expire, unless it is the only one.
-Duration lead_of_gateways(const runtime::NodeReport& report) {
+Duration lead_of_gateways(const node::NodeReport& report) {
   std::optional<Duration> least;
   for (const replication::NodeStatus& node : report.nodes) {
     if (node.role == Role::gateway && node.state == replication::PeerState::up && node.skew)

@@ -5,7 +5,7 @@
 #include <set>
 
 #include "common/config/nearest.h"
-#include "common/runtime/topics.h"
+#include "common/node/topics.h"
 #include "common/telemetry/log.h"
 
 namespace dunlin::agent {
@@ -29,7 +29,7 @@ std::set<std::string> changed_keys(const manage::Settings& a, const manage::Sett
 
 Device::Device(AgentConfig config, RunningInputs& inputs)
     : config_(std::move(config)),
-      topic_root_(runtime::topic_root(config_.node.database.fleet, config_.node.database.cells[0])),
+      topic_root_(node::topic_root(config_.node.database.fleet, config_.node.database.cells[0])),
       gate_(inputs.gate),
       sampler_(inputs.sampler),
       wake_(::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)) {}
@@ -142,7 +142,7 @@ bool Device::store_reports() {
   if (database_ == nullptr) return false;
   for (; !unwritten_.empty(); unwritten_.pop_front()) {
     if (!database_->node().disk_state().writable) return false;  // an append would block
-    const Moment now = runtime::Node::now();
+    const Moment now = node::Node::now();
     const StreamSchema& schema = manage::report_schema();
     Rows row = manage::report_row(unwritten_.front(),
                                   now.synchronised ? now.utc : now.mono.time_since_epoch().count());
@@ -168,7 +168,7 @@ void Device::wake() const {
   (void)::eventfd_write(wake_.get(), 1);
 }
 
-void Device::subscribe(const std::string& topic, runtime::ExtraTopics::OnMessage callback) {
+void Device::subscribe(const std::string& topic, node::ExtraTopics::OnMessage callback) {
   subscriptions_[topic_root_ + topic] = callback;
   if (database_ != nullptr)
     database_->node().extra_topics().subscribe(topic_root_ + topic, std::move(callback));

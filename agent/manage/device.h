@@ -7,7 +7,7 @@
 #include "agent/sampler.h"
 #include "common/base/file_descriptor.h"
 #include "common/manage/report.h"
-#include "common/runtime/node.h"
+#include "common/node/node.h"
 
 namespace dunlin::agent {
 
@@ -83,7 +83,7 @@ class Device {
   int wake_fd() const { return wake_.get(); }
   // Subscribes to a topic below dunlin/v1/<fleet>/<cell>/, also after the database reopens. An
   // empty callback ends the subscription.
-  void subscribe(const std::string& topic, runtime::ExtraTopics::OnMessage callback);
+  void subscribe(const std::string& topic, node::ExtraTopics::OnMessage callback);
   // Publishes on a topic below dunlin/v1/<fleet>/<cell>/. Any thread may call it.
   Result<void> publish(const std::string& topic, ByteView payload);
 
@@ -105,7 +105,7 @@ class Device {
   std::deque<manage::Report> unwritten_;
   bool flushed_ = true;
   FileDescriptor wake_;
-  std::map<std::string, runtime::ExtraTopics::OnMessage> subscriptions_;
+  std::map<std::string, node::ExtraTopics::OnMessage> subscriptions_;
 };
 
 }  // namespace dunlin::agent

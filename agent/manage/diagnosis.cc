@@ -1,14 +1,14 @@
 #include "agent/manage/diagnosis.h"
 
 #include "common/base/files.h"
+#include "common/base/version.h"
 #include "common/base/wall_clock.h"
-#include "common/runtime/version.h"
 #include "common/telemetry/log.h"
 
 namespace dunlin::agent {
 
 std::string diagnosis_of(Device& device) {
-  const runtime::NodeReport report = device.database().node().report();
+  const node::NodeReport report = device.database().node().report();
   std::string text;
   const auto line = [&](const std::string& name, const std::string& value) {
     text += name + ": " + value + "\n";

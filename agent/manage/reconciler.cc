@@ -101,7 +101,7 @@ Result<void> Reconciler::begin() {
 
 Result<void> Reconciler::receive(ByteView bytes) {
   DUNLIN_ASSIGN(manage::DesiredMessage message, manage::open_message(bytes, *self_));
-  runtime::Node& node = device_.database().node();
+  node::Node& node = device_.database().node();
   if (self_->authority && node.revoked(message.signer))
     return {Errc::revoked, "the signer of the desired state was revoked"};
   if (message.revision > manage::highest_revision_after(desired_ ? desired_->revision : 0))

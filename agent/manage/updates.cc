@@ -8,7 +8,7 @@
 
 #include "common/base/files.h"
 #include "common/base/wall_clock.h"
-#include "common/runtime/service_manager.h"
+#include "common/daemon/service_manager.h"
 #include "common/telemetry/log.h"
 
 namespace dunlin::agent {
@@ -228,7 +228,7 @@ std::string Updates::ailment() {
       return "the input " + input.id + " delivers no readings";
   }
   if (working.empty()) return "no input delivers readings";
-  runtime::Node& node = device_.database().node();
+  node::Node& node = device_.database().node();
   if (!node.disk_state().writable) return "the agent cannot store readings";
   if (!node.broker().connected) return "the agent cannot reach the broker";
   return "";

@@ -10,7 +10,7 @@
 #include "agent/updater/guard.h"
 #include "agent/updater/image_slots.h"
 #include "common/base/files.h"
-#include "common/runtime/version.h"
+#include "common/base/version.h"
 
 namespace {
 

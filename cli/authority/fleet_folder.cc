@@ -18,7 +18,7 @@
 #include "common/base/files.h"
 #include "common/base/utf8.h"
 #include "common/log/limits.h"
-#include "common/runtime/topics.h"
+#include "common/node/topics.h"
 #include "common/security/locked_key.h"
 #include "common/security/private_file.h"
 #include "common/security/token.h"
@@ -89,7 +89,7 @@ Result<void> check_cells(const Member& member) {
     // name `_core`, which grants read access to all cells (groups of nodes).
     const bool reads = member.role == "reader" || member.role == "keeper";
     if (reads && each == kBackboneName) continue;
-    if (!runtime::is_cell_name(each))
+    if (!node::is_cell_name(each))
       return {Errc::invalid_argument,
               "invalid cell name \"" + each +
                   "\": use 1 to 64 letters, digits, '_', '.' or '-', but no '_' as the first"};
@@ -106,7 +106,7 @@ std::set<std::string> each_cell(const Certificate& member) {
 
 Result<Fleet> Fleet::create(const std::string& folder, const Plan& plan, UtcMicros now) {
   const std::string& name = plan.name;
-  if (!runtime::is_topic_level(name))
+  if (!node::is_topic_level(name))
     return {Errc::invalid_argument,
             "invalid name of a fleet: use 1 to 64 letters, digits, '_', '.' or '-'"};
   if (plan.broker_hosts.empty())

@@ -13,7 +13,7 @@
 #include <system_error>
 #include <vector>
 
-#include "common/runtime/topics.h"
+#include "common/node/topics.h"
 
 namespace dunlin::cli {
 
@@ -80,7 +80,7 @@ Result<void> publish(TransportOptions how, const std::string& fleet, const NodeI
   std::set<std::string> topics;
   std::vector<Transport::Subscription> subscriptions;
   for (const std::string& cell : cells)
-    topics.insert(runtime::topic_name(fleet, cell, replication::TopicClass::authority, authority));
+    topics.insert(node::topic_name(fleet, cell, replication::TopicClass::authority, authority));
   for (const std::string& topic : topics) subscriptions.push_back({topic, 1});
   const std::string broker = how.url;
   Echo echo(message);

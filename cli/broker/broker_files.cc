@@ -5,7 +5,7 @@
 
 #include "common/base/host_port.h"
 #include "common/manage/desired_state.h"
-#include "common/runtime/topics.h"
+#include "common/node/topics.h"
 #include "common/update/transfer.h"
 
 namespace dunlin::cli {
@@ -17,7 +17,7 @@ std::string management_rights(const std::string& fleet, const std::string& cell,
                               const security::Certificate& certificate) {
   const security::Member& member = *certificate.member();
   const auto desired = [&](const std::string& device) {
-    return runtime::topic_root(fleet, cell) + manage::kDesiredTopic + device + "\n";
+    return node::topic_root(fleet, cell) + manage::kDesiredTopic + device + "\n";
   };
   if (member.is_agent()) return "topic read " + desired(certificate.node().to_string());
   return member.may_manage() ? "topic write " + desired("+") : "";
@@ -27,7 +27,7 @@ std::string management_rights(const std::string& fleet, const std::string& cell,
 std::string release_rights(const std::string& fleet, const std::string& cell,
                            const security::Certificate& certificate) {
   const auto line = [&](const std::string& right, const char* topic, const std::string& node) {
-    return "topic " + right + " " + runtime::topic_root(fleet, cell) + topic + node + "\n";
+    return "topic " + right + " " + node::topic_root(fleet, cell) + topic + node + "\n";
   };
   const bool agent = certificate.member()->is_agent();
   const std::string self = certificate.node().to_string();
@@ -72,7 +72,7 @@ std::string broker_rights(const std::string& fleet, const NodeId& authority,
   using replication::TopicClass;
   std::string out = "# Made by dunlin, which replaces this file when the members change.\n";
   out += "\n# the operator\nuser " + fleet_operator.to_string() + "\ntopic readwrite " +
-         runtime::topic_name(fleet, "+", TopicClass::authority, authority) +
+         node::topic_name(fleet, "+", TopicClass::authority, authority) +
          "\ntopic read $SYS/broker/#\n";
   // For each cell (group of nodes), the nodes that fetch logs from its agents.
   std::map<std::string, std::vector<NodeId>> fetching;
@@ -92,15 +92,15 @@ std::string broker_rights(const std::string& fleet, const NodeId& authority,
     if (gateway) cells.emplace_back(kBackboneName);
     out += "\n# " + member.role + " " + member.name + "\nuser " + node.to_string() + "\n";
     const auto role = gateway ? Role::gateway : Role::agent;
-    for (const auto& subscription : runtime::subscriptions(fleet, cells, role, node, keeper))
+    for (const auto& subscription : node::subscriptions(fleet, cells, role, node, keeper))
       out += "topic read " + subscription.filter + "\n";
     if (gateway) out += "topic read $SYS/broker/#\n";
     for (const std::string& cell : cells) {
       const auto own = [&](TopicClass topic) {
-        out += "topic write " + runtime::topic_name(fleet, cell, topic, node) + "\n";
+        out += "topic write " + node::topic_name(fleet, cell, topic, node) + "\n";
       };
       const auto all = [&](TopicClass topic) {
-        const std::string name = runtime::topic_name(fleet, cell, topic, node);
+        const std::string name = node::topic_name(fleet, cell, topic, node);
         out += "topic write " + name.substr(0, name.rfind('/')) + "/+\n";
       };
       own(replication::presence_topic(gateway || keeper));
@@ -112,7 +112,7 @@ std::string broker_rights(const std::string& fleet, const NodeId& authority,
       own(TopicClass::gossip);
       own(TopicClass::bulk);
       const auto inbox = [&](const NodeId& reader) {
-        return runtime::topic_name(fleet, cell, TopicClass::inbox, node, reader);
+        return node::topic_name(fleet, cell, TopicClass::inbox, node, reader);
       };
       if (gateway || keeper) {
         std::string any = inbox({});
@@ -128,7 +128,7 @@ std::string broker_rights(const std::string& fleet, const NodeId& authority,
       if (!gateway) continue;
       all(TopicClass::hello);
       all(TopicClass::gate);
-      out += "topic write " + runtime::topic_name(fleet, cell, TopicClass::authority, authority);
+      out += "topic write " + node::topic_name(fleet, cell, TopicClass::authority, authority);
       out += "\n";
     }
   }

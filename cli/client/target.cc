@@ -8,8 +8,8 @@
 #include "cli/client/contexts.h"
 #include "common/base/files.h"
 #include "common/base/host_port.h"
-#include "common/runtime/local_socket.h"
-#include "common/runtime/node_config.h"
+#include "common/daemon/node_config.h"
+#include "common/node/local_socket.h"
 
 namespace dunlin::cli {
 
@@ -36,12 +36,12 @@ Result<std::vector<Target>> on_this_machine(std::optional<Role> only) {
   for (const bool installed : {false, true}) {
     for (const Role role : {Role::gateway, Role::agent}) {
       if (only && role != only) continue;
-      const std::string config = runtime::default_config_paths(role)[installed];
+      const std::string config = daemon::default_config_paths(role)[installed];
       if (!installed && ::access(config.c_str(), F_OK) != 0) continue;
-      DUNLIN_TRY(runtime::check_found_file(config));
+      DUNLIN_TRY(daemon::check_found_file(config));
       const std::string usual =
           std::string(kStateFolder) + (role == Role::agent ? "dunlin-agent" : "dunlin-gateway");
-      const Result<std::string> data_dir = runtime::data_dir_of(config);
+      const Result<std::string> data_dir = daemon::data_dir_of(config);
       if (data_dir.ok()) {
         found.push_back({.data_dir = *data_dir, .config = config});
       } else if (installed && may_exist(usual)) {
@@ -72,7 +72,7 @@ bool Target::has_files() const {
 std::string Target::socket() const {
   const bool service = !has_files() && data_dir.starts_with(kStateFolder);
   return (service ? "/run/" + data_dir.substr(kStateFolder.size()) : data_dir) + "/" +
-         runtime::kCommandSocket;
+         node::kCommandSocket;
 }
 
 std::string Target::describe() const {
@@ -83,7 +83,7 @@ Result<std::string> find_fleet_folder(const std::string& named) {
   if (!named.empty()) return named;
   const std::string here = "fleet", of_service = std::string(kStateFolder) + "dunlin-issuer";
   if (!may_exist(here)) return may_exist(of_service) ? of_service : here;
-  DUNLIN_TRY(runtime::check_found_file(here, "--dir"));
+  DUNLIN_TRY(daemon::check_found_file(here, "--dir"));
   return here;
 }
 
@@ -97,7 +97,7 @@ Result<std::vector<Target>> find_targets(const TargetOptions& options, std::opti
   if (!options.url.empty()) return at_url(options.url);
   if (!options.data_dir.empty()) return std::vector{Target{.data_dir = options.data_dir}};
   if (!options.config.empty()) {
-    DUNLIN_ASSIGN(const std::string data_dir, runtime::data_dir_of(options.config));
+    DUNLIN_ASSIGN(const std::string data_dir, daemon::data_dir_of(options.config));
     return std::vector{Target{.data_dir = data_dir, .config = options.config}};
   }
   const TargetOptions environment{.url = environment_variable("DUNLIN_URL"),

@@ -11,9 +11,9 @@
 #include "cli/commands/node_command.h"
 #include "common/base/files.h"
 #include "common/base/text.h"
-#include "common/runtime/tables/table_request.h"
 #include "common/security/bundle.h"
 #include "common/storage/log_files.h"
+#include "common/table/service/table_request.h"
 
 namespace dunlin::cli {
 
@@ -188,7 +188,7 @@ Result<storage::Connection> open_export(const std::string& path) {
   DUNLIN_ASSIGN(auto db, storage::Connection::open(path, SQLITE_OPEN_READONLY));
   sqlite3_db_config(db.raw(), SQLITE_DBCONFIG_TRUSTED_SCHEMA, 0, nullptr);
   sqlite3_db_config(db.raw(), SQLITE_DBCONFIG_ENABLE_VIEW, 0, nullptr);
-  sqlite3_limit(db.raw(), SQLITE_LIMIT_LENGTH, runtime::kTableMessageBytesMax);
+  sqlite3_limit(db.raw(), SQLITE_LIMIT_LENGTH, table::kTableMessageBytesMax);
   const Result<std::int64_t> id = db.query_integer("PRAGMA application_id");
   if (!id.ok() || *id != kExportId)
     return {Errc::malformed, path + " is damaged, or `dunlin log export` did not make it"};
@@ -209,10 +209,9 @@ struct SegmentImport {
     while (true) {
       DUNLIN_ASSIGN(const bool more, rows.step());
       if (!more) return {};
-      const Result<SqlValues> answer =
-          runtime::ask_tables(data_dir, {"import", bytes(1), bytes(2)});
+      const Result<SqlValues> answer = table::ask_tables(data_dir, {"import", bytes(1), bytes(2)});
       if (answer.ok()) {
-        ++(runtime::item_of<std::int64_t>(*answer, 0) != 0 ? stored : known);
+        ++(table::item_of<std::int64_t>(*answer, 0) != 0 ? stored : known);
       } else if (answer.error().code == Errc::closed || answer.error().code == Errc::storage_full) {
         return answer.error();
       } else {

@@ -4,9 +4,9 @@
 
 #include "cli/commands/help.h"
 #include "common/base/files.h"
+#include "common/base/version.h"
 #include "common/base/wall_clock.h"
 #include "common/query/format_table.h"
-#include "common/runtime/version.h"
 
 namespace dunlin::cli {
 

@@ -4,7 +4,7 @@
 
 #include "cli/client/contexts.h"
 #include "cli/commands/node_command.h"
-#include "common/runtime/print_sql.h"
+#include "common/daemon/print_sql.h"
 
 namespace dunlin::cli {
 
@@ -62,7 +62,7 @@ Result<int> list_contexts(const ContextOptions& asked) {
   SqlResult table{{"current", "name", "url", "credentials"}, {}};
   for (const auto& [name, each] : contexts.all)
     table.rows.push_back({name == contexts.current ? "*" : "", name, each.url, each.credentials});
-  DUNLIN_TRY(runtime::print_result(table, asked.json ? "json" : "text"));
+  DUNLIN_TRY(daemon::print_result(table, asked.json ? "json" : "text"));
   return kOk;
 }
 

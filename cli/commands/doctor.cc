@@ -11,9 +11,9 @@
 #include "cli/commands/node_command.h"
 #include "common/base/files.h"
 #include "common/base/wall_clock.h"
+#include "common/daemon/node_config.h"
+#include "common/daemon/print_sql.h"
 #include "common/query/format_table.h"
-#include "common/runtime/node_config.h"
-#include "common/runtime/print_sql.h"
 
 namespace dunlin::cli {
 
@@ -23,14 +23,14 @@ using nlohmann::json;
 
 // A configuration file, read for one of the two programs.
 struct ReadConfig {
-  runtime::NodeConfig config;
+  daemon::NodeConfig config;
   std::vector<std::string> mistakes;
 };
 
 ReadConfig read_config_as(const std::string& path, Role role) {
   auto document = config::Document::load({path, config::process_environment()});
   if (!document.ok()) return {{}, {document.error().context}};
-  runtime::NodeConfig config = runtime::read_node_config(document->root(), role);
+  daemon::NodeConfig config = daemon::read_node_config(document->root(), role);
   if (role == Role::agent) (void)agent::read_agent_config(document->root());
   // Only `dunlin-gateway check` looks into these sections, because this program has no libcurl.
   for (const char* const section : {"channel", "sink", "consensus"})
@@ -242,7 +242,7 @@ class Examination {
 
   const Target& node_;
   SqlResult& findings_;
-  std::optional<runtime::NodeConfig> config_;  // set if the file is valid
+  std::optional<daemon::NodeConfig> config_;   // set if the file is valid
   json self_;                                  // the running node's entry in /v1/nodes
   std::multimap<std::string, json> problems_;  // problems not printed yet, by code
   double ahead_seconds_ = 0;
@@ -277,7 +277,7 @@ Result<int> examine(const NodeArguments& asked) {
                              "Correct the file."});
   }
   if (asked.format == "text") print_findings(findings);
-  if (asked.format != "text") DUNLIN_TRY(runtime::print_result(findings, asked.format));
+  if (asked.format != "text") DUNLIN_TRY(daemon::print_result(findings, asked.format));
   const auto failed = [](const SqlValues& row) { return row[2] == SqlValue("failed"); };
   return std::ranges::any_of(findings.rows, failed) ? kFailure : kOk;
 }

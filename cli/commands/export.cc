@@ -11,8 +11,8 @@
 #include "common/base/time_zone.h"
 #include "common/base/wall_clock.h"
 #include "common/config/units.h"
+#include "common/daemon/print_sql.h"
 #include "common/query/export_format.h"
-#include "common/runtime/print_sql.h"
 
 namespace dunlin::cli {
 
@@ -34,7 +34,7 @@ class ExportOutput {
   }
   Result<void> flush() {
     const std::string bytes = query::compressed(std::exchange(text_, {}), compression_);
-    runtime::print_text(bytes);
+    daemon::print_text(bytes);
     if (std::ferror(stdout) == 0) return {};
     return {Errc::io, "cannot write to standard output: " + last_os_error()};
   }

@@ -1,7 +1,7 @@
 #include "cli/commands/help.h"
 
+#include "common/base/version.h"
 #include "common/config/nearest.h"
-#include "common/runtime/version.h"
 
 namespace dunlin::cli {
 

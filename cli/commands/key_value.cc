@@ -4,8 +4,8 @@
 #include <cstdio>
 
 #include "cli/commands/node_command.h"
+#include "common/daemon/print_sql.h"
 #include "common/query/format_table.h"
-#include "common/runtime/print_sql.h"
 
 namespace dunlin::cli {
 
@@ -39,7 +39,7 @@ Result<int> print_value(const NodeArguments& asked) {
     const SqlValue cell =
         SharedTables::is_text(*value) ? SqlValue(*value) : Bytes(value->begin(), value->end());
     DUNLIN_TRY(
-        runtime::print_result(SqlResult{{"key", "value"}, {{asked.key, cell}}}, asked.format));
+        daemon::print_result(SqlResult{{"key", "value"}, {{asked.key, cell}}}, asked.format));
   } else if (::isatty(STDOUT_FILENO) != 0) {
     std::puts(query::printable(*value).c_str());
   } else {
@@ -59,7 +59,7 @@ Result<int> print_keys(const NodeArguments& asked) {
       if (text) std::puts(query::printable(key).c_str());
       part.rows.push_back({key});
     }
-    if (!text) runtime::print_text(formatter.part(part));
+    if (!text) daemon::print_text(formatter.part(part));
     if (keys.empty()) break;
     last = keys.back();
   }

@@ -5,8 +5,8 @@
 
 #include "cli/commands/node_command.h"
 #include "common/base/wall_clock.h"
+#include "common/daemon/print_sql.h"
 #include "common/query/format_table.h"
-#include "common/runtime/print_sql.h"
 #include "common/storage/quarantine.h"
 #include "common/storage/schema.h"
 #include "common/storage/shard_files.h"
@@ -78,7 +78,7 @@ Result<int> list(const QuarantineOptions& asked) {
                 item.released ? " (released)" : "");
   }
   if (asked.json)
-    runtime::print_line(out.dump(2, ' ', false, nlohmann::json::error_handler_t::replace));
+    daemon::print_line(out.dump(2, ' ', false, nlohmann::json::error_handler_t::replace));
   return kOk;
 }
 

@@ -7,8 +7,8 @@
 #include "cli/client/stream_reader.h"
 #include "cli/commands/node_command.h"
 #include "common/base/wall_clock.h"
+#include "common/daemon/print_sql.h"
 #include "common/query/inspect.h"
-#include "common/runtime/print_sql.h"
 
 namespace dunlin::cli {
 
@@ -24,7 +24,7 @@ Result<SqlResult> fields_of(const Target& target) {
 }
 
 Result<int> print_streams(const NodeArguments& asked) {
-  DUNLIN_TRY(runtime::print_result(fields_of(asked.node), asked.format));
+  DUNLIN_TRY(daemon::print_result(fields_of(asked.node), asked.format));
   return kOk;
 }
 

@@ -5,8 +5,8 @@
 #include "common/base/wall_clock.h"
 #include "common/config/nearest.h"
 #include "common/manage/condition.h"
+#include "common/node/topics.h"
 #include "common/query/format_table.h"
-#include "common/runtime/topics.h"
 
 namespace dunlin::cli {
 
@@ -51,7 +51,7 @@ void explain_change(const SqlValues& before, const std::string& condition) {
 Result<int> add_rule(const NodeArguments& asked, const RuleArguments& given) {
   std::string tell;
   for (const std::string& channel : given.channels) tell += (tell.empty() ? "" : ",") + channel;
-  if (!runtime::is_topic_level(given.name))
+  if (!node::is_topic_level(given.name))
     return {Errc::invalid_argument, "a rule's name has 1 to 64 letters, digits, '_', '.' or '-'"};
   DUNLIN_ASSIGN(const manage::Condition condition, manage::Condition::parse(given.condition));
   std::string scope = given.scope.of_options();

@@ -4,8 +4,8 @@
 #include "cli/commands/scope.h"
 #include "common/base/wall_clock.h"
 #include "common/config/units.h"
+#include "common/daemon/print_sql.h"
 #include "common/query/format_table.h"
-#include "common/runtime/print_sql.h"
 
 namespace dunlin::cli {
 
@@ -116,7 +116,7 @@ Result<int> print_results(const NodeArguments& asked, const RunArguments& given)
     const bool more = commands.rows.size() > 50;
     if (more) commands.rows.pop_back();
     commands.truncated = more && asked.format == "json";
-    DUNLIN_TRY(runtime::print_result(commands, asked.format));
+    DUNLIN_TRY(daemon::print_result(commands, asked.format));
     if (more)
       std::fputs("These are the newest 50 commands. The table fleet_commands has all.\n", stderr);
     return kOk;

@@ -2,9 +2,9 @@
 
 #include "common/base/wall_clock.h"
 #include "common/config/nearest.h"
+#include "common/daemon/print_sql.h"
 #include "common/manage/desired_state.h"
 #include "common/query/format_table.h"
-#include "common/runtime/print_sql.h"
 #include "common/security/keys.h"
 
 namespace dunlin::cli {
@@ -104,7 +104,7 @@ Result<void> print_devices(SqlResult table, const std::string& format) {
     table.columns.pop_back();
     for (SqlValues& row : table.rows) row.pop_back();
   }
-  return runtime::print_result(table, format);
+  return daemon::print_result(table, format);
 }
 
 std::string new_id() {

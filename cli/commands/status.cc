@@ -5,8 +5,8 @@
 #include "cli/commands/node_command.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/daemon/print_sql.h"
 #include "common/query/format_table.h"
-#include "common/runtime/print_sql.h"
 
 namespace dunlin::cli {
 
@@ -37,7 +37,7 @@ std::string verdict_of(const json& status) {
 
 Result<int> print_status(const NodeArguments& asked) {
   DUNLIN_ASSIGN(const json status, report_of(asked, "status"));
-  if (asked.format == "json") return runtime::print_line(status.dump()), kOk;
+  if (asked.format == "json") return daemon::print_line(status.dump()), kOk;
   std::string text = verdict_of(status) + "\n";
   for (const json& problem : status.at("problems")) {
     const auto said = [&](const char* key) { return query::printable(problem.at(key)); };
@@ -126,10 +126,10 @@ void add_status_commands(CLI::App& app, Command& chosen) {
     const auto run = [=](const NodeArguments& asked) -> Result<int> {
       DUNLIN_ASSIGN(json report, report_of(asked, name));
       if (asked.text) keep_nodes(*asked.text, report.at("nodes").get_ref<json::array_t&>());
-      if (asked.format == "json") return runtime::print_line(report.dump()), kOk;
+      if (asked.format == "json") return daemon::print_line(report.dump()), kOk;
       const SqlResult table = rows_of(report);
       if (table.rows.empty() && asked.format == "text") return std::puts(if_empty), kOk;
-      DUNLIN_TRY(runtime::print_result(table, asked.format));
+      DUNLIN_TRY(daemon::print_result(table, asked.format));
       return kOk;
     };
     return NodeCommand(app, chosen, name, help, run).with_format();

@@ -9,17 +9,17 @@
 #include "cli/commands/node_command.h"
 #include "cli/commands/sql_advice.h"
 #include "common/base/files.h"
+#include "common/daemon/print_sql.h"
 #include "common/query/statement.h"
-#include "common/runtime/print_sql.h"
-#include "common/runtime/tables/history.h"
 #include "common/storage/row_values.h"
+#include "common/table/service/history.h"
 
 namespace dunlin::cli {
 
 namespace {
 
 Result<int> print_rows(const Result<SqlResult>& rows, const NodeArguments& asked) {
-  DUNLIN_TRY(runtime::print_result(rows, asked.format));
+  DUNLIN_TRY(daemon::print_result(rows, asked.format));
   return kOk;
 }
 
@@ -36,22 +36,22 @@ Result<void> query_as_of(const NodeArguments& asked, SharedTables& tables, const
   if (::mkdtemp(folder.data()) == nullptr)
     return {Errc::io, "cannot make a folder in TMPDIR: " + last_os_error()};
   const std::string file = folder + "/tables.db";
-  Result<void> done = runtime::build_tables_as_of(asked.node.data_dir, until, file);
+  Result<void> done = table::build_tables_as_of(asked.node.data_dir, until, file);
   if (done.ok())
-    done = runtime::print_query(asked.node.data_dir + "/log.db", sql, asked.format, file);
+    done = daemon::print_query(asked.node.data_dir + "/log.db", sql, asked.format, file);
   std::filesystem::remove_all(folder, ignored);
   return done;
 }
 
 Result<void> query_now(const NodeArguments& asked, SharedTables& tables, const std::string& sql) {
   if (asked.node.has_files())
-    return runtime::print_query(asked.node.data_dir + "/log.db", sql, asked.format);
+    return daemon::print_query(asked.node.data_dir + "/log.db", sql, asked.format);
   DUNLIN_ASSIGN(SqlResult rows, tables.query(sql));
   const bool truncated = rows.truncated;
   // Only JSON output has a field that says that the result was truncated. For all formats, we also
   // return an error below.
   rows.truncated = truncated && asked.format == "json";
-  DUNLIN_TRY(runtime::print_result(rows, asked.format));
+  DUNLIN_TRY(daemon::print_result(rows, asked.format));
   if (!truncated) return {};
   return {Errc::too_large,
           "the node sent only the first " + std::to_string(rows.rows.size()) +
@@ -69,7 +69,7 @@ Result<int> run_statement(const NodeArguments& asked, SharedTables& tables,
   if (asked.dry_run) return print_rows(tables.dry_run(sql), asked);
   DUNLIN_ASSIGN(const SharedTables::Written written, tables.write(sql));
   DUNLIN_TRY(wait_as_asked(asked, tables, written));
-  runtime::print_written(written, asked.format);
+  daemon::print_written(written, asked.format);
   return kOk;
 }
 
@@ -83,18 +83,18 @@ Result<int> run_sql(const NodeArguments& asked) {
 }
 
 Result<int> print_history(const NodeArguments& asked) {
-  return print_rows(runtime::row_history(asked.node.data_dir, asked.table, asked.key), asked);
+  return print_rows(table::row_history(asked.node.data_dir, asked.table, asked.key), asked);
 }
 
 Result<int> print_outbox(const NodeArguments& asked) {
-  return print_rows(runtime::outbox(asked.node.data_dir), asked);
+  return print_rows(table::outbox(asked.node.data_dir), asked);
 }
 
 Result<int> follow_changes(const NodeArguments& asked) {
   DUNLIN_ASSIGN(const auto node, NodeClient::open(asked.node));
   const auto print = [](const std::string& line) {
     constexpr std::string_view kData = "data: ";
-    if (line.starts_with(kData)) runtime::print_line(line.substr(kData.size()));
+    if (line.starts_with(kData)) daemon::print_line(line.substr(kData.size()));
     return !output_ended(0);
   };
   DUNLIN_TRY(node->follow("/v1/changes", {{"table", asked.table}},
@@ -117,7 +117,7 @@ Result<int> watch_table(const NodeArguments& asked) {
     const bool news = read.ok() && !read->events.empty();
     if (read.ok()) cursor = read->cursor;
     for (std::size_t i = 0; news && i < read->events.size(); ++i)
-      runtime::print_line(read->events[i].json);
+      daemon::print_line(read->events[i].json);
     if (output_ended(news ? 0 : 50)) return kOk;
   }
 }
@@ -127,7 +127,7 @@ Result<int> print_events(const NodeArguments& asked) {
   DUNLIN_TRY(tables->on_event([](const Event& event) {
     const nlohmann::json line{
         {"kind", to_string(event.kind)}, {"subject", event.subject}, {"detail", event.detail}};
-    runtime::print_line(line.dump());
+    daemon::print_line(line.dump());
     std::fflush(stdout);
   }));
   pause_progress();

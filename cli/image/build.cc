@@ -17,7 +17,7 @@
 #include "cli/image/files.h"
 #include "cli/image/modules.h"
 #include "cli/image/stage.h"
-#include "common/runtime/version.h"
+#include "common/base/version.h"
 #include "common/security/bundle.h"
 #include "common/security/private_file.h"
 #include "common/security/token.h"

@@ -18,10 +18,10 @@ namespace dunlin::api {
 namespace {
 
 using nlohmann::json;
+using node::NodeReport;
+using node::NodeView;
 using replication::LogStatus;
 using replication::NodeStatus;
-using runtime::NodeReport;
-using runtime::NodeView;
 using OneNode = std::optional<NodeId>;
 
 std::string protocol_text(const NodeStatus::Protocol& speaks) {
@@ -143,7 +143,7 @@ http::Response gaps(const NodeReport& report) {
 }
 
 http::Response ready(NodeView& node) {
-  const runtime::BrokerState broker = node.broker();
+  const node::BrokerState broker = node.broker();
   const bool writable = node.disk_state().writable;
   if (broker.connected && writable) return answer({{"ready", true}});
   return http::problem(503, broker.connected ? "store_not_writable" : "broker_not_connected",

@@ -9,7 +9,7 @@
 namespace dunlin::api {
 
 // Adds all endpoints to the server. All references must outlive it. `stop` ends running queries.
-void add_endpoints(http::Server& server, runtime::NodeView& node, telemetry::Metrics& metrics,
+void add_endpoints(http::Server& server, node::NodeView& node, telemetry::Metrics& metrics,
                    Guard& guard, EventStream& events, const HttpApiOptions& options,
                    std::stop_token stop);
 

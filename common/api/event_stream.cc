@@ -106,7 +106,7 @@ void EventStream::add_changes() {
   add_event("readings", times.dump());
 }
 
-FleetStatus EventStream::status_of(runtime::NodeReport report, const std::optional<NodeId>& only) {
+FleetStatus EventStream::status_of(node::NodeReport report, const std::optional<NodeId>& only) {
   quotas_.add_to(report);
   return FleetStatus(in_service(std::move(report), database_), only, add_engines_);
 }

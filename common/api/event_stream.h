@@ -22,7 +22,7 @@ class EventStream {
   static constexpr std::size_t kClientsMax = 48;
 
   // The thread calls `wake` when clients have new events. This object must outlive its responses.
-  EventStream(runtime::NodeView& node, std::string database, std::function<void()> wake,
+  EventStream(node::NodeView& node, std::string database, std::function<void()> wake,
               telemetry::AddEngines add_engines = {})
       : node_(node),
         database_(std::move(database)),
@@ -31,7 +31,7 @@ class EventStream {
 
   http::Response open();
   // Returns the status of the fleet, or of one node, for a report of this node.
-  FleetStatus status_of(runtime::NodeReport report, const std::optional<NodeId>& only);
+  FleetStatus status_of(node::NodeReport report, const std::optional<NodeId>& only);
   // Ends the thread for good.
   void stop();
 
@@ -47,7 +47,7 @@ class EventStream {
   // Returns the events after the one with the number `cursor`, and advances the cursor.
   std::string events_after(std::optional<std::uint64_t>& cursor);
 
-  runtime::NodeView& node_;
+  node::NodeView& node_;
   const std::string database_;  // the path of the log
   const std::function<void()> wake_;
   const telemetry::AddEngines add_engines_;

@@ -52,7 +52,7 @@ json most_urgent(std::vector<NodeProblem> all) {
 }
 
 // Sorts the problems of the node's ProblemList by the node that has them.
-std::map<NodeId, std::vector<Problem>> listed_by_node(const runtime::NodeReport& report) {
+std::map<NodeId, std::vector<Problem>> listed_by_node(const node::NodeReport& report) {
   std::map<NodeId, std::vector<Problem>> by_node;
   for (const Problem& problem : report.problems)
     by_node[problem.node.value_or(report.self)].push_back(problem);
@@ -73,7 +73,7 @@ json sinks_of(const std::vector<telemetry::Snapshot::Sink>& sinks) {
 
 }  // namespace
 
-FleetStatus::FleetStatus(const runtime::NodeReport& report, const std::optional<NodeId>& only,
+FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<NodeId>& only,
                          const telemetry::AddEngines& add_engines)
     : time_(report.now.utc) {
   telemetry::Snapshot engines;

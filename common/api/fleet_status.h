@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "common/runtime/node_view.h"
+#include "common/node/node_view.h"
 #include "common/telemetry/snapshot.h"
 
 namespace dunlin::api {
@@ -16,7 +16,7 @@ class FleetStatus {
   static constexpr std::size_t kProblemsMax = 100;
 
   // With `only`, the status covers that one node.
-  explicit FleetStatus(const runtime::NodeReport& report, const std::optional<NodeId>& only = {},
+  explicit FleetStatus(const node::NodeReport& report, const std::optional<NodeId>& only = {},
                        const telemetry::AddEngines& add_engines = {});
 
   std::string to_json() const;

@@ -8,7 +8,7 @@
 
 #include "common/api/sessions.h"
 #include "common/http/server.h"
-#include "common/runtime/node_view.h"
+#include "common/node/node_view.h"
 #include "common/telemetry/rate_limit.h"
 
 namespace dunlin::api {
@@ -22,7 +22,7 @@ class Guard {
  public:
   // `hosts`: names of this machine for plain HTTP, besides IP addresses and localhost.
   // `anonymous_writes`: every client on this machine may write over plain HTTP.
-  Guard(runtime::NodeView& node, std::vector<std::string> cells, std::vector<std::string> hosts,
+  Guard(node::NodeView& node, std::vector<std::string> cells, std::vector<std::string> hosts,
         bool anonymous_writes = false)
       : node_(node),
         cells_(std::move(cells)),
@@ -61,7 +61,7 @@ class Guard {
   void note(const std::string& code, const std::string& detail);
   http::Response refuse(int status, const std::string& code, const std::string& detail);
 
-  runtime::NodeView& node_;
+  node::NodeView& node_;
   const std::vector<std::string> cells_, hosts_;
   const bool anonymous_writes_;
   Sessions sessions_;

@@ -13,7 +13,7 @@ namespace {
 
 class Serving final : public HttpApi {
  public:
-  Serving(runtime::NodeView& node, HttpApiOptions options)
+  Serving(node::NodeView& node, HttpApiOptions options)
       : node_(node),
         options_(std::move(options)),
         guard_(node, options_.cells, options_.http_hosts, options_.anonymous_writes),
@@ -98,7 +98,7 @@ class Serving final : public HttpApi {
     return {};
   }
 
-  runtime::NodeView& node_;
+  node::NodeView& node_;
   HttpApiOptions options_;
   std::stop_source stopping_;
   Guard guard_;
@@ -118,7 +118,7 @@ class Serving final : public HttpApi {
 
 }  // namespace
 
-Result<std::unique_ptr<HttpApi>> HttpApi::start(runtime::NodeView& node, HttpApiOptions options) {
+Result<std::unique_ptr<HttpApi>> HttpApi::start(node::NodeView& node, HttpApiOptions options) {
   auto serving = std::make_unique<Serving>(node, std::move(options));
   DUNLIN_TRY(serving->start());
   return std::unique_ptr<HttpApi>(std::move(serving));

@@ -8,8 +8,8 @@
 
 #include "common/base/file_descriptor.h"
 #include "common/http/tls.h"
+#include "common/node/node_view.h"
 #include "common/query/history.h"
-#include "common/runtime/node_view.h"
 #include "common/telemetry/log.h"
 #include "common/telemetry/snapshot.h"
 #include "dunlin/tables.h"
@@ -77,7 +77,7 @@ struct HttpApiOptions {
 // tables must outlive it.
 class HttpApi {
  public:
-  static Result<std::unique_ptr<HttpApi>> start(runtime::NodeView& node, HttpApiOptions options);
+  static Result<std::unique_ptr<HttpApi>> start(node::NodeView& node, HttpApiOptions options);
   virtual ~HttpApi() = default;
   // Starts plain HTTP if HttpApiOptions::listen was empty. After an error, you may try again.
   virtual Result<void> listen(const std::string& address) = 0;

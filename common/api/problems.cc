@@ -117,7 +117,7 @@ void check_inputs(const NodeStatus& node, Problems& out) {
 
 }  // namespace
 
-Problems own_problems(const runtime::NodeReport& report) {
+Problems own_problems(const node::NodeReport& report) {
   Problems out;
   if (!report.disk.writable)
     out.push_back({critical, "store_not_writable", "The disk is full, read-only or broken.",
@@ -167,7 +167,7 @@ Problems engine_problems(const telemetry::Snapshot& engines) {
   return out;
 }
 
-Problems problems_of(const NodeStatus& node, bool offline, const runtime::NodeReport& report) {
+Problems problems_of(const NodeStatus& node, bool offline, const node::NodeReport& report) {
   Problems out;
   check_identity(node, report.now.utc, out);
   // While this node has no broker connection, every other node seems offline. Do not report them:

@@ -7,7 +7,7 @@
 
 namespace dunlin::api {
 
-void QuotaWatch::add_to(runtime::NodeReport& report) {
+void QuotaWatch::add_to(node::NodeReport& report) {
   constexpr int kRests = 20;
   const std::lock_guard lock(mutex_);
   if (const Instant began = steady_now(); began >= next_look_) {

@@ -4,7 +4,7 @@
 #include <set>
 #include <string>
 
-#include "common/runtime/node_view.h"
+#include "common/node/node_view.h"
 
 namespace dunlin::api {
 
@@ -16,7 +16,7 @@ class QuotaWatch {
   explicit QuotaWatch(std::string database) : database_(std::move(database)) {}
 
   // Adds a problem for each such node.
-  void add_to(runtime::NodeReport& report);
+  void add_to(node::NodeReport& report);
 
  private:
   Result<void> look();

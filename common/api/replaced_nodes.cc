@@ -15,7 +15,7 @@ query::Replacements replacements_of(const std::string& database) {
   return {};
 }
 
-runtime::NodeReport in_service(runtime::NodeReport report, const std::string& database) {
+node::NodeReport in_service(node::NodeReport report, const std::string& database) {
   const query::Replacements replaced = replacements_of(database);
   if (replaced.successors.empty()) return report;
   std::erase_if(report.nodes, [&](const replication::NodeStatus& node) {

@@ -1,7 +1,7 @@
 #pragma once
 
+#include "common/node/node_view.h"
 #include "common/query/replacements.h"
-#include "common/runtime/node_view.h"
 
 namespace dunlin::api {
 
@@ -10,6 +10,6 @@ query::Replacements replacements_of(const std::string& database);
 
 // Gives each board that replaces another the name of the device. Leaves out replaced boards unless
 // they are connected, because nobody has to look after them any more.
-runtime::NodeReport in_service(runtime::NodeReport report, const std::string& database);
+node::NodeReport in_service(node::NodeReport report, const std::string& database);
 
 }  // namespace dunlin::api

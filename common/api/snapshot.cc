@@ -14,10 +14,10 @@
 
 namespace dunlin::api {
 
+using node::NodeReport;
 using replication::LogStatus;
 using replication::NodeStatus;
 using replication::PeerState;
-using runtime::NodeReport;
 using telemetry::Snapshot;
 
 std::string_view name_of(Role role) {
@@ -161,7 +161,7 @@ void add_stats(const replication::Stats& stats, Snapshot& s) {
   s.entries_moved = stats.entries_moved;
 }
 
-void add_disk(const runtime::DiskState& disk, Snapshot& s) {
+void add_disk(const node::DiskState& disk, Snapshot& s) {
   s.quarantine_items = disk.quarantined;
   s.log_bytes = disk.database_bytes;
   s.disk_free_bytes = disk.disk_free;

@@ -4,7 +4,7 @@
 
 #include "common/api/guard.h"
 #include "common/api/http_api.h"
-#include "common/runtime/node_view.h"
+#include "common/node/node_view.h"
 #include "common/telemetry/snapshot.h"
 
 namespace dunlin::api {
@@ -14,7 +14,7 @@ std::string_view name_of(replication::PeerState state);
 
 // Returns whether to monitor a node's lag and silence. Returns false for this node, the authority
 // and revoked nodes.
-bool is_awaited(const replication::NodeStatus& node, const runtime::NodeReport& report);
+bool is_awaited(const replication::NodeStatus& node, const node::NodeReport& report);
 
 // The log entries that are known to exist but have not reached this node.
 struct Lag {
@@ -26,7 +26,7 @@ Lag lag_of(const replication::NodeStatus& node, const Moment& now);
 
 // Collects the values of /metrics: the state of the node, the process and its inputs. Reads files
 // in /proc and the node's certificate.
-telemetry::Snapshot make_snapshot(const runtime::NodeReport& report, const Guard& guard,
+telemetry::Snapshot make_snapshot(const node::NodeReport& report, const Guard& guard,
                                   const HttpApiOptions& options);
 
 }  // namespace dunlin::api

@@ -3,3 +3,12 @@ dunlin_library(base
   PRIVATE_DEPS dunlin_mbedcrypto)
 # Compiled alone, because it must set _TIME_BITS before the first system header.
 set_source_files_properties(wall_clock.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+
+if(NOT DUNLIN_REVISION)
+  execute_process(COMMAND git -C ${PROJECT_SOURCE_DIR} rev-parse --short=12 HEAD
+    OUTPUT_VARIABLE DUNLIN_REVISION OUTPUT_STRIP_TRAILING_WHITESPACE ERROR_QUIET)
+endif()
+if(NOT DUNLIN_REVISION)
+  set(DUNLIN_REVISION "unknown")
+endif()
+configure_file(version.h.in ${CMAKE_BINARY_DIR}/generated/common/base/version.h)

@@ -13,7 +13,7 @@
 
 namespace dunlin::replication {
 
-// All inputs and outputs of a replica, as plain values. A driver (runtime::Node or the simulation)
+// All inputs and outputs of a replica, as plain values. A driver (node::Node or the simulation)
 // connects them to a clock, a store and a transport.
 
 using Token = std::uint64_t;   // identifies a write or a read until it has finished

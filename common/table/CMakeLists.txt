@@ -5,3 +5,4 @@ dunlin_library(table
   DEPS dunlin::storage dunlin::codec dunlin::log)
 # sqlite3.h declares the pre-update hook only on request.
 target_compile_definitions(dunlin_table PRIVATE SQLITE_ENABLE_PREUPDATE_HOOK)
+add_subdirectory(service)

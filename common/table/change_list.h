@@ -5,7 +5,7 @@
 namespace dunlin::table {
 
 // Records recent row changes in the table dunlin_changes, so that programs can watch tables through
-// runtime::ChangeReader. Call its methods inside the transaction that changes the rows.
+// table::ChangeReader. Call its methods inside the transaction that changes the rows.
 class ChangeList {
  public:
   explicit ChangeList(storage::Connection& db) : db_(&db) {}

@@ -38,7 +38,7 @@ class Tables {
                                               const TablesOptions& options);
   ~Tables();
 
-  // Starts recording row changes, so that programs can watch tables (runtime::ChangeReader). `mark`
+  // Starts recording row changes, so that programs can watch tables (table::ChangeReader). `mark`
   // is a random session id.
   Result<void> list_changes(std::uint32_t mark, UtcMicros now) {
     return store_->changes().begin(mark, now);

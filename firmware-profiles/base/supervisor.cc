@@ -1,6 +1,6 @@
 // dunlin-supervisor runs one program as an unprivileged user, and restarts it when it ends or
 // hangs. It also feeds the machine's watchdog. It implements the part of systemd's notify protocol
-// that common/runtime/service_manager.h uses, so the program needs no changes.
+// that common/daemon/service_manager.h uses, so the program needs no changes.
 //
 // If the program neither becomes ready nor makes progress (patience.h), the supervisor stops
 // feeding the watchdog, and the hardware resets the machine. A mistake in the configuration (exit

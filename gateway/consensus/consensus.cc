@@ -14,7 +14,7 @@ namespace dunlin::gateway {
 
 namespace {
 
-using runtime::WriteOutcome;
+using table::WriteOutcome;
 
 constexpr auto kAskEtcdEvery = std::chrono::milliseconds(500);
 // A query that wants current rows first queues a CONSENSUS REFRESH. At most this many refreshes may
@@ -44,10 +44,10 @@ Error perhaps_written(const std::string& why) {
 // the state that `head_` names. One etcd transaction then stores the changed rows, provided that
 // etcd's head still equals `head_`. Otherwise the gateway applies the writes that it has missed,
 // and runs the SQL again.
-class Consensus final : public runtime::Agreement {
+class Consensus final : public table::Agreement {
  public:
   Consensus(const Etcd& etcd, const std::string& fleet, ConsensusHealth& health,
-            runtime::RunTableStep run_step)
+            table::RunTableStep run_step)
       : ledger_(etcd, fleet, stop_.get_token()),
         health_(health),
         run_step_(std::move(run_step)),
@@ -368,7 +368,7 @@ class Consensus final : public runtime::Agreement {
   std::stop_source stop_;
   Ledger ledger_;
   ConsensusHealth& health_;
-  const runtime::RunTableStep run_step_;
+  const table::RunTableStep run_step_;
 
   Head head_;            // the local tables have all writes up to this one, if `copy_` is set
   std::string cluster_;  // the id of the etcd cluster that answered last
@@ -386,10 +386,10 @@ class Consensus final : public runtime::Agreement {
 
 }  // namespace
 
-runtime::StartAgreement consensus_through(const std::optional<Etcd>& etcd, const std::string& fleet,
-                                          ConsensusHealth& health) {
+table::StartAgreement consensus_through(const std::optional<Etcd>& etcd, const std::string& fleet,
+                                        ConsensusHealth& health) {
   if (!etcd) return {};
-  return [cluster = *etcd, fleet, &health](runtime::RunTableStep run_step) {
+  return [cluster = *etcd, fleet, &health](table::RunTableStep run_step) {
     return std::make_unique<Consensus>(cluster, fleet, health, std::move(run_step));
   };
 }

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/runtime/tables/agreement.h"
+#include "common/table/service/agreement.h"
 #include "gateway/consensus/etcd.h"
 #include "gateway/consensus/health.h"
 
@@ -9,7 +9,7 @@ namespace dunlin::gateway {
 // Returns the factory with which a TableService writes agreed tables through etcd, and applies the
 // writes of other gateways (common/doc/tables.md, "Agreed tables"). Returns an empty function if
 // `etcd` is empty. `health` must outlive the service.
-runtime::StartAgreement consensus_through(const std::optional<Etcd>& etcd, const std::string& fleet,
-                                          ConsensusHealth& health);
+table::StartAgreement consensus_through(const std::optional<Etcd>& etcd, const std::string& fleet,
+                                        ConsensusHealth& health);
 
 }  // namespace dunlin::gateway

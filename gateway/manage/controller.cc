@@ -1,7 +1,7 @@
 #include "gateway/manage/controller.h"
 
 #include "common/manage/problems.h"
-#include "common/runtime/topics.h"
+#include "common/node/topics.h"
 #include "common/telemetry/log.h"
 #include "gateway/manage/plan_reader.h"
 
@@ -60,7 +60,7 @@ void hand_over(const query::Replacements& replacements, std::map<NodeId, manage:
 
 }  // namespace
 
-bool TableWait::lasts(const runtime::NodeReport& report) {
+bool TableWait::lasts(const node::NodeReport& report) {
   const Instant now = report.now.mono;
   const bool lacks = std::ranges::any_of(report.nodes, [&](const replication::NodeStatus& node) {
     if (gateways_only_ && node.role != Role::gateway) return false;
@@ -113,11 +113,11 @@ std::vector<Problem> FleetView::problems(const Moment& now) const {
   return all;
 }
 
-Controller::Controller(Database& database, SharedTables& tables, const runtime::NodeConfig& config)
+Controller::Controller(Database& database, SharedTables& tables, const daemon::NodeConfig& config)
     : database_(database), tables_(tables), options_(config.database) {}
 
 Result<std::unique_ptr<Controller>> Controller::start(Database& database, SharedTables& tables,
-                                                      const runtime::NodeConfig& config) {
+                                                      const daemon::NodeConfig& config) {
   std::unique_ptr<Controller> self(new Controller(database, tables, config));
   const std::string& data_dir = config.database.data_dir;
   DUNLIN_ASSIGN(const auto membership, security::load_membership(data_dir));
@@ -147,7 +147,7 @@ Result<void> Controller::look(const std::function<void(const FleetView&)>& read,
   const std::lock_guard lock(view_mutex_);
   if (fresh) {
     unfinished_ = true;
-    DUNLIN_TRY(refresh(runtime::Node::now(), true));
+    DUNLIN_TRY(refresh(node::Node::now(), true));
   }
   read(view_);
   return {};
@@ -155,7 +155,7 @@ Result<void> Controller::look(const std::function<void(const FleetView&)>& read,
 
 void Controller::run(const std::stop_token& stop) {
   while (!stop.stop_requested()) {
-    const Moment now = runtime::Node::now();
+    const Moment now = node::Node::now();
     std::unique_lock view(view_mutex_);
     Result<void> done = [&]() -> Result<void> {
       // The connection to the broker takes only so many messages at a time. If that has interrupted
@@ -187,7 +187,7 @@ void Controller::run(const std::stop_token& stop) {
     view.unlock();
     // Lengthen the pause by four times the duration of this pass. In a large fleet a pass is slow,
     // and most of the CPU time must remain for storing readings.
-    const Duration took = runtime::Node::now().mono - now.mono;
+    const Duration took = node::Node::now().mono - now.mono;
     std::unique_lock lock(mutex_);
     wake_.wait_for(lock, stop, pause + 4 * took, [this] { return woken_; });
     woken_ = false;
@@ -226,7 +226,7 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
 }
 
 void Controller::read_nodes(const Moment& now) {
-  const runtime::NodeReport report = database_.node().report();
+  const node::NodeReport report = database_.node().report();
   nodes_at_ = now.mono;
   tables_behind_ = table_wait_.lasts(report);
   for (const replication::NodeStatus& status : report.nodes) {
@@ -272,7 +272,7 @@ Result<void> Controller::stop_rollouts() {
 }
 
 Result<void> Controller::publish_all(const Moment& now) {
-  const runtime::BrokerState broker = database_.node().broker();
+  const node::BrokerState broker = database_.node().broker();
   if (std::exchange(connects_, broker.connects) != broker.connects) {
     // After a reconnect, publish everything again. The broker may have restarted and lost its
     // retained messages.
@@ -328,8 +328,8 @@ Result<void> Controller::publish(const manage::Device& device, manage::DesiredSt
   DUNLIN_ASSIGN(const Bytes message,
                 manage::sign_message({device.node, next.revision, now.utc, std::move(state)},
                                      *signer_, certificate_));
-  const std::string topic = runtime::topic_root(options_.fleet, device.cell) +
-                            manage::kDesiredTopic + device.node.to_string();
+  const std::string topic = node::topic_root(options_.fleet, device.cell) + manage::kDesiredTopic +
+                            device.node.to_string();
   DUNLIN_TRY(database_.node().extra_topics().publish(topic, message, {.qos = 1, .retain = true}));
   published_[device.node] = std::move(next);
   return {};

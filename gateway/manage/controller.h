@@ -4,10 +4,10 @@
 #include <mutex>
 #include <thread>
 
+#include "common/daemon/node_config.h"
 #include "common/manage/rollout.h"
+#include "common/node/node.h"
 #include "common/query/tail.h"
-#include "common/runtime/node.h"
-#include "common/runtime/node_config.h"
 #include "dunlin/tables.h"
 
 namespace dunlin::gateway {
@@ -34,7 +34,7 @@ class TableWait {
   // With `gateways_only`, the changes of agents do not count.
   explicit TableWait(bool gateways_only) : gateways_only_(gateways_only) {}
   // Returns whether to wait. One wait lasts at most a minute, even if further changes go missing.
-  bool lasts(const runtime::NodeReport& report);
+  bool lasts(const node::NodeReport& report);
 
  private:
   const bool gateways_only_;
@@ -49,7 +49,7 @@ class Controller {
  public:
   // `database` and `tables` must outlive the controller.
   static Result<std::unique_ptr<Controller>> start(Database& database, SharedTables& tables,
-                                                   const runtime::NodeConfig& config);
+                                                   const daemon::NodeConfig& config);
 
   // Takes the node's events, to learn of changed tables and of peers. Any thread may call it.
   void on_event(const Event& event);
@@ -66,7 +66,7 @@ class Controller {
     Instant at{};
     Duration patience{};  // how long to wait for the device's confirmation
   };
-  Controller(Database& database, SharedTables& tables, const runtime::NodeConfig& config);
+  Controller(Database& database, SharedTables& tables, const daemon::NodeConfig& config);
 
   void run(const std::stop_token& stop);
   // Brings the view up to date. Returns whether it has changed.

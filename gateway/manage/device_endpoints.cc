@@ -158,7 +158,7 @@ void add_device_endpoints(http::Server& server, Controller& controller) {
     server.route("GET", path, [&controller, make](const http::Request& request) {
       Answer answer = SqlResult();
       const auto read = [&](const FleetView& view) {
-        answer = make(view, request, runtime::Node::now());
+        answer = make(view, request, node::Node::now());
       };
       // Clients poll /v1/results, so answer them from the cached view. Read the tables again only
       // if that gives no rows, because the cached plan may not have the command yet.

@@ -4,7 +4,7 @@
 
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
-#include "common/runtime/topics.h"
+#include "common/node/topics.h"
 #include "common/security/bundle.h"
 #include "common/telemetry/log.h"
 #include "gateway/manage/plan_reader.h"
@@ -42,11 +42,11 @@ Result<void> check_room(const std::filesystem::path& folder, std::uint64_t free_
 
 }  // namespace
 
-Releases::Releases(Database& database, const runtime::NodeConfig& config)
+Releases::Releases(Database& database, const daemon::NodeConfig& config)
     : database_(database), options_(config.database), blobs_(options_.data_dir + "/releases") {}
 
 Result<std::unique_ptr<Releases>> Releases::start(Database& database,
-                                                  const runtime::NodeConfig& config) {
+                                                  const daemon::NodeConfig& config) {
   std::unique_ptr<Releases> self(new Releases(database, config));
   DUNLIN_ASSIGN(self->self_, NodeId::from_string(database.node_id()));
   DUNLIN_ASSIGN(const auto membership, security::load_membership(config.database.data_dir));
@@ -94,11 +94,11 @@ void Releases::run(const std::stop_token& stop) {
 Result<void> Releases::take_stock() {
   DUNLIN_ASSIGN(const manage::Plan plan, read_plan(options_.data_dir, utc_now()));
   if (filters_.empty() && !plan.rollouts.empty()) {
-    const std::string backbone = runtime::topic_root(options_.fleet, kBackboneName);
+    const std::string backbone = node::topic_root(options_.fleet, kBackboneName);
     filters_ = {backbone + update::kPieceTopic + self_.to_string(),
                 backbone + update::kWantTopic + "+"};
     for (const std::string& cell : options_.cells)
-      filters_.push_back(runtime::topic_root(options_.fleet, cell) + update::kWantTopic + "+");
+      filters_.push_back(node::topic_root(options_.fleet, cell) + update::kWantTopic + "+");
     for (const std::string& filter : filters_) {
       const std::size_t most = filter == filters_[0] ? update::kTransferBytesMax : kRequestBytesMax;
       database_.node().extra_topics().subscribe(filter, [this, most](auto topic, ByteView payload) {
@@ -177,7 +177,7 @@ Instant Releases::ask(Instant now) {
   if (const std::optional<update::Piece> request = download_.request(missing_.front(), now)) {
     unanswered_ += 1;
     const std::string topic =
-        runtime::topic_root(options_.fleet, kBackboneName) + update::kWantTopic + self_.to_string();
+        node::topic_root(options_.fleet, kBackboneName) + update::kWantTopic + self_.to_string();
     (void)database_.node().extra_topics().publish(topic, update::write_piece(*request), {});
   }
   return download_.due();

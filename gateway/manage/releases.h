@@ -5,8 +5,8 @@
 #include <thread>
 
 #include "common/api/guard.h"
-#include "common/runtime/node.h"
-#include "common/runtime/node_config.h"
+#include "common/daemon/node_config.h"
+#include "common/node/node.h"
 #include "common/update/transfer.h"
 #include "dunlin/tables.h"
 
@@ -21,7 +21,7 @@ class Releases {
  public:
   // `database` must outlive the result.
   static Result<std::unique_ptr<Releases>> start(Database& database,
-                                                 const runtime::NodeConfig& config);
+                                                 const daemon::NodeConfig& config);
   ~Releases();
 
   // Makes the thread read the table of rollouts again. Any thread may call it.
@@ -30,7 +30,7 @@ class Releases {
   void add_endpoints(http::Server& server, api::Guard& guard);
 
  private:
-  Releases(Database& database, const runtime::NodeConfig& config);
+  Releases(Database& database, const daemon::NodeConfig& config);
 
   void run(const std::stop_token& stop);
   // Finds the files of releases (blobs) that this gateway lacks, and deletes those that no rollout

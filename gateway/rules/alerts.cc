@@ -24,7 +24,7 @@ bool has_channel(const NodeStatus& node, const std::string& channel) {
                              [&](const std::string& each) { return announces(each, channel); });
 }
 
-std::size_t rank_in(const runtime::NodeReport& report, const std::string& channel) {
+std::size_t rank_in(const node::NodeReport& report, const std::string& channel) {
   return static_cast<std::size_t>(std::ranges::count_if(report.nodes, [&](const NodeStatus& node) {
     return node.node < report.self && node.state != replication::PeerState::down &&
            has_channel(node, channel);
@@ -34,7 +34,7 @@ std::size_t rank_in(const runtime::NodeReport& report, const std::string& channe
 // Returns the latest plausible time in the table fleet_alerts. Allows for the connected gateway
 // whose clock is furthest ahead. Otherwise this gateway would distrust that gateway's rows, and the
 // two would overrule each other's alerts for ever.
-UtcMicros horizon_of(const runtime::NodeReport& report) {
+UtcMicros horizon_of(const node::NodeReport& report) {
   Duration ahead{};
   for (const NodeStatus& node : report.nodes) {
     if (node.role == Role::gateway && node.state != replication::PeerState::down)
@@ -65,7 +65,7 @@ std::string some_of(std::vector<std::string> names) {
 }  // namespace
 
 Alerts::Alerts(Database& database, SharedTables& tables, Controller& controller,
-               const runtime::NodeConfig& config, const Channels& channels)
+               const daemon::NodeConfig& config, const Channels& channels)
     : problems_(database.node().problems()),
       tables_(tables),
       options_(config.database),
@@ -134,7 +134,7 @@ Result<void> Alerts::pass(bool rules_changed, bool told_changed) {
   // Go on even if the deliveries cannot be recorded, because a full disk must not stop alerts.
   const Result<void> recorded = record(steady_now());
   DUNLIN_TRY(survey_.update(rules_changed));
-  const runtime::NodeReport& report = survey_.nodes();
+  const node::NodeReport& report = survey_.nodes();
   const Instant now = report.now.mono;
   if (told_changed) DUNLIN_TRY(reread_told(now));
   for (const auto& [name, rule] : survey_.rules()) {

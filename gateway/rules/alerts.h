@@ -13,7 +13,7 @@ class Alerts {
  public:
   // All arguments but `channels` must outlive this object.
   Alerts(Database& database, SharedTables& tables, Controller& controller,
-         const runtime::NodeConfig& config, const Channels& channels);
+         const daemon::NodeConfig& config, const Channels& channels);
 
   // Takes the node's events, to learn of changed tables. Any thread may call it.
   void on_event(const Event& event);

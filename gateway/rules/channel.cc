@@ -4,8 +4,8 @@
 
 #include "common/base/sha256.h"
 #include "common/base/wall_clock.h"
+#include "common/node/topics.h"
 #include "common/query/format_table.h"
-#include "common/runtime/topics.h"
 
 namespace dunlin::gateway {
 
@@ -72,7 +72,7 @@ Channels read_channels(config::Table& root) {
     if (type == "mail") made.channel = make_mail_channel(table, made.timeout);
     if (type == "mqtt") made.channel = make_mqtt_channel(table, made.timeout);
     if (!made.channel && !type.empty()) table.mistake("type", "should be webhook, mail or mqtt");
-    if (!name.empty() && !runtime::is_topic_level(name))
+    if (!name.empty() && !node::is_topic_level(name))
       table.mistake("name", "should have 1 to 64 letters, digits, '_', '.' or '-'");
     if (!channels.emplace(name, std::move(made)).second)
       table.mistake("name", "another [[channel]] has this name");

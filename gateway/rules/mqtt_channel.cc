@@ -2,7 +2,7 @@
 #include <condition_variable>
 #include <mutex>
 
-#include "common/runtime/broker_access.h"
+#include "common/daemon/broker_access.h"
 #include "common/security/keys.h"
 #include "gateway/rules/channel.h"
 
@@ -20,7 +20,7 @@ class MqttChannel final : public Channel, private TransportEvents {
     options.plain = table.boolean("plain", false);
     options.seed = security::random_u64();
     options.client_id = "dunlin-alerts-" + std::to_string(security::random_u64() % 1'000'000'000);
-    runtime::read_broker_access(table, options);
+    daemon::read_broker_access(table, options);
     if (topic_.empty() || topic_.find_first_of("+#") != topic_.npos)
       table.mistake("topic", "should be a topic without wildcards");
     if (options.url.empty()) return;

@@ -89,7 +89,7 @@ std::string Survey::name_of(const replication::NodeStatus& board) const {
 }
 
 Result<void> Survey::update(bool fresh) {
-  const Moment now = runtime::Node::now();
+  const Moment now = node::Node::now();
   if (fresh) streams_at_ = {};
   DUNLIN_TRY(controller_.look([&](const FleetView& view) { list_cases(view, now); }, fresh));
   if (rules_.empty()) {
@@ -121,7 +121,7 @@ Result<void> Survey::judge(const Moment& now) {
   if (!read_all && warnings_.pass("behind", now.mono))
     log::warn("rules_behind", {{"error", "readings arrive faster than rules can test them"}});
   const bool stayed = std::exchange(connects_, nodes_.broker.connects) == nodes_.broker.connects;
-  Judge::Sight sight{.now = runtime::Node::now(),
+  Judge::Sight sight{.now = node::Node::now(),
                      .listening = nodes_.broker.connected && stayed,
                      .read_all = read_all};
   for (const replication::NodeStatus& node : nodes_.nodes) {
@@ -144,7 +144,7 @@ Result<bool> Survey::read_readings() {
     DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(readings[0].node));
     const auto judge = judges_.find(node);
     if (judge == judges_.end()) continue;
-    const Moment now = runtime::Node::now();
+    const Moment now = node::Node::now();
     for (const query::Reading& reading : readings) judge->second.take(reading, skews_[node], now);
   } while (readings_->has_more() && steady_now() < until);
   return !readings_->has_more();

@@ -32,7 +32,7 @@ class Survey {
   // Brings rules() and nodes() up to date. With `fresh`, reads the table of rules first.
   Result<void> update(bool fresh);
   const std::map<std::string, SurveyedRule>& rules() const { return rules_; }  // by name
-  const runtime::NodeReport& nodes() const { return nodes_; }
+  const node::NodeReport& nodes() const { return nodes_; }
   // Returns the name of the device that a board is or was part of.
   std::string name_of(const replication::NodeStatus& board) const;
 
@@ -48,7 +48,7 @@ class Survey {
   Database& database_;
   Controller& controller_;
   std::map<std::string, SurveyedRule> rules_;
-  runtime::NodeReport nodes_;
+  node::NodeReport nodes_;
   query::Replacements replacements_;
   std::map<NodeId, Judge> judges_;
   std::map<NodeId, Duration> skews_;

@@ -8,8 +8,8 @@
 
 #include "common/base/sha256.h"
 #include "common/base/wall_clock.h"
+#include "common/daemon/broker_access.h"
 #include "common/query/aggregate.h"
-#include "common/runtime/broker_access.h"
 #include "common/security/keys.h"
 #include "gateway/sinks/engine_parts.h"
 
@@ -314,7 +314,7 @@ EngineConfig read_home_assistant(config::Table& table, Duration timeout) {
       timeout};
   options.broker.plain = table.boolean("plain", false);
   options.broker.client_id = "dunlin-home";
-  runtime::read_broker_access(table, options.broker);
+  daemon::read_broker_access(table, options.broker);
   if (!options.broker.url.empty()) {
     if (const auto made = make_transport(options.broker); !made.ok())
       table.mistake("url", made.error().context);

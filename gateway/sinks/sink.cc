@@ -4,8 +4,8 @@
 
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/node/node.h"
 #include "common/query/format_table.h"
-#include "common/runtime/node.h"
 #include "common/telemetry/log.h"
 
 namespace dunlin::gateway {
@@ -57,7 +57,7 @@ Sink::Sink(SinkConfig config, const DatabaseOptions& gateway)
   }
 }
 
-void Sink::run(const std::string& gateway, const std::stop_token& stop, runtime::Node* node) {
+void Sink::run(const std::string& gateway, const std::stop_token& stop, node::Node* node) {
   node_ = node;
   std::unique_lock lock(mutex_);
   feeder_ = gateway + "/" + config_.name;
@@ -231,7 +231,7 @@ void Sink::look_at_gateways(const std::vector<Engine::Feeder>& others) {
   if (node_ == nullptr || !config_.engine.takes_tables) return;
   std::set<std::string> absent;
   if (!others.empty()) {
-    const runtime::NodeReport report = node_->report();
+    const node::NodeReport report = node_->report();
     for (const Engine::Feeder& other : others) {
       const auto is_its_gateway = [&](const replication::NodeStatus& node) {
         return node.role == Role::gateway && node.state == replication::PeerState::up &&

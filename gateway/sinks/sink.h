@@ -21,7 +21,7 @@ class Sink {
 
   // Feeds the engine until `stop` is requested. Logs errors and tries again. `node`, if given,
   // lists the sink's problems and tells which other gateways are connected.
-  void run(const std::string& gateway, const std::stop_token& stop, runtime::Node* node = nullptr);
+  void run(const std::string& gateway, const std::stop_token& stop, node::Node* node = nullptr);
   void readings_stored();
   void table_changed(const std::string& table) { tables_.changed(table); }
 
@@ -81,7 +81,7 @@ class Sink {
   bool more_tables_ = false;   // further tables may have changed
   Duration lag_at_start_{0};   // how long entries had waited before this run
   RateLimit warnings_;
-  runtime::Node* node_ = nullptr;
+  node::Node* node_ = nullptr;
   std::optional<Quota> quota_;
   struct QuotaReached {
     const char* key;

@@ -6,7 +6,7 @@
 
 #include "common/base/sha256.h"
 #include "common/log/internal_stream.h"
-#include "common/runtime/topics.h"
+#include "common/node/topics.h"
 
 namespace dunlin::gateway {
 
@@ -67,7 +67,7 @@ std::vector<SinkConfig> read_sinks(config::Table& root) {
   for (config::Table& table : root.tables("sink")) {
     SinkConfig sink{.name = table.required_text("name"), .type = table.choice("type", "", types)};
     if (!table.has("type")) (void)table.required_text("type");
-    if (!sink.name.empty() && (!runtime::is_topic_level(sink.name) || sink.name[0] == '.'))
+    if (!sink.name.empty() && (!node::is_topic_level(sink.name) || sink.name[0] == '.'))
       table.mistake("name", "should have 1 to 64 letters, digits, '_', '.' or '-'");
     if (std::ranges::count(sinks, sink.name, &SinkConfig::name) > 0)
       table.mistake("name", "another [[sink]] has this name");

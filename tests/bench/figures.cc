@@ -3,7 +3,7 @@
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
-#include "common/runtime/version.h"
+#include "common/base/version.h"
 
 namespace dunlin::bench {
 

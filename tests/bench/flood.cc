@@ -7,7 +7,7 @@
 #include <fstream>
 #include <thread>
 
-#include "common/runtime/topics.h"
+#include "common/node/topics.h"
 #include "common/security/bundle.h"
 #include "tests/support/peer.h"
 #include "tests/support/temp_dir.h"
@@ -71,7 +71,7 @@ int flood_main(const FloodOptions& options) {
   while (!events.connected) std::this_thread::sleep_for(std::chrono::milliseconds(1));
 
   const auto topic = [&](TopicClass kind, const NodeId& node, const NodeId& reader = {}) {
-    return runtime::topic_name("default", "default", kind, node, reader);
+    return node::topic_name("default", "default", kind, node, reader);
   };
   const std::string live = topic(TopicClass::live, peer.node());
   // First introduce the attacker with valid messages, so that the gateway knows its key. The

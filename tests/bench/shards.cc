@@ -10,8 +10,8 @@
 #include <thread>
 #include <utility>
 
+#include "common/node/node.h"
 #include "common/query/query.h"
-#include "common/runtime/node.h"
 #include "common/security/keys.h"
 #include "tests/support/eventually.h"
 #include "tests/support/peer.h"
@@ -96,15 +96,15 @@ class Gateway {
                   storage::Shards::open(
                       {.path = path(), .fresh_epoch = Epoch{5}, .cache_bytes = 8 * 1024 * 1024},
                       key_->node(), shards, *verifier_, salvages));
-    runtime::NodeOptions options;
+    node::NodeOptions options;
     options.fleet = "fleet";
     options.replica.cells = {"cell"};
     options.replica.role = Role::gateway;
     options.replica.uplink.pushes = false;
     auto feed = std::make_unique<Feed>();
     feed_ = feed.get();
-    DUNLIN_ASSIGN(
-        node_, runtime::Node::start(std::move(options), std::move(opened), std::move(feed), *key_,
+    DUNLIN_ASSIGN(node_,
+                  node::Node::start(std::move(options), std::move(opened), std::move(feed), *key_,
                                     *verifier_, std::make_unique<AheadVerifier>(ahead_cpu_)));
     node_->on_replicated([this](const replication::Replicated&, Duration) {
       loop_cpu_ = cpu_seconds(CLOCK_THREAD_CPUTIME_ID);
@@ -158,7 +158,7 @@ class Gateway {
   std::atomic<std::uint64_t> durable_{0};
   std::atomic<double> loop_cpu_{0};
   std::atomic<double> ahead_cpu_{0};
-  std::unique_ptr<runtime::Node> node_;  // declared last, so that it is destroyed first
+  std::unique_ptr<node::Node> node_;  // declared last, so that it is destroyed first
 };
 
 // Scans all readings by SQL in a loop.

@@ -12,10 +12,10 @@
 #include <thread>
 
 #include "common/base/wall_clock.h"
+#include "common/node/node.h"
 #include "common/query/query.h"
-#include "common/runtime/node.h"
-#include "common/runtime/tables/table_service.h"
 #include "common/storage/log_store.h"
+#include "common/table/service/table_service.h"
 #include "dunlin/database.h"
 #include "tests/bench/byte_counter.h"
 #include "tests/bench/fleet.h"
@@ -99,7 +99,7 @@ class LocalNode {
         database_,
         Database::open(
             {.name = "bench", .role = Role::gateway, .data_dir = data_dir_, .bytes_max = 0}));
-    tables_ = runtime::TableService::start(database_->node(), data_dir_);
+    tables_ = table::TableService::start(database_->node(), data_dir_);
     return {};
   }
   Result<void> write(const std::string& sql, std::int64_t parameter) {
@@ -135,7 +135,7 @@ class LocalNode {
  private:
   const std::string data_dir_;
   std::unique_ptr<Database> database_;
-  std::unique_ptr<runtime::TableService> tables_;
+  std::unique_ptr<table::TableService> tables_;
 };
 
 Result<storage::Connection> open_plain(const test::TempDir& folder) {

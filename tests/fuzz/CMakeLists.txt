@@ -41,7 +41,7 @@ dunlin_fuzz(segment SOURCES ${light_keys} DEPS dunlin::security dunlin::codec)
 dunlin_fuzz(sensor DEPS dunlin::inputs dunlin::replication)
 dunlin_fuzz(time DEPS dunlin::inputs)
 dunlin_fuzz(token DEPS dunlin::security)
-dunlin_fuzz(topic DEPS dunlin::inputs dunlin::runtime)
+dunlin_fuzz(topic DEPS dunlin::inputs dunlin::daemon)
 
 dunlin_program(fuzz-seeds SOURCES seeds.cc
   DEPS dunlin::authority dunlin::codec dunlin::security nlohmann_json::nlohmann_json GTest::gtest)

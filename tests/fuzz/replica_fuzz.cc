@@ -9,7 +9,7 @@
 #include <optional>
 
 #include "common/log/limits.h"
-#include "common/runtime/replica_start.h"
+#include "common/node/replica_start.h"
 #include "tests/fuzz/foreign_node.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/simulation/store/sim_store.h"
@@ -246,7 +246,7 @@ class Machine {
   ReplicaStart contents() {
     Result<simulation::SimStore::Contents> held = store_->load();
     DUNLIN_CHECK(held.ok());
-    return runtime::replica_start(*std::move(held));
+    return node::replica_start(*std::move(held));
   }
 
   // ---- peers ----

@@ -1,7 +1,7 @@
 // Parses MQTT topics, filters, stream templates, broker URLs and field specifications.
 #include "agent/inputs/field_spec.h"
 #include "agent/inputs/mqtt.h"
-#include "common/runtime/topics.h"
+#include "common/node/topics.h"
 #include "common/transport/mqtt/broker_url.h"
 #include "common/transport/topic_filter.h"
 #include "tests/fuzz/fuzz.h"
@@ -15,9 +15,9 @@ void take(ByteView input) {
   const std::string_view first = text.substr(0, end);
   const std::string_view topic = text.substr(std::min(end + 1, text.size()));
 
-  if (const auto parsed = runtime::parse_topic("fleet", topic)) {
-    DUNLIN_CHECK(runtime::topic_name("fleet", parsed->cell, parsed->topic, parsed->node,
-                                     parsed->reader) == topic);
+  if (const auto parsed = node::parse_topic("fleet", topic)) {
+    DUNLIN_CHECK(node::topic_name("fleet", parsed->cell, parsed->topic, parsed->node,
+                                  parsed->reader) == topic);
   }
   if (is_valid_filter(first) && is_valid_topic(topic)) {
     const bool matches = topic_matches(first, topic);

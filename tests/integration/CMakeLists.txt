@@ -2,7 +2,7 @@
 dunlin_tests(integration_tests
   LABELS integration
   DEPS dunlin::agent dunlin::api dunlin::commands dunlin::image dunlin::shared_tables dunlin_bench_pipe dunlin_test_fleet dunlin_modbus nlohmann_json::nlohmann_json)
-dunlin_program(test-appender SOURCES appender.cc DEPS dunlin::runtime)
+dunlin_program(test-appender SOURCES appender.cc DEPS dunlin::node)
 # Agents preload this library. It leaves out the project's options, so that it needs no sanitizer.
 add_library(test-gpio-chip MODULE gpio_chip.cc)
 target_link_libraries(test-gpio-chip PRIVATE ${CMAKE_DL_LIBS})

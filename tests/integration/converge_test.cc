@@ -5,7 +5,7 @@
 #include <fstream>
 #include <set>
 
-#include "common/runtime/version.h"
+#include "common/base/version.h"
 #include "tests/support/certificates.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fleet.h"

@@ -6,7 +6,7 @@
 #include <atomic>
 #include <thread>
 
-#include "common/runtime/topics.h"
+#include "common/node/topics.h"
 #include "common/security/bundle.h"
 #include "tests/integration/membership.h"
 #include "tests/support/eventually.h"
@@ -50,7 +50,7 @@ TEST(Flood, TheGatewayMutesTheSenderAndHearsOtherNodes) {
   std::atomic<std::uint64_t> sent = 0;
   std::jthread flood([&](const std::stop_token& stop) {
     const std::string live =
-        runtime::topic_name("default", "default", replication::TopicClass::live, node);
+        node::topic_name("default", "default", replication::TopicClass::live, node);
     const Bytes noise(1000, 'x');
     while (!stop.stop_requested()) {
       if (hostile.offer(live, noise)) {

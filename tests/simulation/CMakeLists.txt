@@ -5,7 +5,7 @@ add_library(dunlin_simulation STATIC
   bus/memory_bus.cc bus/memory_transport.cc
   scale/heap.cc
   disk/sim_disk.cc disk/sqlite_vfs.cc store/disk_medium.cc store/memory_medium.cc)
-target_link_libraries(dunlin_simulation PUBLIC dunlin_options dunlin::runtime dunlin_test_numbers)
+target_link_libraries(dunlin_simulation PUBLIC dunlin_options dunlin::daemon dunlin_test_numbers)
 if(DUNLIN_SANITIZE)
   target_compile_definitions(dunlin_simulation PUBLIC DUNLIN_COUNTS_HEAP=0)
 else()
@@ -32,4 +32,4 @@ dunlin_program(dunlin-sim
 
 dunlin_tests(simulation_tests
   LABELS simulation PROCESSES 8
-  DEPS dunlin_scenarios dunlin_scale dunlin_simulation dunlin::gateway_manage dunlin::runtime)
+  DEPS dunlin_scenarios dunlin_scale dunlin_simulation dunlin::gateway_manage dunlin::daemon)

@@ -5,7 +5,7 @@
 #include "common/codec/segment_codec.h"
 #include "common/log/chain.h"
 #include "common/log/limits.h"
-#include "common/runtime/topics.h"
+#include "common/node/topics.h"
 #include "tests/simulation/keys.h"
 
 namespace dunlin::simulation {
@@ -19,7 +19,7 @@ constexpr std::uint64_t kKey = 99, kStranger = 98;
 const char* const kName = "hostile";
 
 std::string name_of(TopicClass topic, const NodeId& writer, const NodeId& reader) {
-  return runtime::topic_name("sim", "cell", topic, writer, reader);
+  return node::topic_name("sim", "cell", topic, writer, reader);
 }
 
 }  // namespace

@@ -6,7 +6,7 @@
 
 #include "common/codec/segment_codec.h"
 #include "common/log/chain.h"
-#include "common/runtime/topics.h"
+#include "common/node/topics.h"
 #include "tests/simulation/scenario.h"
 #include "tests/simulation/seeds.h"
 
@@ -20,7 +20,7 @@ using std::chrono::seconds;
 using testing::IsEmpty;
 
 std::string topic_of(TopicClass topic, const NodeId& node, const NodeId& reader = {}) {
-  return runtime::topic_name("sim", "cell", topic, node, reader);
+  return node::topic_name("sim", "cell", topic, node, reader);
 }
 
 std::uint64_t refused(Cluster& cluster, std::size_t node) {

@@ -5,7 +5,7 @@
 #include <ctime>
 #include <memory>
 
-#include "common/runtime/version.h"
+#include "common/base/version.h"
 #include "tests/bench/figures.h"
 #include "tests/simulation/protocol.h"
 #include "tests/simulation/run.h"

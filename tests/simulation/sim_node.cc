@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "common/base/check.h"
-#include "common/runtime/replica_start.h"
-#include "common/runtime/topics.h"
+#include "common/node/replica_start.h"
+#include "common/node/topics.h"
 #include "common/security/keys.h"
 #include "tests/simulation/scale/heap.h"
 
@@ -99,7 +99,7 @@ bool SimNode::start(Instant now) {
   {
     const HeapOwner owner(heap_owner());
     replica_ = std::make_unique<Replica>(options_.replica, instance_, *key_, *verifier_);
-    DUNLIN_CHECK(replica_->start(moment(), runtime::replica_start(*std::move(contents))).ok());
+    DUNLIN_CHECK(replica_->start(moment(), node::replica_start(*std::move(contents))).ok());
   }
   space_at_ = now + options_.space_every;
   committed_readings_ = ledger_.promised().size();
@@ -110,10 +110,9 @@ bool SimNode::start(Instant now) {
   transport_ = std::make_unique<MemoryTransport>(bus_, link);
   const Role role = options_.replica.role;
   const std::vector<std::string>& cells = options_.replica.cells;
-  const Will will{runtime::will_topic(kFleet, cells, replica_->presence(), id()), replica_->will()};
+  const Will will{node::will_topic(kFleet, cells, replica_->presence(), id()), replica_->will()};
   const Result<void> connected = transport_->start(
-      *this, runtime::subscriptions(kFleet, cells, role, id(), options_.replica.interest.any()),
-      will);
+      *this, node::subscriptions(kFleet, cells, role, id(), options_.replica.interest.any()), will);
   DUNLIN_CHECK(connected.ok());
   return true;
 }
@@ -232,7 +231,7 @@ Result<void> SimNode::take(Input input) {
 void SimNode::on_message(std::string_view topic, ByteView payload, bool retained) {
   received_.messages += 1;
   received_.bytes += publish_bytes(topic.size(), payload.size(), false, false);
-  const auto parsed = runtime::parse_topic(kFleet, topic);
+  const auto parsed = node::parse_topic(kFleet, topic);
   if (!parsed) return observer_.on_problem("a topic that nobody wrote: " + std::string(topic));
   const auto cell = std::ranges::find(options_.replica.cells, parsed->cell);
   step(Received{parsed->topic, parsed->node, Bytes(payload.begin(), payload.end()), retained,
@@ -279,8 +278,7 @@ void SimNode::carry_out() {
 void SimNode::send(const Send& send) {
   if (!transport_) return;
   const bool retained = is_retained(send.topic);
-  for (const std::string& topic :
-       runtime::topic_names(kFleet, options_.replica.cells, send, id())) {
+  for (const std::string& topic : node::topic_names(kFleet, options_.replica.cells, send, id())) {
     if (!transport_->publish(topic, send.payload, {.qos = retained ? 1 : 0, .retain = retained})
              .ok())
       continue;
@@ -328,7 +326,7 @@ void SimNode::finish_job() {
   if (up() && job_.empty() && store_) compact();
 }
 
-// Runs one compaction step, as runtime::Disk does when idle.
+// Runs one compaction step, as node::Disk does when idle.
 void SimNode::compact() {
   const Result<std::uint64_t> merged = store_->compact_step();
   if (merged.ok()) {
@@ -356,7 +354,7 @@ Result<std::vector<WriteOutcome>> SimNode::store_batch(const std::vector<Write>&
   return store_->commit(changes);
 }
 
-// Commits a batch as runtime::Disk does, with injected failures.
+// Commits a batch as node::Disk does, with injected failures.
 void SimNode::commit(std::vector<Write> batch) {
   const double luck = random_.unit();
   const DiskModel& disk = options_.disk;

@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
+#include "common/node/disk_queue.h"
 #include "common/replication/replica.h"
-#include "common/runtime/disk_queue.h"
 #include "tests/simulation/bus/memory_transport.h"
 #include "tests/simulation/keys.h"
 #include "tests/simulation/readings.h"
@@ -18,7 +18,7 @@
 namespace dunlin::simulation {
 
 // The timing and faults of a simulated disk. The disk handles requests in the batches that
-// runtime::DiskQueue forms. Each batch takes a random delay plus a time for the written bytes.
+// node::DiskQueue forms. Each batch takes a random delay plus a time for the written bytes.
 struct DiskModel {
   Duration delay_min{200};
   Duration delay_max{3000};
@@ -128,7 +128,7 @@ class SimNode final : private TransportEvents {
   std::size_t writing_bytes_peak() const { return writing_bytes_peak_; }
 
  private:
-  using Request = runtime::DiskQueue::Request;
+  using Request = node::DiskQueue::Request;
 
   void on_connected() override { step(replication::LinkUp{}); }
   void on_disconnected(const Error&) override { step(replication::LinkDown{}); }
@@ -167,7 +167,7 @@ class SimNode final : private TransportEvents {
   std::unique_ptr<SimStore> store_;
   std::unique_ptr<replication::Replica> replica_;
   std::unique_ptr<MemoryTransport> transport_;
-  runtime::DiskQueue requests_;
+  node::DiskQueue requests_;
   std::deque<Request> job_;  // the requests that the disk is working on
   Instant job_done_{};
   Instant space_at_{};

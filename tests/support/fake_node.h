@@ -3,27 +3,27 @@
 #include <mutex>
 #include <set>
 
-#include "common/runtime/node_view.h"
+#include "common/node/node_view.h"
 
 namespace dunlin::test {
 
 // A node that reports whatever a test puts into its fields.
-class FakeNode final : public runtime::NodeView {
+class FakeNode final : public node::NodeView {
  public:
-  runtime::NodeReport report() override {
+  node::NodeReport report() override {
     const std::lock_guard lock(mutex);
     return told;
   }
   bool revoked(const NodeId& who) override { return out.contains(who); }
   bool keeps_other_cells() override { return others; }
-  runtime::BrokerState broker() const override { return {.connected = true}; }
-  runtime::DiskState disk_state() const override { return {}; }
+  node::BrokerState broker() const override { return {.connected = true}; }
+  node::DiskState disk_state() const override { return {}; }
   void on_replicated(OnReplicated) override {}
   void on_readings(OnReadings) override {}
 
   // Lock this mutex to change the fake report while another thread may read it.
   std::mutex mutex;
-  runtime::NodeReport told;
+  node::NodeReport told;
   std::set<NodeId> out;  // revoked members
   bool others = false;
 };

@@ -4,9 +4,9 @@
 
 #include <memory>
 
-#include "common/runtime/node.h"
-#include "common/runtime/tables/table_service.h"
+#include "common/node/node.h"
 #include "common/security/keys.h"
+#include "common/table/service/table_service.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::test {
@@ -19,14 +19,14 @@ class TableNode {
     auto shards = storage::Shards::open({.path = folder_.file("log.db"), .fresh_epoch = Epoch{7}},
                                         key_->node(), 1, *verifier_, salvages);
     ASSERT_TRUE(shards.ok()) << shards.error().message();
-    runtime::NodeOptions options;
+    node::NodeOptions options;
     options.replica.role = role_;
     options.replica.seed = ++starts_;  // a new seed gives each start different log ids
     options.replica.uplink.pushes = role_ == Role::agent;
-    auto node = runtime::Node::start(options, *std::move(shards), {}, *key_, *verifier_);
+    auto node = node::Node::start(options, *std::move(shards), {}, *key_, *verifier_);
     ASSERT_TRUE(node.ok()) << node.error().message();
     node_ = *std::move(node);
-    tables_ = runtime::TableService::start(*node_, folder_.path());
+    tables_ = table::TableService::start(*node_, folder_.path());
   }
   void stop() {
     tables_.reset();
@@ -38,8 +38,8 @@ class TableNode {
   std::uint64_t starts_ = 0;
   std::unique_ptr<security::NodeKey> key_ = security::NodeKey::generate().value();
   std::unique_ptr<Verifier> verifier_ = security::make_mbedtls_verifier();
-  std::unique_ptr<runtime::Node> node_;
-  std::unique_ptr<runtime::TableService> tables_;
+  std::unique_ptr<node::Node> node_;
+  std::unique_ptr<table::TableService> tables_;
 };
 
 }  // namespace dunlin::test

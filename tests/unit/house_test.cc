@@ -26,6 +26,7 @@ struct Source {
 std::string folder_of(const std::string& path) {
   const auto first = path.find('/');
   if (!path.starts_with("common/")) return path.substr(0, first);
+  if (path.starts_with("common/table/service/")) return "common/table/service";
   const std::string folder = path.substr(0, path.find('/', first + 1));
   return folder == "common/include" ? "public" : folder;
 }
@@ -72,24 +73,34 @@ const std::map<std::string, std::set<std::string>> kMayInclude = {
     {"common/manage",
      {"common/base", "common/log", "common/codec", "common/security", "common/config"}},
     {"common/update", {"common/base", "common/codec", "common/security", "common/manage"}},
-    {"common/runtime",
+    {"common/node",
+     {"common/base", "common/log", "common/codec", "common/replication", "common/security",
+      "common/storage", "common/query", "common/transport", "common/telemetry"}},
+    {"common/table/service",
      {"common/base", "common/log", "common/codec", "common/table", "common/replication",
-      "common/security", "common/storage", "common/query", "common/transport", "common/config",
-      "common/telemetry"}},
+      "common/storage", "common/query", "common/telemetry", "common/node"}},
+    {"common/daemon",
+     {"common/base", "common/log", "common/replication", "common/security", "common/storage",
+      "common/query", "common/transport", "common/config", "common/telemetry", "common/node",
+      "common/table/service"}},
     {"common/api",
      {"common/base", "common/log", "common/replication", "common/security", "common/query",
-      "common/runtime", "common/telemetry", "common/http", "common/storage", "common/console"}},
+      "common/node", "common/daemon", "common/table/service", "common/telemetry", "common/http",
+      "common/storage", "common/console"}},
     {"agent",
      {"common/update", "common/base", "common/codec", "common/security", "common/manage",
-      "common/runtime", "common/api", "common/config", "common/telemetry"}},
+      "common/node", "common/daemon", "common/table/service", "common/api", "common/config",
+      "common/telemetry"}},
     {"cli",
      {"common/update", "common/base", "common/log", "common/codec", "common/replication",
-      "common/runtime", "common/security", "common/storage", "common/transport", "common/http",
-      "common/telemetry", "common/config", "common/query", "common/manage", "agent"}},
+      "common/node", "common/daemon", "common/table/service", "common/security", "common/storage",
+      "common/transport", "common/http", "common/telemetry", "common/config", "common/query",
+      "common/manage", "agent"}},
     {"gateway",
      {"common/update", "common/base", "common/security", "common/storage", "common/query",
-      "common/http", "common/manage", "common/runtime", "common/api", "common/config", "common/log",
-      "common/codec", "common/table", "common/telemetry"}},
+      "common/http", "common/manage", "common/node", "common/daemon", "common/table/service",
+      "common/api", "common/config", "common/log", "common/codec", "common/table",
+      "common/telemetry"}},
 };
 
 // Headers that only have constants. The programs may include them, too.

@@ -20,7 +20,7 @@ namespace dunlin {
 
 struct Interval;
 struct LogId;
-namespace runtime {
+namespace node {
 class Node;
 }
 
@@ -135,7 +135,7 @@ class Database {
   void close();
 
   // Internal API, for Dunlin's own executables only.
-  runtime::Node& node();
+  node::Node& node();
 
  private:
   struct Impl;

@@ -5,8 +5,8 @@
 #include <ctime>
 #include <numeric>
 
-#include "common/runtime/node_view.h"
-#include "common/runtime/replica_start.h"
+#include "common/node/node_view.h"
+#include "common/node/replica_start.h"
 #include "tests/simulation/keys.h"
 #include "tests/simulation/scale/heap.h"
 #include "tests/support/peer.h"
@@ -71,10 +71,10 @@ class Gateway {
   std::vector<double> report() const {
     std::vector<double> parts;
     std::optional<NodeId> after;
-    for (std::size_t nodes = runtime::kReportNodes; nodes == runtime::kReportNodes;) {
+    for (std::size_t nodes = node::kReportNodes; nodes == node::kReportNodes;) {
       const double began = core_seconds();
       const std::vector<NodeStatus> part =
-          replica_->status(now_, after ? &*after : nullptr, runtime::kReportNodes);
+          replica_->status(now_, after ? &*after : nullptr, node::kReportNodes);
       parts.push_back(core_seconds() - began);
       nodes = part.size();
       if (nodes > 0) after = part.back().node;
@@ -222,7 +222,7 @@ StartCost start_cost(std::size_t logs) {
   auto contents = store.load().value();
   StartCost cost{.load_seconds = seconds()};
   DUNLIN_CHECK(contents.logs.size() == logs);
-  const Gateway gateway(runtime::replica_start(std::move(contents)), *authority_key(true));
+  const Gateway gateway(node::replica_start(std::move(contents)), *authority_key(true));
   cost.start_seconds = gateway.started_in();
   return cost;
 }

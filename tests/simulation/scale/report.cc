@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "common/runtime/version.h"
+#include "common/base/version.h"
 #include "tests/bench/figures.h"
 #include "tests/simulation/page/page.h"
 #include "tests/simulation/page/plot.h"

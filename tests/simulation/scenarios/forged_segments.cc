@@ -1,7 +1,7 @@
 // An attacker appends entries to an agent's log, signed with another key. No gateway stores them,
 // and the agent's own entries arrive normally.
 #include "common/codec/segment_codec.h"
-#include "common/runtime/topics.h"
+#include "common/node/topics.h"
 #include "tests/simulation/run.h"
 
 namespace dunlin::simulation {
@@ -24,7 +24,7 @@ void forge(Cluster& cluster, Signer& stranger) {
     const auto built = build_segments(state.id(), state.head_hash(), 1, chain, stranger);
     replication::Segments message;
     message.segments.push_back(built->front().bytes);
-    cluster.inject(runtime::topic_name("sim", "cell", replication::TopicClass::live, agent.id()),
+    cluster.inject(node::topic_name("sim", "cell", replication::TopicClass::live, agent.id()),
                    replication::encode_envelope({Nonce{1}, 1, std::move(message)}));
   }
 }

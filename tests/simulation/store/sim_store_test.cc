@@ -266,7 +266,7 @@ TEST(SimStore, TheLightStoreAgreesWithTheRealStore) {
 }
 
 // Writes a database on a disk whose operations fail in every way. Opens it again after errors, like
-// runtime::Disk. Data of successful commits must stay.
+// node::Disk. Data of successful commits must stay.
 class Survivor {
  public:
   explicit Survivor(std::uint64_t seed)

@@ -4,7 +4,7 @@
 #include <sstream>
 
 #include "common/query/statement.h"
-#include "common/runtime/tables/change_reader.h"
+#include "common/table/service/change_reader.h"
 
 namespace dunlin::simulation {
 
@@ -75,12 +75,12 @@ Result<void> SimTables::step() {
   const LogId self{node().id(), node().replica().epoch(), kTablesTrack};
   if (!feed_ || feed_->self() != self) {
     feed_.reset();
-    DUNLIN_ASSIGN(
-        feed_, runtime::TableFeed::open({.data_dir = node().store()->data_dir(),
-                                         .self = self,
-                                         .now = [this] { return node().moment().utc; },
-                                         .random = [this] { return cluster_.random().next(); },
-                                         .role_of = std::bind_front(&SimTables::role_of, this)}));
+    DUNLIN_ASSIGN(feed_,
+                  table::TableFeed::open({.data_dir = node().store()->data_dir(),
+                                          .self = self,
+                                          .now = [this] { return node().moment().utc; },
+                                          .random = [this] { return cluster_.random().next(); },
+                                          .role_of = std::bind_front(&SimTables::role_of, this)}));
     behind_ = true;
   }
   // Delete the log entries that a snapshot has replaced before applying the log to the tables. A
@@ -140,7 +140,7 @@ std::string SimTables::query(const std::string& sql) {
 
 void SimTables::check_feed() {
   using nlohmann::json;
-  runtime::ChangeReader reader(node().store()->data_dir());
+  table::ChangeReader reader(node().store()->data_dir());
   auto read = reader.read("counts", cursor_);
   if (!read.ok() && read.error().code == Errc::compacted) read = reader.read("counts", "");
   if (!read.ok()) return;  // the table's definition has not arrived yet

@@ -4,7 +4,7 @@
 #include <map>
 #include <optional>
 
-#include "common/runtime/tables/table_feed.h"
+#include "common/table/service/table_feed.h"
 #include "tests/simulation/cluster.h"
 
 namespace dunlin::simulation {
@@ -13,7 +13,7 @@ namespace dunlin::simulation {
 // the first value of a query.
 std::string dump_tables(const std::function<std::string(const std::string& sql)>& query);
 
-// The replicated tables of one simulated node. Does the work of runtime::TableService in virtual
+// The replicated tables of one simulated node. Does the work of table::TableService in virtual
 // time. The tables are stored on the node's simulated disk, so crashes and power failures hit them.
 class SimTables {
  public:
@@ -50,7 +50,7 @@ class SimTables {
   const std::size_t index_;
   const bool roles_;
   std::string refusal_;
-  std::optional<runtime::TableFeed> feed_;
+  std::optional<table::TableFeed> feed_;
   std::function<void()> acknowledged_;  // called when the pending write is durable
   std::optional<Seq> entry_;            // the entry that the log assigned to the pending write
   bool wrote_ = false;

@@ -24,7 +24,7 @@ class ImportTest : public ::testing::Test {
     return table.ok() ? std::get<std::string>(table->rows[0][0]) : table.error().message();
   }
   test::TempDir folder_;
-  runtime::NodeConfig config_;
+  daemon::NodeConfig config_;
 };
 
 TEST_F(ImportTest, AFileMayBeImportedAgain) {

@@ -40,7 +40,7 @@ class FleetStatusTest : public testing::Test {
   }
 
   test::FakeNode node_;
-  runtime::NodeReport& report_ = node_.told;
+  node::NodeReport& report_ = node_.told;
 };
 
 TEST_F(FleetStatusTest, ListsTheMostUrgentProblemsFirst) {

@@ -140,7 +140,7 @@ TEST_F(SeriesEndpoint, ANodeWithTooManyFieldsIsAProblem) {
       wide.fields.push_back({std::to_string(id * 250 + i), FieldType::int64, "", 0});
     second_.define(id, id, wide);
   }
-  runtime::NodeReport report;
+  node::NodeReport report;
   QuotaWatch(path_).add_to(report);
   ASSERT_EQ(report.problems.size(), 1U);
   EXPECT_EQ(report.problems[0].node, second_.log().node);

@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/runtime/replica_start.h"
+#include "common/node/replica_start.h"
 #include "tests/simulation/keys.h"
 #include "tests/simulation/store/sim_store.h"
 #include "tests/support/peer.h"
@@ -143,7 +143,7 @@ class GatewayNet {
     options.seed = seed;
     gateway.replica =
         std::make_unique<Replica>(options, Nonce{100 + seed}, *gateway.key, *verifier_);
-    ReplicaStart start = runtime::replica_start(gateway.store->load().value());
+    ReplicaStart start = node::replica_start(gateway.store->load().value());
     for (LogState& log : more) start.logs.push_back(std::move(log));
     EXPECT_TRUE(gateway.replica->start(now_, std::move(start)).ok());
     serve(gateway);

@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "common/runtime/replica_start.h"
+#include "common/node/replica_start.h"
 #include "tests/support/peer.h"
 #include "tests/support/temp_dir.h"
 
@@ -37,7 +37,7 @@ class ReplicaTest : public testing::Test {
     auto contents = store_->load().value();
     nonce_.value += 1;
     replica_ = std::make_unique<Replica>(std::move(options), nonce_, *key_, *verifier_);
-    ASSERT_TRUE(replica_->start(now_, runtime::replica_start(std::move(contents))).ok());
+    ASSERT_TRUE(replica_->start(now_, node::replica_start(std::move(contents))).ok());
     collect();
   }
   static ReplicaOptions agent_options() {

@@ -79,7 +79,7 @@ TEST(Notifier, ALaterGatewayBeginsWithTheLastNotificationAndReportsItsOutcome) {
 
 TEST(TableWait, EndsAfterAMinuteOfNewGapsAndMayIgnoreAgents) {
   const auto gap_at = [](int second, Role role) {
-    runtime::NodeReport report;
+    node::NodeReport report;
     report.now.mono = Instant(std::chrono::seconds(second));
     report.nodes.emplace_back().role = role;
     replication::LogStatus& log = report.nodes[0].logs.emplace_back();

@@ -1,0 +1,5 @@
+dunlin_library(daemon COLD
+  SOURCES
+    ack_watch.cc broker_access.cc health.cc node_config.cc print_sql.cc program.cc
+    service_manager.cc
+  DEPS dunlin::node dunlin::config)

@@ -1,0 +1,24 @@
+#pragma once
+
+#include "dunlin/result.h"
+#include "dunlin/tables.h"
+
+namespace dunlin::daemon {
+
+// Output helpers for the command-line tools. They print to stdout; `format` is text, csv or json.
+
+// Prints text that may come from other nodes. Escapes its control characters for a terminal; files
+// and pipes get the exact bytes. print_line() adds a line end.
+void print_text(std::string_view text);
+void print_line(std::string_view text);
+
+// Prints a result, or returns its error. Returns `too_large` after a truncated result in CSV, which
+// cannot say so itself.
+Result<void> print_result(const Result<SqlResult>& result, const std::string& format);
+// Runs a query. Prints a limited number of rows as text, and all rows in the other formats.
+// `database` and `tables` are as for query::Reader::open().
+Result<void> print_query(const std::string& database, const std::string& sql,
+                         const std::string& format, const std::string& tables = {});
+void print_written(const SharedTables::Written& written, const std::string& format);
+
+}  // namespace dunlin::daemon

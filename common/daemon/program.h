@@ -1,0 +1,67 @@
+#pragma once
+
+#include <functional>
+#include <stop_token>
+#include <string>
+#include <vector>
+
+#include "common/base/file_descriptor.h"
+#include "common/config/table.h"
+#include "common/daemon/node_config.h"
+#include "common/node/node_view.h"
+
+namespace dunlin::daemon {
+
+// The command line that dunlin-agent and dunlin-gateway share: run, check, healthcheck, status,
+// sql and version. Exit codes: 0 ok, 1 failure, 2 wrong usage or
+// configuration.
+struct Program {
+  // An extra subcommand, invoked as `NAME --config FILE ARGUMENTS...`. `run` returns the exit code.
+  struct Command {
+    std::string name, help;
+    std::function<int(const NodeConfig& config, const std::vector<std::string>& arguments)> run;
+  };
+  std::string name;
+  Role role = Role::agent;
+  // configure() parses the program-specific configuration sections and returns the main function.
+  // That function is called only if the configuration is valid. It must return an exit code once
+  // `stop` is requested (SIGINT, SIGTERM).
+  using Run = std::function<int(const NodeConfig& config, std::stop_token stop)>;
+  // With this code, the main function asks to replace the process with a new one of this program.
+  static constexpr int kRestart = -1;
+  std::function<Run(config::Table& root)> configure;
+  std::vector<Command> commands = {};
+};
+
+// Returns the type of a field in the form that configurations use, such as "decimal(2):Cel".
+// `not_found` when the stream has no such field.
+Result<std::string> describe_field(const std::string& data_dir, const std::string& stream,
+                                   const std::string& field);
+// Returns a text table of all streams, with the fields and types of each stream's latest schema.
+Result<std::string> describe_streams(const std::string& data_dir);
+
+// What a program does while its node runs.
+struct Duties {
+  int http_port = 0, https_port = 0;  // ports to log at startup; 0 = none
+  // Starts serving the local socket to which the `dunlin` command connects. Called when the first
+  // client connects, so that a node without such clients saves the memory.
+  std::function<Result<void>(FileDescriptor listener)> answer_commands;
+  std::function<void()> beat = {};  // called every ten seconds
+  // Called at the start, when `wake_fd` is readable, and after the pause that the last call
+  // returned. It must read `wake_fd`.
+  std::function<Duration()> work = {};
+  int wake_fd = -1;
+};
+
+// Logs that the program is ready, notifies systemd, and blocks until a stop request. Meanwhile, as
+// long as the node's event loop is responsive, resets the systemd watchdog and serves
+// `healthcheck`.
+void serve_until(const std::stop_token& stop, Database& database, const NodeConfig& config,
+                 const Duties& duties);
+
+// Logs why the program cannot start and returns its exit code.
+int fail_to_start(const Error& error);
+
+int run_program(const Program& program, int argc, char** argv);
+
+}  // namespace dunlin::daemon

@@ -1,0 +1,54 @@
+#include "common/node/broker_link.h"
+
+#include <algorithm>
+
+#include "common/telemetry/log.h"
+
+namespace dunlin::node {
+
+namespace {
+
+constexpr Duration kSilenceMin = std::chrono::minutes(1);
+constexpr Duration kSilenceMax = std::chrono::hours(1);
+
+}  // namespace
+
+void BrokerLink::up() {
+  const std::lock_guard lock(mutex_);
+  log::info("broker_connected");
+  state_.connected = true;
+  state_.connects += 1;
+  state_.reason.clear();
+  attempts_ = 0;
+  told_at_.reset();
+}
+
+void BrokerLink::down(const Error& reason, Instant now) {
+  const std::lock_guard lock(mutex_);
+  state_.reason = reason.context;
+  state_.failures[std::string(to_string(reason.code))] += 1;
+  if (state_.connected) {
+    state_.connected = false;
+    log::warn("broker_lost", {{"reason", reason.message()}});
+    return;
+  }
+  attempts_ += 1;
+  const Duration silence = reason.context == told_ ? silence_ : kSilenceMin;
+  if (told_at_ && now - *told_at_ < silence) return;
+  silence_ = told_at_ ? std::min(silence * 2, kSilenceMax) : kSilenceMin;
+  told_at_ = now;
+  told_ = reason.context;
+  log::warn("broker_not_reached", {{"reason", reason.message()}, {"attempts", attempts_}});
+}
+
+BrokerState BrokerLink::state() const {
+  const std::lock_guard lock(mutex_);
+  return state_;
+}
+
+bool BrokerLink::connected() const {
+  const std::lock_guard lock(mutex_);
+  return state_.connected;
+}
+
+}  // namespace dunlin::node

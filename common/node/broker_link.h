@@ -1,0 +1,41 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <mutex>
+#include <optional>
+#include <string>
+
+#include "common/base/time.h"
+#include "dunlin/result.h"
+
+namespace dunlin::node {
+
+struct BrokerState {
+  bool connected = false;
+  std::string reason = {};  // why the link is down; "" until the first attempt has ended
+  // Number of disconnects and failed connection attempts since startup, keyed by error name.
+  std::map<std::string, std::uint64_t> failures = {};
+  std::uint64_t connects = 0;  // successful connection attempts since startup
+};
+
+// Tracks the state of the broker connection. During an outage, logs the cause immediately, after a
+// minute, then at intervals that double up to an hour. A changed cause is logged within a minute.
+// Thread-safe.
+class BrokerLink {
+ public:
+  void up();
+  void down(const Error& reason, Instant now);
+  BrokerState state() const;
+  bool connected() const;
+
+ private:
+  mutable std::mutex mutex_;
+  BrokerState state_;
+  std::uint64_t attempts_ = 0;  // failed attempts in a row
+  std::string told_;            // the last logged reason
+  std::optional<Instant> told_at_;
+  Duration silence_{0};  // interval until the same reason is logged again
+};
+
+}  // namespace dunlin::node

@@ -1,0 +1,435 @@
+#include "dunlin/database.h"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <filesystem>
+#include <fstream>
+#include <map>
+#include <thread>
+
+#include "common/base/file_descriptor.h"
+#include "common/base/version.h"
+#include "common/log/limits.h"
+#include "common/node/interest.h"
+#include "common/node/new_rows.h"
+#include "common/node/node.h"
+#include "common/node/topics.h"
+#include "common/query/query.h"
+#include "common/security/bundle.h"
+#include "common/security/keys.h"
+#include "common/storage/forget.h"
+#include "common/storage/sources.h"
+#include "common/telemetry/log.h"
+#include "common/transport/mqtt/broker_url.h"
+
+namespace dunlin {
+
+namespace {
+
+using replication::TrackPolicy;
+
+// Maximum size of SQLite's write-ahead log (WAL), which counts towards the storage limit.
+constexpr std::uint64_t kWalBytesMax = 4 * 1024 * 1024;
+// Small pages reduce flash wear on agents: even the smallest commit writes about three pages.
+constexpr std::uint64_t kAgentPageBytes = 1024;
+constexpr std::uint64_t kAgentWalBytesMax = 256 * 1024;
+constexpr std::uint64_t kWalShare = 8;
+// Bytes that may be written between two checks of disk usage.
+constexpr std::uint64_t kUnseenBytes = 512 * 1024;
+// A merged segment may span at most 1/8 of the retention period. Only whole segments can be
+// deleted, so a longer span would keep the oldest readings for too long.
+constexpr int kAgeShare = 8;
+
+// Warns about undelivered entries that this device wrote with a previous key. A new key means a new
+// node id, so those entries remain readable locally but are no longer replicated.
+void report_former_keys(const storage::LogStore::Contents& contents, const NodeId& self,
+                        bool keeps_others) {
+  std::map<NodeId, std::uint64_t> waiting;
+  for (const LogState& log : contents.logs) {
+    if (log.id().node == self || log.id().track == kControlTrack) continue;
+    // A log that no gateway ever acknowledged may be a copy of another device's log, rather than
+    // one that we wrote with an earlier key. Do not warn about it.
+    if (keeps_others && log.acked().empty()) continue;
+    IntervalSet left = log.held();
+    left.erase(log.acked());
+    waiting[log.id().node] += left.count();
+  }
+  for (const auto& [node, entries] : waiting) {
+    if (entries == 0) continue;
+    log::warn("former_key",
+              {{"node", node.to_string()},
+               {"entries_not_sent", entries},
+               {"next", "restore the node.key of that node, or export its readings with sql"}});
+  }
+}
+
+std::string boot_id() {
+  std::ifstream file("/proc/sys/kernel/random/boot_id");
+  std::string id;
+  std::getline(file, id);
+  return id;
+}
+
+Result<void> check_names(const DatabaseOptions& options) {
+  if (options.data_dir.empty()) return {Errc::invalid_argument, "a database needs a data_dir"};
+  if (!node::is_topic_level(options.fleet))
+    return {Errc::invalid_argument, "invalid fleet name \"" + options.fleet + "\""};
+  if (options.cells.empty()) return {Errc::invalid_argument, "a node needs at least one cell"};
+  for (const std::string& cell : options.cells) {
+    if (!node::is_cell_name(cell))
+      return {Errc::invalid_argument, "invalid cell name \"" + cell + "\""};
+  }
+  const auto too_long = [](const std::string& name) { return name.size() > kNameBytesMax; };
+  if (options.capabilities.size() > 8 || std::ranges::any_of(options.capabilities, too_long))
+    return {Errc::invalid_argument, "a node announces at most 8 capabilities of 128 bytes"};
+  if (options.tracks.empty()) return {Errc::invalid_argument, "a node needs at least one track"};
+  for (const TrackOptions& track : options.tracks) {
+    if (track.flush_readings == 0 || track.flush_readings > kEntryReadingsMax) {
+      return {Errc::invalid_argument, "track " + track.name +
+                                          ": flush_readings must be from 1 to " +
+                                          std::to_string(kEntryReadingsMax)};
+    }
+  }
+  return {};
+}
+
+Result<void> make_data_dir(const std::string& path) {
+  std::error_code error;
+  std::filesystem::create_directories(path, error);
+  if (error) return {Errc::io, "cannot create " + path + ": " + error.message()};
+  return {};
+}
+
+// Locks the data directory, so that two processes cannot append conflicting entries to one log. The
+// kernel releases the lock when the process exits or crashes.
+Result<FileDescriptor> lock(const std::string& path) {
+  FileDescriptor file(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600));
+  if (file.get() >= 0 && ::flock(file.get(), LOCK_EX | LOCK_NB) == 0) return file;
+  if (file.get() >= 0 && errno == EWOULDBLOCK)
+    return Error{Errc::exists, "another process has the database open: " + path};
+  return Error{Errc::io, path + ": " + std::strerror(errno)};
+}
+
+std::vector<TrackPolicy> policies(const DatabaseOptions& options) {
+  std::vector<TrackPolicy> out;
+  for (const TrackOptions& track : options.tracks) {
+    out.push_back({track.name, replication::track_of(track.name), track.flush_readings,
+                   track.flush_bytes, track.flush_interval, track.bytes_max, track.overflow});
+  }
+  return out;
+}
+
+replication::Interest interest_of(const DatabaseOptions& options) {
+  replication::Interest out{options.interest, {}, options.tables};
+  for (const FollowOptions& each : options.follows) {
+    out.follows.push_back({each.node, {}});
+    if (!each.track.empty()) out.follows.back().track = replication::track_of(each.track);
+  }
+  return out;
+}
+
+// Deletes logs that the agent is no longer configured to replicate. Never deletes the log of the
+// fleet's certificate authority. Errors are not fatal: the deletion is retried at the next startup.
+bool forget_unwanted(const std::string& path, const replication::ReplicaOptions& replica,
+                     const std::string& interest, const NodeId& self,
+                     const std::optional<NodeId>& authority,
+                     const std::function<void()>& on_progress) {
+  const auto unwanted = [&](const LogId& log, const KnownNode& node) {
+    return log.node != self && log.node != authority &&
+           !(replica.interest.tables && is_kept_whole(log.track)) &&
+           node::is_unwanted(replica.interest, replica.cells.front(), node);
+  };
+  const Result<std::size_t> logs =
+      storage::forget_logs(path, self, interest, unwanted, on_progress);
+  if (!logs.ok()) log::warn("logs_not_forgotten", {{"error", logs.error().message()}});
+  if (logs.ok() && *logs > 0) log::info("logs_forgotten", {{"logs", *logs}});
+  return logs.ok();
+}
+
+void report_salvage(const storage::LogStore::Salvage& salvage) {
+  log::error("database_damaged", {{"reason", salvage.reason},
+                                  {"set_aside", salvage.set_aside},
+                                  {"salvaged_segments", salvage.segments},
+                                  {"salvaged_entries", salvage.entries},
+                                  {"refused_segments", salvage.refused}});
+}
+
+std::vector<Problem> problems_of(const std::vector<storage::LogStore::Salvage>& salvages) {
+  if (salvages.empty()) return {};
+  return {{Problem::Severity::warning, "database_damaged",
+           "The database was damaged, and the node has salvaged it: " + salvages.front().reason,
+           "Check the disk, and run `dunlin gaps`. This warning ends at the next start."}};
+}
+
+storage::LogStore::Options file_options(const DatabaseOptions& options, const std::string& path) {
+  const bool gateway = options.role == Role::gateway;
+  storage::LogStore::Options file;
+  file.path = path;
+  file.fresh_epoch = Epoch{security::random_u64()};
+  file.cache_bytes = gateway ? 8 * 1024 * 1024 : 128 * 1024;
+  const std::uint64_t wal = gateway ? kWalBytesMax : kAgentWalBytesMax;
+  file.wal_bytes_max = options.bytes_max == 0
+                           ? wal
+                           : std::min(wal, options.bytes_max / (kWalShare * options.shards));
+  file.time_index = gateway;
+  if (!gateway) {
+    file.page_bytes = kAgentPageBytes;
+    file.wal_in_place = true;
+  }
+  return file;
+}
+
+Result<node::NodeOptions> node_options(const DatabaseOptions& options) {
+  const bool gateway = options.role == Role::gateway;
+  node::NodeOptions node;
+  node.fleet = options.fleet;
+  replication::ReplicaOptions& replica = node.replica;
+  replica.cells = options.cells;
+  if (gateway || options.interest == InterestScope::fleet)
+    replica.cells.emplace_back(kBackboneName);
+  replica.role = gateway ? Role::gateway : Role::agent;
+  replica.version = kVersion;
+  replica.capabilities = options.capabilities;
+  replica.seed = security::random_u64();
+  replica.uplink.pushes = !gateway;
+  replica.receiver.archives = gateway;
+  replica.origin.name = options.name;
+  replica.origin.tracks = policies(options);
+  replica.origin.stream_tracks = options.stream_tracks;
+  if (!gateway) replica.interest = interest_of(options);
+  for (const std::string& hex : options.archive_gateways) {
+    DUNLIN_ASSIGN(const NodeId archive, NodeId::from_string(hex));
+    replica.uplink.archive.gateways.push_back(archive);
+  }
+  replica.uplink.archive.acks = options.archive_acks;
+  return node;
+}
+
+// Derives the size limits and retention periods in `file` and `node` from `options`.
+void bound_storage(const DatabaseOptions& options, storage::LogStore::Options& file,
+                   node::NodeOptions& node) {
+  const bool gateway = options.role == Role::gateway;
+  const std::uint64_t share = options.bytes_max / (kWalShare * options.shards);
+  const std::uint64_t reserve =
+      options.shards * (file.wal_bytes_max + std::min(kUnseenBytes, share));
+  const std::uint64_t bound = options.bytes_max - (options.bytes_max == 0 ? 0 : reserve);
+  if (bound > 0)
+    node.disk.look_bytes = std::clamp<std::uint64_t>(bound / 64, 16 * 1024, node.disk.look_bytes);
+
+  node.replica.receiver.tables = {options.table_quota, bound / 2};
+
+  // Retention by age deletes whole segments, so a segment may span only a fraction of age_max.
+  for (const TrackOptions& track : options.tracks) {
+    const Track id = replication::track_of(track.name);
+    if (gateway && track.bytes_max > 0) node.disk.retain_track_bytes[id] = track.bytes_max;
+    if (track.age_max.count() == 0) continue;
+    node.disk.retain_age[id] = track.age_max;
+    file.compaction.span_max[id] = track.age_max / kAgeShare;
+  }
+  if (gateway) {
+    node.disk.free_min = options.disk_free_min;
+    node.disk.may_expire = options.may_expire;
+    node.disk.retires_for_room = std::none_of(
+        options.tracks.begin(), options.tracks.end(),
+        [](const TrackOptions& track) { return track.overflow == Overflow::refuse_new; });
+    node.disk.retain_bytes = bound;
+    return;
+  }
+  node.replica.origin.storage_bytes_max = bound;
+  node.replica.origin.disk_free_min = options.disk_free_min;
+  // Once all logs together exceed half of the storage limit, the agent deletes the oldest segments
+  // of other nodes. The other half stays free for its own readings.
+  if (node.replica.interest.any()) node.disk.retain_bytes = bound / 2;
+}
+
+// Loads the certificates from the data directory, if the node's fleet uses certificates.
+Result<void> join_fleet(const std::string& data_dir, const NodeId& self,
+                        storage::LogStore::Options& file, node::NodeOptions& node) {
+  DUNLIN_ASSIGN(const std::optional<security::Membership> membership,
+                security::load_membership(data_dir));
+  if (!membership) return {};
+  if (membership->certificate.node() != self)
+    return {Errc::untrusted, data_dir + ": the certificate belongs to another key"};
+  file.authority = membership->authority.node();
+  node.replica.admission = security::make_admission(membership->authority);
+  node.replica.certificate = membership->certificate.der();
+  return {};
+}
+
+// Deletes the logs of nodes that the agent no longer replicates. Returns the current replication
+// setting as text for the caller to save, or "" if the next startup must retry the deletion.
+std::string apply_interest(const DatabaseOptions& options, const NodeId& self,
+                           const storage::LogStore::Options& file, node::NodeOptions& node) {
+  const Result<std::string> former = storage::noted_interest(file.path);
+  const std::string interest = node::text_of(node.replica.interest, options.cells.front(),
+                                             former.ok() ? *former : std::string());
+  node.left_backbone = node::has_left_backbone(interest);
+  const bool done =
+      forget_unwanted(file.path, node.replica, interest, self, file.authority, options.on_progress);
+  return done ? interest : "";
+}
+
+// Creates the MQTT transport. Returns null if no broker is configured.
+Result<std::unique_ptr<Transport>> connect(const DatabaseOptions& options, const NodeId& self,
+                                           bool& exposed) {
+  if (options.broker_url.empty()) return std::unique_ptr<Transport>();
+  TransportOptions transport = options.transport;
+  transport.url = options.broker_url;
+  std::vector<std::string> urls = transport.more_urls;
+  urls.insert(urls.begin(), transport.url);
+  for (const std::string& text : urls) {
+    const Result<BrokerUrl> url = BrokerUrl::parse(text);
+    if (!url.ok() || !url->is_exposed()) continue;
+    exposed = true;
+    log::warn("broker_exposed", {{"url", text}});
+  }
+  transport.client_id = "dunlin-" + self.to_string().substr(0, 16);
+  transport.seed = security::random_u64();
+  return make_transport(std::move(transport));
+}
+
+Result<void> check_cells(const StreamSchema& schema, const Rows& rows) {
+  if (rows.complete() && rows.fields() == schema.fields.size()) return {};
+  return {Errc::invalid_argument, "each row of the stream " + schema.name + " needs " +
+                                      std::to_string(schema.fields.size()) +
+                                      " cells; call add_missing() for a field without a value"};
+}
+
+}  // namespace
+
+struct Database::Impl {
+  FileDescriptor lock;  // declared first, so that the lock is released last
+  std::unique_ptr<Signer> key;
+  std::unique_ptr<Verifier> verifier;
+  std::string path;
+  std::unique_ptr<node::Node> node;
+};
+
+Database::Database(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
+Database::~Database() {
+  close();
+}
+
+Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
+  DUNLIN_TRY(check_names(options));
+  if (!options.on_progress) options.on_progress = [] {};
+  options.on_progress();
+  DUNLIN_TRY(make_data_dir(options.data_dir));
+  const bool gateway = options.role == Role::gateway;
+  auto impl = std::make_unique<Impl>();
+  DUNLIN_ASSIGN(impl->lock, lock(options.data_dir + "/lock"));
+  DUNLIN_ASSIGN(auto key, security::NodeKey::load_or_create(security::key_file(options.data_dir)));
+  // OpenSSL is faster; agents without shared tables use Mbed TLS instead to save memory.
+  if (gateway || options.tables) {
+    DUNLIN_ASSIGN(impl->key, security::make_openssl_signer(*key));
+    impl->verifier = security::make_openssl_verifier();
+  } else {
+    impl->key = std::move(key);
+    impl->verifier = security::make_mbedtls_verifier();
+  }
+  impl->path = options.data_dir + "/log.db";
+  const NodeId self = impl->key->node();
+
+  storage::LogStore::Options file = file_options(options, impl->path);
+  DUNLIN_ASSIGN(node::NodeOptions node, node_options(options));
+  bound_storage(options, file, node);
+  DUNLIN_TRY(join_fleet(options.data_dir, self, file, node));
+  storage::LogStore::free_room(impl->path);
+  const std::string interest = gateway ? std::string() : apply_interest(options, self, file, node);
+  std::vector<storage::LogStore::Salvage> salvages;
+  DUNLIN_ASSIGN(storage::Shards shards,
+                storage::Shards::open(file, self, options.shards, *impl->verifier, salvages));
+  options.on_progress();
+  for (const auto& salvage : salvages) report_salvage(salvage);
+  const replication::Interest& kept = node.replica.interest;
+  if (!gateway) report_former_keys(shards.contents, self, kept.any() || kept.tables);
+  if (!interest.empty()) {
+    const Result<void> noted = storage::note_interest(impl->path, self, interest);
+    if (!noted.ok()) log::warn("interest_not_noted", {{"error", noted.error().message()}});
+  }
+  replication::OriginOptions& origin = node.replica.origin;
+  origin.boot_id = boot_id();
+  DUNLIN_ASSIGN(origin.boot, shards.stores.front().note_boot(origin.boot_id));
+  DUNLIN_ASSIGN(std::unique_ptr<Transport> transport, connect(options, self, node.broker_exposed));
+  std::unique_ptr<Verifier> ahead;
+  if (gateway && std::thread::hardware_concurrency() > 1) ahead = security::make_openssl_verifier();
+  DUNLIN_ASSIGN(impl->node,
+                node::Node::start(std::move(node), std::move(shards), std::move(transport),
+                                  *impl->key, *impl->verifier, std::move(ahead)));
+  impl->node->problems().set("salvage", problems_of(salvages));
+  return std::unique_ptr<Database>(new Database(std::move(impl)));
+}
+
+Result<void> Database::append(const StreamSchema& schema, Rows rows, std::stop_token stop) {
+  DUNLIN_TRY(check_cells(schema, rows));
+  return impl_->node->append(schema, std::move(rows), false, std::move(stop));
+}
+
+Result<void> Database::append_since_boot(const StreamSchema& schema, Rows rows,
+                                         std::stop_token stop) {
+  DUNLIN_TRY(check_cells(schema, rows));
+  return impl_->node->append(schema, std::move(rows), true, std::move(stop));
+}
+
+Result<std::size_t> Database::append_new(const StreamSchema& schema, Rows rows,
+                                         std::stop_token stop,
+                                         const std::vector<std::uint32_t>& copies) {
+  DUNLIN_TRY(check_cells(schema, rows));
+  DUNLIN_ASSIGN(Rows fresh,
+                node::new_rows(impl_->path, impl_->key->node(), schema, rows, copies, stop));
+  const std::size_t count = fresh.size();
+  if (count > 0) DUNLIN_TRY(append(schema, std::move(fresh), std::move(stop)));
+  return count;
+}
+
+Result<SourcePosition> Database::position(const std::string& source) const {
+  return storage::read_source(impl_->path, source);
+}
+
+Result<SqlResult> Database::query(const std::string& sql, const SqlValues& values) const {
+  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(impl_->path));
+  return reader.query(sql, values);
+}
+
+Result<void> Database::flush(std::chrono::milliseconds timeout) {
+  return impl_->node->flush(timeout);
+}
+
+Result<void> Database::wait_for_gateway(std::chrono::milliseconds timeout) {
+  const auto deadline = std::chrono::steady_clock::now() + timeout;
+  DUNLIN_TRY(flush(timeout));
+  while (true) {
+    const node::NodeReport report = impl_->node->report();
+    const auto self =
+        std::ranges::find(report.nodes, impl_->key->node(), &replication::NodeStatus::node);
+    if (self == report.nodes.end()) return {Errc::closed, "the database is closed"};
+    const auto delivered = [](const auto& log) { return log.unacked_entries == 0; };
+    if (self->role == Role::gateway || std::ranges::all_of(self->logs, delivered)) return {};
+    if (std::chrono::steady_clock::now() >= deadline)
+      return {Errc::timeout,
+              report.broker.connected
+                  ? "no gateway has all readings yet; check that one serves this fleet and cell"
+                  : "no gateway has all readings yet; check broker_url and the broker"};
+    std::this_thread::sleep_for(std::chrono::milliseconds(20));
+  }
+}
+
+std::string Database::node_id() const {
+  return impl_->key->node().to_string();
+}
+std::string Database::path() const {
+  return impl_->path;
+}
+void Database::close() {
+  impl_->node->stop();
+}
+node::Node& Database::node() {
+  return *impl_->node;
+}
+
+}  // namespace dunlin

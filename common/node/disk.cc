@@ -1,0 +1,492 @@
+#include "common/node/disk.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <filesystem>
+#include <fstream>
+
+#include "common/base/check.h"
+#include "common/base/wall_clock.h"
+#include "common/telemetry/log.h"
+
+namespace dunlin::node {
+
+namespace {
+
+using replication::ListOldest;
+using replication::Read;
+using replication::Retire;
+using replication::Write;
+using std::chrono::steady_clock;
+
+// How long the checkpoint at shutdown waits for readers.
+constexpr auto kStopCheckpoint = std::chrono::milliseconds(250);
+constexpr auto kLookEvery = std::chrono::seconds(1);
+constexpr auto kLookIdle = std::chrono::seconds(10);  // interval between disk checks while idle
+constexpr std::uint64_t kRetireShare = 32;       // delete at least 1/32 of a size limit at a time
+constexpr std::uint64_t kRoomLeast = 64 * 1024;  // with fewer free bytes, the disk counts as full
+// A node that may delete old segments to free the disk starts to do so below this much free space.
+// New segments then still fit while the deletion runs.
+constexpr std::uint64_t kRoomWanted = 4 * 1024 * 1024;
+// A small database keeps only 1/8 of its own size free on the disk, instead of the fixed amount.
+constexpr std::uint64_t kRoomShare = 8;
+// Segments younger than this are never deleted to free a full disk. The node rejects new segments
+// instead, and agents resend them later.
+constexpr Duration kYoung = std::chrono::hours(1);
+constexpr auto kArrivalSpacing = std::chrono::hours(1);
+constexpr int kAgeParts = 16;
+constexpr auto kReconsiderAgain = std::chrono::minutes(10);
+constexpr int kRestsPerStep = 40;
+constexpr Duration kRestMax = std::chrono::seconds(1);
+// Pause at least this many times as long as a compaction step took: a slow step means a busy disk.
+constexpr int kRestsOfSlowStep = 4;
+constexpr std::size_t kLogsDueMax = 64;  // if more logs await compaction, compact even while busy
+constexpr auto kCompactAgain = std::chrono::seconds(60);  // retry delay after compaction fails
+
+// Bytes that each background integrity check (scrub) verifies. It covers at least one segment.
+constexpr std::uint64_t kScrubBytes = 16 * 1024;
+
+// Returns the free disk space. Uses a descriptor, which survives renames and permission changes.
+Result<std::uint64_t> free_bytes(const FileDescriptor& folder) {
+  struct statvfs info {};
+  if (::fstatvfs(folder.get(), &info) == 0) return std::uint64_t{info.f_bavail} * info.f_frsize;
+  return {Errc::io, std::string("cannot determine the free space: ") + std::strerror(errno)};
+}
+
+FileDescriptor folder_of(const std::string& path) {
+  const std::string folder = std::filesystem::path(path).parent_path();
+  return FileDescriptor(
+      ::open(folder.empty() ? "." : folder.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
+}
+
+// Returns the inode of `path`, 0 if the file does not exist, or nothing on other stat() errors.
+std::optional<ino_t> file_at(const std::string& path) {
+  struct stat info {};
+  if (::stat(path.c_str(), &info) == 0) return info.st_ino;
+  return errno == ENOENT || errno == ENOTDIR ? std::optional<ino_t>(0) : std::nullopt;
+}
+
+std::uint64_t bytes_of(const Held& held, Track track) {
+  const auto found = held.tracks.find(track);
+  return found == held.tracks.end() ? 0 : found->second;
+}
+
+// Returns how many bytes to delete if `bytes` exceeds the limit `bound`, else 0. Deleting at least
+// bound / kRetireShare at a time keeps deletions infrequent.
+std::uint64_t excess_of(std::uint64_t bytes, std::uint64_t bound) {
+  return bytes > bound ? std::max(bytes - bound, bound / kRetireShare) : 0;
+}
+
+// Returns how many bytes one database file must delete when all files together are `excess` bytes
+// too large. Each file's share is proportional to its size.
+std::uint64_t share_of(std::uint64_t excess, std::uint64_t here, std::uint64_t all) {
+  return here == all
+             ? excess
+             : static_cast<std::uint64_t>(static_cast<double>(excess) * static_cast<double>(here) /
+                                          static_cast<double>(all));
+}
+
+// Returns the total bytes that this process has written to storage, according to /proc/self/io.
+std::uint64_t bytes_written() {
+  std::ifstream file("/proc/self/io");
+  std::string key;
+  std::uint64_t value = 0;
+  while (file >> key >> value) {
+    if (key == "write_bytes:") return value;
+  }
+  return 0;
+}
+
+}  // namespace
+
+Duration compaction_rest(Duration step, std::size_t logs_due) {
+  const auto share = static_cast<Duration::rep>(std::max<std::size_t>(logs_due, 1));
+  return std::max(std::min(kRestsPerStep * step, kRestMax), kRestsOfSlowStep * step) / share;
+}
+
+Disk::Disk(DiskOptions options, storage::LogStore store, Verifier& verifier, Reply reply,
+           Together together)
+    : options_(std::move(options)),
+      file_(store.options()),
+      folder_(folder_of(file_.path)),
+      inode_(file_at(file_.path)),
+      store_(std::move(store)),
+      verifier_(verifier),
+      reply_(std::move(reply)),
+      together_(std::move(together)),
+      epoch_(store_->epoch()) {
+  thread_ = std::thread([this] { run(); });
+}
+
+Disk::~Disk() {
+  stop();
+}
+
+void Disk::submit(replication::Output request) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (auto* write = std::get_if<Write>(&request)) {
+      requests_.push(std::move(*write));
+    } else if (auto* read = std::get_if<Read>(&request)) {
+      requests_.push(std::move(*read));
+    } else {
+      requests_.push(std::move(std::get<ListOldest>(request)));
+    }
+  }
+  wake_.notify_one();
+}
+
+void Disk::stop() {
+  {
+    const std::lock_guard lock(mutex_);
+    stopping_ = true;
+  }
+  wake_.notify_one();
+  if (thread_.joinable()) thread_.join();
+}
+
+DiskState Disk::state() const {
+  const std::lock_guard lock(mutex_);
+  DiskState state = state_;
+  state.waiting = requests_.size();
+  state.waiting_bytes = requests_.bytes();
+  return state;
+}
+
+void Disk::run() {
+  looked_at_ = steady_clock::now();
+  look_after_space(true);
+  while (true) {
+    std::deque<DiskQueue::Request> round;
+    {
+      std::unique_lock lock(mutex_);
+      auto until = steady_clock::now() + (written_since_look_ > 0 ? kLookEvery : kLookIdle);
+      if (store_ && store_->compactions_due() > 0) until = std::min(until, compact_at_);
+      wake_.wait_until(lock, until, [this] { return stopping_ || !requests_.empty(); });
+      if (requests_.empty() && stopping_) break;
+      round = requests_.next_round();
+    }
+    const bool idle = round.empty();
+    handle(std::move(round));
+    look_after_space(false);
+    if (idle || (store_ && store_->compactions_due() > kLogsDueMax)) compact();
+  }
+  // Checkpoint the WAL, so that the database file can be copied on its own. If a reader blocks the
+  // checkpoint, it happens at the next startup.
+  if (store_) {
+    (void)store_->pass(std::chrono::duration_cast<Duration>(steady_clock::now() - looked_at_), {});
+    (void)store_->checkpoint(kStopCheckpoint);
+  }
+  store_.reset();
+  storage::LogStore::hold_room(file_);
+}
+
+void Disk::handle(std::deque<DiskQueue::Request> round) {
+  std::vector<Write> batch;
+  const auto finish_batch = [&] {
+    if (!batch.empty()) write(std::exchange(batch, {}));
+  };
+  for (DiskQueue::Request& request : round) {
+    if (auto* item = std::get_if<Write>(&request)) {
+      batch.push_back(std::move(*item));
+      continue;
+    }
+    finish_batch();
+    const Error closed{Errc::io, "the database is not open"};
+    if (const auto* read = std::get_if<Read>(&request)) {
+      Result<std::vector<StoredSegment>> found =
+          store_ ? store_->read(read->log, read->interval, read->bytes_max)
+                 : Result<std::vector<StoredSegment>>(closed);
+      if (!found.ok() && found.error().code == Errc::corrupt) reopen_after(found.error());
+      reply_(replication::ReadFinished{read->token, std::move(found)});
+    } else {
+      const auto& list = std::get<ListOldest>(request);
+      reply_(replication::OldestListed{list.token,
+                                       store_ ? store_->oldest(list.log, list.bytes_min, list.from)
+                                              : Result<std::vector<OldSegment>>(closed)});
+    }
+  }
+  finish_batch();
+}
+
+Result<std::vector<WriteOutcome>> Disk::commit(const std::vector<Write>& batch) {
+  if (!store_) reopen_after({Errc::io, "the database is not open"});
+  if (!store_) return {Errc::io, "the database cannot be opened"};
+  check_place();
+  Changes changes = batch.front();
+  for (std::size_t i = 1; i < batch.size(); ++i) changes.append(batch[i]);
+  if (options_.free_min > 0 && (!changes.segments.empty() || !changes.refused.empty())) {
+    DUNLIN_ASSIGN(const bool room, has_room());
+    if (!room)
+      return {Errc::storage_full, "the disk has less free space than storage.min_free_bytes"};
+  }
+  if (changes.epoch) next_epoch_ = changes.epoch;
+  Result<std::vector<WriteOutcome>> outcomes = store_->commit(changes);
+  if (outcomes.ok() && changes.epoch) epoch_ = *changes.epoch;
+  return outcomes;
+}
+
+// Checks the file system first, because measuring the database takes five SQL statements.
+Result<bool> Disk::has_room() {
+  DUNLIN_ASSIGN(const std::uint64_t free, free_bytes(folder_));
+  if (free - std::min(free, options_.free_min) >= file_.wal_bytes_max + kRoomLeast) return true;
+  DUNLIN_ASSIGN(const replication::StorageUsed used, measure());
+  return used.room(options_.free_min) >= kRoomLeast;
+}
+
+// Measures disk usage. The reported free space excludes a reserve for WAL growth, because even
+// deletions must write to the WAL.
+Result<replication::StorageUsed> Disk::measure() {
+  replication::StorageUsed used;
+  DUNLIN_ASSIGN(used.bytes, store_->used_bytes());
+  DUNLIN_ASSIGN(used.spare, store_->spare_bytes());
+  std::error_code none;
+  const std::uintmax_t wal = std::filesystem::file_size(file_.path + "-wal", none);
+  const std::uint64_t grown = none ? 0 : wal;
+  const std::uint64_t reserved = file_.wal_bytes_max - std::min(file_.wal_bytes_max, grown);
+  DUNLIN_ASSIGN(const std::uint64_t free, free_bytes(folder_));
+  used.disk_free = free - std::min(free, reserved);
+  return used;
+}
+
+// Aborts if the database file was deleted or replaced. Writes to an unlinked file are lost on exit,
+// so we must not report them as durable.
+void Disk::check_place() const {
+  const std::optional<ino_t> now = file_at(file_.path);
+  if (!now || !inode_ || *now == *inode_) return;
+  log::error("database_replaced",
+             {{"path", file_.path},
+              {"now", *now == 0 ? "no such file" : "another file"},
+              {"next", "put the original file back before the program restarts"}});
+  detail::fail_check(__FILE__, __LINE__, "the database was moved or replaced while running");
+}
+
+// Returns the resolution at which segment arrival times are recorded for age-based retention.
+Duration Disk::arrival_spacing() const {
+  Duration spacing = kArrivalSpacing;
+  for (const auto& [track, age] : options_.retain_age) spacing = std::min(spacing, age / kAgeParts);
+  return spacing;
+}
+
+void Disk::write(std::vector<Write> batch) {
+  Result<std::vector<WriteOutcome>> outcomes = commit(batch);
+  // Never write again on a handle whose fsync failed.
+  const bool damaged = !outcomes.ok() && (outcomes.error().code == Errc::io ||
+                                          outcomes.error().code == Errc::corrupt);
+  if (damaged) reopen_after(outcomes.error());
+  const auto stores = [](const Write& item) { return !item.segments.empty(); };
+  const auto storing = std::count_if(batch.begin(), batch.end(), stores);
+  const bool all_store = static_cast<std::size_t>(storing) == batch.size();
+  if (!outcomes.ok() && batch.size() > 1 &&
+      (outcomes.error().code != Errc::storage_full || !all_store)) {
+    // Retry the writes individually, so that one failure does not fail the whole batch. In
+    // particular, deletions must still succeed on a full disk.
+    for (Write& item : batch) write({std::move(item)});
+    return;
+  }
+  if (!outcomes.ok() || storing > 0) {
+    const std::lock_guard lock(mutex_);
+    state_.writable = outcomes.ok();
+    // A full disk is a transient failure: the periodic space check sets `writable` again.
+    last_write_ok_ = outcomes.ok() || outcomes.error().code == Errc::storage_full;
+  }
+  std::size_t next = 0;
+  for (const Write& item : batch) {
+    if (!outcomes.ok()) {
+      reply_(replication::WriteFinished{item.token, outcomes.error()});
+      continue;
+    }
+    const auto begin = outcomes->begin() + static_cast<std::ptrdiff_t>(next);
+    next += item.segments.size();
+    const auto end = outcomes->begin() + static_cast<std::ptrdiff_t>(next);
+    reply_(replication::WriteFinished{item.token, std::vector<WriteOutcome>(begin, end)});
+    // A snapshot of table changes makes older log entries obsolete. Count it as a large write,
+    // which triggers the next search for entries to delete at once.
+    for (const SegmentRecord& segment : item.segments)
+      written_since_look_ += segment.info.restatement ? options_.look_bytes : segment.bytes->size();
+  }
+}
+
+// Closes and reopens the database, because cached pages cannot be trusted after a failed fsync.
+void Disk::reopen_after(const Error& error) {
+  store_.reset();
+  check_place();  // opening a deleted file would create an empty database
+  if (error.code == Errc::corrupt) storage::LogStore::suspect(file_.path);
+  // If the reopened file is still empty, it must not choose new ids for this node's logs, because
+  // the running node continues to append under the old ids.
+  file_.fresh_epoch = epoch_;
+  Result<storage::LogStore> store =
+      storage::LogStore::open(file_, options_.node, verifier_, nullptr);
+  if (!store.ok() && store.error().code == Errc::corrupt) {
+    log::error("database_damaged",
+               {{"error", store.error().message()},
+                {"next", "the program stops; its next start salvages the readings"}});
+    detail::fail_check(__FILE__, __LINE__, "the database is damaged; restart");
+  }
+  if (!store.ok()) {
+    // Rate-limit this message, because every write tries to reopen the file.
+    if (const auto repeated = warnings_.pass("reopen", steady_now())) {
+      log::error("database_reopen_failed", {{"after", error.message()},
+                                            {"error", store.error().message()},
+                                            {"repeated", *repeated}});
+    }
+    return;
+  }
+  if (store->epoch() == next_epoch_) epoch_ = store->epoch();
+  if (store->epoch() != epoch_) {
+    // Another database has taken this file's place. Stop, or we would append to the wrong logs.
+    detail::fail_check(__FILE__, __LINE__, "the database was replaced while running; restart");
+  }
+  log::warn("database_reopened", {{"after", error.message()}});
+  store_ = *std::move(store);
+  folder_ = folder_of(file_.path);
+  inode_ = file_at(file_.path);
+}
+
+void Disk::compact() {
+  const auto begin = steady_clock::now();
+  if (!store_ || store_->compactions_due() == 0 || begin < compact_at_) return;
+  const Result<std::uint64_t> merged = store_->compact_step();
+  const auto end = steady_clock::now();
+  const auto step = std::chrono::duration_cast<Duration>(end - begin);
+  compact_at_ =
+      end + (merged.ok() ? compaction_rest(step, store_->compactions_due()) : kCompactAgain);
+  if (merged.ok()) {
+    const std::lock_guard lock(mutex_);
+    state_.segments_merged += *merged;
+    return;
+  }
+  log::warn("compaction_failed", {{"error", merged.error().message()}});
+  if (merged.error().code != Errc::storage_full && merged.error().code != Errc::backpressure)
+    reopen_after(merged.error());
+}
+
+// Applies retention: asks the replica to delete expired segments. If none have expired and a size
+// limit is exceeded, selects the segments that arrived first instead.
+void Disk::retire(const Held& here, const Held& all, std::uint64_t room) {
+  std::vector<OldSegment> due;
+  const auto add = [&](Result<std::vector<OldSegment>> found) {
+    if (found.ok()) std::move(found->begin(), found->end(), std::back_inserter(due));
+    if (!found.ok()) log::warn("retention_failed", {{"error", found.error().message()}});
+  };
+  const auto may_expire = [&](const LogId& log, const Interval& entries) {
+    return !options_.may_expire || options_.may_expire(log, entries);
+  };
+  const auto add_expired = [&](Result<std::vector<OldSegment>> found) {
+    if (found.ok())
+      std::erase_if(*found, [&](const OldSegment& old) {
+        return !may_expire(old.release.log, old.release.interval);
+      });
+    add(std::move(found));
+  };
+  const auto ask = [&](Retire::Reason reason) {
+    if (due.empty()) return false;
+    return reply_(Retire{std::exchange(due, {}), reason}), true;
+  };
+  add(store_->restated(options_.role));
+  ask(Retire::Reason::restated);
+  for (const LogId& id : store_->logs()) {
+    const auto age = options_.retain_age.find(id.track);
+    if (age == options_.retain_age.end()) continue;
+    // While the log's first entry must stay, spare the disk the search for old segments.
+    const std::vector<LogState::Run>& runs = store_->state(id)->runs();
+    if (!runs.empty() && may_expire(id, {runs[0].first, runs[0].first}))
+      add_expired(store_->held_for(id, age->second));
+  }
+  const bool aged = ask(Retire::Reason::age);
+  for (const auto& [track, bound] : options_.retain_track_bytes) {
+    add_expired(store_->overtaken(track));
+    const std::uint64_t bytes = bytes_of(all, track);
+    if (const std::uint64_t excess = excess_of(bytes, bound); !aged && excess > 0)
+      add(store_->first_arrived(share_of(excess, bytes_of(here, track), bytes), track));
+  }
+  if (options_.retain_bytes > 0) {
+    add_expired(store_->overtaken());
+    const std::uint64_t excess = excess_of(all.bytes, options_.retain_bytes);
+    if (!aged && excess > 0) add(store_->first_arrived(share_of(excess, here.bytes, all.bytes)));
+  }
+  const bool bounded = ask(Retire::Reason::bytes);
+  const std::uint64_t wanted = std::max(kRoomLeast, std::min(kRoomWanted, here.bytes / kRoomShare));
+  if (options_.retires_for_room && !aged && !bounded && room < wanted)
+    add(store_->first_arrived(2 * wanted - room, std::nullopt, kYoung));
+  ask(Retire::Reason::disk);
+}
+
+// An operator can release rejected segments from the quarantine. This function submits them for
+// validation again, and repeats that after kReconsiderAgain if no outcome has been stored.
+void Disk::reconsider() {
+  const auto now = steady_clock::now();
+  if (now >= reconsider_at_) reconsidered_.clear(), reconsider_at_ = now + kReconsiderAgain;
+  Result<std::vector<Quarantined>> released = store_->quarantine().released();
+  if (!released.ok())
+    return log::warn("quarantine_failed", {{"error", released.error().message()}});
+  // Stop tracking the resubmitted segments whose second validation has finished.
+  std::erase_if(reconsidered_, [&](std::int64_t id) {
+    return std::ranges::none_of(*released, [&](const Quarantined& item) { return item.id == id; });
+  });
+  std::erase_if(*released,
+                [&](const Quarantined& item) { return !reconsidered_.insert(item.id).second; });
+  if (!released->empty()) reply_(replication::Reconsider{*std::move(released)});
+}
+
+void Disk::look_after_space(bool force) {
+  const auto now = steady_clock::now();
+  if (!force && written_since_look_ < options_.look_bytes && now - looked_at_ < kLookEvery) return;
+  if (!store_) return;
+  check_place();
+  if (const Result<void> sound = store_->scrub(kScrubBytes); !sound.ok()) {
+    // Rate-limit this message, because each integrity check finds the same corruption again.
+    if (const auto repeated = warnings_.pass("scrub", steady_now())) {
+      log::error(
+          "segment_damaged",
+          {{"error", sound.error().message()},
+           {"next",
+            "restart the program: it keeps the undamaged segments and fetches the others again"},
+           {"repeated", *repeated}});
+    }
+    if (sound.error().code == Errc::corrupt) storage::LogStore::suspect(file_.path);
+  }
+  const Result<void> passed =
+      store_->pass(std::chrono::duration_cast<Duration>(now - looked_at_), arrival_spacing());
+  if (!passed.ok()) log::warn("retention_failed", {{"error", passed.error().message()}});
+  looked_at_ = now;
+  written_since_look_ = 0;
+  const Result<std::uint64_t> refused = store_->quarantine().count();
+  Result<replication::StorageUsed> used = measure();
+  if (used.ok()) used->written = bytes_written();
+  {
+    const std::lock_guard lock(mutex_);
+    if (refused.ok()) state_.quarantined = *refused;
+    // Report a full disk now rather than at the next write, which may be a long time away.
+    state_.writable = last_write_ok_ && used.ok() &&
+                      (options_.free_min == 0 || used->room(options_.free_min) >= kRoomLeast);
+    if (used.ok()) {
+      state_.database_bytes = used->bytes;
+      state_.disk_free = used->disk_free;
+      state_.bytes_written = used->written;
+    }
+  }
+  if (!used.ok()) return log::warn("disk_not_measured", {{"error", used.error().message()}});
+  Held here{used->bytes, store_->track_bytes()};
+  for (const LogId& id : store_->logs()) {
+    if (holds_tables(id.track) && id.node != options_.node)
+      here.tables[id.node] += store_->log_bytes(id);
+  }
+  const Held all = together_ ? together_(here) : here;
+  const std::uint64_t room = used->room(options_.free_min);
+  used->bytes = all.bytes;
+  used->tables = all.tables;
+  for (const LogId& id : store_->logs_of(options_.node)) {
+    if (!is_kept_whole(id.track)) used->own[id] = store_->log_bytes(id);
+  }
+  reply_(*std::move(used));
+  retire(here, all, room);
+  reconsider();
+}
+
+}  // namespace dunlin::node

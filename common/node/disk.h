@@ -1,0 +1,118 @@
+#pragma once
+
+#include <sys/types.h>
+
+#include <condition_variable>
+#include <deque>
+#include <functional>
+#include <map>
+#include <mutex>
+#include <optional>
+#include <set>
+#include <thread>
+#include <variant>
+
+#include "common/base/stop_event.h"
+#include "common/node/disk_queue.h"
+#include "common/node/node_view.h"
+#include "common/storage/log_store.h"
+#include "common/telemetry/rate_limit.h"
+
+namespace dunlin::node {
+
+// Disk usage of one database file (shard), or of all shards combined.
+struct Held {
+  std::uint64_t bytes = 0;                      // used bytes, including indexes and metadata
+  std::map<Track, std::uint64_t> tracks = {};   // bytes stored for each kind of log (track)
+  std::map<NodeId, std::uint64_t> tables = {};  // bytes of each other node's changes of tables
+};
+
+struct DiskOptions {
+  NodeId node;
+  Role role = Role::agent;
+  // For gateways: the database stops growing when the free disk space falls to this many bytes.
+  std::uint64_t free_min = 0;
+  // When the disk is full: if true, delete the earliest segments; if false, reject new ones.
+  bool retires_for_room = false;
+  // Retention limits. Sizes apply to all database files combined; each shrinks proportionally.
+  std::uint64_t retain_bytes = 0;  // size limit of the database; 0 = none
+  // Size limit for each kind of log (track). A track that is not listed has no size limit.
+  std::map<Track, std::uint64_t> retain_track_bytes;
+  // Age limit for each kind of log (track). A track that is not listed has no age limit.
+  std::map<Track, Duration> retain_age;
+  // Retention by age keeps entries while this function returns false.
+  std::function<bool(const LogId&, const Interval&)> may_expire;
+  std::uint64_t look_bytes = 512 * 1024;  // bytes written between two checks of the space
+};
+
+// Runs the I/O of one LogStore on a dedicated thread, so that no other thread blocks on fsync.
+// DiskQueue orders the requests, and consecutive writes share a commit. The thread also compacts
+// the store incrementally, when idle or when more than 64 logs need it. Compaction delays a request
+// by at most one step: a few milliseconds plus a commit.
+class Disk {
+ public:
+  // Receives the result of a request. This callback and the next one run on the disk thread.
+  using Reply = std::function<void(replication::Input)>;
+  // A database may have several files, each with its own Disk. A Disk calls this function with the
+  // disk usage of its file, and the function returns the total usage of all files.
+  using Together = std::function<Held(const Held&)>;
+
+  Disk(DiskOptions options, storage::LogStore store, Verifier& verifier, Reply reply,
+       Together together = {});
+  ~Disk();
+
+  void submit(replication::Output request);  // `request` is a Write, Read or ListOldest
+  void stop();                               // finishes submitted requests first
+
+  DiskState state() const;
+
+ private:
+  void run();
+  void handle(std::deque<DiskQueue::Request> round);
+  void write(std::vector<replication::Write> batch);
+  Result<std::vector<WriteOutcome>> commit(const std::vector<replication::Write>& batch);
+  Result<bool> has_room();
+  Result<replication::StorageUsed> measure();
+  Duration arrival_spacing() const;
+  void reopen_after(const Error& error);
+  void check_place() const;
+  void look_after_space(bool force);
+  void compact();
+  void retire(const Held& here, const Held& all, std::uint64_t room);
+  void reconsider();
+
+  DiskOptions options_;
+  storage::LogStore::Options file_;
+  FileDescriptor folder_;
+  std::optional<ino_t> inode_;  // inode of the open file
+  std::optional<storage::LogStore> store_;
+  Verifier& verifier_;
+  Reply reply_;
+  Together together_;
+  Epoch epoch_;  // identifies the logs to which this node currently appends
+  // The id (epoch) of the new set of logs that this node last tried to switch to. We remember it
+  // because a commit that reported failure may still have reached the disk.
+  std::optional<Epoch> next_epoch_;
+  bool last_write_ok_ = true;
+  RateLimit warnings_;
+  std::uint64_t written_since_look_ = 0;
+  std::chrono::steady_clock::time_point looked_at_{};
+  std::chrono::steady_clock::time_point compact_at_{};
+  std::set<std::int64_t> reconsidered_;  // quarantined segments already resubmitted
+  std::chrono::steady_clock::time_point reconsider_at_{};
+
+  mutable std::mutex mutex_;
+  std::condition_variable wake_;
+  DiskQueue requests_;
+  bool stopping_ = false;
+  DiskState state_;
+  std::thread thread_;
+};
+
+// Returns the pause after a compaction step that took `step`:
+//   max(min(40 * step, 1 s), 4 * step) / logs_due
+// Long pauses leave the disk to other work. They shrink when many logs wait for compaction, so that
+// a large gateway keeps up.
+Duration compaction_rest(Duration step, std::size_t logs_due);
+
+}  // namespace dunlin::node

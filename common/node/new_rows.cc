@@ -1,0 +1,123 @@
+#include "common/node/new_rows.h"
+
+#include <algorithm>
+#include <cmath>
+#include <cstdio>
+#include <map>
+#include <utility>
+
+#include "common/query/query.h"
+
+namespace dunlin::node {
+
+namespace {
+
+constexpr std::chrono::minutes kExportTimeout(10);
+
+// The fields of one reading as normalised text, so that 21, 21.0 and fixed-point 21.00 are equal.
+using Values = std::map<std::string, std::string>;
+// Counts the readings that have the same time and values.
+using Readings = std::map<std::pair<std::int64_t, Values>, int>;
+
+std::string text_of(double number) {
+  char digits[32];
+  std::snprintf(digits, sizeof digits, "n%.15g", number);
+  return digits;
+}
+
+std::string text_of(const Rows& rows, const Cell& cell, int decimals) {
+  switch (cell.kind) {
+    case Cell::Kind::missing:
+      break;
+    case Cell::Kind::integer:
+      return text_of(static_cast<double>(cell.integer) / std::pow(10, decimals + cell.decimals));
+    case Cell::Kind::real:
+      return text_of(cell.real);
+    case Cell::Kind::boolean:
+      return text_of(cell.boolean ? 1 : 0);
+    case Cell::Kind::text:
+      return 't' + std::string(rows.text(cell));
+  }
+  return "";
+}
+
+std::string text_of(const query::Value& value) {
+  if (const auto* integer = std::get_if<std::int64_t>(&value))
+    return text_of(static_cast<double>(*integer));
+  if (const auto* real = std::get_if<double>(&value)) return text_of(*real);
+  if (const auto* text = std::get_if<std::string>(&value)) return 't' + *text;
+  return "";
+}
+
+// Returns the stored readings at `times`, which must be sorted.
+Result<Readings> stored_readings(const std::string& path, const NodeId& node,
+                                 const std::string& stream, const std::vector<std::int64_t>& times,
+                                 const std::stop_token& stop) {
+  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(path));
+  Readings found;
+  std::vector<query::Value> place;  // identifies the reading whose fields are being collected
+  std::pair<std::int64_t, Values> reading;
+  const auto end_reading = [&] {
+    if (!place.empty()) ++found[std::exchange(reading, {})];
+  };
+  const std::string sql =
+      "SELECT epoch, seq, row, time, field, value FROM samples WHERE stream = '" + stream +
+      "' AND node = '" + node.to_string() + "' AND time BETWEEN " + std::to_string(times.front()) +
+      " AND " + std::to_string(times.back());
+  DUNLIN_TRY(reader.export_rows(sql, kExportTimeout, [&](const query::Table& part) -> Result<void> {
+    if (stop.stop_requested()) return {Errc::closed, "the program is stopping"};
+    for (const std::vector<query::Value>& row : part.rows) {
+      if (!std::ranges::binary_search(times, std::get<std::int64_t>(row[3]))) continue;
+      if (!std::equal(place.begin(), place.end(), row.begin(), row.begin() + 3)) {
+        end_reading();
+        place.assign(row.begin(), row.begin() + 3);
+        reading.first = std::get<std::int64_t>(row[3]);
+      }
+      std::string value = text_of(row[5]);
+      if (!value.empty()) reading.second[std::get<std::string>(row[4])] = std::move(value);
+    }
+    return {};
+  }));
+  end_reading();
+  return found;
+}
+
+Values values_of_row(const StreamSchema& schema, const Rows& rows, std::size_t row) {
+  Values values;
+  for (std::size_t i = 0; i < rows.fields(); ++i) {
+    std::string value = text_of(rows, rows.cell(row, i), schema.fields[i].decimals);
+    if (!value.empty()) values[schema.fields[i].name] = std::move(value);
+  }
+  return values;
+}
+
+}  // namespace
+
+std::size_t hash_of_values(const StreamSchema& schema, const Rows& rows, std::size_t row) {
+  std::string text;
+  for (const auto& [field, value] : values_of_row(schema, rows, row))
+    text += field + '\0' + value + '\0';
+  return std::hash<std::string>()(text);
+}
+
+Result<Rows> new_rows(const std::string& path, const NodeId& node, const StreamSchema& schema,
+                      const Rows& rows, const std::vector<std::uint32_t>& copies,
+                      const std::stop_token& stop) {
+  if (rows.empty() || schema.name.find('\'') != std::string::npos)
+    return rows;  // do not put such a stream name into SQL; append() will refuse it anyway
+  std::vector<std::int64_t> times = rows.times();
+  std::ranges::sort(times);
+  DUNLIN_ASSIGN(Readings known, stored_readings(path, node, schema.name, times, stop));
+  if (known.empty()) return rows;
+  Rows fresh(rows.fields());
+  for (std::size_t row = 0; row < rows.size(); ++row) {
+    const auto same = known.find({rows.time(row), values_of_row(schema, rows, row)});
+    const std::int64_t matched_earlier = row < copies.size() ? copies[row] : 0;
+    if (same != known.end() && same->second-- > matched_earlier) continue;
+    fresh.add_row(rows, row);
+    if (!rows.source().empty()) fresh.reached(rows.source(), rows.reached(row));
+  }
+  return fresh;
+}
+
+}  // namespace dunlin::node

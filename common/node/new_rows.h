@@ -1,0 +1,21 @@
+#pragma once
+
+#include <stop_token>
+#include <string>
+
+#include "common/base/ids.h"
+#include "dunlin/stream.h"
+
+namespace dunlin::node {
+
+// Returns those `rows` that `node` has not yet stored in the database at `path`, comparing time and
+// values. Each stored reading matches at most one row. For `copies`, see Database::append_new().
+// Errors: `io`, `corrupt`, `timeout`, and `closed` after a stop request.
+Result<Rows> new_rows(const std::string& path, const NodeId& node, const StreamSchema& schema,
+                      const Rows& rows, const std::vector<std::uint32_t>& copies,
+                      const std::stop_token& stop);
+
+// Returns a hash of a row's values. Rows that new_rows() takes for equal have the same hash.
+std::size_t hash_of_values(const StreamSchema& schema, const Rows& rows, std::size_t row);
+
+}  // namespace dunlin::node

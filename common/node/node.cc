@@ -1,0 +1,755 @@
+#include "common/node/node.h"
+
+#include <algorithm>
+
+#include "common/base/utf8.h"
+#include "common/base/wall_clock.h"
+#include "common/node/replica_start.h"
+#include "common/node/topics.h"
+#include "common/security/keys.h"
+#include "common/telemetry/log.h"
+
+namespace dunlin::node {
+
+namespace {
+
+using namespace replication;
+
+constexpr auto kIdleWait = std::chrono::seconds(60);
+// To ignore a peer that floods it, a node subscribes to each other peer separately. It does so only
+// if that takes at most this many subscriptions.
+constexpr std::size_t kNamedFiltersMax = 4096;
+// Time limit for the last flush, chosen so that the whole shutdown takes at most 5 s.
+constexpr auto kStopFlush = std::chrono::seconds(3);
+// Backlog is sent only while the transport has at most this many unsent bytes.
+constexpr std::size_t kBulkUnsentBytes = 32 * 1024;
+constexpr Duration kUnsentLook = std::chrono::milliseconds(2);
+constexpr std::size_t kBulkReadsMax = 64;
+// For this long after a segment with new readings arrives, the loop spends at most half of its time
+// on backlog (bulk) messages.
+constexpr Duration kLiveComes = std::chrono::milliseconds(200);
+// A background thread decodes up to this many messages with backlog in advance. While new readings
+// are arriving, the limit is one message, so that the backlog does not delay them.
+constexpr std::size_t kBulkAhead = 4;
+// The event loop processes messages for this long before it checks for completed disk requests.
+constexpr Duration kReadingTime = std::chrono::milliseconds(2);
+
+std::string_view notice_name(Notice::Kind kind) {
+  switch (kind) {
+    case Notice::Kind::refused:
+      return "message_refused";
+    case Notice::Kind::fork:
+      return "fork_detected";
+    case Notice::Kind::epoch_begun:
+      return "epoch_begun";
+    case Notice::Kind::clone:
+      return "clone_detected";
+    case Notice::Kind::revoked:
+      return "node_revoked";
+    case Notice::Kind::flush_late:
+      return "flush_late";
+    case Notice::Kind::lost:
+      return "entries_lost";
+    case Notice::Kind::retired:
+      return "readings_retired";
+    case Notice::Kind::peer_up:
+      return "peer_up";
+    case Notice::Kind::peer_down:
+      return "peer_down";
+    case Notice::Kind::caught_up:
+      return "tables_caught_up";
+    case Notice::Kind::storage_failed:
+      return "storage_failed";
+    case Notice::Kind::authority_log_too_long:
+      return "authority_log_too_long";
+  }
+  return "notice";
+}
+
+// Converts a notice of the replica to an Event of the public API, if it has an equivalent.
+std::optional<Event> event_for(const Notice& notice) {
+  switch (notice.kind) {
+    case Notice::Kind::peer_up:
+      return Event{Event::Kind::peer_up, notice.node.to_string(), notice.detail};
+    case Notice::Kind::peer_down:
+      return Event{Event::Kind::peer_down, notice.node.to_string(), notice.detail};
+    case Notice::Kind::caught_up:
+      return Event{Event::Kind::caught_up, notice.node.to_string()};
+    case Notice::Kind::storage_failed:
+      return Event{Event::Kind::error, "", notice.detail};
+    default:
+      return std::nullopt;
+  }
+}
+
+}  // namespace
+
+Moment Node::now() {
+  const UtcMicros utc = utc_now();
+  return {steady_now(), utc, utc >= kEarliestPlausibleUtc};
+}
+
+Node::Node(NodeOptions options, std::unique_ptr<Transport> transport, Signer& signer,
+           Verifier& verifier, std::unique_ptr<Verifier> ahead)
+    : options_(std::move(options)),
+      replica_(options_.replica, Nonce{security::random_u64()}, signer, verifier),
+      transport_(std::move(transport)),
+      extra_topics_(transport_.get(), [this] { post([this](const Moment&) { listen(); }); }),
+      mailbox_(options_.mailbox_bytes_max),
+      bulk_(options_.mailbox_bytes_max / 2),
+      muted_(options_.muted_for),
+      ahead_(std::move(ahead)) {}
+
+Result<std::unique_ptr<Node>> Node::start(NodeOptions options, storage::Shards shards,
+                                          std::unique_ptr<Transport> transport, Signer& signer,
+                                          Verifier& verifier, std::unique_ptr<Verifier> ahead) {
+  options.disk.node = signer.node();
+  options.disk.role = options.replica.role;
+
+  std::unique_ptr<Node> node(
+      new Node(std::move(options), std::move(transport), signer, verifier, std::move(ahead)));
+  node->disks_ = std::make_unique<Disks>(
+      node->options_.disk, std::move(shards.stores), std::move(shards.placement), verifier,
+      [n = node.get()](Input input) {
+        n->post([n, input = std::move(input)](const Moment& now) { n->step(now, input); });
+      });
+  DUNLIN_TRY(node->replica_.start(now(), replica_start(std::move(shards.contents))));
+  node->post([n = node.get()](const Moment& moment) { n->carry_out(moment); });
+  node->thread_ = std::thread([n = node.get()] { n->run(); });
+  if (node->transport_ != nullptr) {
+    const ReplicaOptions& replica = node->options_.replica;
+    Will will{
+        will_topic(node->options_.fleet, replica.cells, node->replica_.presence(), signer.node()),
+        node->replica_.will()};
+    DUNLIN_TRY(node->transport_->start(*node, node->all_subscriptions(), std::move(will)));
+  }
+  return node;
+}
+
+Node::~Node() {
+  stop();
+}
+
+void Node::stop() {
+  const std::lock_guard one_at_a_time(stop_mutex_);
+  if (!thread_.joinable()) {
+    if (disks_ != nullptr) disks_->stop();
+    return;
+  }
+  {
+    const std::lock_guard lock(mutex_);
+    closing_ = true;  // refuse new appends, so that the flush below misses none
+  }
+  (void)flush(kStopFlush);
+  // The broker's last-will message tells the peers that this node has left.
+  if (transport_ != nullptr) transport_->stop(false);
+  {
+    const std::lock_guard lock(mutex_);
+    stopping_ = true;
+  }
+  wake_.notify_all();
+  durable_changed_.notify_all();
+  thread_.join();
+  disks_->stop();
+}
+
+// ---- callers ----
+
+void Node::post(Task task) {
+  {
+    const std::lock_guard lock(mutex_);
+    tasks_.push_back(std::move(task));
+  }
+  wake_.notify_one();
+}
+
+// Runs a task on the calling thread if the loop sleeps and has no work, which saves two thread
+// switches. Otherwise queues the task for the loop. `lock` must hold mutex_.
+void Node::run_or_post(std::unique_lock<std::mutex> lock, Task task) {
+  std::unique_lock turn(turn_, std::try_to_lock);
+  const Moment moment = now();
+  if (turn.owns_lock() && !work_waits() && moment.mono < wakes_at_) {
+    lock.unlock();
+    task(moment);
+    lock.lock();
+    const Instant wakes_at = next_wake(moment.mono);
+    if (wakes_at >= wakes_at_) return;
+    wakes_at_ = wakes_at;
+  } else {
+    tasks_.push_back(std::move(task));
+  }
+  lock.unlock();
+  turn = {};
+  wake_.notify_one();
+}
+
+Result<void> Node::append(StreamSchema schema, Rows rows, bool since_boot, std::stop_token stop) {
+  auto result = std::make_shared<std::promise<Result<void>>>();
+  std::future<Result<void>> done = result->get_future();
+  // Callers block until their batch is accepted, so at most one batch per thread is queued.
+  auto append = std::make_shared<Append>(Append{std::move(schema), std::move(rows), since_boot, 0});
+  const Task take = [this, append, result](const Moment& now) {
+    parked_.push_back({std::move(*append), result});
+    retry_parked(now);
+  };
+  {
+    std::unique_lock lock(mutex_);
+    if (closing_) return {Errc::closed, "the node is stopping"};
+    append->ticket = ++last_ticket_;
+    append->since = steady_now();
+    run_or_post(std::move(lock), take);
+  }
+  while (done.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready) {
+    if (!stop.stop_requested()) continue;
+    // A stop was requested, but the append cannot be cancelled: the loop thread may be running it.
+    // Wait briefly for its result, then give up.
+    if (done.wait_for(std::chrono::milliseconds(100)) == std::future_status::ready) break;
+    return {Errc::closed, "the node stopped while it waited for the disk"};
+  }
+  return done.get();
+}
+
+void Node::count_refused(std::uint64_t readings) {
+  const std::lock_guard lock(mutex_);
+  if (ended_) return;
+  tasks_.push_back([this, readings](const Moment&) { replica_.count_refused(readings); });
+  wake_.notify_one();
+}
+
+void Node::set_failing(std::vector<std::string> types) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (std::exchange(failing_, types) == types) return;
+  }
+  post([this, types = std::move(types)](const Moment& now) { replica_.set_failing(now, types); });
+}
+
+// Passes an agent's most urgent problems on to its gateways.
+void Node::report_problems() {
+  if (options_.replica.role != Role::agent) return;
+  post([this](const Moment& now) {
+    std::vector<Problem> all = problems_.all();
+    std::ranges::stable_sort(all, {}, &Problem::severity);
+    std::vector<replication::Vector::Problem> own;
+    for (const Problem& problem : all) {
+      if (problem.node || own.size() == replication::kVectorProblemsMax) continue;
+      own.push_back({problem.code, fitted_utf8(problem.cause, replication::kProblemCauseBytesMax),
+                     problem.severity != Problem::Severity::notice});
+    }
+    if (std::exchange(reported_problems_, own) != own) replica_.set_problems(now, std::move(own));
+  });
+}
+
+Result<void> Node::flush(std::chrono::milliseconds timeout) {
+  std::unique_lock lock(mutex_);
+  const Ticket ticket = last_ticket_;
+  tasks_.push_back([this](const Moment& now) {
+    flush_wanted_ = !parked_.empty();  // also flush appends that still wait for room
+    step(now, Flush{});
+  });
+  wake_.notify_one();
+  const bool done = durable_changed_.wait_for(
+      lock, timeout, [&] { return durable_ticket_ >= ticket || stopping_; });
+  if (!done) return {Errc::timeout, "readings are not on the disk yet"};
+  if (durable_ticket_ < ticket) return {Errc::closed, "the node stopped"};
+  return {};
+}
+
+template <typename Question>
+auto Node::ask(Question question) -> std::optional<decltype(question(Moment{}))> {
+  auto promise = std::make_shared<std::promise<decltype(question(Moment{}))>>();
+  auto answer = promise->get_future();
+  {
+    const std::lock_guard lock(mutex_);
+    if (ended_) return std::nullopt;
+    tasks_.push_back([promise, question = std::move(question)](const Moment& now) {
+      promise->set_value(question(now));
+    });
+  }
+  wake_.notify_one();
+  return answer.get();
+}
+
+LogId Node::tables_log() {
+  return ask([&](const Moment&) {
+           return LogId{replica_.self(), replica_.epoch(), kTablesTrack};
+         })
+      .value_or(LogId{});
+}
+
+Result<Seq> Node::change(const LogId& log, UnknownOp op, const std::stop_token& stop) {
+  // Check for a full disk before appending the table change. Once the change is in the log, we can
+  // no longer withdraw it and report a failure.
+  if (!disks_->state().writable)
+    return {Errc::storage_full, "the disk has no room for changes of the tables"};
+  auto result = std::make_shared<std::promise<Result<Seq>>>();
+  std::future<Result<Seq>> done = result->get_future();
+  {
+    std::unique_lock lock(mutex_);
+    if (closing_) return {Errc::closed, "the node is stopping"};
+    run_or_post(std::move(lock),
+                [this, result, change = Change{log, std::move(op)}](const Moment& now) {
+                  const Result<void> taken = replica_.step(now, change);
+                  if (taken.ok()) change_ = result;
+                  if (!taken.ok()) result->set_value(taken.error());
+                  carry_out(now);
+                });
+  }
+  while (done.wait_for(std::chrono::milliseconds(100)) != std::future_status::ready) {
+    if (stop.stop_requested())
+      return {Errc::closed, "the program stopped while the change waited for the disk"};
+  }
+  return done.get();
+}
+
+replication::TableLogLimits Node::table_limits() const {
+  return options_.replica.receiver.tables;
+}
+
+std::size_t Node::gateways_holding(const SharedTables::Written& written) {
+  const Track track = written.track == kManagementTrack.value ? kManagementTrack : kTablesTrack;
+  const LogId log{replica_.self(), Epoch{written.epoch}, track};
+  return ask([&](const Moment&) { return replica_.gateways_holding(log, written.entry); })
+      .value_or(0);
+}
+
+bool Node::delivered(Track track) {
+  return ask([&](const Moment&) { return replica_.delivered(track); }).value_or(false);
+}
+
+Result<bool> Node::import_segment(Bytes segment, Bytes certificate) {
+  const auto result = std::make_shared<std::promise<Result<bool>>>();
+  std::future<Result<bool>> done = result->get_future();
+  const auto begun = ask([&](const Moment& now) {
+    import_ = result;
+    step(now, Import{std::make_shared<const Bytes>(std::move(segment)), std::move(certificate)});
+    return true;
+  });
+  return begun ? done.get() : Error{Errc::closed, "the node has stopped"};
+}
+
+void Node::on_event(OnEvent callback) {
+  (void)ask([&](const Moment&) { return on_event_ = std::move(callback), true; });
+}
+
+void Node::on_replicated(OnReplicated callback) {
+  // Wait until the event loop has replaced the callback, so that the old one cannot run afterwards.
+  (void)ask([&](const Moment&) { return on_replicated_ = std::move(callback), true; });
+}
+
+void Node::on_readings(OnReadings callback) {
+  (void)ask([&](const Moment&) { return on_readings_ = std::move(callback), true; });
+}
+
+void Node::on_connection(std::function<void()> callback) {
+  {
+    const std::lock_guard lock(connection_mutex_);
+    on_connection_ = std::move(callback);
+  }
+  if (link_.connected()) tell_of_connection();
+}
+
+void Node::tell_of_connection() {
+  const std::lock_guard lock(connection_mutex_);
+  if (on_connection_) on_connection_();
+}
+
+// Once the event loop has stopped, we cannot check. To be safe, every node then counts as revoked.
+bool Node::revoked(const NodeId& who) {
+  return ask([&](const Moment&) { return replica_.revoked(who); }).value_or(true);
+}
+
+bool Node::keeps_other_cells() {
+  return ask([&](const Moment&) { return replica_.keeps_other_cells(); }).value_or(true);
+}
+
+// Returns one page of the status report: up to kReportNodes nodes, starting after `after`.
+NodeReport Node::report_after(const Moment& now, const NodeId* after) {
+  NodeReport part{.now = now,
+                  .utc = replica_.utc(now),
+                  .self = replica_.self(),
+                  .epoch = replica_.epoch(),
+                  .nodes = replica_.status(now, after, kReportNodes),
+                  .stats = replica_.stats(),
+                  .broker = link_.state(),
+                  .broker_exposed = options_.broker_exposed,
+                  .messages_dropped = messages_dropped_,
+                  .mutes = mutes_,
+                  .disk = disks_->state(),
+                  .problems = problems_.all()};
+  const std::lock_guard lock(mutex_);
+  part.messages_waiting = mailbox_.messages() + bulk_.messages();
+  part.messages_waiting_bytes = mailbox_.bytes() + bulk_.bytes();
+  return part;
+}
+
+// Builds the report page by page, so that a large fleet does not stall the event loop.
+NodeReport Node::report() {
+  std::vector<replication::NodeStatus> nodes;
+  for (;;) {
+    const NodeId* const after = nodes.empty() ? nullptr : &nodes.back().node;
+    std::optional<NodeReport> report =
+        ask([&](const Moment& now) { return report_after(now, after); });
+    if (!report) return {};
+    const bool last = report->nodes.size() < kReportNodes;
+    std::move(report->nodes.begin(), report->nodes.end(), std::back_inserter(nodes));
+    if (!last) continue;
+    report->nodes = std::move(nodes);
+    return *std::move(report);
+  }
+}
+
+// ---- the transport's thread ----
+
+void Node::on_handshake() {
+  tell_of_connection();
+}
+
+void Node::on_connected() {
+  post([this](const Moment& now) {
+    link_.up();
+    step(now, LinkUp{});
+    leave_backbone();
+    tell_of_connection();
+  });
+}
+
+void Node::on_disconnected(const Error& reason) {
+  extra_topics_.on_disconnected(reason);
+  post([this, reason](const Moment& now) {
+    if (on_event_) on_event_({Event::Kind::error, "", "no broker: " + reason.context});
+    link_.down(reason, now.mono);
+    step(now, LinkDown{});
+  });
+}
+
+void Node::on_message(std::string_view topic, ByteView payload, bool retained) {
+  const std::optional<ParsedTopic> parsed = parse_topic(options_.fleet, topic);
+  if (!parsed) return extra_topics_.deliver(topic, payload);
+  log::debug("received", {{"topic", topic}, {"bytes", payload.size()}});
+  if (parsed->topic == TopicClass::inbox && parsed->reader != replica_.self()) return;
+  const std::vector<std::string>& cells = options_.replica.cells;
+  const auto cell = std::ranges::find(cells, parsed->cell);
+  if (cell == cells.end()) return;
+  const std::size_t size = payload.size() + 128;
+  const bool bulk = peek_lane(payload) == Lane::bulk;
+  const auto task = [&]() -> Task {
+    return [this, lane = bulk ? Lane::bulk : Lane::live,
+            message = Received{parsed->topic, parsed->node, Bytes(payload.begin(), payload.end()),
+                               retained, static_cast<CellIndex>(cell - cells.begin())}](
+               const Moment&) mutable { read_ahead(lane, std::move(message)); };
+  };
+  {
+    const std::lock_guard lock(mutex_);
+    const Instant current = now().mono;
+    const bool taken = (bulk ? bulk_ : mailbox_).push(parsed->node, size, current, task);
+    if (!taken) {
+      // Dropping a message is safe: nodes compare their logs later and fetch the missing entries.
+      messages_dropped_ += 1;
+      const Muted::Writer writer{static_cast<CellIndex>(cell - cells.begin()), parsed->node};
+      if (!muted_.refused(writer, size, current)) return;
+      tasks_.push_back(
+          [this, writer, on = std::string(topic)](const Moment&) { mute(writer, on); });
+    } else if (parsed->topic == TopicClass::live) {
+      live_at_ = current;
+    }
+  }
+  wake_.notify_one();
+}
+
+// Queues a received message, which a background thread may decode and verify in advance. Passing no
+// key skips that work. We skip it for topics that carry no segments, and for messages that gateways
+// forward to each other, where the work might be wasted.
+void Node::read_ahead(Lane lane, Received message) {
+  const bool pushed = message.topic == TopicClass::live || message.topic == TopicClass::bulk;
+  const bool handed_on = pushed && options_.replica.cells[message.cell] == kBackboneName;
+  const bool wanted = (pushed && !handed_on) || message.topic == TopicClass::inbox;
+  const Bytes* const key = wanted ? replica_.key_of(message.topic_node) : nullptr;
+  ahead_.add(lane, std::move(message), key);
+}
+
+void Node::read_message(const Moment& now, Received message) {
+  const NodeId sender = message.topic_node;
+  // The cost of decoding counts against the sender's rate limit only if the sender pushed new
+  // readings. It does not count for older data that we asked for.
+  const bool live = message.topic == TopicClass::live;
+  const std::size_t bytes = message.payload.size();
+  const std::uint64_t prepared = message.prepared.cost();
+  const std::uint64_t refused = refused_, decoded = replica_.stats().decoded_bytes;
+  step(now, std::move(message));
+  const std::uint64_t used = replica_.stats().decoded_bytes - decoded;
+  const std::uint64_t in_vain = prepared - std::min(prepared, used);
+  const std::size_t cost = cost_besides(bytes, (live ? used : 0) + in_vain, refused_ != refused);
+  if (cost == 0) return;
+  const std::lock_guard lock(mutex_);
+  mailbox_.charge(sender, cost);
+  bulk_.charge(sender, cost);
+}
+
+// ---- the loop ----
+
+// Returns the event loop's next timer deadline.
+Instant Node::next_wake(Instant current) const {
+  Instant at = current + kIdleWait;
+  if (const auto deadline = replica_.next_deadline()) at = std::min(at, *deadline);
+  if (!bulk_reads_.empty() && !bulk_reading_) at = std::min(at, current + kUnsentLook);
+  if (const auto end = muted_.deadline()) at = std::min(at, *end);
+  return at;
+}
+
+bool Node::work_waits() const {
+  return stopping_ || !tasks_.empty() || !mailbox_.empty();
+}
+
+// Blocks until work is queued or a timer expires.
+void Node::wait_for_work(std::unique_lock<std::mutex>& lock) {
+  while (!work_waits()) {
+    const bool bulk = !bulk_.empty() || ahead_.size(Lane::bulk) > 0;
+    const Instant until = bulk ? std::min(wakes_at_, bulk_at_) : wakes_at_;
+    if (now().mono >= until) break;
+    wake_.wait_until(lock, std::chrono::steady_clock::time_point(until.time_since_epoch()));
+  }
+}
+
+void Node::run() {
+  std::unique_lock turn(turn_);
+  while (true) {
+    std::deque<Task> tasks;
+    std::deque<Task> bulk;
+    bool live_comes = false;
+    {
+      std::unique_lock lock(mutex_);
+      wakes_at_ = next_wake(now().mono);
+      turn.unlock();
+      wait_for_work(lock);
+      lock.unlock();
+      turn.lock();
+      lock.lock();
+      if (stopping_ && tasks_.empty()) {
+        ended_ = true;
+        break;
+      }
+      const Instant current = now().mono;
+      if (muted_.lift(current)) listens_anew_ = true;
+      tasks = std::exchange(tasks_, {});
+      live_comes = current < live_at_ + kLiveComes;
+      const std::size_t room = ahead_.has_thread() && !live_comes ? kBulkAhead : 1;
+      while (!bulk_.empty() && ahead_.size(Lane::bulk) + bulk.size() < room)
+        bulk.push_back(bulk_.take());
+    }
+    for (Task& task : tasks) {
+      task(now());
+      task = nullptr;
+    }
+    for (Task& task : bulk) task(now());
+    read_messages();
+    if (std::exchange(listens_anew_, false)) listen();
+    if (ahead_.size(Lane::bulk) > 0 && now().mono >= bulk_at_) {
+      const Moment begin = now();
+      read_message(begin, ahead_.take(Lane::bulk));
+      const Instant end = now().mono;
+      bulk_at_ = live_comes ? end + (end - begin.mono) : end;
+    }
+    read_bulk();
+    const Moment moment = now();
+    const std::optional<Instant> deadline = replica_.next_deadline();
+    if (deadline && *deadline <= moment.mono) step(moment, DeadlinePassed{});
+  }
+  for (Parked& parked : parked_) parked.result->set_value({Errc::closed, "the node is stopping"});
+  parked_.clear();
+  if (import_) import_->set_value({Errc::closed, "the node is stopping"});
+  if (change_) change_->set_value({Errc::closed, "the node is stopping"});
+}
+
+// Reads messages in rounds until the mailbox is empty or kReadingTime has passed.
+void Node::read_messages() {
+  const Instant end = now().mono + kReadingTime;
+  do {
+    std::deque<Task> round;
+    {
+      const std::lock_guard lock(mutex_);
+      if (mailbox_.empty()) return;
+      mailbox_.take_round(round);
+    }
+    for (Task& task : round) {
+      task(now());
+      task = nullptr;
+    }
+    while (ahead_.size(Lane::live) > 0) read_message(now(), ahead_.take(Lane::live));
+  } while (now().mono < end);
+}
+
+void Node::step(const Moment& now, Input input) {
+  const auto* read = std::get_if<ReadFinished>(&input);
+  if (read != nullptr && read->token == bulk_reading_) bulk_reading_.reset();
+  // Any input except a message from another node may free buffer space. After such an input, retry
+  // the appends that are waiting for space.
+  const bool frees = !std::holds_alternative<Received>(input);
+  const Result<void> result = replica_.step(now, std::move(input));
+  if (!result.ok()) log::error("step_failed", {{"error", result.error().message()}});
+  carry_out(now);
+  if (frees) retry_parked(now);
+}
+
+// Retries blocked appends in order, stopping at the first that still hits backpressure.
+void Node::retry_parked(const Moment& now) {
+  while (!parked_.empty()) {
+    const Result<void> result = replica_.step(now, parked_.front().append);
+    carry_out(now);
+    if (!result.ok() && result.error().code == Errc::backpressure) return;
+    parked_.front().result->set_value(result);
+    parked_.pop_front();
+    if (flush_wanted_ && parked_.empty()) {
+      flush_wanted_ = false;
+      (void)replica_.step(now, Flush{});
+      carry_out(now);
+    }
+  }
+}
+
+void Node::carry_out(const Moment& now) {
+  while (std::optional<Output> output = replica_.poll()) {
+    if (auto* item = std::get_if<Send>(&*output)) {
+      send(*item);
+    } else if (auto* durable = std::get_if<Durable>(&*output)) {
+      {
+        const std::lock_guard lock(mutex_);
+        durable_ticket_ = std::max(durable_ticket_, durable->ticket);
+      }
+      durable_changed_.notify_all();
+      const UtcMicros earliest = std::exchange(own_earliest_, std::nullopt).value_or(0);
+      if (on_readings_) on_readings_(replica_.self(), earliest);
+    } else if (auto* changed = std::get_if<Changed>(&*output)) {
+      const Error ended{Errc::revoked, "the log has ended with its epoch"};
+      std::exchange(change_, nullptr)
+          ->set_value(changed->seq > 0 ? Result<Seq>(changed->seq) : ended);
+    } else if (std::holds_alternative<TablesBehind>(*output)) {
+      if (on_event_) on_event_({Event::Kind::change, ""});
+    } else if (auto* imported = std::get_if<Imported>(&*output)) {
+      std::exchange(import_, nullptr)->set_value(imported->stored);
+    } else if (auto* replicated = std::get_if<Replicated>(&*output)) {
+      const auto appended = static_cast<UtcMicros>(replicated->hlc.millis() * 1000);
+      if (log::enabled(log::Level::debug)) {
+        log::debug("replicated", {{"log", replicated->log.to_string()},
+                                  {"last", replicated->last},
+                                  {"readings", replicated->readings},
+                                  {"durable_us", now.utc}});
+      }
+      // Notify the listener even if the entries hold no readings. They may record when a device
+      // booted, which gives its earlier readings a UTC time.
+      if (on_readings_ && !holds_tables(replicated->log.track))
+        on_readings_(replicated->log.node, replicated->earliest);
+      if (on_replicated_) on_replicated_(*replicated, Duration(now.utc - appended));
+    } else if (auto* notice = std::get_if<Notice>(&*output)) {
+      if (notice->kind == Notice::Kind::refused) refused_ += 1;
+      if (notice->kind == Notice::Kind::peer_up && listens_narrowly_) listens_anew_ = true;
+      tell(now, *notice);
+    } else if (auto* read = std::get_if<Read>(&*output); read && read->lane == Lane::bulk) {
+      if (bulk_reads_.size() == kBulkReadsMax) bulk_reads_.pop_front();
+      bulk_reads_.push_back(*read);
+    } else {
+      if (const auto* write = std::get_if<Write>(&*output)) note_own_readings(*write);
+      disks_->submit(std::move(*output));
+    }
+  }
+}
+
+void Node::note_own_readings(const Write& write) {
+  for (const SegmentRecord& segment : write.segments) {
+    const SegmentInfo& info = segment.info;
+    if (info.log.node != replica_.self() || holds_tables(info.log.track)) continue;
+    const UtcMicros earliest = info.readings > 0 && info.boots.empty() ? info.time_min : 0;
+    own_earliest_ = std::min(own_earliest_.value_or(earliest), earliest);
+  }
+}
+
+void Node::read_bulk() {
+  if (bulk_reads_.empty() || bulk_reading_) return;
+  if (transport_ != nullptr && transport_->unsent_bytes() > kBulkUnsentBytes) return;
+  bulk_reading_ = bulk_reads_.front().token;
+  disks_->submit(bulk_reads_.front());
+  bulk_reads_.pop_front();
+}
+
+void Node::send(const Send& send) {
+  if (transport_ == nullptr) return;
+  const bool retained = is_retained(send.topic);
+  const PublishOptions how{.qos = retained ? 1 : 0, .retain = retained};
+  for (const std::string& topic :
+       topic_names(options_.fleet, options_.replica.cells, send, replica_.self())) {
+    const Result<void> sent = transport_->publish(topic, send.payload, how);
+    if (!sent.ok()) {
+      log::debug("publish_failed", {{"message", send.message}, {"error", sent.error().message()}});
+      continue;
+    }
+    log::debug("sent",
+               {{"topic", topic}, {"message", send.message}, {"bytes", send.payload.size()}});
+  }
+}
+
+// Deletes the retained MQTT message by which this agent once told the gateways that it replicates
+// the whole fleet. Runs on every connect, because an old connection's last will may restore that
+// message.
+void Node::leave_backbone() {
+  if (!options_.left_backbone) return;
+  const std::string topic =
+      topic_name(options_.fleet, kBackboneName, presence_topic(true), replica_.self());
+  const Result<void> sent = transport_->publish(topic, {}, {.qos = 1, .retain = true});
+  if (!sent.ok()) log::debug("publish_failed", {{"error", sent.error().message()}});
+}
+
+std::vector<Transport::Subscription> Node::all_subscriptions() const {
+  const ReplicaOptions& replica = options_.replica;
+  return subscriptions(options_.fleet, replica.cells, replica.role, replica_.self(),
+                       replica.interest.any());
+}
+
+void Node::mute(const Muted::Writer& writer, const std::string& topic) {
+  mutes_ += 1;
+  log::event(log::Level::warn, "node_muted", {{"node", writer.node.to_string()}, {"topic", topic}});
+  listens_anew_ = true;
+}
+
+// Subscribes to the topics of all peers except those muted for flooding. MQTT wildcards cannot
+// exclude a peer, so wildcards that match a muted peer are replaced with per-peer subscriptions.
+void Node::listen() {
+  if (transport_ == nullptr) return;
+  std::set<Muted::Writer> muted;
+  {
+    const std::lock_guard lock(mutex_);
+    muted = muted_.writers();
+  }
+  std::vector<Transport::Subscription> all = all_subscriptions();
+  const std::vector<std::string>& cells = options_.replica.cells;
+  for (CellIndex cell = 0; cell < cells.size(); ++cell) {
+    const auto here = [&](const Muted::Writer& writer) { return writer.cell == cell; };
+    if (std::ranges::none_of(muted, here)) continue;
+    std::vector<NodeId> writers = replica_.met_in(cell);
+    std::erase_if(writers, [&](const NodeId& node) { return muted.contains({cell, node}); });
+    all = narrowed(std::move(all), options_.fleet, cells[cell], writers);
+  }
+  // Fall back to wildcards if there are too many topic filters, since the broker might reject them.
+  listens_narrowly_ = !muted.empty() && all.size() <= kNamedFiltersMax;
+  if (!listens_narrowly_) all = all_subscriptions();
+  extra_topics_.add_to(all);
+  transport_->listen(std::move(all));
+}
+
+// Logs each kind of notice at most once a minute per peer, so that a peer cannot flood the output.
+void Node::tell(const Moment& now, const Notice& notice) {
+  const std::optional<Event> event = event_for(notice);
+  if (event && on_event_) on_event_(*event);
+  const std::string_view name = notice_name(notice.kind);
+  const std::string peer = notice.node.to_string();
+  const auto repeated = notices_.pass(std::string(name) + peer, now.mono);
+  if (!repeated) return;
+  if (notice.kind == Notice::Kind::authority_log_too_long)
+    problems_.set("authority", {Problem::Severity::critical, "authority_log_too_long",
+                                "The list of revocations no longer fits into a message.",
+                                "Make a new fleet, because devices cannot learn of revocations."});
+  const bool good = event && event->kind != Event::Kind::error;
+  log::event(good ? log::Level::info : log::Level::warn, name,
+             {{"node", peer}, {"detail", notice.detail}, {"repeated", *repeated}});
+}
+
+}  // namespace dunlin::node

@@ -1,0 +1,200 @@
+#pragma once
+
+#include <atomic>
+#include <condition_variable>
+#include <deque>
+#include <functional>
+#include <future>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <stop_token>
+#include <string>
+#include <thread>
+
+#include "common/node/change_log.h"
+#include "common/node/disks.h"
+#include "common/node/extra_topics.h"
+#include "common/node/mailbox.h"
+#include "common/node/muted.h"
+#include "common/node/read_ahead.h"
+#include "common/replication/replica.h"
+#include "common/telemetry/rate_limit.h"
+#include "dunlin/transport.h"
+
+namespace dunlin::node {
+
+struct NodeOptions {
+  std::string fleet;
+  bool broker_exposed = false;  // the link is unencrypted and leaves this machine
+  // True if this agent used to replicate the whole fleet. It must then delete the retained MQTT
+  // message that announced this to the gateways.
+  bool left_backbone = false;
+  replication::ReplicaOptions replica;
+  DiskOptions disk;
+  // Capacity of the incoming message queue. Requested backlog has a second queue of half this size.
+  std::size_t mailbox_bytes_max = 16 * 1024 * 1024;
+  Duration muted_for =
+      std::chrono::minutes(1);  // how long a flooding sender is ignored (see Muted)
+};
+
+// Connects a Replica, the replication state machine, to the real clock, storage and network. All
+// public functions are thread-safe.
+//
+// An event loop thread runs the replica; while it is idle, a caller of append() may do so instead.
+// Disk, transport and read-ahead threads pass their results to the event loop through queues.
+class Node final : public NodeView, public ChangeLog, private TransportEvents {
+ public:
+  // `signer` and `verifier` must outlive the node. `transport` may be null for a standalone node.
+  // If `ahead` is given, a separate thread uses it to decode and verify queued messages. This helps
+  // a gateway with a spare core.
+  static Result<std::unique_ptr<Node>> start(NodeOptions options, storage::Shards shards,
+                                             std::unique_ptr<Transport> transport, Signer& signer,
+                                             Verifier& verifier,
+                                             std::unique_ptr<Verifier> ahead = {});
+  ~Node() override;
+
+  // Appends readings to the log. Returns once they are buffered in memory; flush() makes them
+  // durable. Blocks if the disk cannot keep up. Returns the errors of replication::Append, or
+  // `closed` if the node has stopped.
+  Result<void> append(StreamSchema schema, Rows rows, bool since_boot, std::stop_token stop = {});
+  // Adds to the count of invalid input readings shown in the node's status. Never blocks.
+  void count_refused(std::uint64_t readings);
+  // Sets the types of the failing inputs in the node's status. Never blocks.
+  void set_failing(std::vector<std::string> types);
+  // Blocks until all previously appended readings are durable.
+  Result<void> flush(std::chrono::milliseconds timeout);
+  // Returns whether a gateway has acknowledged the newest entry of this node's log on `track`.
+  bool delivered(Track track);
+  ExtraTopics& extra_topics() { return extra_topics_; }
+
+  LogId tables_log() override;
+  Result<Seq> change(const LogId& log, UnknownOp op, const std::stop_token& stop) override;
+  std::size_t gateways_holding(const SharedTables::Written& written) override;
+  replication::TableLogLimits table_limits() const override;
+  Result<bool> import_segment(Bytes segment, Bytes certificate) override;
+  void on_event(OnEvent callback) override;
+  ProblemList& problems() override { return problems_; }
+  bool keeps_tables() const {
+    return options_.replica.role == Role::gateway || options_.replica.interest.tables;
+  }
+
+  NodeReport report() override;
+  bool revoked(const NodeId& who) override;
+  bool keeps_other_cells() override;
+  BrokerState broker() const override { return link_.state(); }
+  DiskState disk_state() const override { return disks_->state(); }
+  void on_replicated(OnReplicated callback) override;
+  void on_readings(OnReadings callback) override;
+  // Sets a callback that runs after each connect to the broker, and repeatedly during handshakes.
+  // Runs it immediately if already connected. Calls may come from any thread, but never overlap.
+  void on_connection(std::function<void()> callback);
+
+  // Flushes, disconnects from the broker and stops. Idempotent.
+  void stop();
+
+  static Moment now();
+
+ private:
+  using Task = Mailbox::Task;
+  struct Parked {
+    replication::Append append;
+    std::shared_ptr<std::promise<Result<void>>> result;
+  };
+
+  Node(NodeOptions options, std::unique_ptr<Transport> transport, Signer& signer,
+       Verifier& verifier, std::unique_ptr<Verifier> ahead);
+
+  void on_handshake() override;
+  void on_connected() override;
+  void on_disconnected(const Error& reason) override;
+  void on_message(std::string_view topic, ByteView payload, bool retained) override;
+
+  void post(Task task);
+  void note_own_readings(const replication::Write& write);
+  void run_or_post(std::unique_lock<std::mutex> lock, Task task);
+  // Calls `question` on the loop thread and returns its answer; nothing when the loop has ended.
+  template <typename Question>
+  auto ask(Question question) -> std::optional<decltype(question(Moment{}))>;
+  NodeReport report_after(const Moment& now, const NodeId* after);
+  bool work_waits() const;                   // the caller must hold mutex_
+  Instant next_wake(Instant current) const;  // the caller must hold both locks, turn_ and mutex_
+  void wait_for_work(std::unique_lock<std::mutex>& lock);
+  void run();
+  void tell_of_connection();
+  void step(const Moment& now, replication::Input input);
+  void retry_parked(const Moment& now);
+  void carry_out(const Moment& now);
+  void read_ahead(replication::Lane lane, replication::Received message);
+  void read_message(const Moment& now, replication::Received message);
+  void read_messages();
+  void read_bulk();
+  void send(const replication::Send& send);
+  void leave_backbone();
+  void report_problems();
+  void mute(const Muted::Writer& writer, const std::string& topic);
+  std::vector<Transport::Subscription> all_subscriptions() const;
+  void listen();
+  void tell(const Moment& now, const replication::Notice& notice);
+
+  NodeOptions options_;
+  replication::Replica replica_;
+  std::unique_ptr<Transport> transport_;
+  ExtraTopics extra_topics_;
+  std::unique_ptr<Disks> disks_;
+
+  std::mutex stop_mutex_;
+  // Held by whichever thread is running the replica. While the event loop is idle, append() locks
+  // it and runs the replica directly, which saves two context switches. Lock it before mutex_.
+  std::mutex turn_;
+  std::mutex mutex_;
+  std::condition_variable wake_;
+  Instant wakes_at_{};      // when the event loop wakes if no work arrives
+  std::deque<Task> tasks_;  // work that other threads have queued for the event loop
+  Mailbox mailbox_;         // messages from other nodes
+  Mailbox bulk_;            // old data that we asked peers for; has the lowest priority
+  Muted muted_;             // senders that are ignored for flooding
+  Instant live_at_{};       // when new readings last arrived from a peer
+  bool closing_ = false;    // refuses new appends
+  bool stopping_ = false;   // the event loop exits once its queue is empty
+  bool ended_ = false;      // the loop has ended
+
+  std::vector<std::string> failing_;  // the last argument of set_failing(); guarded by mutex_
+  std::condition_variable durable_changed_;
+  replication::Ticket last_ticket_ = 0;     // guarded by mutex_
+  replication::Ticket durable_ticket_ = 0;  // guarded by mutex_
+
+  std::mutex connection_mutex_;
+  std::function<void()> on_connection_;  // guarded by connection_mutex_
+  BrokerLink link_;
+  ProblemList problems_{[this] { report_problems(); }};
+  std::atomic<std::uint64_t> messages_dropped_{0};
+
+  // The following members belong to the event loop.
+  std::deque<Parked> parked_;  // appends that wait for room, in order
+  bool flush_wanted_ = false;
+  // These promises answer callers who wait for a table change or an import to be durable.
+  std::shared_ptr<std::promise<Result<Seq>>> change_;
+  std::shared_ptr<std::promise<Result<bool>>> import_;
+  OnEvent on_event_;
+  ReadAhead ahead_;    // messages taken out of the mailbox
+  Instant bulk_at_{};  // backlog processing pauses until this time
+  // Queued disk reads for backlog that peers requested. To avoid delaying live messages, they run
+  // one at a time and only while the send queue is short. On overflow the oldest read is dropped,
+  // and the peer retries.
+  std::deque<replication::Read> bulk_reads_;
+  std::optional<replication::Token> bulk_reading_;  // the read in progress
+  std::uint64_t refused_ = 0;                       // refused messages and segments
+  std::uint64_t mutes_ = 0;
+  bool listens_narrowly_ = false;  // we subscribe to each peer separately, to omit muted ones
+  bool listens_anew_ = false;      // the loop must renew its subscriptions
+  OnReplicated on_replicated_;
+  OnReadings on_readings_;
+  // The earliest timestamp among this node's readings that are on their way to the disk.
+  std::optional<UtcMicros> own_earliest_;
+  RateLimit notices_;
+  std::vector<replication::Vector::Problem> reported_problems_;
+  std::thread thread_;
+};
+
+}  // namespace dunlin::node

@@ -1,0 +1,25 @@
+#pragma once
+
+#include "common/base/time.h"
+#include "dunlin/tables.h"
+
+namespace dunlin::table {
+
+// These functions reconstruct table history from a node's logs, even while the node runs. History
+// is available back to each log's last compaction. Timestamps come from the writers' clocks.
+
+// Creates an SQLite file containing the tables as of `time`. Returns `compacted` if log compaction
+// has since deleted the required changes.
+Result<void> build_tables_as_of(const std::string& data_dir, UtcMicros time,
+                                const std::string& file);
+
+// Returns the writes to one row, oldest first, in the columns `time`, `node` and `change`. Includes
+// writes that lost a conflict. `key` has the values of the key as text, separated by ", ".
+Result<SqlResult> row_history(const std::string& data_dir, const std::string& table,
+                              const std::string& key);
+
+// Returns this node's writes that no gateway stores yet, in the columns `time`, `table`, `key` and
+// `change`. Returns `closed` if the node is not running.
+Result<SqlResult> outbox(const std::string& data_dir);
+
+}  // namespace dunlin::table

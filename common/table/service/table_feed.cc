@@ -1,0 +1,259 @@
+#include "common/table/service/table_feed.h"
+
+#include "common/storage/set_aside.h"
+#include "common/telemetry/log.h"
+
+namespace dunlin::table {
+
+namespace {
+
+// A change often arrives before its definition or certificate, so report only a longer wait.
+constexpr UtcMicros kUsualDelay = 50'000'000;
+
+bool is_near(std::int64_t used, std::int64_t quota) {
+  return used > quota - quota / 10;
+}
+
+// Lists a few of the tables and columns that did not get the name in their definition.
+std::vector<Problem> name_problems(const Schema& schema) {
+  constexpr std::size_t kListedMax = 5;
+  std::vector<Problem> found;
+  const auto check = [&](const std::string& wanted, const std::string& given) {
+    if (wanted == given || found.size() == kListedMax) return;
+    found.push_back(
+        {Problem::Severity::notice, "table_name_taken",
+         "The name " + wanted + " was taken, so one definition has the name " + given + ".",
+         "Check that your programs use the table or column that they mean."});
+  };
+  for (const auto& table : schema.tables()) {
+    check(table->definition.name, table->name);
+    for (std::size_t i = 0; i < table->columns.size(); ++i) {
+      if (table->columns[i].definition.name == table->sql_columns[i].name) continue;
+      check(table->name + "." + table->columns[i].definition.name, table->sql_columns[i].name);
+    }
+  }
+  return found;
+}
+
+}  // namespace
+
+Result<TableFeed> TableFeed::open(Options options) {
+  TableFeed feed(std::move(options));
+  DUNLIN_ASSIGN(feed.stored_, TableLogs::open(feed.options_.data_dir, feed.options_.limits,
+                                              feed.options_.role_of));
+  DUNLIN_TRY(feed.open_tables());
+  return feed;
+}
+
+Result<void> TableFeed::open_tables() {
+  DUNLIN_ASSIGN(const std::optional<Author> author, stored_->author_of(self()));
+  if (!author) return {Errc::untrusted, "this node has no certificate"};
+  DUNLIN_ASSIGN(tables_, Tables::open(path(), *author, {.seed = options_.random()}));
+  DUNLIN_ASSIGN(building_, tables_->building());
+  tables_->on_event(options_.on_event);
+  return tables_->list_changes(static_cast<std::uint32_t>(options_.random()), options_.now());
+}
+
+Result<void> TableFeed::begin_anew(const Error& why) {
+  if (!options_.may_rebuild()) return why;
+  log::warn("tables_rebuilt", {{"reason", why.message()}});
+  tables_.reset();
+  if (why.code == Errc::corrupt) {
+    DUNLIN_TRY(storage::set_aside(path(), storage::Keep::first_and_last));
+  } else {
+    DUNLIN_TRY(storage::delete_database(path()));
+  }
+  logs_.clear();
+  due_.clear();
+  delays_.clear();
+  batch_ = {};
+  look_at_all();
+  return open_tables();
+}
+
+Result<void> TableFeed::look() {
+  DUNLIN_ASSIGN(std::string branches, storage::read_branches(stored_->files));
+  if (std::exchange(all_, false) || branches != branches_) feed_.emplace(stored_->files);
+  branches_ = std::move(branches);
+  DUNLIN_ASSIGN(const std::vector<storage::FeedLog> changed, feed_->changed());
+  for (const storage::FeedLog& log : changed) {
+    if (!holds_tables(log.log.track)) continue;
+    const Result<void> added = add(log);
+    if (added.ok()) continue;
+    if (added.error().code != Errc::revoked) return added;
+    DUNLIN_TRY(on_replaced(log.log, added.error()));
+    if (!delays_.contains(log.log)) return look();
+  }
+  for (const Track track : {kTablesTrack, kManagementTrack}) {
+    const LogId own{self().node, self().epoch, track};
+    if (logs_.contains(own)) continue;
+    DUNLIN_ASSIGN(const LogCursor cursor, tables_->cursor(own));
+    if (cursor.taken.empty()) continue;
+    DUNLIN_TRY(begin_anew({Errc::revoked, "log.db has lost " + own.to_string()}));
+    return look();
+  }
+  return {};
+}
+
+// Rebuilds the tables, because they have entries that a log has lost. If there were too many
+// rebuilds, only sets another node's log aside until the next look_at_all().
+Result<void> TableFeed::on_replaced(const LogId& log, const Error& why) {
+  const Result<void> begun = begin_anew(why);
+  if (begun.ok() || begun.error().code != Errc::revoked || log.node == self().node) return begun;
+  delays_[log] = {Delay::Cause::rebuild};
+  due_.erase(log);
+  if (batch_.log == log) batch_ = {};
+  if (const auto known = logs_.find(log); known != logs_.end()) known->second.waits = false;
+  return {};
+}
+
+Result<void> TableFeed::note_usage(const Author& author) {
+  DUNLIN_ASSIGN(const std::int64_t used, tables_->store().used_by(author.log.node));
+  if (is_near(used, author.quota)) crowded_[author.log.node] = author;
+  return {};
+}
+
+Result<std::vector<Problem>> TableFeed::problems() {
+  std::vector<Problem> found = name_problems(tables_->store().schema());
+  const auto add = [&](const NodeId& node, const char* code, std::string cause,
+                       const char* advice) {
+    if (!found.empty() && found.back().node == node && found.back().code == code) return;
+    found.push_back({Problem::Severity::warning, code, std::move(cause), advice, 0, node});
+  };
+  for (const auto& [node, author] : std::exchange(crowded_, {})) {
+    DUNLIN_ASSIGN(const std::int64_t used, tables_->store().used_by(node));
+    if (!is_near(used, author.quota)) continue;
+    crowded_[node] = author;
+    add(node, "table_quota",
+        "The node's rows and deleted keys take " + std::to_string(used >> 10) +
+            " KiB of the tables, and its quota is " + std::to_string(author.quota >> 10) + " KiB." +
+            (used > author.limit() ? " Its further changes wait." : ""),
+        "Delete its large rows, or raise `table_quota` in `[storage]` on all nodes with tables.");
+  }
+  for (const auto& [log, delay] : delays_) {
+    if (options_.now() - delay.since < kUsualDelay) continue;
+    constexpr std::pair<const char*, const char*> kTexts[] = {
+        {"The node's changes of tables wait for its certificate.",
+         "Start the node, or a gateway that has met it."},
+        {"Some of the node's changes of tables need an unknown table or column.",
+         "Run the statements that define it again, or update Dunlin here."},
+        {"The node has replaced changes that the tables here still contain.",
+         "The tables will be rebuilt within minutes. If this repeats, revoke the node."}};
+    const auto& [cause, advice] = kTexts[static_cast<int>(delay.cause)];
+    add(log.node, "table_changes_wait", cause, advice);
+  }
+  return found;
+}
+
+// Queues a log's new entries for applying to the tables. Returns `revoked` if the tables contain
+// entries that the log no longer has, for example after a rollback or a certificate revocation.
+// Also does so if a new certificate has changed which of the entries count.
+Result<void> TableFeed::add(const storage::FeedLog& log) {
+  DUNLIN_ASSIGN(const std::optional<Author> author, stored_->author_of(log.log));
+  // The author's certificate may not have arrived yet. In that case, try this log again later.
+  if (!author) {
+    delays_.try_emplace(log.log, Delay{Delay::Cause::certificate, options_.now()});
+    look_at_all();
+    return {};
+  }
+  DUNLIN_ASSIGN(const LogCursor cursor, tables_->cursor(log.log));
+  DUNLIN_ASSIGN(const Seq last, stored_->last_of(log));
+  const bool replaced = !cursor.taken.empty() && cursor.rollbacks != log.rollbacks.times;
+  if (replaced || cursor.taken.last().value_or(0) > last)
+    return {Errc::revoked, "the tables have entries that " + log.log.to_string() + " has lost"};
+  if (!cursor.taken.empty() && cursor.role != author->role)
+    return {Errc::revoked, "the author of " + log.log.to_string() + " has other rights now"};
+  Log& known = logs_[log.log];
+  known = {log, *author, cursor.taken};
+  known.seen.insert({last + 1, kSeqMax});
+  due_.insert(log.log);
+  return note_usage(*author);
+}
+
+bool TableFeed::own_is_due() const {
+  const auto own = due_.lower_bound({self().node, {}, {}});
+  return (own != due_.end() && own->node == self().node) ||
+         (batch_.log.node == self().node && batch_.next < batch_.entries.size());
+}
+
+// Loads the next unapplied segment, preferring this node's logs. Returns false if there is none.
+Result<bool> TableFeed::next_batch() {
+  while (!due_.empty()) {
+    const auto own = due_.lower_bound({self().node, {}, {}});
+    const LogId id = own != due_.end() && own->node == self().node ? *own : *due_.begin();
+    Log& log = logs_.at(id);
+    DUNLIN_ASSIGN(const std::optional<storage::FeedSegment> segment,
+                  feed_->next(log.feed, log.seen));
+    if (segment) {
+      log.seen.insert(segment->fresh);
+      DUNLIN_ASSIGN(std::vector<Entry> entries, segment->entries());
+      batch_ = {id, std::move(entries)};
+      return true;
+    }
+    due_.erase(id);
+    if (log.waits) {
+      delays_.try_emplace(id, Delay{{}, options_.now()}).first->second.cause =
+          Delay::Cause::definition;
+    } else {
+      delays_.erase(id);
+    }
+  }
+  if (!std::exchange(building_, false)) return false;
+  DUNLIN_TRY(tables_->finish_building());
+  // Rows and tables that are missing from the new file have caused no event of their own.
+  if (!options_.on_event) return false;
+  options_.on_event({Event::Kind::schema, self().node.to_string(), ""});
+  for (const auto& table : tables_->store().schema().tables())
+    options_.on_event({Event::Kind::change, table->name, ""});
+  return false;
+}
+
+Result<bool> TableFeed::step() {
+  if (batch_.next >= batch_.entries.size()) {
+    DUNLIN_ASSIGN(const bool more, next_batch());
+    if (!more) return false;
+  }
+  Log& log = logs_.at(batch_.log);
+  const Result<Folded> folded = tables_->fold(log.author, log.feed.rollbacks.times,
+                                              std::span(batch_.entries).subspan(batch_.next));
+  if (!folded.ok()) {
+    const Errc code = folded.error().code;
+    if (code != Errc::revoked && code != Errc::corrupt) return folded.error();
+    DUNLIN_TRY(code == Errc::revoked ? on_replaced(LogId(batch_.log), folded.error())
+                                     : begin_anew(folded.error()));
+    DUNLIN_TRY(look());
+    return true;
+  }
+  DUNLIN_TRY(note_usage(log.author));
+  batch_.next += folded->next;
+  if (folded->over_quota) {
+    due_.erase(batch_.log);  // the next look_at_all() tries the log again
+    batch_ = {};
+  }
+  log.waits = log.waits || folded->waiting > 0;
+  if (!folded->defined) return true;
+  for (auto& [id, each] : logs_) {
+    if (!std::exchange(each.waits, false)) continue;
+    DUNLIN_TRY(add(storage::FeedLog(each.feed)));
+  }
+  return true;
+}
+
+bool TableFeed::own_waits() const {
+  const auto own = logs_.find(self());
+  return own != logs_.end() && own->second.waits;
+}
+
+Result<void> TableFeed::complete_own(const std::stop_token& stop) {
+  // Our own changes may wait for a table definition in another log, so apply the other logs too.
+  while (building_ || own_is_due() || own_waits()) {
+    if (stop.stop_requested())
+      return {Errc::closed, "the program is stopping; nothing was written"};
+    DUNLIN_ASSIGN(const bool more, step());
+    if (!more) break;
+  }
+  tables_->set_own_entry_waits(own_waits());
+  return {};
+}
+
+}  // namespace dunlin::table

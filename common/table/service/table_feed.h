@@ -1,0 +1,101 @@
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <stop_token>
+#include <string>
+#include <vector>
+
+#include "common/base/problem.h"
+#include "common/base/wall_clock.h"
+#include "common/security/keys.h"
+#include "common/table/service/table_logs.h"
+#include "common/table/tables.h"
+
+namespace dunlin::table {
+
+// Applies ("folds") the table changes in a node's log.db to its tables.db, step by step. Rebuilds
+// tables.db when it is damaged or contains changes that are no longer valid. Not thread-safe.
+class TableFeed {
+ public:
+  struct Options {
+    std::string data_dir;
+    LogId self;  // the log to which this node appends its own table changes
+    std::function<UtcMicros()> now = utc_now;
+    std::function<std::uint64_t()> random = security::random_u64;
+    OnEvent on_event = {};  // receives the tables' events; see table::Tables::on_event()
+    replication::TableLogLimits limits = {};
+    TableLogs::RoleOf role_of = {};  // see TableLogs::open()
+    // Asked before each rebuild, so that neither a fault nor another node can cause them without
+    // end.
+    std::function<bool()> may_rebuild = [] { return true; };
+  };
+  static Result<TableFeed> open(Options options);
+
+  // Finds logs with new changes. After an error, open the feed again.
+  Result<void> look();
+  // Applies about 1,000 changed rows to the tables. Returns false when nothing is left. After an
+  // error, open the feed again.
+  Result<bool> step();
+  // Applies all pending changes of this node's own log. Call it before a write, which must see
+  // them. During a rebuild it applies all logs, or else an UPDATE would miss rows.
+  Result<void> complete_own(const std::stop_token& stop);
+  // Builds the tables again from all logs. Renames the old file if `why` is `corrupt`, and deletes
+  // it otherwise. Call look() next. Returns `why` if Options::may_rebuild forbids it.
+  Result<void> begin_anew(const Error& why);
+  // Makes the next look() rescan all logs. Call it when a change may have been missed.
+  void look_at_all() { all_ = true; }
+
+  // Returns what keeps the tables from being complete, or needs a person for another reason.
+  Result<std::vector<Problem>> problems();
+
+  const LogId& self() const { return options_.self; }
+  Tables& tables() { return *tables_; }
+
+ private:
+  struct Log {
+    storage::FeedLog feed;
+    Author author;
+    IntervalSet seen;    // entries that need not be read again
+    bool waits = false;  // some entries need a table definition that has not arrived
+  };
+  // The entries of one segment. Applying them to the tables may take several calls of step().
+  struct Batch {
+    LogId log;
+    std::vector<Entry> entries;
+    std::size_t next = 0;
+  };
+  explicit TableFeed(Options options) : options_(std::move(options)) {}
+  std::string path() const { return options_.data_dir + "/tables.db"; }
+  Result<void> open_tables();
+  Result<void> add(const storage::FeedLog& log);
+  Result<bool> next_batch();
+  bool own_is_due() const;
+  bool own_waits() const;
+  Result<void> on_replaced(const LogId& log, const Error& why);
+  Result<void> note_usage(const Author& author);
+
+  Options options_;
+  std::unique_ptr<TableLogs> stored_;
+  std::optional<storage::Feed> feed_;
+  bool all_ = true;        // the next look() checks all logs, not only the changed ones
+  bool building_ = false;  // tables.db is new, and not all logs are applied yet
+  // A fingerprint that changes whenever a log is rolled back or a node is revoked.
+  std::string branches_;
+  std::unique_ptr<Tables> tables_;
+  std::map<LogId, Log> logs_;
+  std::set<LogId> due_;
+  Batch batch_;
+  // Why the changes of a log are not all applied, and since when.
+  struct Delay {
+    enum class Cause { certificate, definition, rebuild } cause;
+    UtcMicros since = 0;
+  };
+  std::map<LogId, Delay> delays_;
+  std::map<NodeId, Author> crowded_;  // the nodes that were near their quota
+};
+
+}  // namespace dunlin::table
