@@ -60,16 +60,16 @@ Result<void> serve(Device& device, Reconciler& reconciler, const std::stop_token
                                                              tables.get(), session.get_token())));
     return {};
   };
-  bool told = false;
+  bool logged = false;
   // If the HTTP port is taken, the agent keeps recording readings and tries the port again later.
   const auto start_http = [&] {
     if (config.http_listen.empty() || (http && http->port() != 0)) return;
     Result<void> started = load_http();
     if (started.ok()) started = http->listen(config.http_listen);
     if (started.ok()) {
-      if (told) log::info("http_started", {{"http_port", http->port()}});
+      if (logged) log::info("http_started", {{"http_port", http->port()}});
       database.node().problems().clear("http");
-    } else if (!std::exchange(told, true)) {
+    } else if (!std::exchange(logged, true)) {
       log::error("http_not_started", {{"error", started.error().message()}});
       database.node().problems().set(
           "http", {Problem::Severity::warning, "http_not_started",
@@ -89,12 +89,12 @@ Result<void> serve(Device& device, Reconciler& reconciler, const std::stop_token
   database.node().on_connection(drop_startup_pages);
   const auto work = [&] {
     const Duration pause = reconciler.work();
-    if (pause == Part::kIdle) drop_startup_pages();  // frees the pages of code that rarely runs
+    if (pause == Handler::kIdle) drop_startup_pages();  // frees the pages of code that rarely runs
     return pause;
   };
   const auto beat = [&] {
     device.sampler().look_after();
-    reconciler.look_after();
+    reconciler.tick();
     start_http();
   };
   daemon::serve_until(session.get_token(), database, config,

@@ -57,9 +57,9 @@ AgentConfig read_agent_config(config::Table& root) {
   out.device_class = manage.text("class");
   if (!out.device_class.empty() && !node::is_topic_level(out.device_class))
     manage.mistake("class", "should have 1 to 64 letters, digits, '_', '.' or '-'");
-  out.revert_after = manage.duration("revert_after", std::chrono::minutes(10));
-  if (out.revert_after < std::chrono::seconds(3))
-    manage.mistake("revert_after", "should be at least 3s");
+  out.rollback_after = manage.duration("rollback_after", std::chrono::minutes(10));
+  if (out.rollback_after < std::chrono::seconds(3))
+    manage.mistake("rollback_after", "should be at least 3s");
   return out;
 }
 

@@ -32,9 +32,9 @@ struct AgentConfig {
 
   daemon::NodeConfig node;
   std::vector<ConfiguredInput> inputs;
-  bool managed = true;       // accept settings, rules, commands and updates from gateways
-  std::string device_class;  // such as "raspberrypi-arm64"; may be empty
-  Duration revert_after{};   // revert new settings if no gateway answers within this time
+  bool managed = true;        // accept settings, rules, commands and updates from gateways
+  std::string device_class;   // such as "raspberrypi-arm64"; may be empty
+  Duration rollback_after{};  // revert new settings if no gateway answers within this time
   std::vector<AllowedProgram> programs;
   std::vector<Output> outputs;
 };

@@ -94,7 +94,7 @@ void Commands::desire(const manage::DesiredMessage& desired) {
     if (begun == begun_.end() || begun->second.state.empty() || listed_.contains(command.id) ||
         std::exchange(begun->second.repeated, true))
       continue;
-    tell(command, outcome(begun->second.state, begun->second.detail));
+    report(command, outcome(begun->second.state, begun->second.detail));
   }
   listed_.clear();
   for (const manage::Command& command : commands) listed_.insert(command.id);
@@ -106,19 +106,19 @@ void Commands::desire(const manage::DesiredMessage& desired) {
   });
   if (!std::exchange(list_lost_, false)) return;
   for (const manage::Command& command : commands)
-    tell(command,
-         outcome("interrupted", "the device lost its list of commands; the command may have run"));
+    report(command, outcome("interrupted",
+                            "the device lost its list of commands; the command may have run"));
 }
 
 Duration Commands::work() {
   for (const manage::Command& command : std::exchange(cut_short_, {})) {
     const bool ends_agent = command.name == "restart" || command.name == "reboot";
-    tell(command, ends_agent ? outcome("done", "the agent has started again")
-                             : outcome("interrupted", "the agent ended while the command ran"));
+    report(command, ends_agent ? outcome("done", "the agent has started again")
+                               : outcome("interrupted", "the agent ended while the command ran"));
   }
   running_.remove_if([&](Running& each) {
     if (each.result.wait_for(Duration(0)) != std::future_status::ready) return false;
-    return tell(each.command, each.result.get()), true;
+    return report(each.command, each.result.get()), true;
   });
   std::erase_if(waiting_, [&](const manage::Command& each) { return begun_.contains(each.id); });
   if (waiting_.empty() || device_.reopening()) return kIdle;
@@ -136,13 +136,13 @@ Duration Commands::work() {
 }
 
 void Commands::begin(const manage::Command& command, UtcMicros now) {
-  if (now >= command.expires) return tell(command, outcome("expired"));
+  if (now >= command.expires) return report(command, outcome("expired"));
   begun_[command.id] = {command};
   if (const Result<void> listed = write(); !listed.ok())
-    return tell(command, outcome("failed", "it did not run: " + listed.error().context));
+    return report(command, outcome("failed", "it did not run: " + listed.error().context));
   const Result<std::optional<manage::Report>> result = run(command);
-  tell(command, result.ok() ? result->value_or(outcome("running"))
-                            : outcome("failed", result.error().context));
+  report(command, result.ok() ? result->value_or(outcome("running"))
+                              : outcome("failed", result.error().context));
 }
 
 Result<std::optional<manage::Report>> Commands::run(const manage::Command& command) {
@@ -187,10 +187,10 @@ void Commands::start_program(const manage::Command& command,
 }
 
 // Reports the state of a command. The report's data begins with the request, for the audit trail.
-void Commands::tell(const manage::Command& command, manage::Report result) {
+void Commands::report(const manage::Command& command, manage::Report result) {
   const bool ended = result.state != "running";
   const std::string request = command.name + (command.argument.empty() ? "" : " ") +
-                              command.argument + ", asked by " + command.asked_by + "\n";
+                              command.argument + ", asked by " + command.requested_by + "\n";
   const std::size_t room = manage::kDataBytesMax - std::min(manage::kDataBytesMax, request.size());
   result.data =
       request + result.data.substr(result.data.size() - std::min(result.data.size(), room));

@@ -14,7 +14,7 @@ namespace dunlin::agent {
 // The file `commands` lists a command before it starts, so a restart does not run it again. A
 // command waits until the device knows the time and reaches a gateway. Programs run on threads of
 // their own, so a slow program delays no other command.
-class Commands final : public Part {
+class Commands final : public Handler {
  public:
   explicit Commands(Device& device);
 
@@ -40,7 +40,7 @@ class Commands final : public Part {
   // because work() reports their results later.
   Result<std::optional<manage::Report>> run(const manage::Command& command);
   void start_program(const manage::Command& command, const AgentConfig::AllowedProgram& program);
-  void tell(const manage::Command& command, manage::Report result);
+  void report(const manage::Command& command, manage::Report result);
 
   Device& device_;
   std::map<std::string, Begun> begun_;      // by id

@@ -13,10 +13,10 @@ namespace dunlin::agent {
 
 // Carries out one part of the desired state: settings, commands, rules or updates. The agent calls
 // all functions on its main thread while the database is open, and none may block for long.
-class Part {
+class Handler {
  public:
   static constexpr Duration kIdle = std::chrono::hours(1);
-  virtual ~Part() = default;
+  virtual ~Handler() = default;
 
   // Receives the desired state. The agent calls it with the stored state at the start, and then
   // with each new one.
@@ -34,7 +34,7 @@ struct RunningInputs {
   Sampler sampler{gate};
 };
 
-// The running agent, as each Part sees it. The object lives on while the database closes and
+// The running agent, as each Handler sees it. The object lives on while the database closes and
 // reopens. Use it on the main thread only, unless a comment says otherwise.
 class Device {
  public:
@@ -78,7 +78,7 @@ class Device {
   // the device reaches a gateway.
   bool reports_delivered();
 
-  // Makes the main thread call Part::work() soon. Any thread may call it.
+  // Makes the main thread call Handler::work() soon. Any thread may call it.
   void wake() const;
   int wake_fd() const { return wake_.get(); }
   // Subscribes to a topic below dunlin/v1/<fleet>/<cell>/, also after the database reopens. An

@@ -22,7 +22,7 @@ constexpr Duration kTryAgain = std::chrono::seconds(10);
 Duration Reconciler::work() {
   eventfd_t wakes = 0;
   (void)::eventfd_read(device_.wake_fd(), &wakes);
-  if (!device_.config().managed) return Part::kIdle;
+  if (!device_.config().managed) return Handler::kIdle;
   if (const Result<void> begun = self_ ? Result<void>() : begin(); !begun.ok()) {
     log::error("not_managed", {{"error", begun.error().message()}});
     return kTryAgain;
@@ -35,7 +35,7 @@ Duration Reconciler::work() {
     if (!taken.ok() && refusals_.pass(std::string(to_string(taken.error().code)), steady_now()))
       report_received(taken.error().context);
   }
-  Duration pause = device_.store_reports() ? Part::kIdle : kTryAgain;
+  Duration pause = device_.store_reports() ? Handler::kIdle : kTryAgain;
   if (desired_) {
     // Repeat all reports as soon as the device learns the time. Gateways order reports by their
     // time, so they may have ignored the reports that were made before.
@@ -44,17 +44,17 @@ Duration Reconciler::work() {
     if (learned_time || steady_now() >= repeat_at_) {
       repeat_at_ = steady_now() + std::chrono::hours(24);
       report_received();
-      for (Part* const part : parts_) part->repeat_reports();
+      for (Handler* const handler : handlers_) handler->repeat_reports();
     }
   }
   // Only work() starts a command or an update, so check the signer right before it.
   if (signer_newly_revoked()) disown_state();
   device_.show("signer", disowned_ ? std::optional(manage::signer_problem()) : std::nullopt);
-  for (Part* const part : parts_) pause = std::min(pause, part->work());
+  for (Handler* const handler : handlers_) pause = std::min(pause, handler->work());
   return pause;
 }
 
-void Reconciler::look_after() {
+void Reconciler::tick() {
   if (signer_newly_revoked()) device_.wake();
 }
 
@@ -68,7 +68,7 @@ void Reconciler::disown_state() {
   manage::DesiredMessage rest = *desired_;
   rest.state.commands.clear();
   rest.state.update.reset();
-  for (Part* const part : parts_) part->desire(rest);
+  for (Handler* const handler : handlers_) handler->desire(rest);
   report_received();
 }
 
@@ -84,7 +84,7 @@ Result<void> Reconciler::begin() {
       stored.ok() ? manage::open_message(as_bytes(*stored), *self_) : stored.error();
   if (desired.ok()) {
     desired_ = *desired;
-    for (Part* const part : parts_) part->desire(*desired_);
+    for (Handler* const handler : handlers_) handler->desire(*desired_);
   } else if (desired.error().code != Errc::not_found) {
     log::warn("stored_desired_state_ignored", {{"error", desired.error().message()}});
   }
@@ -120,7 +120,7 @@ Result<void> Reconciler::receive(ByteView bytes) {
   desired_ = std::move(message);
   disowned_ = false;
   if (!differs) return {};
-  for (Part* const part : parts_) part->desire(*desired_);
+  for (Handler* const handler : handlers_) handler->desire(*desired_);
   if (!first) report_received();  // work() reports the first desired state
   return {};
 }

@@ -9,22 +9,22 @@
 namespace dunlin::agent {
 
 // Receives the device's desired state, verifies it, stores it in the file `desired`, and passes it
-// to each Part. Runs on the main thread, and starts no other thread.
+// to each Handler. Runs on the main thread, and starts no other thread.
 //
-// If the signer of the stored state is revoked, the parts lose its commands and its update. They
+// If the signer of the stored state is revoked, the handlers lose its commands and its update. They
 // keep its settings and rules until a gateway replaces the state, because the signer may have been
 // an honest gateway that broke.
 class Reconciler {
  public:
-  // The device and the parts must outlive the reconciler. Close the device's database before you
+  // The device and the handlers must outlive the reconciler. Close the device's database before you
   // destroy the reconciler.
-  Reconciler(Device& device, std::vector<Part*> parts)
-      : device_(device), parts_(std::move(parts)) {}
+  Reconciler(Device& device, std::vector<Handler*> handlers)
+      : device_(device), handlers_(std::move(handlers)) {}
 
   // Does what is due, and returns the pause until the next call. The database must be open.
   Duration work();
   // Wakes the device if the signer of its state was revoked. Call it regularly, even while idle.
-  void look_after();
+  void tick();
 
  private:
   Result<void> begin();
@@ -34,10 +34,10 @@ class Reconciler {
   void report_received(const std::string& refusal = {});
 
   Device& device_;
-  const std::vector<Part*> parts_;
+  const std::vector<Handler*> handlers_;
   std::optional<manage::Recipient> self_;
   std::optional<manage::DesiredMessage> desired_;
-  bool disowned_ = false;  // the signer of `desired_` was revoked, and the parts know it
+  bool disowned_ = false;  // the signer of `desired_` was revoked, and the handlers know it
   Instant repeat_at_{};    // when the device repeats its reports
   bool knew_time_ = false;
   RateLimit refusals_{std::chrono::hours(1)};

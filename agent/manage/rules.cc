@@ -12,7 +12,7 @@ namespace dunlin::agent {
 
 namespace {
 
-constexpr char kVerdictsFile[] = "verdicts";
+constexpr char kAlertStatesFile[] = "alert_states";
 constexpr Duration kVerdictSpacing = std::chrono::seconds(1);
 constexpr Duration kRulesRetry = std::chrono::seconds(10);
 // Rules ignore readings older than this. An imported file, for example, must not sound a siren.
@@ -61,13 +61,13 @@ std::int64_t Rules::new_id() const {
 
 Rules::Running Rules::start(const manage::Rule& rule, const Stored* before) const {
   Running running{rule};
-  running.verdict.condition = rule.condition;
+  running.alert_state.condition = rule.condition;
   // Start with a new episode id. If the device has forgotten an episode, the higher id tells the
   // gateways that the episode is over.
-  running.verdict.episode.id = new_id();
+  running.alert_state.episode.id = new_id();
   const Result<manage::Condition> condition = manage::Condition::parse(rule.condition);
   if (!condition.ok()) {
-    running.verdict.state = "broken";
+    running.alert_state.state = "broken";
     running.trouble = condition.error().context;
     return running;
   }
@@ -75,13 +75,13 @@ Rules::Running Rules::start(const manage::Rule& rule, const Stored* before) cons
   // The gateways raise the alerts for missing readings. So the device evaluates a `missing` rule
   // only if the rule switches one of its outputs.
   if (condition->is_missing() && !outputs_.has(rule.output)) return running;
-  const bool goes_on = before != nullptr && before->verdict.condition == rule.condition &&
-                       before->verdict.state != "broken";
-  if (goes_on) running.verdict = before->verdict;
+  const bool goes_on = before != nullptr && before->alert_state.condition == rule.condition &&
+                       before->alert_state.state != "broken";
+  if (goes_on) running.alert_state = before->alert_state;
   const std::int64_t now = uptime_us();
-  running.watch.emplace(*condition, now, running.verdict.state == "firing");
-  if (goes_on && before->pending && running.verdict.state != "firing") {
-    running.verdict.state = "ok";
+  running.watch.emplace(*condition, now, running.alert_state.state == "firing");
+  if (goes_on && before->pending && running.alert_state.state != "firing") {
+    running.alert_state.state = "ok";
     running.value = before->value;
     if (running.watch->take(now - before->pending->count(), true, now)) note_change(running, now);
   }
@@ -95,12 +95,12 @@ void Rules::desire(const manage::DesiredMessage& desired) {
     if (stored.ok()) {
       before = *std::move(stored);
     } else if (stored.error().code != Errc::not_found) {
-      log::error("stored_verdicts_ignored", {{"error", stored.error().message()}});
+      log::error("stored_alert_states_ignored", {{"error", stored.error().message()}});
     }
   }
   const std::lock_guard lock(mutex_);
   revision_ = std::max(revision_, desired.revision);
-  for (const Running& each : running_) before[each.rule.name] = {each.verdict};
+  for (const Running& each : running_) before[each.rule.name] = {each.alert_state};
   std::vector<Running> next;
   for (const manage::Rule& rule : desired.state.rules) {
     const auto same = std::ranges::find(running_, rule, &Running::rule);
@@ -108,7 +108,7 @@ void Rules::desire(const manage::DesiredMessage& desired) {
     next.push_back(same != running_.end() ? *same : start(rule, known ? &known.mapped() : nullptr));
     std::erase(removed_, rule.name);
   }
-  for (const auto& [name, verdict] : before) removed_.push_back(name);
+  for (const auto& [name, alert_state] : before) removed_.push_back(name);
   running_ = std::move(next);
 }
 
@@ -119,7 +119,7 @@ void Rules::take(const StreamSchema& schema, const Rows& rows, bool since_boot) 
   for (Running& running : running_) {
     if (!running.watch || !running.condition.concerns(schema.name)) continue;
     const auto seen_by_main_thread = [&] {
-      return std::tuple(running.verdict.state, running.verdict.episode.id, running.trouble,
+      return std::tuple(running.alert_state.state, running.alert_state.episode.id, running.trouble,
                         running.watch->due().has_value());
     };
     const auto before = seen_by_main_thread();
@@ -150,24 +150,25 @@ void Rules::take_value(Running& running, const manage::FieldValue& value, Durati
   running.value = value;
   if (running.watch->take(time, *met, now)) note_change(running, time);
   if (running.watch->newest() == time) running.lag = Duration(now - time);
-  if (running.verdict.state == "waiting") running.verdict.state = "ok";
+  if (running.alert_state.state == "waiting") running.alert_state.state = "ok";
 }
 
 void Rules::note_change(Running& running, std::int64_t time) const {
-  manage::Episode& episode = running.verdict.episode;
-  running.verdict.value = running.condition.is_missing() ? "" : manage::value_text(running.value);
+  manage::Episode& episode = running.alert_state.episode;
+  running.alert_state.value =
+      running.condition.is_missing() ? "" : manage::value_text(running.value);
   if (running.watch->firing()) {
-    running.verdict.state = "firing";
+    running.alert_state.state = "firing";
     episode = {std::max(episode.id + 1, new_id()), episode.count + 1};
     running.began = running.watch->since();
     running.ended.reset();
   } else {
-    running.verdict.state = "ok";
+    running.alert_state.state = "ok";
     running.ended = time;
   }
 }
 
-Duration Rules::judge(std::optional<UtcMicros> utc) {
+Duration Rules::evaluate(std::optional<UtcMicros> utc) {
   const std::int64_t now = uptime_us();
   Duration pause = kIdle;
   std::set<std::string> on;
@@ -175,7 +176,7 @@ Duration Rules::judge(std::optional<UtcMicros> utc) {
   for (Running& running : running_) {
     // Skip rules that still wait for their first reading. A stream that this device has never had
     // must not count as missing.
-    if (!running.watch || running.verdict.state == "waiting") continue;
+    if (!running.watch || running.alert_state.state == "waiting") continue;
     const std::int64_t late = now - running.lag.count();
     if (running.watch->pass(late)) note_change(running, late);
     if (running.watch->firing()) on.insert(running.rule.output);
@@ -184,8 +185,8 @@ Duration Rules::judge(std::optional<UtcMicros> utc) {
       if (time && utc) out = *utc - (now - *std::exchange(time, std::nullopt));
       if (time) pause = std::min(pause, kRulesRetry);
     };
-    convert(running.began, running.verdict.episode.began);
-    convert(running.ended, running.verdict.episode.ended);
+    convert(running.began, running.alert_state.episode.began);
+    convert(running.ended, running.alert_state.episode.ended);
   }
   lock.unlock();
   return outputs_.set(on) ? pause : std::min(pause, kRulesRetry);
@@ -193,7 +194,7 @@ Duration Rules::judge(std::optional<UtcMicros> utc) {
 
 Duration Rules::work() {
   // running_.empty() needs no lock, because only this thread adds or removes rules.
-  const Duration pause = judge(running_.empty() ? std::nullopt : device_.utc());
+  const Duration pause = evaluate(running_.empty() ? std::nullopt : device_.utc());
   if (running_.empty() && removed_.empty()) return pause;
   if (const Instant now = steady_now(); now < report_at_) return std::min(pause, report_at_ - now);
   store_and_report();
@@ -217,19 +218,21 @@ void Rules::store_and_report() {
   std::unique_lock lock(mutex_);
   w.array(running_.size());
   for (Running& running : running_) {
-    manage::Verdict verdict = running.verdict;
-    manage::Report report = manage::report_of(running.rule.name, verdict);
+    manage::AlertState alert_state = running.alert_state;
+    manage::Report report = manage::report_of(running.rule.name, alert_state);
     w.array(4), w.bytes(as_bytes(report.subject)), w.text(report.state);
     w.integer(report.number), w.bytes(as_bytes(report.data));
-    verdict.problem = running.rule.output.empty() ? "" : outputs_.problem(running.rule.output);
-    if (verdict.problem.empty() || verdict.state == "broken") verdict.problem = running.trouble;
-    report.detail = verdict.problem;
-    shown.emplace_back(running.rule.name, manage::firing_problem(running.rule.name, verdict));
-    if (std::exchange(running.reported, verdict) != verdict) reports.push_back(std::move(report));
+    alert_state.problem = running.rule.output.empty() ? "" : outputs_.problem(running.rule.output);
+    if (alert_state.problem.empty() || alert_state.state == "broken")
+      alert_state.problem = running.trouble;
+    report.detail = alert_state.problem;
+    shown.emplace_back(running.rule.name, manage::firing_problem(running.rule.name, alert_state));
+    if (std::exchange(running.reported, alert_state) != alert_state)
+      reports.push_back(std::move(report));
   }
   lock.unlock();
   for (auto& [name, problem] : shown) device_.show("rule " + name, std::move(problem));
-  // Store the verdicts first, so that a restart never reuses the id of a reported episode.
+  // Store the alert states first, so that a restart never reuses the id of a reported episode.
   if (bytes != stored_) store(std::move(bytes));
   if (!reports.empty()) report_at_ = steady_now() + kVerdictSpacing;
   for (manage::Report& report : reports) device_.report(std::move(report));
@@ -237,15 +240,15 @@ void Rules::store_and_report() {
 
 void Rules::store(Bytes bytes) {
   const Result<void> written =
-      security::write_private_file(device_.file(kVerdictsFile), as_text(bytes));
+      security::write_private_file(device_.file(kAlertStatesFile), as_text(bytes));
   if (written.ok()) stored_ = std::move(bytes);
-  if (!written.ok()) log::warn("verdicts_not_stored", {{"error", written.error().message()}});
+  if (!written.ok()) log::warn("alert_states_not_stored", {{"error", written.error().message()}});
 }
 
 Result<std::map<std::string, Rules::Stored>> Rules::read() const {
-  DUNLIN_ASSIGN(const std::string bytes, read_small_file(device_.file(kVerdictsFile)));
+  DUNLIN_ASSIGN(const std::string bytes, read_small_file(device_.file(kAlertStatesFile)));
   CborReader r(as_bytes(bytes));
-  std::map<std::string, Stored> verdicts;
+  std::map<std::string, Stored> alert_states;
   DUNLIN_ASSIGN(std::uint64_t left, r.array());
   for (; left > 0; --left) {
     manage::Report report;
@@ -255,18 +258,18 @@ Result<std::map<std::string, Rules::Stored>> Rules::read() const {
     DUNLIN_ASSIGN(report.number, r.integer());
     DUNLIN_ASSIGN(const ByteView data, r.bytes());
     report.data = as_text(data);
-    verdicts[std::string(as_text(name))] = {manage::verdict_from(report)};
+    alert_states[std::string(as_text(name))] = {manage::alert_state_from(report)};
   }
   while (!r.at_end()) {
     DUNLIN_TRY(r.array_of(3));
     DUNLIN_ASSIGN(const ByteView name, r.bytes());
     DUNLIN_ASSIGN(const std::int64_t pending, r.integer());
     DUNLIN_ASSIGN(const ByteView value, r.bytes());
-    Stored& stored = verdicts[std::string(as_text(name))];
+    Stored& stored = alert_states[std::string(as_text(name))];
     stored.pending = Duration(std::clamp<std::int64_t>(pending, 0, kLatestUtc));
     stored.value = as_text(value);
   }
-  return verdicts;
+  return alert_states;
 }
 
 }  // namespace dunlin::agent

@@ -38,7 +38,7 @@ RemoteSettings::RemoteSettings(Device& device) : device_(device) {
     revert(written.error().context);
   } else {
     device_.configure(*std::move(next), running_ = stored_.wanted);
-    revert_at_ = steady_now() + device_.config().revert_after;
+    revert_at_ = steady_now() + device_.config().rollback_after;
     unreported_ = true;
   }
 }
@@ -65,7 +65,7 @@ void RemoteSettings::desire(const manage::DesiredMessage& desired) {
   if (const Result<void> written = write(stored_); !written.ok())
     return settle("refused", written.error().context);
   device_.configure(*std::move(next), running_ = stored_.wanted);
-  revert_at_ = steady_now() + device_.config().revert_after;
+  revert_at_ = steady_now() + device_.config().rollback_after;
   unreported_ = true;
 }
 
@@ -82,7 +82,7 @@ Duration RemoteSettings::work() {
     settle("applied", "");
   } else if (steady_now() >= revert_at_) {
     const node::BrokerState broker = device_.database().node().broker();
-    const auto seconds = device_.config().revert_after / std::chrono::seconds(1);
+    const auto seconds = device_.config().rollback_after / std::chrono::seconds(1);
     revert("no gateway answered within " + std::to_string(seconds) + " s" +
            (broker.reason.empty() ? "" : ": " + broker.reason));
   }

@@ -7,9 +7,9 @@ namespace dunlin::agent {
 // Applies the settings of the desired state on top of the device's own configuration.
 //
 // New settings are on trial until a gateway acknowledges a report that the device made with them.
-// The last good settings return if that takes longer than AgentConfig::revert_after, or if the
+// The last good settings return if that takes longer than AgentConfig::rollback_after, or if the
 // agent starts three times during the trial. The file `settings` keeps all this across restarts.
-class RemoteSettings final : public Part {
+class RemoteSettings final : public Handler {
  public:
   // Configures the device with the stored settings. Call it before the database opens.
   explicit RemoteSettings(Device& device);

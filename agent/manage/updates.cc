@@ -19,7 +19,7 @@ constexpr Duration kLookAtStatus = std::chrono::milliseconds(250);
 constexpr Duration kUpdaterTakesMax = std::chrono::minutes(30);
 // Before it restarts into a new version, the agent waits at most this long for a gateway to
 // acknowledge its report.
-constexpr Duration kTellGatewayWithin = std::chrono::seconds(10);
+constexpr Duration kReportWithin = std::chrono::seconds(10);
 constexpr std::size_t kPiecesWaitingMax = 8;
 constexpr int kDamagedMax = 3;
 constexpr char kProgressFile[] = "/progress";
@@ -56,7 +56,7 @@ void Updates::repeat_reports() {
   device_.report({"update", progress_.rollout, progress_.state, progress_.detail, progress_.took});
 }
 
-void Updates::tell(const std::string& state, const std::string& detail) {
+void Updates::report(const std::string& state, const std::string& detail) {
   progress_.state = state, progress_.detail = detail;
   if (const std::optional<UtcMicros> now = device_.utc(); now && progress_.began > 0)
     progress_.took = std::max(progress_.took, *now - progress_.began);
@@ -79,7 +79,7 @@ Duration Updates::work() {
   const update::Status status = update::read_status(text_or_nothing(status_file_));
   const Result<Duration> pause = advance(status);
   if (pause.ok()) return *pause;
-  if (status.state != "trying") return tell("failed", pause.error().context), Duration();
+  if (status.state != "trying") return report("failed", pause.error().context), Duration();
   log::error("update_not_kept", {{"error", pause.error().message()}});
   asked_.clear();  // ask again until the trial's time is up
   return std::chrono::seconds(10);
@@ -93,13 +93,13 @@ Result<Duration> Updates::advance(const update::Status& status) {
   }
   const bool running = progress_.state == "downloading" || progress_.state == "trying";
   if (running && status.rollout == progress_.rollout && status.state != "planned")
-    tell(status.state, status.detail);
+    report(status.state, status.detail);
   if (asked_ == "install" && !has_ended()) {  // it is too late to withdraw the update
     DUNLIN_TRY(check_updater());
     return kLookAtStatus;
   }
   if (!wanted_ || (wanted_->rollout == progress_.rollout && has_ended())) {
-    if (running && !has_ended()) tell("withdrawn");
+    if (running && !has_ended()) report("withdrawn");
     active_ = false;
     return kIdle;
   }
@@ -107,7 +107,7 @@ Result<Duration> Updates::advance(const update::Status& status) {
     return fetch(status);
   end_download();
   progress_ = {wanted_->rollout, {}, {}, device_.utc().value_or(signed_at_)};
-  tell("downloading");
+  report("downloading");
   return Duration();
 }
 
@@ -118,7 +118,7 @@ Result<Duration> Updates::fetch(const update::Status& status) {
   if (!update::is_rollout_id(wanted_->rollout))
     return {Errc::malformed, "the id of a rollout must have 1 to 64 printable characters"};
   update::Request request{
-      "plan", wanted_->rollout, {}, wanted_->healthy_for, wanted_->return_after};
+      "plan", wanted_->rollout, {}, wanted_->healthy_for, wanted_->rollback_after};
   DUNLIN_ASSIGN(request.manifest, update::hash_from(wanted_->manifest));
   if (!blobs_.size(request.manifest))
     return download({request.manifest, update::kManifestBytesMax});
@@ -137,7 +137,7 @@ Result<Duration> Updates::fetch(const update::Status& status) {
   }
   if (progress_.detail.empty()) {
     blobs_.keep_only(needed);
-    tell("downloading", std::to_string(total + *blobs_.size(request.manifest)) + " bytes");
+    report("downloading", std::to_string(total + *blobs_.size(request.manifest)) + " bytes");
   }
   struct statvfs disk {};
   if (next != nullptr && ::statvfs(blobs_.folder().c_str(), &disk) == 0 &&
@@ -151,7 +151,7 @@ Result<Duration> Updates::fetch(const update::Status& status) {
   end_download();
   // Store the list of working inputs now, because the agent may restart before it learns that the
   // installation has ended.
-  if (note_working_inputs(status)) tell("downloading", progress_.detail);
+  if (note_working_inputs(status)) report("downloading", progress_.detail);
   request.step = "install";
   DUNLIN_TRY(ask(request));
   return kLookAtStatus;
@@ -195,7 +195,7 @@ void Updates::end_download() {
 bool Updates::note_working_inputs(const update::Status& status) {
   // Note only inputs that delivered recently. An input that delivers seldom may stay silent during
   // the whole trial without being broken.
-  const Duration recently = (status.return_after - status.healthy_for) / 2;
+  const Duration recently = (status.rollback_after - status.healthy_for) / 2;
   const std::size_t before = progress_.inputs.size();
   for (const auto& [id, age] : device_.sampler().working()) {
     if (age <= recently && !has_worked(id)) progress_.inputs += id + ",";
@@ -210,9 +210,9 @@ bool Updates::has_worked(const std::string& input) const {
 Duration Updates::switch_over(const update::Status& status) {
   const Instant now = steady_now();
   if (!switch_at_) {
-    switch_at_ = now + kTellGatewayWithin;
+    switch_at_ = now + kReportWithin;
     note_working_inputs(status);
-    tell("trying", "the device restarts with the new version");
+    report("trying", "the device restarts with the new version");
   }
   if (now < *switch_at_ && !device_.reports_delivered()) return kLookAtStatus;
   if (!ServiceManager::from_environment().reboot().ok()) device_.restart();
@@ -245,7 +245,7 @@ Result<Duration> Updates::prove_health(const update::Status& status) {
   if (healthy_since_ && now < *healthy_since_ + status.healthy_for) {
     request.detail = "its agent hung or crashed, or became healthy too late";
   } else if (healthy_since_) {
-    if (!std::exchange(confirming_, true)) tell("trying", "the new version is healthy");
+    if (!std::exchange(confirming_, true)) report("trying", "the new version is healthy");
     if (device_.reports_delivered()) {
       request.step = "keep", request.detail = "its updater did not keep it";
       DUNLIN_TRY(ask(request));

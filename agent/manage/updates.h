@@ -15,7 +15,7 @@ namespace dunlin::agent {
 //
 // $DUNLIN_UPDATER names the program that wakes the updater, and $DUNLIN_UPDATE_STATUS names the
 // file with its answer. Images and archives set both. Without them, every update fails.
-class Updates final : public Part {
+class Updates final : public Handler {
  public:
   explicit Updates(Device& device);
 
@@ -33,7 +33,7 @@ class Updates final : public Part {
     std::string inputs;
   };
   bool has_ended() const { return progress_.state == "kept" || progress_.state == "failed"; }
-  void tell(const std::string& state, const std::string& detail = {});
+  void report(const std::string& state, const std::string& detail = {});
 
   Result<Duration> advance(const update::Status& status);
   Result<Duration> fetch(const update::Status& status);

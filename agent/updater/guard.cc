@@ -94,7 +94,7 @@ Result<void> run_trial(FolderSlots& slots, Installer& installer,
   DUNLIN_TRY(installer.start(before.state == "installed" ? slots.other() : slots.running()));
   if (slots.status().state != "trying") return slots.record(slots.status());
   lock.reset();
-  const Instant deadline = steady_now() + before.return_after;
+  const Instant deadline = steady_now() + before.rollback_after;
   Child agent(slots.top() + "/" + slots.other(), arguments);
   while (agent.end().empty() && !agent.must_stop() && steady_now() < deadline &&
          slots.status().state == "trying")

@@ -57,7 +57,7 @@ Result<void> Installer::step() {
   if (is_unfinished(status) || (same && status.state != "planned") ||
       (request.step != "plan" && request.step != "install"))
     return {};
-  status = {"", request.rollout, slots_.other(), request.healthy_for, request.return_after};
+  status = {"", request.rollout, slots_.other(), request.healthy_for, request.rollback_after};
   const Result<void> done = advance(request, status);
   if (!done.ok()) status = {"failed", request.rollout, {}, {}, {}, done.error().context};
   // Record the state before telling the boot loader to try the new slot. Otherwise the new version
@@ -142,7 +142,7 @@ Result<void> Installer::expire() {
   const Result<Request> last = read_request();
   const bool spoke = last.ok() && last->rollout == status.rollout && !last->detail.empty();
   return give_up("the new version was not healthy within " +
-                 std::to_string(status.return_after / std::chrono::seconds(1)) + " s: " +
+                 std::to_string(status.rollback_after / std::chrono::seconds(1)) + " s: " +
                  (spoke ? last->detail : "its agent crashed or hung before it said anything"));
 }
 

@@ -85,9 +85,8 @@ std::string user_name() {
 
 Result<void> check_cells(const Member& member) {
   for (const std::string& each : security::cells_of(member.cell)) {
-    // The roles "reader" and "keeper" (an agent that stores others' logs) may use the reserved cell
-    // name `_core`, which grants read access to all cells (groups of nodes).
-    const bool reads = member.role == "reader" || member.role == "keeper";
+    // Readers and mirrors may have the backbone, which grants read access to all cells.
+    const bool reads = member.role == "reader" || member.role == security::kMirrorRole;
     if (reads && each == kBackboneName) continue;
     if (!node::is_cell_name(each))
       return {Errc::invalid_argument,
@@ -238,9 +237,11 @@ Result<std::optional<Certificate>> Fleet::holder(const Member& member) {
   DUNLIN_TRY(check_cells(member));
   if (member.is_agent()) {
     const std::vector<std::string> cells = security::cells_of(member.cell);
-    const bool backbone = member.role == "keeper" && cells.size() == 2 && cells[1] == kBackboneName;
+    const bool backbone =
+        member.role == security::kMirrorRole && cells.size() == 2 && cells[1] == kBackboneName;
     if ((cells.size() != 1 && !backbone) || cells[0] == kBackboneName)
-      return {Errc::invalid_argument, "an agent has one cell; a keeper of all logs has CELL,_core"};
+      return {Errc::invalid_argument,
+              "an agent has one cell; a mirror of all cells also has --backbone"};
   }
   const auto printable = [](unsigned char c) { return c >= ' ' && c != 0x7f; };
   if (member.name.empty() || member.name.size() > kNameBytesMax || !is_utf8(member.name) ||

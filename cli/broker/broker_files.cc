@@ -78,13 +78,13 @@ std::string broker_rights(const std::string& fleet, const NodeId& authority,
   std::map<std::string, std::vector<NodeId>> fetching;
   for (const security::Certificate& certificate : members) {
     const security::Member& member = *certificate.member();
-    if (member.role != "gateway" && member.role != "keeper") continue;
+    if (member.role != "gateway" && member.role != security::kMirrorRole) continue;
     for (const std::string& cell : security::cells_of(member.cell))
       fetching[cell].push_back(certificate.node());
   }
   for (const security::Certificate& certificate : members) {
     const security::Member& member = *certificate.member();
-    const bool keeper = member.role == "keeper";
+    const bool mirror = member.role == security::kMirrorRole;
     if (!member.is_agent() && member.role != "gateway") continue;
     const NodeId node = certificate.node();
     const bool gateway = member.role == "gateway";
@@ -92,7 +92,7 @@ std::string broker_rights(const std::string& fleet, const NodeId& authority,
     if (gateway) cells.emplace_back(kBackboneName);
     out += "\n# " + member.role + " " + member.name + "\nuser " + node.to_string() + "\n";
     const auto role = gateway ? Role::gateway : Role::agent;
-    for (const auto& subscription : node::subscriptions(fleet, cells, role, node, keeper))
+    for (const auto& subscription : node::subscriptions(fleet, cells, role, node, mirror))
       out += "topic read " + subscription.filter + "\n";
     if (gateway) out += "topic read $SYS/broker/#\n";
     for (const std::string& cell : cells) {
@@ -103,18 +103,18 @@ std::string broker_rights(const std::string& fleet, const NodeId& authority,
         const std::string name = node::topic_name(fleet, cell, topic, node);
         out += "topic write " + name.substr(0, name.rfind('/')) + "/+\n";
       };
-      own(replication::presence_topic(gateway || keeper));
-      // A keeper (an agent that may store other nodes' logs) can also run as an ordinary agent. So
+      own(replication::presence_topic(gateway || mirror));
+      // A mirror (an agent that may store other nodes' logs) can also run as an ordinary agent. So
       // it needs the right to publish on the `hello` topic, where ordinary agents announce
       // themselves.
-      if (keeper) own(TopicClass::hello);
+      if (mirror) own(TopicClass::hello);
       own(TopicClass::live);
       own(TopicClass::gossip);
       own(TopicClass::bulk);
       const auto inbox = [&](const NodeId& reader) {
         return node::topic_name(fleet, cell, TopicClass::inbox, node, reader);
       };
-      if (gateway || keeper) {
+      if (gateway || mirror) {
         std::string any = inbox({});
         const std::string nobodys = NodeId{}.to_string();
         out += "topic write " + any.replace(any.find(nobodys), nobodys.size(), "+") + "\n";

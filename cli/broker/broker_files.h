@@ -17,7 +17,7 @@ std::string broker_configuration(const std::string& folder, const std::vector<st
 // Returns the rights of all members as a mosquitto acl_file:
 //
 //   agent     writes its own hello and live topics, the gossip and bulk topics of its cell, and the
-//             inboxes of gateways and keepers there; reads its own inbox and hello, and the cell's
+//             inboxes of gateways and mirrors there; reads its own inbox and hello, and the cell's
 //             gateways
 //   gateway   reads all topics of its cells, and may clear hello and gate topics there
 //   authority's log: the operator and gateways write it

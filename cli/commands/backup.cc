@@ -115,15 +115,15 @@ Result<void> copy_node(const fs::path& from, const fs::path& to) {
   return put_in_place(to / "log.db.unfinished", to / "log.db");
 }
 
-Result<int> save_snapshot(const NodeArguments& asked) {
-  DUNLIN_TRY(copy_node(asked.node.data_dir, asked.file));
-  std::printf("Saved a snapshot in %s. It contains the node's secret key.\n", asked.file.c_str());
+Result<int> save_snapshot(const NodeArguments& args) {
+  DUNLIN_TRY(copy_node(args.node.data_dir, args.file));
+  std::printf("Saved a snapshot in %s. It contains the node's secret key.\n", args.file.c_str());
   return kOk;
 }
 
-Result<int> restore_snapshot(const NodeArguments& asked) {
-  DUNLIN_TRY(copy_node(asked.file, asked.node.data_dir));
-  std::printf("Restored %s. You can start the program now.\n", asked.node.data_dir.c_str());
+Result<int> restore_snapshot(const NodeArguments& args) {
+  DUNLIN_TRY(copy_node(args.file, args.node.data_dir));
+  std::printf("Restored %s. You can start the program now.\n", args.node.data_dir.c_str());
   return kOk;
 }
 
@@ -170,14 +170,14 @@ Result<std::size_t> write_segments(const std::string& data_dir, const std::strin
   return count;
 }
 
-Result<int> export_segments(const NodeArguments& asked) {
-  if (::access(asked.file.c_str(), F_OK) == 0)
-    return {Errc::exists, asked.file + " exists; delete it, or name another file"};
-  const std::string unfinished = asked.file + ".unfinished";
+Result<int> export_segments(const NodeArguments& args) {
+  if (::access(args.file.c_str(), F_OK) == 0)
+    return {Errc::exists, args.file + " exists; delete it, or name another file"};
+  const std::string unfinished = args.file + ".unfinished";
   ::unlink(unfinished.c_str());
-  const Result<std::size_t> count = write_segments(asked.node.data_dir, unfinished);
+  const Result<std::size_t> count = write_segments(args.node.data_dir, unfinished);
   if (!count.ok()) return ::unlink(unfinished.c_str()), count.error();
-  DUNLIN_TRY(put_in_place(unfinished, asked.file));
+  DUNLIN_TRY(put_in_place(unfinished, args.file));
   std::printf("%s exported\n", count_of(*count, "segment").c_str());
   return kOk;
 }
@@ -221,11 +221,11 @@ struct SegmentImport {
   }
 };
 
-Result<int> import_segments(const NodeArguments& asked) {
-  DUNLIN_ASSIGN(storage::Connection db, open_export(asked.file));
+Result<int> import_segments(const NodeArguments& args) {
+  DUNLIN_ASSIGN(storage::Connection db, open_export(args.file));
   DUNLIN_ASSIGN(auto all, db.prepare("SELECT id, body, certificate FROM segments ORDER BY id"));
   DUNLIN_ASSIGN(auto one, db.prepare("SELECT id, body, certificate FROM segments WHERE id = ?1"));
-  SegmentImport job{asked.node.data_dir};
+  SegmentImport job{args.node.data_dir};
   DUNLIN_TRY(job.send(all));
   // The gateway accepts a revoked node's segments only newest first, but the file has them oldest
   // first. Resend the refused segments until a round stores nothing new.

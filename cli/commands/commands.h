@@ -51,10 +51,10 @@ std::string day_of(UtcMicros time);  // returns a date such as "2026-11-22"
 CLI::Option* add_folder(CLI::App* command, std::string& folder);
 // Returns a command that calls `run` after it has filled in the default of the option --dir.
 template <typename Options, typename Run>
-Command in_fleet_folder(std::shared_ptr<Options> asked, Run run) {
-  return [asked, run]() -> Result<int> {
-    DUNLIN_ASSIGN(asked->folder, find_fleet_folder(asked->folder));
-    return run(*asked);
+Command in_fleet_folder(std::shared_ptr<Options> args, Run run) {
+  return [args, run]() -> Result<int> {
+    DUNLIN_ASSIGN(args->folder, find_fleet_folder(args->folder));
+    return run(*args);
   };
 }
 // Adds --bundle and --dir, which both name the credentials for HTTPS.

@@ -25,15 +25,15 @@ Result<std::string> local_url(NodeClient& node, const Target& target) {
   return (at->host == "::" ? "http://[::1]:" : "http://127.0.0.1:") + std::to_string(*at->port);
 }
 
-Result<int> print_link(const ConsoleOptions& asked) {
-  DUNLIN_ASSIGN(Target target, find_node(asked.node, Needs::node));
-  if (!asked.credentials.empty()) target.credentials = asked.credentials;
+Result<int> print_link(const ConsoleOptions& args) {
+  DUNLIN_ASSIGN(Target target, find_node(args.node, Needs::node));
+  if (!args.credentials.empty()) target.credentials = args.credentials;
   DUNLIN_ASSIGN(const auto node, NodeClient::open(target));
   std::string url = target.url;
   if (url.empty()) {
     DUNLIN_ASSIGN(url, local_url(*node, target));
   }
-  DUNLIN_ASSIGN(url, checked_url(asked.browser_url.empty() ? url : asked.browser_url));
+  DUNLIN_ASSIGN(url, checked_url(args.browser_url.empty() ? url : args.browser_url));
   if (target.url.starts_with("http://")) {
     DUNLIN_ASSIGN(const nlohmann::json session, node->ask("/v1/session"));
     if (!session.value("may_write", false))
@@ -52,20 +52,20 @@ Result<int> print_link(const ConsoleOptions& asked) {
 }  // namespace
 
 void add_console_command(CLI::App& app, Command& chosen) {
-  const auto asked = std::make_shared<ConsoleOptions>();
+  const auto args = std::make_shared<ConsoleOptions>();
   CLI::App* command =
       app.add_subcommand("console", "Print a link that signs you in to the web console");
   CLI::Option* const url = command->add_option(
-      "gateway", asked->node.url,
+      "gateway", args->node.url,
       "https://HOST:PORT of the gateway (default: the one that `dunlin status` uses)");
   command
-      ->add_option("--config", asked->node.config,
+      ->add_option("--config", args->node.config,
                    "Use the agent or gateway with this configuration")
       ->excludes(url);
-  add_credentials(command, asked->credentials);
-  command->add_option("--browser-url", asked->browser_url,
+  add_credentials(command, args->credentials);
+  command->add_option("--browser-url", args->browser_url,
                       "Address for the link, if browsers know the gateway by another name");
-  command->callback([&chosen, asked] { chosen = [asked] { return print_link(*asked); }; });
+  command->callback([&chosen, args] { chosen = [args] { return print_link(*args); }; });
 }
 
 }  // namespace dunlin::cli

@@ -26,10 +26,10 @@ Result<int> make_current(Contexts contexts, const std::string& name) {
   return kOk;
 }
 
-Result<int> add_context(const ContextOptions& asked) {
-  if (asked.name == Contexts::kLocal || asked.name.empty())
+Result<int> add_context(const ContextOptions& args) {
+  if (args.name == Contexts::kLocal || args.name.empty())
     return {Errc::invalid_argument, "this name means the local machine; choose another one"};
-  Target gateway = asked.gateway;
+  Target gateway = args.gateway;
   DUNLIN_ASSIGN(gateway.url, checked_url(gateway.url));
   if (gateway.url.starts_with("https://")) {
     DUNLIN_ASSIGN(const std::string credentials, find_fleet_folder(gateway.credentials));
@@ -38,38 +38,38 @@ Result<int> add_context(const ContextOptions& asked) {
   DUNLIN_ASSIGN(const auto node, NodeClient::open(gateway));
   DUNLIN_TRY(node->ask("/v1/lag"));  // fails now if the address or the credentials are wrong
   DUNLIN_ASSIGN(Contexts contexts, Contexts::load());
-  contexts.all[asked.name] = gateway;
-  return make_current(contexts, asked.name);
+  contexts.all[args.name] = gateway;
+  return make_current(contexts, args.name);
 }
 
-Result<int> use_context(const ContextOptions& asked) {
+Result<int> use_context(const ContextOptions& args) {
   DUNLIN_ASSIGN(const Contexts contexts, Contexts::load());
-  if (asked.name != Contexts::kLocal) DUNLIN_TRY(contexts.find(asked.name));
-  return make_current(contexts, asked.name);
+  if (args.name != Contexts::kLocal) DUNLIN_TRY(contexts.find(args.name));
+  return make_current(contexts, args.name);
 }
 
-Result<int> remove_context(const ContextOptions& asked) {
+Result<int> remove_context(const ContextOptions& args) {
   DUNLIN_ASSIGN(Contexts contexts, Contexts::load());
-  DUNLIN_TRY(contexts.find(asked.name));
-  contexts.all.erase(asked.name);
+  DUNLIN_TRY(contexts.find(args.name));
+  contexts.all.erase(args.name);
   return make_current(contexts,
-                      contexts.current == asked.name ? Contexts::kLocal : contexts.current);
+                      contexts.current == args.name ? Contexts::kLocal : contexts.current);
 }
 
-Result<int> list_contexts(const ContextOptions& asked) {
+Result<int> list_contexts(const ContextOptions& args) {
   DUNLIN_ASSIGN(Contexts contexts, Contexts::load());
   contexts.all[Contexts::kLocal] = {};
   SqlResult table{{"current", "name", "url", "credentials"}, {}};
   for (const auto& [name, each] : contexts.all)
     table.rows.push_back({name == contexts.current ? "*" : "", name, each.url, each.credentials});
-  DUNLIN_TRY(daemon::print_result(table, asked.json ? "json" : "text"));
+  DUNLIN_TRY(daemon::print_result(table, args.json ? "json" : "text"));
   return kOk;
 }
 
 }  // namespace
 
 void add_context_commands(CLI::App& app, Command& chosen) {
-  const auto asked = std::make_shared<ContextOptions>();
+  const auto args = std::make_shared<ContextOptions>();
   CLI::App* const group =
       app.add_subcommand("context", "Store the gateways on other machines, and choose one")
           ->require_subcommand(1);
@@ -77,19 +77,18 @@ void add_context_commands(CLI::App& app, Command& chosen) {
                        Result<int> (*run)(const ContextOptions&)) {
     CLI::App* const command = group->add_subcommand(name, help);
     if (run != list_contexts)
-      command->add_option("name", asked->name, "Name of the context")->required();
-    return command->callback(
-        [&chosen, asked, run] { chosen = [asked, run] { return run(*asked); }; });
+      command->add_option("name", args->name, "Name of the context")->required();
+    return command->callback([&chosen, args, run] { chosen = [args, run] { return run(*args); }; });
   };
   CLI::App* const command =
       add("add", "Test the access to a gateway, store it, and use it from now on", add_context);
-  command->add_option("url", asked->gateway.url, "Address of the gateway: https://HOST:PORT")
+  command->add_option("url", args->gateway.url, "Address of the gateway: https://HOST:PORT")
       ->required();
-  add_credentials(command, asked->gateway.credentials);
+  add_credentials(command, args->gateway.credentials);
   add("use", "Choose the gateway for later commands. The name `local` means this machine",
       use_context);
   add("list", "List the stored gateways", list_contexts)
-      ->add_flag("--json", asked->json, "Print JSON");
+      ->add_flag("--json", args->json, "Print JSON");
   add("remove", "Forget a gateway", remove_context);
 }
 

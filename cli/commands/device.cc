@@ -12,6 +12,7 @@
 #include "cli/image/wifi.h"
 #include "common/base/wall_clock.h"
 #include "common/config/nearest.h"
+#include "common/log/admission.h"
 #include "common/log/limits.h"
 #include "common/security/private_file.h"
 
@@ -34,22 +35,23 @@ struct DeviceOptions {
   std::string wifi_network;
   std::string wifi_passphrase_file;
   std::string gateway_url;
-  bool nothing_counts = false;
+  bool invalidate_all = false;
   std::size_t keep_logs = 0;
   bool manages = false;
+  bool backbone = false;
 };
 
 // Returns the certificate of the only member with that node id, or else with that name.
-Result<security::Certificate> find_member(const DeviceOptions& asked) {
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(asked.folder));
+Result<security::Certificate> find_member(const DeviceOptions& args) {
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
   DUNLIN_ASSIGN(const auto members, fleet.members());
   DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
   std::vector<security::Certificate> found;
   bool was_member = false;
   for (const security::Certificate& each : members) {
     const security::Member& member = *each.member();
-    const bool by_id = each.node().to_string() == asked.name;
-    if (!by_id && (member.name != asked.name || (!asked.cell.empty() && member.cell != asked.cell)))
+    const bool by_id = each.node().to_string() == args.name;
+    if (!by_id && (member.name != args.name || (!args.cell.empty() && member.cell != args.cell)))
       continue;
     was_member = true;
     if (revoked.contains(each.node())) continue;
@@ -57,19 +59,19 @@ Result<security::Certificate> find_member(const DeviceOptions& asked) {
     found.push_back(each);
   }
   if (found.size() == 1) return found[0];
-  if (found.empty() && was_member) return {Errc::invalid_argument, asked.name + " is revoked"};
+  if (found.empty() && was_member) return {Errc::invalid_argument, args.name + " is revoked"};
   return {Errc::invalid_argument,
-          found.empty() ? "no member is named " + asked.name + "; see `dunlin fleet show`"
-                        : "several cells have a member " + asked.name + "; choose one with --cell"};
+          found.empty() ? "no member is named " + args.name + "; see `dunlin fleet show`"
+                        : "several cells have a member " + args.name + "; choose one with --cell"};
 }
 
 // Returns the gateway to ask how far it has stored the logs of the node being revoked. The readings
 // up to that point stay valid.
-Result<Target> gateway_for(const DeviceOptions& asked) {
+Result<Target> gateway_for(const DeviceOptions& args) {
   DUNLIN_ASSIGN(const std::vector<Target> found,
-                find_targets({.url = asked.gateway_url}, Role::gateway));
+                find_targets({.url = args.gateway_url}, Role::gateway));
   Target gateway = found.front();
-  gateway.credentials = asked.folder;
+  gateway.credentials = args.folder;
   return gateway;
 }
 
@@ -89,15 +91,15 @@ Result<void> fit_into_revocation(std::vector<Revoke::End>& ends, std::size_t kee
   return {};
 }
 
-Result<int> revoke(const DeviceOptions& asked) {
-  DUNLIN_ASSIGN(const security::Certificate member, find_member(asked));
+Result<int> revoke(const DeviceOptions& args) {
+  DUNLIN_ASSIGN(const security::Certificate member, find_member(args));
   const NodeId node = member.node();
   const bool has_logs = member.member()->role != "reader";
   Result<std::vector<Revoke::End>> ends = std::vector<Revoke::End>();
   Target gateway;
   // Ask the gateway before locking the folder, so that a slow answer blocks no other command.
-  if (has_logs && !asked.nothing_counts) {
-    DUNLIN_ASSIGN(gateway, gateway_for(asked));
+  if (has_logs && !args.invalidate_all) {
+    DUNLIN_ASSIGN(gateway, gateway_for(args));
     ends = ends_of(gateway, node);
     if (ends.ok() && ends->empty())
       ends = Error{Errc::not_found, gateway.describe() + " has no log of " + node.to_string()};
@@ -106,13 +108,13 @@ Result<int> revoke(const DeviceOptions& asked) {
     std::fprintf(
         stderr,
         "dunlin: the device is not revoked. Name a gateway that has its readings with --gateway, "
-        "or hide all its readings with --nothing-counts. Use that option for a device that never "
+        "or hide all its readings with --invalidate-all. Use that option for a device that never "
         "ran\n");
     return ends.error();
   }
-  DUNLIN_TRY(fit_into_revocation(*ends, asked.keep_logs, member.member()->role == "gateway"));
+  DUNLIN_TRY(fit_into_revocation(*ends, args.keep_logs, member.member()->role == "gateway"));
   const std::size_t logs = ends->size();
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(asked.folder, passphrase_from(asked.passphrase_file)));
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
   DUNLIN_TRY(fleet.revoke(node, *std::move(ends), utc_now()));
   const std::string valid = !has_logs   ? ""
                             : logs == 0 ? "; none of its readings stay valid"
@@ -154,27 +156,31 @@ Result<std::set<std::string>> cells_of_gateways(Fleet& fleet) {
   return cells;
 }
 
-Result<int> add(const DeviceOptions& asked) {
+Result<int> add(const DeviceOptions& args) {
   std::optional<security::Wifi> wifi;
-  if (!asked.wifi_network.empty()) {
-    DUNLIN_ASSIGN(wifi, read_wifi(asked.wifi_network, asked.wifi_passphrase_file));
+  if (!args.wifi_network.empty()) {
+    DUNLIN_ASSIGN(wifi, read_wifi(args.wifi_network, args.wifi_passphrase_file));
   }
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(asked.folder, passphrase_from(asked.passphrase_file)));
-  const security::Member member{fleet.name(), asked.cell.empty() ? "default" : asked.cell,
-                                asked.role, asked.name, asked.manages};
-  DUNLIN_ASSIGN(security::Bundle bundle, fleet.add(member, utc_now(), asked.days, asked.hosts));
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
+  security::Member member{fleet.name(), args.cell, args.role, args.name, args.manages};
+  if (args.backbone && args.role != "reader" && args.role != security::kMirrorRole)
+    return {Errc::invalid_argument, "--backbone needs --reader or --mirror"};
+  if (member.cell.empty() && !(args.backbone && args.role == "reader")) member.cell = "default";
+  if (args.backbone) member.cell += (member.cell.empty() ? "" : ",") + std::string(kBackboneName);
+  DUNLIN_ASSIGN(security::Bundle bundle, fleet.add(member, utc_now(), args.days, args.hosts));
   bundle.wifi = std::move(wifi);
-  const std::string path = asked.out.empty() ? asked.name + ".bundle" : asked.out;
+  const std::string path = args.out.empty() ? args.name + ".bundle" : args.out;
   DUNLIN_TRY(security::write_private_file(path, write_bundle(bundle)));
   give_to_caller(path);
   std::printf(
       "%s %s\nbundle: %s\nIf the broker runs on another machine, copy broker/acl there and reload "
       "it.\n",
-      asked.role.c_str(), bundle.membership.certificate.node().to_string().c_str(), path.c_str());
-  if (asked.role == "gateway" && asked.hosts.empty())
+      member.role_name().c_str(), bundle.membership.certificate.node().to_string().c_str(),
+      path.c_str());
+  if (args.role == "gateway" && args.hosts.empty())
     std::puts("Without --host, other machines cannot verify this gateway over HTTPS.");
   DUNLIN_ASSIGN(const std::set<std::string> served, cells_of_gateways(fleet));
-  if (asked.role == "agent" && !served.empty() && !served.contains(member.cell))
+  if (args.role == "agent" && !served.empty() && !served.contains(member.cell))
     std::printf("No gateway serves the cell %s yet%s\n", member.cell.c_str(),
                 config::did_you_mean(member.cell, {served.begin(), served.end()}).c_str());
   return kOk;
@@ -183,58 +189,60 @@ Result<int> add(const DeviceOptions& asked) {
 // Returns the member's latest certificate, or issues a new one if less than a third of its validity
 // period remains. An expired certificate can be renewed, too, unless another node has taken the
 // name.
-Result<security::Certificate> lasting(const DeviceOptions& asked,
+Result<security::Certificate> lasting(const DeviceOptions& args,
                                       const security::Certificate& shown) {
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(asked.folder, passphrase_from(asked.passphrase_file)));
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
   DUNLIN_TRY(verify(shown, fleet.authority(), std::nullopt));
   DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
   if (revoked.contains(shown.node()))
     return {Errc::revoked, shown.node().to_string() + " was revoked"};
   DUNLIN_ASSIGN(security::Certificate latest, fleet.member(shown.node()));
   const UtcMicros now = utc_now();
-  const UtcMicros third = asked.days * UtcMicros{86'400'000'000} / 3;
+  const UtcMicros third = args.days * UtcMicros{86'400'000'000} / 3;
   security::Member member = *latest.member();
-  member.manages = member.manages || asked.manages;
+  member.manages = member.manages || args.manages;
   if (member.manages && member.role != "gateway")
     return {Errc::invalid_argument, "--manage is for gateways, but " + member.name + " is none"};
   if (member == *latest.member() && now < latest.validity().until - third) return latest;
   // Nodes keep the certificate that expires last, so the new one must outlast the present one.
   const auto days_left = static_cast<int>((latest.validity().until - now) / kUtcDay);
-  return fleet.admit(latest.public_key(), member, now, std::max(asked.days, days_left + 2),
+  return fleet.admit(latest.public_key(), member, now, std::max(args.days, days_left + 2),
                      latest.hosts());
 }
 
-Result<int> renew_device(const DeviceOptions& asked) {
-  DUNLIN_ASSIGN(const std::string text, security::read_private_file(asked.file));
+Result<int> renew_device(const DeviceOptions& args) {
+  DUNLIN_ASSIGN(const std::string text, security::read_private_file(args.file));
   Result<security::Bundle> bundle = security::read_bundle(text);
   const Result<security::Certificate> shown =
       bundle.ok() ? bundle->membership.certificate : security::Certificate::from_pem(text);
-  if (!shown.ok()) return {shown.error().code, asked.file + ": " + shown.error().context};
-  DUNLIN_ASSIGN(const security::Certificate latest, lasting(asked, *shown));
+  if (!shown.ok()) return {shown.error().code, args.file + ": " + shown.error().context};
+  DUNLIN_ASSIGN(const security::Certificate latest, lasting(args, *shown));
   const bool renewed = latest.der() != shown->der();
   if (renewed) {
     if (bundle.ok()) bundle->membership.certificate = latest;
-    DUNLIN_TRY(security::write_private_file(asked.file,
+    DUNLIN_TRY(security::write_private_file(args.file,
                                             bundle.ok() ? write_bundle(*bundle) : latest.to_pem()));
   }
   std::printf("%s%s: valid until %s\n",
               renewed ? "" : "no need to renew yet: ", latest.member()->name.c_str(),
               day_of(latest.validity().until).c_str());
-  if (asked.manages) std::puts("The gateway may manage devices once it restarts with this file.");
+  if (args.manages) std::puts("The gateway may manage devices once it restarts with this file.");
   return kOk;
 }
 
 // Adds a flag for each role other than "agent". The flags exclude each other.
 void add_roles(CLI::App& command, std::string& chosen) {
-  constexpr std::pair<const char*, const char*> kRoles[] = {
-      {"gateway", "Make a gateway, not an agent"},
-      {"reader", "Make a reader, which may query gateways of its cells over HTTPS"},
-      {"keeper", "Make an agent that may keep all logs of its cell"},
-      {"operator", "Make an agent for your own computer, which writes tables as the operator"}};
+  constexpr std::array<const char*, 3> kRoles[] = {
+      {"--gateway", "gateway", "Make a gateway, not an agent"},
+      {"--reader", "reader", "Make a reader, which may query gateways of its cells over HTTPS"},
+      {"--mirror,--keeper", security::kMirrorRole,
+       "Make an agent that may keep all logs of its cell"},
+      {"--operator", "operator",
+       "Make an agent for your own computer, which writes tables as the operator"}};
   std::vector<CLI::Option*> flags;
-  for (const auto& [role, help] : kRoles) {
+  for (const auto& [option, role, help] : kRoles) {
     CLI::Option* const flag = command.add_flag_callback(
-        std::string("--") + role, [&chosen, name = role] { chosen = name; }, help);
+        option, [&chosen, name = role] { chosen = name; }, help);
     for (CLI::Option* const other : flags) flag->excludes(other);
     flags.push_back(flag);
   }
@@ -243,9 +251,9 @@ void add_roles(CLI::App& command, std::string& chosen) {
 }  // namespace
 
 void add_device_commands(CLI::App& app, Command& chosen) {
-  const auto asked = std::make_shared<DeviceOptions>();
+  const auto args = std::make_shared<DeviceOptions>();
   const auto choose = [&](Result<int> (*run)(const DeviceOptions&)) {
-    return [&chosen, asked, run] { chosen = in_fleet_folder(asked, run); };
+    return [&chosen, args, run] { chosen = in_fleet_folder(args, run); };
   };
   CLI::App* device =
       app.add_subcommand("device",
@@ -253,59 +261,59 @@ void add_device_commands(CLI::App& app, Command& chosen) {
           ->require_subcommand(1);
   CLI::App* command = device->add_subcommand(
       "add", "Make a member and write its bundle, which belongs on the device");
-  add_folder(command, asked->folder);
-  add_passphrase(command, asked->passphrase_file);
-  command->add_option("name", asked->name, "Name of the device")->required();
+  add_folder(command, args->folder);
+  add_passphrase(command, args->passphrase_file);
+  command->add_option("name", args->name, "Name of the device")->required();
   command->add_option(
-      "--cell", asked->cell,
+      "--cell", args->cell,
       "Cell of the device (default: default). Gateways and readers may have several, separated by "
-      "commas. Use _core for a reader of all cells, and CELL,_core for a keeper of all logs");
-  add_roles(*command, asked->role);
+      "commas");
+  command->add_flag("--backbone", args->backbone, "Let a reader or a mirror read all cells");
+  add_roles(*command, args->role);
   constexpr const char* kManage =
       "Let this gateway give settings, rules, commands and updates to devices";
-  command->add_flag("--manage", asked->manages, kManage)->needs("--gateway");
-  command->add_option("--host", asked->hosts,
+  command->add_flag("--manage", args->manages, kManage)->needs("--gateway");
+  command->add_option("--host", args->hosts,
                       "Host names and addresses of the gateway, for its HTTPS certificate");
-  command->add_option("--days", asked->days, "Days until its certificate expires (default: 825)")
+  command->add_option("--days", args->days, "Days until its certificate expires (default: 825)")
       ->check(CLI::Range(1, 7300));
   CLI::Option* network =
-      command->add_option("--wifi-network", asked->wifi_network,
+      command->add_option("--wifi-network", args->wifi_network,
                           "Wireless network to join (WPA2), for devices with a Dunlin image");
   CLI::Option* passphrase =
-      command->add_option("--wifi-passphrase-file", asked->wifi_passphrase_file,
+      command->add_option("--wifi-passphrase-file", args->wifi_passphrase_file,
                           "File with the passphrase of that network");
   network->needs(passphrase);
   passphrase->needs(network);
-  command->add_option("--out", asked->out, "File for the bundle (default: NAME.bundle)");
+  command->add_option("--out", args->out, "File for the bundle (default: NAME.bundle)");
   command->callback(choose(cli::add));
 
   command = device->add_subcommand(
       "renew", "Renew the certificate in a member's bundle or node.crt on this machine");
-  add_folder(command, asked->folder);
-  add_passphrase(command, asked->passphrase_file);
-  command->add_option("file", asked->file, "Bundle or certificate; only its owner may have access")
+  add_folder(command, args->folder);
+  add_passphrase(command, args->passphrase_file);
+  command->add_option("file", args->file, "Bundle or certificate; only its owner may have access")
       ->required();
-  command
-      ->add_option("--days", asked->days, "Days until the new certificate expires (default: 825)")
+  command->add_option("--days", args->days, "Days until the new certificate expires (default: 825)")
       ->check(CLI::Range(1, 7300));
-  command->add_flag("--manage", asked->manages, kManage);
+  command->add_flag("--manage", args->manages, kManage);
   command->callback(choose(renew_device));
 
   command = device->add_subcommand(
       "revoke", "End a membership. Readings that a gateway already has stay valid");
-  add_folder(command, asked->folder);
-  add_passphrase(command, asked->passphrase_file);
-  command->add_option("name", asked->name, "Name or node id of the device")->required();
-  command->add_flag("--nothing-counts", asked->nothing_counts,
+  add_folder(command, args->folder);
+  add_passphrase(command, args->passphrase_file);
+  command->add_option("name", args->name, "Name or node id of the device")->required();
+  command->add_flag("--invalidate-all,--nothing-counts", args->invalidate_all,
                     "Also hide all readings of the device that gateways already have");
   command
-      ->add_option("--keep-logs", asked->keep_logs,
+      ->add_option("--keep-logs", args->keep_logs,
                    "Keep only this many logs valid, if the device has too many")
       ->type_name("N")
       ->check(CLI::Range(std::size_t{1}, kRevokedLogsMax));
-  command->add_option("--cell", asked->cell, "Cell of the device, if several cells have this name");
+  command->add_option("--cell", args->cell, "Cell of the device, if several cells have this name");
   command->add_option(
-      "--gateway", asked->gateway_url,
+      "--gateway", args->gateway_url,
       "Address of a gateway that has the node's readings (default: that of `dunlin status`)");
   command->callback(choose(revoke));
 }

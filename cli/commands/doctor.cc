@@ -119,13 +119,13 @@ class Examination {
   }
 
   void check_program() {
-    const Result<void> asked = ask_node();
-    if (asked.ok())
+    const Result<void> args = ask_node();
+    if (args.ok())
       return say("program", "ok",
                  "The " + self_.at("role").get<std::string>() + " " + self_.at("name").dump() +
                      " is running.");
-    stopped_ = asked.error().code == Errc::not_connected && node_.url.empty();
-    if (!stopped_) return say("program", "failed", asked.error().context);
+    stopped_ = args.error().code == Errc::not_connected && node_.url.empty();
+    if (!stopped_) return say("program", "failed", args.error().context);
     const bool gateway =
         config_ ? config_->database.role == Role::gateway : node_.config.ends_with("gateway.toml");
     const std::string program = gateway ? "dunlin-gateway" : "dunlin-agent";
@@ -266,18 +266,18 @@ void print_findings(const SqlResult& findings) {
   }
 }
 
-Result<int> examine(const NodeArguments& asked) {
-  const Result<std::vector<Target>> nodes = find_targets(asked.named);
+Result<int> examine(const NodeArguments& args) {
+  const Result<std::vector<Target>> nodes = find_targets(args.named);
   if (!nodes.ok() && nodes.error().code != Errc::config) return nodes.error();
   SqlResult findings{{"node", "check", "result", "finding", "advice"}, {}};
   if (nodes.ok()) {
     for (const Target& node : *nodes) Examination(node, findings).run();
   } else {
-    findings.rows.push_back({asked.named.config, "configuration", "failed", nodes.error().context,
-                             "Correct the file."});
+    findings.rows.push_back(
+        {args.named.config, "configuration", "failed", nodes.error().context, "Correct the file."});
   }
-  if (asked.format == "text") print_findings(findings);
-  if (asked.format != "text") DUNLIN_TRY(daemon::print_result(findings, asked.format));
+  if (args.format == "text") print_findings(findings);
+  if (args.format != "text") DUNLIN_TRY(daemon::print_result(findings, args.format));
   const auto failed = [](const SqlValues& row) { return row[2] == SqlValue("failed"); };
   return std::ranges::any_of(findings.rows, failed) ? kFailure : kOk;
 }

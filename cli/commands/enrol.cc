@@ -30,18 +30,18 @@ Result<int> tell(const Result<security::Membership>& membership) {
   return kOk;
 }
 
-Result<int> run_enrol(const EnrolOptions& asked) {
-  std::ifstream file(asked.token_file);
+Result<int> run_enrol(const EnrolOptions& args) {
+  std::ifstream file(args.token_file);
   std::string text;
   if (!std::getline(file, text))
-    return {Errc::not_found, "cannot read a token from " + asked.token_file};
+    return {Errc::not_found, "cannot read a token from " + args.token_file};
   DUNLIN_ASSIGN(const security::Token token, security::read_token(text));
-  return tell(enrol(token, asked.data_dir, utc_now()));
+  return tell(enrol(token, args.data_dir, utc_now()));
 }
 
-Result<int> run_renew(const EnrolOptions& asked) {
-  const auto there = security::load_membership(asked.data_dir);
-  if (there.ok() && *there && !asked.now) {
+Result<int> run_renew(const EnrolOptions& args) {
+  const auto there = security::load_membership(args.data_dir);
+  if (there.ok() && *there && !args.now) {
     const UtcMicros now = utc_now();
     const security::Validity& valid = (*there)->certificate.validity();
     // If the clock is not set, always ask the gateway, which decides whether renewal is due.
@@ -49,28 +49,28 @@ Result<int> run_renew(const EnrolOptions& asked) {
       return std::printf("no need to renew yet: valid until %s\n", day_of(valid.until).c_str()),
              kOk;
   }
-  return tell(renew(asked.data_dir, asked.gateway, utc_now()));
+  return tell(renew(args.data_dir, args.gateway, utc_now()));
 }
 
 }  // namespace
 
 void add_enrol_commands(CLI::App& app, Command& chosen) {
-  const auto asked = std::make_shared<EnrolOptions>();
+  const auto args = std::make_shared<EnrolOptions>();
   const auto data_dir = [&](CLI::App* command) {
-    command->add_option("--data-dir", asked->data_dir,
+    command->add_option("--data-dir", args->data_dir,
                         "Data directory of the agent (default: /var/lib/dunlin-agent)");
     return command;
   };
   CLI::App* command = data_dir(app.add_subcommand("enrol", "Make this device a member of a fleet"));
   command
-      ->add_option("--token-file", asked->token_file, "File with a token from `dunlin fleet token`")
+      ->add_option("--token-file", args->token_file, "File with a token from `dunlin fleet token`")
       ->required();
-  command->callback([&chosen, asked] { chosen = [asked] { return run_enrol(*asked); }; });
+  command->callback([&chosen, args] { chosen = [args] { return run_enrol(*args); }; });
   command = data_dir(app.add_subcommand("renew", "Renew the certificate of this device"));
-  command->add_option("--gateway", asked->gateway,
+  command->add_option("--gateway", args->gateway,
                       "https://HOST:PORT of the gateway (default: from the bundle or token)");
-  command->add_flag("--now", asked->now, "Renew the certificate even if it stays valid for long");
-  command->callback([&chosen, asked] { chosen = [asked] { return run_renew(*asked); }; });
+  command->add_flag("--now", args->now, "Renew the certificate even if it stays valid for long");
+  command->callback([&chosen, args] { chosen = [args] { return run_renew(*args); }; });
 }
 
 }  // namespace dunlin::cli

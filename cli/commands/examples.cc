@@ -39,8 +39,8 @@ dunlin set greenhouse-7 input.host.interval=10s
 dunlin set --cell north track.samples.flush_interval=1min log.level=
 dunlin diff
 dunlin diff greenhouse-7
-dunlin rule add warm "freezer.temperature > -15 for 10m" --tell ops --switch siren
-dunlin rule add silent "freezer missing for 10m" --tell ops,mail --cell north
+dunlin rule add warm "freezer.temperature > -15 for 10m" --notify ops --switch siren
+dunlin rule add silent "freezer missing for 10m" --notify ops,mail --cell north
 dunlin rule remove warm
 dunlin rule list
 dunlin sink list

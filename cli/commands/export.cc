@@ -75,20 +75,20 @@ Result<void> warn_of_unknown_times(SharedTables& node) {
   return {};
 }
 
-Result<int> export_readings(const ExportOptions& options, const NodeArguments& asked) {
+Result<int> export_readings(const ExportOptions& options, const NodeArguments& args) {
   if (options.compression != "none" && ::isatty(STDOUT_FILENO) != 0)
     return {Errc::invalid_argument, "compressed output is not readable; add > FILE"};
   std::optional<TimeZone> zone;
   if (!options.timezone.empty()) {
     DUNLIN_ASSIGN(zone, TimeZone::from(options.timezone));
   }
-  DUNLIN_ASSIGN(const auto node, open_tables(asked.node));
-  DUNLIN_ASSIGN(StreamReader reader, StreamReader::open(*node, asked.stream));
+  DUNLIN_ASSIGN(const auto node, open_tables(args.node));
+  DUNLIN_ASSIGN(StreamReader reader, StreamReader::open(*node, args.stream));
   DUNLIN_ASSIGN(const StreamReader::Selection selection, selection_of(options, *node));
   if (zone && selection.every.count() > 0 &&
       zone->offset_at(utc_now() / 1'000'000) * 1'000'000 % selection.every.count() != 0)
     std::fputs("The periods begin at the full hours and days of UTC, not of your zone.\n", stderr);
-  const query::ExportFormat format(asked.format == "json" ? "jsonl" : options.format,
+  const query::ExportFormat format(args.format == "json" ? "jsonl" : options.format,
                                    reader.fields(), zone);
   ExportOutput output(options.compression);
   std::int64_t rows = 0;
@@ -111,15 +111,14 @@ Result<int> export_readings(const ExportOptions& options, const NodeArguments& a
 
 void add_export_command(CLI::App& app, Command& chosen) {
   const auto options = std::make_shared<ExportOptions>();
-  CLI::App* const command = NodeCommand(app, chosen, "export",
-                                        "Print the readings of a stream, or their means, for other "
-                                        "programs. The rows are sorted by device and time",
-                                        [options](const NodeArguments& asked) {
-                                          return export_readings(*options, asked);
-                                        })
-                                .with("stream", &NodeArguments::stream, "Name of the stream")
-                                .with_json()
-                                .app;
+  CLI::App* const command =
+      NodeCommand(app, chosen, "export",
+                  "Print the readings of a stream, or their means, for other "
+                  "programs. The rows are sorted by device and time",
+                  [options](const NodeArguments& args) { return export_readings(*options, args); })
+          .with("stream", &NodeArguments::stream, "Name of the stream")
+          .with_json()
+          .app;
   command->add_option("--from", options->from, "Begin at this time, or this long ago, such as 7d");
   command->add_option("--to", options->to, "End before this time, or this long ago");
   command->add_option("--every", options->every,

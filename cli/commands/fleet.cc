@@ -9,6 +9,7 @@
 #include "cli/commands/commands.h"
 #include "cli/commands/passphrase.h"
 #include "common/base/wall_clock.h"
+#include "common/log/admission.h"
 
 namespace dunlin::cli {
 
@@ -22,6 +23,7 @@ struct FleetOptions {
   bool locked = false;
   std::string passphrase_file;
   bool json = false;
+  bool backbone = false;
   security::Member member{"", "default", "agent", ""};
   std::string gateway;
   int hours = 24;
@@ -29,12 +31,12 @@ struct FleetOptions {
   int days = kDays;
 };
 
-Result<int> init(const FleetOptions& asked) {
-  Fleet::Plan plan = asked.plan;
-  if (asked.locked || !asked.passphrase_file.empty()) {
-    DUNLIN_ASSIGN(plan.passphrase, new_passphrase(asked.passphrase_file));
+Result<int> init(const FleetOptions& args) {
+  Fleet::Plan plan = args.plan;
+  if (args.locked || !args.passphrase_file.empty()) {
+    DUNLIN_ASSIGN(plan.passphrase, new_passphrase(args.passphrase_file));
   }
-  DUNLIN_ASSIGN(const Fleet fleet, Fleet::create(asked.folder, plan, utc_now()));
+  DUNLIN_ASSIGN(const Fleet fleet, Fleet::create(args.folder, plan, utc_now()));
   const std::string start = fleet.folder() == "/var/lib/dunlin-issuer"
                                 ? "sudo systemctl enable --now dunlin-broker"
                                 : "mosquitto -c " + fleet.folder() + "/broker/mosquitto.conf";
@@ -64,11 +66,11 @@ void print_json(const Fleet& fleet, const std::vector<security::Certificate>& me
   std::printf("%s\n", out.dump(2, ' ', false, nlohmann::json::error_handler_t::replace).c_str());
 }
 
-Result<int> show(const FleetOptions& asked) {
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(asked.folder));
+Result<int> show(const FleetOptions& args) {
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
   DUNLIN_ASSIGN(const auto members, fleet.members());
   DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
-  if (asked.json) return print_json(fleet, members, revoked), kOk;
+  if (args.json) return print_json(fleet, members, revoked), kOk;
   const security::Certificate& authority = fleet.authority();
   std::printf("fleet      %s\nauthority  %s, until %s\nbroker     %s\n\n", fleet.name().c_str(),
               authority.node().to_string().c_str(), day_of(authority.validity().until).c_str(),
@@ -76,16 +78,19 @@ Result<int> show(const FleetOptions& asked) {
   std::printf("%-32s  %-8s %-12s %-10s %s\n", "node", "role", "cell", "until", "name");
   for (const security::Certificate& each : members) {
     const security::Member& member = *each.member();
+    std::string cells;
+    for (const std::string& cell : security::cells_of(member.cell))
+      cells += (cells.empty() ? "" : ",") + (cell == kBackboneName ? "(backbone)" : cell);
     std::printf("%-32s  %-8s %-12s %-10s %s\n", each.node().to_string().c_str(),
-                member.role.c_str(), member.cell.c_str(),
+                member.role_name().c_str(), cells.c_str(),
                 revoked.contains(each.node()) ? "revoked" : day_of(each.validity().until).c_str(),
                 (member.name + (member.manages ? " (manages devices)" : "")).c_str());
   }
   return kOk;
 }
 
-Result<int> rotate(const FleetOptions& asked) {
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(asked.folder, passphrase_from(asked.passphrase_file)));
+Result<int> rotate(const FleetOptions& args) {
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
   DUNLIN_TRY(fleet.rotate(utc_now()));
   std::printf(
       "new keys for operator and broker; the authority's certificate is valid until %s\n"
@@ -99,31 +104,32 @@ Result<int> rotate(const FleetOptions& asked) {
   return published.error();
 }
 
-Result<int> export_authority(const FleetOptions& asked) {
-  DUNLIN_ASSIGN(const Fleet fleet, Fleet::open(asked.folder));
+Result<int> export_authority(const FleetOptions& args) {
+  DUNLIN_ASSIGN(const Fleet fleet, Fleet::open(args.folder));
   std::printf("%s", fleet.authority().to_pem().c_str());
   return kOk;
 }
 
-Result<int> publish(const FleetOptions& asked) {
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(asked.folder));
+Result<int> publish(const FleetOptions& args) {
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
   DUNLIN_TRY(std::move(fleet).publish());
   return kOk;
 }
 
-Result<int> token(const FleetOptions& asked) {
-  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(asked.folder));
-  const std::string& gateway = asked.gateway.empty() ? fleet.addresses().gateway : asked.gateway;
+Result<int> token(const FleetOptions& args) {
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
+  const std::string& gateway = args.gateway.empty() ? fleet.addresses().gateway : args.gateway;
   if (gateway.empty())
     return {Errc::invalid_argument,
             "the fleet has no gateway for enrolment; name one with --gateway https://HOST:PORT"};
   if (!security::is_gateway_url(gateway))
     return {Errc::invalid_argument, "the gateway's address must look like https://HOST[:PORT]"};
-  security::Member member = asked.member;
+  security::Member member = args.member;
   member.fleet = fleet.name();
+  if (args.backbone) member.cell += "," + std::string(kBackboneName);
   DUNLIN_TRY(fleet.check_inviting(member, utc_now()));
   const security::Token made = security::make_token(gateway, fleet.authority().node());
-  const UtcMicros until = utc_now() + asked.hours * UtcMicros{3'600'000'000};
+  const UtcMicros until = utc_now() + args.hours * UtcMicros{3'600'000'000};
   DUNLIN_TRY(write_invitation(fleet.folder(), made.id, {made.secret, member, until, {}}));
   std::printf("%s\n", write_token(made).c_str());
   return kOk;
@@ -132,58 +138,60 @@ Result<int> token(const FleetOptions& asked) {
 }  // namespace
 
 void add_fleet_commands(CLI::App& app, Command& chosen) {
-  const auto asked = std::make_shared<FleetOptions>();
+  const auto args = std::make_shared<FleetOptions>();
   CLI::App* fleet =
       app.add_subcommand("fleet", "Manage the fleet's authority")->require_subcommand(1);
   const auto add = [&](const char* name, const char* what,
                        Result<int> (*run)(const FleetOptions&)) {
     CLI::App* command = fleet->add_subcommand(name, what);
-    add_folder(command, asked->folder);
-    command->callback([&chosen, asked, run] { chosen = in_fleet_folder(asked, run); });
+    add_folder(command, args->folder);
+    command->callback([&chosen, args, run] { chosen = in_fleet_folder(args, run); });
     return command;
   };
   CLI::App* command = add("init", "Make a fleet: the authority and the files for the broker", init);
-  command->add_option("name", asked->plan.name, "Name of the fleet")->required();
-  command->add_option("--broker", asked->plan.broker_hosts,
+  command->add_option("name", args->plan.name, "Name of the fleet")->required();
+  command->add_option("--broker", args->plan.broker_hosts,
                       "Host names and addresses of the broker (default: 127.0.0.1 localhost)");
-  command->add_option("--port", asked->plan.broker_port, "Port of the broker (default: 8883)");
-  command->add_option("--gateway", asked->plan.gateway,
+  command->add_option("--port", args->plan.broker_port, "Port of the broker (default: 8883)");
+  command->add_option("--gateway", args->plan.gateway,
                       "https://HOST:PORT of the gateway where devices enrol");
-  command->add_flag("--passphrase", asked->locked,
+  command->add_flag("--passphrase", args->locked,
                     "Ask for a passphrase that locks the authority's key");
-  add_passphrase(command, asked->passphrase_file);
+  add_passphrase(command, args->passphrase_file);
   add("show", "Show the authority and its members", show)
-      ->add_flag("--json", asked->json, "Print JSON");
+      ->add_flag("--json", args->json, "Print JSON");
   add("export", "Print the authority's certificate", export_authority);
   command =
       add("rotate", "Replace the keys of operator and broker; extend the authority's certificate",
           rotate);
-  add_passphrase(command, asked->passphrase_file);
+  add_passphrase(command, args->passphrase_file);
   add("publish", "Publish the authority's log to the broker again", publish);
   command = add("token", "Print a token with which one device can enrol", token);
-  command->add_option("name", asked->member.name, "Name of the device")->required();
-  command->add_option("--cell", asked->member.cell, "Cell of the device (default: default)");
-  command->add_option("--gateway", asked->gateway,
+  command->add_option("name", args->member.name, "Name of the device")->required();
+  command->add_option("--cell", args->member.cell, "Cell of the device (default: default)");
+  command->add_option("--gateway", args->gateway,
                       "https://HOST:PORT of the gateway where the device enrols");
   command->add_flag_callback(
-      "--keeper", [asked] { asked->member.role = "keeper"; },
+      "--mirror,--keeper", [args] { args->member.role = security::kMirrorRole; },
       "Make an agent that may keep all logs of its cell");
-  command->add_option("--hours", asked->hours, "Hours until the token expires (default: 24)")
+  command->add_flag("--backbone", args->backbone, "Let the mirror keep all cells")
+      ->needs("--mirror");
+  command->add_option("--hours", args->hours, "Hours until the token expires (default: 24)")
       ->check(CLI::Range(1, 24 * 366));
   command = fleet->add_subcommand(
       "serve", "Issue certificates to devices that enrol or renew through a gateway");
-  add_folder(command, asked->folder);
-  add_passphrase(command, asked->passphrase_file);
-  command->add_option("--listen", asked->listen,
+  add_folder(command, args->folder);
+  add_passphrase(command, args->passphrase_file);
+  command->add_option("--listen", args->listen,
                       "Address on this machine (default: 127.0.0.1:7390)");
-  command->add_option("--days", asked->days, "Days until certificates expire (default: 825)")
+  command->add_option("--days", args->days, "Days until certificates expire (default: 825)")
       ->check(CLI::Range(1, 7300));
-  command->callback([&chosen, asked] {
-    chosen = [asked]() -> Result<int> {
-      DUNLIN_ASSIGN(asked->folder, find_fleet_folder(asked->folder));
+  command->callback([&chosen, args] {
+    chosen = [args]() -> Result<int> {
+      DUNLIN_ASSIGN(args->folder, find_fleet_folder(args->folder));
       pause_progress();
-      return serve_enrolments(asked->folder, asked->listen, asked->days,
-                              passphrase_from(asked->passphrase_file));
+      return serve_enrolments(args->folder, args->listen, args->days,
+                              passphrase_from(args->passphrase_file));
     };
   });
 }

@@ -79,12 +79,12 @@ Result<int> run(const std::string& file, const image::RunOptions& options) {
 }  // namespace
 
 void add_image_commands(CLI::App& app, Command& chosen) {
-  const auto asked = std::make_shared<ImageOptions>();
+  const auto args = std::make_shared<ImageOptions>();
   CLI::App* image =
       app.add_subcommand("image", "Make and use disk images for devices")->require_subcommand(1);
 
   CLI::App* command = image->add_subcommand("build", "Build an image for a device class");
-  image::BuildOptions& options = asked->build;
+  image::BuildOptions& options = args->build;
   command->add_option("profile", options.profile, "Device class, a subfolder of --profiles")
       ->required();
   command->add_option("--bundle", options.bundle,
@@ -97,7 +97,7 @@ void add_image_commands(CLI::App& app, Command& chosen) {
       ->add_option("--out", options.out,
                    "File for the image: NAME.img.xz, NAME.img.zst or NAME.img")
       ->required();
-  options.profiles = asked->run.profiles = "firmware-profiles";
+  options.profiles = args->run.profiles = "firmware-profiles";
   command->add_option("--profiles", options.profiles,
                       "Folder of all device classes (default: firmware-profiles)");
   command->add_option("--programs", options.programs,
@@ -105,43 +105,43 @@ void add_image_commands(CLI::App& app, Command& chosen) {
   options.cache = "build/packages";
   command->add_option("--cache", options.cache,
                       "Folder that keeps Debian's packages (default: build/packages)");
-  command->callback([&chosen, asked] {
-    if (asked->build.programs.empty())
-      asked->build.programs = "build/firmware/" + asked->build.profile + "/tree";
-    chosen = [asked] { return cli::build(asked->build); };
+  command->callback([&chosen, args] {
+    if (args->build.programs.empty())
+      args->build.programs = "build/firmware/" + args->build.profile + "/tree";
+    chosen = [args] { return cli::build(args->build); };
   });
 
   command = image->add_subcommand(
       "inspect", "Show the content of an image. Fails if it differs from the manifest");
-  command->add_option("image", asked->image, "Image from `dunlin image build`")->required();
-  command->callback([&chosen, asked] { chosen = [asked] { return cli::inspect(asked->image); }; });
+  command->add_option("image", args->image, "Image from `dunlin image build`")->required();
+  command->callback([&chosen, args] { chosen = [args] { return cli::inspect(args->image); }; });
 
   command = image->add_subcommand("write", "Write an image to a card or disk and check it");
-  command->add_option("image", asked->write.image, "Image from `dunlin image build`")->required();
-  command->add_option("device", asked->write.device, "The whole card or disk, such as /dev/sdX")
+  command->add_option("image", args->write.image, "Image from `dunlin image build`")->required();
+  command->add_option("device", args->write.device, "The whole card or disk, such as /dev/sdX")
       ->required();
-  command->add_flag("--expand", asked->write.expand,
+  command->add_flag("--expand", args->write.expand,
                     "Extend the data partition to the end of the disk");
-  command->add_flag("--yes", asked->write.yes, "Do not ask for confirmation");
-  command->callback([&chosen, asked] { chosen = [asked] { return write_image(asked->write); }; });
+  command->add_flag("--yes", args->write.yes, "Do not ask for confirmation");
+  command->callback([&chosen, args] { chosen = [args] { return write_image(args->write); }; });
 
   command =
       image->add_subcommand("run", "Boot an image in QEMU, which reaches this machine as 10.0.2.2");
-  command->add_option("image", asked->image, "Image from `dunlin image build`")->required();
-  command->add_option("--disk", asked->run.disk,
+  command->add_option("image", args->image, "Image from `dunlin image build`")->required();
+  command->add_option("--disk", args->run.disk,
                       "File that keeps the machine's disk (default: IMAGE.disk)");
-  command->add_option("--profiles", asked->run.profiles,
+  command->add_option("--profiles", args->run.profiles,
                       "Folder of all device classes (default: firmware-profiles)");
-  command->add_flag("--no-clock", asked->no_clock,
+  command->add_flag("--no-clock", args->no_clock,
                     "Start the machine in 1970, like one without a clock battery");
-  command->add_option("qemu", asked->run.qemu, "More options for QEMU, after --");
-  command->callback([&chosen, asked] {
-    image::RunOptions& run = asked->run;
-    if (run.disk.empty()) run.disk = asked->image + ".disk";
-    run.clock = !asked->no_clock;
-    chosen = [asked] {
+  command->add_option("qemu", args->run.qemu, "More options for QEMU, after --");
+  command->callback([&chosen, args] {
+    image::RunOptions& run = args->run;
+    if (run.disk.empty()) run.disk = args->image + ".disk";
+    run.clock = !args->no_clock;
+    chosen = [args] {
       pause_progress();
-      return cli::run(asked->image, asked->run);
+      return cli::run(args->image, args->run);
     };
   });
 }

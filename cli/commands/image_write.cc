@@ -59,19 +59,19 @@ class ProgressBar {
 
 }  // namespace
 
-Result<int> write_image(const ImageWrite& asked) {
-  DUNLIN_ASSIGN(const image::Writing writing, image::Writing::prepare(asked.image, asked.device));
+Result<int> write_image(const ImageWrite& args) {
+  DUNLIN_ASSIGN(const image::Writing writing, image::Writing::prepare(args.image, args.device));
   const image::BlockDevice& device = writing.device();
   std::printf("%s: %s, %s\n", device.path.c_str(),
               device.model.empty() ? "unknown model" : device.model.c_str(),
               gigabytes(device.size).c_str());
-  if (!asked.yes) DUNLIN_TRY(confirm(device));
+  if (!args.yes) DUNLIN_TRY(confirm(device));
   const ProgressBar bar(writing.size());
   DUNLIN_TRY(
       writing.write([&](std::string_view step, std::uint64_t bytes) { bar.show(step, bytes); }));
-  if (asked.expand) DUNLIN_TRY(writing.expand());
+  if (args.expand) DUNLIN_TRY(writing.expand());
   std::printf("wrote the image to %s and verified it%s\n", device.path.c_str(),
-              asked.expand ? "; the data partition extends to the end of the disk" : "");
+              args.expand ? "; the data partition extends to the end of the disk" : "");
   return kOk;
 }
 

@@ -14,6 +14,6 @@ struct ImageWrite {
 };
 // Shows the device, asks for confirmation, writes the image and reads it back. Returns the exit
 // code.
-Result<int> write_image(const ImageWrite& asked);
+Result<int> write_image(const ImageWrite& args);
 
 }  // namespace dunlin::cli

@@ -121,24 +121,24 @@ class RowImport {
   std::string insert_, places_, update_;
 };
 
-Result<int> import_rows(const NodeArguments& asked) {
-  DUNLIN_ASSIGN(const Target node, find_node(asked.named, Needs::node));
-  std::ifstream in(asked.file, std::ios::binary);
-  if (!in) return {Errc::io, "cannot open " + asked.file + ": " + last_os_error()};
+Result<int> import_rows(const NodeArguments& args) {
+  DUNLIN_ASSIGN(const Target node, find_node(args.named, Needs::node));
+  std::ifstream in(args.file, std::ios::binary);
+  if (!in) return {Errc::io, "cannot open " + args.file + ": " + last_os_error()};
   if (in.peek() == 0xef) in.ignore(3);  // a byte-order mark
   DUNLIN_ASSIGN(const SqlValues header, read_record(in));
-  if (header.empty()) return {Errc::malformed, asked.file + " is empty"};
+  if (header.empty()) return {Errc::malformed, args.file + " is empty"};
   if (query::plain_text(header[0]).find_first_of(";\t") != std::string::npos)
-    return {Errc::malformed, asked.file + " must separate its fields with commas"};
+    return {Errc::malformed, args.file + " must separate its fields with commas"};
   DUNLIN_ASSIGN(const auto tables, open_tables(node));
-  RowImport job(*tables, asked.table, header);
+  RowImport job(*tables, args.table, header);
   const Result<void> done = job.run(in);
   std::printf("%s imported\n", count_of(job.rows, "row").c_str());
   if (!done.ok())
-    return {done.error().code, asked.file + ", row " + std::to_string(job.rows + 1) +
+    return {done.error().code, args.file + ", row " + std::to_string(job.rows + 1) +
                                    " after the header: " + done.error().context};
   for (const SharedTables::Written& each : job.writes)
-    DUNLIN_TRY(wait_as_asked(asked, *tables, each));
+    DUNLIN_TRY(wait_if_requested(args, *tables, each));
   return kOk;
 }
 
@@ -175,19 +175,19 @@ Result<std::size_t> post_new(NodeClient& agent, const StreamSchema& schema, cons
 }
 
 // `options` are the arguments of `dunlin-agent import`, which reads the file.
-Result<int> import_readings(const NodeArguments& asked, std::vector<std::string> options) {
+Result<int> import_readings(const NodeArguments& args, std::vector<std::string> options) {
   std::shared_ptr<NodeClient> agent;
   std::size_t sent = 0;
   const auto store = [&](const StreamSchema& schema, const Rows& rows,
                          const std::vector<std::uint32_t>& copies) -> Result<std::size_t> {
     if (!agent) {
-      DUNLIN_ASSIGN(const Target node, find_node(asked.named, Needs::agent));
+      DUNLIN_ASSIGN(const Target node, find_node(args.named, Needs::agent));
       DUNLIN_ASSIGN(agent, NodeClient::open(node));
     }
     report_progress(count_of(sent += rows.size(), "reading"));
     return post_new(*agent, schema, rows, copies);
   };
-  options.push_back(asked.file);
+  options.push_back(args.file);
   pause_progress();
   DUNLIN_TRY(agent::import_through(store, options));
   return kOk;
@@ -208,8 +208,8 @@ constexpr std::pair<const char*, const char*> kReadingOptions[] = {
 
 void add_import_command(CLI::App& app, Command& chosen) {
   const auto options = std::make_shared<std::vector<std::string>>();
-  const auto run = [options](const NodeArguments& asked) {
-    return asked.table.empty() ? import_readings(asked, *options) : import_rows(asked);
+  const auto run = [options](const NodeArguments& args) {
+    return args.table.empty() ? import_readings(args, *options) : import_rows(args);
   };
   NodeCommand command(app, chosen, "import",
                       "Import a CSV file as readings, or as rows of a table. Readings go to the "

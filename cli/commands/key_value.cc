@@ -11,35 +11,34 @@ namespace dunlin::cli {
 
 namespace {
 
-Result<int> put_value(const NodeArguments& asked) {
-  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
-  DUNLIN_ASSIGN(const std::string value, text_or_input(asked));
-  DUNLIN_ASSIGN(const SharedTables::Written written, tables->put(asked.key, value));
-  DUNLIN_TRY(wait_as_asked(asked, *tables, written));
+Result<int> put_value(const NodeArguments& args) {
+  DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
+  DUNLIN_ASSIGN(const std::string value, text_or_input(args));
+  DUNLIN_ASSIGN(const SharedTables::Written written, tables->put(args.key, value));
+  DUNLIN_TRY(wait_if_requested(args, *tables, written));
   return kOk;
 }
 
-Result<int> delete_key(const NodeArguments& asked) {
-  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
-  DUNLIN_ASSIGN(const SharedTables::Written written, tables->del(asked.key));
-  DUNLIN_TRY(wait_as_asked(asked, *tables, written));
+Result<int> delete_key(const NodeArguments& args) {
+  DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
+  DUNLIN_ASSIGN(const SharedTables::Written written, tables->del(args.key));
+  DUNLIN_TRY(wait_if_requested(args, *tables, written));
   return kOk;
 }
 
 // Prints a key's value. Text output is byte-exact unless it goes to a terminal.
-Result<int> print_value(const NodeArguments& asked) {
-  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
-  DUNLIN_ASSIGN(const auto value, tables->get(asked.key));
+Result<int> print_value(const NodeArguments& args) {
+  DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
+  DUNLIN_ASSIGN(const auto value, tables->get(args.key));
   if (!value && ::isatty(STDERR_FILENO) != 0)
     return {Errc::not_found,
-            "the key " + asked.key +
+            "the key " + args.key +
                 " has no value; see `dunlin keys`, or `dunlin nodes` for the fleet"};
   if (!value) return kFailure;
-  if (asked.format != "text") {
+  if (args.format != "text") {
     const SqlValue cell =
         SharedTables::is_text(*value) ? SqlValue(*value) : Bytes(value->begin(), value->end());
-    DUNLIN_TRY(
-        daemon::print_result(SqlResult{{"key", "value"}, {{asked.key, cell}}}, asked.format));
+    DUNLIN_TRY(daemon::print_result(SqlResult{{"key", "value"}, {{args.key, cell}}}, args.format));
   } else if (::isatty(STDOUT_FILENO) != 0) {
     std::puts(query::printable(*value).c_str());
   } else {
@@ -48,12 +47,12 @@ Result<int> print_value(const NodeArguments& asked) {
   return kOk;
 }
 
-Result<int> print_keys(const NodeArguments& asked) {
-  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
-  const bool text = asked.format == "text";
-  query::PartFormatter formatter(asked.format == "json");
+Result<int> print_keys(const NodeArguments& args) {
+  DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
+  const bool text = args.format == "text";
+  query::PartFormatter formatter(args.format == "json");
   for (std::string last;;) {
-    DUNLIN_ASSIGN(const std::vector<std::string> keys, tables->keys(asked.text.value_or(""), last));
+    DUNLIN_ASSIGN(const std::vector<std::string> keys, tables->keys(args.text.value_or(""), last));
     SqlResult part{{"key"}, {}};
     for (const std::string& key : keys) {
       if (text) std::puts(query::printable(key).c_str());
@@ -63,7 +62,7 @@ Result<int> print_keys(const NodeArguments& asked) {
     if (keys.empty()) break;
     last = keys.back();
   }
-  if (asked.format == "json") std::puts(formatter.end().c_str());
+  if (args.format == "json") std::puts(formatter.end().c_str());
   return kOk;
 }
 

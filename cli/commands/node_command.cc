@@ -56,10 +56,10 @@ NodeCommand::NodeCommand(CLI::App& parent, Command& chosen, const char* name, co
     options[i]->group("Another node");
     for (std::size_t j = 0; j < i; ++j) options[i]->excludes(options[j]);
   }
-  app->callback([&chosen, asked = arguments, run, needs] {
-    chosen = [asked, run, needs]() -> Result<int> {
-      DUNLIN_ASSIGN(asked->node, find_node(asked->named, needs));
-      return run(*asked);
+  app->callback([&chosen, args = arguments, run, needs] {
+    chosen = [args, run, needs]() -> Result<int> {
+      DUNLIN_ASSIGN(args->node, find_node(args->named, needs));
+      return run(*args);
     };
   });
 }
@@ -72,7 +72,7 @@ NodeCommand& NodeCommand::with(const std::string& name, std::string NodeArgument
 
 NodeCommand& NodeCommand::with_text(const char* name, const char* help) {
   app->add_option_function<std::string>(
-      name, [asked = arguments](const std::string& text) { asked->text = text; }, help);
+      name, [args = arguments](const std::string& text) { args->text = text; }, help);
   return *this;
 }
 
@@ -84,7 +84,7 @@ NodeCommand& NodeCommand::with_format() {
 
 NodeCommand& NodeCommand::with_json() {
   app->add_flag_callback(
-      "--json", [asked = arguments] { asked->format = "json"; }, "Print JSON");
+      "--json", [args = arguments] { args->format = "json"; }, "Print JSON");
   return *this;
 }
 
@@ -102,8 +102,8 @@ NodeCommand& NodeCommand::with_wait() {
   return *this;
 }
 
-Result<std::string> text_or_input(const NodeArguments& asked) {
-  if (asked.text) return *asked.text;
+Result<std::string> text_or_input(const NodeArguments& args) {
+  if (args.text) return *args.text;
   pause_progress();
   if (::isatty(STDIN_FILENO) != 0) std::fputs("Reading standard input; Ctrl-D ends it.\n", stderr);
   std::string input(1 << 20, '\0');
@@ -114,11 +114,11 @@ Result<std::string> text_or_input(const NodeArguments& asked) {
   return input;
 }
 
-Result<void> wait_as_asked(const NodeArguments& asked, SharedTables& tables,
-                           const SharedTables::Written& written) {
-  DUNLIN_ASSIGN(const Duration timeout, config::parse_duration(asked.timeout));
+Result<void> wait_if_requested(const NodeArguments& args, SharedTables& tables,
+                               const SharedTables::Written& written) {
+  DUNLIN_ASSIGN(const Duration timeout, config::parse_duration(args.timeout));
   report_progress("waiting for gateways");
-  return tables.wait_for_gateways(written, gateways_in(asked.wait),
+  return tables.wait_for_gateways(written, gateways_in(args.wait),
                                   std::chrono::ceil<std::chrono::milliseconds>(timeout));
 }
 

@@ -37,9 +37,9 @@ struct NodeCommand {
 };
 
 // Returns the text argument, or else standard input. Returns `too_large` above 1 MiB.
-Result<std::string> text_or_input(const NodeArguments& asked);
+Result<std::string> text_or_input(const NodeArguments& args);
 // If the user gave --wait, waits until the requested number of gateways have stored the write.
-Result<void> wait_as_asked(const NodeArguments& asked, SharedTables& tables,
-                           const SharedTables::Written& written);
+Result<void> wait_if_requested(const NodeArguments& args, SharedTables& tables,
+                               const SharedTables::Written& written);
 
 }  // namespace dunlin::cli

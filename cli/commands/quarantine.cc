@@ -25,8 +25,8 @@ struct QuarantineOptions {
   bool json = false;
 };
 
-std::string database_of(const QuarantineOptions& asked) {
-  return asked.data_dir + "/log.db";
+std::string database_of(const QuarantineOptions& args) {
+  return args.data_dir + "/log.db";
 }
 
 // Opens a node's database, which a running agent or gateway may be using at the same time.
@@ -39,26 +39,26 @@ Result<Connection> open(const std::string& path) {
 
 // Lists quarantined data from all database files (shards): segments that the node refused, and
 // entries that it set aside because a log had two conflicting histories.
-Result<std::vector<Quarantine::Item>> items_of(const QuarantineOptions& asked) {
-  std::vector<std::size_t> shards = storage::further_shards(database_of(asked));
+Result<std::vector<Quarantine::Item>> items_of(const QuarantineOptions& args) {
+  std::vector<std::size_t> shards = storage::further_shards(database_of(args));
   shards.insert(shards.begin(), 0);
   std::vector<Quarantine::Item> all;
   for (const std::size_t shard : shards) {
-    DUNLIN_ASSIGN(Connection db, open(storage::shard_file(database_of(asked), shard)));
+    DUNLIN_ASSIGN(Connection db, open(storage::shard_file(database_of(args), shard)));
     DUNLIN_ASSIGN(const std::vector<Quarantine::Item> items, Quarantine(db).list());
     all.insert(all.end(), items.begin(), items.end());
   }
   return all;
 }
 
-Result<int> list(const QuarantineOptions& asked) {
-  DUNLIN_ASSIGN(const std::vector<Quarantine::Item> items, items_of(asked));
+Result<int> list(const QuarantineOptions& args) {
+  DUNLIN_ASSIGN(const std::vector<Quarantine::Item> items, items_of(args));
   nlohmann::json out = nlohmann::json::array();
-  if (!asked.json)
+  if (!args.json)
     std::printf("%-6s %-20s %-32s %-14s %5s %7s  %s\n", "id", "last", "peer", "reason", "times",
                 "bytes", "detail");
   for (const Quarantine::Item& item : items) {
-    if (asked.json) {
+    if (args.json) {
       out.push_back({{"id", item.id},
                      {"peer", item.peer.to_string()},
                      {"reason", item.reason},
@@ -77,17 +77,17 @@ Result<int> list(const QuarantineOptions& asked) {
                 static_cast<unsigned long long>(item.bytes), query::printable(item.detail).c_str(),
                 item.released ? " (released)" : "");
   }
-  if (asked.json)
+  if (args.json)
     daemon::print_line(out.dump(2, ' ', false, nlohmann::json::error_handler_t::replace));
   return kOk;
 }
 
-Result<int> change(const QuarantineOptions& asked, Result<bool> (Quarantine::*what)(std::int64_t),
+Result<int> change(const QuarantineOptions& args, Result<bool> (Quarantine::*what)(std::int64_t),
                    const char* done) {
-  DUNLIN_ASSIGN(Connection db, open(database_of(asked)));
+  DUNLIN_ASSIGN(Connection db, open(database_of(args)));
   Quarantine quarantine(db);
-  std::vector<std::int64_t> ids = asked.ids;
-  if (asked.all) {
+  std::vector<std::int64_t> ids = args.ids;
+  if (args.all) {
     DUNLIN_ASSIGN(const std::vector<Quarantine::Item> items, quarantine.list());
     for (const Quarantine::Item& item : items) {
       if (item.id != 0) ids.push_back(item.id);
@@ -104,36 +104,36 @@ Result<int> change(const QuarantineOptions& asked, Result<bool> (Quarantine::*wh
   return kOk;
 }
 
-Result<int> release(const QuarantineOptions& asked) {
-  return change(asked, &Quarantine::release, "released; the gateway will check them again");
+Result<int> release(const QuarantineOptions& args) {
+  return change(args, &Quarantine::release, "released; the gateway will check them again");
 }
-Result<int> discard(const QuarantineOptions& asked) {
-  return change(asked, &Quarantine::discard, "deleted");
+Result<int> discard(const QuarantineOptions& args) {
+  return change(args, &Quarantine::discard, "deleted");
 }
 
 }  // namespace
 
 void add_quarantine_commands(CLI::App& app, Command& chosen) {
-  const auto asked = std::make_shared<QuarantineOptions>();
+  const auto args = std::make_shared<QuarantineOptions>();
   CLI::App* group =
       app.add_subcommand("quarantine", "Manage segments that the gateway on this machine refused")
           ->require_subcommand(1);
   const auto add = [&](const char* name, const char* what,
                        Result<int> (*run)(const QuarantineOptions&)) {
-    const auto on_node = [asked, run](const NodeArguments& arguments) {
-      asked->data_dir = arguments.node.data_dir;
-      return run(*asked);
+    const auto on_node = [args, run](const NodeArguments& arguments) {
+      args->data_dir = arguments.node.data_dir;
+      return run(*args);
     };
     return NodeCommand(*group, chosen, name, what, on_node, Needs::files).app;
   };
   add("list", "List the segments with their senders and reasons", list)
-      ->add_flag("--json", asked->json, "Print JSON");
+      ->add_flag("--json", args->json, "Print JSON");
   for (CLI::App* command :
        {add("release",
             "Let the gateway check segments again; invalid ones return to the quarantine", release),
         add("discard", "Delete segments", discard)}) {
-    command->add_option("id", asked->ids, "Ids from `dunlin quarantine list`");
-    command->add_flag("--all", asked->all, "All segments");
+    command->add_option("id", args->ids, "Ids from `dunlin quarantine list`");
+    command->add_flag("--all", args->all, "All segments");
   }
 }
 

@@ -23,8 +23,8 @@ Result<SqlResult> fields_of(const Target& target) {
   return rows_from(fields);
 }
 
-Result<int> print_streams(const NodeArguments& asked) {
-  DUNLIN_TRY(daemon::print_result(fields_of(asked.node), asked.format));
+Result<int> print_streams(const NodeArguments& args) {
+  DUNLIN_TRY(daemon::print_result(fields_of(args.node), args.format));
   return kOk;
 }
 
@@ -33,10 +33,10 @@ struct TailOptions {
 };
 
 // Returns the newest readings of one stream, or of all streams, as lines of JSON.
-Result<std::vector<std::string>> newest_lines(const NodeArguments& asked, std::int64_t count) {
-  DUNLIN_ASSIGN(const auto node, open_tables(asked.node));
+Result<std::vector<std::string>> newest_lines(const NodeArguments& args, std::int64_t count) {
+  DUNLIN_ASSIGN(const auto node, open_tables(args.node));
   DUNLIN_ASSIGN(const auto streams,
-                asked.text ? Result(std::vector{*asked.text}) : stream_names(*node));
+                args.text ? Result(std::vector{*args.text}) : stream_names(*node));
   std::multimap<SqlValue, std::string> by_time;
   for (const std::string& stream : streams) {
     Result<StreamReader> reader = StreamReader::open(*node, stream);
@@ -66,9 +66,9 @@ std::string reading_text(const std::string& line) {
          query::printable(values);
 }
 
-Result<int> tail_readings(TailOptions options, const NodeArguments& asked) {
+Result<int> tail_readings(TailOptions options, const NodeArguments& args) {
   const auto print = [&](const std::string& line) {
-    std::puts((asked.format == "json" ? query::for_terminal(line) : reading_text(line)).c_str());
+    std::puts((args.format == "json" ? query::for_terminal(line) : reading_text(line)).c_str());
     options.count -= 1;
   };
   // Query the stored readings only after the live feed has started, so that no reading is missed in
@@ -76,7 +76,7 @@ Result<int> tail_readings(TailOptions options, const NodeArguments& asked) {
   std::optional<std::set<std::string>> shown;
   const auto take = [&](const std::string& line) -> Result<bool> {
     if (!shown) {
-      DUNLIN_ASSIGN(const auto lines, newest_lines(asked, std::min(options.last, options.count)));
+      DUNLIN_ASSIGN(const auto lines, newest_lines(args, std::min(options.last, options.count)));
       std::ranges::for_each(lines, print);
       shown.emplace(lines.begin(), lines.end());
       if (lines.empty()) std::fputs("Waiting for readings; Ctrl-C stops.\n", stderr);
@@ -85,8 +85,8 @@ Result<int> tail_readings(TailOptions options, const NodeArguments& asked) {
     if (!line.empty() && shown->erase(line) == 0) print(line);
     return !output_ended(0) && options.count > 0;
   };
-  DUNLIN_ASSIGN(const auto node, NodeClient::open(asked.node));
-  DUNLIN_TRY(node->follow("/v1/readings", {{"stream", asked.text.value_or("")}}, {}, take));
+  DUNLIN_ASSIGN(const auto node, NodeClient::open(args.node));
+  DUNLIN_TRY(node->follow("/v1/readings", {{"stream", args.text.value_or("")}}, {}, take));
   return kOk;
 }
 
@@ -95,10 +95,10 @@ struct AppendOptions {
   std::string time;
 };
 
-Result<int> append_reading(const AppendOptions& options, const NodeArguments& asked) {
+Result<int> append_reading(const AppendOptions& options, const NodeArguments& args) {
   json columns = json::array(), row = json::array();
   if (!options.time.empty()) {
-    DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+    DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
     DUNLIN_ASSIGN(const UtcMicros time, time_from(*tables, options.time));
     columns.push_back("time"), row.push_back(time);
   }
@@ -118,8 +118,8 @@ Result<int> append_reading(const AppendOptions& options, const NodeArguments& as
                    text.c_str());
   }
   const auto post = [&]() -> Result<json> {
-    DUNLIN_ASSIGN(const auto agent, NodeClient::open(asked.node));
-    json body{{"stream", asked.stream}, {"columns", columns}, {"rows", json::array({row})}};
+    DUNLIN_ASSIGN(const auto agent, NodeClient::open(args.node));
+    json body{{"stream", args.stream}, {"columns", columns}, {"rows", json::array({row})}};
     if (!options.time.empty()) body["time_unit"] = "us";
     return agent->ask("/v1/readings", body);
   };
@@ -145,7 +145,7 @@ void add_reading_commands(CLI::App& app, Command& chosen) {
   const auto tail = std::make_shared<TailOptions>();
   CLI::App* command =
       NodeCommand(app, chosen, "tail", "Print the newest readings, and then each one as it arrives",
-                  [tail](const NodeArguments& asked) { return tail_readings(*tail, asked); })
+                  [tail](const NodeArguments& args) { return tail_readings(*tail, args); })
           .with_text("stream", "Name of the stream (default: all streams)")
           .with_json()
           .app;
@@ -159,7 +159,7 @@ void add_reading_commands(CLI::App& app, Command& chosen) {
                 app, chosen, "append",
                 "Add one reading to the log of the agent on this machine. The command returns when "
                 "the reading is on the disk",
-                [reading](const NodeArguments& asked) { return append_reading(*reading, asked); },
+                [reading](const NodeArguments& args) { return append_reading(*reading, args); },
                 Needs::agent)
                 .with("stream", &NodeArguments::stream, "Name of the stream, which may be new")
                 .app;

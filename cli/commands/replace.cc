@@ -20,14 +20,14 @@ struct Board {
   bool up = false, revoked = false;
 };
 
-Result<std::vector<Board>> boards_of(const NodeArguments& asked) {
-  DUNLIN_ASSIGN(const auto node, NodeClient::open(asked.node));
+Result<std::vector<Board>> boards_of(const NodeArguments& args) {
+  DUNLIN_ASSIGN(const auto node, NodeClient::open(args.node));
   DUNLIN_ASSIGN(const nlohmann::json report, node->ask("/v1/nodes"));
   // An agent knows no other devices. Only a gateway has this list.
-  if (const auto rollouts = ask_gateway(asked, "/v1/rollouts");
+  if (const auto rollouts = ask_gateway(args, "/v1/rollouts");
       !rollouts.ok() && rollouts.error().code == Errc::not_found)
     return {Errc::invalid_argument,
-            asked.node.describe() +
+            args.node.describe() +
                 " is not a gateway; run this command on a gateway, or name one with --context"};
   std::vector<Board> boards;
   for (const nlohmann::json& each : report.at("nodes")) {
@@ -79,14 +79,14 @@ Result<void> check_boards(const std::vector<Board>& boards, const Board& old, co
   return {};
 }
 
-Result<int> replace_board(const NodeArguments& asked, const ReplaceArguments& given) {
+Result<int> replace_board(const NodeArguments& args, const ReplaceArguments& given) {
   if (given.new_board.empty()) return {Errc::invalid_argument, "name the old and the new board"};
-  DUNLIN_ASSIGN(const std::vector<Board> boards, boards_of(asked));
+  DUNLIN_ASSIGN(const std::vector<Board> boards, boards_of(args));
   DUNLIN_ASSIGN(const Board old, find_board(boards, given.old_board, false));
   DUNLIN_ASSIGN(const Board next, find_board(boards, given.new_board, true));
   DUNLIN_TRY(check_boards(boards, old, next));
   // The time grows even if this machine's clock is behind, because the newest row counts.
-  DUNLIN_TRY(write_plan(asked,
+  DUNLIN_TRY(write_plan(args,
                         "REPLACE INTO fleet_replacements(old_node, new_node, name, time)"
                         " SELECT ?1, ?2, ?3, max(?4, ifnull(max(time), 0) + 1)"
                         " FROM fleet_replacements",
@@ -104,17 +104,17 @@ Result<int> replace_board(const NodeArguments& asked, const ReplaceArguments& gi
   return kOk;
 }
 
-Result<int> undo_replacement(const NodeArguments& asked, const ReplaceArguments& given) {
+Result<int> undo_replacement(const NodeArguments& args, const ReplaceArguments& given) {
   if (!given.new_board.empty()) return {Errc::invalid_argument, "--undo takes one device"};
-  DUNLIN_ASSIGN(const std::vector<Board> boards, boards_of(asked));
+  DUNLIN_ASSIGN(const std::vector<Board> boards, boards_of(args));
   DUNLIN_ASSIGN(const Board board, find_board(boards, given.old_board, true));
-  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+  DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
   DUNLIN_ASSIGN(const SqlResult last,
                 tables->query("SELECT old_node FROM fleet_replacements"
                               " WHERE ? IN (old_node, new_node) ORDER BY time DESC LIMIT 1",
                               {board.node}));
   if (last.rows.empty()) return {Errc::not_found, given.old_board + " has no replacement to undo"};
-  DUNLIN_TRY(write_plan(asked, "DELETE FROM fleet_replacements WHERE old_node = ?", last.rows[0]));
+  DUNLIN_TRY(write_plan(args, "DELETE FROM fleet_replacements WHERE old_node = ?", last.rows[0]));
   std::printf("Took back the replacement of the board %s.\n",
               query::printable(query::plain_text(last.rows[0].at(0))).c_str());
   return kOk;
@@ -127,8 +127,8 @@ void add_replace_command(CLI::App& app, Command& chosen) {
   const NodeCommand replace(
       *app.get_subcommand("device"), chosen, "replace",
       "Let a new board continue the name, readings, settings and rules of a broken one",
-      [given](const NodeArguments& asked) {
-        return given->undo ? undo_replacement(asked, *given) : replace_board(asked, *given);
+      [given](const NodeArguments& args) {
+        return given->undo ? undo_replacement(args, *given) : replace_board(args, *given);
       },
       Needs::gateway);
   replace.app->add_option("old", given->old_board, "Name or id of the broken device")->required();

@@ -19,8 +19,8 @@ struct RuleArguments {
 };
 
 // Warns if no device has sent the stream or field of a condition, which may be a typing mistake.
-void check_subject(const NodeArguments& asked, const manage::Condition& condition) {
-  const Result<SqlResult> fields = ask_gateway(asked, "/v1/fields");
+void check_subject(const NodeArguments& args, const manage::Condition& condition) {
+  const Result<SqlResult> fields = ask_gateway(args, "/v1/fields");
   if (!fields.ok()) return;  // skip the warning; the rule is already saved
   std::vector<std::string> known;
   for (const SqlValues& row : fields->rows) {
@@ -41,16 +41,16 @@ void explain_change(const SqlValues& before, const std::string& condition) {
     return query::printable(query::plain_text(before.at(i)));
   };
   std::string options = "the scope " + text(1);
-  if (!text(2).empty()) options += ", --tell " + text(2);
+  if (!text(2).empty()) options += ", --notify " + text(2);
   if (!text(3).empty()) options += ", --switch " + text(3);
   std::printf("This replaces the whole earlier rule, which had %s.\n", options.c_str());
   if (text(0) != condition)
     std::puts("The condition is new, so a firing alert is withdrawn until new readings meet it.");
 }
 
-Result<int> add_rule(const NodeArguments& asked, const RuleArguments& given) {
-  std::string tell;
-  for (const std::string& channel : given.channels) tell += (tell.empty() ? "" : ",") + channel;
+Result<int> add_rule(const NodeArguments& args, const RuleArguments& given) {
+  std::string notify;
+  for (const std::string& channel : given.channels) notify += (notify.empty() ? "" : ",") + channel;
   if (!node::is_topic_level(given.name))
     return {Errc::invalid_argument, "a rule's name has 1 to 64 letters, digits, '_', '.' or '-'"};
   DUNLIN_ASSIGN(const manage::Condition condition, manage::Condition::parse(given.condition));
@@ -60,49 +60,49 @@ Result<int> add_rule(const NodeArguments& asked, const RuleArguments& given) {
             "a rule takes only one --device; add a rule with its own name for each device, or use "
             "--cell or --class"};
   if (!given.device.empty()) {
-    DUNLIN_ASSIGN(const auto devices, find_devices(asked, given.device));
+    DUNLIN_ASSIGN(const auto devices, find_devices(args, given.device));
     if (!scope.empty())
       return {Errc::invalid_argument, "name one device, or use one of --cell, --class and --fleet"};
     scope = "device:" + devices[0].name;
   }
-  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+  DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
   DUNLIN_ASSIGN(
       const SqlResult before,
-      tables->query("SELECT condition, scope, tell, switch FROM fleet_rules WHERE name = ?",
+      tables->query("SELECT condition, scope, notify, switch FROM fleet_rules WHERE name = ?",
                     {given.name}));
-  DUNLIN_TRY(write_plan(asked,
-                        "REPLACE INTO fleet_rules(name, condition, scope, tell, switch, time)"
+  DUNLIN_TRY(write_plan(args,
+                        "REPLACE INTO fleet_rules(name, condition, scope, notify, switch, time)"
                         " VALUES(?, ?, ?, ?, ?, ?)",
-                        {given.name, given.condition, scope.empty() ? "fleet" : scope, tell,
+                        {given.name, given.condition, scope.empty() ? "fleet" : scope, notify,
                          given.output, utc_now()}));
   std::puts("Saved. `dunlin rule list` shows where it runs, and what is wrong.");
   if (!before.rows.empty()) explain_change(before.rows[0], given.condition);
-  if (tell.empty() && given.output.empty())
+  if (notify.empty() && given.output.empty())
     std::puts(
-        "Without --tell or --switch, only that list and the status show when the rule fires.");
-  check_subject(asked, condition);
+        "Without --notify or --switch, only that list and the status show when the rule fires.");
+  check_subject(args, condition);
   return kOk;
 }
 
-Result<int> remove_rule(const NodeArguments& asked, const std::string& name) {
-  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+Result<int> remove_rule(const NodeArguments& args, const std::string& name) {
+  DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
   DUNLIN_ASSIGN(const SqlResult rules, tables->query("SELECT name, switch FROM fleet_rules"));
   std::vector<std::string> names;
   for (const SqlValues& row : rules.rows) names.push_back(query::plain_text(row.at(0)));
   const auto index = static_cast<std::size_t>(std::ranges::find(names, name) - names.begin());
   if (index == names.size())
     return {Errc::not_found, "no rule is called " + name + config::did_you_mean(name, names)};
-  DUNLIN_TRY(write_plan(asked, "DELETE FROM fleet_rules WHERE name = ?", {name}));
+  DUNLIN_TRY(write_plan(args, "DELETE FROM fleet_rules WHERE name = ?", {name}));
   const bool switches = !query::plain_text(rules.rows[index].at(1)).empty();
   std::puts(switches ? "Removed. Devices switch its output off when they learn of it."
                      : "Removed.");
   return kOk;
 }
 
-Result<int> list_rules(const NodeArguments& asked) {
-  DUNLIN_ASSIGN(SqlResult table, ask_gateway(asked, "/v1/rules"));
+Result<int> list_rules(const NodeArguments& args) {
+  DUNLIN_ASSIGN(SqlResult table, ask_gateway(args, "/v1/rules"));
   std::string problems;
-  if (asked.format == "text") {
+  if (args.format == "text") {
     if (table.rows.empty()) return std::puts("The fleet has no rules."), kOk;
     table.columns.resize(8);
     for (SqlValues& row : table.rows) {
@@ -112,7 +112,7 @@ Result<int> list_rules(const NodeArguments& asked) {
       row.resize(8);
     }
   }
-  DUNLIN_TRY(print_devices(std::move(table), asked.format));
+  DUNLIN_TRY(print_devices(std::move(table), args.format));
   if (!problems.empty()) std::fputs(("\n" + coloured(Colour::yellow, problems)).c_str(), stdout);
   return kOk;
 }
@@ -126,13 +126,13 @@ void add_rule_commands(CLI::App& app, Command& chosen) {
   const NodeCommand add(
       rule, chosen, "add",
       "Add a rule, or replace the rule with this name. It applies to all devices by default",
-      [given](const NodeArguments& asked) { return add_rule(asked, *given); });
+      [given](const NodeArguments& args) { return add_rule(args, *given); });
   add.app->add_option("name", given->name, "Name of the rule")->required();
   add.app
       ->add_option("condition", given->condition,
                    "Such as \"freezer.temperature > -15 for 10m\" or \"freezer missing for 10m\"")
       ->required();
-  add.app->add_option("--tell", given->channels, "Tell these [[channel]]s of the gateways")
+  add.app->add_option("--notify", given->channels, "Notify these [[channel]]s of the gateways")
       ->delimiter(',')
       ->allow_extra_args(false);
   add.app->add_option("--switch", given->output,
@@ -142,7 +142,7 @@ void add_rule_commands(CLI::App& app, Command& chosen) {
 
   const NodeCommand remove(
       rule, chosen, "remove", "Remove a rule",
-      [given](const NodeArguments& asked) { return remove_rule(asked, given->name); });
+      [given](const NodeArguments& args) { return remove_rule(args, given->name); });
   remove.app->add_option("name", given->name, "Name of the rule")->required();
 
   NodeCommand(rule, chosen, "list", "List the rules, where they fire, and what is wrong with them",

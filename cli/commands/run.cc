@@ -28,12 +28,12 @@ int code_of(const SqlResult& results) {
 }
 
 // Prints the result of each device as it arrives. When the time is up, prints the missing ones.
-Result<int> follow_results(const NodeArguments& asked, const std::string& id, Duration patience) {
+Result<int> follow_results(const NodeArguments& args, const std::string& id, Duration patience) {
   const Instant deadline = steady_now() + patience;
-  const bool text = asked.format == "text";
+  const bool text = args.format == "text";
   std::set<SqlValue> printed;
   while (true) {
-    DUNLIN_ASSIGN(const SqlResult results, ask_gateway(asked, "/v1/results?id=" + id));
+    DUNLIN_ASSIGN(const SqlResult results, ask_gateway(args, "/v1/results?id=" + id));
     const bool complete = std::ranges::all_of(results.rows, has_ended);
     const bool last = complete || steady_now() >= deadline;
     std::size_t width = 0;
@@ -46,18 +46,18 @@ Result<int> follow_results(const NodeArguments& asked, const std::string& id, Du
                   cell(2).c_str());
     }
     if (!output_ended(last ? 0 : 200) && !last) continue;
-    if (!text) DUNLIN_TRY(print_devices(results, asked.format));
+    if (!text) DUNLIN_TRY(print_devices(results, args.format));
     if (!complete) std::fprintf(stderr, "`dunlin results %s` shows later results.\n", id.c_str());
     return code_of(results);
   }
 }
 
-Result<int> run_on_devices(const NodeArguments& asked, RunArguments given) {
+Result<int> run_on_devices(const NodeArguments& args, RunArguments given) {
   DUNLIN_ASSIGN(const Duration expires, config::parse_duration(given.expires));
-  DUNLIN_ASSIGN(const Duration patience, config::parse_duration(asked.timeout));
+  DUNLIN_ASSIGN(const Duration patience, config::parse_duration(args.timeout));
   std::vector<std::string> scopes{given.scope.of_options()};
   if (scopes[0].empty()) {
-    DUNLIN_ASSIGN(const auto devices, find_devices(asked, given.words[0]));
+    DUNLIN_ASSIGN(const auto devices, find_devices(args, given.words[0]));
     given.words.erase(given.words.begin());
     scopes.clear();
     for (const NamedDevice& device : devices) scopes.push_back("device:" + device.node);
@@ -69,16 +69,16 @@ Result<int> run_on_devices(const NodeArguments& asked, RunArguments given) {
   given.words.resize(2);
   const std::string id = new_id();
   const UtcMicros now = utc_now();
-  DUNLIN_TRY(write_plan(asked,
+  DUNLIN_TRY(write_plan(args,
                         "INSERT INTO fleet_commands(id, scope, name, argument, expires, time)"
                         " SELECT DISTINCT ?1, value, ?3, ?4, ?5, ?6 FROM json_each(?2)",
                         {id, nlohmann::json(scopes).dump(), given.words[0], given.words[1],
                          now + expires.count(), now}));
-  note_empty_scope(asked, given.scope);
-  std::fprintf(asked.format == "text" ? stdout : stderr, "command %s\n", id.c_str());
+  note_empty_scope(args, given.scope);
+  std::fprintf(args.format == "text" ? stdout : stderr, "command %s\n", id.c_str());
   std::fflush(stdout);
   report_progress("waiting for the devices");
-  return follow_results(asked, id, patience);
+  return follow_results(args, id, patience);
 }
 
 // Prints what the devices' programs wrote, or their diagnoses.
@@ -101,44 +101,44 @@ Result<int> print_output(SharedTables& tables, const std::string& id) {
   return {Errc::too_large, "there is more output; read it with SQL from \"stream_@reports\""};
 }
 
-Result<int> print_results(const NodeArguments& asked, const RunArguments& given) {
-  if (given.output && !asked.text)
+Result<int> print_results(const NodeArguments& args, const RunArguments& given) {
+  if (given.output && !args.text)
     return {Errc::invalid_argument, "--output needs the id of a command"};
-  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+  DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
   DUNLIN_ASSIGN(
       SqlResult commands,
       tables->query("SELECT id, time, trim(name || ' ' || ifnull(argument, '')) AS command,"
                     " iif(count(*) > 1 OR scope GLOB 'device:*', count(*) || ' named',"
-                    " scope) AS devices, asked_by FROM fleet_commands"
+                    " scope) AS devices, requested_by FROM fleet_commands"
                     " WHERE ?1 IN (id, '') GROUP BY id ORDER BY id DESC LIMIT 51",
-                    {asked.text.value_or("")}));
-  if (!asked.text) {
+                    {args.text.value_or("")}));
+  if (!args.text) {
     const bool more = commands.rows.size() > 50;
     if (more) commands.rows.pop_back();
-    commands.truncated = more && asked.format == "json";
-    DUNLIN_TRY(daemon::print_result(commands, asked.format));
+    commands.truncated = more && args.format == "json";
+    DUNLIN_TRY(daemon::print_result(commands, args.format));
     if (more)
       std::fputs("These are the newest 50 commands. The table fleet_commands has all.\n", stderr);
     return kOk;
   }
   if (commands.rows.empty())
-    return {Errc::not_found, "no command has the id " + *asked.text + "; see `dunlin results`"};
-  DUNLIN_ASSIGN(const SqlResult results, ask_gateway(asked, "/v1/results?id=" + *asked.text));
+    return {Errc::not_found, "no command has the id " + *args.text + "; see `dunlin results`"};
+  DUNLIN_ASSIGN(const SqlResult results, ask_gateway(args, "/v1/results?id=" + *args.text));
   if (given.output && std::ranges::any_of(results.rows, has_ended))
-    return print_output(*tables, *asked.text);
-  DUNLIN_TRY(print_devices(results, asked.format));
+    return print_output(*tables, *args.text);
+  DUNLIN_TRY(print_devices(results, args.format));
   return code_of(results);
 }
 
-Result<int> print_rollout(const NodeArguments& asked, const RunArguments& given) {
+Result<int> print_rollout(const NodeArguments& args, const RunArguments& given) {
   if (given.stop) {
-    if (!asked.text) return {Errc::invalid_argument, "name the rollout to stop by its id"};
-    DUNLIN_TRY(write_plan(asked, "UPDATE fleet_rollouts SET stopped = 'stopped' WHERE id = ?1",
-                          {*asked.text}));
+    if (!args.text) return {Errc::invalid_argument, "name the rollout to stop by its id"};
+    DUNLIN_TRY(write_plan(args, "UPDATE fleet_rollouts SET stopped = 'stopped' WHERE id = ?1",
+                          {*args.text}));
   }
   DUNLIN_ASSIGN(const SqlResult table,
-                ask_gateway(asked, "/v1/rollouts" + (asked.text ? "?id=" + *asked.text : "")));
-  DUNLIN_TRY(print_devices(table, asked.format));
+                ask_gateway(args, "/v1/rollouts" + (args.text ? "?id=" + *args.text : "")));
+  DUNLIN_TRY(print_devices(table, args.format));
   return kOk;
 }
 
@@ -147,7 +147,7 @@ Result<int> print_rollout(const NodeArguments& asked, const RunArguments& given)
 void add_run_commands(CLI::App& app, Command& chosen) {
   const auto given = std::make_shared<RunArguments>();
   const auto add = [&](const char* name, const char* help, auto function) {
-    const auto run = [=](const NodeArguments& asked) { return function(asked, *given); };
+    const auto run = [=](const NodeArguments& args) { return function(args, *given); };
     return NodeCommand(app, chosen, name, help, run, Needs::gateway).with_format();
   };
   NodeCommand run = add("run",

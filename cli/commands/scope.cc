@@ -24,9 +24,9 @@ std::string ScopeArguments::of_options() const {
   return fleet ? "fleet" : "";
 }
 
-void note_empty_scope(const NodeArguments& asked, const ScopeArguments& scope) {
+void note_empty_scope(const NodeArguments& args, const ScopeArguments& scope) {
   if (scope.cell.empty() && scope.device_class.empty()) return;
-  const auto node = NodeClient::open(asked.node);
+  const auto node = NodeClient::open(args.node);
   const Result<nlohmann::json> report = node.ok() ? (*node)->ask("/v1/nodes") : node.error();
   if (!report.ok()) return;  // skip the check if the node does not answer
   std::vector<std::string> known;
@@ -45,9 +45,8 @@ void note_empty_scope(const NodeArguments& asked, const ScopeArguments& scope) {
   std::fprintf(stderr, "%s\n", query::printable(note).c_str());
 }
 
-Result<std::vector<NamedDevice>> find_devices(const NodeArguments& asked,
-                                              const std::string& names) {
-  DUNLIN_ASSIGN(const auto node, NodeClient::open(asked.node));
+Result<std::vector<NamedDevice>> find_devices(const NodeArguments& args, const std::string& names) {
+  DUNLIN_ASSIGN(const auto node, NodeClient::open(args.node));
   DUNLIN_ASSIGN(const nlohmann::json report, node->ask("/v1/nodes"));
   std::vector<NamedDevice> found;
   std::istringstream list(names);
@@ -63,7 +62,7 @@ Result<std::vector<NamedDevice>> find_devices(const NodeArguments& asked,
         found.push_back({name, each.at("node")});
     }
     if (found.size() == before)
-      return {Errc::not_found, asked.node.describe() + " knows no device \"" + name + "\"" +
+      return {Errc::not_found, args.node.describe() + " knows no device \"" + name + "\"" +
                                    (hint.empty() ? config::did_you_mean(name, known) : hint)};
     if (found.size() > before + 1)
       return {Errc::invalid_argument,
@@ -73,9 +72,9 @@ Result<std::vector<NamedDevice>> find_devices(const NodeArguments& asked,
   return found;
 }
 
-Result<void> write_plan(const NodeArguments& asked, const std::string& sql,
+Result<void> write_plan(const NodeArguments& args, const std::string& sql,
                         const SqlValues& values) {
-  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+  DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
   const Result<SharedTables::Written> written = tables->write(sql, values);
   if (written.ok()) return {};
   if (written.error().context.find("or an agent with [tables]") != std::string::npos)
@@ -84,18 +83,18 @@ Result<void> write_plan(const NodeArguments& asked, const std::string& sql,
   if (written.error().context.find("only the operator writes") == std::string::npos)
     return written.error();
   return {Errc::untrusted,
-          asked.node.describe() +
+          args.node.describe() +
               " has no right to manage devices; give it to a gateway with `dunlin device renew "
               "BUNDLE --manage`, install the new bundle there, and restart it"};
 }
 
-Result<SqlResult> ask_gateway(const NodeArguments& asked, const std::string& path) {
-  DUNLIN_ASSIGN(const auto node, NodeClient::open(asked.node));
+Result<SqlResult> ask_gateway(const NodeArguments& args, const std::string& path) {
+  DUNLIN_ASSIGN(const auto node, NodeClient::open(args.node));
   const Result<nlohmann::json> answer = node->ask(path);
   if (answer.ok()) return rows_from(*answer);
   if (answer.error().context.find("not found: /v1/") == std::string::npos) return answer.error();
   return {Errc::not_found, "only a gateway of version 0.2 or later can show this, and " +
-                               asked.node.describe() +
+                               args.node.describe() +
                                " is not one; name one with --url or --context"};
 }
 

@@ -17,20 +17,19 @@ struct ScopeArguments {
 
 // Prints a note if the node knows no device of the chosen cell or class, because that may be a
 // typo.
-void note_empty_scope(const NodeArguments& asked, const ScopeArguments& scope);
+void note_empty_scope(const NodeArguments& args, const ScopeArguments& scope);
 
 struct NamedDevice {
   std::string name, node;
 };
 // Finds devices by their names or ids, separated by commas. Returns `not_found` for a name that the
 // node has never seen, and `invalid_argument` for a name that several devices have.
-Result<std::vector<NamedDevice>> find_devices(const NodeArguments& asked, const std::string& names);
+Result<std::vector<NamedDevice>> find_devices(const NodeArguments& args, const std::string& names);
 
 // Writes rows of the tables whose names begin with fleet_, and explains a missing right.
-Result<void> write_plan(const NodeArguments& asked, const std::string& sql,
-                        const SqlValues& values);
+Result<void> write_plan(const NodeArguments& args, const std::string& sql, const SqlValues& values);
 // Asks a gateway for a table about its devices, such as "/v1/settings".
-Result<SqlResult> ask_gateway(const NodeArguments& asked, const std::string& path);
+Result<SqlResult> ask_gateway(const NodeArguments& args, const std::string& path);
 // Prints such a table. Leaves the column `node` out of the text format.
 Result<void> print_devices(SqlResult table, const std::string& format);
 

@@ -33,51 +33,51 @@ Result<std::string> settings_in(const std::vector<std::string>& words) {
   return settings.dump();
 }
 
-Result<int> set_settings(const NodeArguments& asked, SettingsArguments given) {
+Result<int> set_settings(const NodeArguments& args, SettingsArguments given) {
   std::vector<std::string> scopes{given.scope.of_options()};
   if (scopes[0].empty()) {
     if (given.words[0].find('=') != std::string::npos)
       return {Errc::invalid_argument, "name a device first, or use --cell, --class or --fleet"};
-    DUNLIN_ASSIGN(const auto devices, find_devices(asked, given.words[0]));
+    DUNLIN_ASSIGN(const auto devices, find_devices(args, given.words[0]));
     given.words.erase(given.words.begin());
     scopes.clear();
     for (const NamedDevice& device : devices) scopes.push_back("device:" + device.name);
   }
   DUNLIN_ASSIGN(const std::string settings, settings_in(given.words));
   // The time grows even if this machine's clock is behind, so that devices try the settings again.
-  DUNLIN_TRY(write_plan(asked,
+  DUNLIN_TRY(write_plan(args,
                         "REPLACE INTO fleet_settings(scope, key, value, time)"
                         " SELECT scope.value, setting.key, setting.value,"
                         " max(?3, (SELECT ifnull(max(time), 0) + 1 FROM fleet_settings))"
                         " FROM json_each(?1) scope, json_each(?2) setting",
                         {nlohmann::json(scopes).dump(), settings, utc_now()}));
-  note_empty_scope(asked, given.scope);
+  note_empty_scope(args, given.scope);
   std::puts("Saved. `dunlin diff` shows whether the devices have it.");
   return kOk;
 }
 
-Result<int> print_diff(const NodeArguments& asked, const SettingsArguments& given) {
+Result<int> print_diff(const NodeArguments& args, const SettingsArguments& given) {
   std::string scope = given.scope.of_options();
-  if (asked.text) {
-    DUNLIN_ASSIGN(const auto devices, find_devices(asked, *asked.text));
+  if (args.text) {
+    DUNLIN_ASSIGN(const auto devices, find_devices(args, *args.text));
     if (!scope.empty() || devices.size() > 1)
       return {Errc::invalid_argument, "name one device, or use one of --cell, --class and --fleet"};
     scope = "device:" + devices[0].node;
   }
   DUNLIN_ASSIGN(SqlResult table,
-                ask_gateway(asked, "/v1/settings?scope=" + (scope.empty() ? "fleet" : scope)));
+                ask_gateway(args, "/v1/settings?scope=" + (scope.empty() ? "fleet" : scope)));
   const auto applied = [](const SqlValues& row) { return row.at(5) == SqlValue("applied"); };
   const auto total = std::ssize(table.rows);
   // An unused scope may belong to the cells of another gateway, so it is no difference.
   const bool differs = std::ranges::any_of(table.rows, [&](const SqlValues& row) {
     return !applied(row) && row.at(5) != SqlValue("unused");
   });
-  if (!given.all && !asked.text) std::erase_if(table.rows, applied);
-  if (table.rows.empty() && asked.format == "text") {
+  if (!given.all && !args.text) std::erase_if(table.rows, applied);
+  if (table.rows.empty() && args.format == "text") {
     std::puts(total == 0 ? "No setting applies to a device here."
                          : "All devices have their settings. --all lists them.");
   } else {
-    DUNLIN_TRY(print_devices(std::move(table), asked.format));
+    DUNLIN_TRY(print_devices(std::move(table), args.format));
   }
   return differs ? kFailure : kOk;
 }
@@ -89,7 +89,7 @@ void add_settings_commands(CLI::App& app, Command& chosen) {
   const NodeCommand set(
       app, chosen, "set",
       "Change settings of devices. The narrowest scope wins: device, cell, class, fleet",
-      [given](const NodeArguments& asked) { return set_settings(asked, *given); });
+      [given](const NodeArguments& args) { return set_settings(args, *given); });
   set.app
       ->add_option("settings", given->words,
                    "The names of the devices, separated by commas, unless you use --cell, --class "
@@ -102,7 +102,7 @@ void add_settings_commands(CLI::App& app, Command& chosen) {
       app, chosen, "diff",
       "Compare the settings that devices should have with those that they report. "
       "Exits with 1 if they differ",
-      [given](const NodeArguments& asked) { return print_diff(asked, *given); }, Needs::gateway);
+      [given](const NodeArguments& args) { return print_diff(args, *given); }, Needs::gateway);
   diff.with_text("device", "Show all settings of this device").with_format();
   diff.app->add_flag("--all", given->all, "Also list the settings that do not differ");
   given->scope.add_to(*diff.app);

@@ -18,8 +18,8 @@ struct SinkArguments {
 };
 
 // Returns the URL parameters for the sink that the user named, or else for the gateway's only sink.
-Result<std::string> sink_parameters(const NodeArguments& asked, SinkArguments& given) {
-  DUNLIN_ASSIGN(const SqlResult sinks, ask_gateway(asked, "/v1/sinks"));
+Result<std::string> sink_parameters(const NodeArguments& args, SinkArguments& given) {
+  DUNLIN_ASSIGN(const SqlResult sinks, ask_gateway(args, "/v1/sinks"));
   std::vector<std::string> names;
   for (const SqlValues& row : sinks.rows) names.push_back(query::plain_text(row.at(0)));
   if (names.empty()) return {Errc::not_found, "the gateway has no [[sink]] in its configuration"};
@@ -36,16 +36,16 @@ Result<std::string> sink_parameters(const NodeArguments& asked, SinkArguments& g
             "this sink cannot delete lines, so --again would write them twice; move its folders "
             "stream_* away, choose a --from before the gateway's first reading, and add --yes"};
   if (given.from.empty()) return "?name=" + given.name;
-  DUNLIN_ASSIGN(const auto node, open_tables(asked.node));
+  DUNLIN_ASSIGN(const auto node, open_tables(args.node));
   DUNLIN_ASSIGN(const UtcMicros from, time_from(*node, given.from));
   if (from > utc_now()) return {Errc::invalid_argument, "--from is in the future"};
   return "?name=" + given.name + "&from=" + std::to_string(std::max<UtcMicros>(from, 0));
 }
 
-Result<int> list_sinks(const NodeArguments& asked) {
-  DUNLIN_ASSIGN(SqlResult table, ask_gateway(asked, "/v1/sinks"));
+Result<int> list_sinks(const NodeArguments& args) {
+  DUNLIN_ASSIGN(SqlResult table, ask_gateway(args, "/v1/sinks"));
   std::string problems;
-  if (asked.format == "text") {
+  if (args.format == "text") {
     if (table.rows.empty()) return std::puts("The gateway has no [[sink]]."), kOk;
     table.columns = {"sink",    "type",      "state",   "gateways", "lag_seconds",
                      "waiting", "replaying", "skipped", "lost"};
@@ -56,14 +56,14 @@ Result<int> list_sinks(const NodeArguments& asked) {
       row.resize(table.columns.size());
     }
   }
-  DUNLIN_TRY(print_devices(std::move(table), asked.format));
+  DUNLIN_TRY(print_devices(std::move(table), args.format));
   if (!problems.empty()) std::fputs(("\n" + coloured(Colour::yellow, problems)).c_str(), stdout);
   return kOk;
 }
 
-Result<int> check_one_sink(const NodeArguments& asked, SinkArguments given) {
-  DUNLIN_ASSIGN(const std::string parameters, sink_parameters(asked, given));
-  DUNLIN_ASSIGN(SqlResult table, ask_gateway(asked, "/v1/sinks/check" + parameters));
+Result<int> check_one_sink(const NodeArguments& args, SinkArguments given) {
+  DUNLIN_ASSIGN(const std::string parameters, sink_parameters(args, given));
+  DUNLIN_ASSIGN(SqlResult table, ask_gateway(args, "/v1/sinks/check" + parameters));
   std::map<std::string, std::int64_t> sums;
   for (const SqlValues& row : table.rows) {
     for (std::size_t i = 0; i < std::min(row.size(), table.columns.size()); ++i)
@@ -72,8 +72,8 @@ Result<int> check_one_sink(const NodeArguments& asked, SinkArguments given) {
   const bool counted = table.rows.empty() || sums.contains("missing");
   const bool faulty =
       sums["missing"] + sums["surplus"] + sums["lost_entries"] + sums["refused"] > 0;
-  DUNLIN_TRY(print_devices(std::move(table), asked.format));
-  if (asked.format != "text") return faulty ? kFailure : kOk;
+  DUNLIN_TRY(print_devices(std::move(table), args.format));
+  if (args.format != "text") return faulty ? kFailure : kOk;
   const std::string replay = "`dunlin sink replay " + given.name + " --from TIME";
   const auto say = [&](const char* column, Colour colour, const std::string& text) {
     if (sums[column] > 0) std::puts(coloured(colour, text).c_str());
@@ -109,9 +109,9 @@ Result<int> check_one_sink(const NodeArguments& asked, SinkArguments given) {
   return faulty ? kFailure : kOk;
 }
 
-Result<int> replay_sink(const NodeArguments& asked, SinkArguments given) {
-  DUNLIN_ASSIGN(const std::string parameters, sink_parameters(asked, given));
-  DUNLIN_ASSIGN(const auto node, NodeClient::open(asked.node));
+Result<int> replay_sink(const NodeArguments& args, SinkArguments given) {
+  DUNLIN_ASSIGN(const std::string parameters, sink_parameters(args, given));
+  DUNLIN_ASSIGN(const auto node, NodeClient::open(args.node));
   DUNLIN_ASSIGN(const nlohmann::json answer,
                 node->ask("/v1/sinks/replay" + parameters + (given.again ? "&again=true" : ""),
                           nlohmann::json::object()));
@@ -140,14 +140,13 @@ void add_sink_commands(CLI::App& app, Command& chosen) {
 
   NodeCommand check(
       sink, chosen, "check", "Compare the gateway's readings with the rows of an engine",
-      [given](const NodeArguments& asked) { return check_one_sink(asked, *given); },
-      Needs::gateway);
+      [given](const NodeArguments& args) { return check_one_sink(args, *given); }, Needs::gateway);
   check.with_format().app->add_option("name", given->name, name);
   check.app->add_option("--from", given->from, "Begin at this time, or this long ago, such as 7d");
 
   const NodeCommand replay(
       sink, chosen, "replay", "Send readings that the gateway stored before the sink was added",
-      [given](const NodeArguments& asked) { return replay_sink(asked, *given); }, Needs::gateway);
+      [given](const NodeArguments& args) { return replay_sink(args, *given); }, Needs::gateway);
   replay.app->add_option("name", given->name, name);
   replay.app->add_option("--from", given->from, "Begin at this time, or this long ago, such as 7d")
       ->required();

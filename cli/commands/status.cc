@@ -14,8 +14,8 @@ namespace {
 
 using nlohmann::json;
 
-Result<json> report_of(const NodeArguments& asked, const std::string& name) {
-  DUNLIN_ASSIGN(const auto node, NodeClient::open(asked.node));
+Result<json> report_of(const NodeArguments& args, const std::string& name) {
+  DUNLIN_ASSIGN(const auto node, NodeClient::open(args.node));
   return node->ask("/v1/" + name);
 }
 
@@ -23,7 +23,7 @@ std::string since(UtcMicros then, UtcMicros now) {
   return age_text((static_cast<double>(now) - static_cast<double>(then)) / 1e6);
 }
 
-std::string verdict_of(const json& status) {
+std::string headline_of(const json& status) {
   const std::int64_t devices = status.at("devices"), reporting = status.at("reporting"),
                      attention = status.at("attention");
   const std::string some = reporting == devices ? "" : std::to_string(reporting) + " of ";
@@ -35,10 +35,10 @@ std::string verdict_of(const json& status) {
                                       (attention == 1 ? " needs" : " need") + " attention.");
 }
 
-Result<int> print_status(const NodeArguments& asked) {
-  DUNLIN_ASSIGN(const json status, report_of(asked, "status"));
-  if (asked.format == "json") return daemon::print_line(status.dump()), kOk;
-  std::string text = verdict_of(status) + "\n";
+Result<int> print_status(const NodeArguments& args) {
+  DUNLIN_ASSIGN(const json status, report_of(args, "status"));
+  if (args.format == "json") return daemon::print_line(status.dump()), kOk;
+  std::string text = headline_of(status) + "\n";
   for (const json& problem : status.at("problems")) {
     const auto said = [&](const char* key) { return query::printable(problem.at(key)); };
     std::string severity = said("severity");
@@ -123,13 +123,13 @@ void add_status_commands(CLI::App& app, Command& chosen) {
       .with_json();
   const auto add = [&](const char* name, const char* help, SqlResult (*rows_of)(const json&),
                        const char* if_empty) {
-    const auto run = [=](const NodeArguments& asked) -> Result<int> {
-      DUNLIN_ASSIGN(json report, report_of(asked, name));
-      if (asked.text) keep_nodes(*asked.text, report.at("nodes").get_ref<json::array_t&>());
-      if (asked.format == "json") return daemon::print_line(report.dump()), kOk;
+    const auto run = [=](const NodeArguments& args) -> Result<int> {
+      DUNLIN_ASSIGN(json report, report_of(args, name));
+      if (args.text) keep_nodes(*args.text, report.at("nodes").get_ref<json::array_t&>());
+      if (args.format == "json") return daemon::print_line(report.dump()), kOk;
       const SqlResult table = rows_of(report);
-      if (table.rows.empty() && asked.format == "text") return std::puts(if_empty), kOk;
-      DUNLIN_TRY(daemon::print_result(table, asked.format));
+      if (table.rows.empty() && args.format == "text") return std::puts(if_empty), kOk;
+      DUNLIN_TRY(daemon::print_result(table, args.format));
       return kOk;
     };
     return NodeCommand(app, chosen, name, help, run).with_format();

@@ -18,16 +18,16 @@ namespace dunlin::cli {
 
 namespace {
 
-Result<int> print_rows(const Result<SqlResult>& rows, const NodeArguments& asked) {
-  DUNLIN_TRY(daemon::print_result(rows, asked.format));
+Result<int> print_rows(const Result<SqlResult>& rows, const NodeArguments& args) {
+  DUNLIN_TRY(daemon::print_result(rows, args.format));
   return kOk;
 }
 
 // Rebuilds the tables as they were at --as-of in a temporary folder, and queries them.
-Result<void> query_as_of(const NodeArguments& asked, SharedTables& tables, const std::string& sql) {
-  DUNLIN_TRY(find_node(asked.named, Needs::files));
-  const bool number = asked.as_of.find_first_not_of("0123456789") == std::string::npos;
-  DUNLIN_ASSIGN(const UtcMicros time, time_from(tables, asked.as_of));
+Result<void> query_as_of(const NodeArguments& args, SharedTables& tables, const std::string& sql) {
+  DUNLIN_TRY(find_node(args.named, Needs::files));
+  const bool number = args.as_of.find_first_not_of("0123456789") == std::string::npos;
+  DUNLIN_ASSIGN(const UtcMicros time, time_from(tables, args.as_of));
   // The user may have copied the time from `dunlin history`, which prints only milliseconds. So
   // include all changes up to the end of that millisecond.
   const UtcMicros until = time + (number ? 0 : 999);
@@ -36,81 +36,78 @@ Result<void> query_as_of(const NodeArguments& asked, SharedTables& tables, const
   if (::mkdtemp(folder.data()) == nullptr)
     return {Errc::io, "cannot make a folder in TMPDIR: " + last_os_error()};
   const std::string file = folder + "/tables.db";
-  Result<void> done = table::build_tables_as_of(asked.node.data_dir, until, file);
-  if (done.ok())
-    done = daemon::print_query(asked.node.data_dir + "/log.db", sql, asked.format, file);
+  Result<void> done = table::build_tables_as_of(args.node.data_dir, until, file);
+  if (done.ok()) done = daemon::print_query(args.node.data_dir + "/log.db", sql, args.format, file);
   std::filesystem::remove_all(folder, ignored);
   return done;
 }
 
-Result<void> query_now(const NodeArguments& asked, SharedTables& tables, const std::string& sql) {
-  if (asked.node.has_files())
-    return daemon::print_query(asked.node.data_dir + "/log.db", sql, asked.format);
+Result<void> query_now(const NodeArguments& args, SharedTables& tables, const std::string& sql) {
+  if (args.node.has_files())
+    return daemon::print_query(args.node.data_dir + "/log.db", sql, args.format);
   DUNLIN_ASSIGN(SqlResult rows, tables.query(sql));
   const bool truncated = rows.truncated;
   // Only JSON output has a field that says that the result was truncated. For all formats, we also
   // return an error below.
-  rows.truncated = truncated && asked.format == "json";
-  DUNLIN_TRY(daemon::print_result(rows, asked.format));
+  rows.truncated = truncated && args.format == "json";
+  DUNLIN_TRY(daemon::print_result(rows, args.format));
   if (!truncated) return {};
   return {Errc::too_large,
           "the node sent only the first " + std::to_string(rows.rows.size()) +
               " rows; use `dunlin export`, or run the query with sudo on the node's machine"};
 }
 
-Result<int> run_statement(const NodeArguments& asked, SharedTables& tables,
-                          const std::string& sql) {
+Result<int> run_statement(const NodeArguments& args, SharedTables& tables, const std::string& sql) {
   if (query::statement_of(sql).kind == query::Statement::Kind::reads) {
-    DUNLIN_TRY(asked.as_of.empty() ? query_now(asked, tables, sql)
-                                   : query_as_of(asked, tables, sql));
+    DUNLIN_TRY(args.as_of.empty() ? query_now(args, tables, sql) : query_as_of(args, tables, sql));
     return kOk;
   }
-  if (!asked.as_of.empty()) return {Errc::invalid_argument, "--as-of works only with SELECT"};
-  if (asked.dry_run) return print_rows(tables.dry_run(sql), asked);
+  if (!args.as_of.empty()) return {Errc::invalid_argument, "--as-of works only with SELECT"};
+  if (args.dry_run) return print_rows(tables.dry_run(sql), args);
   DUNLIN_ASSIGN(const SharedTables::Written written, tables.write(sql));
-  DUNLIN_TRY(wait_as_asked(asked, tables, written));
-  daemon::print_written(written, asked.format);
+  DUNLIN_TRY(wait_if_requested(args, tables, written));
+  daemon::print_written(written, args.format);
   return kOk;
 }
 
-Result<int> run_sql(const NodeArguments& asked) {
-  DUNLIN_ASSIGN(const std::string sql, text_or_input(asked));
-  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+Result<int> run_sql(const NodeArguments& args) {
+  DUNLIN_ASSIGN(const std::string sql, text_or_input(args));
+  DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
   warn_of_text_times(sql);
-  const Result<int> code = run_statement(asked, *tables, sql);
+  const Result<int> code = run_statement(args, *tables, sql);
   if (code.ok()) return code;
   return with_sql_advice(code.error(), sql, *tables);
 }
 
-Result<int> print_history(const NodeArguments& asked) {
-  return print_rows(table::row_history(asked.node.data_dir, asked.table, asked.key), asked);
+Result<int> print_history(const NodeArguments& args) {
+  return print_rows(table::row_history(args.node.data_dir, args.table, args.key), args);
 }
 
-Result<int> print_outbox(const NodeArguments& asked) {
-  return print_rows(table::outbox(asked.node.data_dir), asked);
+Result<int> print_outbox(const NodeArguments& args) {
+  return print_rows(table::outbox(args.node.data_dir), args);
 }
 
-Result<int> follow_changes(const NodeArguments& asked) {
-  DUNLIN_ASSIGN(const auto node, NodeClient::open(asked.node));
+Result<int> follow_changes(const NodeArguments& args) {
+  DUNLIN_ASSIGN(const auto node, NodeClient::open(args.node));
   const auto print = [](const std::string& line) {
     constexpr std::string_view kData = "data: ";
     if (line.starts_with(kData)) daemon::print_line(line.substr(kData.size()));
     return !output_ended(0);
   };
-  DUNLIN_TRY(node->follow("/v1/changes", {{"table", asked.table}},
-                          {{"Last-Event-ID", asked.cursor}}, print));
+  DUNLIN_TRY(node->follow("/v1/changes", {{"table", args.table}}, {{"Last-Event-ID", args.cursor}},
+                          print));
   return kOk;
 }
 
 // Prints the changes of a table. If the user may read tables.db, the node need not be running.
-Result<int> watch_table(const NodeArguments& asked) {
+Result<int> watch_table(const NodeArguments& args) {
   pause_progress();
-  if (!asked.node.has_files()) return follow_changes(asked);
-  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
-  std::string cursor = asked.cursor;
+  if (!args.node.has_files()) return follow_changes(args);
+  DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
+  std::string cursor = args.cursor;
   for (bool begun = false;; begun = true) {
-    Result<RowEvents> read = tables->watch(asked.table, cursor);
-    if (!read.ok() && read.error().code == Errc::compacted) read = tables->watch(asked.table, "");
+    Result<RowEvents> read = tables->watch(args.table, cursor);
+    if (!read.ok() && read.error().code == Errc::compacted) read = tables->watch(args.table, "");
     // Only an error in the first read is fatal. Later reads can fail temporarily while the node
     // rebuilds its tables.
     if (!read.ok() && !begun) return read.error();
@@ -122,8 +119,8 @@ Result<int> watch_table(const NodeArguments& asked) {
   }
 }
 
-Result<int> print_events(const NodeArguments& asked) {
-  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+Result<int> print_events(const NodeArguments& args) {
+  DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
   DUNLIN_TRY(tables->on_event([](const Event& event) {
     const nlohmann::json line{
         {"kind", to_string(event.kind)}, {"subject", event.subject}, {"detail", event.detail}};

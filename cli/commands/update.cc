@@ -19,7 +19,7 @@ struct UpdateArguments {
   std::string devices, device_class, folder;
   ScopeArguments scope;
   std::vector<std::string> from;
-  std::string first = "5%", failures = "10%", healthy_for = "2m", return_after = "10m";
+  std::string first = "5%", failures = "10%", healthy_for = "2m", rollback_after = "10m";
   bool downgrade = false;
 };
 
@@ -30,20 +30,20 @@ Result<double> percent_in(const std::string& text, const std::string& option) {
   return {Errc::invalid_argument, option + " needs a share from 0% to 100%, such as 5%"};
 }
 
-Result<std::string> scope_of_update(const NodeArguments& asked, const UpdateArguments& given) {
+Result<std::string> scope_of_update(const NodeArguments& args, const UpdateArguments& given) {
   const std::string scope = given.scope.of_options();
   if (scope.empty() == given.devices.empty() || given.devices.find(',') != std::string::npos)
     return {Errc::invalid_argument, "name one device, or use --cell or --fleet"};
   if (!scope.empty()) return scope;
-  DUNLIN_ASSIGN(const auto devices, find_devices(asked, given.devices));
+  DUNLIN_ASSIGN(const auto devices, find_devices(args, given.devices));
   return "device:" + devices[0].node;
 }
 
 // Tells the publisher of the latest releases that devices of this class run, or are about to run.
-Result<void> add_earlier_releases(const NodeArguments& asked, const std::string& device_class,
+Result<void> add_earlier_releases(const NodeArguments& args, const std::string& device_class,
                                   Publisher& publisher) {
-  DUNLIN_ASSIGN(const SqlResult rollouts, ask_gateway(asked, "/v1/rollouts"));
-  DUNLIN_ASSIGN(const auto tables, open_tables(asked.node));
+  DUNLIN_ASSIGN(const SqlResult rollouts, ask_gateway(args, "/v1/rollouts"));
+  DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
   int found = 0;
   for (const SqlValues& row : rollouts.rows) {
     const auto cell = [&](const char* column) {
@@ -61,22 +61,22 @@ Result<void> add_earlier_releases(const NodeArguments& asked, const std::string&
   return {};
 }
 
-Result<int> roll_out(const NodeArguments& asked, const UpdateArguments& given) {
+Result<int> roll_out(const NodeArguments& args, const UpdateArguments& given) {
   DUNLIN_ASSIGN(const double first, percent_in(given.first, "--first"));
   DUNLIN_ASSIGN(const double failures, percent_in(given.failures, "--failures"));
   DUNLIN_ASSIGN(const Duration healthy_for, config::parse_duration(given.healthy_for));
-  DUNLIN_ASSIGN(const Duration return_after, config::parse_duration(given.return_after));
-  if (return_after <= healthy_for || return_after > std::chrono::hours(7 * 24))
+  DUNLIN_ASSIGN(const Duration rollback_after, config::parse_duration(given.rollback_after));
+  if (rollback_after <= healthy_for || rollback_after > std::chrono::hours(7 * 24))
     return {Errc::invalid_argument,
-            "--return-after must exceed --healthy-for by the time of a boot, and be at most 7d"};
-  DUNLIN_ASSIGN(const std::string scope, scope_of_update(asked, given));
+            "--rollback-after must exceed --healthy-for by the time of a boot, and be at most 7d"};
+  DUNLIN_ASSIGN(const std::string scope, scope_of_update(args, given));
   // A write that changes nothing shows a missing right before the long upload.
-  DUNLIN_TRY(write_plan(asked, "DELETE FROM fleet_rollouts WHERE id = ''", {}));
+  DUNLIN_TRY(write_plan(args, "DELETE FROM fleet_rollouts WHERE id = ''", {}));
   DUNLIN_ASSIGN(const std::string folder,
-                find_fleet_folder(given.folder.empty() ? asked.node.credentials : given.folder));
-  DUNLIN_ASSIGN(Publisher publisher, Publisher::open(asked.node, folder));
-  report_progress("reading " + asked.file);
-  DUNLIN_ASSIGN(const image::ReleaseFiles files, image::read_release_files(asked.file));
+                find_fleet_folder(given.folder.empty() ? args.node.credentials : given.folder));
+  DUNLIN_ASSIGN(Publisher publisher, Publisher::open(args.node, folder));
+  report_progress("reading " + args.file);
+  DUNLIN_ASSIGN(const image::ReleaseFiles files, image::read_release_files(args.file));
   std::string device_class = given.device_class;
   if (device_class.empty() && files.target.starts_with("image/"))
     device_class = files.target.substr(files.target.find('/') + 1);
@@ -86,17 +86,17 @@ Result<int> roll_out(const NodeArguments& asked, const UpdateArguments& given) {
       return {Errc::invalid_argument, path + " is for " + base.target + ", not " + files.target};
     publisher.add_base(std::move(base));
   }
-  DUNLIN_TRY(add_earlier_releases(asked, device_class, publisher));
+  DUNLIN_TRY(add_earlier_releases(args, device_class, publisher));
   report_progress("making patches and uploading them");
   DUNLIN_ASSIGN(const auto published, publisher.publish(files, given.downgrade));
   const std::string id = new_id();
   DUNLIN_TRY(write_plan(
-      asked,
+      args,
       "INSERT INTO fleet_rollouts(id, scope, class, version, manifest, first_percent,"
-      " failures_percent, healthy_for, return_after, time)"
+      " failures_percent, healthy_for, rollback_after, time)"
       " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10)",
       {id, scope, device_class, files.version, published.manifest, first, failures,
-       std::int64_t{healthy_for.count()}, std::int64_t{return_after.count()}, utc_now()}));
+       std::int64_t{healthy_for.count()}, std::int64_t{rollback_after.count()}, utc_now()}));
   const auto megabytes = [](std::uint64_t bytes) { return static_cast<double>(bytes) / 1e6; };
   std::printf("rollout %s\nVersion %s for %s. A device downloads ", id.c_str(),
               query::printable(files.version).c_str(), query::printable(files.target).c_str());
@@ -114,7 +114,7 @@ void add_update_command(CLI::App& app, Command& chosen) {
       app, chosen, "update",
       "Sign a new image or archive, and roll it out. A device keeps the new version only if it "
       "works, and otherwise returns to the old one",
-      [given](const NodeArguments& asked) { return roll_out(asked, *given); }, Needs::gateway);
+      [given](const NodeArguments& args) { return roll_out(args, *given); }, Needs::gateway);
   command.with("file", &NodeArguments::file,
                "An image from `dunlin image build`, or an archive from `./package portable`");
   CLI::App& options = *command.app;
@@ -131,7 +131,7 @@ void add_update_command(CLI::App& app, Command& chosen) {
   options.add_option("--healthy-for", given->healthy_for,
                      "A device keeps a version that is healthy for this long (default: 2m)");
   options.add_option(
-      "--return-after", given->return_after,
+      "--rollback-after", given->rollback_after,
       "A device returns to the old version unless it is healthy within this time (default: 10m)");
   options
       .add_option("--from", given->from,

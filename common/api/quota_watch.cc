@@ -23,7 +23,7 @@ void QuotaWatch::add_to(node::NodeReport& report) {
              "The node has too many streams, fields or boots, so queries leave some of them out.",
          .advice =
              "Look at its streams in the console. If they are junk, run `dunlin device revoke "
-             "NAME --nothing-counts`.",
+             "NAME --invalidate-all`.",
          .node = node});
   }
 }

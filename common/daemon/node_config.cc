@@ -79,16 +79,16 @@ std::optional<security::Membership> read_membership(config::Table& node, Role ro
   return membership;
 }
 
-// Reads whose logs this agent replicates. If its certificate has the role "keeper" (an agent that
+// Reads whose logs this agent replicates. If its certificate is that of a mirror (an agent that
 // stores other nodes' logs), the setting must match the certificate.
 void read_interest(config::Table& root, config::Table& node, const security::Member* member,
                    DatabaseOptions& out) {
-  const bool keeper = member != nullptr && member->role == "keeper";
+  const bool mirror = member != nullptr && member->role == security::kMirrorRole;
   const auto certified = [&](std::string_view cell) {
     const std::vector<std::string> cells = security::cells_of(member->cell);
     return std::find(cells.begin(), cells.end(), cell) != cells.end();
   };
-  const std::string standard = !keeper ? "own" : certified(kBackboneName) ? "fleet" : "cell";
+  const std::string standard = !mirror ? "own" : certified(kBackboneName) ? "fleet" : "cell";
   const std::string name = node.choice("interest", standard, {"own", "cell", "fleet"});
   out.interest = name == "fleet"  ? InterestScope::fleet
                  : name == "cell" ? InterestScope::cell
@@ -98,19 +98,19 @@ void read_interest(config::Table& root, config::Table& node, const security::Mem
   (void)root.table("tables");
   const std::size_t follows_max = replication::kFollowsMax - (out.tables ? 1 : 0);
   for (config::Table& table : root.tables("follow")) {
-    if (member != nullptr && !keeper)
+    if (member != nullptr && !mirror)
       table.mistake(
-          "node", "only a keeper may follow nodes, but this node's certificate has the role agent");
+          "node", "only a mirror may follow nodes, but this node's certificate has the role agent");
     if (out.follows.size() == follows_max)
       table.mistake("node", "may name at most " + std::to_string(follows_max) + " nodes");
     out.follows.push_back({table.required_text("node"), table.text("track")});
   }
   if (member == nullptr) return;
-  if (out.interest != InterestScope::own && !keeper)
+  if (out.interest != InterestScope::own && !mirror)
     node.mistake("interest", "should be own, because this node's certificate has the role agent");
   else if (out.interest == InterestScope::fleet && !certified(kBackboneName))
-    node.mistake("interest",
-                 "needs a certificate for _core, but this node's is for \"" + member->cell + "\"");
+    node.mistake("interest", "needs a certificate for the backbone, but this node's is for \"" +
+                                 member->cell + "\"");
 }
 
 // Version 0.1 resolved a relative data_dir against the working directory, not the configuration

@@ -18,7 +18,7 @@ struct Admitted {
   NodeId node;
   bool gateway = false;
   std::string name;
-  bool keeper = false;   // the agent may store the logs of all nodes in its cell (group)
+  bool mirror = false;   // the agent may store the logs of all nodes in its cell (group)
   bool fleet = false;    // the agent may store the logs of the whole fleet
   UtcMicros until = 0;   // when the certificate expires; of several, the latest counts
   bool manages = false;  // the node has the operator's rights

@@ -1,4 +1,4 @@
 dunlin_library(manage COLD
   SOURCES
-    condition.cc desired_state.cc plan.cc problems.cc report.cc rollout.cc verdict.cc
+    alert_state.cc condition.cc desired_state.cc plan.cc problems.cc report.cc rollout.cc
   DEPS dunlin::codec dunlin::config dunlin::security)

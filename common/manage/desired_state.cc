@@ -23,7 +23,7 @@ void write_state(CborWriter& w, const DesiredState& state) {
   for (const Command& command : state.commands) write_command(w, command);
   if (!state.update) return w.null();
   w.array(4), w.text(state.update->rollout), w.text(state.update->manifest);
-  w.integer(state.update->healthy_for.count()), w.integer(state.update->return_after.count());
+  w.integer(state.update->healthy_for.count()), w.integer(state.update->rollback_after.count());
 }
 
 Result<void> read_texts(CborReader& r, std::initializer_list<std::string*> texts) {
@@ -44,7 +44,7 @@ Result<Update> read_update(CborReader& r) {
   Update update;
   DUNLIN_TRY(r.array_of(4));
   DUNLIN_TRY(read_texts(r, {&update.rollout, &update.manifest}));
-  for (Duration* const length : {&update.healthy_for, &update.return_after}) {
+  for (Duration* const length : {&update.healthy_for, &update.rollback_after}) {
     DUNLIN_ASSIGN(const std::int64_t microseconds, read_microseconds(r));
     *length = Duration(microseconds);
   }
@@ -207,13 +207,13 @@ Result<Settings> read_settings(CborReader& reader) {
 
 void write_command(CborWriter& w, const Command& command) {
   w.array(5), w.text(command.id), w.text(command.name), w.text(command.argument);
-  w.text(command.asked_by), w.integer(command.expires);
+  w.text(command.requested_by), w.integer(command.expires);
 }
 
 Result<Command> read_command(CborReader& r) {
   Command command;
   DUNLIN_TRY(r.array_of(5));
-  DUNLIN_TRY(read_texts(r, {&command.id, &command.name, &command.argument, &command.asked_by}));
+  DUNLIN_TRY(read_texts(r, {&command.id, &command.name, &command.argument, &command.requested_by}));
   DUNLIN_ASSIGN(command.expires, read_microseconds(r));
   return command;
 }

@@ -40,16 +40,16 @@ struct Rule {
 
 struct Command {
   std::string id, name, argument;
-  std::string asked_by;
+  std::string requested_by;
   UtcMicros expires = 0;
   bool operator==(const Command&) const = default;
 };
 
 struct Update {
-  std::string rollout;      // the id under which the device reports its progress
-  std::string manifest;     // SHA-256 of the release's signed manifest, in hex
-  Duration healthy_for{};   // the device keeps a new version that is healthy for this long
-  Duration return_after{};  // a device that is not healthy by then returns to the old version
+  std::string rollout;        // the id under which the device reports its progress
+  std::string manifest;       // SHA-256 of the release's signed manifest, in hex
+  Duration healthy_for{};     // the device keeps a new version that is healthy for this long
+  Duration rollback_after{};  // a device that is not healthy by then returns to the old version
   bool operator==(const Update&) const = default;
 };
 

@@ -52,7 +52,7 @@ struct Plan {
   struct ScopedRule {
     Rule rule;
     std::string scope;
-    std::string tell;    // names of the gateways' channels, separated by commas
+    std::string notify;  // names of the gateways' channels, separated by commas
     UtcMicros time = 0;  // when the operator wrote the rule; 0 if unknown
   };
   struct Rollout {
@@ -61,7 +61,7 @@ struct Plan {
     double first_percent = 0;     // the share of the devices that tries the update first
     double failures_percent = 0;  // the rollout stops if more than this share fails
     std::string stopped = {};     // why the rollout has stopped; empty while it may go on
-    std::string asked_by = {};
+    std::string requested_by = {};
     UtcMicros time = 0;
   };
 

@@ -26,14 +26,15 @@ Problem signer_problem() {
           "those of its tables."};
 }
 
-std::optional<Problem> firing_problem(const std::string& rule, const Verdict& verdict) {
-  if (verdict.state != "firing") return std::nullopt;
+std::optional<Problem> firing_problem(const std::string& rule, const AlertState& alert_state) {
+  if (alert_state.state != "firing") return std::nullopt;
   return Problem{
       Problem::Severity::critical, "rule_firing",
-      "The rule " + rule + " fires: " + verdict.condition + "." +
-          (verdict.value.empty() ? "" : " The value was " + foreign_text(verdict.value) + "."),
+      "The rule " + rule + " fires: " + alert_state.condition + "." +
+          (alert_state.value.empty() ? ""
+                                     : " The value was " + foreign_text(alert_state.value) + "."),
       "Look at what the device measures. `dunlin rule list` shows all rules.",
-      verdict.episode.began};
+      alert_state.episode.began};
 }
 
 std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const RolloutStep& step) {

@@ -1,8 +1,8 @@
 #pragma once
 
 #include "common/base/problem.h"
+#include "common/manage/alert_state.h"
 #include "common/manage/rollout.h"
-#include "common/manage/verdict.h"
 
 namespace dunlin::manage {
 
@@ -13,7 +13,7 @@ std::optional<Problem> settings_problem(const std::string& state, const std::str
 // Returns the problem of a device whose desired state has a revoked signer.
 Problem signer_problem();
 // Returns a problem if the rule fires.
-std::optional<Problem> firing_problem(const std::string& rule, const Verdict& verdict);
+std::optional<Problem> firing_problem(const std::string& rule, const AlertState& alert_state);
 // Returns a problem if the rollout has stopped. It is a notice if no device has failed.
 std::optional<Problem> rollout_problem(const Plan::Rollout& rollout, const RolloutStep& step);
 // Returns the parts of the plan that a device has not carried out. Each problem names the device.

@@ -28,7 +28,7 @@ Progress progress_of(const Plan::Rollout& rollout, const Device& device, Instant
   if (const auto* name = std::ranges::find(kPhases, heard->report.state); name != std::end(kPhases))
     progress.phase = static_cast<Phase>(name - std::begin(kPhases));
   if (progress.phase == Phase::trying &&
-      now > heard->at + rollout.update.return_after + kReturnTakes)
+      now > heard->at + rollout.update.rollback_after + kReturnTakes)
     return {Phase::failed, "the device has not reported since it began to try the new version",
             progress.took + (now - heard->at)};
   return progress;
@@ -60,11 +60,11 @@ RolloutStep plan_rollout(const Plan& plan, const Plan::Rollout& rollout,
       static_cast<std::size_t>(std::ceil(static_cast<double>(own) * rollout.first_percent / 100)),
       1);
   const std::size_t kept = step.counts[Phase::kept], failed = step.counts[Phase::failed];
-  const std::size_t judged = std::max(first, kept + failed);
+  const std::size_t decided = std::max(first, kept + failed);
   if (rollout.stopped.empty() &&
-      static_cast<double>(failed) * 100 > rollout.failures_percent * static_cast<double>(judged))
-    step.stop = "the update failed on " + std::to_string(failed) + " of " + std::to_string(judged) +
-                (judged == 1 ? " device" : " devices");
+      static_cast<double>(failed) * 100 > rollout.failures_percent * static_cast<double>(decided))
+    step.stop = "the update failed on " + std::to_string(failed) + " of " +
+                std::to_string(decided) + (decided == 1 ? " device" : " devices");
   if (!rollout.stopped.empty() || !step.stop.empty()) return step.offered.clear(), step;
   const std::size_t at_once = own_ended < first ? first - own_ended : std::max(first, kept);
   const std::size_t places = std::min(ready.size(), at_once - std::min(at_once, busy));

@@ -22,7 +22,7 @@ void Forwarder::stored(const Moment& now, const std::vector<SegmentRecord>& segm
                        CellIndex cell, Lane lane) {
   if (c_.role != Role::gateway) return;
   look_at_time(now);
-  send_to_table_keepers(segments, lane);
+  send_to_table_agents(segments, lane);
   std::vector<Waiting> due;
   for (const SegmentRecord& segment : segments) {
     const SegmentInfo& info = segment.info;
@@ -52,7 +52,7 @@ void Forwarder::stored(const Moment& now, const std::vector<SegmentRecord>& segm
 }
 
 void Forwarder::written(const std::vector<SegmentRecord>& segments) {
-  send_to_table_keepers(segments, Lane::live);
+  send_to_table_agents(segments, Lane::live);
   if (!c_.peers.any_beyond(kEveryCell)) return;
   std::vector<Waiting> changes;
   for (const SegmentRecord& segment : segments) {
@@ -64,10 +64,10 @@ void Forwarder::written(const std::vector<SegmentRecord>& segments) {
 
 // Sends table changes to the subscribed agents for which this gateway is responsible. An agent
 // fetches any change that it misses.
-void Forwarder::send_to_table_keepers(const std::vector<SegmentRecord>& segments, Lane lane) {
+void Forwarder::send_to_table_agents(const std::vector<SegmentRecord>& segments, Lane lane) {
   const auto is_change = [](const SegmentRecord& s) { return holds_tables(s.info.log.track); };
   if (!c_.link_up || std::ranges::none_of(segments, is_change)) return;
-  for (const NodeId& agent : c_.peers.table_keepers()) {
+  for (const NodeId& agent : c_.peers.table_agents()) {
     if (c_.peers.rank(agent, c_.peers.inbox_cell(agent)) > 0) continue;
     Segments message{.lane = lane, .segments = {}};
     std::size_t bytes = 0;

@@ -66,7 +66,7 @@ class Forwarder {
   // pair holds the group to publish in, and the group whose gateways are responsible for doing so.
   std::vector<std::pair<CellIndex, CellIndex>> goals(const LogId& log, CellIndex cell) const;
   void forward(const std::vector<Waiting>& segments);
-  void send_to_table_keepers(const std::vector<SegmentRecord>& segments, Lane lane);
+  void send_to_table_agents(const std::vector<SegmentRecord>& segments, Lane lane);
 
   Context& c_;
   std::map<Key, Waiting> waiting_;

@@ -55,7 +55,7 @@ Result<std::optional<NodeId>> Members::introduce(const Bytes& certificate) {
   if (admission_ == nullptr) return std::optional<NodeId>();
   DUNLIN_ASSIGN(Admitted says, admission_->examine(certificate));
   const NodeId node = says.node;
-  if (nothing_counts(node)) return refusal(Errc::revoked, node, " was revoked");
+  if (all_invalidated(node)) return refusal(Errc::revoked, node, " was revoked");
   // A renewal may have changed the node's rights. As in admit(), the later expiry counts.
   if (const Result<const Admitted*> known = examine(node);
       known.ok() &&
@@ -73,7 +73,7 @@ bool Members::holds(const NodeId& node, const Bytes& certificate) const {
 bool Members::may_keep_cell(const NodeId& node) const {
   if (admission_ == nullptr) return true;
   const auto shown = shown_.find(node);
-  return shown != shown_.end() && shown->second.says && shown->second.says->keeper;
+  return shown != shown_.end() && shown->second.says && shown->second.says->mirror;
 }
 
 bool Members::may_keep_fleet(const NodeId& node) const {
@@ -114,7 +114,7 @@ UtcMicros Members::certified_until(const NodeId& node) const {
 }
 
 const Bytes* Members::certificate_of(const NodeId& node) {
-  const bool counts = shown_.contains(node) && !nothing_counts(node) && examine(node).ok();
+  const bool counts = shown_.contains(node) && !all_invalidated(node) && examine(node).ok();
   return counts ? &shown_.at(node).certificate : nullptr;
 }
 

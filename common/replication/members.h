@@ -71,7 +71,7 @@ class Members {
   // Returns whether we have the node's certificate, or need none.
   bool has_certificate(const NodeId& node) const {
     return admission_ == nullptr || shown_.contains(node) || node == admission_->authority() ||
-           nothing_counts(node);
+           all_invalidated(node);
   }
   // Returns whether admit() has lately refused a Hello of the node.
   bool was_turned_down(const NodeId& node) const { return turned_down_.contains(node); }
@@ -96,7 +96,7 @@ class Members {
   };
 
   Result<bool> examine(const Hello& hello);
-  bool nothing_counts(const NodeId& node) const {
+  bool all_invalidated(const NodeId& node) const {
     return revoked(node) && revoked_.at(node).revoke.ends.empty();
   }
   // Returns what the node's stored certificate says, after verifying it on first use.

@@ -54,7 +54,7 @@ struct PeerRecord {
   Bytes public_key = {};  // a gateway's key, to verify its Acks and time replies
   // True for an agent that stores other nodes' logs. We learn this from its announcement, or from
   // its request to compare logs, which other agents never send.
-  bool keeper = false;
+  bool mirror = false;
   bool keeps_cell = false, keeps_fleet = false;
 
   bool up = false;

@@ -23,7 +23,7 @@ bool says(const std::vector<std::string>& capabilities, std::string_view capabil
 
 }  // namespace
 
-bool says_keeper(const std::vector<std::string>& capabilities) {
+bool says_mirror(const std::vector<std::string>& capabilities) {
   return says(capabilities, kKeepsCell) || says(capabilities, kKeepsFleet) ||
          says(capabilities, kFollows);
 }
@@ -71,7 +71,7 @@ void Peers::update(PeerRecord& peer, const Hello& hello) {
   if (!speaks_ || *speaks_ != speaks)
     speaks_ = std::make_shared<NodeStatus::Protocol>(std::move(speaks));
   peer.speaks = speaks_;
-  peer.keeper = says_keeper(hello.capabilities);
+  peer.mirror = says_mirror(hello.capabilities);
   peer.keeps_cell = says(hello.capabilities, kKeepsCell);
   peer.keeps_fleet = says(hello.capabilities, kKeepsFleet);
   peer.role = hello.role;
@@ -114,7 +114,7 @@ bool Peers::is_gateway(const NodeId& node) const {
 bool Peers::keeps_others(const NodeId& node) const {
   const PeerRecord* const peer = find(node);
   if (peer == nullptr) return false;
-  return peer->role == Role::gateway || (peer->keeper && members_.may_keep_cell(node));
+  return peer->role == Role::gateway || (peer->mirror && members_.may_keep_cell(node));
 }
 
 bool Peers::is_replica(const NodeId& node, CellIndex cell) const {
@@ -242,7 +242,7 @@ void Peers::unsubscribe(const NodeId& agent, PeerRecord& peer) {
   }
 }
 
-std::set<NodeId> Peers::table_keepers() const {
+std::set<NodeId> Peers::table_agents() const {
   const auto all = followers_.find(std::string(kEveryNode));
   return all == followers_.end() ? std::set<NodeId>() : all->second;
 }

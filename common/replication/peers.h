@@ -15,7 +15,7 @@
 namespace dunlin::replication {
 
 // Returns whether a peer's announced capabilities say that it stores other nodes' logs.
-bool says_keeper(const std::vector<std::string>& capabilities);
+bool says_mirror(const std::vector<std::string>& capabilities);
 
 // All nodes that this node has heard from, with their online state, their groups and their
 // subscriptions. This table may evict a peer, so certificates are kept in Members, and keys in
@@ -104,7 +104,7 @@ class Peers {
   // Returns the cells (groups of nodes) in which an agent subscribes to this log of the named node.
   std::set<CellIndex> subscribed_cells(const std::string& name, Track track) const;
   // Returns the online agents that subscribe to the shared tables.
-  std::set<NodeId> table_keepers() const;
+  std::set<NodeId> table_agents() const;
   bool any_subscription() const { return !followers_.empty(); }
 
  private:

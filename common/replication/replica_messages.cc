@@ -160,7 +160,7 @@ Result<void> Replica::on_digest(const Moment& now, const Received& received, con
     // of them, in case we missed its announcement.
     if (peer != nullptr && !context_.peers.keeps_others(sender) &&
         context_.members.may_keep_cell(sender)) {
-      peer->keeper = peer->keeps_cell = true;
+      peer->mirror = peer->keeps_cell = true;
       on_peer_up(now, sender, received.cell);
     }
   }
@@ -282,7 +282,7 @@ Result<void> Replica::on_follow(const Moment& now, const Received& received, con
   const PeerRecord* const peer = context_.peers.find(agent);
   const bool only_tables = std::ranges::all_of(follow.follows, is_for_tables);
   if (peer == nullptr || !peer->up || !(only_tables || context_.peers.keeps_others(agent)))
-    return {Errc::untrusted, "node " + agent.to_string() + " sent a Follow, but is not a keeper"};
+    return {Errc::untrusted, "node " + agent.to_string() + " sent a Follow, but is not a mirror"};
   std::vector<Followed> allowed = follow.follows;  // every member may subscribe to the tables
   if (!context_.members.may_keep_fleet(agent))
     std::erase_if(allowed, [](const Followed& each) { return !is_for_tables(each); });
@@ -367,7 +367,7 @@ bool Replica::may_have(const NodeId& requester, const LogId& log) const {
     return true;
   if (!peers.keeps_others(requester)) return false;
   if (context_.members.may_keep_fleet(requester)) return true;
-  // A keeper of one cell gets such changes only if the operator's agent made them in that cell.
+  // A mirror of one cell gets such changes only if the operator's agent made them in that cell.
   if (manages &&
       (options_.role == Role::agent ? log.node != self()
                                     : log.node == self() || context_.members.is_gateway(log.node)))

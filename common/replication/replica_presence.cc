@@ -89,7 +89,7 @@ void Replica::on_link_down() {
 Result<void> Replica::on_hello(const Moment& now, const Received& received, const Hello& hello,
                                const LaterFields& later) {
   const TopicClass topic =
-      presence_topic(hello.role == Role::gateway || says_keeper(hello.capabilities));
+      presence_topic(hello.role == Role::gateway || says_mirror(hello.capabilities));
   if (received.topic != topic || received.topic_node != hello.node ||
       node_id_of(hello.public_key) != hello.node) {
     return {Errc::bad_signature,
@@ -288,7 +288,7 @@ void Replica::expel(const Moment& now, const NodeId& node) {
   const PeerRecord* const peer = context_.peers.find(node);
   const bool kept_others =
       context_.peers.is_gateway(node) ||
-      (peer != nullptr && peer->speaks && says_keeper(peer->speaks->capabilities));
+      (peer != nullptr && peer->speaks && says_mirror(peer->speaks->capabilities));
   context_.peers.erase(node);
   if (options_.role == Role::gateway && node != self())
     clear_hello(node, presence_topic(kept_others));

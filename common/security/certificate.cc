@@ -469,14 +469,14 @@ class CertificateAdmission final : public Admission {
     DUNLIN_ASSIGN(const Certificate certificate, Certificate::from_der(der));
     DUNLIN_TRY(verify(certificate, authority_, std::nullopt));
     const Member& member = *certificate.member();
-    const bool keeper = member.role == "keeper";
+    const bool mirror = member.role == kMirrorRole;
     if (!member.is_agent() && member.role != "gateway")
       return {Errc::untrusted,
               "a certificate with the role " + member.role + " does not admit a node"};
     const std::vector<std::string> cells = cells_of(member.cell);
-    const bool fleet = keeper && std::ranges::find(cells, kBackboneName) != cells.end();
+    const bool fleet = mirror && std::ranges::find(cells, kBackboneName) != cells.end();
     return Admitted{
-        certificate.node(),           member.role == "gateway", member.name, keeper, fleet,
+        certificate.node(),           member.role == "gateway", member.name, mirror, fleet,
         certificate.validity().until, member.may_manage()};
   }
   bool is_for(ByteView der, std::string_view cell) const override {

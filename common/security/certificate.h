@@ -13,12 +13,15 @@
 
 namespace dunlin::security {
 
+// The role of a mirror, an agent that may keep the logs of others, as certificates spell it.
+inline constexpr const char* kMirrorRole = "keeper";
+
 // The identity that a fleet's authority certifies for the holder of a key. A certificate contains
 // it as CN = node id and as the URI name dunlin://FLEET/CELL/ROLE/NAME.
 struct Member {
   std::string fleet;
   std::string cell;  // the member's group of nodes; a gateway lists several, separated by commas
-  // One of "agent", "keeper", "gateway", "reader", "broker" and "operator".
+  // One of "agent", kMirrorRole, "gateway", "reader", "broker" and "operator".
   std::string role;
   std::string name;
   // Whether a gateway has the right to manage devices. The certificate then has a second URI name,
@@ -26,13 +29,16 @@ struct Member {
   bool manages = false;
   bool operator==(const Member&) const = default;
 
+  // Returns the role as users know it.
+  std::string role_name() const { return role == kMirrorRole ? "mirror" : role; }
+
   // Returns whether the member may give settings, rules, commands and updates to devices.
   bool may_manage() const { return role == "operator" || (role == "gateway" && manages); }
 
   // Returns whether the member may run dunlin-agent. An operator may do so only if the certificate
   // names a cell (group of nodes).
   bool is_agent() const {
-    return role == "agent" || role == "keeper" || (role == "operator" && !cell.empty());
+    return role == "agent" || role == kMirrorRole || (role == "operator" && !cell.empty());
   }
 };
 

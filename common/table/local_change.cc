@@ -5,6 +5,7 @@
 
 #include "common/base/utf8.h"
 #include "common/log/limits.h"
+#include "common/manage/fleet_schema.h"
 
 namespace dunlin::table {
 
@@ -169,7 +170,7 @@ Result<void> LocalChange::check_unique(const Row& row) {
 
 Result<void> LocalChange::record_user(const std::string& user) {
   for (Row& row : rows_) {
-    std::optional<std::size_t> column = row.table->column("asked_by");
+    std::optional<std::size_t> column = row.table->column(manage::kRequestedByColumn);
     if (user.empty() || row.action == SQLITE_DELETE || !row.table->built_in() || !column) continue;
     Value value(user);
     // A rollout keeps the name of the user who started it, so its reason names who stopped it.

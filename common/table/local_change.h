@@ -16,7 +16,7 @@ class LocalChange {
 
   // Reads the present values of the recorded rows, and checks them.
   Result<void> read(Recorder::Rows recorded);
-  // Writes `user` into the column `asked_by` of each row that was written to a table fleet_*,
+  // Writes `user` into the column `requested_by` of each row that was written to a table fleet_*,
   // whatever the statement put there. Does nothing if `user` is empty. Call it after read().
   Result<void> record_user(const std::string& user);
   Result<Change> build(UtcMicros now);

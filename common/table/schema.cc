@@ -6,6 +6,7 @@
 #include <tuple>
 
 #include "common/base/big_endian.h"
+#include "common/manage/fleet_schema.h"
 #include "common/storage/row_values.h"
 #include "common/storage/sandbox.h"
 
@@ -75,7 +76,32 @@ std::string create_index(const Table& table, const IndexDefinition& index) {
          "(" + columns + ");";
 }
 
+// Returns null unless the table is one of those that manage the fleet.
+const manage::FleetTable* as_fleet_table(const Table& table) {
+  for (const manage::FleetTable& each : manage::kFleetTables) {
+    if (table.built_in() && each.name == table.name) return &each;
+  }
+  return nullptr;
+}
+
+std::string_view wanted_name(const Table& table, const ColumnDefinition& column) {
+  for (const auto& [defined, renamed] : manage::kRenamedColumns) {
+    if (column.name == defined && as_fleet_table(table) != nullptr) return renamed;
+  }
+  return column.name;
+}
+
 }  // namespace
+
+bool Table::is_register() const {
+  if (const manage::FleetTable* const fleet = as_fleet_table(*this)) return fleet->replaces_rows;
+  return built_in() && name == "kv" && columns.size() == 1;
+}
+
+Track Table::track() const {
+  const manage::FleetTable* const fleet = as_fleet_table(*this);
+  return fleet != nullptr && !fleet->reaches_devices ? kManagementTrack : kTablesTrack;
+}
 
 std::optional<std::size_t> Table::column(DefinitionId wanted) const {
   for (std::size_t i = 0; i < sql_columns.size(); ++i) {
@@ -284,7 +310,7 @@ Result<void> Schema::add_index(Table& table, const IndexDefinition& index, Ddl d
 }
 
 struct Schema::Named {
-  const std::string* wanted;
+  std::string_view wanted;
   UtcMicros time;
   DefinitionId id;
   std::string* name;
@@ -297,16 +323,17 @@ struct Schema::Named {
       std::vector<Named> all,
       const std::function<Result<void>(const Named&, const std::string&)>& apply) {
     std::sort(all.begin(), all.end(), [](const Named& a, const Named& b) {
-      return std::tie(*a.wanted, b.preferred, a.time, a.id) <
-             std::tie(*b.wanted, a.preferred, b.time, b.id);
+      return std::tie(a.wanted, b.preferred, a.time, a.id) <
+             std::tie(b.wanted, a.preferred, b.time, b.id);
     });
     // If several definitions want the same name, the first gets it and the others get NAME_ID.
     // Rename those others before it, because one of them may still hold the name.
     for (const bool plain : {false, true}) {
       for (std::size_t i = 0; i < all.size(); ++i) {
-        const bool first = !all[i].reserved && (i == 0 || *all[i - 1].wanted != *all[i].wanted);
+        const bool first = !all[i].reserved && (i == 0 || all[i - 1].wanted != all[i].wanted);
         if (first != plain) continue;
-        const std::string name = *all[i].wanted + (first ? "" : "_" + hex_id(all[i].id));
+        const std::string name =
+            std::string(all[i].wanted) + (first ? "" : "_" + hex_id(all[i].id));
         if (*all[i].name == name) continue;
         DUNLIN_TRY(apply(all[i], name));
         *all[i].name = name;
@@ -321,7 +348,7 @@ Result<void> Schema::name_tables(Ddl ddl) {
   for (const auto& table : tables_) {
     // If an ordinary table took the name of an agreed one, writes to that name would bypass etcd.
     // Built-in tables have the time 0, so they come before both.
-    all.push_back({&table->definition.name, table->time, table->id, &table->name,
+    all.push_back({table->definition.name, table->time, table->id, &table->name,
                    table->built_in() || table->definition.agreed(),
                    storage::could_be_hidden(table->definition.name)});
   }
@@ -341,7 +368,8 @@ Result<void> Schema::name_columns(Table& table, Ddl ddl) {
   std::vector<Named> all;
   for (std::size_t i = 0; i < table.columns.size(); ++i) {
     Table::Column& column = table.sql_columns[i];
-    all.push_back({&table.columns[i].definition.name, column.time, column.id, &column.name});
+    all.push_back(
+        {wanted_name(table, table.columns[i].definition), column.time, column.id, &column.name});
   }
   table.forget_statements();
   const auto apply = [&](const Named& named, const std::string& name) -> Result<void> {

@@ -35,15 +35,9 @@ struct Table {
 
   bool built_in() const { return time == 0; }
   // Returns whether each write replaces a whole row, and the later of a put and a delete wins.
-  bool is_register() const {
-    return built_in() && ((name == "kv" && columns.size() == 1) || name == "fleet_rules");
-  }
-  // Returns the track that logs the table's changes. Devices need to know replaced devices, but
-  // must not read the settings, rules, commands or alerts of others.
-  Track track() const {
-    const bool manages = built_in() && name != "kv" && name != "fleet_replacements";
-    return manages ? kManagementTrack : kTablesTrack;
-  }
+  bool is_register() const;
+  // Returns the track that logs the table's changes. Devices do not get the management track.
+  Track track() const;
 
   // Returns the index of a column; nothing for an unknown one.
   std::optional<std::size_t> column(DefinitionId column) const;

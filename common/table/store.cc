@@ -31,7 +31,7 @@ constexpr const char* kCreate =
     "CREATE TABLE IF NOT EXISTS dunlin_changes(number INTEGER PRIMARY KEY, mark INTEGER,"
     " \"table\" TEXT, before BLOB, after BLOB, log INTEGER, time INTEGER);"
     "CREATE TABLE dunlin_building AS SELECT 1;"
-    "PRAGMA user_version = 4";
+    "PRAGMA user_version = 5";
 
 // What each thing counts against its author's quota, besides keys, texts and blobs. Definitions
 // count more than their size, because every connection keeps the whole schema in memory.
@@ -82,8 +82,8 @@ Result<void> Store::create() {
                   // those pages into the database less often.
                   " PRAGMA wal_autocheckpoint = 2048; PRAGMA journal_size_limit = 8388608"));
   DUNLIN_ASSIGN(const std::int64_t version, db_.query_integer("PRAGMA user_version"));
-  if (version > 4) return {Errc::unsupported, "tables.db is of a later version"};
-  if (version > 0 && version < 4) return {Errc::stale, "tables.db is of an earlier version"};
+  if (version > 5) return {Errc::unsupported, "tables.db is of a later version"};
+  if (version > 0 && version < 5) return {Errc::stale, "tables.db is of an earlier version"};
   if (version == 0) {
     DUNLIN_ASSIGN(storage::Transaction transaction, storage::Transaction::begin(db_));
     DUNLIN_TRY(db_.execute(kCreate));

@@ -2,6 +2,7 @@
 
 #include "common/base/random.h"
 #include "common/log/limits.h"
+#include "common/manage/fleet_schema.h"
 #include "common/storage/sandbox.h"
 #include "common/storage/set_aside.h"
 #include "common/table/describe.h"
@@ -11,25 +12,8 @@ namespace dunlin::table {
 
 namespace {
 
-// Every node has these tables from the start. Never change a definition: its hash is its identity.
-// common/doc/management.md explains the tables whose names begin with fleet_.
-constexpr const char* kBuiltIn[] = {
-    "CREATE TABLE kv(key TEXT PRIMARY KEY, value)",
-    "CREATE TABLE fleet_settings(scope TEXT, key TEXT, value TEXT, asked_by TEXT, time INTEGER,"
-    " PRIMARY KEY(scope, key)) WRITERS operator",
-    "CREATE TABLE fleet_rules(name TEXT PRIMARY KEY, condition TEXT, scope TEXT DEFAULT 'fleet',"
-    " tell TEXT, switch TEXT, asked_by TEXT, time INTEGER) WRITERS operator",
-    "CREATE TABLE fleet_alerts(rule TEXT, node TEXT, channel TEXT, state TEXT, condition TEXT,"
-    " judge TEXT, episode INTEGER, count INTEGER, began INTEGER, ended INTEGER, value TEXT,"
-    " gateway TEXT, time INTEGER, PRIMARY KEY(rule, node, channel))"
-    " WRITERS gateways MERGE versions",
-    "CREATE TABLE fleet_replacements(old_node TEXT PRIMARY KEY, new_node TEXT, name TEXT,"
-    " asked_by TEXT, time INTEGER) WRITERS operator",
-    "CREATE TABLE fleet_commands(id TEXT, scope TEXT, name TEXT, argument TEXT, expires INTEGER,"
-    " asked_by TEXT, time INTEGER, PRIMARY KEY(id, scope)) WRITERS operator",
-    "CREATE TABLE fleet_rollouts(id TEXT PRIMARY KEY, scope TEXT, class TEXT, version TEXT,"
-    " manifest TEXT, first_percent REAL, failures_percent REAL, healthy_for INTEGER,"
-    " return_after INTEGER, stopped TEXT, asked_by TEXT, time INTEGER) WRITERS operator"};
+// Every node has this table from the start. Never change the definition: its hash is its identity.
+constexpr std::string_view kKeyValueTable = "CREATE TABLE kv(key TEXT PRIMARY KEY, value)";
 constexpr std::uint64_t kFoldRowsMax = 1000;  // rows to apply in one transaction, about 10 ms
 // Local statements cannot grow a table beyond this many columns.
 constexpr std::size_t kOwnColumnsMax = 500;
@@ -131,7 +115,9 @@ Result<void> Tables::prepare() {
   DUNLIN_TRY(begin(Scope::structure));
   for (const Track track : {kTablesTrack, kManagementTrack})
     DUNLIN_TRY(store_->number_of({self_.log.node, self_.log.epoch, track}));
-  for (const char* const sql : kBuiltIn) {
+  std::vector<std::string_view> built_in{kKeyValueTable};
+  for (const manage::FleetTable& table : manage::kFleetTables) built_in.push_back(table.definition);
+  for (const std::string_view sql : built_in) {
     DUNLIN_ASSIGN(const std::vector<Definition> definitions, parse_definitions(sql, {}));
     for (const Definition& definition : definitions)
       DUNLIN_TRY(store_->schema().add(definition, 0));

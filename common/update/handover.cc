@@ -42,7 +42,7 @@ std::string write_request(const Request& request) {
                                 {"rollout", one_line(request.rollout, kIdBytesMax)},
                                 {"manifest", to_hex(request.manifest)},
                                 {"healthy_for", seconds_text(request.healthy_for)},
-                                {"return_after", seconds_text(request.return_after)},
+                                {"return_after", seconds_text(request.rollback_after)},
                                 {"detail", one_line(request.detail, kReasonBytesMax)}});
 }
 
@@ -63,7 +63,7 @@ std::string write_status(const Status& status) {
                          {"rollout", one_line(status.rollout, kIdBytesMax)},
                          {"slot", status.slot},
                          {"healthy_for", seconds_text(status.healthy_for)},
-                         {"return_after", seconds_text(status.return_after)},
+                         {"return_after", seconds_text(status.rollback_after)},
                          {"detail", one_line(status.detail, kReasonBytesMax)}};
   if (status.signer != NodeId()) lines["signer"] = status.signer.to_string();
   for (const Blob& blob : status.needs) lines[to_hex(blob.hash)] = std::to_string(blob.size);

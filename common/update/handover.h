@@ -19,7 +19,7 @@ struct Request {
   std::string step;
   std::string rollout;
   Hash manifest{};
-  Duration healthy_for{}, return_after{};
+  Duration healthy_for{}, rollback_after{};
   std::string detail = {};
   bool operator==(const Request&) const = default;
 };
@@ -31,7 +31,7 @@ struct Status {
   std::string state = {};
   std::string rollout = {};
   std::string slot = {};  // the slot of the new version
-  Duration healthy_for{}, return_after{};
+  Duration healthy_for{}, rollback_after{};
   std::string detail = {};
   NodeId signer = {};            // the signer of the release, in the state "planned"
   std::vector<Blob> needs = {};  // the blobs to download, in the state "planned"

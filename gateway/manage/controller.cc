@@ -143,7 +143,7 @@ void Controller::reread_plan() {
   wake_.notify_all();
 }
 
-Result<void> Controller::look(const std::function<void(const FleetView&)>& read, bool fresh) {
+Result<void> Controller::read_view(const std::function<void(const FleetView&)>& read, bool fresh) {
   const std::lock_guard lock(view_mutex_);
   if (fresh) {
     unfinished_ = true;

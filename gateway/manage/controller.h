@@ -57,7 +57,7 @@ class Controller {
   // Calls `read` with the present view, while the controller waits. Any thread may call it. With
   // `fresh`, reads the tables first, so that a client sees the rows that it has just written. The
   // view lists no devices until the controller has seen a report, or a plan that is not empty.
-  Result<void> look(const std::function<void(const FleetView&)>& read, bool fresh = false);
+  Result<void> read_view(const std::function<void(const FleetView&)>& read, bool fresh = false);
 
  private:
   struct Published {

@@ -107,7 +107,7 @@ Answer results_of(const FleetView& view, const http::Request& request, const Mom
 Answer rollouts_of(const FleetView& view, const http::Request& request, const Moment& now) {
   using manage::Phase;
   SqlResult out{{"rollout", "time", "version", "class", "scope", "state", "kept", "failed", "busy",
-                 "waiting", "why", "asked_by"},
+                 "waiting", "why", "requested_by"},
                 {}};
   const std::optional<std::string> id = request.parameter("id");
   for (const manage::Plan::Rollout& rollout : view.plan.rollouts) {
@@ -122,7 +122,7 @@ Answer rollouts_of(const FleetView& view, const http::Request& request, const Mo
                                                                               : "no devices";
     out.rows.push_back({rollout.update.rollout, rollout.time, rollout.version, rollout.device_class,
                         rollout.scope, state, count(Phase::kept), count(Phase::failed), busy,
-                        count(Phase::waiting), rollout.stopped, rollout.asked_by});
+                        count(Phase::waiting), rollout.stopped, rollout.requested_by});
   }
   if (id) return {Errc::not_found, "no rollout has the id " + *id};
   return out;
@@ -162,8 +162,9 @@ void add_device_endpoints(http::Server& server, Controller& controller) {
       };
       // Clients poll /v1/results, so answer them from the cached view. Read the tables again only
       // if that gives no rows, because the cached plan may not have the command yet.
-      const bool polls = make == results_of && controller.look(read).ok() && !answer->rows.empty();
-      const Result<void> seen = polls ? Result<void>() : controller.look(read, true);
+      const bool polls =
+          make == results_of && controller.read_view(read).ok() && !answer->rows.empty();
+      const Result<void> seen = polls ? Result<void>() : controller.read_view(read, true);
       if (!seen.ok()) return http::problem(seen.error());
       if (!answer.ok()) return http::problem(answer.error());
       return http::Response{.body = query::format_json(*answer) + "\n"};

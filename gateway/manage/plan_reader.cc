@@ -50,14 +50,15 @@ Result<manage::Plan> read_plan(const std::string& data_dir, UtcMicros expired_be
         plan.settings.insert({row.text(0), {row.text(1), value, row.time(3)}});
       }));
   DUNLIN_TRY(for_each_row(
-      db, "SELECT name, condition, switch, scope, tell, time FROM fleet_rules",
+      db, "SELECT name, condition, switch, scope, notify, time FROM fleet_rules",
       [&](const PlanRow& row) {
         plan.rules.push_back(
             {{row.text(0), row.text(1), row.text(2)}, row.text(3), row.text(4), row.time(5)});
       }));
   DUNLIN_TRY(for_each_row(
       db,
-      "SELECT scope, id, name, argument, asked_by, expires FROM fleet_commands WHERE expires >= " +
+      "SELECT scope, id, name, argument, requested_by, expires FROM fleet_commands WHERE expires "
+      ">= " +
           std::to_string(expired_before),
       [&](const PlanRow& row) {
         plan.commands.insert(
@@ -65,8 +66,9 @@ Result<manage::Plan> read_plan(const std::string& data_dir, UtcMicros expired_be
       }));
   DUNLIN_TRY(for_each_row(
       db,
-      "SELECT id, manifest, healthy_for, return_after, scope, class, version, first_percent,"
-      " failures_percent, stopped, asked_by, time FROM fleet_rollouts ORDER BY time DESC, id DESC",
+      "SELECT id, manifest, healthy_for, rollback_after, scope, class, version, first_percent,"
+      " failures_percent, stopped, requested_by, time FROM fleet_rollouts ORDER BY time DESC, id "
+      "DESC",
       [&](const PlanRow& row) {
         plan.rollouts.push_back(
             {{row.text(0), row.text(1), Duration(row.time(2)), Duration(row.time(3))},
@@ -82,20 +84,21 @@ Result<manage::Plan> read_plan(const std::string& data_dir, UtcMicros expired_be
   return plan;
 }
 
-Result<ToldAlerts> read_told_alerts(const std::string& data_dir) {
+Result<NotifiedAlerts> read_notified_alerts(const std::string& data_dir) {
   DUNLIN_ASSIGN(auto db, storage::Connection::open(data_dir + "/tables.db", SQLITE_OPEN_READONLY));
-  ToldAlerts told;
+  NotifiedAlerts notified;
   DUNLIN_TRY(for_each_row(
       db,
-      "SELECT channel, rule, node, state, condition, judge, episode, count, began, ended, value,"
+      "SELECT channel, rule, node, state, condition, evaluator, episode, count, began, ended, "
+      "value,"
       " time FROM fleet_alerts",
       [&](const PlanRow& row) {
-        told[{row.text(0), row.text(1), row.text(2)}] = {
+        notified[{row.text(0), row.text(1), row.text(2)}] = {
             row.text(3),  row.text(4),
             row.text(5),  {row.select.integer(6), row.time(7), row.time(8), row.time(9)},
             row.text(10), row.time(11)};
       }));
-  return told;
+  return notified;
 }
 
 }  // namespace dunlin::gateway

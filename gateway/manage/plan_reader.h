@@ -2,8 +2,8 @@
 
 #include <optional>
 
+#include "common/manage/alert_state.h"
 #include "common/manage/plan.h"
-#include "common/manage/verdict.h"
 
 namespace dunlin::gateway {
 
@@ -15,8 +15,8 @@ struct AlertKey {
   std::string channel, rule, node;
   auto operator<=>(const AlertKey&) const = default;
 };
-using ToldAlerts = std::map<AlertKey, manage::Alert>;
+using NotifiedAlerts = std::map<AlertKey, manage::Alert>;
 // Reads the table fleet_alerts. Call it only after read_plan() has succeeded.
-Result<ToldAlerts> read_told_alerts(const std::string& data_dir);
+Result<NotifiedAlerts> read_notified_alerts(const std::string& data_dir);
 
 }  // namespace dunlin::gateway

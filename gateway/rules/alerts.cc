@@ -43,13 +43,14 @@ UtcMicros horizon_of(const node::NodeReport& report) {
   return report.now.utc + (ahead + kAheadAtMost).count();
 }
 
-// Returns whether the last delivered alert, `told`, contradicts this gateway's view. It does if it
-// names another judge (device or gateway), or withdraws the device's present episode. Only a
+// Returns whether the last delivered alert, `notified`, contradicts this gateway's view. It does if
+// it names another evaluator (device or gateway), or withdraws the device's present episode. Only a
 // gateway that hears the device may overrule such an alert. Otherwise two gateways would keep
 // overruling each other.
-bool contradicts(const Case& mine, const manage::Alert& told) {
-  return told.judge != mine.judge || (told.state == "withdrawn" && mine.judge == "device" &&
-                                      told.episode.id >= mine.verdict.episode.id);
+bool contradicts(const AlertInstance& mine, const manage::Alert& notified) {
+  return notified.evaluator != mine.evaluator ||
+         (notified.state == "withdrawn" && mine.evaluator == "device" &&
+          notified.episode.id >= mine.alert_state.episode.id);
 }
 
 std::string some_of(std::vector<std::string> names) {
@@ -70,7 +71,7 @@ Alerts::Alerts(Database& database, SharedTables& tables, Controller& controller,
       tables_(tables),
       options_(config.database),
       self_(database.node_id()),
-      survey_(database, controller) {
+      manager_(database, controller) {
   const auto wake = [this] {
     const std::lock_guard lock(mutex_);
     delivered_ = true;
@@ -83,34 +84,34 @@ Alerts::Alerts(Database& database, SharedTables& tables, Controller& controller,
 void Alerts::on_event(const Event& event) {
   if (event.kind != Event::Kind::change || !event.subject.starts_with("fleet_")) return;
   const std::lock_guard lock(mutex_);
-  if (event.subject == "fleet_alerts") told_changed_ = true;
+  if (event.subject == "fleet_alerts") notified_changed_ = true;
   if (event.subject == "fleet_rules" || event.subject == "fleet_replacements")
     rules_changed_ = true;
-  if (told_changed_ || rules_changed_) wake_.notify_all();
+  if (notified_changed_ || rules_changed_) wake_.notify_all();
 }
 
 void Alerts::reread_tables() {
   const std::lock_guard lock(mutex_);
-  rules_changed_ = told_changed_ = true;
+  rules_changed_ = notified_changed_ = true;
   wake_.notify_all();
 }
 
 void Alerts::run(const std::stop_token& stop) {
-  bool rules_changed = false, told_changed = false;
+  bool rules_changed = false, notified_changed = false;
   std::unique_lock lock(mutex_);
   while (!stop.stop_requested()) {
     rules_changed = std::exchange(rules_changed_, false) || rules_changed;
-    told_changed = std::exchange(told_changed_, false) || told_changed;
+    notified_changed = std::exchange(notified_changed_, false) || notified_changed;
     delivered_ = false;
     lock.unlock();
     const Instant began = steady_now();
     std::unique_lock work(work_mutex_);
-    const Result<void> done = pass(rules_changed, told_changed);
-    if (done.ok()) rules_changed = told_changed = false;
+    const Result<void> done = pass(rules_changed, notified_changed);
+    if (done.ok()) rules_changed = notified_changed = false;
     if (!done.ok() && done.error().code != Errc::backpressure && warnings_.pass("", began))
       log::warn("rules_not_run", {{"error", done.error().message()}});
     show_problems(done);
-    const bool idle = done.ok() && survey_.rules().empty() &&
+    const bool idle = done.ok() && manager_.rules().empty() &&
                       std::ranges::all_of(notifiers_, [&](const auto& each) {
                         return each.second.idle() && notifications_for(each.first).empty();
                       });
@@ -121,7 +122,7 @@ void Alerts::run(const std::stop_token& stop) {
         kPassEvery + std::min<Duration>(4 * (steady_now() - began), 20 * kPassEvery);
     lock.lock();
     wake_.wait_for(lock, stop, pause, [this] { return delivered_; });
-    if (idle) wake_.wait(lock, stop, [this] { return rules_changed_ || told_changed_; });
+    if (idle) wake_.wait(lock, stop, [this] { return rules_changed_ || notified_changed_; });
   }
   lock.unlock();
   const std::lock_guard work(work_mutex_);
@@ -130,14 +131,14 @@ void Alerts::run(const std::stop_token& stop) {
     log::warn("alerts_not_recorded", {{"error", recorded.error().message()}});
 }
 
-Result<void> Alerts::pass(bool rules_changed, bool told_changed) {
+Result<void> Alerts::pass(bool rules_changed, bool notified_changed) {
   // Go on even if the deliveries cannot be recorded, because a full disk must not stop alerts.
   const Result<void> recorded = record(steady_now());
-  DUNLIN_TRY(survey_.update(rules_changed));
-  const node::NodeReport& report = survey_.nodes();
+  DUNLIN_TRY(manager_.update(rules_changed));
+  const node::NodeReport& report = manager_.nodes();
   const Instant now = report.now.mono;
-  if (told_changed) DUNLIN_TRY(reread_told(now));
-  for (const auto& [name, rule] : survey_.rules()) {
+  if (notified_changed) DUNLIN_TRY(reread_notified(now));
+  for (const auto& [name, rule] : manager_.rules()) {
     if (rules_changed && !rule.condition.ok() && warnings_.pass("rule " + name, now))
       log::warn("rule_broken", {{"rule", name}, {"error", rule.condition.error().context}});
   }
@@ -150,15 +151,15 @@ Result<void> Alerts::pass(bool rules_changed, bool told_changed) {
   return recorded;
 }
 
-Result<void> Alerts::reread_told(Instant now) {
-  DUNLIN_ASSIGN(ToldAlerts fresh, read_told_alerts(options_.data_dir));
+Result<void> Alerts::reread_notified(Instant now) {
+  DUNLIN_ASSIGN(NotifiedAlerts fresh, read_notified_alerts(options_.data_dir));
   for (const auto& [key, alert] : unrecorded_) fresh[key] = alert;
   for (const auto& [key, alert] : fresh) {
-    const auto known = told_.find(key);
-    if (notifiers_.contains(key.channel) && (known == told_.end() || known->second != alert))
+    const auto known = notified_.find(key);
+    if (notifiers_.contains(key.channel) && (known == notified_.end() || known->second != alert))
       notifiers_.at(key.channel).hear_of_other(now);
   }
-  told_ = std::move(fresh);
+  notified_ = std::move(fresh);
   return {};
 }
 
@@ -168,16 +169,17 @@ Result<void> Alerts::record(Instant now) {
       const AlertKey row{channel, key.first, key.second};
       manage::Alert alert = notification.alert;
       alert.recorded = utc_now();
-      told_[row] = unrecorded_[row] = alert;
+      notified_[row] = unrecorded_[row] = alert;
     }
   }
   for (; !unrecorded_.empty(); unrecorded_.erase(unrecorded_.begin())) {
     const auto& [key, alert] = *unrecorded_.begin();
     const manage::Episode& episode = alert.episode;
     DUNLIN_TRY(tables_.write(
-        "REPLACE INTO fleet_alerts(channel, rule, node, state, condition, judge, episode, count,"
+        "REPLACE INTO fleet_alerts(channel, rule, node, state, condition, evaluator, episode, "
+        "count,"
         " began, ended, value, gateway, time) VALUES(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
-        {key.channel, key.rule, key.node, alert.state, alert.condition, alert.judge, episode.id,
+        {key.channel, key.rule, key.node, alert.state, alert.condition, alert.evaluator, episode.id,
          episode.count, episode.began, episode.ended, alert.value, self_, alert.recorded}));
   }
   return {};
@@ -185,61 +187,61 @@ Result<void> Alerts::record(Instant now) {
 
 Notifier::Notifications Alerts::notifications_for(const std::string& channel) const {
   Notifier::Notifications notifications;
-  const auto add = [&](Subject subject, const manage::Alert& alert, const manage::Alert* told) {
-    notifications[{subject.rule, subject.node}] = {alert, message_of(subject, alert, told)};
+  const auto add = [&](Subject subject, const manage::Alert& alert, const manage::Alert* notified) {
+    notifications[{subject.rule, subject.node}] = {alert, message_of(subject, alert, notified)};
   };
-  const UtcMicros horizon = horizon_of(survey_.nodes());
-  const auto tells = [&](const SurveyedRule& rule) {
+  const UtcMicros horizon = horizon_of(manager_.nodes());
+  const auto notifies = [&](const ManagedRule& rule) {
     return rule.condition.ok() && std::ranges::count(rule.channels, channel) > 0;
   };
-  for (const auto& [name, rule] : survey_.rules()) {
-    if (!tells(rule)) continue;
-    for (const auto& [node, each] : rule.cases) {
-      const auto found = told_.find({channel, name, node.to_string()});
-      const manage::Alert* const told = found == told_.end() ? nullptr : &found->second;
-      if (told != nullptr && !each.heard && contradicts(each, *told)) continue;
-      const auto alert =
-          manage::next_alert(each.verdict, each.judge, rule.condition->hold, told, horizon);
+  for (const auto& [name, rule] : manager_.rules()) {
+    if (!notifies(rule)) continue;
+    for (const auto& [node, each] : rule.instances) {
+      const auto found = notified_.find({channel, name, node.to_string()});
+      const manage::Alert* const notified = found == notified_.end() ? nullptr : &found->second;
+      if (notified != nullptr && !each.heard && contradicts(each, *notified)) continue;
+      const auto alert = manage::next_alert(each.alert_state, each.evaluator, rule.condition->hold,
+                                            notified, horizon);
       if (!alert) continue;
       // Send a channel no first message about an episode that ended before the rule was last
       // written, for example to add this channel.
       const UtcMicros ended = alert->episode.ended;
-      if (told == nullptr && ended != 0 && ended < rule.rule.time) continue;
-      add({options_.fleet, name, node.to_string(), each.device}, *alert, told);
+      if (notified == nullptr && ended != 0 && ended < rule.rule.time) continue;
+      add({options_.fleet, name, node.to_string(), each.device}, *alert, notified);
     }
   }
   std::map<NodeId, const NodeStatus*> nodes;
-  for (const NodeStatus& node : survey_.nodes().nodes) nodes[node.node] = &node;
-  for (const auto& [key, told] : told_) {
-    const auto alert = key.channel == channel ? manage::withdrawal(&told) : std::nullopt;
+  for (const NodeStatus& node : manager_.nodes().nodes) nodes[node.node] = &node;
+  for (const auto& [key, notified] : notified_) {
+    const auto alert = key.channel == channel ? manage::withdrawal(&notified) : std::nullopt;
     const Result<NodeId> node = NodeId::from_string(key.node);
     if (!alert || !node.ok()) continue;
-    const auto rule = survey_.rules().find(key.rule);
-    const bool in_force = rule != survey_.rules().end() && tells(rule->second);
-    if (in_force && rule->second.cases.contains(*node)) continue;
+    const auto rule = manager_.rules().find(key.rule);
+    const bool in_force = rule != manager_.rules().end() && notifies(rule->second);
+    if (in_force && rule->second.instances.contains(*node)) continue;
     const NodeStatus* const status = nodes[*node];
     if (!in_force || rule->second.excluded.contains(*node) || (status && status->revoked))
-      add({options_.fleet, key.rule, key.node, status ? survey_.name_of(*status) : key.node},
-          *alert, &told);
+      add({options_.fleet, key.rule, key.node, status ? manager_.name_of(*status) : key.node},
+          *alert, &notified);
   }
   return notifications;
 }
 
-std::vector<std::string> Alerts::problems_of(const SurveyedRule& rule) const {
+std::vector<std::string> Alerts::problems_of(const ManagedRule& rule) const {
   if (!rule.condition.ok()) return {rule.condition.error().context};
   std::vector<std::string> problems;
-  if (rule.cases.empty()) problems.push_back("no device is in the scope " + rule.rule.scope);
+  if (rule.instances.empty()) problems.push_back("no device is in the scope " + rule.rule.scope);
   for (const std::string& channel : rule.channels) {
     const auto has_it = [&](const NodeStatus& node) { return has_channel(node, channel); };
     if (notifiers_.contains(channel)) {
       problems.push_back(notifiers_.at(channel).problem(rule.rule.rule.name));
-    } else if (std::ranges::none_of(survey_.nodes().nodes, has_it)) {
+    } else if (std::ranges::none_of(manager_.nodes().nodes, has_it)) {
       problems.push_back("no gateway has a [[channel]] called " + channel);
     }
   }
   std::map<std::string, std::vector<std::string>> devices;  // by problem
-  for (const auto& [node, each] : rule.cases) {
-    if (!each.verdict.problem.empty()) devices[each.verdict.problem].push_back(each.device);
+  for (const auto& [node, each] : rule.instances) {
+    if (!each.alert_state.problem.empty()) devices[each.alert_state.problem].push_back(each.device);
   }
   for (const auto& [problem, names] : devices) {
     if (problems.size() < kNamesMax) problems.push_back(some_of(names) + ": " + problem);
@@ -255,15 +257,15 @@ void Alerts::show_problems(const Result<void>& last_pass) {
     shown.push_back({warning, "rule_problem",
                      "The gateway cannot run its rules: " + last_pass.error().context,
                      "Check the gateway's disk and its log."});
-  for (const auto& [name, rule] : survey_.rules()) {
-    for (const auto& [node, each] : rule.cases) {
-      std::optional<Problem> firing = manage::firing_problem(name, each.verdict);
+  for (const auto& [name, rule] : manager_.rules()) {
+    for (const auto& [node, each] : rule.instances) {
+      std::optional<Problem> firing = manage::firing_problem(name, each.alert_state);
       if (!firing) continue;
       firing->node = node;
       shown.push_back(*std::move(firing));
     }
     // The devices of a rule may belong to the cells of another gateway, or may be yet to come.
-    const bool unused = rule.condition.ok() && rule.cases.empty();
+    const bool unused = rule.condition.ok() && rule.instances.empty();
     for (const std::string& problem : problems_of(rule)) {
       shown.push_back({unused ? notice : warning, "rule_problem",
                        "The rule " + name + " has a problem: " + foreign_text(problem, 300),
@@ -275,16 +277,16 @@ void Alerts::show_problems(const Result<void>& last_pass) {
 
 Result<SqlResult> Alerts::list() {
   const std::lock_guard lock(work_mutex_);
-  DUNLIN_TRY(survey_.update(true));
+  DUNLIN_TRY(manager_.update(true));
   SqlResult out{
-      {"rule", "condition", "scope", "tell", "switch", "state", "devices", "firing", "problems"},
+      {"rule", "condition", "scope", "notify", "switch", "state", "devices", "firing", "problems"},
       {}};
-  for (const auto& [name, rule] : survey_.rules()) {
+  for (const auto& [name, rule] : manager_.rules()) {
     std::vector<std::string> firing;
     std::int64_t watched = 0;
-    for (const auto& [node, each] : rule.cases) {
-      if (each.verdict.state == "firing") firing.push_back(each.device);
-      if (each.verdict.state == "firing" || each.verdict.state == "ok") ++watched;
+    for (const auto& [node, each] : rule.instances) {
+      if (each.alert_state.state == "firing") firing.push_back(each.device);
+      if (each.alert_state.state == "firing" || each.alert_state.state == "ok") ++watched;
     }
     const char* const state = !rule.condition.ok() ? "broken"
                               : !firing.empty()    ? "firing"
@@ -294,7 +296,7 @@ Result<SqlResult> Alerts::list() {
     for (const std::string& problem : problems_of(rule))
       problems += (problems.empty() ? "" : "\n") + query::printable(problem);
     const manage::Plan::ScopedRule& row = rule.rule;
-    out.rows.push_back({name, row.rule.condition, row.scope, row.tell, row.rule.output, state,
+    out.rows.push_back({name, row.rule.condition, row.scope, row.notify, row.rule.output, state,
                         watched, some_of(std::move(firing)), problems});
   }
   return out;

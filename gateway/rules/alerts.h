@@ -2,7 +2,7 @@
 
 #include "gateway/manage/plan_reader.h"
 #include "gateway/rules/notifier.h"
-#include "gateway/rules/survey.h"
+#include "gateway/rules/rule_manager.h"
 
 namespace dunlin::gateway {
 
@@ -23,12 +23,12 @@ class Alerts {
 
  private:
   void run(const std::stop_token& stop);
-  Result<void> pass(bool rules_changed, bool told_changed);
-  Result<void> reread_told(Instant now);
+  Result<void> pass(bool rules_changed, bool notified_changed);
+  Result<void> reread_notified(Instant now);
   // Writes the deliveries of this gateway into the table.
   Result<void> record(Instant now);
   Notifier::Notifications notifications_for(const std::string& channel) const;
-  std::vector<std::string> problems_of(const SurveyedRule& rule) const;
+  std::vector<std::string> problems_of(const ManagedRule& rule) const;
   // Lists the firing rules, and the problems of rules, in the node's status.
   void show_problems(const Result<void>& last_pass);
 
@@ -38,10 +38,10 @@ class Alerts {
   const std::string self_;
 
   std::mutex work_mutex_;  // guards the members up to `mutex_`
-  Survey survey_;
+  RuleManager manager_;
   std::map<std::string, Notifier> notifiers_;  // by channel
-  ToldAlerts told_;                            // the last delivered alerts, including `unrecorded_`
-  ToldAlerts unrecorded_;                      // delivered alerts that are not in the table yet
+  NotifiedAlerts notified_;                    // the last delivered alerts, including `unrecorded_`
+  NotifiedAlerts unrecorded_;                  // delivered alerts that are not in the table yet
   std::uint64_t connects_ = 0;
   Instant connected_at_{};
   TableWait table_wait_{true};  // only gateways write the table fleet_alerts
@@ -49,7 +49,7 @@ class Alerts {
 
   std::mutex mutex_;
   std::condition_variable_any wake_;
-  bool rules_changed_ = true, told_changed_ = true;  // guarded by mutex_
+  bool rules_changed_ = true, notified_changed_ = true;  // guarded by mutex_
   bool delivered_ = false;  // a notifier has ended a batch; guarded by mutex_
   std::jthread thread_;
 };

@@ -14,7 +14,8 @@ namespace {
 constexpr char kChannelsCapability[] = "channels/";
 constexpr std::size_t kCapabilityBytesMax = 128;
 
-std::string sentence_of(const Subject& subject, const manage::Alert& alert, std::int64_t untold) {
+std::string sentence_of(const Subject& subject, const manage::Alert& alert,
+                        std::int64_t unnotified) {
   const manage::Episode& episode = alert.episode;
   const std::string what = subject.rule + " on " + subject.device + ": " + alert.condition + ".";
   std::string text = alert.state == "firing" ? "FIRING " + what
@@ -24,25 +25,27 @@ std::string sentence_of(const Subject& subject, const manage::Alert& alert, std:
   if (episode.began != 0) text += " It began at " + utc_second_text(episode.began) + ".";
   if (episode.ended != 0) text += " It ended at " + utc_second_text(episode.ended) + ".";
   if (!alert.value.empty()) text += " The value is " + alert.value + ".";
-  if (untold > 0) text += " Earlier episodes without a message: " + std::to_string(untold) + ".";
+  if (unnotified > 0)
+    text += " Earlier episodes without a message: " + std::to_string(unnotified) + ".";
   return query::printable(text);
 }
 
 }  // namespace
 
-Message message_of(const Subject& subject, const manage::Alert& alert, const manage::Alert* told) {
+Message message_of(const Subject& subject, const manage::Alert& alert,
+                   const manage::Alert* notified) {
   using nlohmann::json;
-  const std::int64_t untold =
-      std::max<std::int64_t>(alert.episode.count - 1 - (told ? told->episode.count : 0), 0);
+  const std::int64_t unnotified =
+      std::max<std::int64_t>(alert.episode.count - 1 - (notified ? notified->episode.count : 0), 0);
   const std::string identity = subject.rule + "\n" + subject.node + "\n" + alert.condition + "\n" +
                                std::to_string(alert.episode.id);
   const std::string episode = to_hex(sha256(as_bytes(identity))).substr(0, 24);
   const auto time = [](UtcMicros utc) { return utc == 0 ? json() : json(utc_text(utc)); };
-  Message message{episode + "-" + alert.state, sentence_of(subject, alert, untold), {}};
+  Message message{episode + "-" + alert.state, sentence_of(subject, alert, unnotified), {}};
   // One episode can be withdrawn and fire again several times. Append the time of the previous
   // message, so that each of these messages has a different id.
-  if (told != nullptr && told->episode.id == alert.episode.id && alert.state != "ok")
-    message.id += "-" + std::to_string(told->recorded);
+  if (notified != nullptr && notified->episode.id == alert.episode.id && alert.state != "ok")
+    message.id += "-" + std::to_string(notified->recorded);
   message.json = json{
       {"id", message.id},
       {"episode", episode},
@@ -56,8 +59,8 @@ Message message_of(const Subject& subject, const manage::Alert& alert, const man
       {"value", alert.value.empty() ? json() : json(alert.value)},
       {"began", time(alert.episode.began)},
       {"ended", time(alert.episode.ended)},
-      {"untold_episodes",
-       untold}}.dump(-1, ' ', false, json::error_handler_t::replace);
+      {"unnotified_episodes",
+       unnotified}}.dump(-1, ' ', false, json::error_handler_t::replace);
   return message;
 }
 

@@ -6,7 +6,7 @@
 #include <string>
 
 #include "common/config/table.h"
-#include "common/manage/verdict.h"
+#include "common/manage/alert_state.h"
 
 namespace dunlin::gateway {
 
@@ -20,8 +20,9 @@ struct Message {
 struct Subject {
   std::string fleet, rule, node, device;
 };
-// Formats an alert. `told` is the channel's last message about this rule and device, or null.
-Message message_of(const Subject& subject, const manage::Alert& alert, const manage::Alert* told);
+// Formats an alert. `notified` is the channel's last message about this rule and device, or null.
+Message message_of(const Subject& subject, const manage::Alert& alert,
+                   const manage::Alert* notified);
 
 // Delivers messages to one destination. Only one thread at a time uses a channel.
 class Channel {

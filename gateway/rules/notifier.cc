@@ -26,7 +26,7 @@ Notifier::Notifications Notifier::collect(Instant now) {
   for (const auto& [key, notification] : outcome.delivered) {
     waiting_.erase(key);
     log::info(
-        "alert_told",
+        "alert_notified",
         {{"channel", name_}, {"id", notification.message.id}, {"text", notification.message.text}});
   }
   if (!outcome.delivered.empty()) back_off_ = {};
@@ -37,11 +37,11 @@ Notifier::Notifications Notifier::collect(Instant now) {
     error_ = error.context;
     waiting_[key].failed = true;
     waiting_[key].tried_at = now;
-    log::warn("alert_not_told", {{"channel", name_},
-                                 {"rule", key.first},
-                                 {"error", error.message()},
-                                 {"waiting", waiting_.size()},
-                                 {"again_in_seconds", back_off_ / std::chrono::seconds(1)}});
+    log::warn("alert_not_notified", {{"channel", name_},
+                                     {"rule", key.first},
+                                     {"error", error.message()},
+                                     {"waiting", waiting_.size()},
+                                     {"again_in_seconds", back_off_ / std::chrono::seconds(1)}});
   }
   return std::move(outcome.delivered);
 }

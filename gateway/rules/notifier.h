@@ -3,6 +3,7 @@
 #include <functional>
 #include <future>
 
+#include <thread>
 #include "gateway/rules/channel.h"
 
 namespace dunlin::gateway {

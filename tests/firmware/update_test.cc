@@ -58,11 +58,11 @@ sed -i 's|^step() { |&cat /data/agent/update/request; |' root/usr/lib/dunlin/upd
   }
 
   // Starts a rollout, and returns its id.
-  std::string roll_out(int number, const std::string& return_after = "10m") {
+  std::string roll_out(int number, const std::string& rollback_after = "10m") {
     const std::string output = folder_.file("dunlin.log");
     std::filesystem::remove(output);
     EXPECT_TRUE(fleet({"update", version(number), "--cell", "default", "--from", version(1),
-                       "--healthy-for", "2s", "--return-after", return_after, "--data-dir",
+                       "--healthy-for", "2s", "--rollback-after", rollback_after, "--data-dir",
                        gateway_->data_dir()}));
     return text_of(output).substr(8, 14);
   }
@@ -117,10 +117,10 @@ sed -i 's|^step() { |&cat /data/agent/update/request; |' root/usr/lib/dunlin/upd
     return gateway_->sql_integer("SELECT max(time) FROM stream_probe");
   }
   void returns_from(int number, const std::string& fault, const std::string& reason,
-                    std::chrono::seconds return_after) {
+                    std::chrono::seconds rollback_after) {
     SCOPED_TRACE(fault);
     add_version(number, fault);
-    ASSERT_TRUE(ends(roll_out(number, std::to_string(return_after.count()) + "s"), reason));
+    ASSERT_TRUE(ends(roll_out(number, std::to_string(rollback_after.count()) + "s"), reason));
     ASSERT_TRUE(samples(1));
   }
 

@@ -1,6 +1,6 @@
-// Parses the condition of a rule, and a device's report of its verdict.
+// Parses the condition of a rule, and a device's report of its alert state.
+#include "common/manage/alert_state.h"
 #include "common/manage/condition.h"
-#include "common/manage/verdict.h"
 #include "tests/fuzz/fuzz.h"
 
 namespace dunlin::fuzz {
@@ -14,8 +14,9 @@ void take(ByteView input) {
     watch.pass(kLatestUtc);
     DUNLIN_CHECK(watch.firing() || !condition->is_missing());
   }
-  const manage::Verdict verdict = manage::verdict_from({"rule", "name", "ok", "", 1, text});
-  DUNLIN_CHECK(manage::verdict_from(manage::report_of("name", verdict)) == verdict);
+  const manage::AlertState alert_state =
+      manage::alert_state_from({"rule", "name", "ok", "", 1, text});
+  DUNLIN_CHECK(manage::alert_state_from(manage::report_of("name", alert_state)) == alert_state);
 }
 
 }  // namespace dunlin::fuzz

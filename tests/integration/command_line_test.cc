@@ -80,11 +80,11 @@ TEST_F(CommandLine, PlainHttpOnlyReadsAndTheNodeRecordsWhoAsked) {
     write -H "Authorization: Bearer $token"
     status -X DELETE -H "Authorization: Bearer $token" $url/v1/session
     write -H "Authorization: Bearer $token"
-    sql 'SELECT asked_by FROM fleet_settings')sh"),
+    sql 'SELECT requested_by FROM fleet_settings')sh"),
             "200 204 403 " + me);
-  EXPECT_EQ(sh(setup + R"sh(sql "UPDATE fleet_settings SET asked_by = 'eve'" >/dev/null
+  EXPECT_EQ(sh(setup + R"sh(sql "UPDATE fleet_settings SET requested_by = 'eve'" >/dev/null
     SUDO_USER=eve dunlin set --config boss.toml --fleet log.level=debug >/dev/null
-    sql 'SELECT DISTINCT asked_by FROM fleet_settings')sh"),
+    sql 'SELECT DISTINCT requested_by FROM fleet_settings')sh"),
             me);
   EXPECT_EQ(sh(setup + R"sh(sql "INSERT INTO fleet_rollouts(id) VALUES('r')" >/dev/null
     sql "UPDATE fleet_rollouts SET stopped = 'stopped'" >/dev/null
@@ -220,7 +220,7 @@ TEST_F(CommandLine, FindsANodeByOptionThenEnvironmentThenContext) {
 }
 
 TEST_F(CommandLine, AContextHasTheRightsOfItsCertificate) {
-  sh("dunlin device add ada --reader --cell north,_core; dunlin context add boss " + https());
+  sh("dunlin device add ada --reader --cell north --backbone; dunlin context add boss " + https());
   EXPECT_EQ(sh("dunlin put colour red --wait gateways=1"), "");
   EXPECT_THAT(sh("dunlin context add ada " + https() + " --bundle ada.bundle"),
               HasSubstr("now use"));

@@ -179,7 +179,7 @@ TEST_F(Enrolment, CommandRenewsABundleFile) {
 
   // A revoked member cannot renew its certificate.
   std::ofstream(bundle("brief"), std::ios::trunc) << first;
-  EXPECT_EQ(dunlin({"device", "revoke", "brief", "--nothing-counts"}), 0);
+  EXPECT_EQ(dunlin({"device", "revoke", "brief", "--invalidate-all"}), 0);
   EXPECT_EQ(dunlin({"device", "renew", bundle("brief")}), 1);
   EXPECT_EQ(read_file(bundle("brief")), first);
 }

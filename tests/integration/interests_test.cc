@@ -27,7 +27,7 @@ class TwoCells {
         south(fleet.add_gateway({.name = "gate-south", .cells = {"south"}})),
         pump(fleet.add_agent("pump", {.cells = {"south"}})),
         pond(fleet.add_agent("pond", {.cells = {"south"}})),
-        display(fleet.add_agent("display", {.keeper = true,
+        display(fleet.add_agent("display", {.mirror = true,
                                             .cells = {"north", "_core"},
                                             .node_keys = "interest = \"" + interest + "\"\n",
                                             .more = follows})) {}

@@ -167,7 +167,7 @@ TEST(Settings, LoseNoReadingWhileTheDatabaseReopens) {
 TEST(Settings, ADeviceRevertsASettingThatCutsItOff) {
   DUNLIN_FLEET(fleet);
   const Desk desk(fleet);
-  Member& pump = fleet.add_agent("pump", {.more = "[manage]\nrevert_after = '8s'\n"});
+  Member& pump = fleet.add_agent("pump", {.more = "[manage]\nrollback_after = '8s'\n"});
   DUNLIN_ASSERT_OK(fleet.start());
   const Words cut{"set", "pump", "broker.url=mqtts://127.0.0.1:1"};
   ASSERT_TRUE(desk.does(cut));

@@ -244,8 +244,8 @@ TEST_F(Membership, ARevokedNodeIsCutOffAndWhatItWroteBeforeStays) {
   EXPECT_TRUE(revoked(b.node()));
 }
 
-// A keeper (an agent that stores other nodes' logs) announces itself with a retained message on the
-// gateways' topic. Revoking the keeper must clear that message, too.
+// A mirror (an agent that stores other nodes' logs) announces itself with a retained message on the
+// gateways' topic. Revoking the mirror must clear that message, too.
 TEST_F(Membership, ADeviceRunsNoCommandOfARevokedGatewayAndGetsANewState) {
   for (const char* name : {"thief", "heir"})
     ASSERT_EQ(dunlin({"device", "add", name, "--gateway", "--manage", "--cell", "north", "--out",
@@ -274,7 +274,7 @@ TEST_F(Membership, ADeviceRunsNoCommandOfARevokedGatewayAndGetsANewState) {
     return read_file(a.data_dir() + "/desired").find(id) != std::string::npos;
   };
   ASSERT_TRUE(test::eventually(stores_command));
-  ASSERT_EQ(dunlin({"device", "revoke", "thief", "--nothing-counts"}), 0);
+  ASSERT_EQ(dunlin({"device", "revoke", "thief", "--invalidate-all"}), 0);
   ASSERT_TRUE(test::eventually([&] { return shows(a, "signer_revoked"); })) << a.log();
   a.stop();
   ASSERT_TRUE(a.start().ok() && watch.start().ok());
@@ -288,24 +288,24 @@ TEST_F(Membership, ADeviceRunsNoCommandOfARevokedGatewayAndGetsANewState) {
   EXPECT_FALSE(std::filesystem::exists(mark));
 }
 
-TEST_F(Membership, ARevokedKeeperLeavesNothingAtTheBroker) {
-  ASSERT_EQ(dunlin({"device", "add", "k", "--keeper", "--cell", "north", "--out", bundle("k")}), 0);
+TEST_F(Membership, ARevokedMirrorLeavesNothingAtTheBroker) {
+  ASSERT_EQ(dunlin({"device", "add", "k", "--mirror", "--cell", "north", "--out", bundle("k")}), 0);
   Member gateway = make("gate", true);
-  Member keeper(folder_, {.name = "k",
+  Member mirror(folder_, {.name = "k",
                           .broker_url = url(),
                           .node_keys = "bundle = \"" + bundle("k") +
                                        "\"\ncell = \"north\"\ninterest = \"cell\"\n"});
-  for (Member* member : {&gateway, &keeper}) DUNLIN_ASSERT_OK(member->start());
+  for (Member* member : {&gateway, &mirror}) DUNLIN_ASSERT_OK(member->start());
   const Member watch = stolen("watch", true);
-  const std::string hello = root_ + "north/gate/" + keeper.node();
+  const std::string hello = root_ + "north/gate/" + mirror.node();
   {
     ChildProcess listens = subscribe(watch, "watch");
     ASSERT_TRUE(hears("watch", hello));
-    ASSERT_EQ(dunlin({"device", "revoke", "k", "--nothing-counts"}), 0)
+    ASSERT_EQ(dunlin({"device", "revoke", "k", "--invalidate-all"}), 0)
         << read_file(folder_.file("dunlin.log"));
     EXPECT_TRUE(hears("watch", hello + " (null)"));
   }
-  ASSERT_EQ(keeper.stop(), 0);
+  ASSERT_EQ(mirror.stop(), 0);
   ChildProcess listens = subscribe(watch, "later");
   ASSERT_TRUE(hears("later", root_ + "north/gate/" + gateway.node()));
   EXPECT_EQ(read_file(heard("later")).find(hello), std::string::npos);
@@ -320,7 +320,7 @@ TEST_F(Membership, IsShownAndExported) {
     EXPECT_EQ(dunlin(std::move(args)), 0);
     return read_file(file);
   };
-  ASSERT_EQ(dunlin({"device", "revoke", "b", "--nothing-counts"}), 0);
+  ASSERT_EQ(dunlin({"device", "revoke", "b", "--invalidate-all"}), 0);
   const auto shown = nlohmann::json::parse(printed({"fleet", "show", "--json"}));
   EXPECT_EQ(shown["fleet"], "mountain");
   EXPECT_EQ(shown["authority"], authority().certificate().node().to_string());

@@ -48,7 +48,7 @@ TEST(Replace, ANewBoardContinuesSeriesSettingsAndRules) {
   ASSERT_TRUE(eventually([&] { return has_summaries_of_two_logs(gateway); }));
   ASSERT_TRUE(desk.does({"set", "pond", "log.level=debug"}));
   ASSERT_TRUE(desk.does({"sql",
-                         "INSERT INTO fleet_rules(name, condition, scope, tell) VALUES"
+                         "INSERT INTO fleet_rules(name, condition, scope, notify) VALUES"
                          "('silent', 'air missing for 1s', 'device:" +
                              old.node() + "', 'ops')"}));
   old.kill();

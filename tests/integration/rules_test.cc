@@ -70,7 +70,7 @@ TEST(Rules, NotifyByWebhookMailAndMqttDespiteASlowChannel) {
        .output_file = published});
   Member& agent = fleet.add_agent("pond");
   DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_TRUE(desk.does({"rule", "add", "warm", "freezer.temperature > -15 for 1s", "--tell",
+  ASSERT_TRUE(desk.does({"rule", "add", "warm", "freezer.temperature > -15 for 1s", "--notify",
                          "hanging,ops,mail,bus"}));
   ASSERT_TRUE(has_reported(agent, "waiting"));
 
@@ -104,7 +104,7 @@ TEST(Rules, TwoGatewaysNotifyOnceAndOneTakesOver) {
   add_sections(desk.gateway, webhook.channel("ops"));
   Member& agent = fleet.add_agent("pond");
   DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_TRUE(desk.does({"rule", "add", "warm", "freezer.temperature > -15", "--tell", "ops"}));
+  ASSERT_TRUE(desk.does({"rule", "add", "warm", "freezer.temperature > -15", "--notify", "ops"}));
   ASSERT_TRUE(has_reported(agent, "waiting"));
   Member& leader = desk.gateway.node() < second.node() ? desk.gateway : second;
   Member& follower = &leader == &second ? desk.gateway : second;
@@ -131,7 +131,7 @@ TEST(Rules, TwoGatewaysNotifyOnceAndOneTakesOver) {
     return leader.dunlin({"rule", "list"}).text.find("the server answered 503") !=
            std::string::npos;
   }));
-  EXPECT_FALSE(leader.events("alert_not_told").empty());
+  EXPECT_FALSE(leader.events("alert_not_notified").empty());
   follower.kill();
   webhook.status = 200;
   ASSERT_TRUE(knows(leader, "firing"));
@@ -159,8 +159,8 @@ TEST(Rules, ADeviceWithoutLinkOrClockSwitchesAndIsHeardLater) {
   };
   DUNLIN_ASSERT_OK(fleet.start());
   ASSERT_TRUE(switches("high")) << agent.log();
-  ASSERT_TRUE(desk.does({"rule", "add", "warm", "freezer.temperature > -15 for 1s", "--tell", "ops",
-                         "--switch", "siren", "--device", "pond"}));
+  ASSERT_TRUE(desk.does({"rule", "add", "warm", "freezer.temperature > -15 for 1s", "--notify",
+                         "ops", "--switch", "siren", "--device", "pond"}));
   ASSERT_TRUE(has_reported(agent, "waiting"));
   fleet.broker().stop();
 
@@ -205,7 +205,7 @@ TEST(Rules, ADurationGoesOnAfterAReloadAndARestart) {
   EXPECT_TRUE(has_reported(agent, "firing")) << agent.log();
 }
 
-TEST(Rules, GatewaysJudgeMissingReadingsAndDevicesThatRunNoRules) {
+TEST(Rules, GatewaysEvaluateMissingReadingsAndDevicesThatRunNoRules) {
   DUNLIN_FLEET(fleet);
   const Webhook webhook, silence;
   const Desk desk(fleet);
@@ -214,13 +214,13 @@ TEST(Rules, GatewaysJudgeMissingReadingsAndDevicesThatRunNoRules) {
   fleet.add_agent("no-freezer");
   DUNLIN_ASSERT_OK(fleet.start());
   ASSERT_TRUE(
-      desk.does({"rule", "add", "warm", "freezer.temperature > -15 for 10m", "--tell", "ops"}));
+      desk.does({"rule", "add", "warm", "freezer.temperature > -15 for 10m", "--notify", "ops"}));
   ASSERT_TRUE(desk.sees({"rule", "list"}, "waiting"));
   ASSERT_TRUE(agent.say(freezer_line(0, 700) + freezer_line(1, 50)));
   DUNLIN_HEARS(webhook, "warm firing on old; ");
 
   // The gateway forgets the episode in a restart, and still tells of its end.
-  ASSERT_TRUE(desk.does({"rule", "add", "silent", "freezer missing for 3s", "--tell", "silence",
+  ASSERT_TRUE(desk.does({"rule", "add", "silent", "freezer missing for 3s", "--notify", "silence",
                          "--cell", "default"}));
   DUNLIN_HEARS(silence, "silent firing on old; ");
   ASSERT_EQ(desk.gateway.stop(), 0);
@@ -241,7 +241,7 @@ TEST(Rules, GatewaysJudgeMissingReadingsAndDevicesThatRunNoRules) {
   DUNLIN_HEARS(silence, "silent firing on old; silent ok on old; silent firing on old; ");
 }
 
-TEST(Rules, AGatewayJudgesTheFirstReadingsOfANewDevice) {
+TEST(Rules, AGatewayEvaluatesTheFirstReadingsOfANewDevice) {
   DUNLIN_FLEET(fleet);
   const Desk desk(fleet);
   DUNLIN_ASSERT_OK(fleet.start());
@@ -298,7 +298,7 @@ TEST(Rules, ADeviceMissesOnlyStreamsThatItHadAndToleratesJitter) {
   EXPECT_EQ(firings("never"), 0);
 }
 
-TEST(Rules, ADeviceThatLostItsVerdictsEndsItsEpisodeAndFiresAgain) {
+TEST(Rules, ADeviceThatLostItsAlertStatesEndsItsEpisodeAndFiresAgain) {
   DUNLIN_FLEET(fleet);
   const Webhook webhook;
   const Desk desk(fleet);
@@ -307,7 +307,7 @@ TEST(Rules, ADeviceThatLostItsVerdictsEndsItsEpisodeAndFiresAgain) {
   Member& agent = fleet.add_agent("pond");
   agent.configure([&](Member::Options& options) { options.data_dir = data_dir; });
   DUNLIN_ASSERT_OK(fleet.start());
-  ASSERT_TRUE(desk.does({"rule", "add", "warm", "freezer.temperature > -15", "--tell", "ops"}));
+  ASSERT_TRUE(desk.does({"rule", "add", "warm", "freezer.temperature > -15", "--notify", "ops"}));
   ASSERT_TRUE(has_reported(agent, "waiting"));
   std::string heard;
   for (const auto& [temperature, state] : {std::pair(0, "firing"), {-20, "ok"}, {0, "firing"}}) {
@@ -315,7 +315,7 @@ TEST(Rules, ADeviceThatLostItsVerdictsEndsItsEpisodeAndFiresAgain) {
     heard += std::string("warm ") + state + " on pond; ";
     DUNLIN_HEARS(webhook, heard);
     ASSERT_EQ(agent.stop(), 0);
-    ASSERT_TRUE(std::filesystem::remove(data_dir + "/verdicts"));
+    ASSERT_TRUE(std::filesystem::remove(data_dir + "/alert_states"));
     const auto waited =
         agent.sql_integer("SELECT count(*) FROM 'stream_@reports' WHERE state = 'waiting'");
     DUNLIN_ASSERT_OK(agent.start());
@@ -331,7 +331,8 @@ TEST(Rules, TheListSaysWhatIsWrong) {
   DUNLIN_ASSERT_OK(fleet.start());
   EXPECT_THAT(desk.gateway.dunlin({"rule", "add", "a", "air.t > 5C"}).text,
               HasSubstr("leave out the unit"));
-  ASSERT_TRUE(desk.does({"rule", "add", "a", "air.t > 5", "--tell", "pager", "--switch", "siren"}));
+  ASSERT_TRUE(
+      desk.does({"rule", "add", "a", "air.t > 5", "--notify", "pager", "--switch", "siren"}));
   ASSERT_TRUE(desk.does({"rule", "add", "b", "air.t > 5", "--switch", "fan"}));
   ASSERT_TRUE(desk.does({"rule", "add", "c", "air.t == warm"}));
   ASSERT_TRUE(
@@ -349,8 +350,8 @@ TEST(Rules, TheListSaysWhatIsWrong) {
   EXPECT_EQ(desk.gateway.dunlin({"rule", "remove", "e"}).code, 1);
   ASSERT_TRUE(desk.sees({"sql", "SELECT count(*) FROM stream_air"}, "1"));
   const std::string added = desk.gateway.dunlin({"rule", "add", "a", "aor.t > 5"}).text;
-  for (const char* note :
-       {"did you mean \"air.t\"?", "--tell pager, --switch siren", "withdrawn", "Without --tell"})
+  for (const char* note : {"did you mean \"air.t\"?", "--notify pager, --switch siren", "withdrawn",
+                           "Without --notify"})
     EXPECT_THAT(added, HasSubstr(note));
   EXPECT_EQ(desk.gateway.dunlin({"rule", "remove", "a"}).text, "Removed.\n");
   EXPECT_THAT(desk.gateway.dunlin({"rule", "add", "a", "air.t > 5", "--device", "pond,barn"}).text,

@@ -64,11 +64,11 @@ tar -cf "$0.tar" -C "$0" dunlin)",
   }
 
   // Starts a rollout, and returns its id.
-  std::string roll_out(const std::string& archive, const std::string& return_after = "5m",
+  std::string roll_out(const std::string& archive, const std::string& rollback_after = "5m",
                        const std::string& healthy_for = "1s") {
     const test::Member::Printed printed = desk_->dunlin(
         {"update", archive, "--cell", "north", "--dir", authority_, "--healthy-for", healthy_for,
-         "--return-after", return_after, "--from", folder_.file("first.tar")});
+         "--rollback-after", rollback_after, "--from", folder_.file("first.tar")});
     EXPECT_EQ(printed.code, 0) << printed.text;
     return printed.text.substr(8, 14);
   }

@@ -190,11 +190,11 @@ bool converged(Cluster& cluster) {
     }
   }
   for (std::size_t i = cluster.first_agent(); i < cluster.size(); ++i) {
-    for (const std::size_t keeper : cluster.keepers_of(i)) {
+    for (const std::size_t mirror : cluster.mirrors_of(i)) {
       for (const auto& [id, state] : held[i]) {
         if (id.node != cluster.node(i).id() || state.head() == 0) continue;
-        const auto match = held[keeper].find(id);
-        if (match == held[keeper].end() || match->second.head() != state.head() ||
+        const auto match = held[mirror].find(id);
+        if (match == held[mirror].end() || match->second.head() != state.head() ||
             !match->second.missing().empty() || match->second.lost() != state.lost()) {
           return false;
         }
@@ -274,9 +274,9 @@ Problems check_convergence(Cluster& cluster, Expectations expected) {
   }
   for (std::size_t i = cluster.first_agent(); i < cluster.size(); ++i) {
     if (cluster.gone(i)) continue;
-    for (const std::size_t keeper : cluster.keepers_of(i)) {
-      compare_logs(cluster.node(i), held[i], held[keeper], problems);
-      check_promises(cluster.node(i), held[keeper], expected, problems);
+    for (const std::size_t mirror : cluster.mirrors_of(i)) {
+      compare_logs(cluster.node(i), held[i], held[mirror], problems);
+      check_promises(cluster.node(i), held[mirror], expected, problems);
     }
   }
   check_bounds(cluster, problems);

@@ -100,8 +100,8 @@ std::vector<std::string> Cluster::cells_of(std::size_t index, std::uint64_t key)
   return served;
 }
 
-std::vector<std::size_t> Cluster::keepers_of(std::size_t agent) {
-  std::vector<std::size_t> keepers;
+std::vector<std::size_t> Cluster::mirrors_of(std::size_t agent) {
+  std::vector<std::size_t> mirrors;
   for (std::size_t i = 0; i < nodes_.size(); ++i) {
     const replication::Interest& interest = node(i).options().replica.interest;
     const std::string& name = node(agent).options().replica.origin.name;
@@ -109,9 +109,9 @@ std::vector<std::size_t> Cluster::keepers_of(std::size_t agent) {
                        interest.scope == replication::Interest::Scope::fleet ||
                        (interest.keeps_cell() && serves(i, agent)) ||
                        covers(interest.follows, name, kSamplesTrack);
-    if (i != agent && keeps && !gone(i) && node(i).id() != node(agent).id()) keepers.push_back(i);
+    if (i != agent && keeps && !gone(i) && node(i).id() != node(agent).id()) mirrors.push_back(i);
   }
-  return keepers;
+  return mirrors;
 }
 
 bool Cluster::serves(std::size_t gateway, std::size_t agent) {

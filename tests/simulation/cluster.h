@@ -60,7 +60,7 @@ class Cluster final : private SimObserver {
   // Returns whether the gateway serves the agent's cell (group of nodes).
   bool serves(std::size_t gateway, std::size_t agent);
   // Returns the gateways and other agents that replicate this agent's logs.
-  std::vector<std::size_t> keepers_of(std::size_t agent);
+  std::vector<std::size_t> mirrors_of(std::size_t agent);
   const ClusterOptions& options() const { return options_; }
   MemoryBus& bus() { return *bus_; }
   Random& random() { return random_; }

@@ -25,7 +25,7 @@ class Member {
   struct Options {
     std::string name = {};
     bool gateway = false;
-    bool keeper = false;       // an agent that keeps all logs of its cell
+    bool mirror = false;       // an agent that keeps all logs of its cell
     bool of_operator = false;  // an agent with the operator's rights
     bool manages = false;      // a gateway with the right to manage devices
     // The member's groups of nodes. An agent joins only the first. Empty means the group "default".

@@ -104,7 +104,8 @@ const std::map<std::string, std::set<std::string>> kMayInclude = {
 };
 
 // Headers that only have constants. The programs may include them, too.
-const std::set<std::string> kOpenHeaders = {"common/log/limits.h", "common/log/stream_quota.h"};
+const std::set<std::string> kOpenHeaders = {"common/log/limits.h", "common/log/stream_quota.h",
+                                            "common/manage/fleet_schema.h"};
 
 TEST(House, IncludesPointInOneDirection) {
   const std::regex include("^\\s*#\\s*include\\s*\"([^\"]+)\"");

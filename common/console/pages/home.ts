@@ -27,7 +27,7 @@ function sinkLine({ name, type, up, lag_seconds, replay_entries }: Sink) {
       replay_entries > 0 && ` A replay has ${count(replay_entries, "entry", "entries")} left.`));
 }
 
-function verdict(remote: number) {
+function headline(remote: number) {
   const { devices, reporting, attention } = status;
   const reports = devices ? count(reporting, "device reports", "devices report") : "No devices yet";
   if (attention) return `${reports}; ${count(attention, "needs", "need")} attention`;
@@ -48,7 +48,7 @@ export function home(page: Page) {
     const shown = expanded ? problems : problems.slice(0, SHOWN_AT_FIRST);
     const hidden = problems_total - shown.length;
     sign.className = `sign ${status.attention ? problems[0].severity : devices ? "ok" : "notice"}`;
-    update(title, verdict(remote));
+    update(title, headline(remote));
     update(about, "Seen from ", h("b", {}, nameOf(self)), ".",
       remote > 0 && " Only their own gateways know whether nodes of other cells are online.",
       devices > 0 && [" ", h("a", { href: "#/readings" }, "See the readings")]);
@@ -65,7 +65,7 @@ export function home(page: Page) {
   }
 
   show();
-  fill(page.root, h("div", { class: "verdict" }, sign, h("div", {}, title, about)), attention,
+  fill(page.root, h("div", { class: "headline" }, sign, h("div", {}, title, about)), attention,
     nodeMap(page), sinks);
   page.on("nodes", show);
   page.every(30 * SECOND, show);

@@ -68,8 +68,8 @@ class SharedTables {
   // `table`, `key` and `change`.
   virtual Result<SqlResult> dry_run(const std::string& sql, const SqlValues& values = {}) = 0;
   // Like write() and dry_run(), for a user whom the caller has authenticated. The node records
-  // `user` in the column `asked_by` of the tables fleet_*. After connect(), the node always records
-  // the user of the calling process instead.
+  // `user` in the column `requested_by` of the tables fleet_*. After connect(), the node always
+  // records the user of the calling process instead.
   virtual Result<Written> write_as(const std::string& user, const std::string& sql,
                                    const SqlValues& values);
   virtual Result<SqlResult> dry_run_as(const std::string& user, const std::string& sql,

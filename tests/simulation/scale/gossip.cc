@@ -27,7 +27,7 @@ const StreamSchema kGossipSensor{"sensor", {{"temperature", FieldType::decimal, 
 ClusterOptions options_of(const GossipPlan& plan) {
   ClusterOptions options;
   options.seed = plan.seed;
-  options.agents = plan.keepers;
+  options.agents = plan.mirrors;
   options.gateways = 0;
   options.interest = [](std::size_t) {
     return replication::Interest{replication::Interest::Scope::cell};
@@ -56,8 +56,8 @@ GossipMeeting meet(const GossipPlan& plan, std::vector<std::string>& problems) {
   while (!converged(cluster) && cluster.now() < limit);
   if (cluster.now() >= limit) problems.emplace_back("those who meet do not come to agree");
   out.seconds = std::chrono::duration<double>(cluster.now() - began).count();
-  out.digests /= static_cast<double>(plan.keepers);
-  out.messages /= static_cast<double>(plan.keepers);
+  out.digests /= static_cast<double>(plan.mirrors);
+  out.messages /= static_cast<double>(plan.mirrors);
   return out;
 }
 
@@ -67,7 +67,7 @@ class Gossip {
 
   GossipRun run() {
     const std::clock_t began = std::clock();
-    out_.keepers = plan_.keepers;
+    out_.mirrors = plan_.mirrors;
     if (plan_.meeting) out_.meeting = meet(plan_, out_.problems);
     begin();
     cluster_.run_for(kComesToRest);
@@ -120,7 +120,7 @@ class Gossip {
     });
     cluster_.watch([this](std::size_t node, const Output& output) { watch(node, output); });
   }
-  std::size_t origins() const { return std::min(kOrigins, plan_.keepers); }
+  std::size_t origins() const { return std::min(kOrigins, plan_.mirrors); }
 
   // ---- one entry ----
 
@@ -208,13 +208,13 @@ class Gossip {
 
   FleetTraffic traffic() {
     FleetTraffic sum;
-    const auto keepers = static_cast<double>(cluster_.size());
+    const auto mirrors = static_cast<double>(cluster_.size());
     for (std::size_t i = 0; i < cluster_.size(); ++i) {
       const SimNode& node = cluster_.node(i);
-      sum.messages_up += static_cast<double>(node.sent().messages) / keepers;
-      sum.bytes_up += static_cast<double>(node.sent().bytes) / keepers;
-      sum.messages_down += static_cast<double>(node.received().messages) / keepers;
-      sum.bytes_down += static_cast<double>(node.received().bytes) / keepers;
+      sum.messages_up += static_cast<double>(node.sent().messages) / mirrors;
+      sum.bytes_up += static_cast<double>(node.sent().bytes) / mirrors;
+      sum.messages_down += static_cast<double>(node.received().messages) / mirrors;
+      sum.bytes_down += static_cast<double>(node.received().bytes) / mirrors;
     }
     return sum;
   }

@@ -17,7 +17,7 @@ namespace dunlin::simulation {
 // Counts gossip rounds from the entry's creation until every agent has stored it. A round is either
 // the first digest broadcast in a gossip period, or a version vector broadcast by the author.
 struct GossipPlan {
-  std::size_t keepers = 10;
+  std::size_t mirrors = 10;
   std::size_t entries = 10;  // how many entries to measure in each of the two cases
   Duration idle{std::chrono::minutes(30)};
   // Whether to also measure the initial exchange of logs, whose cost is quadratic in the number of
@@ -39,7 +39,7 @@ struct GossipMeeting {
 };
 
 struct GossipRun {
-  std::size_t keepers = 0;
+  std::size_t mirrors = 0;
   std::optional<GossipMeeting> meeting;
   GossipSpread said, handed;
   FleetTraffic idle;  // traffic of an average agent in an idle hour

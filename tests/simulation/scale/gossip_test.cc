@@ -21,11 +21,11 @@ using testing::Le;
 using testing::SizeIs;
 
 const GossipRun& small_gossip() {
-  static const GossipRun run = run_gossip({.keepers = 8, .entries = 5, .seed = 3});
+  static const GossipRun run = run_gossip({.mirrors = 8, .entries = 5, .seed = 3});
   return run;
 }
 
-TEST(Gossip, EntryReachesAllKeepersAfterALostPush) {
+TEST(Gossip, EntryReachesAllMirrorsAfterALostPush) {
   const GossipRun& run = small_gossip();
   EXPECT_THAT(run.problems, IsEmpty());
   for (const GossipSpread* each : {&run.said, &run.handed}) {
@@ -53,7 +53,7 @@ TEST(Gossip, PrintsOneLinePerFigure) {
     figures[std::string(json["figure"]) + json.value("dataset", "")] = json["value"];
   }
   EXPECT_EQ(figures.size(), 20U);
-  EXPECT_EQ(figures["log2_of_keepers"], 3.0);
+  EXPECT_EQ(figures["log2_of_mirrors"], 3.0);
   EXPECT_EQ(figures["problems"], 0.0);
   EXPECT_EQ(figures["idle_sent_an_hour"], small_gossip().idle.bytes_up);
   EXPECT_GE(figures["gossip_p99handed"], figures["gossip_meanhanded"] / 2);

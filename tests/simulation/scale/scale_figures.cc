@@ -76,9 +76,9 @@ void print_gossip(const GossipRun& run) {
                   .unit = unit,
                   .system = "dunlin",
                   .mode = "simulation",
-                  .batch = run.keepers,
+                  .batch = run.mirrors,
                   .dataset = kind,
-                  .side = "keeper",
+                  .side = "mirror",
                   .bound = bound});
   };
   const auto spread = [&](const std::string& figure, std::vector<double> values, const char* unit,
@@ -95,11 +95,11 @@ void print_gossip(const GossipRun& run) {
     spread("gossip", entries->seconds, "s", kind);
     spread("gossip_since_first_round", entries->spreading, "s", kind);
   }
-  line("log2_of_keepers", std::log2(static_cast<double>(run.keepers)), "1");
+  line("log2_of_mirrors", std::log2(static_cast<double>(run.mirrors)), "1");
   if (run.meeting) {
     line("meeting", run.meeting->seconds, "s");
-    line("meeting_digests_of_a_keeper", run.meeting->digests, "1");
-    line("meeting_messages_of_a_keeper", run.meeting->messages, "1");
+    line("meeting_digests_of_a_mirror", run.meeting->digests, "1");
+    line("meeting_messages_of_a_mirror", run.meeting->messages, "1");
   }
   line("idle_sent_an_hour", run.idle.bytes_up, "B");
   line("idle_received_an_hour", run.idle.bytes_down, "B");
@@ -110,9 +110,9 @@ void print_gossip(const GossipRun& run) {
 // Prints how fast gossip spreads entries in groups of 10 to 1000 agents. Larger groups measure
 // fewer entries, because their results vary less and their runs take longer.
 void print_gossip_figures() {
-  for (const auto& [keepers, entries] :
+  for (const auto& [mirrors, entries] :
        {std::pair(10U, 200U), {100U, 40U}, {300U, 6U}, {1000U, 3U}}) {
-    print_gossip(run_gossip({.keepers = keepers, .entries = entries, .meeting = keepers <= 300}));
+    print_gossip(run_gossip({.mirrors = mirrors, .entries = entries, .meeting = mirrors <= 300}));
   }
 }
 

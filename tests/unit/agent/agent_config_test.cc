@@ -58,7 +58,7 @@ TEST_F(RemoteSettingsTest, GiveNoShellAndReachNoFile) {
   EXPECT_THAT(mistake({{"input.csv.file", "/etc/shadow"}}), HasSubstr("names a file"));
   EXPECT_THAT(mistake({{"broker.password_file", file_}}), HasSubstr("names a file"));
   for (const char* key :
-       {"program.0.command", "manage.revert_after", "node.data_dir", "http.listen"})
+       {"program.0.command", "manage.rollback_after", "node.data_dir", "http.listen"})
     EXPECT_THAT(mistake({{key, "x"}}), HasSubstr("cannot set")) << key;
   EXPECT_THAT(mistake({{"input.host.proc", "/etc"}}), HasSubstr("names a file"));
   EXPECT_THAT(mistake({{"input.x.type", "serial"}, {"input.x.port", "/dev/watchdog"}}),

@@ -213,13 +213,13 @@ TEST_F(FleetTest, TheAccessListGivesEachMemberItsTopics) {
   }
 }
 
-// A keeper is an agent that replicates the logs of its cell (group of nodes). The broker must let
+// A mirror is an agent that replicates the logs of its cell (group of nodes). The broker must let
 // it read those nodes' topics and send messages to them.
-TEST_F(FleetTest, AKeeperHasTheRightsOfItsCell) {
+TEST_F(FleetTest, AMirrorHasTheRightsOfItsCell) {
   Fleet fleet = create();
-  const auto keeper = fleet.add({"mountain", "north", "keeper", "pump"}, kNow, 10).value();
+  const auto mirror = fleet.add({"mountain", "north", "keeper", "pump"}, kNow, 10).value();
   const auto pond = fleet.add({"mountain", "north", "agent", "pond"}, kNow, 10).value();
-  const std::string k = keeper.membership.certificate.node().to_string();
+  const std::string k = mirror.membership.certificate.node().to_string();
   const std::string p = pond.membership.certificate.node().to_string();
   const std::string rights = read(path_ + "/broker/acl"), at = "dunlin/v1/mountain/north/";
   for (const std::string& line :
@@ -239,10 +239,10 @@ TEST_F(FleetTest, AKeeperHasTheRightsOfItsCell) {
 
 // An agent that replicates the whole fleet may also use the topics that gateways share (the
 // backbone).
-TEST_F(FleetTest, AKeeperOfTheFleetHasTheRightsOfTheBackbone) {
+TEST_F(FleetTest, AMirrorOfTheFleetHasTheRightsOfTheBackbone) {
   Fleet fleet = create();
-  const auto keeper = fleet.add({"mountain", "north,_core", "keeper", "display"}, kNow, 10).value();
-  const std::string k = keeper.membership.certificate.node().to_string();
+  const auto mirror = fleet.add({"mountain", "north,_core", "keeper", "display"}, kNow, 10).value();
+  const std::string k = mirror.membership.certificate.node().to_string();
   const std::string rights = read(path_ + "/broker/acl"), at = "dunlin/v1/mountain/_core/";
   for (const std::string& line :
        {"read " + at + "live/+", "read " + at + "bulk/+", "read " + at + "gossip/+",

@@ -266,7 +266,7 @@ TEST(NodeConfig, AnAgentMayKeepTables) {
 
 // An agent's certificate determines whose logs it may replicate, and whose it replicates by
 // default.
-TEST(NodeConfig, AKeepersInterestIsCertified) {
+TEST(NodeConfig, AMirrorsInterestIsCertified) {
   const auto with = [](const std::string& cell, const std::string& role, const std::string& lines) {
     const test::TempDir folder;
     const std::string data_dir = folder.file("data");
@@ -286,7 +286,7 @@ TEST(NodeConfig, AKeepersInterestIsCertified) {
   EXPECT_THAT(with("north", "agent", "[[follow]]\nnode = \"pump\"\n").mistakes,
               ElementsAre(HasSubstr("has the role agent")));
   EXPECT_THAT(with("north", "keeper", "interest = \"fleet\"\n").mistakes,
-              ElementsAre(HasSubstr("needs a certificate for _core")));
+              ElementsAre(HasSubstr("needs a certificate for the backbone")));
 }
 
 // The broker connection may use certificates from an unrelated CA. HTTPS must still use the

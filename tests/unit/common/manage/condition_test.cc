@@ -12,7 +12,7 @@ Condition condition_of(const char* text) {
 }
 
 TEST(Condition, ComparesNumbersTruthAndTexts) {
-  const std::tuple<const char*, FieldValue, std::optional<bool>> cases[] = {
+  const std::tuple<const char*, FieldValue, std::optional<bool>> instances[] = {
       {"a.b > -15", -14.5, true},
       {"a.b>-15", -15.0, false},
       {"a.b >= 1e3", 1000.0, true},
@@ -27,7 +27,7 @@ TEST(Condition, ComparesNumbersTruthAndTexts) {
       {"a.b == \"\"", "", true},
       {"a.b > 1", "2", std::nullopt},
       {"a.b != 1", std::nan(""), std::nullopt}};
-  for (const auto& [text, value, met] : cases)
+  for (const auto& [text, value, met] : instances)
     EXPECT_EQ(condition_of(text).is_met_by(value), met) << text;
 }
 
@@ -43,14 +43,14 @@ TEST(Condition, AllowsDotsAndSlashesInNames) {
 }
 
 TEST(Condition, ExplainsMistakes) {
-  const std::pair<const char*, const char*> cases[] = {
+  const std::pair<const char*, const char*> instances[] = {
       {"", "write a condition like"},     {"freezer > 1", "a stream and a field"},
       {"a.b => 1", "compare with"},       {"a.b > for 1m", "a value must follow"},
       {"a.b > 5C", "leave out the unit"}, {"a.b > open", "== or != only"},
       {"a.b == 'open", "closing quote"},  {"a.b > 1 and c.d > 2", "may only end with"},
       {"a.b > 1 for 10", "like 30s"},     {"a missing", "say how long"},
       {"a.b > 1\n", "one line"},          {"a.b > 1e999", "not a number"}};
-  for (const auto& [text, advice] : cases) {
+  for (const auto& [text, advice] : instances) {
     const Result<Condition> parsed = Condition::parse(text);
     EXPECT_THAT(parsed.ok() ? "" : parsed.error().context, testing::HasSubstr(advice)) << text;
   }

@@ -37,7 +37,7 @@ class DesiredStateTest : public ::testing::Test {
         (issuer != nullptr ? *issuer : authority_).issue(key_->public_key(), member, {0, kUtcDay});
     return sign_message(full_message(), *key_, certificate->der()).value();
   }
-  std::string verdict(ByteView bytes) const {
+  std::string alert_state(ByteView bytes) const {
     const Result<DesiredMessage> opened = open_message(bytes, recipient_);
     return opened.ok() ? "ok" : std::string(to_string(opened.error().code));
   }
@@ -51,33 +51,34 @@ TEST_F(DesiredStateTest, ADeviceAcceptsTheOperatorAndGatewaysWithTheRight) {
   DesiredMessage expected = full_message();
   expected.signer = key_->node();
   EXPECT_EQ(open_message(signed_by("gateway", "south,north", true), recipient_).value(), expected);
-  EXPECT_EQ(verdict(signed_by("operator", "", false)), "ok");
+  EXPECT_EQ(alert_state(signed_by("operator", "", false)), "ok");
 }
 
 TEST_F(DesiredStateTest, ADeviceRefusesEverybodyElse) {
-  EXPECT_EQ(verdict(signed_by("gateway", "north", false)), "untrusted");
-  EXPECT_EQ(verdict(signed_by("gateway", "south", true)), "untrusted");
-  EXPECT_EQ(verdict(signed_by("agent", "north", true)), "untrusted");
-  EXPECT_EQ(verdict(signed_by("broker", "north", false)), "untrusted");
+  EXPECT_EQ(alert_state(signed_by("gateway", "north", false)), "untrusted");
+  EXPECT_EQ(alert_state(signed_by("gateway", "south", true)), "untrusted");
+  EXPECT_EQ(alert_state(signed_by("agent", "north", true)), "untrusted");
+  EXPECT_EQ(alert_state(signed_by("broker", "north", false)), "untrusted");
   Authority foreign = authority();
-  EXPECT_EQ(verdict(signed_by("gateway", "north", true, &foreign)), "untrusted");
-  EXPECT_EQ(verdict(sign_message(full_message(), *key_, {}).value()), "untrusted");
+  EXPECT_EQ(alert_state(signed_by("gateway", "north", true, &foreign)), "untrusted");
+  EXPECT_EQ(alert_state(sign_message(full_message(), *key_, {}).value()), "untrusted");
   // A broker knows the gateway's certificate, but not its key.
   const auto genuine = authority_.issue(
       key_->public_key(), {"mountain", "north", "gateway", "signer", true}, {0, kUtcDay});
-  EXPECT_EQ(verdict(sign_message(full_message(), **NodeKey::generate(), genuine->der()).value()),
-            "bad_signature");
+  EXPECT_EQ(
+      alert_state(sign_message(full_message(), **NodeKey::generate(), genuine->der()).value()),
+      "bad_signature");
   recipient_.device = {{8}};
-  EXPECT_EQ(verdict(signed_by("gateway", "north", true)), "untrusted");
+  EXPECT_EQ(alert_state(signed_by("gateway", "north", true)), "untrusted");
 }
 
 TEST_F(DesiredStateTest, RefusesEachTruncationAndAFlippedBitInEachByteOfTheState) {
   Bytes bytes = signed_by("gateway", "north", true);
   for (std::size_t size = 0; size < bytes.size(); ++size)
-    EXPECT_NE(verdict(ByteView(bytes).first(size)), "ok") << size;
+    EXPECT_NE(alert_state(ByteView(bytes).first(size)), "ok") << size;
   for (std::size_t at = 0; at < 200; ++at) {
     bytes[at] ^= 1;
-    EXPECT_NE(verdict(bytes), "ok") << at;
+    EXPECT_NE(alert_state(bytes), "ok") << at;
     bytes[at] ^= 1;
   }
 }

@@ -146,7 +146,7 @@ TEST_F(AntiEntropyTest, AGatewayThatSendsNoDigestStillShowsThatItIsAlive) {
     silence += 20s;
     for (const Sent& sent : sent_in<Vector>(kCore)) {
       silence = 0s;
-      EXPECT_FALSE(std::get<Vector>(sent.envelope.message).whole) << "it would confirm keepers";
+      EXPECT_FALSE(std::get<Vector>(sent.envelope.message).whole) << "it would confirm mirrors";
     }
     ASSERT_LE(silence, 5min);
   }

@@ -127,13 +127,13 @@ TEST_F(OffersTest, EntriesThatGatewaysDeletedAreNoGap) {
   EXPECT_EQ(now.released_entries, 0u);
   // If an agent rather than a gateway reports entries as deleted, they still count as missing,
   // because some gateway may have them.
-  Peer keeper, other;
-  keeper.capabilities = {std::string(kKeepsFleet)};
-  hear(TopicClass::gate, keeper.node(), keeper.hello(), kCore);
+  Peer mirror, other;
+  mirror.capabilities = {std::string(kKeepsFleet)};
+  hear(TopicClass::gate, mirror.node(), mirror.hello(), kCore);
   const SegmentRecord first = other.open(), lost = other.samples(4), kept = other.samples(16);
   offer(first_, {log_of(first), log_of(kept, set_of(1, 4))});
   fetch(first_, {first, kept});
-  offer(keeper, {log_of(kept, {}, 5)});
+  offer(mirror, {log_of(kept, {}, 5)});
   EXPECT_EQ(status(other.log()).missing_entries, 4u);
 }
 

@@ -41,10 +41,10 @@ class FollowedGatewayTest : public GatewayTest {
     serve();
     outputs_.clear();
   }
-  void meet(Peer& agent, bool keeper, bool fleet) {
+  void meet(Peer& agent, bool mirror, bool fleet) {
     agent.capabilities = {std::string(kFollows)};
     agent.certificate = simulation::fixed_certificate(
-        *authority_, {agent.node(), false, agent.name, keeper, fleet});
+        *authority_, {agent.node(), false, agent.name, mirror, fleet});
     hear(TopicClass::gate, agent.node(), agent.hello());
     serve();
     outputs_.clear();
@@ -165,17 +165,17 @@ TEST_F(FollowedGatewayTest, OnlyOneGatewayOfTheCellForwards) {
   EXPECT_EQ(replica_->stats().duplicates, 0u);
 }
 
-TEST_F(FollowedGatewayTest, OnlyKeepersOfTheFleetGetAnAnswer) {
-  Peer keeper{Role::agent}, agent{Role::agent}, stranger{Role::agent};
-  meet(keeper, true, false);
+TEST_F(FollowedGatewayTest, OnlyMirrorsOfTheFleetGetAnAnswer) {
+  Peer mirror{Role::agent}, agent{Role::agent}, stranger{Role::agent};
+  meet(mirror, true, false);
   meet(agent, false, false);
-  for (Peer* peer : {&keeper, &agent, &stranger}) {
+  for (Peer* peer : {&mirror, &agent, &stranger}) {
     EXPECT_THAT(told(*peer, {{"pump"}}), IsEmpty());
     hear_live(pump_, {pump_.samples()}, kSouth);
     serve();
     EXPECT_EQ(handed_on(), 0u);
   }
-  EXPECT_EQ(refused("untrusted"), 2u) << "the keeper's question was one for its own cell";
+  EXPECT_EQ(refused("untrusted"), 2u) << "the mirror's question was one for its own cell";
 }
 
 // Tests an agent that follows (subscribes to the logs of) the node "pump".

@@ -250,11 +250,11 @@ TEST_F(MembersTest, LeaveNoHelloAfterARevocation) {
     }
     return topics;
   };
-  Peer agent{Role::agent}, keeper{Role::agent}, gateway{Role::gateway};
-  keeper.capabilities = {std::string(kKeepsCell)};
+  Peer agent{Role::agent}, mirror{Role::agent}, gateway{Role::gateway};
+  mirror.capabilities = {std::string(kKeepsCell)};
   Peer authority = authority_log();
   std::vector<SegmentRecord> log{authority.open("fleet")};
-  for (Peer* peer : {&agent, &keeper, &gateway}) {
+  for (Peer* peer : {&agent, &mirror, &gateway}) {
     const TopicClass topic = presence_topic(peer != &agent);
     peer->certificate = certificate(authority_, peer->key(), peer == &gateway, peer->name);
     hear(topic, peer->node(), peer->hello());

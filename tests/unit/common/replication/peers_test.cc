@@ -76,14 +76,14 @@ TEST(Peers, AnUnknownNodeHasNoCellAndAnInboxInTheFirstOne) {
   EXPECT_FALSE(peers.in_cell(stranger, kNorth));
 }
 
-TEST(Peers, ANodeThatAKeeperKnowsHasACellBeforeItIsHeard) {
+TEST(Peers, ANodeThatAMirrorKnowsHasACellBeforeItIsHeard) {
   const NodeId agent{{1}};
   Peers peers = peers_of({});
   peers.place(agent, kSouthCell);
   EXPECT_EQ(peers.home(agent), "south");
   EXPECT_EQ(peers.find(agent), nullptr);
   peers.place(agent, kNorth);
-  EXPECT_THAT(peers.nodes_in(kNorth), IsEmpty()) << "the first keeper is right";
+  EXPECT_THAT(peers.nodes_in(kNorth), IsEmpty()) << "the first mirror is right";
   ASSERT_TRUE(peers.add(agent, kNorth).ok());
   EXPECT_THAT(peers.nodes_in(kSouthCell), ElementsAre(agent));
 }

@@ -232,19 +232,19 @@ TEST_F(ServingTablesTest, ADeviceGetsNoChangesOfTheFleetsManagement) {
   EXPECT_THAT(got(), IsEmpty());
 }
 
-TEST_F(ServingTablesTest, TheKeeperOfACellGetsNoSuchChangesEither) {
-  Peer keeper{Role::agent};
-  keeper.capabilities = {std::string(kKeepsCell)};
-  keeper.certificate =
-      simulation::fixed_certificate(*authority_, {keeper.node(), false, keeper.name, true});
-  hear(TopicClass::gate, keeper.node(), keeper.hello());
+TEST_F(ServingTablesTest, TheMirrorOfACellGetsNoSuchChangesEither) {
+  Peer mirror{Role::agent};
+  mirror.capabilities = {std::string(kKeepsCell)};
+  mirror.certificate =
+      simulation::fixed_certificate(*authority_, {mirror.node(), false, mirror.name, true});
+  hear(TopicClass::gate, mirror.node(), mirror.hello());
   Change change = change_of(*replica_);
   change.log.track = kManagementTrack;
   ASSERT_TRUE(step(change).ok());
   serve();
   outputs_.clear();
-  hear(TopicClass::inbox, keeper.node(),
-       keeper.wrap(Fetch{9, 100'000, {{change.log, set_of(1, 1)}}}));
+  hear(TopicClass::inbox, mirror.node(),
+       mirror.wrap(Fetch{9, 100'000, {{change.log, set_of(1, 1)}}}));
   serve();
   EXPECT_THAT(sent<Segments>(), IsEmpty());
 }
@@ -282,7 +282,7 @@ class KeepingTablesTest : public ReplicaTest {
 };
 
 TEST_F(KeepingTablesTest, FetchesTheTrackZeroOfTheWriter) {
-  EXPECT_EQ(replica_->presence(), TopicClass::hello) << "it is no keeper";
+  EXPECT_EQ(replica_->presence(), TopicClass::hello) << "it is no mirror";
   const auto follows = sent<Follow>();
   ASSERT_THAT(follows, SizeIs(1));
   EXPECT_THAT(follows[0].follows, ElementsAre(Followed{"*", kTablesTrack}));

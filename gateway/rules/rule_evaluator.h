@@ -3,8 +3,8 @@
 #include <map>
 #include <set>
 
+#include "common/manage/alert_state.h"
 #include "common/manage/condition.h"
-#include "common/manage/verdict.h"
 #include "common/query/format_table.h"
 
 namespace dunlin::gateway {
@@ -12,32 +12,32 @@ namespace dunlin::gateway {
 // Evaluates the conditions of rules for one device, from the readings that reach a gateway. It does
 // no I/O.
 //
-// After an outage, a device's newest readings arrive before its backlog. So the judge collects
+// After an outage, a device's newest readings arrive before its backlog. So the evaluator collects
 // readings while the device is behind, and then tests them in the order of their times.
-class Judge {
+class RuleEvaluator {
  public:
   // What the gateway knows about the device at this moment.
-  struct Sight {
+  struct Observation {
     Moment now;
     bool up = false;         // the device is connected
     bool behind = false;     // the gateway knows of readings that it does not have yet
     bool listening = false;  // the gateway has stayed connected to its broker since the last call
-    bool read_all = true;    // the judge has got all readings that the gateway has stored
+    bool read_all = true;    // the evaluator has got all readings that the gateway has stored
   };
 
   // Sets the conditions to evaluate, as texts. Forgets all others, and ignores invalid ones. If the
-  // gateway's clock has jumped, discards all verdicts and starts again. The judge evaluates nothing
-  // while that clock is not set.
+  // gateway's clock has jumped, discards all alert states and starts again. The evaluator evaluates
+  // nothing while that clock is not set.
   void follow(const std::set<std::string>& conditions, const Moment& now);
   // Notes that the device has this stream. A `missing` condition fires only for a stream that the
   // device is known to have.
   void expect(std::string_view stream);
   // Takes a reading. `skew` is the device's clock minus the gateway's.
   void take(const query::Reading& reading, Duration skew, const Moment& now);
-  // Brings the verdicts up to date. Pass all stored readings to take() first.
-  void decide(const Sight& sight);
-  // Returns the verdict for a condition that the judge follows.
-  const manage::Verdict& verdict(const std::string& condition) const;
+  // Brings the alert states up to date. Pass all stored readings to take() first.
+  void decide(const Observation& observed);
+  // Returns the alert state for a condition that the evaluator follows.
+  const manage::AlertState& alert_state(const std::string& condition) const;
 
  private:
   struct Sample {
@@ -48,23 +48,23 @@ class Judge {
   struct Followed {
     manage::Condition condition;
     manage::Watch watch;  // uses monotonic time for `missing`, and UTC otherwise
-    manage::Verdict verdict;
+    manage::AlertState alert_state;
     bool expected = false;
     std::vector<Sample> waiting = {};
     manage::FieldValue value = {};  // the value of the last reading
     // How old the newest reading was when the device logged it. While no new reading arrives, the
-    // judge lets the rule fire this much later, because the next reading may be equally late.
+    // evaluator lets the rule fire this much later, because the next reading may be equally late.
     Duration lag{};
   };
   static void note_change(Followed& followed, UtcMicros time);
-  static void decide_missing(Followed& followed, const Sight& sight);
-  void decide_comparison(Followed& followed, const Sight& sight) const;
+  static void decide_missing(Followed& followed, const Observation& observed);
+  void decide_comparison(Followed& followed, const Observation& observed) const;
 
   std::map<std::string, Followed> followed_;  // by condition
-  Duration clock_offset_{};                   // UTC minus monotonic time, when the judge began
+  Duration clock_offset_{};                   // UTC minus monotonic time, when the evaluator began
   std::optional<Instant> behind_since_;
-  // Since when the device and the gateway have both been connected to the broker, and the judge has
-  // kept up with the stored readings.
+  // Since when the device and the gateway have both been connected to the broker, and the evaluator
+  // has kept up with the stored readings.
   std::optional<Instant> current_since_;
 };
 

@@ -1,35 +1,36 @@
-#include "gateway/rules/judge.h"
+#include "gateway/rules/rule_evaluator.h"
 
 #include <gtest/gtest.h>
 
 namespace dunlin::gateway {
 namespace {
 
-class JudgeTest : public testing::Test {
+class RuleEvaluatorTest : public testing::Test {
  protected:
   static Moment at(int minute) {
     const Duration time = std::chrono::minutes(minute);
     return {Instant(time), kEarliestPlausibleUtc + time.count()};
   }
-  void follow(const std::string& condition) { judge_.follow({condition_ = condition}, at(0)); }
+  void follow(const std::string& condition) { evaluator_.follow({condition_ = condition}, at(0)); }
   // Hands over a reading that the device made at the minute `made`, by its own clock. The device
   // logged it `lag` minutes later.
   void arrives(int now, int made, double value, Duration skew = {}, int lag = 0) {
     const std::uint64_t logged = static_cast<std::uint64_t>(at(made + lag).utc / 1000) << 16;
-    judge_.take({at(made).utc, "air", "", "", {{"t", value}}, logged}, skew, at(now));
+    evaluator_.take({at(made).utc, "air", "", "", {{"t", value}}, logged}, skew, at(now));
   }
-  std::string state(int now, Judge::Sight sight = {.up = true, .listening = true}) {
-    sight.now = at(now);
-    judge_.decide(sight);
-    return judge_.verdict(condition_).state;
+  std::string state(int now,
+                    RuleEvaluator::Observation observed = {.up = true, .listening = true}) {
+    observed.now = at(now);
+    evaluator_.decide(observed);
+    return evaluator_.alert_state(condition_).state;
   }
-  const manage::Episode& episode() { return judge_.verdict(condition_).episode; }
+  const manage::Episode& episode() { return evaluator_.alert_state(condition_).episode; }
 
-  Judge judge_;
+  RuleEvaluator evaluator_;
   std::string condition_;
 };
 
-TEST_F(JudgeTest, WaitsForTheBacklogBeforeItBridgesAnOutage) {
+TEST_F(RuleEvaluatorTest, WaitsForTheBacklogBeforeItBridgesAnOutage) {
   follow("air.t > 5 for 10m");
   arrives(1, 1, 9);
   EXPECT_EQ(state(1), "ok");
@@ -43,9 +44,9 @@ TEST_F(JudgeTest, WaitsForTheBacklogBeforeItBridgesAnOutage) {
   EXPECT_EQ(episode().began, at(60).utc);
 }
 
-TEST_F(JudgeTest, DoesNotBridgeAGapThatStays) {
+TEST_F(RuleEvaluatorTest, DoesNotBridgeAGapThatStays) {
   follow("air.t > 5 for 10m");
-  const Judge::Sight behind{.up = true, .behind = true, .listening = true};
+  const RuleEvaluator::Observation behind{.up = true, .behind = true, .listening = true};
   arrives(1, 1, 9);
   EXPECT_EQ(state(1, {.listening = true}), "ok");
   arrives(60, 60, 9);
@@ -55,7 +56,7 @@ TEST_F(JudgeTest, DoesNotBridgeAGapThatStays) {
   EXPECT_EQ(state(70, behind), "firing");
 }
 
-TEST_F(JudgeTest, FindsAnEpisodeInTheBacklog) {
+TEST_F(RuleEvaluatorTest, FindsAnEpisodeInTheBacklog) {
   follow("air.t > 5 for 10m");
   arrives(60, 60, 0);
   EXPECT_EQ(state(60, {.up = true, .behind = true}), "waiting");
@@ -64,7 +65,7 @@ TEST_F(JudgeTest, FindsAnEpisodeInTheBacklog) {
   EXPECT_EQ(episode(), (manage::Episode{at(10).utc, 1, at(10).utc, at(30).utc}));
 }
 
-TEST_F(JudgeTest, CountsSilenceOnlyWhileItListens) {
+TEST_F(RuleEvaluatorTest, CountsSilenceOnlyWhileItListens) {
   follow("air missing for 10m");
   EXPECT_EQ(state(20), "waiting") << "the device never had this stream";
   arrives(21, 21, 0);
@@ -78,7 +79,7 @@ TEST_F(JudgeTest, CountsSilenceOnlyWhileItListens) {
   EXPECT_EQ(state(72), "ok") << "the device's clock is an hour behind";
 }
 
-TEST_F(JudgeTest, ASlowPassOnlyPostponesASilence) {
+TEST_F(RuleEvaluatorTest, ASlowPassOnlyPostponesASilence) {
   follow("air missing for 10m");
   arrives(1, 1, 0);
   EXPECT_EQ(state(1), "ok");
@@ -86,13 +87,13 @@ TEST_F(JudgeTest, ASlowPassOnlyPostponesASilence) {
   EXPECT_EQ(state(12), "firing");
 }
 
-TEST_F(JudgeTest, AReadingWithAnOldTimestampIsNotMissing) {
+TEST_F(RuleEvaluatorTest, AReadingWithAnOldTimestampIsNotMissing) {
   follow("air missing for 10m");
   arrives(200, 20, 0, {}, 180);
   EXPECT_EQ(state(200), "ok");
 }
 
-TEST_F(JudgeTest, NeitherHistoryNorALaggingTimestampCutsADurationShort) {
+TEST_F(RuleEvaluatorTest, NeitherHistoryNorALaggingTimestampCutsADurationShort) {
   follow("air.t > 5 for 10m");
   arrives(100, 1, 9, {}, 99), arrives(100, 20, 9, {}, 80);
   EXPECT_EQ(state(100), "waiting");
@@ -101,14 +102,14 @@ TEST_F(JudgeTest, NeitherHistoryNorALaggingTimestampCutsADurationShort) {
   EXPECT_EQ(state(113), "firing");
 }
 
-TEST_F(JudgeTest, JudgesNothingWithoutAClockAndBeginsAnewWhenTheClockJumps) {
+TEST_F(RuleEvaluatorTest, EvaluatesNothingWithoutAClockAndBeginsAnewWhenTheClockJumps) {
   follow("air missing for 10m");
-  judge_.expect("air");
-  judge_.decide({.now = {at(20).mono, 0, false}, .listening = true});
-  EXPECT_EQ(judge_.verdict(condition_).state, "waiting");
+  evaluator_.expect("air");
+  evaluator_.decide({.now = {at(20).mono, 0, false}, .listening = true});
+  EXPECT_EQ(evaluator_.alert_state(condition_).state, "waiting");
   EXPECT_EQ(state(20), "firing");
-  judge_.follow({condition_}, {at(21).mono, at(5).utc});
-  EXPECT_EQ(judge_.verdict(condition_).state, "waiting");
+  evaluator_.follow({condition_}, {at(21).mono, at(5).utc});
+  EXPECT_EQ(evaluator_.alert_state(condition_).state, "waiting");
 }
 
 }  // namespace

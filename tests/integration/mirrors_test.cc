@@ -21,9 +21,9 @@ std::int64_t say(test::Fleet& fleet, int readings) {
   return readings * std::ssize(fleet.agents());
 }
 
-TEST(Keepers, HandOverEverythingWhenAGatewayComes) {
+TEST(Mirrors, HandOverEverythingWhenAGatewayComes) {
   DUNLIN_FLEET(fleet);
-  for (const char* name : {"pump", "pond", "gone"}) fleet.add_agent(name, {.keeper = true});
+  for (const char* name : {"pump", "pond", "gone"}) fleet.add_agent(name, {.mirror = true});
   Member& other = fleet.add_agent("other");
   DUNLIN_ASSERT_OK(fleet.start());
   const std::int64_t all = say(fleet, 50);
@@ -33,7 +33,7 @@ TEST(Keepers, HandOverEverythingWhenAGatewayComes) {
         << agent->name() << " has " << agent->readings() << "\n"
         << agent->log() << other.log();
   }
-  EXPECT_EQ(other.readings(), 50) << "who is no keeper hears nothing of the others";
+  EXPECT_EQ(other.readings(), 50) << "who is no mirror hears nothing of the others";
   // One agent goes offline permanently without ever having reached a gateway.
   Member& gone = *fleet.agents()[2];
   const auto its = gone.samples(gone.node());
@@ -46,11 +46,11 @@ TEST(Keepers, HandOverEverythingWhenAGatewayComes) {
 }
 
 // A restarted agent sends no entries until a peer confirms that its database is not an old backup.
-// Here that peer is a keeper, an agent that stores copies of its neighbours' logs.
-TEST(Keepers, KeeperConfirmsARestartedAgent) {
+// Here that peer is a mirror, an agent that stores copies of its neighbours' logs.
+TEST(Mirrors, MirrorConfirmsARestartedAgent) {
   DUNLIN_FLEET(fleet);
-  Member& pump = fleet.add_agent("pump", {.keeper = true});
-  Member& pond = fleet.add_agent("pond", {.keeper = true});
+  Member& pump = fleet.add_agent("pump", {.mirror = true});
+  Member& pond = fleet.add_agent("pond", {.mirror = true});
   DUNLIN_ASSERT_OK(fleet.start());
   std::int64_t all = say(fleet, 5);
   EXPECT_TRUE(eventually([&] { return pond.readings() == all; }));

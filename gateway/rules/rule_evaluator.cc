@@ -1,4 +1,4 @@
-#include "gateway/rules/judge.h"
+#include "gateway/rules/rule_evaluator.h"
 
 #include <algorithm>
 
@@ -6,8 +6,8 @@ namespace dunlin::gateway {
 
 namespace {
 
-// While a device's backlog is arriving, the judge postpones its verdict. It waits at most this
-// long, and only until it has collected this many readings.
+// While a device's backlog is arriving, the evaluator postpones its alert state. It waits at most
+// this long, and only until it has collected this many readings.
 constexpr Duration kBacklogPatience = std::chrono::minutes(2);
 constexpr std::size_t kSamplesWaitingMax = 20'000;
 // Readings of a connected device may take this long to arrive, and its clock may be off by as much.
@@ -29,7 +29,7 @@ manage::FieldValue field_value_of(const SqlValue& value) {
 
 }  // namespace
 
-void Judge::follow(const std::set<std::string>& conditions, const Moment& now) {
+void RuleEvaluator::follow(const std::set<std::string>& conditions, const Moment& now) {
   const Duration offset(now.utc - micros_of(now.mono));
   if (std::chrono::abs(offset - clock_offset_) > kSlack) followed_.clear(), clock_offset_ = offset;
   std::erase_if(followed_, [&](const auto& each) { return !conditions.contains(each.first); });
@@ -41,12 +41,12 @@ void Judge::follow(const std::set<std::string>& conditions, const Moment& now) {
   }
 }
 
-void Judge::expect(std::string_view stream) {
+void RuleEvaluator::expect(std::string_view stream) {
   for (auto& [text, followed] : followed_)
     followed.expected = followed.expected || followed.condition.concerns(stream);
 }
 
-void Judge::take(const query::Reading& reading, Duration skew, const Moment& now) {
+void RuleEvaluator::take(const query::Reading& reading, Duration skew, const Moment& now) {
   if (!now.synchronised) return;
   expect(reading.stream);
   const auto* const stamp = std::get_if<std::int64_t>(&reading.time);
@@ -64,47 +64,50 @@ void Judge::take(const query::Reading& reading, Duration skew, const Moment& now
       const bool missing = followed.condition.is_missing();
       Sample sample{missing ? logged : time, field_value_of(value), lag};
       if (!followed.condition.is_met_by(sample.value).has_value()) {
-        followed.verdict.problem = "a reading cannot be compared with the value of the condition";
+        followed.alert_state.problem =
+            "a reading cannot be compared with the value of the condition";
       } else if (!missing && lag > kLagMax) {
-        followed.verdict.problem = "the last reading was more than an hour old; check the clocks";
+        followed.alert_state.problem =
+            "the last reading was more than an hour old; check the clocks";
       } else {
-        followed.verdict.problem.clear();
+        followed.alert_state.problem.clear();
         followed.waiting.push_back(std::move(sample));
       }
     }
   }
 }
 
-void Judge::note_change(Followed& followed, UtcMicros time) {
-  manage::Verdict& verdict = followed.verdict;
-  verdict.state = followed.watch.firing() ? "firing" : "ok";
-  verdict.value = followed.condition.is_missing() ? "" : manage::value_text(followed.value);
-  if (followed.watch.firing()) verdict.episode = {time, verdict.episode.count + 1, time};
-  if (!followed.watch.firing()) verdict.episode.ended = time;
+void RuleEvaluator::note_change(Followed& followed, UtcMicros time) {
+  manage::AlertState& alert_state = followed.alert_state;
+  alert_state.state = followed.watch.firing() ? "firing" : "ok";
+  alert_state.value = followed.condition.is_missing() ? "" : manage::value_text(followed.value);
+  if (followed.watch.firing()) alert_state.episode = {time, alert_state.episode.count + 1, time};
+  if (!followed.watch.firing()) alert_state.episode.ended = time;
 }
 
-void Judge::decide_missing(Followed& followed, const Sight& sight) {
+void RuleEvaluator::decide_missing(Followed& followed, const Observation& observed) {
   manage::Watch& watch = followed.watch;
-  manage::Verdict& verdict = followed.verdict;
-  const std::int64_t mono = micros_of(sight.now.mono), utc_minus_mono = sight.now.utc - mono;
+  manage::AlertState& alert_state = followed.alert_state;
+  const std::int64_t mono = micros_of(observed.now.mono), utc_minus_mono = observed.now.utc - mono;
   // Do not count a device's silence while the gateway cannot hear it, or if it has never had the
   // stream.
-  if (!sight.listening || !followed.expected) watch = {followed.condition, mono, watch.firing()};
+  if (!observed.listening || !followed.expected) watch = {followed.condition, mono, watch.firing()};
   for (const Sample& sample : std::exchange(followed.waiting, {})) {
-    if (sample.time <= sight.now.utc - followed.condition.hold.count()) continue;
-    verdict.well_at = std::max(verdict.well_at, sample.time);
+    if (sample.time <= observed.now.utc - followed.condition.hold.count()) continue;
+    alert_state.well_at = std::max(alert_state.well_at, sample.time);
     if (watch.take(std::min(sample.time - utc_minus_mono, mono), false, mono))
       note_change(followed, sample.time);
-    if (!watch.firing()) verdict.state = "ok";
+    if (!watch.firing()) alert_state.state = "ok";
   }
-  if (!sight.read_all || !watch.pass(mono)) return;
-  note_change(followed, verdict.well_at != 0 ? verdict.well_at : *watch.since() + utc_minus_mono);
+  if (!observed.read_all || !watch.pass(mono)) return;
+  note_change(followed,
+              alert_state.well_at != 0 ? alert_state.well_at : *watch.since() + utc_minus_mono);
 }
 
-void Judge::decide_comparison(Followed& followed, const Sight& sight) const {
+void RuleEvaluator::decide_comparison(Followed& followed, const Observation& observed) const {
   manage::Watch& watch = followed.watch;
   std::vector<Sample>& waiting = followed.waiting;
-  if (behind_since_ && sight.now.mono < *behind_since_ + kBacklogPatience &&
+  if (behind_since_ && observed.now.mono < *behind_since_ + kBacklogPatience &&
       waiting.size() < kSamplesWaitingMax)
     return;
   std::ranges::stable_sort(waiting, {}, &Sample::time);
@@ -113,39 +116,39 @@ void Judge::decide_comparison(Followed& followed, const Sight& sight) const {
     // If readings are still missing, restart the time for which the condition has been met. The
     // missing readings may not have met the condition.
     if (behind_since_ && watch.due() && sample.time > *watch.since() &&
-        *watch.since() < sight.now.utc - (sight.now.mono - *behind_since_ + kSlack).count())
+        *watch.since() < observed.now.utc - (observed.now.mono - *behind_since_ + kSlack).count())
       watch = {followed.condition, 0};
     followed.value = std::move(sample.value);
-    if (!met) followed.verdict.well_at = std::max(followed.verdict.well_at, sample.time);
-    if (watch.take(sample.time, met, sight.now.utc))
+    if (!met) followed.alert_state.well_at = std::max(followed.alert_state.well_at, sample.time);
+    if (watch.take(sample.time, met, observed.now.utc))
       note_change(followed, watch.since().value_or(sample.time));
     if (watch.newest() == sample.time) followed.lag = sample.lag;
-    if (!watch.firing()) followed.verdict.state = "ok";
+    if (!watch.firing()) followed.alert_state.state = "ok";
   }
-  if (current_since_ && sight.now.mono >= *current_since_ + kSlack &&
-      watch.pass(sight.now.utc - (kSlack + followed.lag).count()))
+  if (current_since_ && observed.now.mono >= *current_since_ + kSlack &&
+      watch.pass(observed.now.utc - (kSlack + followed.lag).count()))
     note_change(followed, *watch.since());
 }
 
-void Judge::decide(const Sight& sight) {
+void RuleEvaluator::decide(const Observation& observed) {
   const auto since = [&](std::optional<Instant>& time, bool holds) {
-    time = holds ? std::optional(time.value_or(sight.now.mono)) : std::nullopt;
+    time = holds ? std::optional(time.value_or(observed.now.mono)) : std::nullopt;
   };
-  since(behind_since_, sight.behind);
-  since(current_since_, sight.up && sight.listening && sight.read_all);
+  since(behind_since_, observed.behind);
+  since(current_since_, observed.up && observed.listening && observed.read_all);
   for (auto& [text, followed] : followed_) {
-    if (!sight.now.synchronised) {
-      followed.verdict.problem = "this gateway cannot judge the rule until its clock is set";
+    if (!observed.now.synchronised) {
+      followed.alert_state.problem = "this gateway cannot evaluate the rule until its clock is set";
     } else if (followed.condition.is_missing()) {
-      decide_missing(followed, sight);
+      decide_missing(followed, observed);
     } else {
-      decide_comparison(followed, sight);
+      decide_comparison(followed, observed);
     }
   }
 }
 
-const manage::Verdict& Judge::verdict(const std::string& condition) const {
-  return followed_.at(condition).verdict;
+const manage::AlertState& RuleEvaluator::alert_state(const std::string& condition) const {
+  return followed_.at(condition).alert_state;
 }
 
 }  // namespace dunlin::gateway

@@ -1,4 +1,4 @@
-#include "common/manage/verdict.h"
+#include "common/manage/alert_state.h"
 
 #include <gtest/gtest.h>
 
@@ -6,18 +6,18 @@ namespace dunlin::manage {
 namespace {
 
 // Returns the next alert as "STATE ID", or "" if there is none.
-std::string news(const Verdict& verdict, const Alert& told) {
-  const auto alert = next_alert(verdict, told.judge, Duration(10), &told);
+std::string news(const AlertState& alert_state, const Alert& notified) {
+  const auto alert = next_alert(alert_state, notified.evaluator, Duration(10), &notified);
   return alert ? alert->state + " " + std::to_string(alert->episode.id) : "";
 }
 
-TEST(Verdict, SurvivesItsReport) {
-  const Verdict verdict{"ok", "a.b > 1", {7, 2, 100, 200}, "0.5", "no output"};
-  EXPECT_EQ(verdict_from(report_of("warm", verdict)), verdict);
-  EXPECT_EQ(verdict_from({"rule", "warm", "ok", "", -1, "-5 x"}).episode, Episode());
+TEST(AlertState, SurvivesItsReport) {
+  const AlertState alert_state{"ok", "a.b > 1", {7, 2, 100, 200}, "0.5", "no output"};
+  EXPECT_EQ(alert_state_from(report_of("warm", alert_state)), alert_state);
+  EXPECT_EQ(alert_state_from({"rule", "warm", "ok", "", -1, "-5 x"}).episode, Episode());
 }
 
-TEST(Verdict, ADevicesVerdictsAreAnnouncedOnceAndInOrder) {
+TEST(AlertState, ADevicesVerdictsAreAnnouncedOnceAndInOrder) {
   const Alert firing{"firing", "c", "device", {7}}, ok{"ok", "c", "device", {7, 1}};
   EXPECT_FALSE(next_alert({"ok", "c"}, "device", {}, nullptr));
   EXPECT_EQ(next_alert({"ok", "c", {7, 1}}, "device", {}, nullptr), ok);
@@ -32,7 +32,7 @@ TEST(Verdict, ADevicesVerdictsAreAnnouncedOnceAndInOrder) {
   EXPECT_EQ(news({"waiting", "changed"}, firing), "withdrawn 7");
 }
 
-TEST(Verdict, GatewaysAgreeDespiteDifferentStartTimes) {
+TEST(AlertState, GatewaysAgreeDespiteDifferentStartTimes) {
   const Alert firing{"firing", "c", "gateway", {100, 1, 100}};
   const Alert ok{"ok", "c", "gateway", {100, 1, 100, 200}};
   EXPECT_EQ(news({"firing", "c", {130, 1, 130}}, firing), "");
@@ -42,18 +42,18 @@ TEST(Verdict, GatewaysAgreeDespiteDifferentStartTimes) {
   EXPECT_EQ(news({"firing", "c", {300, 2, 300}}, ok), "firing 300");
 }
 
-TEST(Verdict, ADeviceThatForgotItsEpisodeOnlyEndsThatEpisode) {
-  const Verdict fresh{"ok", "c", {9, 0}};
+TEST(AlertState, ADeviceThatForgotItsEpisodeOnlyEndsThatEpisode) {
+  const AlertState fresh{"ok", "c", {9, 0}};
   EXPECT_EQ(news(fresh, {"firing", "c", "device", {7, 1}}), "ok 7");
   EXPECT_EQ(news(fresh, {"ok", "c", "device", {7, 1}}), "");
   EXPECT_FALSE(next_alert(fresh, "device", {}, nullptr));
 }
 
-TEST(Verdict, ARecordFromTheFutureHoldsNoMessageBack) {
+TEST(AlertState, ARecordFromTheFutureHoldsNoMessageBack) {
   const Alert firing{"firing", "c", "gateway", {9000, 1, 9000}};
   const Alert ok{"ok", "c", "gateway", {9000, 1, 9000, 9100}};
-  const auto state = [](const Verdict& verdict, const Alert& told) {
-    return next_alert(verdict, "gateway", {}, &told, 1000).value_or(Alert()).state;
+  const auto state = [](const AlertState& alert_state, const Alert& notified) {
+    return next_alert(alert_state, "gateway", {}, &notified, 1000).value_or(Alert()).state;
   };
   EXPECT_EQ(state({"firing", "c", {300, 1, 300}}, ok), "firing");
   EXPECT_EQ(state({"ok", "c"}, firing), "ok");

@@ -1,4 +1,4 @@
-// Tests keepers and their permissions. A keeper is an agent that replicates all logs of its cell
+// Tests mirrors and their permissions. A mirror is an agent that replicates all logs of its cell
 // (group of nodes).
 #include <gmock/gmock.h>
 
@@ -11,10 +11,10 @@ using namespace test;
 using testing::IsEmpty;
 using testing::SizeIs;
 
-// Runs the replica under test as a gateway or as a keeper (an agent that replicates others' logs).
-class KeeperTest : public GatewayTest {
+// Runs the replica under test as a gateway or as a mirror (an agent that replicates others' logs).
+class MirrorTest : public GatewayTest {
  protected:
-  void start_keeper() {
+  void start_mirror() {
     ReplicaOptions options = agent_options();
     options.cells = {"north"};
     options.interest.scope = Interest::Scope::cell;
@@ -31,11 +31,11 @@ class KeeperTest : public GatewayTest {
   }
   // Delivers a greeting (Hello) in which an agent claims to replicate its neighbours' logs. If
   // `admitted` is true, its certificate grants that right.
-  void meet_keeper(Peer& keeper, bool admitted) {
-    keeper.capabilities = {std::string(kKeepsCell)};
-    keeper.certificate =
-        simulation::fixed_certificate(*authority_, {keeper.node(), false, keeper.name, admitted});
-    hear(TopicClass::gate, keeper.node(), keeper.hello());
+  void meet_mirror(Peer& mirror, bool admitted) {
+    mirror.capabilities = {std::string(kKeepsCell)};
+    mirror.certificate =
+        simulation::fixed_certificate(*authority_, {mirror.node(), false, mirror.name, admitted});
+    hear(TopicClass::gate, mirror.node(), mirror.hello());
     serve();
     outputs_.clear();
   }
@@ -54,8 +54,8 @@ class KeeperTest : public GatewayTest {
   }
 };
 
-TEST_F(KeeperTest, StoresTheLogsOfItsCell) {
-  start_keeper();
+TEST_F(MirrorTest, StoresTheLogsOfItsCell) {
+  start_mirror();
   Peer other{Role::agent};
   greet(other, Role::agent);
   hear_live(other, {other.open(), other.samples(3)});
@@ -66,8 +66,8 @@ TEST_F(KeeperTest, StoresTheLogsOfItsCell) {
 
 // An agent that replicates its neighbours' logs announces itself on the gateways' topic, because
 // every node subscribes to that topic.
-TEST_F(KeeperTest, HasItsHelloOnTheTopicOfGateways) {
-  start_keeper();
+TEST_F(MirrorTest, HasItsHelloOnTheTopicOfGateways) {
+  start_mirror();
   ASSERT_TRUE(step(LinkDown{}).ok());
   ASSERT_TRUE(step(LinkUp{}).ok());
   const auto sends = take<Send>();
@@ -79,26 +79,26 @@ TEST_F(KeeperTest, HasItsHelloOnTheTopicOfGateways) {
 }
 
 // Fetched segments may arrive after the message that marks the fetch as done.
-TEST_F(KeeperTest, TakesLateAnswers) {
-  start_keeper();
-  Peer other{Role::agent}, keeper{Role::agent}, member{Role::agent};
-  meet_keeper(keeper, true);
+TEST_F(MirrorTest, TakesLateAnswers) {
+  start_mirror();
+  Peer other{Role::agent}, mirror{Role::agent}, member{Role::agent};
+  meet_mirror(mirror, true);
   greet(member, Role::agent);
   const SegmentRecord open = other.open();
   hear_answer(member, {open}, 77);
   serve();
   EXPECT_EQ(stored(other.log(kControlTrack)).head(), 0u) << "who keeps nothing has no answers";
-  hear_answer(keeper, {open}, 77);
+  hear_answer(mirror, {open}, 77);
   serve();
   EXPECT_EQ(stored(other.log(kControlTrack)).head(), 1u);
 }
 
 // An agent that stops replicating its neighbours' logs announces itself on a different MQTT topic.
 // It must clear its retained announcement (Hello) on the previous topic.
-TEST_F(KeeperTest, AFormerKeeperClearsItsOldHello) {
-  for (const bool keeper : {true, false}) {
-    if (keeper) {
-      start_keeper();
+TEST_F(MirrorTest, AFormerMirrorClearsItsOldHello) {
+  for (const bool mirror : {true, false}) {
+    if (mirror) {
+      start_mirror();
     } else {
       start(agent_options());
       serve();
@@ -115,11 +115,11 @@ TEST_F(KeeperTest, AFormerKeeperClearsItsOldHello) {
       EXPECT_EQ(send.target, key_->node());
       cleared += 1;
     }
-    EXPECT_EQ(cleared, keeper ? 0u : 1u);
+    EXPECT_EQ(cleared, mirror ? 0u : 1u);
   }
 }
 
-TEST_F(KeeperTest, AnOrdinaryAgentStoresNothing) {
+TEST_F(MirrorTest, AnOrdinaryAgentStoresNothing) {
   start(agent_options());
   serve();
   ASSERT_TRUE(step(LinkUp{}).ok());
@@ -131,8 +131,8 @@ TEST_F(KeeperTest, AnOrdinaryAgentStoresNothing) {
 }
 
 // An agent that replicates its neighbours' logs does not fetch the logs that a gateway writes.
-TEST_F(KeeperTest, KeepsOnlyLogsOfAgents) {
-  start_keeper();
+TEST_F(MirrorTest, KeepsOnlyLogsOfAgents) {
+  start_mirror();
   Peer gateway{Role::gateway};
   greet(gateway, Role::gateway, {{gateway.log().epoch, kControlTrack, 1}});
   pass(5s);
@@ -141,8 +141,8 @@ TEST_F(KeeperTest, KeepsOnlyLogsOfAgents) {
 
 // A starting agent needs a peer's version vector to check that its database is not an old backup.
 // If there is no gateway, a neighbour that replicates the agent's logs sends that vector.
-TEST_F(KeeperTest, AnswersOriginsIfThereIsNoGateway) {
-  start_keeper();
+TEST_F(MirrorTest, AnswersOriginsIfThereIsNoGateway) {
+  start_mirror();
   Peer other{Role::agent};
   greet(other, Role::agent);
   EXPECT_THAT(sent<Vector>(), SizeIs(1));
@@ -155,21 +155,21 @@ TEST_F(KeeperTest, AnswersOriginsIfThereIsNoGateway) {
   EXPECT_THAT(sent<Vector>(), IsEmpty()) << "the gateway does";
 }
 
-TEST_F(KeeperTest, GetsTheLogsOfItsCellIfItsCertificateAllowsIt) {
+TEST_F(MirrorTest, GetsTheLogsOfItsCellIfItsCertificateAllowsIt) {
   close_fleet();
   start_linked();
   Peer other{Role::agent};
   (void)meet_agent(other);
   for (const bool admitted : {false, true}) {
-    Peer keeper{Role::agent};
-    meet_keeper(keeper, admitted);
-    EXPECT_EQ(is_served(keeper, other.log().control()), admitted);
-    EXPECT_FALSE(is_served(keeper, LogId{key_->node(), Epoch{7}, kControlTrack}))
+    Peer mirror{Role::agent};
+    meet_mirror(mirror, admitted);
+    EXPECT_EQ(is_served(mirror, other.log().control()), admitted);
+    EXPECT_FALSE(is_served(mirror, LogId{key_->node(), Epoch{7}, kControlTrack}))
         << "a gateway's log is no agent's";
   }
 }
 
-TEST_F(KeeperTest, GetsNoLogsOfOtherCells) {
+TEST_F(MirrorTest, GetsNoLogsOfOtherCells) {
   ReplicaOptions options = gateway_options();
   options.cells = {"north", "south"};
   options.admission = simulation::make_admission(*authority_, *verifier_);
@@ -177,7 +177,7 @@ TEST_F(KeeperTest, GetsNoLogsOfOtherCells) {
   start(std::move(options));
   serve();
   ASSERT_TRUE(step(LinkUp{}).ok());
-  Peer here{Role::agent}, there{Role::agent}, keeper{Role::agent};
+  Peer here{Role::agent}, there{Role::agent}, mirror{Role::agent};
   CellIndex cell = 0;
   for (Peer* peer : {&here, &there}) {
     peer->certificate = certificate(peer->key(), false, peer->name);
@@ -185,18 +185,18 @@ TEST_F(KeeperTest, GetsNoLogsOfOtherCells) {
     hear_live(*peer, {peer->open()});
     serve();
   }
-  meet_keeper(keeper, true);
-  EXPECT_TRUE(is_served(keeper, here.log().control()));
-  EXPECT_FALSE(is_served(keeper, there.log().control()));
+  meet_mirror(mirror, true);
+  EXPECT_TRUE(is_served(mirror, here.log().control()));
+  EXPECT_FALSE(is_served(mirror, there.log().control()));
 }
 
 // An agent must not gain access to a node outside its group by claiming to replicate its log.
-TEST_F(KeeperTest, CannotMoveANodeIntoItsCell) {
+TEST_F(MirrorTest, CannotMoveANodeIntoItsCell) {
   close_fleet();
   start_linked();
-  Peer beyond{Role::gateway}, keeper{Role::agent};
+  Peer beyond{Role::gateway}, mirror{Role::agent};
   meet(beyond, {kCore});
-  meet_keeper(keeper, true);
+  meet_mirror(mirror, true);
   for (const auto& [name, served] : {std::pair("far@south", false), std::pair("far@north", true)}) {
     Peer far{Role::agent};
     const SegmentRecord open = far.open();
@@ -206,26 +206,26 @@ TEST_F(KeeperTest, CannotMoveANodeIntoItsCell) {
     serve();
     ASSERT_EQ(stored(far.log(kControlTrack)).head(), 1u);
     const Digest::Log listed{{far.log(kControlTrack), 1, open.info.after, {}}, 1};
-    hear(TopicClass::inbox, keeper.node(),
-         keeper.wrap(Digest{{{1}, {2}}, {}, {{{}, true, {listed}}}}));
-    EXPECT_EQ(is_served(keeper, far.log(kControlTrack)), served) << name;
+    hear(TopicClass::inbox, mirror.node(),
+         mirror.wrap(Digest{{{1}, {2}}, {}, {{{}, true, {listed}}}}));
+    EXPECT_EQ(is_served(mirror, far.log(kControlTrack)), served) << name;
   }
 }
 
-// Ordinary agents must recognise keepers (replicating agents) and serve their fetch requests.
-TEST_F(KeeperTest, GetsTheLogOfAnOriginFromTheOrigin) {
+// Ordinary agents must recognise mirrors (replicating agents) and serve their fetch requests.
+TEST_F(MirrorTest, GetsTheLogOfAnOriginFromTheOrigin) {
   start(agent_options());
   store_entry();
   ASSERT_TRUE(step(LinkUp{}).ok());
-  Peer keeper{Role::agent}, stranger{Role::agent};
+  Peer mirror{Role::agent}, stranger{Role::agent};
   EXPECT_FALSE(is_served(stranger, own()));
-  meet_keeper(keeper, true);
-  EXPECT_TRUE(is_served(keeper, own()));
+  meet_mirror(mirror, true);
+  EXPECT_TRUE(is_served(mirror, own()));
 }
 
 // An agent ignores a version vector from an unknown peer. So it requests the vector again once that
 // peer has introduced itself.
-TEST_F(KeeperTest, IsAskedByAnOriginThatMeetsIt) {
+TEST_F(MirrorTest, IsAskedByAnOriginThatMeetsIt) {
   start(agent_options());
   store_entry();
   start(agent_options());
@@ -233,27 +233,27 @@ TEST_F(KeeperTest, IsAskedByAnOriginThatMeetsIt) {
   ASSERT_TRUE(step(LinkUp{}).ok());
   pass(1s);
   EXPECT_THAT(sent<Vector>(), IsEmpty());
-  Peer keeper{Role::agent};
-  meet_keeper(keeper, true);
+  Peer mirror{Role::agent};
+  meet_mirror(mirror, true);
   pass(2s);
   EXPECT_THAT(sent<Vector>(), testing::Not(IsEmpty()));
 }
 
 // A gateway publishes its log hashes to a group of agents only if one of them replicates the
 // group's logs.
-TEST_F(KeeperTest, HasGatewaysCompareInItsCell) {
+TEST_F(MirrorTest, HasGatewaysCompareInItsCell) {
   close_fleet();
   start_linked();
-  Peer keeper{Role::agent};
+  Peer mirror{Role::agent};
   const auto digests = [&] { return sent_in<Digest>(kNorth).size(); };
   pass(100s);
   EXPECT_EQ(digests(), 0u);
-  meet_keeper(keeper, true);
+  meet_mirror(mirror, true);
   pass(10s);
   EXPECT_EQ(digests(), 1u);
 }
 
-TEST_F(KeeperTest, AKeeperOfTheFleetForwardsNothing) {
+TEST_F(MirrorTest, AMirrorOfTheFleetForwardsNothing) {
   ReplicaOptions options = agent_options();
   options.interest.scope = Interest::Scope::fleet;
   options.receiver.archives = false;

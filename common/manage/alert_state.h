@@ -17,8 +17,9 @@ struct Episode {
   bool operator==(const Episode&) const = default;
 };
 
-// The state of one rule on one device, as its judge sees it. The judge is the device or a gateway.
-struct Verdict {
+// The state of one rule on one device, as its evaluator sees it. The evaluator is the device or a
+// gateway.
+struct AlertState {
   // "waiting" before the first reading, then "ok" or "firing". A device may also say "broken" if it
   // cannot understand the condition, and "removed" when it no longer has the rule.
   std::string state = "waiting";
@@ -28,36 +29,37 @@ struct Verdict {
   std::string problem = {};  // why the device cannot carry out all of the rule
   // Only gateways set this member: the time of the newest reading that did not meet the condition.
   UtcMicros well_at = 0;
-  bool operator==(const Verdict&) const = default;
+  bool operator==(const AlertState&) const = default;
 };
-// These two convert between a device's verdict and its report of the kind "rule". verdict_from()
-// accepts any report, even a malformed one.
-Report report_of(const std::string& rule, const Verdict& verdict);
-Verdict verdict_from(const Report& report);
+// These two convert between a device's alert state and its report of the kind "rule".
+// alert_state_from() accepts any report, even a malformed one.
+Report report_of(const std::string& rule, const AlertState& alert_state);
+AlertState alert_state_from(const Report& report);
 
 // A message about a rule to a channel, such as a webhook or a mail address. The table fleet_alerts
 // keeps the last one for each rule, device and channel.
 struct Alert {
   std::string state;  // "firing", "ok", or "withdrawn" if the rule no longer applies while it fires
   std::string condition;
-  std::string judge;  // "device" or "gateway"
+  std::string evaluator;  // "device" or "gateway"
   Episode episode = {};
   std::string value = {};
   UtcMicros recorded = 0;  // when a gateway recorded the delivery; 0 before that
   bool operator==(const Alert&) const = default;
 };
 
-// Returns the message that a channel has to get next, if any. `told` is the last message that any
-// gateway has delivered, or null. A verdict that is older than `told` never gives a message, so a
-// gateway that lags behind the others stays silent.
+// Returns the message that a channel has to get next, if any. `notified` is the last message that
+// any gateway has delivered, or null. An alert state that is older than `notified` never gives a
+// message, so a gateway that lags behind the others stays silent.
 //
-// If `judge` is "gateway", an episode with a time after `horizon` must come from a wrong clock. A
-// verdict with such an episode gives no message. A `told` with such an episode does not count as
-// newer than the verdict, so it cannot suppress messages.
-std::optional<Alert> next_alert(const Verdict& verdict, const std::string& judge, Duration hold,
-                                const Alert* told, UtcMicros horizon = kLatestUtc);
-// Returns the message "withdrawn" for a rule that no longer applies. Returns nothing unless `told`,
-// the channel's last message, says that the rule fires.
-std::optional<Alert> withdrawal(const Alert* told);
+// If `evaluator` is "gateway", an episode with a time after `horizon` must come from a wrong clock.
+// A alert state with such an episode gives no message. A `notified` with such an episode does not
+// count as newer than the alert state, so it cannot suppress messages.
+std::optional<Alert> next_alert(const AlertState& alert_state, const std::string& evaluator,
+                                Duration hold, const Alert* notified,
+                                UtcMicros horizon = kLatestUtc);
+// Returns the message "withdrawn" for a rule that no longer applies. Returns nothing unless
+// `notified`, the channel's last message, says that the rule fires.
+std::optional<Alert> withdrawal(const Alert* notified);
 
 }  // namespace dunlin::manage

@@ -1,0 +1,81 @@
+#include "common/manage/alert_state.h"
+
+#include <algorithm>
+#include <sstream>
+
+#include "common/manage/condition.h"
+
+namespace dunlin::manage {
+
+Report report_of(const std::string& rule, const AlertState& alert_state) {
+  const Episode& episode = alert_state.episode;
+  return {"rule",
+          rule,
+          alert_state.state,
+          alert_state.problem,
+          episode.id,
+          std::to_string(episode.count) + " " + std::to_string(episode.began) + " " +
+              std::to_string(episode.ended) + "\n" + alert_state.value + "\n" +
+              alert_state.condition};
+}
+
+AlertState alert_state_from(const Report& report) {
+  AlertState alert_state{.state = report.state, .problem = report.detail};
+  Episode& episode = alert_state.episode;
+  episode.id = std::max<std::int64_t>(report.number, 0);
+  std::istringstream lines(report.data);
+  lines >> episode.count >> episode.began >> episode.ended;
+  for (std::int64_t* const number : {&episode.count, &episode.began, &episode.ended})
+    *number = std::clamp<std::int64_t>(*number, 0, kLatestUtc);
+  std::getline(lines.ignore(), alert_state.value);
+  std::getline(lines, alert_state.condition, '\0');
+  alert_state.value = value_text(alert_state.value);
+  return alert_state;
+}
+
+std::optional<Alert> withdrawal(const Alert* notified) {
+  if (notified == nullptr || notified->state != "firing") return std::nullopt;
+  return Alert{"withdrawn", notified->condition, notified->evaluator, notified->episode};
+}
+
+std::optional<Alert> next_alert(const AlertState& alert_state, const std::string& evaluator,
+                                Duration hold, const Alert* notified, UtcMicros horizon) {
+  if (notified != nullptr &&
+      (notified->condition != alert_state.condition || notified->evaluator != evaluator)) {
+    if (notified->state == "firing") return withdrawal(notified);
+    notified = nullptr;
+  }
+  const bool firing = alert_state.state == "firing";
+  if (!firing && alert_state.state != "ok") return std::nullopt;
+  Alert alert{alert_state.state, alert_state.condition, evaluator, alert_state.episode,
+              alert_state.value};
+  const auto only_if = [&](bool due) { return due ? std::optional(alert) : std::nullopt; };
+  const auto in_future = [&](const Episode& episode) {
+    return evaluator == "gateway" && std::max({episode.id, episode.began, episode.ended}) > horizon;
+  };
+  if (in_future(alert_state.episode)) return std::nullopt;
+  const bool has_fired = alert_state.episode.count != 0;
+  if (notified == nullptr) return only_if(has_fired);
+  if (in_future(notified->episode)) return only_if(has_fired || notified->state == "firing");
+  if (notified->state == "withdrawn" && firing) return alert;
+  // A device gives its episodes rising ids, so compare the ids. Its clock then does not matter.
+  if (evaluator == "device") {
+    if (alert_state.episode.id == notified->episode.id)
+      return only_if(notified->state == "firing" && !firing);
+    if (alert_state.episode.id < notified->episode.id) return std::nullopt;
+    if (notified->state != "firing") return only_if(has_fired);
+    return Alert{"ok", notified->condition, evaluator,
+                 notified->episode};  // end the earlier episode first
+  }
+  // Gateways that started at different times give one episode different ids, so compare times.
+  if (notified->state != "firing")
+    return only_if(alert_state.episode.id > notified->episode.id &&
+                   alert_state.episode.began >= notified->episode.ended);
+  const bool saw_end = alert_state.episode.ended > notified->episode.began;
+  alert = {"ok", notified->condition, evaluator, notified->episode,
+           saw_end ? alert_state.value : ""};
+  alert.episode.ended = saw_end ? alert_state.episode.ended : alert_state.well_at;
+  return only_if(alert_state.well_at > notified->episode.began + hold.count());
+}
+
+}  // namespace dunlin::manage

@@ -1,0 +1,57 @@
+#pragma once
+
+#include <string_view>
+#include <utility>
+
+// The built-in tables that hold the management of a fleet (management.md, "The plan"). This header
+// has only constants, because every node with tables creates them. fleet_tables.h reads and writes
+// the rows.
+
+namespace dunlin::manage {
+
+struct FleetTable {
+  std::string_view name;
+  // Never change a definition: its hash identifies the table and its columns in the logs.
+  std::string_view definition;
+  // Devices must not read the settings, rules, commands or alerts of others, so they get no rows.
+  bool reaches_devices = false;
+  bool replaces_rows = false;  // each write replaces a whole row
+};
+
+inline constexpr FleetTable kFleetTables[] = {
+    {"fleet_settings",
+     "CREATE TABLE fleet_settings(scope TEXT, key TEXT, value TEXT, asked_by TEXT, time INTEGER,"
+     " PRIMARY KEY(scope, key)) WRITERS operator"},
+    {.name = "fleet_rules",
+     .definition =
+         "CREATE TABLE fleet_rules(name TEXT PRIMARY KEY, condition TEXT, scope TEXT DEFAULT"
+         " 'fleet', tell TEXT, switch TEXT, asked_by TEXT, time INTEGER) WRITERS operator",
+     .replaces_rows = true},
+    {"fleet_alerts",
+     "CREATE TABLE fleet_alerts(rule TEXT, node TEXT, channel TEXT, state TEXT, condition TEXT,"
+     " judge TEXT, episode INTEGER, count INTEGER, began INTEGER, ended INTEGER, value TEXT,"
+     " gateway TEXT, time INTEGER, PRIMARY KEY(rule, node, channel))"
+     " WRITERS gateways MERGE versions"},
+    {.name = "fleet_replacements",
+     .definition = "CREATE TABLE fleet_replacements(old_node TEXT PRIMARY KEY, new_node TEXT,"
+                   " name TEXT, asked_by TEXT, time INTEGER) WRITERS operator",
+     .reaches_devices = true},
+    {"fleet_commands",
+     "CREATE TABLE fleet_commands(id TEXT, scope TEXT, name TEXT, argument TEXT, expires INTEGER,"
+     " asked_by TEXT, time INTEGER, PRIMARY KEY(id, scope)) WRITERS operator"},
+    {"fleet_rollouts",
+     "CREATE TABLE fleet_rollouts(id TEXT PRIMARY KEY, scope TEXT, class TEXT, version TEXT,"
+     " manifest TEXT, first_percent REAL, failures_percent REAL, healthy_for INTEGER,"
+     " return_after INTEGER, stopped TEXT, asked_by TEXT, time INTEGER) WRITERS operator"}};
+
+// The node that takes a write fills this column with the user's name, whatever the statement says.
+inline constexpr std::string_view kRequestedByColumn = "requested_by";
+
+// These columns have one name in their definition, and another one in SQL.
+inline constexpr std::pair<std::string_view, std::string_view> kRenamedColumns[] = {
+    {"asked_by", kRequestedByColumn},
+    {"judge", "evaluator"},
+    {"return_after", "rollback_after"},
+    {"tell", "notify"}};
+
+}  // namespace dunlin::manage

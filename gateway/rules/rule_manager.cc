@@ -1,0 +1,174 @@
+#include "gateway/rules/rule_manager.h"
+
+#include <sstream>
+
+#include "common/base/wall_clock.h"
+#include "common/telemetry/log.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+constexpr Duration kReadAtMost = std::chrono::seconds(2);
+constexpr Duration kStreamsEvery = std::chrono::minutes(1);
+// Readings of a device without an evaluator stay unread for one or two of these periods.
+constexpr Duration kSkipEvery = std::chrono::seconds(30);
+
+std::vector<std::string> channels_in(const std::string& notify) {
+  std::vector<std::string> names;
+  std::istringstream list(notify);
+  for (std::string name; std::getline(list >> std::ws, name, ',');) {
+    name.erase(name.find_last_not_of(' ') + 1);
+    if (!name.empty() && std::ranges::count(names, name) == 0) names.push_back(name);
+  }
+  return names;
+}
+
+// Returns nothing if the rule does not apply to the device. Leaves a gateway's alert state open.
+std::optional<AlertInstance> instance_of(const ManagedRule& managed, const manage::Device& device) {
+  const manage::Rule& rule = managed.rule.rule;
+  const manage::Device::Heard* const report = device.heard("rule", rule.name);
+  manage::AlertState said =
+      report ? manage::alert_state_from(report->report) : manage::AlertState();
+  const bool runs = said.condition == rule.condition;
+  if (!runs) said = {.condition = rule.condition};
+  AlertInstance out{device.name, "gateway", std::move(said), !device.version.empty()};
+  if (!managed.condition->is_missing() && (out.heard ? device.managed : runs))
+    out.evaluator = "device";
+  // A gateway knows neither cell nor class of a device that it does not hear, but gets its reports.
+  const bool by_report = out.evaluator == "device" && !out.heard && !device.replaced;
+  if (!by_report && !device.is_in(managed.rule.scope)) return std::nullopt;
+  if (out.evaluator == "device" && !runs)
+    out.alert_state.problem = "the device has not confirmed the rule yet";
+  if (out.heard && !device.managed) {
+    out.alert_state.problem =
+        rule.output.empty() ? "" : "the device accepts no rules, so it cannot switch an output";
+  }
+  return out;
+}
+
+}  // namespace
+
+void RuleManager::list_instances(const FleetView& view, const Moment& now) {
+  rules_.clear();
+  replacements_ = view.replacements;
+  for (const manage::Plan::ScopedRule& each : view.plan.rules) {
+    rules_.emplace(each.rule.name, ManagedRule{each, manage::Condition::parse(each.rule.condition),
+                                               channels_in(each.notify)});
+  }
+  std::erase_if(evaluators_, [&](const auto& each) { return !view.devices.contains(each.first); });
+  for (const auto& [node, device] : view.devices) {
+    std::set<std::string> conditions;
+    for (auto& [name, rule] : rules_) {
+      std::optional<AlertInstance> found =
+          rule.condition.ok() ? instance_of(rule, device) : std::nullopt;
+      if (!found && (device.replaced || !device.version.empty())) rule.excluded.insert(node);
+      if (!found) continue;
+      if (found->evaluator == "gateway") conditions.insert(rule.rule.rule.condition);
+      rule.instances.emplace(node, *std::move(found));
+    }
+    if (conditions.empty()) evaluators_.erase(node);
+    if (!conditions.empty()) evaluators_[node].follow(conditions, now);
+  }
+}
+
+Result<void> RuleManager::follow_evaluated(Instant now) {
+  if (readings_ == nullptr) {
+    DUNLIN_ASSIGN(readings_, query::Tail::open_by_author(database_.path()));
+    connects_ = 0;  // we may have missed readings, as if we had lost the broker
+    streams_at_ = {};
+  }
+  std::set<NodeId> evaluated;
+  for (const auto& [node, evaluator] : evaluators_) evaluated.insert(node);
+  readings_->select(std::move(evaluated));
+  if (now < skip_at_) return {};
+  skip_at_ = now + kSkipEvery;
+  return readings_->skip_waiting();
+}
+
+std::string RuleManager::name_of(const replication::NodeStatus& board) const {
+  return replacements_.name_of(replacements_.present(board.node.to_string()), board.name);
+}
+
+Result<void> RuleManager::update(bool fresh) {
+  const Moment now = node::Node::now();
+  if (fresh) streams_at_ = {};
+  DUNLIN_TRY(
+      controller_.read_view([&](const FleetView& view) { list_instances(view, now); }, fresh));
+  if (rules_.empty()) {
+    readings_.reset();
+    nodes_ = database_.node().report();
+    return {};
+  }
+  if (const Result<void> evaluated = evaluate(now); !evaluated.ok())
+    return readings_.reset(), evaluated;
+  for (auto& [name, rule] : rules_) {
+    for (auto& [node, each] : rule.instances) {
+      if (each.evaluator != "gateway") continue;
+      const std::string of_device = each.alert_state.problem;
+      each.alert_state = evaluators_.at(node).alert_state(rule.rule.rule.condition);
+      if (!of_device.empty()) each.alert_state.problem = of_device;
+    }
+  }
+  return {};
+}
+
+Result<void> RuleManager::evaluate(const Moment& now) {
+  DUNLIN_TRY(follow_evaluated(now.mono));
+  if (evaluators_.empty()) streams_at_ = {};
+  if (!evaluators_.empty() && now.mono >= streams_at_) DUNLIN_TRY(read_streams());
+  // The report shows any gap before the readings so far. The second read then gets the backlog that
+  // has closed a gap in the meantime.
+  DUNLIN_TRY(read_readings());
+  nodes_ = database_.node().report();
+  DUNLIN_ASSIGN(const bool read_all, read_readings());
+  if (!read_all && warnings_.pass("behind", now.mono))
+    log::warn("rules_behind", {{"error", "readings arrive faster than rules can test them"}});
+  const bool stayed = std::exchange(connects_, nodes_.broker.connects) == nodes_.broker.connects;
+  RuleEvaluator::Observation observed{.now = node::Node::now(),
+                                      .listening = nodes_.broker.connected && stayed,
+                                      .read_all = read_all};
+  for (const replication::NodeStatus& node : nodes_.nodes) {
+    if (!evaluators_.contains(node.node)) continue;
+    skews_[node.node] = node.skew.value_or(Duration());
+    observed.up = node.state == replication::PeerState::up;
+    observed.behind = !read_all || std::ranges::any_of(node.logs, [](const auto& log) {
+      return log.missing_entries > 0;
+    });
+    evaluators_.at(node.node).decide(observed);
+  }
+  return {};
+}
+
+Result<bool> RuleManager::read_readings() {
+  const Instant until = steady_now() + kReadAtMost;
+  do {
+    DUNLIN_ASSIGN(const std::vector<query::Reading> readings, readings_->next());
+    if (readings.empty()) continue;
+    DUNLIN_ASSIGN(const NodeId node, NodeId::from_string(readings[0].node));
+    const auto evaluator = evaluators_.find(node);
+    if (evaluator == evaluators_.end()) continue;
+    const Moment now = node::Node::now();
+    for (const query::Reading& reading : readings)
+      evaluator->second.take(reading, skews_[node], now);
+  } while (readings_->has_more() && steady_now() < until);
+  return !readings_->has_more();
+}
+
+// Tells the evaluators which streams their devices have had. A board inherits the streams of the
+// boards that it replaces.
+Result<void> RuleManager::read_streams() {
+  DUNLIN_ASSIGN(storage::LogFiles files, storage::open_log_files(database_.path()));
+  DUNLIN_ASSIGN(storage::Statement select,
+                files.db.prepare("SELECT DISTINCT lower(hex(node)), name FROM streams"));
+  while (true) {
+    DUNLIN_ASSIGN(const bool more, select.step());
+    if (!more) break;
+    const auto node = NodeId::from_string(replacements_.present(std::string(select.text(0))));
+    if (node.ok() && evaluators_.contains(*node)) evaluators_.at(*node).expect(select.text(1));
+  }
+  streams_at_ = steady_now() + kStreamsEvery;
+  return {};
+}
+
+}  // namespace dunlin::gateway
