@@ -113,7 +113,8 @@ class Counter final : public InputSink {
       if (!skipped && part.size() < part_rows && row + 1 < rows.size()) continue;
       const std::vector<std::uint32_t> copies = count_copies(schema, part);
       if (skipped) {
-        part.clear(), --skip;
+        part.clear();
+        --skip;
         continue;
       }
       DUNLIN_ASSIGN(const std::size_t fresh,

@@ -224,7 +224,8 @@ void Sampler::Runner::report(const std::string& where, const Error& error, std::
   {
     const std::lock_guard lock(mutex_);
     const auto count = [&](Database& database) {
-      return database.node().count_refused(times), Result<void>();
+      database.node().count_refused(times);
+      return Result<void>();
     };
     if (!cut_off_) (void)gate_.try_use(count);
   }

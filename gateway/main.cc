@@ -58,7 +58,8 @@ Result<void> serve(daemon::NodeConfig config, const gateway::Channels& channels,
     if (etcd) snapshot.consensus = consensus.snapshot();
   };
   options.on_event = [&](const Event& event) {
-    controller->on_event(event), alerts.on_event(event);
+    controller->on_event(event);
+    alerts.on_event(event);
     if (event.subject == "fleet_rollouts") releases->reread_rollouts();
   };
   options.add_routes = [&](http::Server& server, api::Guard& guard) {
@@ -78,7 +79,8 @@ Result<void> serve(daemon::NodeConfig config, const gateway::Channels& channels,
   const std::vector<std::jthread> feeding = sinks.start(*database);
   const gateway::Summariser summariser(database->path());
   const auto answer_commands = [&](FileDescriptor listener) {
-    return http->answer_commands(std::move(listener)), Result<void>();
+    http->answer_commands(std::move(listener));
+    return Result<void>();
   };
   daemon::serve_until(stop, *database, config, {http->port(), http->https_port(), answer_commands});
   return {};

@@ -154,7 +154,8 @@ Result<RemoteServer::Answer> RemoteServer::post(const Post& post, const std::sto
   };
   int sendings = 0;
   const curl_prereq_callback count = [](void* counter, char*, char*, int, int) {
-    return ++*static_cast<int*>(counter), CURL_PREREQFUNC_OK;
+    ++*static_cast<int*>(counter);
+    return CURL_PREREQFUNC_OK;
   };
   const Result<long> status = request(stop, [&](CURL* curl) {
     curl_easy_setopt(curl, CURLOPT_PREREQFUNCTION, count);

@@ -46,7 +46,10 @@ class RemoteServer {
   // Makes later requests use the next URL. A request that gets no answer does this by itself.
   void use_next_url() { current_ = (current_ + 1) % urls(); }
   // Forgets all URLs but the one at this position.
-  void keep_only_url(std::size_t position) { urls_ = {urls_.at(position)}, current_ = 0; }
+  void keep_only_url(std::size_t position) {
+    urls_ = {urls_.at(position)};
+    current_ = 0;
+  }
   std::size_t urls() const { return urls_.empty() ? 1 : urls_.size(); }
   const std::string& url() const { return urls_.at(current_); }
   bool local() const { return local_; }          // all URLs name this machine

@@ -153,11 +153,18 @@ class Device {
     if (file.empty()) return true;
     const std::string path = folder_ + "/" + file;
     const Result<std::optional<std::string>> text = read_attribute(path);
-    if (!text.ok()) return sensors_.report(path, text.error()), false;
+    if (!text.ok()) {
+      sensors_.report(path, text.error());
+      return false;
+    }
     if (!text.value() || text.value()->find(' ') != std::string::npos) return false;
     const auto number = parse_decimal(**text);
-    if (number) return out = *number, true;
-    return sensors_.report(path, {Errc::malformed, excerpt(**text) + " is not a number"}), false;
+    if (number) {
+      out = *number;
+      return true;
+    }
+    sensors_.report(path, {Errc::malformed, excerpt(**text) + " is not a number"});
+    return false;
   }
 
   const std::string folder_;

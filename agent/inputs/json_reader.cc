@@ -74,7 +74,10 @@ std::string with_nulls(std::string_view json) {
       const std::size_t next = json.find_first_not_of(" \t\r\n", i);
       if (next != json.npos && (json[next] == ',' || json[next] == '}')) out += "null";
     }
-    if (end > i) out += json.substr(i, end - i), i = end;
+    if (end > i) {
+      out += json.substr(i, end - i);
+      i = end;
+    }
   }
   return out;
 }

@@ -122,7 +122,10 @@ Result<void> set_value(const ModbusRegister& reg, std::span<const std::uint16_t>
                              ? std::bit_cast<double>(bits)
                              : std::bit_cast<float>(static_cast<std::uint32_t>(bits));
     if (!std::isfinite(value)) return {};
-    if (reg.field.type == FieldType::float64) return rows.set_real(0, field, value), Result<void>();
+    if (reg.field.type == FieldType::float64) {
+      rows.set_real(0, field, value);
+      return {};
+    }
     const auto mantissa = to_mantissa(value, reg.field.decimals);
     if (!mantissa) return too_large;
     rows.set_integer(0, field, *mantissa);

@@ -70,7 +70,10 @@ std::optional<DecimalNumber> parse_decimal(std::string_view text) {
     decimals -= *exponent;
   }
   // Drop trailing zeros if there are too many digits.
-  while (decimals > kDecimalsMax && mantissa % 10 == 0 && mantissa != 0) mantissa /= 10, --decimals;
+  while (decimals > kDecimalsMax && mantissa % 10 == 0 && mantissa != 0) {
+    mantissa /= 10;
+    --decimals;
+  }
   if (mantissa == 0 && decimals > kDecimalsMax) decimals = kDecimalsMax;
   if (decimals > kDecimalsMax) return std::nullopt;
   if (decimals < 0) {

@@ -29,7 +29,11 @@ struct Reading {
   std::optional<Error> complaint;
 
   void clear() {
-    stream.clear(), time_us.reset(), values.clear(), reached.reset(), complaint.reset();
+    stream.clear();
+    time_us.reset();
+    values.clear();
+    reached.reset();
+    complaint.reset();
   }
   // Appends an error to `complaint`. Earlier errors stay, so that a field that is always invalid
   // does not hide errors in other fields.

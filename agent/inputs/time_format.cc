@@ -155,7 +155,10 @@ bool scan_compact(Scanner& in, Parts& t) {
 bool scan_month_name(Scanner& in, Parts& t) {
   const std::string name = in.word().substr(0, 3);
   for (std::size_t i = 0; i < kMonths.size(); ++i) {
-    if (kMonths[i] == name) return t.month = static_cast<std::int64_t>(i) + 1, true;
+    if (kMonths[i] == name) {
+      t.month = static_cast<std::int64_t>(i) + 1;
+      return true;
+    }
   }
   return false;
 }
@@ -180,7 +183,8 @@ bool scan_directive(char directive, Scanner& in, Parts& t) {
     case 'H':
       return in.number(1, 2, t.hour);
     case 'I':
-      return t.twelve_hours = true, in.number(1, 2, t.hour);
+      t.twelve_hours = true;
+      return in.number(1, 2, t.hour);
     case 'M':
       return in.number(1, 2, t.minute);
     case 'S':
@@ -269,7 +273,10 @@ Result<TimeFormat> TimeFormat::from(std::string_view text, TimeZone zone) {
   TimeFormat format;
   format.zone_ = std::move(zone);
   if (text == "auto") return format;
-  if (text == "iso8601") return format.kind_ = Kind::iso8601, format;
+  if (text == "iso8601") {
+    format.kind_ = Kind::iso8601;
+    return format;
+  }
   for (const auto& [name, unit] : kNumbers) {
     if (name != text) continue;
     format.kind_ = Kind::number;

@@ -118,7 +118,8 @@ Duration Commands::work() {
   }
   running_.remove_if([&](Running& each) {
     if (each.result.wait_for(Duration(0)) != std::future_status::ready) return false;
-    return report(each.command, each.result.get()), true;
+    report(each.command, each.result.get());
+    return true;
   });
   std::erase_if(waiting_, [&](const manage::Command& each) { return begun_.contains(each.id); });
   if (waiting_.empty() || device_.reopening()) return kIdle;
@@ -152,10 +153,16 @@ Result<std::optional<manage::Report>> Commands::run(const manage::Command& comma
     return {Errc::invalid_argument, name + " takes no argument"};
   std::string known = "restart-input, restart, reboot, flush, diagnose";
   for (const AgentConfig::AllowedProgram& program : device_.config().programs) {
-    if (program.name == name) return start_program(command, program), Answer();
+    if (program.name == name) {
+      start_program(command, program);
+      return Answer();
+    }
     known += ", " + program.name;
   }
-  if (name == "restart") return device_.restart(), Answer();
+  if (name == "restart") {
+    device_.restart();
+    return Answer();
+  }
   if (name == "reboot") {
     DUNLIN_TRY(device_.database().flush(std::chrono::seconds(5)));
     DUNLIN_TRY(ServiceManager::from_environment().reboot());
@@ -222,8 +229,11 @@ Result<void> Commands::write() const {
   Bytes bytes;
   CborWriter w(bytes);
   w.array(begun_.size());
-  for (const auto& [id, begun] : begun_)
-    manage::write_command(w, begun.command), w.text(begun.state), w.bytes(as_bytes(begun.detail));
+  for (const auto& [id, begun] : begun_) {
+    manage::write_command(w, begun.command);
+    w.text(begun.state);
+    w.bytes(as_bytes(begun.detail));
+  }
   return security::write_private_file(device_.file(kCommandsFile), as_text(bytes));
 }
 

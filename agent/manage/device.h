@@ -67,7 +67,10 @@ class Device {
   // Returns a stop source that is triggered when the database must close.
   std::stop_source session() { return session_; }
   // Makes the agent flush, and then replace its process with a new one.
-  void restart() { restarts_ = true, session_.request_stop(); }
+  void restart() {
+    restarts_ = true;
+    session_.request_stop();
+  }
   bool restarts() const { return restarts_; }
 
   // Writes a report to the log and waits for the disk. If that fails, keeps the report for later.

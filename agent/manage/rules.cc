@@ -48,7 +48,8 @@ Rules::~Rules() {
   CborWriter w(bytes);
   for (const Running& each : running_) {
     if (!each.watch || !each.watch->due() || each.condition.is_missing()) continue;
-    w.array(3), w.bytes(as_bytes(each.rule.name));
+    w.array(3);
+    w.bytes(as_bytes(each.rule.name));
     w.integer(uptime_us() - each.lag.count() - *each.watch->since());
     w.bytes(as_bytes(manage::value_text(each.value)));
   }
@@ -220,8 +221,11 @@ void Rules::store_and_report() {
   for (Running& running : running_) {
     manage::AlertState alert_state = running.alert_state;
     manage::Report report = manage::report_of(running.rule.name, alert_state);
-    w.array(4), w.bytes(as_bytes(report.subject)), w.text(report.state);
-    w.integer(report.number), w.bytes(as_bytes(report.data));
+    w.array(4);
+    w.bytes(as_bytes(report.subject));
+    w.text(report.state);
+    w.integer(report.number);
+    w.bytes(as_bytes(report.data));
     alert_state.problem = running.rule.output.empty() ? "" : outputs_.problem(running.rule.output);
     if (alert_state.problem.empty() || alert_state.state == "broken")
       alert_state.problem = running.trouble;

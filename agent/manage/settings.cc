@@ -145,9 +145,12 @@ Result<void> RemoteSettings::write(const Stored& stored) const {
   Bytes bytes;
   CborWriter w(bytes);
   w.array(6);
-  manage::write_settings(w, stored.good), manage::write_settings(w, stored.wanted);
-  w.integer(stored.wanted_time), w.text(stored.state);
-  w.bytes(as_bytes(stored.detail)), w.uint(stored.starts);
+  manage::write_settings(w, stored.good);
+  manage::write_settings(w, stored.wanted);
+  w.integer(stored.wanted_time);
+  w.text(stored.state);
+  w.bytes(as_bytes(stored.detail));
+  w.uint(stored.starts);
   return security::write_private_file(device_.file(kSettingsFile), as_text(bytes));
 }
 

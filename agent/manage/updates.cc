@@ -57,10 +57,14 @@ void Updates::repeat_reports() {
 }
 
 void Updates::report(const std::string& state, const std::string& detail) {
-  progress_.state = state, progress_.detail = detail;
+  progress_.state = state;
+  progress_.detail = detail;
   if (const std::optional<UtcMicros> now = device_.utc(); now && progress_.began > 0)
     progress_.took = std::max(progress_.took, *now - progress_.began);
-  if (state != "downloading" && state != "trying") end_download(), blobs_.keep_only({});
+  if (state != "downloading" && state != "trying") {
+    end_download();
+    blobs_.keep_only({});
+  }
   (void)::mkdir(blobs_.folder().c_str(), 0750);
   const Result<void> stored =
       update::replace_file(blobs_.folder() + kProgressFile,
@@ -79,7 +83,10 @@ Duration Updates::work() {
   const update::Status status = update::read_status(text_or_nothing(status_file_));
   const Result<Duration> pause = advance(status);
   if (pause.ok()) return *pause;
-  if (status.state != "trying") return report("failed", pause.error().context), Duration();
+  if (status.state != "trying") {
+    report("failed", pause.error().context);
+    return Duration();
+  }
   log::error("update_not_kept", {{"error", pause.error().message()}});
   asked_.clear();  // ask again until the trial's time is up
   return std::chrono::seconds(10);
@@ -130,7 +137,8 @@ Result<Duration> Updates::fetch(const update::Status& status) {
   const update::Blob* next = nullptr;
   std::uint64_t total = 0, missing = 0;
   for (const update::Blob& blob : status.needs) {
-    needed.insert(blob.hash), total += blob.size;
+    needed.insert(blob.hash);
+    total += blob.size;
     if (blobs_.size(blob.hash)) continue;
     missing += blob.size - std::min(blob.size, blobs_.received(blob.hash));
     if (next == nullptr) next = &blob;
@@ -238,7 +246,8 @@ Result<Duration> Updates::prove_health(const update::Status& status) {
   const Instant now = steady_now();
   update::Request request{"wait", status.rollout, {}, {}, {}, ailment()};
   if (!request.detail.empty()) {
-    healthy_since_.reset(), confirming_ = false;
+    healthy_since_.reset();
+    confirming_ = false;
   } else if (!healthy_since_) {
     healthy_since_ = now;
   }
@@ -247,7 +256,8 @@ Result<Duration> Updates::prove_health(const update::Status& status) {
   } else if (healthy_since_) {
     if (!std::exchange(confirming_, true)) report("trying", "the new version is healthy");
     if (device_.reports_delivered()) {
-      request.step = "keep", request.detail = "its updater did not keep it";
+      request.step = "keep";
+      request.detail = "its updater did not keep it";
       DUNLIN_TRY(ask(request));
       return kLookAtStatus;
     }
@@ -276,7 +286,8 @@ Result<void> Updates::ask(const update::Request& request) {
   child_.reset();
   DUNLIN_ASSIGN(ChildProgram child, ChildProgram::start({updater_, "step", data_dir}));
   child_.emplace(std::move(child));
-  asked_ = request.step, asked_at_ = steady_now();
+  asked_ = request.step;
+  asked_at_ = steady_now();
   return {};
 }
 

@@ -65,7 +65,10 @@ class Child {
 
   void stop() {
     const Instant deadline = steady_now() + kStopTakesMax;
-    if (end_.empty()) ::kill(pid_, SIGTERM), ::kill(pid_, SIGCONT);
+    if (end_.empty()) {
+      ::kill(pid_, SIGTERM);
+      ::kill(pid_, SIGCONT);
+    }
     for (; end_.empty(); wait()) {
       if (steady_now() >= deadline) ::kill(pid_, SIGKILL);
     }

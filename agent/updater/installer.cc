@@ -87,9 +87,11 @@ Result<void> Installer::advance(const Request& request, Status& status) {
     if (const Source source = source_of(file); source.blob) status.needs.push_back(*source.blob);
   }
   if (status.needs.empty()) {
-    status.state = "kept", status.detail = "the device runs this version already";
+    status.state = "kept";
+    status.detail = "the device runs this version already";
   } else {
-    status.state = "planned", status.signer = release.signer;
+    status.state = "planned";
+    status.signer = release.signer;
   }
   return {};
 }
@@ -133,7 +135,8 @@ Result<void> Installer::give_up(const std::string& reason) {
   Status status = slots_.status();
   if (!is_unfinished(status)) return {};
   DUNLIN_TRY(slots_.choose(status.slot == "a" ? "b" : "a"));
-  status.state = "failed", status.detail = reason;
+  status.state = "failed";
+  status.detail = reason;
   return slots_.record(status);
 }
 

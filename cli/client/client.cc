@@ -181,7 +181,10 @@ Result<void> NodeClient::follow(const std::string& path, const Pairs& parameters
   int status = 0;
   std::string received;
   Result<bool> wants_more = true;
-  const auto on_head = [&](const httplib::Response& head) { return status = head.status, true; };
+  const auto on_head = [&](const httplib::Response& head) {
+    status = head.status;
+    return true;
+  };
   const auto on_data = [&](const char* data, std::size_t size) {
     received.append(data, size);
     for (std::size_t end; status == 200 && (end = received.find('\n')) != std::string::npos;) {

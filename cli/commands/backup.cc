@@ -176,7 +176,10 @@ Result<int> export_segments(const NodeArguments& args) {
   const std::string unfinished = args.file + ".unfinished";
   ::unlink(unfinished.c_str());
   const Result<std::size_t> count = write_segments(args.node.data_dir, unfinished);
-  if (!count.ok()) return ::unlink(unfinished.c_str()), count.error();
+  if (!count.ok()) {
+    ::unlink(unfinished.c_str());
+    return count.error();
+  }
   DUNLIN_TRY(put_in_place(unfinished, args.file));
   std::printf("%s exported\n", count_of(*count, "segment").c_str());
   return kOk;

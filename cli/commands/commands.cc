@@ -55,7 +55,10 @@ std::unique_ptr<CLI::App> make_parser(Command& chosen) {
         add_dashboards_command, add_context_commands, add_shell_commands})
     add(*app, chosen);
   app->add_subcommand("version", "Print the version")->callback([&chosen, version] {
-    chosen = [version] { return std::puts(version.c_str()), kOk; };
+    chosen = [version] {
+      std::puts(version.c_str());
+      return kOk;
+    };
   });
   return app;
 }
@@ -80,9 +83,11 @@ int run_dunlin(std::vector<std::string> arguments) {
   try {
     app->parse(std::vector(arguments.rbegin(), arguments.rend()));
   } catch (const CLI::CallForHelp&) {
-    return std::fputs(help_text(command_in(*app, arguments)).c_str(), stdout), kOk;
+    std::fputs(help_text(command_in(*app, arguments)).c_str(), stdout);
+    return kOk;
   } catch (const CLI::CallForVersion& version) {
-    return std::puts(version.what()), kOk;
+    std::puts(version.what());
+    return kOk;
   } catch (const CLI::ParseError& error) {
     return print_error({Errc::invalid_argument, explain_usage(*app, arguments, error.what())});
   }

@@ -45,9 +45,10 @@ Result<int> run_renew(const EnrolOptions& args) {
     const UtcMicros now = utc_now();
     const security::Validity& valid = (*there)->certificate.validity();
     // If the clock is not set, always ask the gateway, which decides whether renewal is due.
-    if (now > kEarliestPlausibleUtc && now < valid.until - kRenewBefore)
-      return std::printf("no need to renew yet: valid until %s\n", day_of(valid.until).c_str()),
-             kOk;
+    if (now > kEarliestPlausibleUtc && now < valid.until - kRenewBefore) {
+      std::printf("no need to renew yet: valid until %s\n", day_of(valid.until).c_str());
+      return kOk;
+    }
   }
   return tell(renew(args.data_dir, args.gateway, utc_now()));
 }

@@ -70,7 +70,10 @@ Result<int> show(const FleetOptions& args) {
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
   DUNLIN_ASSIGN(const auto members, fleet.members());
   DUNLIN_ASSIGN(const auto revoked, fleet.revocations());
-  if (args.json) return print_json(fleet, members, revoked), kOk;
+  if (args.json) {
+    print_json(fleet, members, revoked);
+    return kOk;
+  }
   const security::Certificate& authority = fleet.authority();
   std::printf("fleet      %s\nauthority  %s, until %s\nbroker     %s\n\n", fleet.name().c_str(),
               authority.node().to_string().c_str(), day_of(authority.validity().until).c_str(),

@@ -48,13 +48,15 @@ Result<SqlValues> read_record(std::istream& in) {
     if (c == '"' && open && in.peek() == '"') {
       text += static_cast<char>(in.get());
     } else if (c == '"' && (open || text.empty())) {
-      open = !open, has_quotes = true;
+      open = !open;
+      has_quotes = true;
     } else if (!open && (c == ',' || c == '\n' || c == '\r' || c == EOF)) {
       if (!is_utf8(text)) return {Errc::malformed, "save the file with the encoding UTF-8"};
       text = std::string(unescape_formula(text));
       fields.push_back(has_quotes ? SqlValue(text) : bare_value(text));
       if (c != ',') return fields;
-      text.clear(), has_quotes = false;
+      text.clear();
+      has_quotes = false;
     } else {
       text += static_cast<char>(c);
     }

@@ -100,7 +100,8 @@ Result<int> append_reading(const AppendOptions& options, const NodeArguments& ar
   if (!options.time.empty()) {
     DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
     DUNLIN_ASSIGN(const UtcMicros time, time_from(*tables, options.time));
-    columns.push_back("time"), row.push_back(time);
+    columns.push_back("time");
+    row.push_back(time);
   }
   for (const std::string& pair : options.values) {
     const std::size_t equals = pair.find('=');

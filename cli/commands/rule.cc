@@ -103,7 +103,10 @@ Result<int> list_rules(const NodeArguments& args) {
   DUNLIN_ASSIGN(SqlResult table, ask_gateway(args, "/v1/rules"));
   std::string problems;
   if (args.format == "text") {
-    if (table.rows.empty()) return std::puts("The fleet has no rules."), kOk;
+    if (table.rows.empty()) {
+      std::puts("The fleet has no rules.");
+      return kOk;
+    }
     table.columns.resize(8);
     for (SqlValues& row : table.rows) {
       std::istringstream lines(query::plain_text(row.at(8)));

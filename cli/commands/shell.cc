@@ -84,7 +84,10 @@ void add_shell_commands(CLI::App& app, Command& chosen) {
       ->required()
       ->check(CLI::IsMember(keys_of(kCompletionScripts)));
   command->callback([&chosen, argument] {
-    chosen = [argument] { return std::fputs(kCompletionScripts.at(*argument), stdout), kOk; };
+    chosen = [argument] {
+      std::fputs(kCompletionScripts.at(*argument), stdout);
+      return kOk;
+    };
   });
   command = app.add_subcommand("manual", "Write the manual pages of all commands");
   command->add_option("folder", *argument, "Folder for the pages")->required();

@@ -46,7 +46,10 @@ Result<int> list_sinks(const NodeArguments& args) {
   DUNLIN_ASSIGN(SqlResult table, ask_gateway(args, "/v1/sinks"));
   std::string problems;
   if (args.format == "text") {
-    if (table.rows.empty()) return std::puts("The gateway has no [[sink]]."), kOk;
+    if (table.rows.empty()) {
+      std::puts("The gateway has no [[sink]].");
+      return kOk;
+    }
     table.columns = {"sink",    "type",      "state",   "gateways", "lag_seconds",
                      "waiting", "replaying", "skipped", "lost"};
     for (SqlValues& row : table.rows) {

@@ -37,7 +37,10 @@ std::string headline_of(const json& status) {
 
 Result<int> print_status(const NodeArguments& args) {
   DUNLIN_ASSIGN(const json status, report_of(args, "status"));
-  if (args.format == "json") return daemon::print_line(status.dump()), kOk;
+  if (args.format == "json") {
+    daemon::print_line(status.dump());
+    return kOk;
+  }
   std::string text = headline_of(status) + "\n";
   for (const json& problem : status.at("problems")) {
     const auto said = [&](const char* key) { return query::printable(problem.at(key)); };
@@ -126,9 +129,15 @@ void add_status_commands(CLI::App& app, Command& chosen) {
     const auto run = [=](const NodeArguments& args) -> Result<int> {
       DUNLIN_ASSIGN(json report, report_of(args, name));
       if (args.text) keep_nodes(*args.text, report.at("nodes").get_ref<json::array_t&>());
-      if (args.format == "json") return daemon::print_line(report.dump()), kOk;
+      if (args.format == "json") {
+        daemon::print_line(report.dump());
+        return kOk;
+      }
       const SqlResult table = rows_of(report);
-      if (table.rows.empty() && args.format == "text") return std::puts(if_empty), kOk;
+      if (table.rows.empty() && args.format == "text") {
+        std::puts(if_empty);
+        return kOk;
+      }
       DUNLIN_TRY(daemon::print_result(table, args.format));
       return kOk;
     };

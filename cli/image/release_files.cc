@@ -39,7 +39,8 @@ Result<ReleaseFiles> read_archive(const std::string& path, const WorkFolder& wor
     const std::string& text = out.files.at(name).content;
     return text.substr(0, text.find('\n'));
   };
-  out.target = line("target"), out.version = line("version");
+  out.target = line("target");
+  out.version = line("version");
   return out;
 }
 

@@ -106,14 +106,18 @@ Result<void> Writing::write(const Progress& progress) const {
     DUNLIN_TRY(to.write(chunk.data(), chunk.size()));
     const std::uint64_t done = at + chunk.size();
     if (done % kSyncEvery == 0 || done == size_) DUNLIN_TRY(to.sync());
-    return progress("writing", done), Result<void>{};
+    progress("writing", done);
+    return Result<void>{};
   };
   std::vector<char> found;
   const auto compare = [&](const std::vector<char>& chunk, std::uint64_t at) -> Result<void> {
     found.resize(chunk.size());
     DUNLIN_TRY(to.read(found.data(), found.size()));
     const auto differs = std::mismatch(chunk.begin(), chunk.end(), found.begin()).first;
-    if (differs == chunk.end()) return progress("verifying", at + chunk.size()), Result<void>{};
+    if (differs == chunk.end()) {
+      progress("verifying", at + chunk.size());
+      return Result<void>{};
+    }
     const auto byte = at + static_cast<std::uint64_t>(differs - chunk.begin());
     return {Errc::corrupt,
             "byte " + std::to_string(byte) + " of " + device_.path + " differs from the image"};

@@ -97,11 +97,17 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
         all.emplace_back(&node, std::move(problem));
       }
     };
-    if (node.node == report.self) add(own_problems(report)), add(engine_problems(engines));
+    if (node.node == report.self) {
+      add(own_problems(report));
+      add(engine_problems(engines));
+    }
     if (!node.revoked) add(problems_of(node, offline, report));
     if (const auto found = listed.find(node.node); found != listed.end() && !node.revoked)
       add(std::move(found->second));
-    if (node.role == Role::agent && !node.revoked) devices += 1, reporting += up ? 1U : 0U;
+    if (node.role == Role::agent && !node.revoked) {
+      devices += 1;
+      reporting += up ? 1U : 0U;
+    }
     attention += troubled ? 1U : 0U;
     const Lag lag = lag_of(node, report.now);
     rows_.push_back(dumped({node.node.to_string(), node.name, node.cell, name_of(node.role),

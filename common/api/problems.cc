@@ -44,7 +44,10 @@ void check_identity(const NodeStatus& node, UtcMicros now, Problems& out) {
 void check_logs(const NodeStatus& node, bool self, Problems& out) {
   std::uint64_t lost = 0;
   bool forked = false;
-  for (const auto& log : node.logs) lost += log.lost_readings, forked = forked || log.forked;
+  for (const auto& log : node.logs) {
+    lost += log.lost_readings;
+    forked = forked || log.forked;
+  }
   if (lost > 0)
     out.push_back({notice, "lost",
                    "The node dropped " + count_of(lost, "reading") + " before a gateway had them.",

@@ -260,11 +260,13 @@ Result<void> Queries::refresh(SharedTables& tables) {
     // A refresh also counts as a write, so that both together leave threads for other requests.
     if (refreshes_ == kCurrentReadsMax || writes_ == kWritesMax + agreed_writes_max_)
       return {Errc::backpressure, "other current reads or writes are under way; try again"};
-    refreshes_ += 1, writes_ += 1;
+    refreshes_ += 1;
+    writes_ += 1;
   }
   const Result<SharedTables::Written> refreshed = tables.write("CONSENSUS REFRESH");
   const std::lock_guard lock(mutex_);
-  refreshes_ -= 1, writes_ -= 1;
+  refreshes_ -= 1;
+  writes_ -= 1;
   return refreshed.ok() ? Result<void>() : refreshed.error();
 }
 

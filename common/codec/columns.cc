@@ -217,7 +217,10 @@ class Encoder {
   }
 
   void gather(const std::vector<const Samples*>& ops, std::size_t field) {
-    tags_.clear(), integers_.clear(), reals_.clear(), texts_.clear();
+    tags_.clear();
+    integers_.clear();
+    reals_.clear();
+    texts_.clear();
     const auto tag = [this](CellTag value) { tags_.push_back(static_cast<std::int64_t>(value)); };
     for (const Samples* op : ops) {
       for (std::size_t row = 0; row < op->rows.size(); ++row) {
@@ -297,7 +300,10 @@ class Encoder {
     for (const std::string_view text : texts_) {
       if (entries.empty() || text != entries[static_cast<std::size_t>(last)]) {
         const auto [found, added] = known.try_emplace(text, to_signed(entries.size()));
-        if (added) entries.push_back(text), sizes.push_back(to_signed(text.size()));
+        if (added) {
+          entries.push_back(text);
+          sizes.push_back(to_signed(text.size()));
+        }
         last = found->second;
       }
       indices.push_back(last);

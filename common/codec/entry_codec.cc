@@ -29,23 +29,42 @@ struct OpEncoder {
   CborWriter& w;
 
   void operator()(const Open& op) {
-    w.array(3), w.uint(Open::kCode), w.bytes(op.public_key), w.text(op.name);
+    w.array(3);
+    w.uint(Open::kCode);
+    w.bytes(op.public_key);
+    w.text(op.name);
   }
   void operator()(const Seal& op) {
-    w.array(5), w.uint(Seal::kCode), w.uint(op.epoch.value), w.uint(op.track.value);
-    w.uint(op.last), w.bytes(op.hash);
+    w.array(5);
+    w.uint(Seal::kCode);
+    w.uint(op.epoch.value);
+    w.uint(op.track.value);
+    w.uint(op.last);
+    w.bytes(op.hash);
   }
   void operator()(const Define& op) {
-    w.array(5), w.uint(Define::kCode), w.uint(op.id), w.uint(op.version), w.text(op.schema.name);
+    w.array(5);
+    w.uint(Define::kCode);
+    w.uint(op.id);
+    w.uint(op.version);
+    w.text(op.schema.name);
     w.array(op.schema.fields.size());
     for (const Field& field : op.schema.fields) {
-      w.array(4), w.text(field.name), w.uint(static_cast<std::uint64_t>(field.type));
-      w.text(field.unit), w.uint(field.decimals);
+      w.array(4);
+      w.text(field.name);
+      w.uint(static_cast<std::uint64_t>(field.type));
+      w.text(field.unit);
+      w.uint(field.decimals);
     }
   }
   void operator()(const Samples& op) {
-    w.array(4), w.uint(Samples::kCode), w.uint(op.stream);
-    if (op.boot) w.array(2), w.uint(*op.boot);
+    w.array(4);
+    w.uint(Samples::kCode);
+    w.uint(op.stream);
+    if (op.boot) {
+      w.array(2);
+      w.uint(*op.boot);
+    }
     w.integer(op.base);
     w.array(op.rows.size());
     for (std::size_t row = 0; row < op.rows.size(); ++row) {
@@ -56,16 +75,28 @@ struct OpEncoder {
     }
   }
   void operator()(const Lost& op) {
-    w.array(4), w.uint(Lost::kCode), w.uint(op.epoch.value), w.uint(op.track.value);
+    w.array(4);
+    w.uint(Lost::kCode);
+    w.uint(op.epoch.value);
+    w.uint(op.track.value);
     w.array(op.ranges.size());
     for (const LostRange& range : op.ranges) {
-      w.array(5), w.uint(range.first), w.uint(range.last), w.bytes(range.before);
-      w.bytes(range.after), w.uint(range.readings);
+      w.array(5);
+      w.uint(range.first);
+      w.uint(range.last);
+      w.bytes(range.before);
+      w.bytes(range.after);
+      w.uint(range.readings);
     }
   }
   void operator()(const TimeAnchor& op) {
-    w.array(6), w.uint(TimeAnchor::kCode), w.uint(op.boot), w.text(op.boot_id);
-    w.integer(op.monotonic_us), w.integer(op.utc_us), w.uint(op.uncertainty_us);
+    w.array(6);
+    w.uint(TimeAnchor::kCode);
+    w.uint(op.boot);
+    w.text(op.boot_id);
+    w.integer(op.monotonic_us);
+    w.integer(op.utc_us);
+    w.uint(op.uncertainty_us);
   }
   void operator()(const Revoke& op) {
     w.array(3);
@@ -73,7 +104,10 @@ struct OpEncoder {
     w.bytes(op.node.bytes);
     w.array(op.ends.size());
     for (const Revoke::End& end : op.ends) {
-      w.array(4), w.uint(end.epoch.value), w.uint(end.track.value), w.uint(end.last);
+      w.array(4);
+      w.uint(end.epoch.value);
+      w.uint(end.track.value);
+      w.uint(end.last);
       w.bytes(end.hash);
     }
   }

@@ -404,7 +404,8 @@ Result<void> skip_ints(PayloadReader& in, std::size_t count) {
   std::size_t varints = mode >= IntMode::delta ? 1 : 0;
   switch (mode) {
     case IntMode::constant:
-      heads = count, varints += 1;
+      heads = count;
+      varints += 1;
       break;
     case IntMode::plain:
       break;
@@ -413,11 +414,13 @@ Result<void> skip_ints(PayloadReader& in, std::size_t count) {
       break;
     case IntMode::delta:
     case IntMode::packed_delta:
-      heads = 1, varints += heads;
+      heads = 1;
+      varints += heads;
       break;
     case IntMode::delta2:
     case IntMode::packed_delta2:
-      heads = std::min<std::size_t>(count, 2), varints += heads;
+      heads = std::min<std::size_t>(count, 2);
+      varints += heads;
       break;
   }
   std::size_t residuals = count - heads;

@@ -38,16 +38,25 @@ Bytes encode_log_state(const LogState& state) {
   Bytes out;
   CborWriter w(out);
   w.array(state.sealed() ? 8 : 7);
-  w.uint(state.head()), w.bytes(state.head_hash());
+  w.uint(state.head());
+  w.bytes(state.head_hash());
   w.array(state.runs().size());
   for (const LogState::Run& run : state.runs()) {
-    w.array(4), w.uint(run.first), w.uint(run.last), w.bytes(run.before), w.bytes(run.after);
+    w.array(4);
+    w.uint(run.first);
+    w.uint(run.last);
+    w.bytes(run.before);
+    w.bytes(run.after);
   }
   encode_intervals(w, state.lost());
   encode_intervals(w, state.released());
   encode_intervals(w, state.acked());
   w.uint(state.lost_readings());
-  if (state.sealed()) w.array(2), w.uint(state.sealed()->last), w.bytes(state.sealed()->hash);
+  if (state.sealed()) {
+    w.array(2);
+    w.uint(state.sealed()->last);
+    w.bytes(state.sealed()->hash);
+  }
   return out;
 }
 

@@ -140,11 +140,19 @@ Bytes encode_segment(const SegmentInfo& info, const Payload& payload, const Sign
   Bytes out;
   out.reserve(payload.bytes.size() + 192);
   CborWriter w(out);
-  w.array(kSegmentItems), w.uint(kSegmentFormat);
-  w.bytes(info.log.node.bytes), w.uint(info.log.epoch.value), w.uint(info.log.track.value);
-  w.uint(info.first), w.uint(info.last), w.bytes(info.before), w.uint(info.needs);
-  w.uint(static_cast<std::uint64_t>(payload.codec)), w.uint(payload.decoded_size);
-  w.bytes(payload.bytes), w.bytes(signature);
+  w.array(kSegmentItems);
+  w.uint(kSegmentFormat);
+  w.bytes(info.log.node.bytes);
+  w.uint(info.log.epoch.value);
+  w.uint(info.log.track.value);
+  w.uint(info.first);
+  w.uint(info.last);
+  w.bytes(info.before);
+  w.uint(info.needs);
+  w.uint(static_cast<std::uint64_t>(payload.codec));
+  w.uint(payload.decoded_size);
+  w.bytes(payload.bytes);
+  w.bytes(signature);
   return out;
 }
 
@@ -155,7 +163,10 @@ Result<void> build(const LogId& log, const Hash& before, Seq needs, ChainView ch
   DUNLIN_ASSIGN(const Signature signature, signer.sign(head_statement(log, chain.entries.back().seq,
                                                                       chain.links.back().after)));
   Result<SegmentRecord> whole = build_signed_segment(log, before, needs, chain, signature);
-  if (whole.ok()) return out.push_back(*std::move(whole)), Result<void>{};
+  if (whole.ok()) {
+    out.push_back(*std::move(whole));
+    return {};
+  }
   if (whole.error().code != Errc::too_large || n == 1) return whole.error();
   DUNLIN_TRY(build(log, before, needs, chain.first(n / 2), signer, out));
   return build(log, chain.links[n / 2 - 1].after, needs, chain.from(n / 2), signer, out);

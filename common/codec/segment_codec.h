@@ -37,7 +37,10 @@ struct Chain {
   // exceeds kEntryBytesMax.
   Result<ChainLink> add(Entry entry, const Hash& before);
   bool empty() const { return entries.empty(); }
-  void clear() { entries.clear(), links.clear(); }
+  void clear() {
+    entries.clear();
+    links.clear();
+  }
   operator ChainView() const { return {entries, links}; }
 };
 

@@ -27,7 +27,9 @@ Result<ChangeBytes> decode_moved(ByteView cbor) {
 UnknownOp restated_op(Seq first) {
   UnknownOp op{.code = kRestatedCode};
   CborWriter w(op.cbor);
-  w.array(2), w.uint(kRestatedCode), w.uint(first);
+  w.array(2);
+  w.uint(kRestatedCode);
+  w.uint(first);
   return op;
 }
 
@@ -42,7 +44,10 @@ std::optional<Interval> restatement_of(const Entry& entry) {
 UnknownOp moved_op(Epoch from, const UnknownOp& change) {
   UnknownOp op{.code = kMovedCode};
   CborWriter w(op.cbor);
-  w.array(3), w.uint(kMovedCode), w.uint(from.value), w.bytes(change.cbor);
+  w.array(3);
+  w.uint(kMovedCode);
+  w.uint(from.value);
+  w.bytes(change.cbor);
   return op;
 }
 

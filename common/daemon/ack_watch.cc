@@ -18,8 +18,10 @@ void AckWatch::look(const node::NodeReport& report) {
   std::uint64_t acked = 0, waiting = 0;
   for (const replication::NodeStatus& node : report.nodes) {
     if (node.node != report.self || node.role != Role::agent) continue;
-    for (const replication::LogStatus& log : node.logs)
-      acked += log.acked_entries, waiting += log.unacked_entries;
+    for (const replication::LogStatus& log : node.logs) {
+      acked += log.acked_entries;
+      waiting += log.unacked_entries;
+    }
   }
   const Instant now = report.now.mono;
   const bool moves = acked != std::exchange(acked_, acked) || waiting == 0;

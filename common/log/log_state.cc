@@ -89,13 +89,22 @@ void LogState::admit(const SegmentInfo& segment) {
   auto from = ending_at_or_after(runs_, segment.first - 1);
   auto to = from;
   while (to != runs_.end() && to->first <= segment.last + 1) {
-    if (to->first < merged.first) merged.first = to->first, merged.before = to->before;
-    if (to->last > merged.last) merged.last = to->last, merged.after = to->after;
+    if (to->first < merged.first) {
+      merged.first = to->first;
+      merged.before = to->before;
+    }
+    if (to->last > merged.last) {
+      merged.last = to->last;
+      merged.after = to->after;
+    }
     ++to;
   }
   from = runs_.erase(from, to);
   runs_.insert(from, merged);
-  if (segment.last > head_) head_ = segment.last, head_hash_ = segment.after;
+  if (segment.last > head_) {
+    head_ = segment.last;
+    head_hash_ = segment.after;
+  }
 }
 
 void LogState::release(Interval interval, const Hash& before, const Hash& after) {
@@ -118,21 +127,29 @@ void LogState::declare_lost(const std::vector<LostRange>& ranges) {
   for (const LostRange& range : ranges) {
     lost_.insert({range.first, range.last});
     readings += range.readings;
-    if (range.last > head_) head_ = range.last, head_hash_ = range.after;
+    if (range.last > head_) {
+      head_ = range.last;
+      head_hash_ = range.after;
+    }
   }
   lost_readings_ = std::max(lost_readings_, readings);
 }
 
 void LogState::roll_back(Seq last, const Hash& hash) {
   while (!runs_.empty() && runs_.back().first > last) runs_.pop_back();
-  if (!runs_.empty() && runs_.back().last > last)
-    runs_.back().last = last, runs_.back().after = hash;
+  if (!runs_.empty() && runs_.back().last > last) {
+    runs_.back().last = last;
+    runs_.back().after = hash;
+  }
   for (IntervalSet* set : {&lost_, &released_, &acked_}) set->erase({last + 1, ~Seq{0}});
   // Truncating a log of table changes may remove a snapshot. We deleted older changes only because
   // a snapshot had replaced them, so they now count as missing again.
   if (holds_tables(id_.track)) released_ = {};
   if (lost_.empty()) lost_readings_ = 0;
-  if (head_ > last) head_ = last, head_hash_ = last == 0 ? Hash{} : hash;
+  if (head_ > last) {
+    head_ = last;
+    head_hash_ = last == 0 ? Hash{} : hash;
+  }
 }
 
 void LogState::seal(Seq last, const Hash& hash) {

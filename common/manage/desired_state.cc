@@ -17,13 +17,20 @@ void write_state(CborWriter& w, const DesiredState& state) {
   write_settings(w, state.settings);
   w.integer(state.settings_time);
   w.array(state.rules.size());
-  for (const Rule& rule : state.rules)
-    w.array(3), w.text(rule.name), w.text(rule.condition), w.text(rule.output);
+  for (const Rule& rule : state.rules) {
+    w.array(3);
+    w.text(rule.name);
+    w.text(rule.condition);
+    w.text(rule.output);
+  }
   w.array(state.commands.size());
   for (const Command& command : state.commands) write_command(w, command);
   if (!state.update) return w.null();
-  w.array(4), w.text(state.update->rollout), w.text(state.update->manifest);
-  w.integer(state.update->healthy_for.count()), w.integer(state.update->rollback_after.count());
+  w.array(4);
+  w.text(state.update->rollout);
+  w.text(state.update->manifest);
+  w.integer(state.update->healthy_for.count());
+  w.integer(state.update->rollback_after.count());
 }
 
 Result<void> read_texts(CborReader& r, std::initializer_list<std::string*> texts) {
@@ -123,12 +130,17 @@ std::string digest_of(const DesiredState& state) {
 Result<Bytes> sign_message(const DesiredMessage& message, Signer& signer, ByteView certificate) {
   Bytes body, out;
   CborWriter inner(body), outer(out);
-  inner.array(4), inner.bytes(message.device.bytes);
-  inner.integer(message.revision), inner.integer(message.time);
+  inner.array(4);
+  inner.bytes(message.device.bytes);
+  inner.integer(message.revision);
+  inner.integer(message.time);
   write_state(inner, message.state);
   DUNLIN_ASSIGN(const Signature signature, signer.sign(statement_of(body)));
-  outer.array(4), outer.uint(kFormat), outer.bytes(body);
-  outer.bytes(certificate), outer.bytes(signature);
+  outer.array(4);
+  outer.uint(kFormat);
+  outer.bytes(body);
+  outer.bytes(certificate);
+  outer.bytes(signature);
   if (out.size() <= kDesiredBytesMax) return out;
   return {Errc::too_large, "its settings, rules and commands take more than 64 KiB; remove some"};
 }
@@ -190,7 +202,11 @@ Settings settings_from(std::string_view text) {
 
 void write_settings(CborWriter& writer, const Settings& settings) {
   writer.array(settings.size());
-  for (const auto& [key, value] : settings) writer.array(2), writer.text(key), writer.text(value);
+  for (const auto& [key, value] : settings) {
+    writer.array(2);
+    writer.text(key);
+    writer.text(value);
+  }
 }
 
 Result<Settings> read_settings(CborReader& reader) {
@@ -206,8 +222,12 @@ Result<Settings> read_settings(CborReader& reader) {
 }
 
 void write_command(CborWriter& w, const Command& command) {
-  w.array(5), w.text(command.id), w.text(command.name), w.text(command.argument);
-  w.text(command.requested_by), w.integer(command.expires);
+  w.array(5);
+  w.text(command.id);
+  w.text(command.name);
+  w.text(command.argument);
+  w.text(command.requested_by);
+  w.integer(command.expires);
 }
 
 Result<Command> read_command(CborReader& r) {

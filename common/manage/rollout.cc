@@ -65,7 +65,10 @@ RolloutStep plan_rollout(const Plan& plan, const Plan::Rollout& rollout,
       static_cast<double>(failed) * 100 > rollout.failures_percent * static_cast<double>(decided))
     step.stop = "the update failed on " + std::to_string(failed) + " of " +
                 std::to_string(decided) + (decided == 1 ? " device" : " devices");
-  if (!rollout.stopped.empty() || !step.stop.empty()) return step.offered.clear(), step;
+  if (!rollout.stopped.empty() || !step.stop.empty()) {
+    step.offered.clear();
+    return step;
+  }
   const std::size_t at_once = own_ended < first ? first - own_ended : std::max(first, kept);
   const std::size_t places = std::min(ready.size(), at_once - std::min(at_once, busy));
   const auto turn = static_cast<std::uint64_t>(std::max<UtcMicros>(now.utc - rollout.time, 0) /

@@ -386,7 +386,8 @@ void Disk::retire(const Held& here, const Held& all, std::uint64_t room) {
   };
   const auto ask = [&](Retire::Reason reason) {
     if (due.empty()) return false;
-    return reply_(Retire{std::exchange(due, {}), reason}), true;
+    reply_(Retire{std::exchange(due, {}), reason});
+    return true;
   };
   add(store_->restated(options_.role));
   ask(Retire::Reason::restated);
@@ -421,7 +422,10 @@ void Disk::retire(const Held& here, const Held& all, std::uint64_t room) {
 // validation again, and repeats that after kReconsiderAgain if no outcome has been stored.
 void Disk::reconsider() {
   const auto now = steady_clock::now();
-  if (now >= reconsider_at_) reconsidered_.clear(), reconsider_at_ = now + kReconsiderAgain;
+  if (now >= reconsider_at_) {
+    reconsidered_.clear();
+    reconsider_at_ = now + kReconsiderAgain;
+  }
   Result<std::vector<Quarantined>> released = store_->quarantine().released();
   if (!released.ok())
     return log::warn("quarantine_failed", {{"error", released.error().message()}});

@@ -329,16 +329,25 @@ Result<bool> Node::import_segment(Bytes segment, Bytes certificate) {
 }
 
 void Node::on_event(OnEvent callback) {
-  (void)ask([&](const Moment&) { return on_event_ = std::move(callback), true; });
+  (void)ask([&](const Moment&) {
+    on_event_ = std::move(callback);
+    return true;
+  });
 }
 
 void Node::on_replicated(OnReplicated callback) {
   // Wait until the event loop has replaced the callback, so that the old one cannot run afterwards.
-  (void)ask([&](const Moment&) { return on_replicated_ = std::move(callback), true; });
+  (void)ask([&](const Moment&) {
+    on_replicated_ = std::move(callback);
+    return true;
+  });
 }
 
 void Node::on_readings(OnReadings callback) {
-  (void)ask([&](const Moment&) { return on_readings_ = std::move(callback), true; });
+  (void)ask([&](const Moment&) {
+    on_readings_ = std::move(callback);
+    return true;
+  });
 }
 
 void Node::on_connection(std::function<void()> callback) {

@@ -25,7 +25,10 @@ ReadAhead::~ReadAhead() {
 void ReadAhead::add(Lane lane, Received message, const Bytes* key) {
   std::deque<Job>& jobs = jobs_[index(lane)];
   Job job{std::move(message), {}, State::done};
-  if (verifier_ != nullptr && key != nullptr) job.key = *key, job.state = State::waiting;
+  if (verifier_ != nullptr && key != nullptr) {
+    job.key = *key;
+    job.state = State::waiting;
+  }
   const std::lock_guard lock(mutex_);
   jobs.push_back(std::move(job));
   // Do not wake the worker for a single message; it is cheaper for the event loop to decode it.

@@ -171,8 +171,14 @@ void Aggregate::add(const FieldColumn& column, const Field& declared, const Segm
   std::uint64_t noted = count;
   const auto note = [&](std::size_t row) {
     const UtcMicros time = *part.time(row);
-    if (noted == 0 || time < first_time) first_time = time, first = value_of(column, row, declared);
-    if (noted == 0 || time >= last_time) last_time = time, last = value_of(column, row, declared);
+    if (noted == 0 || time < first_time) {
+      first_time = time;
+      first = value_of(column, row, declared);
+    }
+    if (noted == 0 || time >= last_time) {
+      last_time = time;
+      last = value_of(column, row, declared);
+    }
     noted += 1;
   };
   const auto times = std::span(part.columns->times).subspan(begin, end - begin);

@@ -12,7 +12,10 @@ namespace dunlin::query {
 class Sum {
  public:
   void add(std::int64_t mantissa, std::uint8_t decimals);
-  void add(double value) { inexact_ += value, has_inexact_ = true; }
+  void add(double value) {
+    inexact_ += value;
+    has_inexact_ = true;
+  }
   void add(const Sum& other);
   double value() const;
   // Returns the sum times 10^decimals, or nothing if that is not an exact integer.

@@ -43,7 +43,8 @@ bool narrow(std::int64_t& low, std::int64_t& high, char op, sqlite3_value* value
   }
   switch (op) {
     case '=':
-      low = std::max(low, ceiling), high = std::min(high, floor);
+      low = std::max(low, ceiling);
+      high = std::min(high, floor);
       break;
     case ']':
       low = std::max(low, ceiling);

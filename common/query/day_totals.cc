@@ -35,7 +35,9 @@ bool add_exact(const Totals& hour, std::uint8_t decimals, DayColumns& out) {
   const std::optional<std::int64_t> high = hour.numbers == 0 ? 0 : mantissa_of(hour.max, decimals);
   const std::optional<std::int64_t> sum = hour.sum.mantissa(decimals);
   if (!low || !high || !sum) return false;
-  out.min.push_back(*low), out.max.push_back(*high), out.sum.push_back(*sum);
+  out.min.push_back(*low);
+  out.max.push_back(*high);
+  out.sum.push_back(*sum);
   return true;
 }
 
@@ -63,7 +65,9 @@ Bytes encode_day(const DayTotals& day) {
     if (hour.count > 0 && !add_exact(hour, decimals, columns)) flags |= kReals;
   }
   if ((flags & kReals) != 0) {
-    columns.min.clear(), columns.max.clear(), columns.sum.clear();
+    columns.min.clear();
+    columns.max.clear();
+    columns.sum.clear();
     for (const Totals& hour : day) {
       if (hour.count > 0) add_real(hour, columns);
     }
@@ -114,7 +118,8 @@ Result<DayTotals> decode_day(ByteView bytes) {
       const auto number = [&](std::int64_t value) {
         return reals ? std::bit_cast<double>(value) : decimal_value(value, decimals);
       };
-      hour.min = number(columns.min[at]), hour.max = number(columns.max[at]);
+      hour.min = number(columns.min[at]);
+      hour.max = number(columns.max[at]);
       if (reals) {
         hour.sum.add(number(columns.sum[at]));
       } else {

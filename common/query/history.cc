@@ -54,8 +54,10 @@ void merge_lines(Table& table, const std::vector<HistoryLine>& lines,
     const auto [found, added] = older.try_emplace({line.time, line.node, line.field}, line);
     if (added) continue;
     HistoryLine& all = found->second;
-    all.count += line.count, all.sum += line.sum;
-    all.min = std::min(all.min, line.min), all.max = std::max(all.max, line.max);
+    all.count += line.count;
+    all.sum += line.sum;
+    all.min = std::min(all.min, line.min);
+    all.max = std::max(all.max, line.max);
   }
   std::erase_if(table.rows, [&](const SqlValues& row) {
     const auto found = older.find({std::get<std::int64_t>(row[0]), std::get<std::string>(row[1]),
@@ -63,7 +65,8 @@ void merge_lines(Table& table, const std::vector<HistoryLine>& lines,
     if (found == older.end()) return false;
     if (found->second.count > static_cast<std::uint64_t>(std::get<std::int64_t>(row[4])))
       return true;
-    return older.erase(found), false;
+    older.erase(found);
+    return false;
   });
   for (const auto& [key, line] : older) {
     table.rows.push_back(

@@ -165,9 +165,18 @@ Result<void> bind(sqlite3* db, sqlite3_stmt* stmt, std::span<const Value> parame
 // Copies a value to the end of a row. Returns the size of its text or blob.
 std::size_t append_value(std::vector<Value>& row, sqlite3_value* value) {
   const int type = sqlite3_value_type(value);
-  if (type == SQLITE_INTEGER) return row.emplace_back(std::int64_t{sqlite3_value_int64(value)}), 0;
-  if (type == SQLITE_FLOAT) return row.emplace_back(sqlite3_value_double(value)), 0;
-  if (type == SQLITE_NULL) return row.emplace_back(), 0;
+  if (type == SQLITE_INTEGER) {
+    row.emplace_back(std::int64_t{sqlite3_value_int64(value)});
+    return 0;
+  }
+  if (type == SQLITE_FLOAT) {
+    row.emplace_back(sqlite3_value_double(value));
+    return 0;
+  }
+  if (type == SQLITE_NULL) {
+    row.emplace_back();
+    return 0;
+  }
   const auto* data = static_cast<const std::uint8_t*>(sqlite3_value_blob(value));
   const ByteView bytes(data,
                        data == nullptr ? 0 : static_cast<std::size_t>(sqlite3_value_bytes(value)));
@@ -439,7 +448,9 @@ Result<Table> Reader::Impl::execute(sqlite3_stmt* stmt, std::span<const Value> p
   DUNLIN_TRY(bind(db.raw(), stmt, parameters));
   context.failure.reset();
   timed_out = false;
-  began = Clock::now(), used_before = processor_time(), time_max = limits.time_max;
+  began = Clock::now();
+  used_before = processor_time();
+  time_max = limits.time_max;
   const auto check_deadline = [](void* self) {
     return static_cast<Impl*>(self)->expired() ? 1 : 0;
   };

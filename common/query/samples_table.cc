@@ -295,7 +295,8 @@ int filter(sqlite3_vtab_cursor* base, int order, const char* plan, int, sqlite3_
   std::optional<ScanFilter> wanted = filter_of(cursor.table(), plan, values);
   if (!wanted) return SQLITE_OK;
   cursor.timed = wanted->timed;
-  cursor.time_min = wanted->time_min, cursor.time_max = wanted->time_max;
+  cursor.time_min = wanted->time_min;
+  cursor.time_max = wanted->time_max;
   cursor.ordered = order != kByLog;
   const Catalog& catalog = *cursor.table().context->catalog;
   if (cursor.ordered) {

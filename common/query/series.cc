@@ -26,7 +26,8 @@ class Series {
 
   Result<std::vector<SeriesLine>> lines() {
     DUNLIN_ASSIGN(ChosenFields chosen, choose_fields(*c_.catalog, query_.stream, query_.fields));
-    stream_ = chosen.stream, columns_ = std::move(chosen.columns);
+    stream_ = chosen.stream;
+    columns_ = std::move(chosen.columns);
     ScanFilter readings = filter();
     const bool whole_hours = query_.bucket > 0 && query_.bucket % kHourMicros == 0;
     if (c_.summaries == nullptr || !whole_hours || query_.ends ||
@@ -86,12 +87,14 @@ class Series {
     filter.node = query_.node;
     filter.name = query_.name;
     filter.timed = true;
-    filter.time_min = query_.time_min, filter.time_max = query_.time_max;
+    filter.time_min = query_.time_min;
+    filter.time_max = query_.time_max;
     return filter;
   }
 
   Result<void> add_readings(const ScanFilter& filter) {
-    low_ = filter.time_min, high_ = filter.time_max;
+    low_ = filter.time_min;
+    high_ = filter.time_max;
     SegmentScan scan(*c_.db, c_.segments_decoded);
     scan.start(*c_.catalog, filter);
     std::int64_t segment = -1;
@@ -158,7 +161,8 @@ class Series {
         if (std::int64_t last = 0; !__builtin_add_overflow(start, query_.bucket - 1, &last))
           high = std::min(high, last);
       }
-      low = saturating_sub(low, started), high = saturating_sub(high, started);
+      low = saturating_sub(low, started);
+      high = saturating_sub(high, started);
       std::size_t end = begin + 1;
       while (end < run.end && times[end] >= low && times[end] <= high) ++end;
       DUNLIN_TRY(add(run, start, begin, end));

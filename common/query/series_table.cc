@@ -68,7 +68,8 @@ Result<std::optional<SeriesQuery>> query_of(const char* plan, sqlite3_value** va
     }
   }
   if (!possible) return {std::nullopt};
-  query.time_min = low, query.time_max = high;
+  query.time_min = low;
+  query.time_max = high;
   if (query.bucket == 0) return {std::move(query)};
   // A time range selects whole buckets, so read the readings of every bucket that begins in the
   // range.

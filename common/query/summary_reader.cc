@@ -37,7 +37,10 @@ Result<void> SummaryReader::start() {
   logs_.clear();
   DUNLIN_TRY(db_.execute("BEGIN"));
   const Result<std::int64_t> day = db_.query_integer("SELECT ifnull(max(day), -1e9) FROM begins");
-  if (!day.ok()) return end(), day.error();
+  if (!day.ok()) {
+    end();
+    return day.error();
+  }
   begin_ = *day <= -1'000'000'000 ? std::numeric_limits<std::int64_t>::min() : *day * kDayMicros;
   return {};
 }
@@ -91,12 +94,18 @@ Result<void> SummaryReader::read(const Log& log, const SummaryField& field, Rang
     if (!more) return {};
     const UtcMicros begin = select_days_.integer(0) * kDayMicros;
     const Result<DayTotals> day = decode_day(select_days_.blob(1));
-    if (!day.ok()) return select_days_.reset(), storage::as_corrupt(day.error());
+    if (!day.ok()) {
+      select_days_.reset();
+      return storage::as_corrupt(day.error());
+    }
     for (std::size_t hour = 0; hour < day->size(); ++hour) {
       const UtcMicros start = begin + static_cast<std::int64_t>(hour) * kHourMicros;
       if ((*day)[hour].count == 0 || start < range.first || start > range.last) continue;
       const Result<void> taken = take(start, (*day)[hour]);
-      if (!taken.ok()) return select_days_.reset(), taken.error();
+      if (!taken.ok()) {
+        select_days_.reset();
+        return taken.error();
+      }
     }
   }
 }

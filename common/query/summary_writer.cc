@@ -178,7 +178,10 @@ Result<SummaryWriter::Cursor> SummaryWriter::cursor_of(const LogId& log) {
   const Result<IntervalSet> taken = decode_intervals(reader);
   cursor.feed.rollbacks = storage::loaded(select_log_.integer(2));
   select_log_.reset();
-  if (!taken.ok()) return damaged_ = true, storage::as_corrupt(taken.error());
+  if (!taken.ok()) {
+    damaged_ = true;
+    return storage::as_corrupt(taken.error());
+  }
   cursor.feed.taken = *taken;
   return cursor;
 }
@@ -274,7 +277,10 @@ Result<std::int64_t> SummaryWriter::field_id(const std::string& stream, const st
   }
   insert_field_.bind(1, std::string_view(stream)).bind(2, std::string_view(name));
   const Result<void> inserted = found.ok() ? insert_field_.run() : found.error();
-  if (!inserted.ok()) return fields_.erase(known), inserted.error();
+  if (!inserted.ok()) {
+    fields_.erase(known);
+    return inserted.error();
+  }
   return known->second = sqlite3_last_insert_rowid(db_.raw());
 }
 
@@ -286,7 +292,10 @@ Result<void> SummaryWriter::write_days(const Cursor& cursor) {
       const Result<DayTotals> known = decode_day(select_day_.blob(1));
       addition.last = std::max(addition.last, storage::loaded(select_day_.integer(0)));
       select_day_.reset();
-      if (!known.ok()) return damaged_ = true, storage::as_corrupt(known.error());
+      if (!known.ok()) {
+        damaged_ = true;
+        return storage::as_corrupt(known.error());
+      }
       for (std::size_t hour = 0; hour < known->size(); ++hour)
         addition.hours[hour].add((*known)[hour]);
     }

@@ -90,7 +90,10 @@ IntervalSet in_at_least(std::size_t count, const std::vector<const IntervalSet*>
     const Seq at = end->first;
     for (; end != ends.end() && end->first == at; ++end) end->second > 0 ? ++in : --in;
     if (from == 0 && in >= count) from = at;
-    if (from != 0 && in < count) found.insert({from, at - 1}), from = 0;
+    if (from != 0 && in < count) {
+      found.insert({from, at - 1});
+      from = 0;
+    }
   }
   return found;
 }

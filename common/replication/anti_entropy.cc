@@ -183,7 +183,10 @@ Result<void> AntiEntropy::on_digest(const Moment& now, const Received& received,
                                     const Digest& digest, std::uint64_t counter) {
   const NodeId& peer = received.topic_node;
   if (peer == c_.self()) {
-    if (echo_ && echo_->counter == counter) timer_.echoed(now.mono - echo_->sent), echo_.reset();
+    if (echo_ && echo_->counter == counter) {
+      timer_.echoed(now.mono - echo_->sent);
+      echo_.reset();
+    }
     return {};
   }
   const auto found = scopes_.find(received.cell);

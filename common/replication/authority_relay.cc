@@ -85,7 +85,8 @@ bool AuthorityRelay::on_read_finished(const ReadFinished& finished) {
   reads_.erase(read);
   if (!finished.segments.ok()) {
     c_.notice(Notice::Kind::storage_failed, c_.self(), finished.segments.error().message());
-    return reads_.clear(), true;
+    reads_.clear();
+    return true;
   }
   const std::vector<StoredSegment>& segments = *finished.segments;
   for (auto it = segments.rbegin(); it != segments.rend(); ++it)
@@ -105,7 +106,8 @@ bool AuthorityRelay::on_read_finished(const ReadFinished& finished) {
   if (state.held().contains(1))
     c_.notice(Notice::Kind::authority_log_too_long, *c_.members.authority(),
               "the authority's log does not fit a message, so this gateway cannot publish it");
-  return reads_.clear(), true;
+  reads_.clear();
+  return true;
 }
 
 }  // namespace dunlin::replication

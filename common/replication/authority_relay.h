@@ -20,7 +20,10 @@ class AuthorityRelay {
   // is the node id in the MQTT topic, which must be the authority's.
   Result<void> on_segments(const Moment& now, const NodeId& topic_node, const Segments& segments);
   void on_link_up(const Moment& now) { publish_soon(now); }
-  void on_link_down() { c_.timers[Timer::authority].reset(), reads_.clear(); }
+  void on_link_down() {
+    c_.timers[Timer::authority].reset();
+    reads_.clear();
+  }
   void publish_soon(const Moment& now);
   // Handles the result of a storage read. Returns false if this object did not request the read.
   bool on_read_finished(const ReadFinished& finished);

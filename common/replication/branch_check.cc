@@ -38,7 +38,10 @@ std::optional<bool> BranchCheck::on_read_finished(const ReadFinished& finished) 
   const Reading reading = it->second;
   readings_.erase(it);
   if (!finished.segments.ok()) return false;
-  if (finished.segments->empty()) return remember(reading.log, reading.seq, {}), true;
+  if (finished.segments->empty()) {
+    remember(reading.log, reading.seq, {});
+    return true;
+  }
   const Result<SegmentHeader> header = parse_segment(finished.segments->front().bytes);
   if (!header.ok()) return false;
   const Result<EntryHashes> hashes = entry_hashes(*header);

@@ -99,7 +99,10 @@ void BranchRepair::on_segments(const Moment& now, const Segments& segments) {
   }
   // The gateway has ended its answer without the entry that we requested. Wait briefly before
   // giving up, because the broker may have reordered the gateway's messages.
-  if (segments.done && !job_->denied) job_->denied = true, job_->asked_at = now.mono;
+  if (segments.done && !job_->denied) {
+    job_->denied = true;
+    job_->asked_at = now.mono;
+  }
 }
 
 // Continues the repair after the gateway has failed to deliver the requested entry.
@@ -127,7 +130,10 @@ bool BranchRepair::on_read_finished(const Moment& now, const ReadFinished& finis
 }
 
 Result<void> BranchRepair::on_own(const Moment& now, const std::vector<StoredSegment>& segments) {
-  if (segments.empty()) return skip_absent(now), Result<void>{};
+  if (segments.empty()) {
+    skip_absent(now);
+    return {};
+  }
   if (job_->found) return origin_.move(now, segments.front(), job_->at);
   DUNLIN_ASSIGN(const SegmentHeader header, parse_segment(segments.front().bytes));
   DUNLIN_ASSIGN(job_->own, entry_hashes(header));

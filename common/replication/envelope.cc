@@ -13,7 +13,9 @@ constexpr std::uint64_t kOpenKey = 0;  // the message is not encrypted
 constexpr std::size_t kCapabilitiesMax = 16;
 
 void write_log(CborWriter& w, const LogId& log) {
-  w.bytes(log.node.bytes), w.uint(log.epoch.value), w.uint(log.track.value);
+  w.bytes(log.node.bytes);
+  w.uint(log.epoch.value);
+  w.uint(log.track.value);
 }
 
 Result<LogId> read_log(CborReader& r) {
@@ -25,7 +27,9 @@ Result<LogId> read_log(CborReader& r) {
 }
 
 void write_path(CborWriter& w, const TriePath& path) {
-  w.array(2), w.uint(path.depth()), w.uint(path.nibbles());
+  w.array(2);
+  w.uint(path.depth());
+  w.uint(path.nibbles());
 }
 
 Result<TriePath> read_path(CborReader& r) {
@@ -55,20 +59,30 @@ Result<std::string> read_name(CborReader& r) {
 // appends the fields, including those that a newer protocol version added (`later`).
 void begin_message(CborWriter& w, std::uint64_t items, const LaterFields& later,
                    std::uint64_t code) {
-  w.array(items + later.items), w.uint(code);
+  w.array(items + later.items);
+  w.uint(code);
 }
 
 void write_hello(CborWriter& w, const Hello& hello, const LaterFields& later, bool with_signature) {
   begin_message(w, with_signature ? 15 : 14, later, Hello::kCode);
-  w.bytes(hello.node.bytes), w.bytes(hello.public_key), w.text(hello.name);
-  w.uint(static_cast<std::uint64_t>(hello.role)), w.uint(static_cast<std::uint64_t>(hello.state));
+  w.bytes(hello.node.bytes);
+  w.bytes(hello.public_key);
+  w.text(hello.name);
+  w.uint(static_cast<std::uint64_t>(hello.role));
+  w.uint(static_cast<std::uint64_t>(hello.state));
   w.array(hello.heads.size());
   for (const Hello::Head& head : hello.heads) {
-    w.array(3), w.uint(head.epoch.value), w.uint(head.track.value), w.uint(head.head);
+    w.array(3);
+    w.uint(head.epoch.value);
+    w.uint(head.track.value);
+    w.uint(head.head);
   }
-  w.uint(hello.minor), w.array(hello.capabilities.size());
+  w.uint(hello.minor);
+  w.array(hello.capabilities.size());
   for (const std::string& capability : hello.capabilities) w.text(capability);
-  w.uint(hello.nonce.value), w.uint(hello.counter), w.uint(hello.hlc.value);
+  w.uint(hello.nonce.value);
+  w.uint(hello.counter);
+  w.uint(hello.hlc.value);
   hello.utc ? w.uint(static_cast<std::uint64_t>(*hello.utc)) : w.null();
   w.bytes(hello.certificate);
   if (with_signature) w.bytes(hello.signature);
@@ -80,7 +94,8 @@ void write_reply(CborWriter& w, const TimeReply& reply, const LaterFields& later
                  const NodeId* signed_by) {
   begin_message(w, 5, later, TimeReply::kCode);
   if (signed_by) w.bytes(signed_by->bytes);
-  w.bytes(reply.asker.bytes), w.uint(reply.request);
+  w.bytes(reply.asker.bytes);
+  w.uint(reply.request);
   w.uint(static_cast<std::uint64_t>(reply.utc));
   if (!signed_by) w.bytes(reply.signature);
 }
@@ -93,13 +108,18 @@ Result<UtcMicros> read_utc(CborReader& r) {
 }
 
 void write_item(CborWriter& w, const Vector::Item& item) {
-  write_log(w, item.log), w.uint(item.head), w.bytes(item.hash);
+  write_log(w, item.log);
+  w.uint(item.head);
+  w.bytes(item.hash);
   encode_intervals(w, item.missing);
 }
 
 void write_items(CborWriter& w, const std::vector<Vector::Item>& items) {
   w.array(items.size());
-  for (const Vector::Item& item : items) w.array(6), write_item(w, item);
+  for (const Vector::Item& item : items) {
+    w.array(6);
+    write_item(w, item);
+  }
 }
 
 Result<Vector::Item> read_item(CborReader& r) {
@@ -130,7 +150,8 @@ Result<std::vector<Vector::Item>> read_items(CborReader& r) {
 void write_ack(CborWriter& w, const Ack& ack, const LaterFields& later, const NodeId* signed_by) {
   begin_message(w, 5, later, Ack::kCode);
   if (signed_by) w.bytes(signed_by->bytes);
-  w.bytes(ack.origin.bytes), w.uint(ack.nonce.value);
+  w.bytes(ack.origin.bytes);
+  w.uint(ack.nonce.value);
   write_items(w, ack.logs);
   if (!signed_by) w.bytes(ack.signature);
 }
@@ -142,17 +163,25 @@ struct MessageWriter {
   void operator()(const Hello& m) { write_hello(w, m, later, true); }
   void operator()(const Digest& m) {
     begin_message(w, 5, later, Digest::kCode);
-    w.bytes(m.roots.head), w.bytes(m.roots.missing);
+    w.bytes(m.roots.head);
+    w.bytes(m.roots.missing);
     w.array(m.places.size());
     for (const Digest::Place& place : m.places) {
-      w.array(2), write_path(w, place.path), w.array(place.children.size());
+      w.array(2);
+      write_path(w, place.path);
+      w.array(place.children.size());
       for (const DigestTrie::ChildHash& child : place.children) w.bytes(child);
     }
     w.array(m.leaves.size());
     for (const Digest::Leaf& leaf : m.leaves) {
-      w.array(3), write_path(w, leaf.path), w.boolean(leaf.last), w.array(leaf.logs.size());
+      w.array(3);
+      write_path(w, leaf.path);
+      w.boolean(leaf.last);
+      w.array(leaf.logs.size());
       for (const Digest::Log& log : leaf.logs) {
-        w.array(7), write_item(w, log.item), w.uint(log.floor);
+        w.array(7);
+        write_item(w, log.item);
+        w.uint(log.floor);
       }
     }
   }
@@ -160,17 +189,25 @@ struct MessageWriter {
     const bool failing = m.inputs && !m.inputs->failing.empty();
     const bool problems = m.inputs && !m.inputs->problems.empty();
     begin_message(w, problems ? 7 : failing ? 6 : m.inputs ? 5 : 4, later, Vector::kCode);
-    write_items(w, m.logs), w.boolean(m.whole);
+    write_items(w, m.logs);
+    w.boolean(m.whole);
     if (m.storage) {
-      w.array(3), w.uint(m.storage->log_bytes);
-      w.uint(m.storage->free_bytes), w.uint(m.storage->written_bytes);
+      w.array(3);
+      w.uint(m.storage->log_bytes);
+      w.uint(m.storage->free_bytes);
+      w.uint(m.storage->written_bytes);
     } else {
       w.null();
     }
     if (!m.inputs) return;
-    w.array(2), w.uint(m.inputs->refused), w.array(m.inputs->silent.size());
-    for (const auto& [stream, silence] : m.inputs->silent)
-      w.array(2), w.text(stream), w.uint(silence);
+    w.array(2);
+    w.uint(m.inputs->refused);
+    w.array(m.inputs->silent.size());
+    for (const auto& [stream, silence] : m.inputs->silent) {
+      w.array(2);
+      w.text(stream);
+      w.uint(silence);
+    }
     if (failing) w.array(m.inputs->failing.size());
     for (const std::string& type : m.inputs->failing) w.text(type);
     if (!problems) return;
@@ -185,16 +222,21 @@ struct MessageWriter {
   }
   void operator()(const Fetch& m) {
     begin_message(w, 4, later, Fetch::kCode);
-    w.uint(m.request), w.uint(m.credit);
+    w.uint(m.request);
+    w.uint(m.credit);
     w.array(m.wants.size());
     for (const Fetch::Want& want : m.wants) {
-      w.array(4), write_log(w, want.log), encode_intervals(w, want.wanted);
+      w.array(4);
+      write_log(w, want.log);
+      encode_intervals(w, want.wanted);
     }
   }
   void operator()(const Segments& m) {
     begin_message(w, 6, later, Segments::kCode);
-    w.uint(static_cast<std::uint64_t>(m.lane)), w.uint(m.request);
-    w.boolean(m.done), w.array(m.segments.size());
+    w.uint(static_cast<std::uint64_t>(m.lane));
+    w.uint(m.request);
+    w.boolean(m.done);
+    w.array(m.segments.size());
     for (const auto& segment : m.segments) w.bytes(*segment);
     w.array(m.certificates.size());
     for (const Bytes& certificate : m.certificates) w.bytes(certificate);
@@ -209,7 +251,8 @@ struct MessageWriter {
     begin_message(w, 2, later, Follow::kCode);
     w.array(m.follows.size());
     for (const Followed& each : m.follows) {
-      w.array(2), w.text(each.node);
+      w.array(2);
+      w.text(each.node);
       each.track ? w.uint(each.track->value) : w.null();
     }
   }
@@ -498,22 +541,26 @@ Bytes labelled(std::string_view label) {
 Bytes hello_statement(const Hello& hello, const LaterFields& later) {
   Bytes out = labelled("dunlin/1 hello");
   CborWriter w(out);
-  write_hello(w, hello, later, false), w.raw(later.cbor);
+  write_hello(w, hello, later, false);
+  w.raw(later.cbor);
   return out;
 }
 
 Bytes ack_statement(const NodeId& sender, const Ack& ack, const Envelope& envelope) {
   Bytes out = labelled("dunlin/1 ack");
   CborWriter w(out);
-  w.uint(envelope.nonce.value), w.uint(envelope.counter);
-  write_ack(w, ack, envelope.later, &sender), w.raw(envelope.later.cbor);
+  w.uint(envelope.nonce.value);
+  w.uint(envelope.counter);
+  write_ack(w, ack, envelope.later, &sender);
+  w.raw(envelope.later.cbor);
   return out;
 }
 
 Bytes time_statement(const NodeId& sender, const TimeReply& reply, const LaterFields& later) {
   Bytes out = labelled("dunlin/1 time");
   CborWriter w(out);
-  write_reply(w, reply, later, &sender), w.raw(later.cbor);
+  write_reply(w, reply, later, &sender);
+  w.raw(later.cbor);
   return out;
 }
 
@@ -525,8 +572,11 @@ Bytes encode_envelope(const Envelope& envelope) {
     out.reserve(size);
   }
   CborWriter w(out);
-  w.array(kEnvelopeItems), w.uint(kProtocolVersion), w.uint(kOpenKey);
-  w.uint(envelope.nonce.value), w.uint(envelope.counter);
+  w.array(kEnvelopeItems);
+  w.uint(kProtocolVersion);
+  w.uint(kOpenKey);
+  w.uint(envelope.nonce.value);
+  w.uint(envelope.counter);
   std::visit(MessageWriter{w, envelope.later}, envelope.message);
   w.raw(envelope.later.cbor);
   return out;

@@ -62,7 +62,10 @@ void LogRecord::say_let_go(Seq before) {
 }
 
 void LogRecord::claim(Seq head, Instant now) {
-  if (head > state.head() || pending_) pending().claimed = head, pending().claimed_at = now;
+  if (head > state.head() || pending_) {
+    pending().claimed = head;
+    pending().claimed_at = now;
+  }
   settle(now);
 }
 

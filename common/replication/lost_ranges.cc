@@ -13,8 +13,14 @@ void add_lost(std::vector<LostRange>& lost, LostRange range) {
     if (to->first <= range.first && range.last <= to->last) return;
     const bool inside = range.first <= to->first && to->last <= range.last;
     if (!inside) range.readings += to->readings;
-    if (to->first < range.first) range.first = to->first, range.before = to->before;
-    if (to->last > range.last) range.last = to->last, range.after = to->after;
+    if (to->first < range.first) {
+      range.first = to->first;
+      range.before = to->before;
+    }
+    if (to->last > range.last) {
+      range.last = to->last;
+      range.after = to->after;
+    }
   }
   lost.insert(lost.erase(from, to), range);
 }

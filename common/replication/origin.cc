@@ -164,8 +164,10 @@ Result<void> Origin::take(const Moment& now, const Append& append) {
   Samples* samples = nullptr;
   for (std::size_t row = 0; row < rows.size(); ++row) {
     const std::size_t bytes = sizes[row];
-    if (track.pending_bytes + bytes + kSamplesOverhead > kEntryOpsBytesMax)
-      cut_pending(now, track), samples = nullptr;
+    if (track.pending_bytes + bytes + kSamplesOverhead > kEntryOpsBytesMax) {
+      cut_pending(now, track);
+      samples = nullptr;
+    }
     if (samples == nullptr) {
       samples =
           &pending_samples(track, mapping.latest.id, mapping.latest.schema.fields.size(), boot);
@@ -178,7 +180,8 @@ Result<void> Origin::take(const Moment& now, const Append& append) {
     unwritten_bytes_ += bytes;
     if (track.pending_readings >= track.policy.flush_readings ||
         track.pending_bytes >= track.policy.flush_bytes) {
-      cut_pending(now, track), samples = nullptr;
+      cut_pending(now, track);
+      samples = nullptr;
     }
   }
   if (rows.empty()) report_durable();
@@ -382,7 +385,10 @@ bool Origin::on_write_finished(const Moment& now, const WriteFinished& finished)
   if (done.late) c_.stats.flush_late_max = std::max(c_.stats.flush_late_max, now.mono - *done.due);
   became_durable(done, *finished.outcomes);
   uplink_.push(now, done.segments);
-  if (relieved) return emit(*write_), true;  // the deletions freed space, so retry the write
+  if (relieved) {
+    emit(*write_);
+    return true;  // the deletions freed space, so retry the write
+  }
   disk_full_ = false;
   report_durable();
   start_write(now);
@@ -439,7 +445,10 @@ void Origin::report_durable() {
   const auto wait_for = [&](Ticket first) {
     if (first != 0) durable = std::min(durable, first - 1);
   };
-  for (const OwnTrack& track : tracks_) wait_for(track.cut_ticket), wait_for(track.pending_ticket);
+  for (const OwnTrack& track : tracks_) {
+    wait_for(track.cut_ticket);
+    wait_for(track.pending_ticket);
+  }
   if (write_) wait_for(write_->first_ticket);
   if (durable <= durable_ticket_) return;
   durable_ticket_ = durable;

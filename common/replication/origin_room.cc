@@ -90,7 +90,10 @@ void Origin::look_after_room() {
     if (is_near(held, track.policy.bytes_max)) crowded.push_back(&track);
     const bool better = giver == nullptr || (giver->refusing && !track.refusing) ||
                         (giver->refusing == track.refusing && held >= most);
-    if (better) most = held, giver = &track;
+    if (better) {
+      most = held;
+      giver = &track;
+    }
   }
   // When free disk space is merely low, delete only acknowledged entries. Delete others only if the
   // database exceeds its size limit or less than a quarter of min_free_bytes is free.

@@ -198,7 +198,10 @@ const NodeId* Peers::first(const NodeId& origin, CellIndex cell) const {
   for (const NodeId& other : gateways_) {
     if (!serves(other, cell)) continue;
     const Hash its = weight(other, origin);
-    if (its > most) most = its, first = &other;
+    if (its > most) {
+      most = its;
+      first = &other;
+    }
   }
   return first;
 }

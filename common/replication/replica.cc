@@ -69,7 +69,8 @@ Result<void> Replica::start(const Moment& now, ReplicaStart start) {
   DUNLIN_ASSIGN(will_, make_hello(now, NodeState::down));
   uplink_.start(now);
   DUNLIN_TRY(origin_.start(now, start.own_streams, start.own_lost, known));
-  return after_step(now), Result<void>{};
+  after_step(now);
+  return {};
 }
 
 Result<void> Replica::step(const Moment& now, Input input) {
@@ -90,7 +91,10 @@ Result<void> Replica::on_input(const Moment& now, const Input& input) {
   } else if (std::holds_alternative<LinkDown>(input)) {
     on_link_down();
   } else if (const auto* write = std::get_if<WriteFinished>(&input)) {
-    if (last_seen_token_ == write->token) return last_seen_token_.reset(), Result<void>{};
+    if (last_seen_token_ == write->token) {
+      last_seen_token_.reset();
+      return {};
+    }
     DUNLIN_CHECK(origin_.on_write_finished(now, *write) ||
                  receiver_.on_write_finished(now, *write));
   } else if (const auto* read = std::get_if<ReadFinished>(&input)) {

@@ -104,8 +104,10 @@ Result<void> Replica::on_vector(const Moment& now, const Received& received, con
   // report to check our logs for forks and to learn which entries arrived.
   const bool stands_in =
       peers.gateways().empty() && received.topic == TopicClass::inbox && peers.keeps_others(sender);
-  if (peers.is_gateway(sender) || stands_in)
-    return uplink_.on_vector(now, sender, vector), Result<void>{};
+  if (peers.is_gateway(sender) || stands_in) {
+    uplink_.on_vector(now, sender, vector);
+    return {};
+  }
   if (!keeps_others()) return {};
   // A direct report without logs of its sender is an answer, from a gateway whose Hello we missed.
   // If we answered it, the two of us could go on for ever.
@@ -146,8 +148,10 @@ Result<void> Replica::on_digest(const Moment& now, const Received& received, con
       meet(now, sender, received.cell);
       // The Digest message has two uses. With all-zero hashes, it is the gateway's list of the logs
       // that match our subscription. Otherwise it asks us to compare logs.
-      if (received.topic == TopicClass::inbox && digest.roots == DigestPair{})
-        return offer(sender, subscriber_.on_answer(now, sender, digest)), Result<void>{};
+      if (received.topic == TopicClass::inbox && digest.roots == DigestPair{}) {
+        offer(sender, subscriber_.on_answer(now, sender, digest));
+        return {};
+      }
     } else if (options_.role == Role::gateway && digest.roots == DigestPair{} &&
                digest.leaves.size() == 1 && digest.leaves[0].last) {
       // The agent offers logs that this gateway lacks, for example after losing its database.

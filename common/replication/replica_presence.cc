@@ -119,7 +119,10 @@ Result<void> Replica::on_hello(const Moment& now, const Received& received, cons
   if (down && known != nullptr && !same_instance) return {};
   DUNLIN_ASSIGN(PeerRecord* const peer, context_.peers.add(hello.node, received.cell));
   if (down && known == nullptr) context_.peers.update(*peer, hello);
-  if (down) return on_will(now, hello, *peer), Result<void>{};
+  if (down) {
+    on_will(now, hello, *peer);
+    return {};
+  }
   if (peer->clones.heard(hello.nonce, hello.counter)) {
     context_.stats.clones += 1;
     context_.notice(Notice::Kind::clone, hello.node,

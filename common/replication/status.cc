@@ -120,7 +120,10 @@ std::vector<NodeStatus> Replica::status(const Moment& now, const NodeId* after,
       ++record;
     }
     if (peer != peers.end() && peer->first == node) describe(now, (peer++)->second, status);
-    if (node == self()) describe_self(now, status), self_is_due = false;
+    if (node == self()) {
+      describe_self(now, status);
+      self_is_due = false;
+    }
     const NodeId* const authority = context_.members.authority();
     status.authority = authority != nullptr && node == *authority;
     status.revoked = context_.members.revoked(node);

@@ -45,7 +45,10 @@ void TimeSync::ask(const Moment& now) {
 Result<void> TimeSync::on_query(const Moment& now, const NodeId& asker, const TimeQuery& query) {
   const std::optional<UtcMicros> utc = c_.clock.utc(now);
   if (!utc || asker == c_.self()) return {};
-  if (now.mono >= answers_since_ + seconds(1)) answers_since_ = now.mono, answered_.clear();
+  if (now.mono >= answers_since_ + seconds(1)) {
+    answers_since_ = now.mono;
+    answered_.clear();
+  }
   if (answered_.contains(asker)) return {};
   if (answered_.size() >= kAnswersPerSecond)
     return {Errc::backpressure, "too many nodes ask for the time"};

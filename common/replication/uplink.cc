@@ -145,14 +145,19 @@ bool Uplink::on_read_finished(const Moment& now, const ReadFinished& finished) {
     if (!*known)
       failed(finished.segments.ok() ? "an own segment on the disk cannot be decoded"
                                     : finished.segments.error().message());
-    return ask_again(now, *known), true;
+    ask_again(now, *known);
+    return true;
   }
   const auto read = reads_.find(finished.token);
   if (read == reads_.end()) return false;
   const LogId log = read->second;
   reads_.erase(read);
-  if (!finished.segments.ok()) return failed(finished.segments.error().message()), true;
-  return push_bytes(now, log, *finished.segments), true;
+  if (!finished.segments.ok()) {
+    failed(finished.segments.error().message());
+    return true;
+  }
+  push_bytes(now, log, *finished.segments);
+  return true;
 }
 
 void Uplink::push_bytes(const Moment& now, const LogId& log,

@@ -85,7 +85,9 @@ std::string escaped(std::string_view text) {
     if (is_plain(byte)) {
       out += c;
     } else {
-      out += '%', out += kHex[byte >> 4], out += kHex[byte & 15];
+      out += '%';
+      out += kHex[byte >> 4];
+      out += kHex[byte & 15];
     }
   }
   return out;

@@ -44,7 +44,9 @@ std::size_t fitting(std::span<const StoredSpan> group, std::optional<Duration> s
   std::size_t n = 0;
   for (; n < group.size(); ++n) {
     const StoredSpan& span = group[n];
-    body += body_bytes(span), input += span.bytes, entries += span.entries();
+    body += body_bytes(span);
+    input += span.bytes;
+    entries += span.entries();
     if (span.time_min <= span.time_max) {
       low = std::min(low.value_or(span.time_min), span.time_min);
       high = std::max(high.value_or(span.time_max), span.time_max);
@@ -70,7 +72,10 @@ std::vector<Group> groups_of(std::span<const StoredSpan> spans, Group run, bool 
   std::uint64_t newer = 0;
   for (std::size_t at = run.end; at > run.begin; --at) {
     const std::uint64_t own = weight(spans[at - 1]);
-    if (at < end && own > newer) groups.push_back({at, end}), end = at;
+    if (at < end && own > newer) {
+      groups.push_back({at, end});
+      end = at;
+    }
     newer += own;
   }
   groups.push_back({run.begin, end});
@@ -117,7 +122,11 @@ MergeChoice choose_merge(std::span<const StoredSpan> spans, bool tail, std::size
       if (group.end - group.begin < enough && body <= kMergeBodyBytes) continue;
       for (std::size_t from = group.begin; from < group.end; ++from) {
         const std::size_t n = fitting(spans.subspan(from, group.end - from), span_max);
-        if (n >= 2) return choice.begin = from, choice.end = from + n, choice;
+        if (n >= 2) {
+          choice.begin = from;
+          choice.end = from + n;
+          return choice;
+        }
       }
     }
     at = run.end;

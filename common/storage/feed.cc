@@ -111,7 +111,8 @@ Result<std::optional<FeedSegment>> Feed::next(const FeedLog& log, const Interval
     segment.fresh =
         taken.complement({std::max(seq, segment.interval.first), segment.interval.last});
     segment.readings = loaded(select.integer(2));
-    segment.time_min = select.integer(3), segment.time_max = select.integer(4);
+    segment.time_min = select.integer(3);
+    segment.time_max = select.integer(4);
     if (!segment.fresh.empty()) {
       const ByteView body = select.blob(5);
       // Copy the body so that the statement can be reset. An open statement blocks WAL checkpoints.

@@ -167,7 +167,10 @@ Result<std::vector<WriteOutcome>> LogStore::commit(const Changes& changes) {
     DUNLIN_TRY(db_.query_integer("PRAGMA wal_checkpoint(PASSIVE)"));
     outcomes = write(changes, changed);
   }
-  if (!outcomes.ok()) return epoch_ = former, outcomes;
+  if (!outcomes.ok()) {
+    epoch_ = former;
+    return outcomes;
+  }
   for (auto& [log, row] : changed) adopt(std::move(row));
   compactor_.committed(changes, *outcomes);
   return outcomes;
@@ -551,7 +554,10 @@ Result<std::uint64_t> LogStore::compact_step() {
   const LogId& log = row.state.id();
   // Do not merge segments of this node's former logs. If such a log turns out to conflict with
   // another copy, we may have to cut it at one of its original segment boundaries.
-  if (log.node == node_ && log.epoch != epoch_) return compactor_.pass(log), std::uint64_t{0};
+  if (log.node == node_ && log.epoch != epoch_) {
+    compactor_.pass(log);
+    return std::uint64_t{0};
+  }
   const bool own = log.node == node_ && log.track != kControlTrack;
   DUNLIN_ASSIGN(const std::optional<Compactor::Replacement> replacement,
                 compactor_.next(log, row.id, own ? &row.state.acked() : nullptr));
@@ -650,7 +656,10 @@ Result<std::vector<OldSegment>> LogStore::collect_oldest(const LogRow& row, cons
                       (select_oldest_.integer(3) > *what.arrived_by ||
                        (row.state.id().node == node_ && !row.state.acked().contains(interval)));
     const Result<SegmentHeader> header = parse_segment(select_oldest_.blob(4));
-    if (!header.ok()) return select_oldest_.reset(), as_corrupt(header.error());
+    if (!header.ok()) {
+      select_oldest_.reset();
+      return as_corrupt(header.error());
+    }
     // A request to delete a segment needs the hash of the segment's last entry. Take it from the
     // next segment's header, or from the log's state if no segment follows directly.
     if (!found.empty() && found.back().release.interval.last + 1 == interval.first) {

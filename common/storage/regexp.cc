@@ -67,7 +67,9 @@ class PatternParser {
     return {Errc::invalid_argument, std::string("the pattern of REGEXP ") + what};
   }
   bool eat(std::string_view word) {
-    return rest_.starts_with(word) && (rest_.remove_prefix(word.size()), true);
+    if (!rest_.starts_with(word)) return false;
+    rest_.remove_prefix(word.size());
+    return true;
   }
 
   Result<Steps> choice(int depth) {

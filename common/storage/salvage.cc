@@ -152,17 +152,24 @@ class Salvager {
 
   Result<void> take(std::int64_t id, const Bytes& bytes, bool control) {
     const Result<SegmentHeader> header = parse_segment(bytes);
-    if (!header.ok()) return report_.refused += control ? 1 : 0, Result<void>{};
+    if (!header.ok()) {
+      report_.refused += control ? 1 : 0;
+      return {};
+    }
     if ((header->log.track == kControlTrack) != control) return {};
     Result<DecodedSegment> decoded = decode_segment(*header);
-    if (!decoded.ok()) return report_.refused++, Result<void>{};
+    if (!decoded.ok()) {
+      report_.refused++;
+      return {};
+    }
     if (control) learn_keys(decoded->entries, header->log.node);
     const auto key = keys_.find(header->log.node);
     const Bytes statement = head_statement(header->log, header->last, decoded->info.after);
     if (key == keys_.end() || !verifier_.verify(key->second, statement, header->signature).ok()) {
       const SegmentInfo& info = decoded->info;
       doubtful_.push_back({info.log, info.first, info.last, info.before, info.after, id});
-      return report_.refused++, Result<void>{};
+      report_.refused++;
+      return {};
     }
     return add(bytes, *std::move(decoded));
   }
@@ -270,7 +277,10 @@ Result<void> salvage(const std::string& path, LogStore& fresh, Verifier& verifie
   const std::string copy = fresh.options().path + "-source";
   Result<Connection> db = open_damaged(path, SQLITE_OPEN_READONLY);
   if (!db.ok()) db = open_copy(path, copy);
-  if (!db.ok()) return remove_file(copy), Result<void>{};
+  if (!db.ok()) {
+    remove_file(copy);
+    return {};
+  }
   Result<void> done = Salvager(fresh, verifier, report).run(*db);
   remove_file(copy);
   if (done.ok() || done.error().code != Errc::storage_full) return done;

@@ -23,7 +23,10 @@ void encode_row(CborWriter& w, const Change& change, const Change::Row& row) {
   for (const Value& key : row.key) encode_value(w, key);
   for (const Change::Cell& cell : row.cells) {
     w.uint(cell.column);
-    if (cell.added != 0) w.array(2), w.integer(cell.added);
+    if (cell.added != 0) {
+      w.array(2);
+      w.integer(cell.added);
+    }
     encode_value(w, cell.value);
     if (change.restates) w.integer(cell.time);
   }

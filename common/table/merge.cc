@@ -36,7 +36,10 @@ class RowMerge {
       : rules_(rules), in_(in), state_(state), values_(values), losses_(losses) {}
 
   bool run() {
-    if (in_.generation < state_.generation) return list_late_cells(), false;
+    if (in_.generation < state_.generation) {
+      list_late_cells();
+      return false;
+    }
     bool changed = in_.generation > state_.generation;
     if (changed) begin_generation();
     if (in_.time > 0) changed = merge_row_stamp() || changed;

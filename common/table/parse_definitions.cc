@@ -399,7 +399,10 @@ std::vector<std::string_view> split_statements(std::string_view sql) {
       begin.reset();
       continue;
     }
-    if (!begin) begin = word.begin, statements.emplace_back();
+    if (!begin) {
+      begin = word.begin;
+      statements.emplace_back();
+    }
     statements.back() = sql.substr(*begin, word.end - *begin);
   }
   return statements;

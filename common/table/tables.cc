@@ -200,9 +200,15 @@ SqlResult Tables::describe(const Written& written) {
 
 Result<Written> Tables::finish(const Result<Change>& change) {
   Written written{.track = self_.log.track, .returned = std::exchange(running_.returned, {})};
-  if (!change.ok()) return roll_back(), change.error();
+  if (!change.ok()) {
+    roll_back();
+    return change.error();
+  }
   for (const Change::Part& part : change->parts) written.rows += part.rows.size();
-  if (written.rows == 0 && change->definitions.empty()) return roll_back(), written;
+  if (written.rows == 0 && change->definitions.empty()) {
+    roll_back();
+    return written;
+  }
   written.op = encode_change(*change);
   op_bytes_ = written.op->cbor.size();
   constexpr std::size_t kRoomToRestate = 128;
@@ -292,7 +298,10 @@ Result<Written> Tables::restate(const RestatePolicy& policy) {
   DUNLIN_TRY(begin(Scope::restatement));
   self_.log.track = restating_.track;
   Result<std::optional<UnknownOp>> op = restate_step(policy);
-  if (!op.ok()) return roll_back(), op.error();
+  if (!op.ok()) {
+    roll_back();
+    return op.error();
+  }
   if (!*op) transaction_.reset();
   return Written{.op = *std::move(op), .track = self_.log.track};
 }
@@ -340,7 +349,10 @@ Result<Folded> Tables::fold(const Author& author, std::uint64_t rollbacks,
     DUNLIN_TRY(store_->set_cursor(author.log, cursor));
     return transaction_->commit();
   }();
-  if (!all.ok()) return roll_back(), all.error();
+  if (!all.ok()) {
+    roll_back();
+    return all.error();
+  }
   committed();
   if (folded.defined) statements_.clear();
   if (missed_ && author.log == missed_->first && folded.taken.contains(missed_->second))

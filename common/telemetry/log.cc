@@ -76,7 +76,8 @@ void append_quoted(std::string& out, std::string_view text) {
     if (length == 0) {
       out += "\xef\xbf\xbd";
     } else if (c == '"' || c == '\\') {
-      out += '\\', out += c;
+      out += '\\';
+      out += c;
     } else if (c == '\n') {
       out += "\\n";
     } else if (c == '\t') {

@@ -32,7 +32,8 @@ bool is_file_name(const std::string& name) {
 }
 
 void write_blob(CborWriter& w, const Blob& blob) {
-  w.bytes(blob.hash), w.uint(blob.size);
+  w.bytes(blob.hash);
+  w.uint(blob.size);
 }
 
 Result<Blob> read_blob(CborReader& r) {
@@ -50,7 +51,8 @@ Result<Release::File> read_file_entry(CborReader& r) {
   if (!is_file_name(file.name)) return r.error(Errc::malformed, "a file has an unusable name");
   DUNLIN_ASSIGN(file.executable, r.boolean());
   DUNLIN_ASSIGN(const Blob content, read_blob(r));
-  file.hash = content.hash, file.size = content.size;
+  file.hash = content.hash;
+  file.size = content.size;
   DUNLIN_ASSIGN(file.whole, read_blob(r));
   DUNLIN_ASSIGN(const std::uint64_t count, r.array());
   for (std::uint64_t i = 0; i < count; ++i) {
@@ -123,20 +125,34 @@ std::vector<Blob> Release::blobs() const {
 Result<Bytes> sign_release(const Release& release, Signer& key, Certificates certificates) {
   Bytes body, out;
   CborWriter w(body), outer(out);
-  w.array(5), w.text(release.target), w.text(release.version), w.integer(release.time);
-  w.boolean(release.downgrade), w.array(release.files.size());
+  w.array(5);
+  w.text(release.target);
+  w.text(release.version);
+  w.integer(release.time);
+  w.boolean(release.downgrade);
+  w.array(release.files.size());
   for (const Release::File& file : release.files) {
     if (!is_file_name(file.name))
       return {Errc::invalid_argument, "a release cannot have a file called " + file.name};
-    w.array(7), w.text(file.name), w.boolean(file.executable);
-    write_blob(w, {file.hash, file.size}), write_blob(w, file.whole);
+    w.array(7);
+    w.text(file.name);
+    w.boolean(file.executable);
+    write_blob(w, {file.hash, file.size});
+    write_blob(w, file.whole);
     w.array(file.patches.size());
-    for (const Release::Patch& patch : file.patches)
-      w.array(3), w.bytes(patch.base), write_blob(w, patch.blob);
+    for (const Release::Patch& patch : file.patches) {
+      w.array(3);
+      w.bytes(patch.base);
+      write_blob(w, patch.blob);
+    }
   }
   DUNLIN_ASSIGN(const Signature signature, key.sign(statement_of(body)));
-  outer.array(5), outer.uint(kReleaseFormat), outer.bytes(body);
-  outer.bytes(certificates.authority), outer.bytes(certificates.signer), outer.bytes(signature);
+  outer.array(5);
+  outer.uint(kReleaseFormat);
+  outer.bytes(body);
+  outer.bytes(certificates.authority);
+  outer.bytes(certificates.signer);
+  outer.bytes(signature);
   DUNLIN_TRY(read_release(out));
   return out;
 }

@@ -18,8 +18,12 @@ constexpr Duration kPieceTakesMax = std::chrono::seconds(20);
 Bytes write_piece(const Piece& piece) {
   Bytes out;
   CborWriter w(out);
-  w.array(5), w.bytes(piece.gateway.bytes), w.bytes(piece.blob.hash), w.uint(piece.blob.size);
-  w.uint(piece.offset), w.bytes(piece.bytes);
+  w.array(5);
+  w.bytes(piece.gateway.bytes);
+  w.bytes(piece.blob.hash);
+  w.uint(piece.blob.size);
+  w.uint(piece.offset);
+  w.bytes(piece.bytes);
   return out;
 }
 
@@ -53,7 +57,8 @@ std::optional<Piece> Download::request(const Blob& wanted, Instant now) {
   if (waiting_) gateway_ = {};  // our gateway did not answer, so ask all gateways
   patience_ = waiting_ ? std::min(2 * patience_, kAskAgainMax) : kAskAgainFirst;
   due_ = now + (gateway_ == NodeId() ? patience_ : kPieceTakesMax);
-  wanted_ = wanted, waiting_ = true;
+  wanted_ = wanted;
+  waiting_ = true;
   return Piece{gateway_, {wanted.hash, 0}, blobs_.received(wanted.hash)};
 }
 
@@ -64,7 +69,8 @@ Result<void> Download::take(const Piece& piece) {
   // After a crash all bytes may be there already. Then an empty piece completes the blob.
   const bool adds = !piece.bytes.empty() || piece.offset >= piece.blob.size;
   if (!adds && gateway_ != NodeId()) return {};  // another gateway was faster
-  gateway_ = piece.gateway, waiting_ = false;
+  gateway_ = piece.gateway;
+  waiting_ = false;
   return adds ? blobs_.append(piece.blob, piece.offset, piece.bytes) : Result<void>();
 }
 

@@ -150,7 +150,10 @@ class Supervisor {
   bool listen() {
     sockaddr_un address{};
     address.sun_family = AF_UNIX;
-    if (address_.size() >= sizeof address.sun_path) return errno = ENAMETOOLONG, false;
+    if (address_.size() >= sizeof address.sun_path) {
+      errno = ENAMETOOLONG;
+      return false;
+    }
     std::strcpy(address.sun_path, address_.c_str());
     ::unlink(address.sun_path);
     socket_ = ::socket(AF_UNIX, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);

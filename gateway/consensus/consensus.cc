@@ -92,7 +92,10 @@ class Consensus final : public table::Agreement {
     });
     Result<void> turn = health_.reachable();
     if (turn.ok() && !free) turn = {Errc::backpressure, "etcd is slow or busy; try again"};
-    if (!turn.ok()) lock.unlock(), end_turn();
+    if (!turn.ok()) {
+      lock.unlock();
+      end_turn();
+    }
     return turn;
   }
 
@@ -248,7 +251,11 @@ class Consensus final : public table::Agreement {
       if (!stop_.stop_requested()) health_.unavailable(done.error());
       return done;
     }
-    if (!head_.halted) return loss_.clear(), health_.available(head_.revision), done;
+    if (!head_.halted) {
+      loss_.clear();
+      health_.available(head_.revision);
+      return done;
+    }
     const Error halted{
         Errc::not_connected,
         "agreed tables are halted, because " +

@@ -144,7 +144,10 @@ Result<Etcd::Answer> Etcd::call(const std::string& path, const std::string& body
     const Result<std::string> text = attempt(path, body, stop);
     if (std::exchange(resent_, false) && writes) unsure = true;
     Result<Answer> answer = text.ok() ? parse_etcd_answer(*text) : text.error();
-    if (answer.ok()) return answer->repeated = unsure, answer;
+    if (answer.ok()) {
+      answer->repeated = unsure;
+      return answer;
+    }
     const Error& error = answer.error();
     const bool final = error.code == Errc::config || error.code == Errc::compacted;
     const bool refused = final || error.code == Errc::not_connected || error.code == Errc::expired;

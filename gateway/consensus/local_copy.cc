@@ -180,8 +180,10 @@ Result<table::Written> LocalCopy::adopt_definitions(const Change& change) {
   if (fresh.definitions.empty()) return table::Written{};
   DUNLIN_ASSIGN(table::Written written, tables_.adopt(fresh));
   for (const Change::Defined& defined : fresh.definitions) {
-    if (!store_.schema().is_agreed(defined.definition))
-      return tables_.roll_back(), foreign_change();
+    if (!store_.schema().is_agreed(defined.definition)) {
+      tables_.roll_back();
+      return foreign_change();
+    }
   }
   return written;
 }
@@ -210,7 +212,8 @@ Result<void> LocalCopy::confirm_rows(const Change::Part& part, std::vector<Agree
     const bool same = local.generation() == row.generation() && local.values == row.values;
     if (!same && local.revision >= row.revision) continue;
     const RowId id{row.table->id, table::encode_key(in.key)};
-    missing_.erase(id), arrived_.erase(id);
+    missing_.erase(id);
+    arrived_.erase(id);
     if (!same) fresh.push_back(std::move(row));
   }
   return {};

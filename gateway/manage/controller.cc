@@ -201,9 +201,17 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
   lock.unlock();
   if (plan) {
     Result<manage::Plan> read = read_plan(options_.data_dir, now.utc - kResultsFor);
-    if (!read.ok()) return lock.lock(), plan_changed_ = true, read.error();
+    if (!read.ok()) {
+      lock.lock();
+      plan_changed_ = true;
+      return read.error();
+    }
     Result<query::Replacements> replacements = query::Replacements::beside(database_.path());
-    if (!replacements.ok()) return lock.lock(), plan_changed_ = true, replacements.error();
+    if (!replacements.ok()) {
+      lock.lock();
+      plan_changed_ = true;
+      return replacements.error();
+    }
     view_.plan = *std::move(read);
     had_plan_ = had_plan_ || !view_.plan.empty();
     view_.replacements = *std::move(replacements);
@@ -288,7 +296,10 @@ Result<void> Controller::publish_all(const Moment& now) {
     if (!is_due(device, state, now)) continue;
     const Result<void> sent = publish(device, std::move(state), now);
     view_.unsent.erase(node);
-    if (!sent.ok() && sent.error().code != Errc::too_large) return resume_at_ = node, sent;
+    if (!sent.ok() && sent.error().code != Errc::too_large) {
+      resume_at_ = node;
+      return sent;
+    }
     if (!sent.ok()) view_.unsent[node] = sent.error().context;
   }
   unfinished_ = first != NodeId();  // the devices before `first` may have changed meanwhile

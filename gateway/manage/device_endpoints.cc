@@ -39,11 +39,14 @@ void add_settings(const FleetView& view, const Device& device, UtcMicros now, Sq
     const SqlValue should = value_in(wanted.settings, key), has = value_in(running, key);
     std::string state = "applied", why;
     if (should == has && report.state == "trying") {
-      state = report.state, why = "the device keeps it once a gateway has answered";
+      state = report.state;
+      why = "the device keeps it once a gateway has answered";
     } else if (should != has && answered) {
-      state = report.state, why = report.detail;
+      state = report.state;
+      why = report.detail;
     } else if (should != has) {
-      state = "waiting", why = why_waiting(view, device);
+      state = "waiting";
+      why = why_waiting(view, device);
       if (!device.up && key.starts_with("broker."))
         why += "; if this setting has cut it off, it returns by itself";
     }
@@ -90,11 +93,13 @@ Answer results_of(const FleetView& view, const http::Request& request, const Mom
                                                   [](const auto& each) { return each.first; });
     SqlValues row{device.name, "waiting", "", node.to_string()};
     if (const Device::Heard* const result = device.heard("command", id)) {
-      row[1] = result->report.state, row[2] = result->report.detail;
+      row[1] = result->report.state;
+      row[2] = result->report.detail;
     } else if (scope == scopes.end()) {
       continue;
     } else if (now.utc >= expiries.at(*scope)) {
-      row[1] = "expired", row[2] = "the device did not report before the command expired";
+      row[1] = "expired";
+      row[2] = "the device did not report before the command expired";
     } else {
       row[2] = why_waiting(view, device);
     }

@@ -31,7 +31,10 @@ manage::FieldValue field_value_of(const SqlValue& value) {
 
 void RuleEvaluator::follow(const std::set<std::string>& conditions, const Moment& now) {
   const Duration offset(now.utc - micros_of(now.mono));
-  if (std::chrono::abs(offset - clock_offset_) > kSlack) followed_.clear(), clock_offset_ = offset;
+  if (std::chrono::abs(offset - clock_offset_) > kSlack) {
+    followed_.clear();
+    clock_offset_ = offset;
+  }
   std::erase_if(followed_, [&](const auto& each) { return !conditions.contains(each.first); });
   for (const std::string& text : conditions) {
     if (followed_.contains(text)) continue;

@@ -100,8 +100,10 @@ Result<void> RuleManager::update(bool fresh) {
     nodes_ = database_.node().report();
     return {};
   }
-  if (const Result<void> evaluated = evaluate(now); !evaluated.ok())
-    return readings_.reset(), evaluated;
+  if (const Result<void> evaluated = evaluate(now); !evaluated.ok()) {
+    readings_.reset();
+    return evaluated;
+  }
   for (auto& [name, rule] : rules_) {
     for (auto& [node, each] : rule.instances) {
       if (each.evaluator != "gateway") continue;

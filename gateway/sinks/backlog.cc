@@ -44,7 +44,10 @@ const Engine::Feeder* Backlog::owner_of(std::string_view name,
   Hash best = score(self_);
   for (const Engine::Feeder& other : others_) {
     if (absent.contains(other.id)) continue;
-    if (const Hash its = score(other.id); its > best) best = its, owner = &other;
+    if (const Hash its = score(other.id); its > best) {
+      best = its;
+      owner = &other;
+    }
   }
   return owner;
 }
@@ -67,7 +70,8 @@ void Backlog::stored(const StoredLog& stored, bool live, Instant now) {
   }
   log.highest = std::max(log.highest, stored.held.last().value_or(0));
   // Never erase entries that retention has deleted here, because the engine has their only copy.
-  progress.to_erase.erase(stored.released), progress.replaced.erase(stored.released);
+  progress.to_erase.erase(stored.released);
+  progress.replaced.erase(stored.released);
   progress.to_erase.insert(both(entries_after(stored.last), progress.taken));
   forget_refusals(progress, stored.released);
   if (gained.empty() || !log.ours()) return;

@@ -258,7 +258,10 @@ class Files final : public Engine {
   }
 
   void format(const Batch& batch, const std::string& stream, std::vector<Addition>& additions) {
-    if (catalog_ != batch.catalog) formats_.clear(), own_formats_.clear();
+    if (catalog_ != batch.catalog) {
+      formats_.clear();
+      own_formats_.clear();
+    }
     catalog_ = batch.catalog;
     const auto compress = [&](Addition& day) {
       if (!day.text.empty())

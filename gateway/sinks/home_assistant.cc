@@ -151,7 +151,10 @@ class HomeAssistant final : public Engine, private TransportEvents {
       const UtcMicros time = block.part.time(at).value_or(0);
       if (time <= newest || time > latest) continue;
       auto found = home_value(query::value_of(*block.values(index), at, field), field.type);
-      if (!found.is_null()) value = std::move(found), newest = time;
+      if (!found.is_null()) {
+        value = std::move(found);
+        newest = time;
+      }
     }
     if (value.is_null()) return true;
     if (known == entities.end()) {

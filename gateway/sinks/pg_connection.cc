@@ -46,9 +46,12 @@ Result<std::unique_ptr<PgConnection>> PgConnection::open(const Parameters& param
                                                          Duration timeout,
                                                          const std::stop_token& stop) {
   std::vector<const char*> keys, values;
-  for (const auto& [key, value] : parameters)
-    keys.push_back(key.c_str()), values.push_back(value.c_str());
-  keys.push_back(nullptr), values.push_back(nullptr);
+  for (const auto& [key, value] : parameters) {
+    keys.push_back(key.c_str());
+    values.push_back(value.c_str());
+  }
+  keys.push_back(nullptr);
+  values.push_back(nullptr);
   std::unique_ptr<PgConnection> made(new PgConnection(timeout, stop));
   // Connect with the blocking call, because only it tries a URL's next host when one is silent.
   made->connection_.reset(PQconnectdbParams(keys.data(), values.data(), 1));
@@ -149,7 +152,8 @@ void append_copy_text(std::string& out, std::string_view text) {
     if (c == 0 || (!valid && static_cast<unsigned char>(c) > 127)) {
       out += "\xef\xbf\xbd";
     } else if (const std::size_t at = std::string_view("\\\t\n\r").find(c); at != text.npos) {
-      out += '\\', out += "\\tnr"[at];
+      out += '\\';
+      out += "\\tnr"[at];
     } else {
       out += c;
     }

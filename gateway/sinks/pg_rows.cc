@@ -46,7 +46,9 @@ class TimeFormatter {
     if (time && day_number(*time) != day_) set_day(day_number(*time));
     if (!time || !valid_) return void(out += "\\N");
     const std::int64_t micros = *time - day_ * kUtcDay, seconds = micros / 1'000'000;
-    put(11, 2, seconds / 3600), put(14, 2, seconds / 60 % 60), put(17, 2, seconds % 60);
+    put(11, 2, seconds / 3600);
+    put(14, 2, seconds / 60 % 60);
+    put(17, 2, seconds % 60);
     put(20, 6, micros % 1'000'000);
     out += text_;
   }
@@ -58,8 +60,9 @@ class TimeFormatter {
   void set_day(std::int64_t day) {
     const auto date = date_of(day_ = day);
     if (!(valid_ = date.has_value())) return;
-    put(0, 4, int{date->year()}), put(5, 2, unsigned{date->month()}),
-        put(8, 2, unsigned{date->day()});
+    put(0, 4, int{date->year()});
+    put(5, 2, unsigned{date->month()});
+    put(8, 2, unsigned{date->day()});
   }
 
   std::int64_t day_ = 0;
@@ -183,11 +186,15 @@ Result<void> format_copy(const std::vector<Block>& blocks, const std::vector<Cop
     }
     for (std::size_t at = block.part.begin; at < block.part.end; ++at) {
       out += origin;
-      append_number(out, block.part.seq), out += '\t';
-      append_number(out, block.row(at)), out += '\t';
+      append_number(out, block.part.seq);
+      out += '\t';
+      append_number(out, block.row(at));
+      out += '\t';
       times.append(out, block.part.time(at));
-      for (std::size_t i = 0; i < columns.size(); ++i)
-        out += '\t', append_value(out, sources[i], at, columns[i]);
+      for (std::size_t i = 0; i < columns.size(); ++i) {
+        out += '\t';
+        append_value(out, sources[i], at, columns[i]);
+      }
       out += '\n';
       if (out.size() < kCopyPieceBytes) continue;
       DUNLIN_TRY(send(out));

@@ -268,7 +268,10 @@ Result<void> Postgres::write_table(const TableCopy& copy) {
     return {begun.error().code == Errc::io ? Errc::invalid_argument : begun.error().code,
             begun.error().context};
   for (const SqlValues& row : copy.rows) {
-    for (const SqlValue& value : row) append_table_value(text, value), text += '\t';
+    for (const SqlValue& value : row) {
+      append_table_value(text, value);
+      text += '\t';
+    }
     text.back() = '\n';
     if (text.size() > 64 << 10) DUNLIN_TRY(db_->copy(std::exchange(text, {})));
   }

@@ -134,7 +134,8 @@ Result<void> Sink::open() {
   if (config_.engine.takes_tables) quota_.emplace(config_.limits, charges);
   if (behind > 0) lag_at_start_ = Duration(std::max<UtcMicros>(utc_now() - behind, 0));
   const std::scoped_lock lock(save_mutex_, mutex_);
-  added_ = added, saved_behind_ = behind;
+  added_ = added;
+  saved_behind_ = behind;
   file_.emplace(std::move(file));
   backlog_.emplace(feeder_, std::exchange(at_start_, {}), config_.engine.deletes);
   return {};
@@ -149,7 +150,10 @@ Result<void> Sink::look(bool all) {
   locked([&](Backlog&) { stored_ = false; });
   const std::uint64_t version = logs_->catalog_version();
   const Result<std::vector<StoredLog>> changed = logs_->changed(all || first);
-  if (!changed.ok()) return logs_.reset(), changed.error();
+  if (!changed.ok()) {
+    logs_.reset();
+    return changed.error();
+  }
   const Instant now = steady_now();
   const Duration lag = std::exchange(lag_at_start_, {});
   locked([&](Backlog& backlog) {
@@ -193,7 +197,10 @@ Result<void> Sink::heartbeat() {
       locked([&](Backlog& backlog) { return backlog.set_others(heartbeat.others); });
   const Instant now = steady_now();
   if (!cursors_read_) locked([](Backlog& backlog) { backlog.retry(true); });
-  if (!cursors_read_ || heartbeat.rewound || regrouped) tables_.changed(""), next_cursors_ = now;
+  if (!cursors_read_ || heartbeat.rewound || regrouped) {
+    tables_.changed("");
+    next_cursors_ = now;
+  }
   if (regrouped || now >= next_gateways_) look_at_gateways(heartbeat.others);
   if (now >= next_cursors_) {
     DUNLIN_TRY(read_cursors({}));
@@ -280,7 +287,10 @@ void Sink::list_problems() {
 Result<void> Sink::erase() {
   const Entries invalid = locked(
       [&](Backlog& backlog) { return backlog.to_erase(erase_failed_ ? 1 : kErasedLogsMax); });
-  if (invalid.empty()) return erase_failed_ = false, Result<void>();
+  if (invalid.empty()) {
+    erase_failed_ = false;
+    return {};
+  }
   const Instant began = steady_now();
   if (const Result<void> erased = engine_->erase(invalid); !erased.ok()) {
     erase_failed_ = true;
@@ -357,8 +367,10 @@ void Sink::hold_back(Batch& batch) {
 
 Result<void> Sink::write(const Batch& batch, Lane lane) {
   const Result<Engine::Refused> refused = engine_->write(batch);
-  if (lane == Lane::live)
-    last_live_ = steady_now(), next_live_ = last_live_ + config_.engine.gather;
+  if (lane == Lane::live) {
+    last_live_ = steady_now();
+    next_live_ = last_live_ + config_.engine.gather;
+  }
   std::vector<LogId> logs;
   for (const auto& [log, entries] : batch.entries) logs.push_back(log);
   if (refused.ok()) {
@@ -409,7 +421,8 @@ Result<void> Sink::copy_tables() {
   if (copied.ok()) return {};
   if (copied.error().code != Errc::invalid_argument) return copied.error();
   next_table_ += kScanEvery;
-  return complain(copied.error().context), Result<void>();
+  complain(copied.error().context);
+  return {};
 }
 
 void Sink::complain(const std::string& what) {

@@ -69,7 +69,9 @@ Result<SqlResult> check_sink(const Sink& sink, const std::string& log_path, UtcM
     DUNLIN_ASSIGN(expected[id], count_readings_of(*logs, log.feed, taken, stop));
     if (!taken.empty()) delivered[id] = std::move(taken);
     DeviceCounts& counts = devices[id.node];
-    counts.waiting += waits, counts.skipped += skips, counts.delivered += expected[id];
+    counts.waiting += waits;
+    counts.skipped += skips;
+    counts.delivered += expected[id];
     counts.lost += static_cast<std::int64_t>(progress.undelivered(log.released).count());
     if (!both(progress.refused.entries, held).empty())
       counts.refused += static_cast<std::int64_t>(progress.refused.readings);

@@ -108,7 +108,10 @@ std::optional<std::size_t> StoredLogs::add(const storage::FeedSegment& segment,
     const Result<void> decoded = rows->decode(
         segment.body, *log, segment.interval.first, segment.interval.last,
         {.columns = std::vector<bool>(request.values ? 0 : 1), .times = request.values});
-    if (!decoded.ok()) return out.damage = decoded.error().context, std::nullopt;
+    if (!decoded.ok()) {
+      out.damage = decoded.error().context;
+      return std::nullopt;
+    }
   }
   std::uint64_t defined = 0;
   bool timed = true;
@@ -145,7 +148,10 @@ Result<StoredLogs::Collected> StoredLogs::collect(const Request& request, Batch&
   Collected out;
   IntervalSet unwanted = request.wanted.complement({1, kSeqMax});
   while (unwanted.first_absent(1) <= kSeqMax) {
-    if (out.weight >= request.weight_max) return out.more = true, out;
+    if (out.weight >= request.weight_max) {
+      out.more = true;
+      return out;
+    }
     DUNLIN_ASSIGN(const auto segment, feed_.next(request.log, unwanted));
     if (!segment) break;  // retention has just deleted the rest
     unwanted.insert(segment->fresh);

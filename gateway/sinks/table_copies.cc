@@ -69,7 +69,10 @@ Result<std::pair<std::string, Instant>> TableCopies::next_table() {
         changed(std::string(select.text(0)));
       }
     };
-    if (const Result<void> listed = list(); !listed.ok()) return changed(""), listed.error();
+    if (const Result<void> listed = list(); !listed.ok()) {
+      changed("");
+      return listed.error();
+    }
     lock.lock();
   }
   auto next = changed_.upper_bound(last_);

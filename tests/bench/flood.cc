@@ -59,10 +59,16 @@ int flood_main(const FloodOptions& options) {
                        .in_flight_bytes_max = 8 << 20};
   Result<test::Peer> entered =
       tls ? enter(options.bundle, folder, how) : Result<test::Peer>(test::Peer());
-  if (!entered.ok()) return std::fprintf(stderr, "%s\n", entered.error().message().c_str()), 1;
+  if (!entered.ok()) {
+    std::fprintf(stderr, "%s\n", entered.error().message().c_str());
+    return 1;
+  }
   test::Peer& peer = *entered;
   Result<std::unique_ptr<Transport>> made = make_transport(std::move(how));
-  if (!made.ok()) return std::fprintf(stderr, "%s\n", made.error().message().c_str()), 1;
+  if (!made.ok()) {
+    std::fprintf(stderr, "%s\n", made.error().message().c_str());
+    return 1;
+  }
   Transport& transport = **made;
   // Run at lowest priority, because a real attacker would not compete for this machine's CPU.
   (void)::nice(19);
@@ -95,7 +101,8 @@ int flood_main(const FloodOptions& options) {
   for (std::size_t n = 0; steady_clock::now() < end; ++n) {
     const Bytes& message = messages[n % messages.size()];
     if (transport.publish(topics[n % topics.size()], message, {}).ok()) {
-      sent += 1, bytes += message.size();
+      sent += 1;
+      bytes += message.size();
     } else {
       std::this_thread::sleep_for(std::chrono::microseconds(200));
     }

@@ -181,8 +181,11 @@ Result<void> measure(const FlushOptions& options, std::uint64_t interval,
   const auto add = [&](const std::string& name, double value, const std::string& unit,
                        const std::string& side, std::optional<double> bound = {}) {
     Figure figure = common;
-    figure.figure = name, figure.value = value, figure.unit = unit;
-    figure.side = side, figure.bound = bound;
+    figure.figure = name;
+    figure.value = value;
+    figure.unit = unit;
+    figure.side = side;
+    figure.bound = bound;
     figures.push_back(std::move(figure));
   };
   Pair pair;

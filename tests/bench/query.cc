@@ -38,7 +38,9 @@ struct Weather {
       value +=
           static_cast<std::int64_t>(random.below(2 * size + 1)) - static_cast<std::int64_t>(size);
     };
-    step(temperature, 2), step(humidity, 1), step(pressure, 3);
+    step(temperature, 2);
+    step(humidity, 1);
+    step(pressure, 3);
   }
 };
 
@@ -161,7 +163,8 @@ Result<void> measure_dunlin(const QueryOptions& options, Figures& out) {
   Rows rows(3);
   DUNLIN_TRY(each_reading(options.readings, [&](std::int64_t time, const Weather& weather) {
     rows.begin_row(time);
-    rows.add_integer(weather.temperature), rows.add_integer(weather.humidity);
+    rows.add_integer(weather.temperature);
+    rows.add_integer(weather.humidity);
     rows.add_integer(weather.pressure);
     if (rows.size() < 1'000) return Result<void>{};
     return database->append(schema, std::exchange(rows, Rows(3)));

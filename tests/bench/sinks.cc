@@ -181,7 +181,8 @@ class LiveProbe {
  private:
   Result<void> append() {
     Rows rows(1);
-    rows.begin_row(utc_now()), rows.add_integer(1);
+    rows.begin_row(utc_now());
+    rows.add_integer(1);
     DUNLIN_TRY(device_->append({"live", {{"n", FieldType::int64, ""}}}, std::move(rows)));
     return device_->flush(std::chrono::seconds(30));
   }
@@ -329,8 +330,11 @@ Result<double> FilledGateway::replay_rate() {
 Figures rate_figures(const std::string& engine, const std::string& rival,
                      const std::vector<std::pair<double, double>>& rounds) {
   std::vector<double> ours, theirs, ratios;
-  for (const auto& [sink, other] : rounds)
-    ours.push_back(sink), theirs.push_back(other), ratios.push_back(sink / other);
+  for (const auto& [sink, other] : rounds) {
+    ours.push_back(sink);
+    theirs.push_back(other);
+    ratios.push_back(sink / other);
+  }
   return {{.figure = "readings_per_second",
            .value = quantile_of(ours, 0.5),
            .unit = "1/s",

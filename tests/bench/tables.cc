@@ -113,7 +113,8 @@ class LocalNode {
   // Stops the node and puts segments of other nodes into its log.
   Result<void> add(std::vector<SegmentRecord> segments) {
     const Result<NodeId> node = NodeId::from_string(database_->node_id());
-    tables_.reset(), database_.reset();
+    tables_.reset();
+    database_.reset();
     if (!node.ok()) return node.error();
     const auto verifier = security::make_mbedtls_verifier();
     DUNLIN_ASSIGN(storage::LogStore store,

@@ -74,7 +74,8 @@ TEST_F(Agreed, ASerialNumberExistsOnceAndStockStaysAboveZero) {
       " (SELECT count(*) FROM conflicts) FROM serials";
   ASSERT_TRUE(gets(*van_, summary, "[[41,41,0,0]]"));
   EXPECT_EQ(north_->metric("dunlin_consensus_halted"), 0);
-  north_->kill(), south_->kill();
+  north_->kill();
+  south_->kill();
   EXPECT_EQ(rows(*van_, summary), "[[41,41,0,0]]");
   EXPECT_THAT(van_->dunlin({"sql", "UPDATE spares SET n = 9"}).text, HasSubstr("[consensus]"));
 }
@@ -178,7 +179,8 @@ TEST_F(Agreed, WithoutAQuorumOnlyAgreedWritesFail) {
   EXPECT_EQ(answered, 0);
   writers.clear();
 
-  etcd_->kill(1), etcd_->kill(2);
+  etcd_->kill(1);
+  etcd_->kill(2);
   etcd_->signal(0, SIGCONT);
   ASSERT_TRUE(eventually([&] { return north_->metric("dunlin_consensus_available") == 0; }));
   const SqlAnswer refused = write(*north_, next_serial("refused"));
@@ -220,7 +222,8 @@ TEST_F(Agreed, ARestoredOrEmptyEtcdHaltsWritesUntilTheOperatorRecovers) {
   // The cluster keeps its id here, so only the gateways' rows reveal the loss.
   for (const std::string& restored : {snapshot, std::string()}) {
     DUNLIN_ASSERT_OK(etcd_->replace(restored, "first"));
-    expect_halted(*north_), expect_halted(*south_);
+    expect_halted(*north_);
+    expect_halted(*south_);
     ASSERT_EQ(north_->dunlin({"sql", "CONSENSUS RECOVER"}).code, 0) << north_->log();
     ASSERT_EQ(changed(*north_, next_serial(restored.empty() ? "d" : "c")), "1");
     ASSERT_TRUE(becomes_available(*south_)) << south_->log();

@@ -90,7 +90,10 @@ TEST_F(ClickHouseSink, SharesDevicesAmongShardsAndGatewaysAndRefillsARestoredSha
               eventually([&] { return sink_metric(second, "gateways") == 2; }));
   int n = 0;
   const auto each_counts = [&] {
-    for (const auto& agent : fleet_->agents()) count(n, n + 5, agent.get()), n += 5;
+    for (const auto& agent : fleet_->agents()) {
+      count(n, n + 5, agent.get());
+      n += 5;
+    }
     return await_numbers(*servers_, n);
   };
   ASSERT_EQ(each_counts(), "");

@@ -38,7 +38,10 @@ inline std::string await_numbers(EngineServer& server, std::int64_t count) {
   std::string wrong;
   const auto right = [&] {
     const auto numbers = server.numbers();
-    if (!numbers.ok()) return wrong = numbers.error().message(), false;
+    if (!numbers.ok()) {
+      wrong = numbers.error().message();
+      return false;
+    }
     std::vector<int> times(static_cast<std::size_t>(count));
     for (const std::int64_t n : *numbers)
       if (n >= 0 && n < count) times[static_cast<std::size_t>(n)] += 1;
@@ -62,7 +65,10 @@ class Counting {
                       std::chrono::seconds(60));
   }
   // Stops, and returns the number of readings.
-  std::int64_t stop() { return thread_ = {}, count_; }
+  std::int64_t stop() {
+    thread_ = {};
+    return count_;
+  }
 
  private:
   void run(Fleet& fleet, const std::stop_token& stop) {

@@ -122,8 +122,10 @@ TEST_F(FilesSink, WritesFieldsBeyondTheColumnsOfTheStream) {
   // Five devices have 250 fields each. In the second round the gateway knows all of them.
   for (std::size_t turn = 0; turn < 10; ++turn) {
     nlohmann::json columns = {"time"}, row = {1780272000000000 + turn};
-    for (std::size_t i = 0; i < 250; ++i)
-      columns.push_back("f" + std::to_string(turn % 5 * 250 + i)), row.push_back(777);
+    for (std::size_t i = 0; i < 250; ++i) {
+      columns.push_back("f" + std::to_string(turn % 5 * 250 + i));
+      row.push_back(777);
+    }
     agent_ = fleet_->agents()[turn % 5].get();
     post({{"stream", "air"}, {"columns", columns}, {"rows", {row}}});
     if (turn == 4) {

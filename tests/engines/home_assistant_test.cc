@@ -54,7 +54,8 @@ TEST_F(HomeAssistantSink, AnnouncesEachFieldWithItsUnitAndClass) {
   ASSERT_EQ(sensors.size(), 5U);
   nlohmann::json& t = sensors["air t"];
   EXPECT_THAT(t["unique_id"].get<std::string>(), testing::MatchesRegex("dunlin_[0-9a-f_]{49}"));
-  t.erase("unique_id"), t.erase("suggested_display_precision");
+  t.erase("unique_id");
+  t.erase("suggested_display_precision");
   EXPECT_EQ(t,
             nlohmann::json({{"name", "air t"},
                             {"state_topic", "dunlin/home/" + agent_->node() + "/air/t"},

@@ -22,7 +22,10 @@ class OddLogs : public FleetTest {
   void run_sink() {
     thread_ = std::jthread([this](const std::stop_token& stop) { sink_->run("gateway", stop); });
   }
-  void add(std::int64_t n) { origin_.append({integers(1, {{kStart, {n}}})}), origin_.flush(); }
+  void add(std::int64_t n) {
+    origin_.append({integers(1, {{kStart, {n}}})});
+    origin_.flush();
+  }
   // Repeats the query until it returns `wanted` or the time is up. Returns the last answer.
   std::string await_rows(const std::string& wanted, const std::string& sql = kNumbers) {
     std::string answer;
@@ -40,7 +43,9 @@ class OddLogs : public FleetTest {
 };
 
 TEST_F(OddLogs, DeletesRowsOfALosingBranchAndOfARevokedDevice) {
-  add(1), add(2), add(3);
+  add(1);
+  add(2);
+  add(3);
   run_sink();
   ASSERT_EQ(await_rows("1 2 3"), "1 2 3");
   origin_.roll_back(1);
@@ -56,8 +61,10 @@ TEST_F(OddLogs, DeletesRowsOfALosingBranchAndOfARevokedDevice) {
 TEST_F(OddLogs, ReadingsWaitForTheirTimeAndTheirStream) {
   Samples since_boot = integers(1, {{5 * kSecond, {1}}});
   since_boot.boot = 3;
-  origin_.append({since_boot}), origin_.flush();
-  origin_.append({integers(2, {{kStart, {2}}})}), origin_.flush();
+  origin_.append({since_boot});
+  origin_.flush();
+  origin_.append({integers(2, {{kStart, {2}}})});
+  origin_.flush();
   add(3);
   run_sink();
   ASSERT_EQ(await_rows("3"), "3");
@@ -74,7 +81,8 @@ TEST_F(OddLogs, NamesAndValuesOfAHostileDeviceStopNothing) {
                   {{"it's\\", FieldType::float64, "'"}, {"value", FieldType::decimal, "", 18}}});
   Samples samples{.stream = 2, .base = 0, .rows = Rows(2)};
   for (const double value : {-std::nan(""), -HUGE_VAL, 5e-324}) {
-    samples.rows.begin_row(0), samples.rows.add_real(value);
+    samples.rows.begin_row(0);
+    samples.rows.add_real(value);
     samples.rows.add_integer(value > 0 ? std::numeric_limits<std::int64_t>::min() : -1);
   }
   origin_.append({samples});
@@ -98,7 +106,8 @@ TEST_F(OddLogs, NeitherATakenNameNorAFailingEraseStopsTheSink) {
       " ALTER VIEW dunlin.stream_taken OWNER TO dunlin");
   Origin other(*store_, 1);
   other.define(1, 1, {"taken", {{"n", FieldType::int64}}});
-  other.append({integers(1, {{kStart, {7}}})}), other.flush();
+  other.append({integers(1, {{kStart, {7}}})});
+  other.flush();
   const auto reports = [&](const char* text) {
     return test::eventually([&] { return sink_->state().problem.find(text) != std::string::npos; });
   };
@@ -110,7 +119,9 @@ TEST_F(OddLogs, NeitherATakenNameNorAFailingEraseStopsTheSink) {
 }
 
 TEST_F(OddLogs, ADamagedSegmentIsReportedAndPassedOver) {
-  add(1), add(2), add(3);
+  add(1);
+  add(2);
+  add(3);
   tamper("UPDATE segments SET body = x'00' WHERE first = 2 AND readings = 1");
   run_sink();
   EXPECT_EQ(await_rows("1 3"), "1 3");

@@ -202,7 +202,10 @@ TEST_F(PostgresSink, TwoGatewaysShareTheWorkAndOneTakesOver) {
   ASSERT_TRUE(await_metric("gateways", 2) &&
               eventually([&] { return sink_metric(second, "gateways") == 2; }));
   int n = 0;
-  for (const auto& agent : fleet_->agents()) count(*agent, n, n + 5), n += 5;
+  for (const auto& agent : fleet_->agents()) {
+    count(*agent, n, n + 5);
+    n += 5;
+  }
   ASSERT_EQ(await_numbers(server_, n), "");
   const auto sent = [](const Member& gateway) { return sink_metric(gateway, "readings_total"); };
   EXPECT_TRUE(eventually([&] { return sent(*gateway_) + sent(second) == n; }));
@@ -210,7 +213,10 @@ TEST_F(PostgresSink, TwoGatewaysShareTheWorkAndOneTakesOver) {
   EXPECT_THAT(server_.log(), Not(HasSubstr("ERROR")));
 
   second.process().kill(SIGSTOP);
-  for (const auto& agent : fleet_->agents()) count(*agent, n, n + 5), n += 5;
+  for (const auto& agent : fleet_->agents()) {
+    count(*agent, n, n + 5);
+    n += 5;
+  }
   EXPECT_EQ(await_numbers(server_, n), "");
   second.process().kill(SIGCONT);
   ASSERT_EQ(fleet_->converge(), "");
@@ -248,7 +254,8 @@ TEST_F(PostgresSink, OneDeviceThatTheEngineRefusesDoesNotHoldUpTheOthers) {
   ASSERT_EQ(await_numbers(server_, 1), "");
   server_.sql("ALTER TABLE dunlin.stream_air ADD CONSTRAINT no_south CHECK (name <> 'south')");
   server_.kill(0);  // both devices then come in one batch
-  count(south, 5, 10), count(*agent_, 1, 5);
+  count(south, 5, 10);
+  count(*agent_, 1, 5);
   ASSERT_TRUE(eventually([&] { return gateway_->readings() == 10; }));
   DUNLIN_ASSERT_OK(server_.start());
   EXPECT_EQ(await_numbers(server_, 5), "");

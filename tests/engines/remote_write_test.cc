@@ -103,7 +103,8 @@ TEST_F(RemoteWriteSink, OldReadingsWaitUntilPrometheusTakesSamplesOutOfOrder) {
   ASSERT_TRUE(await_metric("up", 1));
   ASSERT_TRUE(agent_->say("air n=0i" + at(-7200)));
   EXPECT_TRUE(await_log("set storage.tsdb.out_of_order_time_window"));
-  server_.kill(0), gateway_->kill();
+  server_.kill(0);
+  gateway_->kill();
   server_.options.window = "1d";
   DUNLIN_ASSERT_OK(server_.start());
   DUNLIN_ASSERT_OK(gateway_->start());
@@ -120,7 +121,10 @@ TEST_F(RemoteWriteSink, TwoGatewaysShareTheWorkAndOneTakesOver) {
               eventually([&] { return sink_metric(second, "gateways") == 2; }));
   int n = 0;
   const auto each_counts = [&] {
-    for (const auto& agent : fleet_->agents()) count(n, n + 5, agent.get()), n += 5;
+    for (const auto& agent : fleet_->agents()) {
+      count(n, n + 5, agent.get());
+      n += 5;
+    }
     return await_numbers(server_, n);
   };
   ASSERT_EQ(each_counts(), "");

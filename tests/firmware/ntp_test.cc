@@ -32,7 +32,8 @@ Bytes answer_dns(const Bytes& asked) {
   if (query.size() < end) return {};
   query.resize(end);
   const bool address = query[end - 3] == 1;
-  query[2] = 0x81, query[3] = 0x80;
+  query[2] = 0x81;
+  query[3] = 0x80;
   query[7] = address ? 1 : 0;
   std::fill(query.begin() + 8, query.begin() + 12, std::uint8_t{0});
   const Bytes record = {0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 60, 0, 4, 10, 0, 2, 2};

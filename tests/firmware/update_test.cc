@@ -81,7 +81,9 @@ sed -i 's|^step() { |&cat /data/agent/update/request; |' root/usr/lib/dunlin/upd
   template <typename Condition>
   static bool in_time(Condition condition) {
     const auto slowly = [&] {
-      return condition() || (std::this_thread::sleep_for(std::chrono::milliseconds(250)), false);
+      if (condition()) return true;
+      std::this_thread::sleep_for(std::chrono::milliseconds(250));
+      return false;
     };
     return eventually(slowly, 2 * kBoot);
   }

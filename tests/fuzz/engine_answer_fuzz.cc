@@ -8,7 +8,10 @@ void dunlin::fuzz::take(ByteView input) {
   using namespace gateway;
   const std::string_view text = as_text(input);
   if (const auto rows = clickhouse::rows_of(text, 6); rows.ok()) {
-    for (const clickhouse::Row& row : *rows) (void)row.unhex(0), (void)row.number<double>(5);
+    for (const clickhouse::Row& row : *rows) {
+      (void)row.unhex(0);
+      (void)row.number<double>(5);
+    }
     clickhouse::Cursors::Claims all;
     (void)clickhouse::Cursors::parse(*rows, all);
     for (const auto& [log, claims] : all) {

@@ -14,7 +14,8 @@ TEST(Delivery, AShortProgramWaitsUntilAGatewayHasItsReadings) {
                                                        .data_dir = fleet.folder().file("probe"),
                                                        .broker_url = fleet.broker().url()}));
     Rows rows(1);
-    rows.begin_row(1000), rows.add_real(21.5);
+    rows.begin_row(1000);
+    rows.add_real(21.5);
     DUNLIN_TRY(database->append({"air", {{"t"}}}, rows));
     return database->wait_for_gateway(patience);
   };

@@ -98,8 +98,10 @@ TEST(Gateways, NodesOfOtherCellsAreRemote) {
   const auto expected = [](const std::string& north, const std::string& south) {
     std::map<std::string, std::string> said{
         {"gate-north", "up"}, {"gate-both", "up"}, {"gate-south", "up"}};
-    for (const std::string n : {"1", "2", "3"})
-      said["north-" + n] = north, said["south-" + n] = south;
+    for (const std::string n : {"1", "2", "3"}) {
+      said["north-" + n] = north;
+      said["south-" + n] = south;
+    }
     return said;
   };
   const auto expect_states = [&](Member& gateway, const std::map<std::string, std::string>& there) {

@@ -27,10 +27,15 @@ int drive(int fd, bool active) {
 int request_output(int chip, gpio_v2_line_request& request) {
   const gpio_v2_line_config& config = request.config;
   if (request.num_lines != 1 || (config.flags & GPIO_V2_LINE_FLAG_OUTPUT) == 0 ||
-      config.num_attrs != 1 || config.attrs[0].attr.id != GPIO_V2_LINE_ATTR_ID_OUTPUT_VALUES)
-    return errno = EINVAL, -1;
+      config.num_attrs != 1 || config.attrs[0].attr.id != GPIO_V2_LINE_ATTR_ID_OUTPUT_VALUES) {
+    errno = EINVAL;
+    return -1;
+  }
   request.fd = ::fcntl(chip, F_DUPFD_CLOEXEC, 0);
-  if (request.fd < 0 || request.fd >= kDescriptorsMax) return errno = EMFILE, -1;
+  if (request.fd < 0 || request.fd >= kDescriptorsMax) {
+    errno = EMFILE;
+    return -1;
+  }
   held[request.fd] = {request.offsets[0], (config.flags & GPIO_V2_LINE_FLAG_ACTIVE_LOW) != 0};
   return drive(request.fd, (config.attrs[0].attr.values & config.attrs[0].mask & 1) != 0);
 }
@@ -42,7 +47,10 @@ extern "C" int ioctl(int fd, unsigned long request, ...) {
   va_start(arguments, request);
   void* const data = va_arg(arguments, void*);
   va_end(arguments);
-  if (request == GPIO_GET_CHIPINFO_IOCTL) return static_cast<gpiochip_info*>(data)->lines = 32, 0;
+  if (request == GPIO_GET_CHIPINFO_IOCTL) {
+    static_cast<gpiochip_info*>(data)->lines = 32;
+    return 0;
+  }
   if (request == GPIO_V2_GET_LINE_IOCTL)
     return request_output(fd, *static_cast<gpio_v2_line_request*>(data));
   if (request == GPIO_V2_LINE_SET_VALUES_IOCTL) {

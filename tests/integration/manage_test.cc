@@ -196,8 +196,10 @@ TEST(Settings, KeepTheWayToTheBrokerWhenOthersNoLongerFit) {
       desk.does({"set", "pump", "broker.url=" + fleet.broker().url(), "input.host.interval=2h"}));
   ASSERT_TRUE(desk.sees({"diff", "pump"}, "2h,2h,device:pump,applied"));
   pump.stop();
-  pump.configure(
-      [](Member::Options& own) { own.more = "", own.broker_url = "mqtt://127.0.0.1:1"; });
+  pump.configure([](Member::Options& own) {
+    own.more = "";
+    own.broker_url = "mqtt://127.0.0.1:1";
+  });
   DUNLIN_ASSERT_OK(pump.start());
   EXPECT_TRUE(desk.sees({"diff", "pump"}, "no [[input]] is called host"));
 }

@@ -407,7 +407,11 @@ class RefusingBroker {
         const int type = packet[0] >> 4;
         std::vector<std::uint8_t> connack{0x20, 2, 0, 0}, suback{0x90, 0, packet[2], packet[3]};
         // MQTT 5 packets also have a list of properties, here empty.
-        if (protocol_ == 5) connack.push_back(0), connack[1] = 3, suback.push_back(0);
+        if (protocol_ == 5) {
+          connack.push_back(0);
+          connack[1] = 3;
+          suback.push_back(0);
+        }
         suback.insert(suback.end(), codes_.begin(), codes_.end());
         suback[1] = static_cast<std::uint8_t>(suback.size() - 2);
         if (type == 1) send(fd, connack.data(), connack.size(), MSG_NOSIGNAL);

@@ -44,7 +44,9 @@ Cluster::Cluster(ClusterOptions options)
 void Cluster::make_node(std::size_t index, std::uint64_t key) {
   SimObserver& observer = *this;
   SimNodeOptions node;
-  node.key = key, node.seed = random_.next(), node.light = options_.light;
+  node.key = key;
+  node.seed = random_.next();
+  node.light = options_.light;
   node.real_store = options_.real_stores;
   node.replica.cells = cells_of(index, key);
   if (index < options_.gateways) {

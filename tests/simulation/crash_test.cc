@@ -139,7 +139,11 @@ TEST(Clones, DeliverTheirReadingsAfterALostPushOfTheWinningBranch) {
           !std::exchange(cut, true))
         cluster.partition_for(copy, 3s);
     });
-    for (int second = 0; second < 30; ++second) write(original), write(copy), cluster.run_for(1s);
+    for (int second = 0; second < 30; ++second) {
+      write(original);
+      write(copy);
+      cluster.run_for(1s);
+    }
     cluster.run_for(3min);
     EXPECT_TRUE(cut);
     std::uint64_t stored = 0;

@@ -113,7 +113,9 @@ void HostileNode::greet() {
   for (std::uint64_t n = random_.below(kHelloLogsMax); n > 0; --n)
     hello.heads.push_back({Epoch{random_.below(40)}, Track{random_.below(3)}, 1ULL << n % 60});
   if (random_.below(4) == 0) nonce_ = Nonce{random_.next()};
-  hello.nonce = nonce_, hello.counter = ++counter_, hello.certificate = certificate_;
+  hello.nonce = nonce_;
+  hello.counter = ++counter_;
+  hello.certificate = certificate_;
   hello.hlc = Hlc{random_.next() >> random_.below(64)};
   hello.signature = key_->sign(hello_statement(hello)).value();
   say({is_gateway() ? TopicClass::gate : TopicClass::hello, id()}, std::move(hello));
@@ -192,7 +194,10 @@ void HostileNode::acknowledge() {
   }
   for (auto& [log, item] : items) ack.logs.push_back(std::move(item));
   Envelope signed_in = envelope({});
-  if (!as_itself) signed_in.nonce = gateway.instance(), signed_in.counter += 1ULL << 40;
+  if (!as_itself) {
+    signed_in.nonce = gateway.instance();
+    signed_in.counter += 1ULL << 40;
+  }
   ack.signature = key_->sign(ack_statement(sender, ack, signed_in)).value();
   if (as_itself && is_gateway())  // an attacker that is a gateway can sign valid Acks
     for (const Vector::Item& item : ack.logs) cluster_.audit().claimed(cluster_.size(), item);

@@ -124,7 +124,10 @@ std::string protocol_transcript(std::string_view name) {
     way.resize(18, ' ');
     print(way + std::visit(text, envelope->message));
   });
-  const auto begin = [&] { out.clear(), began = cluster.now(); };
+  const auto begin = [&] {
+    out.clear();
+    began = cluster.now();
+  };
   const auto append = [&] {
     print("the agent appends a reading");
     const std::int64_t value = 215;

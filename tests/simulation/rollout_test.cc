@@ -37,7 +37,10 @@ class SimulatedRollout {
     for (Instant end(24h); now_ < end; now_ += 1min) {
       view_.plan_rollouts(moment());
       manage::RolloutStep step = view_.rollouts.at("r1");
-      if (!step.stop.empty()) rollout().stopped = step.stop, end = now_ + 1h;
+      if (!step.stop.empty()) {
+        rollout().stopped = step.stop;
+        end = now_ + 1h;
+      }
       if (step.counts[Phase::kept] + step.counts[Phase::failed] == kDevices) return;
       for (auto& [node, board] : boards_)
         live(board, view_.devices.at(node), step.offered.contains(node));
@@ -92,7 +95,8 @@ class SimulatedRollout {
     if (!device.up) return;
     if (arrives()) board.wanted = offered;
     const auto enter = [&](Phase phase, Duration lasts, const char* why = "") {
-      board.phase = phase, board.next = now_ + lasts;
+      board.phase = phase;
+      board.next = now_ + lasts;
       board.unsent = {"update", "r1", std::string(to_string(phase)), why,
                       (now_ - board.began).count()};
     };

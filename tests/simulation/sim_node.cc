@@ -91,7 +91,10 @@ bool SimNode::start(Instant now) {
   now_ = booted_ = now;
   if (!open_store().ok()) return false;
   Result<SimStore::Contents> contents = store_->load();
-  if (!contents.ok()) return store_.reset(), false;
+  if (!contents.ok()) {
+    store_.reset();
+    return false;
+  }
   observer_.on_opened(index_, *contents);
   options_.replica.seed = random_.next();
   options_.replica.origin.boot += 1;
@@ -201,7 +204,8 @@ void SimNode::sample(const StreamSchema& schema, std::span<const std::int64_t> v
 void SimNode::append_mistake() {
   Append append{{"stream.0", {{"id", FieldType::int64, "", 0}}}, Rows(2), false, ++last_ticket_};
   append.rows.begin_row(0);
-  append.rows.add_integer(7), append.rows.add_integer(7);
+  append.rows.add_integer(7);
+  append.rows.add_integer(7);
   if (take(std::move(append)).ok()) observer_.on_problem("a row with too many cells passed");
   carry_out();
 }

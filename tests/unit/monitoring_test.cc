@@ -26,7 +26,10 @@ std::string content(const std::string& path, const std::string& extension = "") 
     out.append(std::istreambuf_iterator<char>(in), {});
   };
   const fs::path at = fs::path(DUNLIN_SOURCE_DIR) / path;
-  if (extension.empty()) return add(at), out;
+  if (extension.empty()) {
+    add(at);
+    return out;
+  }
   for (const auto& entry : fs::directory_iterator(at)) {
     if (entry.path().extension() == extension) add(entry.path());
   }

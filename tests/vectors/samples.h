@@ -49,11 +49,15 @@ inline StreamSchema greenhouse_schema() {
 inline Samples greenhouse_samples() {
   Samples samples{.stream = 1, .boot = {}, .base = kTestTime, .rows = Rows(4)};
   samples.rows.begin_row(kTestTime);
-  samples.rows.add_integer(2153), samples.rows.add_real(61.5);
-  samples.rows.add_boolean(false), samples.rows.add_text("ok");
+  samples.rows.add_integer(2153);
+  samples.rows.add_real(61.5);
+  samples.rows.add_boolean(false);
+  samples.rows.add_text("ok");
   samples.rows.begin_row(kTestTime + 1'000'000);
-  samples.rows.add_integer(-40), samples.rows.add_missing();
-  samples.rows.add_boolean(true), samples.rows.add_text("T\xc3\xbcr");
+  samples.rows.add_integer(-40);
+  samples.rows.add_missing();
+  samples.rows.add_boolean(true);
+  samples.rows.add_text("T\xc3\xbcr");
   return samples;
 }
 
@@ -64,14 +68,17 @@ inline Samples corner_samples() {
   Samples samples{.stream = 7, .boot = 3, .base = kMax, .rows = Rows(2)};
   // The distance from the base time to this row's time overflows and wraps around to 1.
   samples.rows.begin_row(kMin);
-  samples.rows.add_integer(kMin), samples.rows.add_integer(kMax);
+  samples.rows.add_integer(kMin);
+  samples.rows.add_integer(kMax);
   samples.rows.begin_row(0);
-  samples.rows.add_real(-0.0), samples.rows.add_real(std::numeric_limits<double>::infinity());
+  samples.rows.add_real(-0.0);
+  samples.rows.add_real(std::numeric_limits<double>::infinity());
   samples.rows.begin_row(-1);
   samples.rows.add_real(std::bit_cast<double>(std::uint64_t{0x7ff8000000000000}));
   samples.rows.add_real(std::bit_cast<double>(std::uint64_t{1}));
   samples.rows.begin_row(1);
-  samples.rows.add_text(""), samples.rows.add_missing();
+  samples.rows.add_text("");
+  samples.rows.add_missing();
   return samples;
 }
 
@@ -119,8 +126,10 @@ inline std::vector<Entry> many_entries() {
   for (int i = 0; i < 120; ++i) {
     Samples samples{.stream = 1, .boot = {}, .base = kTestTime + i * 60'000'000LL, .rows = Rows(4)};
     samples.rows.begin_row(samples.base);
-    samples.rows.add_integer(2000 + i * i % 37), samples.rows.add_real(60.0 + i % 7 * 0.5);
-    samples.rows.add_boolean(i % 10 == 0), samples.rows.add_text(i % 40 == 0 ? "rain" : "dry");
+    samples.rows.add_integer(2000 + i * i % 37);
+    samples.rows.add_real(60.0 + i % 7 * 0.5);
+    samples.rows.add_boolean(i % 10 == 0);
+    samples.rows.add_text(i % 40 == 0 ? "rain" : "dry");
     entries.push_back({static_cast<Seq>(i + 1),
                        Hlc::of(static_cast<std::uint64_t>(samples.base / 1000) + 5, 0),
                        {std::move(samples)}});

@@ -76,14 +76,26 @@ class Rows {
   std::size_t fields() const { return fields_; }
   std::size_t size() const { return times_.size(); }
   bool empty() const { return times_.empty(); }
-  void clear() { times_.clear(), cells_.clear(), text_.clear(), reached_.clear(), ragged_ = false; }
+  void clear() {
+    times_.clear();
+    cells_.clear();
+    text_.clear();
+    reached_.clear();
+    ragged_ = false;
+  }
   // Returns whether each row has exactly one cell for each field.
   bool complete() const { return !ragged_ && cells_.size() == times_.size() * fields_; }
-  void reserve(std::size_t rows) { times_.reserve(rows), cells_.reserve(rows * fields_); }
+  void reserve(std::size_t rows) {
+    times_.reserve(rows);
+    cells_.reserve(rows * fields_);
+  }
 
   // Starts a row. The time is in microseconds since 1970 UTC, or since boot on a device without
   // UTC.
-  void begin_row(std::int64_t time_us) { ragged_ = !complete(), times_.push_back(time_us); }
+  void begin_row(std::int64_t time_us) {
+    ragged_ = !complete();
+    times_.push_back(time_us);
+  }
   void add_missing() { cells_.emplace_back(); }
   void add_integer(std::int64_t value);
   // Adds a decimal number with `decimals` more places than its field has; the count may be
@@ -109,7 +121,10 @@ class Rows {
   // These functions let a decoder fill the batch column by column. resize() adds rows with time 0
   // and missing values. The set functions overwrite one value, without freeing the memory of its
   // old text.
-  void resize(std::size_t rows) { times_.resize(rows), cells_.resize(rows * fields_); }
+  void resize(std::size_t rows) {
+    times_.resize(rows);
+    cells_.resize(rows * fields_);
+  }
   void set_time(std::size_t row, std::int64_t time_us) { times_[row] = time_us; }
   void set_integer(std::size_t row, std::size_t field, std::int64_t value);
   void set_real(std::size_t row, std::size_t field, double value);

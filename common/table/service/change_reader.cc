@@ -118,7 +118,10 @@ Result<RowEvents> ChangeReader::read_lines(const std::string& table, const std::
   DUNLIN_ASSIGN(const bool ready, newest.step());
   if (!ready) return {Errc::backpressure, "the tables are being rebuilt; try again"};
   RowEvents read{{}, cursor_of(newest)};
-  if (cursor.empty()) return read.events.push_back(reset_of(name, read.cursor)), read;
+  if (cursor.empty()) {
+    read.events.push_back(reset_of(name, read.cursor));
+    return read;
+  }
 
   DUNLIN_ASSIGN(
       storage::Statement last,

@@ -281,7 +281,10 @@ bool TableService::restate(const std::stop_token& stop) {
 Result<Seq> TableService::append(const table::Written& written, const std::stop_token& stop) {
   const LogId log{feed_->self().node, feed_->self().epoch, written.track};
   const Result<Seq> entry = log_.change(log, *written.op, stop);
-  if (!entry.ok()) return feed_->tables().roll_back(), entry;
+  if (!entry.ok()) {
+    feed_->tables().roll_back();
+    return entry;
+  }
   wrote_ = true;
   if (const Result<void> done = feed_->tables().commit(*entry); !done.ok()) {
     // The write is durable in the log, but committing it to tables.db failed. It will be applied

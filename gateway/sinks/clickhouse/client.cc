@@ -61,8 +61,10 @@ NativeBlock::Column& NativeBlock::add(std::string name, std::string type) {
   Column& column = columns.emplace_back(Column{std::move(name), std::move(type)});
   const auto old = std::ranges::find(recycled, column.name, &Column::name);
   if (old == recycled.end()) return column;
-  column.nulls.swap(old->nulls), column.data.swap(old->data);
-  column.nulls.clear(), column.data.clear();
+  column.nulls.swap(old->nulls);
+  column.data.swap(old->data);
+  column.nulls.clear();
+  column.data.clear();
   return column;
 }
 
@@ -77,7 +79,8 @@ void NativeBlock::encode(std::string& out) {
   append_varint(out, rows);
   for (const Column& column : columns) {
     Column head;
-    head.add_text(column.name), head.add_text(column.type);
+    head.add_text(column.name);
+    head.add_text(column.type);
     out.append(head.data).append(column.nulls).append(column.data);
   }
 }

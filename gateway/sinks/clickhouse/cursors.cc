@@ -12,8 +12,10 @@ constexpr std::size_t kNodesInQueryMax = 2000;  // ClickHouse limits a query to 
 void add_difference(const Cursors::Claim& before, const IntervalSet& after,
                     Cursors::Claim& change) {
   for (const auto& [seq, step] : before.steps) change.steps[seq] -= step;
-  for (const Interval& range : after.intervals())
-    ++change.steps[range.first], --change.steps[range.last + 1];
+  for (const Interval& range : after.intervals()) {
+    ++change.steps[range.first];
+    --change.steps[range.last + 1];
+  }
 }
 
 }  // namespace
@@ -81,8 +83,12 @@ Result<void> Cursors::insert(const Claims& changes) {
     for (const auto& [written, claim] : claims) {
       for (const auto& [seq, step] : claim.steps) {
         if (step == 0) continue;
-        node.data.append(id, 0, 32), epoch.data.append(id, 33, 16), track.add(log.track.value);
-        times.add(written), seqs.add(seq), steps.add(step);
+        node.data.append(id, 0, 32);
+        epoch.data.append(id, 33, 16);
+        track.add(log.track.value);
+        times.add(written);
+        seqs.add(seq);
+        steps.add(step);
         ++block.rows;
       }
     }

@@ -62,10 +62,12 @@ class ClickHouse final : public Engine {
     DUNLIN_ASSIGN(clock_, read_clock());
     Heartbeat heartbeat{.rewound = !first && is_other_start(clock_.started, started)};
     if (!schema_.skips_a_server()) {
-      probed_ = clock_.now, probe_seconds_ = kProbeSecondsMin;
+      probed_ = clock_.now;
+      probe_seconds_ = kProbeSecondsMin;
     } else if (clock_.now - probed_ >= probe_seconds_) {
       heartbeat.rewound |= schema_.server_returned();
-      probed_ = clock_.now, probe_seconds_ = std::min(2 * probe_seconds_, kProbeSecondsMax);
+      probed_ = clock_.now;
+      probe_seconds_ = std::min(2 * probe_seconds_, kProbeSecondsMax);
     }
     if (first || heartbeat.rewound) DUNLIN_TRY(schema_.repair());
     DUNLIN_ASSIGN(const bool lost, read_feeders(heartbeat));
@@ -166,7 +168,8 @@ class ClickHouse final : public Engine {
       DUNLIN_ASSIGN(const auto weight, shard.number<std::uint32_t>(0));
       DUNLIN_ASSIGN(const auto replicas, shard.number<std::uint16_t>(1));
       if (weight > 0) slots_.push_back(slot);
-      slot += weight, servers += replicas;
+      slot += weight;
+      servers += replicas;
     }
     if (slots_.empty())
       return {Errc::config, "ClickHouse has no cluster " + cluster_ + "; see system.clusters"};
@@ -232,8 +235,12 @@ class ClickHouse final : public Engine {
          &serial = block.add("serial", "UInt64"), &filter = block.add("filter", "String"),
          &flag = block.add("behind", "UInt8"), &time = block.add("time", "DateTime");
     for (const std::uint32_t slot : slots_) {
-      feeder.add_text(user_.feeder), slots.add(slot), serial.add(serial_ + 1);
-      filter.add_text(user_.filter), flag.add(behind), time.add(clock_.now);
+      feeder.add_text(user_.feeder);
+      slots.add(slot);
+      serial.add(serial_ + 1);
+      filter.add_text(user_.filter);
+      flag.add(behind);
+      time.add(clock_.now);
     }
     block.rows = slots_.size();
     DUNLIN_TRY(client_.insert(schema_.all(kFeeders), block));

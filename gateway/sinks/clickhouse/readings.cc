@@ -202,7 +202,9 @@ Result<void> Readings::write_units(const Batch& batch) {
       if (!seen.insert(readings.part.columns->shape).second) continue;
       for (const Field& field : readings.fields()) {
         if (!units_.emplace(stream, field.name, field.unit).second) continue;
-        streams.add_text(stream), fields.add_text(field.name), units.add_text(field.unit);
+        streams.add_text(stream);
+        fields.add_text(field.name);
+        units.add_text(field.unit);
         places.add_text(table + "." + number_column(field.name));
         ++block.rows;
       }

@@ -62,7 +62,10 @@ Result<bool> Markers::check(std::int64_t now) {
   blind_ = seen.empty() ? blind_ + (lost ? 1 : 0) : 0;
   if (lost) DUNLIN_TRY(rewind());
   thin_out(now);
-  if (now - saved_ >= settle_) save(), saved_ = now;
+  if (now - saved_ >= settle_) {
+    save();
+    saved_ = now;
+  }
   return lost;
 }
 

@@ -109,7 +109,10 @@ const std::string* Samples::series_of(const Block& block, const Field* field) {
       {"node", author},
       {"name", block.log->name},
       {"stream", shape->stream->name}};
-  if (field != nullptr) labels["field"] = field->name, labels["unit"] = field->unit;
+  if (field != nullptr) {
+    labels["field"] = field->name;
+    labels["unit"] = field->unit;
+  }
   std::string encoded = encode_labels(labels);
   if (limit_.admit(block.log->log.node, encoded))
     found->second = &*series_.insert(std::move(encoded)).first;

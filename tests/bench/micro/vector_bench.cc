@@ -12,7 +12,8 @@ LogState with_gaps(std::int64_t gaps) {
   LogState state;
   for (Seq i = 0; i <= static_cast<Seq>(gaps); ++i) {
     SegmentInfo info;
-    info.first = 1 + i * 20, info.last = info.first + 9;
+    info.first = 1 + i * 20;
+    info.last = info.first + 9;
     state.admit(info);
   }
   return state;
@@ -35,7 +36,8 @@ void vector_admit(benchmark::State& state) {
   const LogState before = with_gaps(state.range(0));
   SegmentInfo info;
   // This segment fills the log's first gap, or extends the log if it has no gaps.
-  info.first = 11, info.last = 20;
+  info.first = 11;
+  info.last = 20;
   for (auto _ : state) {
     LogState after = before;
     if (after.fit(info) == LogState::Fit::fresh) after.admit(info);

@@ -91,7 +91,10 @@ bool SimDisk::changes(double fails) {
 
 bool SimDisk::read(const SimFile& file) {
   if (file.dead) return false;
-  if (good_reads_ > 0) return good_reads_ -= 1, true;
+  if (good_reads_ > 0) {
+    good_reads_ -= 1;
+    return true;
+  }
   if (faults_.read_fails == 0 || random_.unit() >= faults_.read_fails) return true;
   counters_.faults += 1;
   good_reads_ = kGoodReads;
@@ -121,7 +124,10 @@ bool SimDisk::sync(SimFile& file) {
   if (!changes(faults_.sync_fails)) {
     const bool power = !operations_left_ || *operations_left_ > 0;
     // Like Linux, a failed sync marks the pending writes as done, although some may be lost.
-    if (power) survive(file), file.doubtful = true;
+    if (power) {
+      survive(file);
+      file.doubtful = true;
+    }
     return false;
   }
   counters_.syncs += 1;

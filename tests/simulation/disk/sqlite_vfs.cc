@@ -71,7 +71,10 @@ int write(sqlite3_file* base, const void* bytes, int amount, sqlite3_int64 offse
 int truncate(sqlite3_file* base, sqlite3_int64 size) {
   Handle& h = handle(base);
   const auto to = static_cast<std::uint64_t>(size);
-  if (h.disk == nullptr) return h.file->truncate(to), SQLITE_OK;
+  if (h.disk == nullptr) {
+    h.file->truncate(to);
+    return SQLITE_OK;
+  }
   return h.disk->truncate(*h.file, to) ? SQLITE_OK : SQLITE_IOERR_TRUNCATE;
 }
 
@@ -145,7 +148,10 @@ int shm_map(sqlite3_file* base, int region, int size, int extend, void volatile*
   Handle& h = handle(base);
   if (h.file->dead) return SQLITE_IOERR_SHMMAP;
   SimFile::Shm& shm = h.file->shm;
-  if (!h.in_shm) shm.handles += 1, h.in_shm = true;
+  if (!h.in_shm) {
+    shm.handles += 1;
+    h.in_shm = true;
+  }
   const auto index = static_cast<std::size_t>(region);
   *out = nullptr;
   if (shm.regions.size() <= index && extend == 0) return SQLITE_OK;

@@ -140,7 +140,8 @@ class Gossip {
     if (const auto* write = std::get_if<Write>(&output); write && node == entry_->origin) {
       for (const SegmentRecord& segment : write->segments) {
         if (segment.info.log.node != cluster_.node(node).id()) continue;
-        entry_->log = segment.info.log, entry_->seq = segment.info.last;
+        entry_->log = segment.info.log;
+        entry_->seq = segment.info.last;
       }
     } else if (const auto* stored = std::get_if<Replicated>(&output)) {
       if (stored->log != entry_->log || stored->last < entry_->seq || entry_->there[node]) return;

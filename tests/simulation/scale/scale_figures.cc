@@ -37,7 +37,10 @@ void print_fleet_figures() {
     const FleetRun run = run_fleet({.agents = agents, .gateways = 3});
     const double traffic = run.before.agent.bytes_up + run.before.agent.bytes_down;
     const double memory = run.agent_memory_peak.p50;
-    if (agents == 100) least_traffic = traffic, least_memory = memory;
+    if (agents == 100) {
+      least_traffic = traffic;
+      least_memory = memory;
+    }
     print("traffic_an_hour", traffic, "B", "agent", agents);
     print("traffic_to_100_agents", traffic / least_traffic, "1", "agent", agents, kFlat);
     print("replica_memory", memory, "B", "agent", agents);

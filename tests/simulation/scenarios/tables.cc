@@ -18,7 +18,10 @@ RunResult tables_in_chaos(const RunOptions& options) {
 void write_offline(TableFleet& fleet, std::size_t agent, std::uint64_t writes) {
   fleet.cluster().bus().partition(fleet.cluster().node(agent).client_id());
   fleet.cluster().start(agent);
-  for (; writes > 0; --writes) fleet.write_randomly(agent), fleet.cluster().run_for(1s);
+  for (; writes > 0; --writes) {
+    fleet.write_randomly(agent);
+    fleet.cluster().run_for(1s);
+  }
 }
 
 RunResult tables_restored(const RunOptions& options) {
@@ -53,7 +56,10 @@ RunResult tables_cloned(const RunOptions& options) {
   fleet.check("before the copy");
   cluster.crash(agent);
   for (const std::size_t twin : {agent, cluster.clone(agent)}) {
-    if (cluster.random().below(2) == 0) cluster.start(twin), cluster.run_for(5s);
+    if (cluster.random().below(2) == 0) {
+      cluster.start(twin);
+      cluster.run_for(5s);
+    }
     write_offline(fleet, twin, cluster.random().below(40));
     cluster.partition_for(twin, 1s);
   }

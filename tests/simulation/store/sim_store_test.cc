@@ -301,7 +301,10 @@ class Survivor {
   }
 
   void die() {
-    if (random_.below(3) == 0) return medium_->kill(), store_.reset();
+    if (random_.below(3) == 0) {
+      medium_->kill();
+      return store_.reset();
+    }
     medium_->cut_power_before(random_.below(60));
     for (int n = 0; n < 3 && store_ != nullptr; ++n) commit();
     medium_->cut_power();

@@ -27,7 +27,11 @@ std::string dump_tables(const std::function<std::string(const std::string& sql)>
 
 SimTables::SimTables(Cluster& cluster, std::size_t index, bool roles)
     : cluster_(cluster), index_(index), roles_(roles) {
-  node().on_crash = [this] { feed_.reset(), acknowledged_ = nullptr, wrote_ = false; };
+  node().on_crash = [this] {
+    feed_.reset();
+    acknowledged_ = nullptr;
+    wrote_ = false;
+  };
 }
 
 void SimTables::on_output(const replication::Output& output) {
@@ -51,7 +55,10 @@ std::optional<table::Role> SimTables::role_of(const NodeId& author, ByteView cer
 
 void SimTables::work_soon() {
   if (std::exchange(scheduled_, true)) return;
-  cluster_.after(Duration(cluster_.random().below(3000)), [this] { scheduled_ = false, work(); });
+  cluster_.after(Duration(cluster_.random().below(3000)), [this] {
+    scheduled_ = false;
+    work();
+  });
 }
 
 bool SimTables::work() {

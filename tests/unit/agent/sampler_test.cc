@@ -216,7 +216,8 @@ class Talker final : public Input {
     const StreamSchema schema{"air", {{"temperature", FieldType::int64, "Cel", 0}}};
     for (int i = 0; i < readings_; ++i) {
       Rows rows(1);
-      rows.begin_row(i), rows.add_integer(i);
+      rows.begin_row(i);
+      rows.add_integer(i);
       DUNLIN_TRY(sink.append(schema, std::move(rows), false));
     }
     (void)wait_for(stop, std::chrono::hours(1));

@@ -98,7 +98,8 @@ TEST_F(LineUdpTest, CountsDatagramsThatTheKernelDrops) {
   std::size_t more = 0;
   ASSERT_TRUE(test::eventually([&] {
     if (sink_.rows() + dropped() == kSent + more) return true;
-    send("a x=1 1600000001"), ++more;
+    send("a x=1 1600000001");
+    ++more;
     return false;
   }));
   EXPECT_GT(dropped(), 0u);

@@ -85,14 +85,18 @@ TEST_F(FleetTest, APassphraseProtectsTheAuthoritysKey) {
   const security::Member pond{"mountain", "north", "agent", "pond"};
   int asked = 0;
   std::string typed = "correct";
-  const Fleet::Passphrase passphrase = [&]() -> Result<std::string> { return ++asked, typed; };
+  const Fleet::Passphrase passphrase = [&]() -> Result<std::string> {
+    ++asked;
+    return typed;
+  };
   // Commands that only read need no passphrase.
   EXPECT_TRUE(Fleet::open(path_)->members().ok());
   EXPECT_TRUE(Fleet::open(path_)->revocations().ok());
   EXPECT_EQ(Fleet::open(path_)->add(pond, kNow, 10).error().code, Errc::invalid_argument);
   EXPECT_EQ(Fleet::open(path_, passphrase)->add(pond, kNow, 10).error().code, Errc::untrusted);
   EXPECT_TRUE(Fleet::open(path_)->members()->empty());
-  typed = "correct horse", asked = 0;
+  typed = "correct horse";
+  asked = 0;
   Fleet fleet = Fleet::open(path_, passphrase).value();
   EXPECT_EQ(asked, 0);
   EXPECT_TRUE(fleet.add(pond, kNow, 10).ok());

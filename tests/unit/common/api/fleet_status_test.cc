@@ -102,7 +102,8 @@ TEST_F(FleetStatusTest, BlamesTheBrokerAndNotEveryDevice) {
   for (int i = 0; i < 150; ++i) add(PeerState::down);
   EXPECT_EQ(codes().size(), FleetStatus::kProblemsMax);
   EXPECT_EQ(status()["problems_total"], 150);
-  report_.broker.connected = false, report_.broker.reason = "not UTF-8: \xff";
+  report_.broker.connected = false;
+  report_.broker.reason = "not UTF-8: \xff";
   EXPECT_THAT(codes(), ElementsAre("broker_not_connected"));
 }
 
@@ -114,7 +115,8 @@ TEST_F(FleetStatusTest, AnUnheardNodeIsOfflineUnlessAnotherGatewayMayServeIt) {
 }
 
 TEST_F(FleetStatusTest, AnUpdateListsOnlyNodesThatChanged) {
-  add(), add();
+  add();
+  add();
   const FleetStatus before(report_);
   report_.now.utc += 1'000'000;
   EXPECT_FALSE(FleetStatus(report_).changes_since(before));
@@ -155,7 +157,8 @@ TEST_F(EventStreamTest, SendsTheStatusAndThenChanges) {
 
 TEST_F(EventStreamTest, AClientThatMissedEventsStartsAgain) {
   const http::Response slow = events_.open(), fast = events_.open();
-  next(slow), next(fast);
+  next(slow);
+  next(fast);
   for (const char letter : {'a', 'b'}) {
     events_.table_changed(std::string(100'000, letter));
     EXPECT_TRUE(next(fast).starts_with("event: tables"));

@@ -48,7 +48,8 @@ class ReadingsTest : public storage::fleet::FleetTest {
 
 TEST_F(ReadingsTest, ShowNumbersAndCountOmittedFields) {
   Origin fresh(*store_, 1), old(*store_, 2);
-  define_air(fresh), define_air(old);
+  define_air(fresh);
+  define_air(old);
   write(fresh, kStart - 23 * kHour);
   write(old, kStart - 25 * kHour);
   EXPECT_THAT(shown({{"air", {"t", "open"}}}), ElementsAre("air.t 21.500000", "air.open 1.000000"));

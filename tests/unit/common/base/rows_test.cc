@@ -10,9 +10,13 @@ namespace {
 Rows sample() {
   Rows rows(3);
   rows.begin_row(10);
-  rows.add_integer(-5), rows.add_text("first"), rows.add_boolean(true);
+  rows.add_integer(-5);
+  rows.add_text("first");
+  rows.add_boolean(true);
   rows.begin_row(20);
-  rows.add_missing(), rows.add_text(""), rows.add_real(0.5);
+  rows.add_missing();
+  rows.add_text("");
+  rows.add_real(0.5);
   return rows;
 }
 
@@ -32,7 +36,9 @@ TEST(Rows, CopiesRowsOfOthersWithTheirText) {
   const Rows from = sample();
   Rows to(3);
   to.begin_row(1);
-  to.add_text("other arena"), to.add_missing(), to.add_missing();
+  to.add_text("other arena");
+  to.add_missing();
+  to.add_missing();
   to.add_row(from, 0);
   EXPECT_EQ(to.time(1), 10);
   EXPECT_EQ(to.text(to.cell(1, 1)), "first");
@@ -41,9 +47,14 @@ TEST(Rows, CopiesRowsOfOthersWithTheirText) {
 TEST(Rows, FillsInAnyOrder) {
   Rows rows(3);
   rows.resize(2);
-  rows.set_real(1, 2, 0.5), rows.set_text(1, 1, ""), rows.set_time(1, 20);
-  rows.set_boolean(0, 2, true), rows.set_text(0, 1, "overwritten"), rows.set_text(0, 1, "first");
-  rows.set_integer(0, 0, -5), rows.set_time(0, 10);
+  rows.set_real(1, 2, 0.5);
+  rows.set_text(1, 1, "");
+  rows.set_time(1, 20);
+  rows.set_boolean(0, 2, true);
+  rows.set_text(0, 1, "overwritten");
+  rows.set_text(0, 1, "first");
+  rows.set_integer(0, 0, -5);
+  rows.set_time(0, 10);
   EXPECT_EQ(rows, sample());
 }
 

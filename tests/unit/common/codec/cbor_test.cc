@@ -65,7 +65,14 @@ std::vector<Golden> cases() {
   add("text_four_bytes", "\"\\ud800\\udd51\"", [](CborWriter& w) { w.text("\xf0\x90\x85\x91"); });
   add("array_empty", "[]", [](CborWriter& w) { w.array(0); });
   add("array_nested", "[1, [2, 3], [4, 5]]", [](CborWriter& w) {
-    w.array(3), w.uint(1), w.array(2), w.uint(2), w.uint(3), w.array(2), w.uint(4), w.uint(5);
+    w.array(3);
+    w.uint(1);
+    w.array(2);
+    w.uint(2);
+    w.uint(3);
+    w.array(2);
+    w.uint(4);
+    w.uint(5);
   });
   add("array_25", "[0, 0, ... 0] of 25 items", [](CborWriter& w) {
     w.array(25);
@@ -107,8 +114,16 @@ TEST(Cbor, WritesTheGoldenBytesAndReadsThemBack) {
 
 TEST(Cbor, ReadsEveryTypeAsWritten) {
   const Bytes bytes = written([](CborWriter& w) {
-    w.array(9), w.uint(~0ULL), w.integer(kMin), w.integer(kMax), w.bytes(Bytes{1, 2}), w.text("a");
-    w.boolean(true), w.null(), w.real(-0.0), w.array(0);
+    w.array(9);
+    w.uint(~0ULL);
+    w.integer(kMin);
+    w.integer(kMax);
+    w.bytes(Bytes{1, 2});
+    w.text("a");
+    w.boolean(true);
+    w.null();
+    w.real(-0.0);
+    w.array(0);
   });
   CborReader r(bytes);
   ASSERT_TRUE(r.array_of(9).ok());
@@ -249,22 +264,29 @@ TEST(Cbor, ErrorsNameTheOffset) {
 bool copy_item(CborReader& r, CborWriter& w) {
   switch (r.peek()) {
     case CborReader::Type::uint:
-      return w.uint(*r.uint()), true;
+      w.uint(*r.uint());
+      return true;
     case CborReader::Type::negative: {
       const Result<std::int64_t> value = r.integer();
       if (value.ok()) w.integer(*value);
       return value.ok();
     }
     case CborReader::Type::bytes:
-      return w.bytes(*r.bytes()), true;
+      w.bytes(*r.bytes());
+      return true;
     case CborReader::Type::text:
-      return w.text(*r.text()), true;
+      w.text(*r.text());
+      return true;
     case CborReader::Type::boolean:
-      return w.boolean(*r.boolean()), true;
+      w.boolean(*r.boolean());
+      return true;
     case CborReader::Type::null:
-      return (void)r.null(), w.null(), true;
+      (void)r.null();
+      w.null();
+      return true;
     case CborReader::Type::real:
-      return w.real(*r.real()), true;
+      w.real(*r.real());
+      return true;
     case CborReader::Type::array: {
       const std::uint64_t items = *r.array();
       w.array(items);

@@ -288,8 +288,10 @@ TEST(Columns, WritesEveryNanAsTheCanonicalOne) {
   Rows given(1), kept(1);
   for (const std::uint64_t bits :
        {0x7ff8000000000000ULL, 0xfff8000000000000ULL, 0x7ff0000000000001ULL}) {
-    given.begin_row(0), given.add_real(real_with(bits));
-    kept.begin_row(0), kept.add_real(real_with(0x7ff8000000000000ULL));
+    given.begin_row(0);
+    given.add_real(real_with(bits));
+    kept.begin_row(0);
+    kept.add_real(real_with(0x7ff8000000000000ULL));
   }
   const Small small(std::move(given));
   const auto back = decoded(small.entries, small.payload());

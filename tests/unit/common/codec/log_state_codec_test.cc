@@ -32,7 +32,10 @@ LogState busy_state() {
 std::vector<std::pair<std::string, LogState>> log_state_cases() {
   LogState whole(test::test_log(kSamplesTrack));
   SegmentInfo info;
-  info.first = 1, info.last = 25, info.before = hash_of_byte(0xaa), info.after = hash_of_byte(0xbb);
+  info.first = 1;
+  info.last = 25;
+  info.before = hash_of_byte(0xaa);
+  info.after = hash_of_byte(0xbb);
   whole.admit(info);
   LogState sealed = whole;
   sealed.seal(25, hash_of_byte(0xbb));

@@ -286,11 +286,19 @@ Bytes assembled(const Parts& p) {
   const LogId log = test::test_log(kSamplesTrack);
   Bytes out;
   CborWriter w(out);
-  w.array(p.items), w.uint(p.format), w.bytes(log.node.bytes), w.uint(log.epoch.value),
-      w.uint(p.track);
-  w.uint(p.first), w.uint(p.last), w.bytes(Hash{}), w.uint(p.needs), w.uint(p.codec),
-      w.uint(p.payload_size);
-  w.bytes(p.payload), w.bytes(Signature{});
+  w.array(p.items);
+  w.uint(p.format);
+  w.bytes(log.node.bytes);
+  w.uint(log.epoch.value);
+  w.uint(p.track);
+  w.uint(p.first);
+  w.uint(p.last);
+  w.bytes(Hash{});
+  w.uint(p.needs);
+  w.uint(p.codec);
+  w.uint(p.payload_size);
+  w.bytes(p.payload);
+  w.bytes(Signature{});
   for (std::uint64_t i = 12; i < p.items; ++i) w.null();
   return out;
 }
@@ -312,16 +320,25 @@ TEST(SegmentCodec, RefusesHeadersOutOfBounds) {
   };
   ASSERT_TRUE(parse_segment(assembled(two_empty_entries())).ok());
   expect_refused(Errc::unsupported, [](Parts& p) { p.format = 2; });
-  expect_refused(Errc::unsupported, [](Parts& p) { p.format = 2, p.items = 13; });
+  expect_refused(Errc::unsupported, [](Parts& p) {
+    p.format = 2;
+    p.items = 13;
+  });
   expect_refused(Errc::malformed, [](Parts& p) { p.items = 13; });
   expect_refused(Errc::unsupported, [](Parts& p) { p.codec = 0; });
   expect_refused(Errc::unsupported, [](Parts& p) { p.codec = 3; });
   expect_refused(Errc::malformed, [](Parts& p) { p.first = 0; });
   expect_refused(Errc::malformed, [](Parts& p) { p.first = 4; });
-  expect_refused(Errc::malformed, [](Parts& p) { p.last = kSeqMax + 1, p.first = kSeqMax; });
+  expect_refused(Errc::malformed, [](Parts& p) {
+    p.last = kSeqMax + 1;
+    p.first = kSeqMax;
+  });
   expect_refused(Errc::malformed, [](Parts& p) { p.needs = kSeqMax + 1; });
   expect_refused(Errc::too_large, [](Parts& p) { p.last = p.first + kSegmentEntriesMax; });
-  expect_refused(Errc::malformed, [](Parts& p) { p.track = 0, p.needs = 1; });
+  expect_refused(Errc::malformed, [](Parts& p) {
+    p.track = 0;
+    p.needs = 1;
+  });
   expect_refused(Errc::bad_hash, [](Parts& p) { p.first = 1; });
   expect_refused(Errc::too_large, [](Parts& p) { p.payload.resize(kSegmentBytesMax); });
 }
@@ -332,7 +349,8 @@ TEST(SegmentCodec, RefusesPayloadsOfAnotherSize) {
   Bytes bytes = assembled(parts);
   EXPECT_EQ(decode_segment(*parse_segment(bytes)).error().code, Errc::malformed);
   parts = two_empty_entries();
-  parts.payload.clear(), parts.payload_size = 0;
+  parts.payload.clear();
+  parts.payload_size = 0;
   bytes = assembled(parts);
   EXPECT_FALSE(decode_segment(*parse_segment(bytes)).ok());
 }

@@ -82,7 +82,10 @@ class Client {
   bool append_some(std::string& text) const {
     pollfd entry{fd_, POLLIN, 0};
     std::array<char, 4096> part;
-    if (::poll(&entry, 1, 20'000) != 1) return text += "(timeout)", false;
+    if (::poll(&entry, 1, 20'000) != 1) {
+      text += "(timeout)";
+      return false;
+    }
     const ssize_t n = ::recv(fd_, part.data(), part.size(), 0);
     if (n > 0) text.append(part.data(), static_cast<std::size_t>(n));
     return n > 0;
@@ -194,7 +197,10 @@ struct Numbers {
     return {.content_type = "text/plain",
             .body = "begin",
             .more = [this, told = 0](bool is_idle) mutable -> std::optional<std::string> {
-              if (is_idle) idle = true, idle.notify_all();
+              if (is_idle) {
+                idle = true;
+                idle.notify_all();
+              }
               if (told == 3) return std::nullopt;
               return told == last ? "" : " " + std::to_string(++told);
             }};

@@ -243,7 +243,8 @@ TEST_F(TlsTest, LimitsRequestSizeWithoutACertificate) {
   const auto chunked = [](std::size_t, httplib::DataSink& sink) {
     const std::string piece(1000, 'x');
     for (int n = 0; n < 17; ++n) sink.write(piece.data(), piece.size());
-    return sink.done(), true;
+    sink.done();
+    return true;
   };
   EXPECT_EQ(client()->Post("/echo", chunked, "text/plain")->status, 413);
 }
@@ -263,7 +264,8 @@ TEST_F(TlsTest, TheGuardIsAskedBeforeTheBody) {
     return client()->Post(
         "/echo", 10'000,
         [&](std::size_t, std::size_t, httplib::DataSink& sink) {
-          return sink.write("y", 1), over.wait_for(milliseconds(5)) != std::future_status::ready;
+          sink.write("y", 1);
+          return over.wait_for(milliseconds(5)) != std::future_status::ready;
         },
         "text/plain");
   });

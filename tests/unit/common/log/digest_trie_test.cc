@@ -201,12 +201,15 @@ TEST(DigestTrie, EveryPartOfALogIsInItsDigest) {
   other.head = 10;
   EXPECT_NE(digest(numbered_log(1), other).head, same.head);
   EXPECT_EQ(digest(numbered_log(1), other).missing, same.missing);
-  other = row, other.hash[31] = 1;
+  other = row;
+  other.hash[31] = 1;
   EXPECT_NE(digest(numbered_log(1), other).head, same.head);
-  other = row, other.missing.insert({4, 4});
+  other = row;
+  other.missing.insert({4, 4});
   EXPECT_EQ(digest(numbered_log(1), other).head, same.head);
   EXPECT_NE(digest(numbered_log(1), other).missing, same.missing);
-  other = row, other.missing = {};
+  other = row;
+  other.missing = {};
   EXPECT_EQ(digest(numbered_log(1), other).missing, Digest16{});
 }
 
@@ -237,7 +240,8 @@ RC_GTEST_PROP(DigestTrie, IsAFunctionOfItsLogsAlone, ()) {
     if (test::one_in(3) && !rows.empty()) {  // remove several logs, so that trie nodes disappear
       for (std::uint64_t n = test::below(40); n > 0 && !rows.empty(); --n) {
         const LogId log = test::one_in(8) ? any_known_log() : rows.begin()->first;
-        trie.erase(log), rows.erase(log);
+        trie.erase(log);
+        rows.erase(log);
       }
     } else {
       for (std::uint64_t n = test::below(40); n > 0; --n) {
@@ -365,7 +369,8 @@ Message answer(Replica& replica, const Message& message) {
         if (other == with.end() || other->second != row) out.told[log] = row;
       }
     };
-    compare(place.rows, ours), compare(ours, place.rows);
+    compare(place.rows, ours);
+    compare(ours, place.rows);
   }
   for (const auto& [log, row] : out.told) replica.differing.insert(log);
   return out;
@@ -410,7 +415,8 @@ std::set<LogId> differences(const TrieRows& ours, const TrieRows& theirs) {
 RC_GTEST_PROP(DigestTrie, AWalkFindsEveryDifference, ()) {
   Replica one{any_rows(), {}, {}};
   Replica other{test::one_in(3) ? any_rows() : changed(one.rows), {}, {}};
-  one.trie = trie_of(one.rows), other.trie = trie_of(other.rows);
+  one.trie = trie_of(one.rows);
+  other.trie = trie_of(other.rows);
   const std::size_t depth = std::max(levels(one.trie), levels(other.trie));
   const Walk walked = walk(one, other);
   // Comparing two tries takes one message per level, plus the reply to the final list of logs.
@@ -431,7 +437,8 @@ TEST(DigestTrie, AWalkToOneChangedLogOfManyIsShort) {
     const LogId log = numbered_log(random.below(kLogs));
     const Row before = other.rows[log];
     put(other.trie, log, other.rows[log] = {before.head + 1, {}, {}});
-    one.differing.clear(), other.differing.clear();
+    one.differing.clear();
+    other.differing.clear();
     const Walk walked = walks % 2 == 0 ? walk(one, other) : walk(other, one);
     ASSERT_EQ(one.differing, std::set<LogId>{log});
     ASSERT_EQ(other.differing, one.differing);

@@ -141,7 +141,10 @@ class Machine {
     const Seq first = run.first + random_.below(run.last - run.first + 1);
     const Seq last = first + random_.below(run.last - first + 1);
     state_.release({first, last}, hash_of(first - 1), hash_of(last));
-    for (Seq s = first; s <= last; ++s) model_.held.erase(s), model_.released.insert(s);
+    for (Seq s = first; s <= last; ++s) {
+      model_.held.erase(s);
+      model_.released.insert(s);
+    }
   }
 
   // Rolls both the state and the model back to a random entry.

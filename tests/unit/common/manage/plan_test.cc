@@ -115,11 +115,13 @@ class RolloutTest : public ::testing::Test {
 
 TEST_F(RolloutTest, TheFirstGroupUpdatesAloneAndThenTheGroupsGrow) {
   EXPECT_THAT(offered(), ElementsAre(1, 2));
-  reports(1, "kept"), reports(2, "trying");
+  reports(1, "kept");
+  reports(2, "trying");
   EXPECT_THAT(offered(), ElementsAre(2));
   reports(2, "kept");
   EXPECT_THAT(offered(), ElementsAre(3, 4));
-  reports(3, "kept"), reports(4, "kept");
+  reports(3, "kept");
+  reports(4, "kept");
   EXPECT_THAT(offered(), ElementsAre(5, 6, 7, 8));
 }
 
@@ -134,7 +136,8 @@ TEST_F(RolloutTest, SkipsDevicesThatAreOffOrOfAnotherClassOrCell) {
 TEST_F(RolloutTest, DevicesThatNeverBeginOrNeverFinishTheirDownloadPassTheirPlacesOn) {
   EXPECT_THAT(offered(9min), ElementsAre(1, 2));
   EXPECT_THAT(offered(10min), ElementsAre(3, 4));
-  reports(1, "downloading"), reports(2, "downloading");
+  reports(1, "downloading");
+  reports(2, "downloading");
   EXPECT_THAT(offered(23h), ElementsAre(1, 2));
   EXPECT_EQ(offered(25h).size(), 4U);
 }

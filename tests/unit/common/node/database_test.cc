@@ -83,7 +83,10 @@ TEST_F(DatabaseTest, ANewOrFinerFieldMakesANewVersion) {
   StreamSchema more = kAir;
   more.fields.push_back({"humidity", FieldType::int64, "%", 0});
   Rows rows(3);
-  rows.begin_row(5), rows.add_integer(2100), rows.add_text("x"), rows.add_integer(60);
+  rows.begin_row(5);
+  rows.add_integer(2100);
+  rows.add_text("x");
+  rows.add_integer(60);
   ASSERT_TRUE((*database)->append(more, std::move(rows)).ok());
   ASSERT_TRUE((*database)->append(kAir, air(10, 1)).ok());  // the older schema still works
 
@@ -91,11 +94,13 @@ TEST_F(DatabaseTest, ANewOrFinerFieldMakesANewVersion) {
   // schema version, so nothing is rounded.
   const StreamSchema coarse{"air", {{"temperature", FieldType::decimal, "Cel", 1}}};
   Rows tenth(1);
-  tenth.begin_row(7), tenth.add_integer(215);
+  tenth.begin_row(7);
+  tenth.add_integer(215);
   ASSERT_TRUE((*database)->append(coarse, std::move(tenth)).ok());
   const StreamSchema fine{"air", {{"temperature", FieldType::decimal, "Cel", 4}}};
   Rows exact(1);
-  exact.begin_row(8), exact.add_integer(215'001);
+  exact.begin_row(8);
+  exact.add_integer(215'001);
   ASSERT_TRUE((*database)->append(fine, std::move(exact)).ok());
 
   ASSERT_TRUE((*database)->flush(10s).ok());
@@ -114,7 +119,8 @@ TEST_F(DatabaseTest, TypesWidenWithoutChangingValues) {
   auto database = open();
   const auto append = [&](FieldType type, auto add) {
     Rows rows(1);
-    rows.begin_row(1), add(rows);
+    rows.begin_row(1);
+    add(rows);
     return (*database)->append({"x", {{"v", type, "", 0}}}, std::move(rows)).ok();
   };
   ASSERT_TRUE(append(FieldType::text, [](Rows& r) { r.add_missing(); }));
@@ -150,7 +156,9 @@ TEST_F(DatabaseTest, APositionIsStoredWithTheReadingsBeforeIt) {
   ASSERT_TRUE((*database)->append(kAir, std::move(rows)).ok());
   Rows more(2);
   for (std::uint64_t i = 4; i < 8; ++i) {
-    more.begin_row(1), more.add_integer(1), more.add_missing();
+    more.begin_row(1);
+    more.add_integer(1);
+    more.add_missing();
     more.reached("file", {i * 10, i});
   }
   ASSERT_TRUE((*database)->append(kAir, std::move(more)).ok());
@@ -167,13 +175,18 @@ TEST_F(DatabaseTest, APositionIsStoredWithTheReadingsBeforeIt) {
 TEST_F(DatabaseTest, AnInvalidAppendFailsAndStoresNothing) {
   auto database = open();
   Rows narrow(1);
-  narrow.begin_row(1), narrow.add_integer(1);
+  narrow.begin_row(1);
+  narrow.add_integer(1);
   EXPECT_EQ((*database)->append(kAir, std::move(narrow)).error().code, Errc::invalid_argument);
   Rows garbled(2);
-  garbled.begin_row(1), garbled.add_integer(1), garbled.add_text("\xff\xfe");
+  garbled.begin_row(1);
+  garbled.add_integer(1);
+  garbled.add_text("\xff\xfe");
   EXPECT_EQ((*database)->append(kAir, std::move(garbled)).error().code, Errc::invalid_argument);
   Rows huge(2);
-  huge.begin_row(1), huge.add_integer(1), huge.add_text(std::string(60'000, 'x'));
+  huge.begin_row(1);
+  huge.add_integer(1);
+  huge.add_text(std::string(60'000, 'x'));
   EXPECT_EQ((*database)->append(kAir, std::move(huge)).error().code, Errc::too_large);
   ASSERT_TRUE((*database)->flush(10s).ok());
   EXPECT_EQ(query("SELECT ifnull(sum(readings), 0) FROM segments").rows[0][0],
@@ -220,7 +233,8 @@ TEST_F(DatabaseTest, TheDiskBoundDropsTheOldestAndSaysSo) {
     Rows rows(1);
     for (int i = 0; i < 500; ++i) {
       state = state * 6364136223846793005ULL + 1442695040888963407ULL;
-      rows.begin_row(batch * 1000 + i), rows.add_real(static_cast<double>(state));
+      rows.begin_row(batch * 1000 + i);
+      rows.add_real(static_cast<double>(state));
     }
     ASSERT_TRUE((*database)->append(noise, std::move(rows)).ok());
   }

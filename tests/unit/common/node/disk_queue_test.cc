@@ -55,7 +55,10 @@ TEST_F(DiskQueueTest, LiveRequestsOvertakeTheBacklog) {
 }
 
 TEST_F(DiskQueueTest, CountsWaitingRequestsAndBytes) {
-  write(Lane::live, 10), write(Lane::bulk, 200), read(Lane::bulk), list();
+  write(Lane::live, 10);
+  write(Lane::bulk, 200);
+  read(Lane::bulk);
+  list();
   EXPECT_EQ(queue_.size(), 4U);
   EXPECT_EQ(queue_.bytes(), 210U);
   while (!queue_.empty()) round();

@@ -458,7 +458,8 @@ TEST(CompactionRest, KeepsUpWithManyLogsOnASlowDisk) {
     while (now < 1h) {
       now += 1ms;
       if (due() == 0) continue;
-      now += step, done += 1;
+      now += step;
+      done += 1;
       now += compaction_rest(step, due());
       ASSERT_LT(due(), 64u) << now.count() << " us";
     }

@@ -13,11 +13,14 @@ TEST(NewRows, AreLeftOutByTimeAndValuesWhateverTheirTypes) {
   const auto database = Database::open({.name = "test", .data_dir = folder.file("data")}).value();
   const StreamSchema air{"air", {{"t", FieldType::decimal, "Cel", 1}, {"state", FieldType::text}}};
   const auto add = [](Rows& rows, std::int64_t time, std::int64_t tenths, std::string_view state) {
-    rows.begin_row(time), rows.add_integer(tenths);
+    rows.begin_row(time);
+    rows.add_integer(tenths);
     state.empty() ? rows.add_missing() : rows.add_text(state);
   };
   Rows rows(2);
-  add(rows, 1000, 215, "ON"), add(rows, 2000, 220, ""), add(rows, 2000, 220, "");
+  add(rows, 1000, 215, "ON");
+  add(rows, 2000, 220, "");
+  add(rows, 2000, 220, "");
   EXPECT_EQ(database->append_new(air, rows).value(), 3U);
   ASSERT_TRUE(database->flush(std::chrono::seconds(10)).ok());
   EXPECT_EQ(database->append_new(air, rows).value(), 0U);
@@ -27,7 +30,9 @@ TEST(NewRows, AreLeftOutByTimeAndValuesWhateverTheirTypes) {
       "air", {{"x", FieldType::int64}, {"t", FieldType::float64}, {"state", FieldType::text}}};
   Rows others(3);
   const auto add_wider = [&](std::int64_t time, double t, std::string_view state) {
-    others.begin_row(time), others.add_missing(), others.add_real(t);
+    others.begin_row(time);
+    others.add_missing();
+    others.add_real(t);
     state.empty() ? others.add_missing() : others.add_text(state);
   };
   add_wider(1000, 21.5, "ON");   // this reading is already stored

@@ -36,7 +36,11 @@ class Wire final : public Transport {
   }
   Result<void> publish(const std::string& topic, ByteView payload, PublishOptions how) override {
     std::unique_lock lock(mutex_);
-    if (const auto callback = on_publish_) lock.unlock(), callback(), lock.lock();
+    if (const auto callback = on_publish_) {
+      lock.unlock();
+      callback();
+      lock.lock();
+    }
     published_.push_back({topic, Bytes(payload.begin(), payload.end()), how});
     wake_.notify_all();
     wake_.wait(lock, [this] { return !held_; });
@@ -105,7 +109,8 @@ Rows numbers(std::int64_t first, std::int64_t last) {
   Rows rows(2);
   for (std::int64_t n = first; n <= last; ++n) {
     rows.begin_row(test::SegmentMaker::kStart + n);
-    rows.add_integer(n), rows.add_text(std::string(80, 'x'));
+    rows.add_integer(n);
+    rows.add_text(std::string(80, 'x'));
   }
   return rows;
 }

@@ -122,7 +122,8 @@ TEST(ExtraTopicsTest, OneConnectionDoesWithoutTopicsThatTheBrokerRefused) {
   ExtraTopics topics(nullptr, [&] { ++renewals; });
   const auto filters = [&] {
     std::vector<Transport::Subscription> all;
-    return topics.add_to(all), all.size();
+    topics.add_to(all);
+    return all.size();
   };
   topics.subscribe("desired/a", [](std::string_view, ByteView) {});
   topics.on_disconnected({Errc::untrusted, "broker refused: not authorised"});

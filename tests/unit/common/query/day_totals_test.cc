@@ -12,8 +12,10 @@ namespace {
 Totals totals(std::initializer_list<double> values, std::uint8_t decimals) {
   Totals out;
   for (const double value : values) {
-    out.count += 1, out.numbers += 1;
-    out.min = std::min(out.min, value), out.max = std::max(out.max, value);
+    out.count += 1;
+    out.numbers += 1;
+    out.min = std::min(out.min, value);
+    out.max = std::max(out.max, value);
     const double scaled = value * kPowersOfTen[decimals];
     if (scaled == std::floor(scaled)) {
       out.sum.add(static_cast<std::int64_t>(scaled), decimals);

@@ -38,7 +38,8 @@ class LatestTest : public FleetTest {
     Samples samples{.stream = 1, .boot = {}, .base = time, .rows = Rows(3)};
     samples.rows.begin_row(time);
     samples.rows.add_integer(tenths);
-    samples.rows.add_missing(), samples.rows.add_missing();
+    samples.rows.add_missing();
+    samples.rows.add_missing();
     return samples;
   }
   std::string answer(const std::string& sql) {
@@ -163,7 +164,8 @@ TEST_F(LatestTest, DecodesOnlyTheNewestSegments) {
 TEST_F(LatestTest, FindsDevicesThatStoppedLongAgo) {
   open_as_gateway();
   Origin dead(*store_, 10), live(*store_, 11);
-  define_air(dead), define_air(live);
+  define_air(dead);
+  define_air(live);
   for (int reading = 0; reading < 5; ++reading) {
     dead.append({t_at(kStart + reading, reading)});
     dead.flush();

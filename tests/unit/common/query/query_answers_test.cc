@@ -97,7 +97,8 @@ class QueryAnswers : public FleetTest, public testing::WithParamInterface<int> {
     samples.rows.add_real(static_cast<double>(quarter) / 4);
     h = std::to_string(quarter) + " / 4.0";
     if (random_.below(3) == 0) {
-      samples.rows.add_text("on"), s = "'on'";
+      samples.rows.add_text("on");
+      s = "'on'";
     } else {
       samples.rows.add_missing();
     }
@@ -211,7 +212,8 @@ TEST_P(QueryAnswers, QueriesByTimeDecodeOnlyPartOfTheLog) {
       "SELECT time, h FROM (SELECT time, h FROM @ ORDER BY time DESC LIMIT 256) "
       "WHERE time > (SELECT min(time) FROM (SELECT time FROM @ ORDER BY time DESC LIMIT 256))"
       " ORDER BY time, h");
-  const std::uint64_t all = (ours("SELECT sum(h) FROM stream_air"), decoded_);
+  ours("SELECT sum(h) FROM stream_air");
+  const std::uint64_t all = decoded_;
   ours("SELECT time, t FROM stream_air ORDER BY time DESC LIMIT 1");
   EXPECT_LT(decoded_, all);
   for (const std::string ends :

@@ -56,8 +56,11 @@ TEST_F(SamplesTableTest, EveryTypeReadsAsItsSqlValue) {
   Samples samples{.stream = 1, .boot = {}, .base = kStart, .rows = Rows(5)};
   Rows& rows = samples.rows;
   rows.begin_row(kStart);
-  rows.add_real(0.5), rows.add_integer(std::numeric_limits<std::int64_t>::min());
-  rows.add_integer(2153), rows.add_boolean(true), rows.add_text("it's \"quoted\"");
+  rows.add_real(0.5);
+  rows.add_integer(std::numeric_limits<std::int64_t>::min());
+  rows.add_integer(2153);
+  rows.add_boolean(true);
+  rows.add_text("it's \"quoted\"");
   rows.begin_row(kStart + kSecond);
   for (int i = 0; i < 5; ++i) rows.add_missing();
   origin.append({samples});
@@ -121,7 +124,8 @@ TEST_F(SamplesTableTest, ColumnsAreTheUnionOfVersionsAndNodes) {
                 {"air", {{"humidity", FieldType::text, "", 0}, {"co2", FieldType::int64, "", 0}}});
   Samples samples{.stream = 9, .boot = {}, .base = kStart, .rows = Rows(2)};
   samples.rows.begin_row(kStart + 2);
-  samples.rows.add_text("damp"), samples.rows.add_integer(400);
+  samples.rows.add_text("damp");
+  samples.rows.add_integer(400);
   second.append({samples});
   second.flush();
   EXPECT_EQ(lines("SELECT temperature, humidity, co2 FROM stream_air ORDER BY time"),

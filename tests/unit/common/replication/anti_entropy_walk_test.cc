@@ -164,7 +164,8 @@ TEST_F(AntiEntropyWalkTest, TheIdleDigestIsSmallHoweverManyLogsThereAre) {
     GatewayNet net;
     Gateway& one = net.add({"north", "_core"}, numbered_logs(logs));
     Gateway& two = net.add({"south", "_core"}, numbered_logs(logs));
-    net.link(one), net.link(two);
+    net.link(one);
+    net.link(two);
     net.pass(5min);  // the gateways exchange their own logs
     net.sent.clear();
     net.pass(1h);
@@ -216,7 +217,8 @@ TEST_F(AntiEntropyWalkTest, AWalkNeedsOneMessagePerLevel) {
   ASSERT_NE(found, Instant{});
   for (const GatewayNet::Message* message : digests(began)) {
     if (message->at > found + 5ms) break;
-    bytes += message->bytes, messages += 1;
+    bytes += message->bytes;
+    messages += 1;
   }
   std::cout << "found among " << kLogs + 6 << " logs with " << messages << " messages of " << bytes
             << " bytes\n";

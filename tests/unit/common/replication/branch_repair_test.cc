@@ -44,7 +44,8 @@ class BranchRepairTest : public ReplicaTest {
     store_.reset();
     for (const char* file : {"backup.db", "log.db", "log.db-wal", "log.db-shm"})
       std::filesystem::remove(folder_.file(file));
-    there_.clear(), segments_.clear();
+    there_.clear();
+    segments_.clear();
   }
   void link() {
     ASSERT_TRUE(step(LinkUp{}).ok());
@@ -63,7 +64,10 @@ class BranchRepairTest : public ReplicaTest {
     for (int quiet = 0; quiet < 2; ++quiet) {
       serve();
       for (const Vector& vector : sent<Vector>()) {
-        if (vector.logs.empty()) say(there_), quiet = 0;
+        if (vector.logs.empty()) {
+          say(there_);
+          quiet = 0;
+        }
       }
       if (answer_fetches()) quiet = 0;
     }
@@ -210,7 +214,10 @@ TEST_F(BranchRepairTest, AFailedReadStopsTheRepair) {
     int failed = 0;
     for (int quiet = 0; quiet < 4;) {
       quiet += 1;
-      for (const Write& write : take<Write>()) finish(write), quiet = 0;
+      for (const Write& write : take<Write>()) {
+        finish(write);
+        quiet = 0;
+      }
       for (const Read& read : take<Read>()) {
         quiet = 0;
         if (++failed < failures) {
@@ -256,14 +263,18 @@ TEST_F(BranchRepairTest, NoEntriesAreDeletedFromALogThatMoves) {
     quiet += 1;
     for (const Write& write : take<Write>()) {
       moving = moving || !write.rollbacks.empty();
-      finish(write), quiet = 0;
+      finish(write);
+      quiet = 0;
     }
     if (moving) (void)step(StorageUsed(full));
     if (moving && replica_->stats().entries_moved < 3) {
       EXPECT_TRUE(append().ok());
     }
     for (const ListOldest& list : take<ListOldest>()) answer(list);
-    for (const Read& read : take<Read>()) answer(read), quiet = 0;
+    for (const Read& read : take<Read>()) {
+      answer(read);
+      quiet = 0;
+    }
     if (answer_fetches()) quiet = 0;
     pass(5ms);
   }
@@ -304,9 +315,15 @@ TEST_F(BranchRepairTest, ACrashDuringTheRepairLosesNothing) {
     int writes = 0;
     for (int quiet = 0; quiet < 4 && writes < writes_done; ++quiet) {
       for (const Write& write : take<Write>()) {
-        if (writes++ < writes_done) finish(write), quiet = 0;
+        if (writes++ < writes_done) {
+          finish(write);
+          quiet = 0;
+        }
       }
-      for (const Read& read : take<Read>()) answer(read), quiet = 0;
+      for (const Read& read : take<Read>()) {
+        answer(read);
+        quiet = 0;
+      }
       if (answer_fetches()) quiet = 0;
       pass(5ms);
     }
@@ -559,7 +576,10 @@ TEST_F(BranchRepairTest, LogsAreServedAgainAfterAWrongClaim) {
   for (const bool whole : {false, true}) {
     hear(TopicClass::inbox, gateway_.node(),
          gateway_.wrap(Vector{{false_control, false_data}, whole}));
-    for (int n = 0; n < 10; ++n) pass(5s), serve();  // the gateway cannot prove its claim
+    for (int n = 0; n < 10; ++n) {
+      pass(5s);
+      serve();  // the gateway cannot prove its claim
+    }
     (void)take<Send>();
     hear(TopicClass::inbox, gateway_.node(),
          gateway_.wrap(
@@ -621,7 +641,8 @@ TEST_F(BranchRepairTest, AnAckBeyondASealDoesNotCount) {
   another.name = "another";
   Append extra{another, Rows(2), false, next_ticket()};
   extra.rows.begin_row(now_.utc);
-  extra.rows.add_integer(1), extra.rows.add_text("x");
+  extra.rows.add_integer(1);
+  extra.rows.add_text("x");
   ASSERT_TRUE(step(std::move(extra)).ok());
   ASSERT_TRUE(step(Flush{}).ok());
   serve();

@@ -77,7 +77,8 @@ TimeReply sample_reply(const LaterFields& later = {}) {
 
 DigestPair sample_roots() {
   DigestPair roots;
-  roots.head.fill(0xaa), roots.missing.fill(0xbb);
+  roots.head.fill(0xaa);
+  roots.missing.fill(0xbb);
   return roots;
 }
 
@@ -297,7 +298,11 @@ Bytes enveloped(const std::function<void(CborWriter&)>& body, std::uint64_t vers
                 std::uint64_t key = 0, std::uint64_t items = 5) {
   Bytes out;
   CborWriter w(out);
-  w.array(items), w.uint(version), w.uint(key), w.uint(7), w.uint(8);
+  w.array(items);
+  w.uint(version);
+  w.uint(key);
+  w.uint(7);
+  w.uint(8);
   body(w);
   return out;
 }
@@ -310,7 +315,11 @@ Errc refusal(const Bytes& bytes) {
 
 TEST(Envelope, OtherMajorVersionsAndKeysAreUnsupported) {
   const auto credit = [](CborWriter& w) {
-    w.array(4), w.uint(4), w.uint(1), w.uint(1), w.array(0);
+    w.array(4);
+    w.uint(4);
+    w.uint(1);
+    w.uint(1);
+    w.array(0);
   };
   ASSERT_TRUE(decode_envelope(enveloped(credit)).ok());
   EXPECT_EQ(refusal(enveloped(credit, 2)), Errc::unsupported);
@@ -322,7 +331,12 @@ TEST(Envelope, OtherMajorVersionsAndKeysAreUnsupported) {
                 .message()
                 .find("the message has protocol version 2, but this program supports 1"),
             std::string::npos);
-  EXPECT_EQ(refusal(enveloped([](CborWriter& w) { w.array(3), w.uint(4), w.uint(1), w.uint(1); })),
+  EXPECT_EQ(refusal(enveloped([](CborWriter& w) {
+              w.array(3);
+              w.uint(4);
+              w.uint(1);
+              w.uint(1);
+            })),
             Errc::malformed);
 }
 
@@ -336,7 +350,11 @@ TEST(Envelope, AFollowNamesALimitedNumberOfNodes) {
 
 TEST(Envelope, UnknownMessagesAreKeptWhole) {
   for (const std::uint64_t code : {0U, 10U, 11U, 1000U}) {
-    const Bytes bytes = enveloped([&](CborWriter& w) { w.array(2), w.uint(code), w.uint(0); });
+    const Bytes bytes = enveloped([&](CborWriter& w) {
+      w.array(2);
+      w.uint(code);
+      w.uint(0);
+    });
     const Result<Envelope> envelope = decode_envelope(bytes);
     ASSERT_TRUE(envelope.ok()) << code;
     const auto* unknown = std::get_if<UnknownMessage>(&envelope->message);
@@ -363,8 +381,10 @@ TEST(Envelope, LaterFieldsAreWellFormedAndAtTheEnd) {
   // Builds a TimeQuery message, [7, request, ...], with unknown trailing fields.
   const auto query = [](std::uint64_t items, std::string_view request, std::string_view later) {
     return enveloped([&](CborWriter& w) {
-      w.array(items), w.uint(7);
-      w.raw(*from_hex(request)), w.raw(*from_hex(later));
+      w.array(items);
+      w.uint(7);
+      w.raw(*from_hex(request));
+      w.raw(*from_hex(later));
     });
   };
   const Result<Envelope> envelope = decode_envelope(query(4, "01", "f60a"));

@@ -282,7 +282,10 @@ TEST_F(OneTrackTest, OtherTracksAreNotFetched) {
   ASSERT_EQ(stored(pump_.log(kControlTrack)).head(), 2u);
   const Vector vector{{{pump_.log(), 3, {}, {}}, {other, 7, {}, {}}, {sealed, 5, {}, {}}}, true};
   for (const bool restarted : {false, true}) {
-    if (restarted) begin(), greet(pump_, Role::agent, heads);
+    if (restarted) {
+      begin();
+      greet(pump_, Role::agent, heads);
+    }
     pass(1min);
     hear(TopicClass::gossip, pump_.node(), pump_.wrap(vector));
     pass(1min);

@@ -213,7 +213,8 @@ TEST_F(MembersTest, AreRevokedByTheAuthority) {
   // The gateway refuses a rewritten log of the same length, because its hash differs from the one
   // in the revocation.
   Peer twin = peer_.twin();
-  (void)twin.open(), (void)twin.define(1);
+  (void)twin.open();
+  (void)twin.define(1);
   hear_live(peer_, {twin.samples(5, 50)});
   serve();
   EXPECT_EQ(refused("revoked"), 1u);

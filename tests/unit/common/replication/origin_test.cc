@@ -240,7 +240,8 @@ TEST_F(OriginTest, DropAlternateThinsTheOlderHalf) {
   for (int round = 0; round < 10; ++round) {
     make_room();
     lost.push_back(stored(own()).lost().intervals());
-    store_entry(4000), store_entry(4000);
+    store_entry(4000);
+    store_entry(4000);
   }
   EXPECT_EQ(lost[0], (std::vector<Interval>{{5, 6}}));
   EXPECT_EQ(lost[1], (std::vector<Interval>{{5, 6}, {9, 10}}));
@@ -315,7 +316,8 @@ TEST_F(OriginTest, AckedEntriesGoFirstAmongTracks) {
   for (int i = 0; i < 4; ++i) {
     Append append{few, Rows(2), false, next_ticket()};
     append.rows.begin_row(now_.utc);
-    append.rows.add_integer(i), append.rows.add_text("x");
+    append.rows.add_integer(i);
+    append.rows.add_text("x");
     ASSERT_TRUE(step(std::move(append)).ok());
     ASSERT_TRUE(step(Flush{}).ok());
     pass(5ms);
@@ -454,7 +456,8 @@ TEST_F(OriginTest, OtherTracksGoOnWhileOneRefusesReadings) {
   const auto alarm = [&] {
     Append append{alarms, Rows(2), false, next_ticket()};
     append.rows.begin_row(now_.utc);
-    append.rows.add_integer(1), append.rows.add_text("fire");
+    append.rows.add_integer(1);
+    append.rows.add_text("fire");
     return step(std::move(append));
   };
   ASSERT_TRUE(alarm().ok());
@@ -555,7 +558,8 @@ TEST_F(OriginTest, AGatewayCanTakeBackItsAck) {
 TEST_F(OriginTest, AGatewayThatLostItsDatabaseSeesEveryLog) {
   start_linked();
   store_entry();
-  arrive(gateway_, own(), 2), arrive(gateway_, own(kControlTrack), 2);
+  arrive(gateway_, own(), 2);
+  arrive(gateway_, own(kControlTrack), 2);
   (void)sent<Segments>();
   Vector empty;
   empty.whole = true;
@@ -642,7 +646,8 @@ TEST_F(OriginTest, AVectorIsNoAck) {
 TEST_F(OriginTest, AsksForAMissingAck) {
   start_linked();
   store_entry();
-  arrive(gateway_, own(), 2), arrive(gateway_, own(kControlTrack), 2);
+  arrive(gateway_, own(), 2);
+  arrive(gateway_, own(kControlTrack), 2);
   const auto asked = [&] {
     std::size_t n = 0;
     for (const Send& send : take<Send>())
@@ -652,7 +657,8 @@ TEST_F(OriginTest, AsksForAMissingAck) {
   (void)asked();
   pass(31s);
   EXPECT_EQ(asked(), 1u);
-  acknowledge(gateway_, own(), 2), acknowledge(gateway_, own(kControlTrack), 2);
+  acknowledge(gateway_, own(), 2);
+  acknowledge(gateway_, own(kControlTrack), 2);
   pass(10min);
   EXPECT_EQ(asked(), 0u);
 }
@@ -716,7 +722,8 @@ TEST_F(OriginTest, TheFlushIntervalBeginsWhenAReadingArrives) {
   start_linked(std::move(options));
   Append waited{kNoise, Rows(2), false, next_ticket(), now_.mono};
   waited.rows.begin_row(now_.utc);
-  waited.rows.add_integer(1), waited.rows.add_text("x");
+  waited.rows.add_integer(1);
+  waited.rows.add_text("x");
   pass(900ms);
   (void)take<Write>();
   ASSERT_TRUE(step(std::move(waited)).ok());

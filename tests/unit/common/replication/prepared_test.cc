@@ -143,7 +143,8 @@ TEST_F(PreparedTest, SparesAReplicaItsWork) {
 // The replica reuses a signature check made in advance only if the segment's bytes are identical.
 TEST_F(PreparedTest, IsIgnoredForOtherBytes) {
   Peer twin = peer_.twin();
-  (void)twin.open(), (void)twin.define(1);
+  (void)twin.open();
+  (void)twin.define(1);
   const SegmentRecord real = peer_.samples(3), other = twin.samples(3, 50);
   ASSERT_EQ(real.info.interval(), other.info.interval());
   ASSERT_NE(real.info.after, other.info.after);

@@ -117,7 +117,8 @@ TEST(TablesOfGateways, ReachTheOthersAtOnce) {
   GatewayNet net;
   auto& north = net.add({"north", std::string(kBackboneName)});
   auto& south = net.add({"south", std::string(kBackboneName)});
-  net.link(north), net.link(south);
+  net.link(north);
+  net.link(south);
   net.pass(1s);
   for (const Seq seq : {1u, 2u}) {
     net.step(north, change_of(*north.replica));
@@ -143,7 +144,8 @@ TEST(TablesOfGateways, KeepChangesAfterABackupWasRestored) {
     }
   };
   const std::any backup = net.restart(north);
-  net.link(north), net.link(south);
+  net.link(north);
+  net.link(south);
   change();
   net.pass(1min);
   const LogId former = present();
@@ -151,7 +153,8 @@ TEST(TablesOfGateways, KeepChangesAfterABackupWasRestored) {
   ASSERT_EQ(held.head(), 1u);
 
   net.restart(north, backup);
-  change(), change();
+  change();
+  change();
   net.link(north);
   net.pass(1min);
   EXPECT_EQ(GatewayNet::held(south, former).head_hash(), held.head_hash());

@@ -25,7 +25,8 @@ class TimeSyncTest : public ReplicaTest {
   void append_since_boot() {
     Append append{kNoise, Rows(2), true, next_ticket()};
     append.rows.begin_row(now_.mono.time_since_epoch().count());
-    append.rows.add_integer(1), append.rows.add_text("x");
+    append.rows.add_integer(1);
+    append.rows.add_text("x");
     ASSERT_TRUE(step(std::move(append)).ok());
     ASSERT_TRUE(step(Flush{}).ok());
   }
@@ -174,7 +175,8 @@ TEST_F(TimeSyncTest, TheOwnClockCanAnchorABoot) {
   start_agent(false);
   append_since_boot();
   EXPECT_TRUE(anchors().empty());
-  now_.utc = kUtc, now_.synchronised = true;
+  now_.utc = kUtc;
+  now_.synchronised = true;
   pass(60s);  // the agent notices that its clock was set
   const auto found = anchors();
   ASSERT_EQ(found.size(), 1u);
@@ -198,7 +200,8 @@ TEST_F(TimeSyncTest, ARestartInTheSameBootContinues) {
   start_agent(false);
   append_since_boot();
   EXPECT_TRUE(anchors().empty());
-  now_.utc = kUtc, now_.synchronised = true;
+  now_.utc = kUtc;
+  now_.synchronised = true;
   ReplicaOptions options = agent_options();
   options.origin.boot = 3;
   start(options);

@@ -25,7 +25,10 @@ class Spans {
     return *this;
   }
   Spans& large() { return add(1, 20'000, 500, 5000); }
-  Spans& gap() { return next_ += 10, *this; }
+  Spans& gap() {
+    next_ += 10;
+    return *this;
+  }
 
   std::vector<StoredSpan> all;
 
@@ -79,7 +82,8 @@ TEST(ChooseMerge, MergesAckedAndUnackedEntriesSeparately) {
   const MergeChoice waits = choose(spans);
   EXPECT_EQ(range(waits), (Range{0, 0}));
   EXPECT_EQ(waits.resume, 1U);  // the next compaction step looks at these segments again
-  spans.all[40].acked = true, spans.all[40].on_its_way = false;
+  spans.all[40].acked = true;
+  spans.all[40].on_its_way = false;
   EXPECT_EQ(range(choose(spans)), (Range{0, 70}));
   for (StoredSpan& span : spans.all) span.acked = false;
   EXPECT_EQ(range(choose(spans)), (Range{0, 110}));
@@ -127,7 +131,8 @@ TEST(ChooseMerge, SizesGrowAsInABinaryCounter) {
   for (int n = 0; n < 40'000; ++n) {
     const std::uint64_t rows = 1 + random.below(3);
     spans.push_back({n, next, next, 200 + 20 * rows, rows, 0, 0});
-    next += 1, readings += rows;
+    next += 1;
+    readings += rows;
     if (n % static_cast<int>(kFanIn) != 0) continue;
     while (true) {
       const MergeChoice choice = choose_merge(spans, true, kFanIn, {});
@@ -137,7 +142,8 @@ TEST(ChooseMerge, SizesGrowAsInABinaryCounter) {
       merged.readings = 0;
       for (std::size_t i = choice.begin; i < choice.end; ++i) merged.readings += spans[i].readings;
       merged.bytes = 200 + 4 * merged.readings;
-      rewritten += merged.readings, merges += 1;
+      rewritten += merged.readings;
+      merges += 1;
       const auto at = spans.begin() + static_cast<std::ptrdiff_t>(choice.begin);
       spans.erase(at, spans.begin() + static_cast<std::ptrdiff_t>(choice.end));
       spans.insert(spans.begin() + static_cast<std::ptrdiff_t>(choice.begin), merged);

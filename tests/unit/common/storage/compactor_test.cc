@@ -173,7 +173,10 @@ TEST_F(CompactorTest, MergingLeavesTheEntriesUnchanged) {
 TEST_F(CompactorTest, TheIndexOfAMergedSegmentCoversAllItsEntries) {
   fleet::Origin origin(*store_, 5);
   origin.define(1, 1, kClimate);
-  for (int n = 0; n < 8; ++n) append(origin, 2), origin.flush();
+  for (int n = 0; n < 8; ++n) {
+    append(origin, 2);
+    origin.flush();
+  }
   const std::int64_t low = query("SELECT min(time_min) FROM segments WHERE readings > 0");
   const std::int64_t high = query("SELECT max(time_max) FROM segments");
   const std::int64_t id = query("SELECT max(id) FROM segments");
@@ -217,13 +220,19 @@ TEST_F(CompactorTest, SingleReadingsCompactToAboutTheSizeOfBatches) {
 
 TEST_F(CompactorTest, ListedSegmentsStayUntilReleased) {
   fleet::Origin origin(*store_, 5);
-  for (int n = 0; n < 40; ++n) append(origin), origin.flush();
+  for (int n = 0; n < 40; ++n) {
+    append(origin);
+    origin.flush();
+  }
   const auto old = *store_->oldest(origin.log(), 700);
   ASSERT_GE(old.size(), 3U);
   EXPECT_GT(compact(), 20U);
   std::vector<Release> releases;
   std::uint64_t bytes = 0;
-  for (const OldSegment& segment : old) releases.push_back(segment.release), bytes += segment.bytes;
+  for (const OldSegment& segment : old) {
+    releases.push_back(segment.release);
+    bytes += segment.bytes;
+  }
   const std::uint64_t held = store_->log_bytes(origin.log());
   ASSERT_TRUE(store_->commit({.releases = releases}).ok());
   EXPECT_EQ(store_->log_bytes(origin.log()), held - bytes);
@@ -231,7 +240,10 @@ TEST_F(CompactorTest, ListedSegmentsStayUntilReleased) {
   expect_sums();
   // Compaction skips segments that oldest() has listed for deletion, but only for a while.
   (void)*store_->oldest(origin.log(), 1);
-  for (int n = 0; n < 80; ++n) append(origin), origin.flush();
+  for (int n = 0; n < 80; ++n) {
+    append(origin);
+    origin.flush();
+  }
   compact();
   EXPECT_GT(store_->oldest(origin.log(), 1)->front().release.interval.size(), 1U);
 }
@@ -253,7 +265,10 @@ TEST_F(CompactorTest, DeletesASegmentThatAnotherCovers) {
 
 TEST_F(CompactorTest, ASegmentThatDoesNotReadBackStaysAsItIs) {
   fleet::Origin origin(*store_, 5);
-  for (int n = 0; n < 40; ++n) append(origin), origin.flush();
+  for (int n = 0; n < 40; ++n) {
+    append(origin);
+    origin.flush();
+  }
   tamper("UPDATE segments SET body = zeroblob(length(body)) WHERE first = 15 AND readings > 0");
   EXPECT_GT(compact(), 20U);
   EXPECT_EQ(segments("first = 15 AND last = 15 AND readings > 0"), 1);
@@ -264,7 +279,10 @@ TEST_F(CompactorTest, AStepThatFailsChangesNothing) {
   fleet::Origin origin(*store_, 5);
   origin.define(1, 1, kClimate);
   origin.define(2, 1, {"noise", {{"level", FieldType::int64, "", 0}}});
-  for (int n = 0; n < 20; ++n) append(origin), origin.flush();
+  for (int n = 0; n < 20; ++n) {
+    append(origin);
+    origin.flush();
+  }
   const Seen seen = see(origin);
   const std::int64_t count = segments();
   {
@@ -282,7 +300,10 @@ TEST_F(CompactorTest, AStepThatFailsChangesNothing) {
 TEST_F(CompactorTest, NoSegmentExceedsTheMaximumTimeSpan) {
   open({.fan_in = kMergedAtOnce, .span_max = {{kSamplesTrack, std::chrono::seconds(20)}}});
   fleet::Origin origin(*store_, 5);
-  for (int n = 0; n < 100; ++n) append(origin), origin.flush();
+  for (int n = 0; n < 100; ++n) {
+    append(origin);
+    origin.flush();
+  }
   EXPECT_GT(compact(), 80U);
   EXPECT_EQ(segments("time_max - time_min > 20000000"), 0);
 }
@@ -290,7 +311,10 @@ TEST_F(CompactorTest, NoSegmentExceedsTheMaximumTimeSpan) {
 // A reader that began before the merge continues undisturbed.
 TEST_F(CompactorTest, OpenReadersKeepTheirSnapshot) {
   fleet::Origin origin(*store_, 5);
-  for (int n = 0; n < 40; ++n) append(origin), origin.flush();
+  for (int n = 0; n < 40; ++n) {
+    append(origin);
+    origin.flush();
+  }
   Connection reader = *Connection::open(path_, SQLITE_OPEN_READONLY);
   ASSERT_TRUE(reader.execute("BEGIN").ok());
   const std::int64_t before = *reader.query_integer("SELECT count(*) FROM segments");

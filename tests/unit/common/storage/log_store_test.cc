@@ -681,7 +681,8 @@ TEST_F(LogStoreTest, OwnClockAndTimelessBootOutliveTheirEntries) {
     LogStore store = open();
     Chain entries;
     Samples samples{.stream = 1, .boot = 3, .base = 0, .rows = Rows(1)};
-    samples.rows.begin_row(1), samples.rows.add_integer(1);
+    samples.rows.begin_row(1);
+    samples.rows.add_integer(1);
     ASSERT_TRUE(entries.add({1, Hlc::of(1234, 5), {samples}}, start).ok());
     const auto segments = build_segments(own, start, 0, entries, *own_).value();
     ASSERT_TRUE(store.commit({.segments = segments}).ok());

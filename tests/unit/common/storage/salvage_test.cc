@@ -76,7 +76,10 @@ class SalvageTest : public fleet::FleetTest {
     const std::string wal = bytes_of(path_ + "-wal");
     auto store = open(&report);
     EXPECT_TRUE(store.ok()) << store.error().message();
-    if (!store.ok() || !report) return ADD_FAILURE() << "nothing was set aside", 0;
+    if (!store.ok() || !report) {
+      ADD_FAILURE() << "nothing was set aside";
+      return 0;
+    }
     EXPECT_TRUE(report->set_aside.starts_with(path_ + ".damaged-")) << report->set_aside;
     EXPECT_TRUE(bytes_of(report->set_aside) == main);
     EXPECT_TRUE(bytes_of(report->set_aside + "-wal") == wal);
@@ -169,7 +172,10 @@ TEST_F(SalvageTest, AStateThatDisagreesIsNotBelieved) {
   LogState other(origin_.log());
   other.release({1, 700}, {}, {});
   SegmentInfo info;
-  info.first = 701, info.last = kEntries, info.before = Hash{1}, info.after = Hash{2};
+  info.first = 701;
+  info.last = kEntries;
+  info.before = Hash{1};
+  info.after = Hash{2};
   other.admit(info);
   tamper("UPDATE logs SET state = x'" + to_hex(encode_log_state(other)) + "' WHERE track = 1");
   close();

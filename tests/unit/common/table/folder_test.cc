@@ -234,7 +234,8 @@ TEST(AgreedTable, TakesTheHighestRevisionFromGatewaysAndNothingFromAgents) {
   north.keep(north.tables().adopt(fuses_at(3, 1)));
   south.keep(south.tables().adopt(fuses_at(2, 9)));
   forger.append(encode_change(fuses_at(4, 100)));
-  van.pull(north), van.pull(south);
+  van.pull(north);
+  van.pull(south);
   EXPECT_EQ(van.pull(forger).refused, 1U);
   EXPECT_EQ(van.query("SELECT *, (SELECT count(*) FROM conflicts) FROM spares"), "fuse|1|3|0\n");
   for (Replica* node : {&van, &north}) {

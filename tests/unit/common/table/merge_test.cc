@@ -86,7 +86,10 @@ struct Pair {
   std::vector<std::vector<ModelOp>> ops;
   std::set<std::pair<int, Seq>> read;
 
-  void append(const ModelOp& op) { ops.push_back({op}), model.join(op); }
+  void append(const ModelOp& op) {
+    ops.push_back({op});
+    model.join(op);
+  }
 
   std::string text() const { return replica.query("SELECT id, a, b, m, n FROM t ORDER BY id"); }
 
@@ -111,7 +114,10 @@ struct Pair {
       sql = bare ? "INSERT INTO t(id) SELECT ?1 WHERE ?2 >= 0"
                  : "INSERT INTO t(id, a, n) VALUES(?1, ?2, ?2 + 1)";
       if (bare) op.cells["row"] = {0, stamp};
-      if (!bare) op.cells["a"] = {value, stamp}, op.cells[own] = {value + 1, stamp};
+      if (!bare) {
+        op.cells["a"] = {value, stamp};
+        op.cells[own] = {value + 1, stamp};
+      }
     } else if (erase) {
       ++op.generation;
       op.cells["row"] = {0, stamp};

@@ -54,7 +54,10 @@ class Replica {
   // Returns the error of a write that must fail.
   std::string refusal(const std::string& sql) {
     const Result<Written> written = tables_->write({sql}, kNow + clock);
-    if (written.ok()) return tables_->roll_back(), "(no error)";
+    if (written.ok()) {
+      tables_->roll_back();
+      return "(no error)";
+    }
     return written.error().message();
   }
 

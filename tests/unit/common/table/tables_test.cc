@@ -532,7 +532,8 @@ TEST_F(TablesTest, NoChangeStopsAFold) {
   std::uint64_t waiting = 0, refused = 0;
   while (!entries.empty() && !testing::Test::HasFailure()) {
     const Folded folded = b_.fold(author, entries);
-    waiting += folded.waiting, refused += folded.refused;
+    waiting += folded.waiting;
+    refused += folded.refused;
     entries.erase(entries.begin(), entries.begin() + static_cast<std::ptrdiff_t>(folded.next));
   }
   EXPECT_GT(waiting, 0U);

@@ -64,7 +64,8 @@ TEST(Channel, AnEpisodeThatFiresAgainAfterAWithdrawalGetsANewId) {
 TEST(Notifier, ALaterGatewayBeginsWithTheLastNotificationAndReportsItsOutcome) {
   struct Recorder : Channel {
     Result<void> deliver(const Message& message, const std::stop_token&) override {
-      return ids += message.id, Result<void>();
+      ids += message.id;
+      return {};
     }
     std::string ids;
   };

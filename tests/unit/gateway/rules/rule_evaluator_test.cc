@@ -60,7 +60,9 @@ TEST_F(RuleEvaluatorTest, FindsAnEpisodeInTheBacklog) {
   follow("air.t > 5 for 10m");
   arrives(60, 60, 0);
   EXPECT_EQ(state(60, {.up = true, .behind = true}), "waiting");
-  arrives(60, 10, 9), arrives(60, 25, 9), arrives(60, 30, 0);
+  arrives(60, 10, 9);
+  arrives(60, 25, 9);
+  arrives(60, 30, 0);
   EXPECT_EQ(state(60), "ok");
   EXPECT_EQ(episode(), (manage::Episode{at(10).utc, 1, at(10).utc, at(30).utc}));
 }
@@ -95,7 +97,8 @@ TEST_F(RuleEvaluatorTest, AReadingWithAnOldTimestampIsNotMissing) {
 
 TEST_F(RuleEvaluatorTest, NeitherHistoryNorALaggingTimestampCutsADurationShort) {
   follow("air.t > 5 for 10m");
-  arrives(100, 1, 9, {}, 99), arrives(100, 20, 9, {}, 80);
+  arrives(100, 1, 9, {}, 99);
+  arrives(100, 20, 9, {}, 80);
   EXPECT_EQ(state(100), "waiting");
   arrives(102, 72, 9, {}, 30);
   EXPECT_EQ(state(102), "ok");

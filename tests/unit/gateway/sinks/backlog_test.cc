@@ -58,7 +58,8 @@ TEST_F(BacklogTest, CountsRefusedReadingsUntilTheyAreSentAgain) {
 }
 
 TEST_F(BacklogTest, KeepsLiveEntriesBacklogAndReplaysApart) {
-  store(20, false), store(22, true);
+  store(20, false);
+  store(22, true);
   EXPECT_EQ(backlog_.replay({{log_, entries(6, 22)}}, false), 5U);
   EXPECT_EQ(next(live), entries(21, 22));
   backlog_.delivered({{log_, entries(21, 22)}});
@@ -113,7 +114,8 @@ TEST_F(BacklogTest, ErasesOnlyItsOwnLosingBranchAndAgainAfterARestore) {
   backlog_.stored({{1, log_, {1, 15}}, entries(1, 18)}, true, now_);
   const Entries replaced{{log_, entries(16, 20)}};
   EXPECT_EQ(backlog_.to_erase(9), replaced);
-  backlog_.erased(replaced), backlog_.delivered(replaced);
+  backlog_.erased(replaced);
+  backlog_.delivered(replaced);
   EXPECT_EQ(backlog_.to_erase(9), Entries());
   backlog_.stored({{1, log_, {1, 15}}, entries(1, 900)}, true, now_);
   backlog_.set_cursors({{log_, entries(11, 500)}}, {});
