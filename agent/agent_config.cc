@@ -12,11 +12,11 @@ void read_inputs(config::Table& root, AgentConfig& out) {
   for (config::Table& table : root.tables("input")) {
     const std::string type = table.required_text("type"), id = table.text("id", type);
     if (table.has("id") && (!node::is_topic_level(id) || id.find('.') != id.npos))
-      table.mistake("id", "should have 1 to 64 letters, digits, '_' or '-'");
+      table.add_error("id", "should have 1 to 64 letters, digits, '_' or '-'");
     std::string contents = table.contents();
     Result<std::unique_ptr<Input>> input = make_input(table);
     if (input.ok()) out.inputs.push_back({type, id, *std::move(input), std::move(contents)});
-    if (!input.ok()) table.mistake(input.error());
+    if (!input.ok()) table.add_error(input.error());
   }
 }
 
@@ -25,9 +25,9 @@ void read_programs(config::Table& root, AgentConfig& out) {
     AgentConfig::AllowedProgram program{table.required_text("name"), table.texts("command"),
                                         table.duration("timeout", std::chrono::minutes(5))};
     if (program.command.empty())
-      table.mistake("command", "should be the program and its arguments, such as [\"sync\"]");
+      table.add_error("command", "should be the program and its arguments, such as [\"sync\"]");
     if (std::ranges::count(out.programs, program.name, &AgentConfig::AllowedProgram::name) > 0)
-      table.mistake("name", "another [[program]] has this name");
+      table.add_error("name", "another [[program]] has this name");
     out.programs.push_back(std::move(program));
   }
 }
@@ -37,9 +37,9 @@ void read_outputs(config::Table& root, AgentConfig& out) {
     AgentConfig::Output output{table.required_text("name"), table.text("chip", "/dev/gpiochip0"),
                                table.required_text("line"), table.boolean("active_low", false)};
     for (const AgentConfig::Output& other : out.outputs) {
-      if (other.name == output.name) table.mistake("name", "another [[output]] has this name");
+      if (other.name == output.name) table.add_error("name", "another [[output]] has this name");
       if (other.chip == output.chip && other.line == output.line)
-        table.mistake("line", "another [[output]] has this line");
+        table.add_error("line", "another [[output]] has this line");
     }
     out.outputs.push_back(std::move(output));
   }
@@ -56,10 +56,10 @@ AgentConfig read_agent_config(config::Table& root) {
   out.managed = manage.boolean("enabled", true);
   out.device_class = manage.text("class");
   if (!out.device_class.empty() && !node::is_topic_level(out.device_class))
-    manage.mistake("class", "should have 1 to 64 letters, digits, '_', '.' or '-'");
+    manage.add_error("class", "should have 1 to 64 letters, digits, '_', '.' or '-'");
   out.rollback_after = manage.duration("rollback_after", std::chrono::minutes(10));
   if (out.rollback_after < std::chrono::seconds(3))
-    manage.mistake("rollback_after", "should be at least 3s");
+    manage.add_error("rollback_after", "should be at least 3s");
   return out;
 }
 
@@ -74,10 +74,9 @@ Result<AgentConfig> load_agent_config(const std::string& file, const manage::Set
   AgentConfig out = read_agent_config(document.root());
   out.node = daemon::read_node_config(document.root(), Role::agent);
   out.node.file = file;
-  std::string mistakes;
-  for (const std::string& mistake : document.mistakes())
-    mistakes += (mistakes.empty() ? "" : "; ") + mistake;
-  if (!mistakes.empty()) return {Errc::config, mistakes};
+  std::string errors;
+  for (const std::string& error : document.errors()) errors += (errors.empty() ? "" : "; ") + error;
+  if (!errors.empty()) return {Errc::config, errors};
   return out;
 }
 

@@ -39,12 +39,12 @@ struct AgentConfig {
   std::vector<Output> outputs;
 };
 
-// Reads the sections that only agents have, and leaves `node` empty. Records mistakes in the
+// Reads the sections that only agents have, and leaves `node` empty. Records errors in the
 // config::Document of `root`.
 AgentConfig read_agent_config(config::Table& root);
 
 // Reads the configuration file with `settings` on top, and checks all as `dunlin-agent check` does.
-// Returns `config` or `invalid_argument` with the mistakes.
+// Returns `config` or `invalid_argument` with the errors.
 Result<AgentConfig> load_agent_config(const std::string& file, const manage::Settings& settings);
 
 }  // namespace dunlin::agent

@@ -79,9 +79,9 @@ Result<std::unique_ptr<Input>> make_input(const Wanted& wanted) {
   toml += "[columns]\n" + wanted.columns;
   DUNLIN_ASSIGN(config::Document document, config::Document::parse(toml, "options", {}));
   Result<std::unique_ptr<Input>> input = make_csv_input(document.root());
-  const std::vector<std::string> mistakes = document.mistakes();
-  if (mistakes.empty()) return input;
-  return Error{Errc::invalid_argument, mistakes.front()};
+  const std::vector<std::string> errors = document.errors();
+  if (errors.empty()) return input;
+  return Error{Errc::invalid_argument, errors.front()};
 }
 
 // Counts the readings, and passes them to `store` if that is set. If `database` is set, the import

@@ -77,7 +77,7 @@ class Sampler::Runner final : public InputSink {
   Result<Home> home() override;
   void recovered() override;
   void report(const std::string& where, const Error& error, std::uint64_t times) override;
-  void waiting(std::optional<std::chrono::microseconds> patience) override;
+  void waiting(std::optional<std::chrono::microseconds> timeout) override;
 
  private:
   void run();
@@ -87,7 +87,7 @@ class Sampler::Runner final : public InputSink {
                      const DatabaseGate::Use& append);
   // Notes an error for problem().
   void note(const std::string& what);
-  bool hangs() const { return patience_ && !storing_ && Clock::now() - since_ > *patience_; }
+  bool hangs() const { return timeout_ && !storing_ && Clock::now() - since_ > *timeout_; }
   void refused(const StreamSchema& schema, const Error& error, std::size_t readings);
   // Limits warnings to one a minute for each source (such as a file) and kind of error. Returns
   // nullopt to suppress this warning, else the number of warnings suppressed before it.
@@ -106,11 +106,11 @@ class Sampler::Runner final : public InputSink {
 
   std::mutex mutex_;
   std::condition_variable changed_;
-  std::optional<std::chrono::microseconds> patience_;  // set while the input waits for its sensor
-  Clock::time_point since_;                     // when the input began to wait for its sensor
-  bool told_ = false;                           // the hang was logged
-  bool failed_ = false;                         // the input failed and waits for its restart
-  std::optional<Clock::time_point> stored_at_;  // when the latest reading was stored
+  std::optional<std::chrono::microseconds> timeout_;  // set while the input waits for its sensor
+  Clock::time_point since_;                           // when the input began to wait for its sensor
+  bool told_ = false;                                 // the hang was logged
+  bool failed_ = false;                               // the input failed and waits for its restart
+  std::optional<Clock::time_point> stored_at_;        // when the latest reading was stored
   // The first error of all, and the first since the latest stored reading. Later errors do not
   // replace them, because each change of a problem costs a message to the gateways.
   std::string first_error_, present_error_;
@@ -240,11 +240,11 @@ void Sampler::Runner::report(const std::string& where, const Error& error, std::
   }
 }
 
-void Sampler::Runner::waiting(std::optional<std::chrono::microseconds> patience) {
+void Sampler::Runner::waiting(std::optional<std::chrono::microseconds> timeout) {
   const std::lock_guard lock(mutex_);
   if (told_) log::info("input_answers", {{"input", id_}, {"seconds", seconds_since(since_)}});
   told_ = false;
-  patience_ = patience;
+  timeout_ = timeout;
   since_ = Clock::now();
 }
 
@@ -370,7 +370,7 @@ std::multiset<std::string> Sampler::keep_only(std::multiset<std::string> wanted,
   const auto unwanted = [&](Runner& runner) {
     return (only_running && !runner.runs()) || wanted.extract(runner.settings()).empty();
   };
-  stop_where(unwanted, kStopPatience);
+  stop_where(unwanted, kStopTimeout);
   return wanted;
 }
 
@@ -403,22 +403,22 @@ void Sampler::look_after() {
   });
 }
 
-void Sampler::stop(std::chrono::milliseconds patience) {
-  stop_where([](const Runner&) { return true; }, patience);
+void Sampler::stop(std::chrono::milliseconds timeout) {
+  stop_where([](const Runner&) { return true; }, timeout);
 }
 
 void Sampler::stop_input(const std::string& id) {
-  stop_where([&](const Runner& runner) { return runner.id() == id; }, kStopPatience);
+  stop_where([&](const Runner& runner) { return runner.id() == id; }, kStopTimeout);
 }
 
 void Sampler::stop_where(const std::function<bool(Runner&)>& chosen,
-                         std::chrono::milliseconds patience) {
+                         std::chrono::milliseconds timeout) {
   const std::lock_guard lock(mutex_);
   std::vector<std::shared_ptr<Runner>> stopped;
   for (const auto& runner : std::exchange(runners_, {}))
     (chosen(*runner) ? stopped : runners_).push_back(runner);
   for (const auto& runner : stopped) runner->request_stop();
-  const Clock::time_point deadline = Clock::now() + patience;
+  const Clock::time_point deadline = Clock::now() + timeout;
   for (const auto& runner : stopped) runner->finish(deadline);
 }
 

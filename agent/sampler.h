@@ -18,7 +18,7 @@ namespace dunlin::agent {
 // input at once; later ones are flushed as configured.
 class Sampler {
  public:
-  static constexpr std::chrono::seconds kStopPatience{2};
+  static constexpr std::chrono::seconds kStopTimeout{2};
 
   explicit Sampler(DatabaseGate& gate);
   ~Sampler() { stop(); }
@@ -43,9 +43,9 @@ class Sampler {
   // Logs inputs that hang, and reports failing inputs to the node. Call it every few seconds.
   void look_after();
 
-  // Stops all inputs. Waits up to `patience` for them and then abandons the threads of hanging
+  // Stops all inputs. Waits up to `timeout` for them and then abandons the threads of hanging
   // inputs, which can no longer touch the database or this object. Idempotent.
-  void stop(std::chrono::milliseconds patience = kStopPatience);
+  void stop(std::chrono::milliseconds timeout = kStopTimeout);
 
   // Returns the ids of the inputs that have stored a reading, and neither hang nor have failed.
   // Each comes with the time since its latest reading.
@@ -57,7 +57,7 @@ class Sampler {
   struct Books;
   class Runner;
 
-  void stop_where(const std::function<bool(Runner&)>& chosen, std::chrono::milliseconds patience);
+  void stop_where(const std::function<bool(Runner&)>& chosen, std::chrono::milliseconds timeout);
 
   DatabaseGate& gate_;
   std::shared_ptr<Books> books_;

@@ -52,7 +52,7 @@ std::string secret_in(config::Table& table, const char* key) {
   if (path.empty()) return "";
   const Result<std::string> text = read_small_file(security::find_private_file(path));
   if (text.ok()) return text->substr(0, text->find_first_of("\r\n"));
-  table.mistake(key, "cannot be read: " + text.error().context);
+  table.add_error(key, "cannot be read: " + text.error().context);
   return "";
 }
 
@@ -70,7 +70,7 @@ RemoteServer::RemoteServer(config::Table& table, const std::string& scheme, Dura
       timeout_(timeout),
       url_is_secret_(table.has("url_file")) {
   static const CURLcode initialised = curl_global_init(CURL_GLOBAL_DEFAULT);
-  if (initialised != CURLE_OK) table.mistake("type", "libcurl cannot start");
+  if (initialised != CURLE_OK) table.add_error("type", "libcurl cannot start");
   const bool plain = table.boolean("plain", false);
   const char* const key = url_is_secret_ ? "url_file" : "url";
   urls_ = split_urls(url_is_secret_ ? std::vector{secret_in(table, key)} : table.text_or_texts(key),
@@ -79,14 +79,14 @@ RemoteServer::RemoteServer(config::Table& table, const std::string& scheme, Dura
   for (const std::string& url : urls_) {
     const std::optional<std::string> address = address_of_url(url);
     if (!address || (!url.starts_with(scheme + "://") && !url.starts_with(scheme + "s://"))) {
-      table.mistake(key,
-                    "should be a URL that begins with " + scheme + "s:// or " + scheme + "://");
+      table.add_error(key,
+                      "should be a URL that begins with " + scheme + "s:// or " + scheme + "://");
       return;
     }
     if (HostPort::parse(*address).value_or(HostPort()).is_loopback()) continue;
     local_ = false;
     if (!plain && url.starts_with("http://"))
-      table.mistake(key, "is not encrypted; use https://, or allow it with plain = true");
+      table.add_error(key, "is not encrypted; use https://, or allow it with plain = true");
   }
   needs_tls_ = !plain && !local_;
 }

@@ -23,7 +23,7 @@ using Clock = std::chrono::steady_clock;
 constexpr std::size_t kCsvLineBytesMax = 1 << 20;
 constexpr std::chrono::seconds kLookEvery(1);  // how often to poll a file for new rows
 // In a file that grows, a quote that stays open for this long counts as a stray one.
-constexpr std::chrono::minutes kFileQuotePatience(1);
+constexpr std::chrono::minutes kFileQuoteTimeout(1);
 // The input stops following a renamed file after this many reads that find no new rows.
 constexpr int kLastLooks = 5;
 // Re-read this many bytes before the saved position. When daylight saving ends, an hour repeats.
@@ -138,7 +138,7 @@ class Replay {
       }
       if (skip_to_) lines.release(on_line);  // an earlier run may have read past a stray quote
       if (!follows || skip_to_) break;
-      lines.release_overdue(steady_now(), kFileQuotePatience, on_line);
+      lines.release_overdue(steady_now(), kFileQuoteTimeout, on_line);
       DUNLIN_TRY(streams_.flush(sink_));
       streams_.set_repeated(false);
       const Place place = place_of(file.get(), size);
@@ -333,7 +333,7 @@ Result<std::unique_ptr<Input>> make_csv_input(config::Table& table) {
   options.shift_to_now = table.boolean("shift_to_now", false);
   options.follow = table.boolean("follow", false);
   if (options.follow && options.is_played()) {
-    table.mistake("follow", "cannot be combined with repeat or shift_to_now");
+    table.add_error("follow", "cannot be combined with repeat or shift_to_now");
   }
   for (const char* key : {"time", "time_format", "timezone", "decimal"})
     options.meaning = mixed(options.meaning, table.text(key));

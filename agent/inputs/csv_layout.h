@@ -49,7 +49,7 @@ struct CsvFormat {
   std::optional<char> delimiter;
   std::optional<bool> decimal_comma;
 
-  // Reads the CSV settings from a TOML table. Reports invalid ones through table.mistake().
+  // Reads the CSV settings from a TOML table. Reports invalid ones through table.add_error().
   static CsvFormat from(config::Table& table, bool header_default);
 };
 

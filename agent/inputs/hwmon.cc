@@ -66,8 +66,8 @@ Result<std::unique_ptr<Input>> make_hwmon_input(config::Table& table) {
     const bool known = std::any_of(std::begin(kKinds), std::end(kKinds),
                                    [&](const Kind& each) { return each.name == kind; });
     if (!known) {
-      table.mistake("kinds",
-                    "\"" + kind + "\" is not one of temp, in, curr, power, energy, humidity, fan");
+      table.add_error(
+          "kinds", "\"" + kind + "\" is not one of temp, in, curr, power, energy, humidity, fan");
     }
   }
   const auto wanted = [kinds = std::move(kinds)](std::string_view, std::string_view kind) {

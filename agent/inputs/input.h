@@ -61,9 +61,9 @@ class InputSink {
   virtual void recovered() {}
 
   // Reports that the driver starts to wait for a sensor. Pass nullopt when the wait is over. A
-  // driver that waits longer than `patience` is reported as hanging. Time in append() does not
+  // driver that waits longer than `timeout` is reported as hanging. Time in append() does not
   // count. See SensorWait.
-  virtual void waiting(std::optional<std::chrono::microseconds> patience) = 0;
+  virtual void waiting(std::optional<std::chrono::microseconds> timeout) = 0;
 };
 
 // A sensor driver. Runs on its own thread.

@@ -299,7 +299,7 @@ JsonReader JsonReader::from(config::Table& table, const std::string& time_defaul
   for (const auto& [key, text] : fields.text_pairs()) {
     Result<FieldSpec> spec = parse_field_spec(text);
     if (!spec.ok()) {
-      fields.mistake(key, spec.error().context);
+      fields.add_error(key, spec.error().context);
       continue;
     }
     reader.mappings_.push_back({key_from(key), std::move(spec).value()});
@@ -312,7 +312,7 @@ JsonReader JsonReader::from(config::Table& table, const std::string& time_defaul
   if (reader.time_.text.empty()) TimeFormat::refuse_keys(table);
   for (const std::string& name : table.texts("ignore")) reader.ignore_.push_back(key_from(name));
   if (!reader.ignore_.empty() && !reader.mappings_.empty())
-    table.mistake("ignore", "has no effect, because [input.fields] already chooses the members");
+    table.add_error("ignore", "has no effect, because [input.fields] already chooses the members");
   if (!table.has("ignore")) reader.ignore_ = {key_from("Time"), key_from("last_seen")};
   return reader;
 }

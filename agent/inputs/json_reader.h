@@ -20,7 +20,7 @@ namespace dunlin::agent {
 // docs/inputs.md describes the keys.
 class JsonReader {
  public:
-  // Reads the JSON settings from a TOML table. Reports invalid ones through table.mistake().
+  // Reads the JSON settings from a TOML table. Reports invalid ones through table.add_error().
   static JsonReader from(config::Table& table, const std::string& time_default);
 
   // Appends the readings of one JSON document to `out`. They belong to `stream` unless the document

@@ -61,7 +61,7 @@ LineFormat line_format(config::Table& table, const std::string& stream_default) 
   }
   if (name == "senml") return SenmlFormat{std::move(stream)};
   const Result<FieldSpec> spec = parse_field_spec(table.text("field", "value:double"));
-  if (!spec.ok()) table.mistake("field", spec.error().context);
+  if (!spec.ok()) table.add_error("field", spec.error().context);
   return NumberLinesFormat{spec.ok() ? spec->field : Field{}, std::move(stream)};
 }
 

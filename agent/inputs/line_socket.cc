@@ -151,7 +151,7 @@ Result<std::unique_ptr<Input>> make_line_socket_input(config::Table& table) {
   if (!table.required_text("socket").empty()) options.path = table.path("socket");
   if (options.path.empty()) return Error{Errc::config, table.where("socket") + ": missing"};
   if (options.path.size() >= sizeof(sockaddr_un::sun_path)) {
-    table.mistake("socket", "the path is longer than 107 bytes");
+    table.add_error("socket", "the path is longer than 107 bytes");
     return Error{Errc::config, table.where("socket") + ": too long"};
   }
   options.clients_max = static_cast<std::size_t>(table.integer("clients", 64, 1, 1000));

@@ -14,7 +14,7 @@ namespace dunlin::agent {
 namespace {
 
 // A sensor sends a row at once, so a quote that stays open for this long is a stray one.
-constexpr Duration kSensorQuotePatience = std::chrono::seconds(5);
+constexpr Duration kSensorQuoteTimeout = std::chrono::seconds(5);
 constexpr int kLookAtQuoteMs = 500;
 
 }  // namespace
@@ -41,7 +41,7 @@ LineSplitter::OnLine LineStream::taker(Result<void>& state) {
 Result<void> LineStream::release_overdue() {
   if (!lines_.holds_lines()) return {};
   Result<void> state;
-  lines_.release_overdue(steady_now(), kSensorQuotePatience, taker(state));
+  lines_.release_overdue(steady_now(), kSensorQuoteTimeout, taker(state));
   DUNLIN_TRY(state);
   return intake_.flush();
 }

@@ -166,12 +166,12 @@ Result<std::unique_ptr<Input>> make_line_udp_input(config::Table& table) {
   options.url = table.required_text("listen");
   const std::optional<Address> listen = parse_address(options.url);
   if (!listen && !options.url.empty()) {
-    table.mistake("listen", "should be an address and port such as \"udp://127.0.0.1:8094\"");
+    table.add_error("listen", "should be an address and port such as \"udp://127.0.0.1:8094\"");
   }
   constexpr std::uint64_t kBufferMin = 4 << 10, kBufferMax = 64 << 20;
   const std::uint64_t bytes = table.size("buffer_bytes", 1 << 20);
   if (bytes < kBufferMin || bytes > kBufferMax) {
-    table.mistake("buffer_bytes", "should be within 4KiB to 64MiB");
+    table.add_error("buffer_bytes", "should be within 4KiB to 64MiB");
   }
   options.format = line_protocol_format(table);
   if (!listen) return Error{Errc::config, table.where("listen") + ": no address"};

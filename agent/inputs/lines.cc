@@ -64,10 +64,10 @@ void LineSplitter::release(const OnLine& on_line) {
   }
 }
 
-void LineSplitter::release_overdue(Instant now, Duration patience, const OnLine& on_line) {
+void LineSplitter::release_overdue(Instant now, Duration timeout, const OnLine& on_line) {
   if (!holds_lines()) return;
   if (!held_since_) held_since_ = now;
-  if (partial_.empty() && now >= *held_since_ + patience) release(on_line);
+  if (partial_.empty() && now >= *held_since_ + timeout) release(on_line);
 }
 
 void LineSplitter::feed(std::string_view bytes, const OnLine& on_line) {

@@ -34,9 +34,9 @@ class LineSplitter {
   bool holds_lines() const { return !held_.empty(); }
   // Takes an open quote for a stray one, and emits the lines that it holds back.
   void release(const OnLine& on_line);
-  // Calls release() if a quote was already open at a call `patience` ago. Waits on while a line is
+  // Calls release() if a quote was already open at a call `timeout` ago. Waits on while a line is
   // incomplete, because a writer with a buffer may pause anywhere in a row.
-  void release_overdue(Instant now, Duration patience, const OnLine& on_line);
+  void release_overdue(Instant now, Duration timeout, const OnLine& on_line);
   // Returns the position in the input after the latest line that `on_line` received.
   std::uint64_t offset() const { return offset_; }
 

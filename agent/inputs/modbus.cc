@@ -287,8 +287,8 @@ Result<std::unique_ptr<Input>> make_modbus_input(config::Table& table) {
   ModbusInput::Options options;
   if (table.has("url")) {
     options.tcp = parse_url(table.text("url"));
-    if (!options.tcp) table.mistake("url", "should be such as \"tcp://192.168.1.20:502\"");
-    if (table.has("port")) table.mistake("port", "use either `url` or `port`, not both");
+    if (!options.tcp) table.add_error("url", "should be such as \"tcp://192.168.1.20:502\"");
+    if (table.has("port")) table.add_error("port", "use either `url` or `port`, not both");
   } else {
     options.serial = SerialPort::from(table);
   }
@@ -296,7 +296,7 @@ Result<std::unique_ptr<Input>> make_modbus_input(config::Table& table) {
   options.interval = interval_key(table, 10s);
   options.timeout = table.duration("timeout", 500ms);
   if (options.timeout < 10ms || options.timeout > 10s) {
-    table.mistake("timeout", "should be within 10ms to 10s");
+    table.add_error("timeout", "should be within 10ms to 10s");
   }
   const int slave = ModbusRegister::slave_key(table, 1, options.tcp.has_value());
   std::vector<config::Table> registers = table.tables("register");
@@ -304,11 +304,11 @@ Result<std::unique_ptr<Input>> make_modbus_input(config::Table& table) {
   for (config::Table& each : registers) {
     ModbusRegister reg = ModbusRegister::from(each, slave, options.tcp.has_value());
     if (!fields.insert(reg.field.name).second)
-      each.mistake("field", "another register already has this field");
+      each.add_error("field", "another register already has this field");
     options.registers.push_back(std::move(reg));
   }
   if (options.registers.empty() || options.registers.size() > kFieldsMax) {
-    table.mistake("register", "the input needs 1 to 256 tables [[input.register]]");
+    table.add_error("register", "the input needs 1 to 256 tables [[input.register]]");
     return Error{Errc::config, table.where("register") + ": none"};
   }
   return std::unique_ptr<Input>(std::make_unique<ModbusInput>(std::move(options)));

@@ -53,7 +53,7 @@ bool can_be(FieldType natural, FieldType wanted) {
 int ModbusRegister::slave_key(config::Table& table, int fallback, bool tcp) {
   const int slave = static_cast<int>(table.integer("slave", fallback, 1, 255));
   if (slave <= 247 || (slave == 255 && tcp)) return slave;
-  table.mistake("slave", "should be within 1 to 247, or 255 for a device on TCP");
+  table.add_error("slave", "should be within 1 to 247, or 255 for a device on TCP");
   return fallback;
 }
 
@@ -67,19 +67,19 @@ ModbusRegister ModbusRegister::from(config::Table& table, int slave_default, boo
         table.choice("type", "u16", std::vector<std::string>(kTypes + 1, std::end(kTypes))));
     out.low_word_first = table.choice("word_order", "big", {"big", "little"}) == "little";
     if (out.low_word_first && out.words() == 1)
-      table.mistake("word_order", "has no effect on a value of 16 bits");
+      table.add_error("word_order", "has no effect on a value of 16 bits");
   }
   const std::int64_t address = table.integer("address", 0, 0, 65535);
   out.address = static_cast<std::uint16_t>(address);
-  if (!table.has("address")) table.mistake("address", "missing");
+  if (!table.has("address")) table.add_error("address", "missing");
   if (address + static_cast<std::int64_t>(out.words()) > 65536) {
-    table.mistake("address", "the value does not fit before the last register, 65535");
+    table.add_error("address", "the value does not fit before the last register, 65535");
   }
   const std::string field = table.required_text("field");
   if (field.empty()) return out;
   const Result<FieldSpec> spec = parse_field_spec(field);
   if (!spec.ok()) {
-    table.mistake("field", spec.error().context);
+    table.add_error("field", spec.error().context);
     return out;
   }
   out.field = spec->field;
@@ -88,9 +88,9 @@ ModbusRegister ModbusRegister::from(config::Table& table, int slave_default, boo
                                                     : FieldType::int64;
   if (spec->inferred) out.field.type = natural;
   if (!can_be(natural, out.field.type)) {
-    table.mistake("field", "the register is " + std::string(to_string(natural)) +
-                               " and cannot be stored as " +
-                               std::string(to_string(out.field.type)));
+    table.add_error("field", "the register is " + std::string(to_string(natural)) +
+                                 " and cannot be stored as " +
+                                 std::string(to_string(out.field.type)));
   }
   return out;
 }

@@ -24,7 +24,7 @@ struct ModbusRegister {
   Type type = Type::u16;
   bool low_word_first = false;
 
-  // Reads the settings from a TOML table. Reports invalid ones through table.mistake().
+  // Reads the settings from a TOML table. Reports invalid ones through table.add_error().
   static ModbusRegister from(config::Table& table, int slave_default, bool tcp);
   // Reads the setting `slave`: an address from 1 to 247, or 255 over TCP.
   static int slave_key(config::Table& table, int fallback, bool tcp);

@@ -86,7 +86,7 @@ Result<std::unique_ptr<Input>> make_model_input(config::Table& table) {
   options.batch = static_cast<std::size_t>(table.integer("batch", 500, 1, 100'000));
   options.greenhouse.period_us = table.duration("period", std::chrono::seconds(1)).count();
   if (options.greenhouse.period_us < 10'000 || options.greenhouse.period_us > 86'400'000'000) {
-    table.mistake("period", "should be within 10ms to 1d");
+    table.add_error("period", "should be within 10ms to 1d");
     options.greenhouse.period_us = 1'000'000;
   }
   const auto start =
@@ -94,7 +94,7 @@ Result<std::unique_ptr<Input>> make_model_input(config::Table& table) {
   if (start.ok()) {
     options.greenhouse.start_us = start.value();
   } else {
-    table.mistake("start", start.error().context);
+    table.add_error("start", start.error().context);
   }
   return std::unique_ptr<Input>(std::make_unique<ModelInput>(std::move(options)));
 }

@@ -323,12 +323,12 @@ Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table) {
   options.transport.plain = true;  // allow unencrypted MQTT: many sensors cannot use TLS
   daemon::read_broker_access(table, options.transport);
   options.transport.seed = std::random_device{}();
-  if (options.topics.empty()) table.mistake("topics", "name at least one topic filter");
+  if (options.topics.empty()) table.add_error("topics", "name at least one topic filter");
   auto stream = StreamTemplate::from(options.stream_text);
   if (stream.ok()) {
     options.stream = std::move(stream).value();
   } else {
-    table.mistake("stream", stream.error().context);
+    table.add_error("stream", stream.error().context);
   }
   if (options.transport.url.empty() || options.topics.empty() || !stream.ok()) {
     return Error{Errc::config,

@@ -26,7 +26,7 @@ namespace {
 // Line protocol arrives by socket or by UDP.
 Result<std::unique_ptr<Input>> make_line_protocol_input(config::Table& table) {
   if (!table.has("listen")) return make_line_socket_input(table);
-  if (table.has("socket")) table.mistake("listen", "use either `socket` or `listen`, not both");
+  if (table.has("socket")) table.add_error("listen", "use either `socket` or `listen`, not both");
   return make_line_udp_input(table);
 }
 
@@ -60,7 +60,7 @@ std::vector<std::string> input_types() {
 Result<std::unique_ptr<Input>> make_input(config::Table& table) {
   const std::string where = table.where("type");
   if (!table.has("type")) {
-    table.mistake("type", "missing");
+    table.add_error("type", "missing");
     return Error{Errc::config, where + ": missing"};
   }
   const auto found = kFactories.find(table.choice("type", "", input_types()));

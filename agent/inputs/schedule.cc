@@ -25,7 +25,7 @@ Result<void> run_every(std::chrono::microseconds interval, const std::stop_token
 std::string stream_key(config::Table& table, const std::string& fallback) {
   const std::string name = table.text("stream", fallback);
   if (name.empty() || stream_name_from(name) != name) {
-    table.mistake("stream", "a stream name has 1 to 128 of the characters A-Z a-z 0-9 _ . : / -");
+    table.add_error("stream", "a stream name has 1 to 128 of the characters A-Z a-z 0-9 _ . : / -");
     return fallback;
   }
   return name;
@@ -35,7 +35,7 @@ std::chrono::microseconds interval_key(config::Table& table, std::chrono::micros
   using namespace std::chrono_literals;
   const std::chrono::microseconds interval = table.duration("interval", fallback);
   if (interval < 1ms || interval > 24h * 366) {
-    table.mistake("interval", "should be within 1ms to 366d");
+    table.add_error("interval", "should be within 1ms to 366d");
     return fallback;
   }
   return interval;

@@ -37,7 +37,7 @@ class SensorWait {
 Result<void> unless_closed(Result<void> result);
 
 // These functions read the settings `stream` and `interval`, which many inputs have. They report
-// invalid values through table.mistake().
+// invalid values through table.add_error().
 std::string stream_key(config::Table& table, const std::string& fallback);
 std::chrono::microseconds interval_key(config::Table& table, std::chrono::microseconds fallback);
 

@@ -60,8 +60,8 @@ SerialPort SerialPort::from(config::Table& table) {
   if (!table.required_text("port").empty()) port.path = table.path("port");
   port.baud = static_cast<int>(table.integer("baud", 9600, 300, 921600));
   if (speed_of(port.baud) == nullptr) {
-    table.mistake("baud",
-                  std::to_string(port.baud) + " is not a standard speed such as 9600 or 115200");
+    table.add_error("baud",
+                    std::to_string(port.baud) + " is not a standard speed such as 9600 or 115200");
     port.baud = 9600;
   }
   const std::string mode = table.text("mode", "8N1");
@@ -69,7 +69,7 @@ SerialPort SerialPort::from(config::Table& table) {
                      std::string_view("NEO").find(mode[1]) != std::string_view::npos &&
                      (mode[2] == '1' || mode[2] == '2');
   if (!right) {
-    table.mistake("mode", "should be such as \"8N1\": data bits, parity (N, E, O), stop bits");
+    table.add_error("mode", "should be such as \"8N1\": data bits, parity (N, E, O), stop bits");
     return port;
   }
   port.data_bits = mode[0] - '0';

@@ -17,7 +17,7 @@ struct SerialPort {
   char parity = 'N';
   int stop_bits = 1;
 
-  // Reads the settings from a TOML table. Reports invalid ones through table.mistake().
+  // Reads the settings from a TOML table. Reports invalid ones through table.add_error().
   static SerialPort from(config::Table& table);
 
   bool operator==(const SerialPort&) const = default;

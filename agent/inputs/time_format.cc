@@ -251,17 +251,17 @@ Result<std::int64_t> micros_from(DecimalNumber count, TimeUnit unit) {
 
 TimeFormat TimeFormat::from(config::Table& table) {
   Result<TimeZone> zone = TimeZone::from(table.text("timezone", "UTC"));
-  if (!zone.ok()) table.mistake("timezone", zone.error().context);
+  if (!zone.ok()) table.add_error("timezone", zone.error().context);
   Result<TimeFormat> format =
       from(table.text("time_format", "auto"), zone.ok() ? *std::move(zone) : TimeZone());
   if (format.ok()) return *std::move(format);
-  table.mistake("time_format", format.error().context);
+  table.add_error("time_format", format.error().context);
   return {};
 }
 
 void TimeFormat::refuse_keys(config::Table& table) {
   for (const char* const key : {"time_format", "timezone"}) {
-    if (table.has(key)) table.mistake(key, "has no effect without `time`");
+    if (table.has(key)) table.add_error(key, "has no effect without `time`");
   }
 }
 

@@ -35,12 +35,12 @@ class TimeFormat {
  public:
   // Returns `invalid_argument` for unknown names and patterns.
   static Result<TimeFormat> from(std::string_view text, TimeZone zone = {});
-  // Reads the keys of an [[input]] and records mistakes in the table:
+  // Reads the keys of an [[input]] and records errors in the table:
   //
   //   time_format  "auto"
   //   timezone     "UTC": the zone of times without an offset; see TimeZone::from()
   static TimeFormat from(config::Table& table);
-  // Reports these keys as mistakes. Call it if the input has no `time`.
+  // Reports these keys as errors. Call it if the input has no `time`.
   static void refuse_keys(config::Table& table);
 
   // Returns `malformed` when `text` does not follow the format or is beyond the year 9999. For the

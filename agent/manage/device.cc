@@ -58,7 +58,7 @@ Result<void> Device::open() {
   session_ = {};
   gate_.open(*database_);
   for (const auto& [filter, callback] : subscriptions_)
-    database_->node().extra_topics().subscribe(filter, callback);
+    database_->node().control_channel().subscribe(filter, callback);
   if (!inputs_applied_) apply_inputs();
   opened_before_ = true;
   return {};
@@ -168,15 +168,15 @@ void Device::wake() const {
   (void)::eventfd_write(wake_.get(), 1);
 }
 
-void Device::subscribe(const std::string& topic, node::ExtraTopics::OnMessage callback) {
+void Device::subscribe(const std::string& topic, node::ControlChannel::OnMessage callback) {
   subscriptions_[topic_root_ + topic] = callback;
   if (database_ != nullptr)
-    database_->node().extra_topics().subscribe(topic_root_ + topic, std::move(callback));
+    database_->node().control_channel().subscribe(topic_root_ + topic, std::move(callback));
 }
 
 Result<void> Device::publish(const std::string& topic, ByteView payload) {
   return gate_.try_use([&](Database& database) {
-    return database.node().extra_topics().publish(topic_root_ + topic, payload, {});
+    return database.node().control_channel().publish(topic_root_ + topic, payload, {});
   });
 }
 

@@ -86,7 +86,7 @@ class Device {
   int wake_fd() const { return wake_.get(); }
   // Subscribes to a topic below dunlin/v1/<fleet>/<cell>/, also after the database reopens. An
   // empty callback ends the subscription.
-  void subscribe(const std::string& topic, node::ExtraTopics::OnMessage callback);
+  void subscribe(const std::string& topic, node::ControlChannel::OnMessage callback);
   // Publishes on a topic below dunlin/v1/<fleet>/<cell>/. Any thread may call it.
   Result<void> publish(const std::string& topic, ByteView payload);
 
@@ -108,7 +108,7 @@ class Device {
   std::deque<manage::Report> unwritten_;
   bool flushed_ = true;
   FileDescriptor wake_;
-  std::map<std::string, node::ExtraTopics::OnMessage> subscriptions_;
+  std::map<std::string, node::ControlChannel::OnMessage> subscriptions_;
 };
 
 }  // namespace dunlin::agent

@@ -19,7 +19,7 @@ namespace dunlin::cli {
 
 namespace {
 
-constexpr auto kPatience = std::chrono::seconds(10);
+constexpr auto kTimeout = std::chrono::seconds(10);
 
 // Waits until the broker delivers our own published message back to us, which confirms its receipt.
 class Echo final : public TransportEvents {
@@ -45,17 +45,17 @@ class Echo final : public TransportEvents {
 
   bool connected() {
     std::unique_lock lock(mutex_);
-    return changed_.wait_for(lock, kPatience, [&] { return connected_; });
+    return changed_.wait_for(lock, kTimeout, [&] { return connected_; });
   }
   Result<void> first_attempt() {
     std::unique_lock lock(mutex_);
-    changed_.wait_for(lock, 2 * kPatience, [&] { return connected_ || reason_; });
+    changed_.wait_for(lock, 2 * kTimeout, [&] { return connected_ || reason_; });
     if (connected_) return {};
     return reason_.value_or(Error{Errc::timeout, "the broker does not answer"});
   }
   bool hears(const std::set<std::string>& topics) {
     std::unique_lock lock(mutex_);
-    return changed_.wait_for(lock, kPatience, [&] {
+    return changed_.wait_for(lock, kTimeout, [&] {
       return std::includes(heard_.begin(), heard_.end(), topics.begin(), topics.end());
     });
   }

@@ -15,7 +15,7 @@ namespace dunlin::cli {
 
 namespace {
 
-constexpr auto kBusyPatience = std::chrono::seconds(30);
+constexpr auto kBusyTimeout = std::chrono::seconds(30);
 constexpr std::size_t kFollowedLineBytesMax = 1 << 20;
 constexpr auto kReopensWithin = std::chrono::seconds(3);
 
@@ -25,7 +25,7 @@ FileDescriptor await_socket(const std::filesystem::path& path) {
   std::error_code failed;
   const std::filesystem::path linked = std::filesystem::read_symlink(path, failed);
   const std::filesystem::path folder = (failed ? path : linked).parent_path();
-  const auto deadline = std::chrono::steady_clock::now() + kBusyPatience;
+  const auto deadline = std::chrono::steady_clock::now() + kBusyTimeout;
   while (true) {
     FileDescriptor socket(::open(path.c_str(), O_PATH | O_CLOEXEC));
     const auto changed = std::filesystem::last_write_time(folder, failed);
@@ -147,7 +147,7 @@ Result<void> NodeClient::open_https() {
 
 Result<NodeClient::Answer> NodeClient::send(const std::string& path,
                                             const std::optional<std::string>& body) {
-  const auto deadline = std::chrono::steady_clock::now() + kBusyPatience;
+  const auto deadline = std::chrono::steady_clock::now() + kBusyTimeout;
   const auto request = [&] {
     return body ? http_->Post(path, *body, "application/json") : http_->Get(path);
   };

@@ -24,7 +24,7 @@ using nlohmann::json;
 // A configuration file, read for one of the two programs.
 struct ReadConfig {
   daemon::NodeConfig config;
-  std::vector<std::string> mistakes;
+  std::vector<std::string> errors;
 };
 
 ReadConfig read_config_as(const std::string& path, Role role) {
@@ -35,17 +35,17 @@ ReadConfig read_config_as(const std::string& path, Role role) {
   // Only `dunlin-gateway check` looks into these sections, because this program has no libcurl.
   for (const char* const section : {"channel", "sink", "consensus"})
     if (role == Role::gateway) (void)document->root().has(section);
-  return {std::move(config), document->mistakes()};
+  return {std::move(config), document->errors()};
 }
 
 // A configuration file does not say whether it is for an agent or a gateway. Decide by the file's
-// name, or else choose the program that finds fewer mistakes in it.
+// name, or else choose the program that finds fewer errors in it.
 ReadConfig read_config(const std::string& path) {
   ReadConfig agent = read_config_as(path, Role::agent),
              gateway = read_config_as(path, Role::gateway);
   if (path.ends_with("agent.toml")) return agent;
-  return path.ends_with("gateway.toml") || gateway.mistakes.size() < agent.mistakes.size() ? gateway
-                                                                                           : agent;
+  return path.ends_with("gateway.toml") || gateway.errors.size() < agent.errors.size() ? gateway
+                                                                                       : agent;
 }
 
 std::string size_text(std::uint64_t bytes) {
@@ -95,10 +95,10 @@ class Examination {
                  node_.config.empty() ? "Run it on the node's machine with --config."
                                       : "Run it with sudo.");
     ReadConfig read = read_config(node_.config);
-    for (const std::string& mistake : read.mistakes)
-      say("configuration", "failed", mistake, "Correct the file, and start or reload the program.");
-    if (!read.mistakes.empty()) return;
-    say("configuration", "ok", "The file has no mistakes.");
+    for (const std::string& error : read.errors)
+      say("configuration", "failed", error, "Correct the file, and start or reload the program.");
+    if (!read.errors.empty()) return;
+    say("configuration", "ok", "The file has no errors.");
     config_ = std::move(read.config);
   }
 

@@ -28,8 +28,8 @@ int code_of(const SqlResult& results) {
 }
 
 // Prints the result of each device as it arrives. When the time is up, prints the missing ones.
-Result<int> follow_results(const NodeArguments& args, const std::string& id, Duration patience) {
-  const Instant deadline = steady_now() + patience;
+Result<int> follow_results(const NodeArguments& args, const std::string& id, Duration timeout) {
+  const Instant deadline = steady_now() + timeout;
   const bool text = args.format == "text";
   std::set<SqlValue> printed;
   while (true) {
@@ -54,7 +54,7 @@ Result<int> follow_results(const NodeArguments& args, const std::string& id, Dur
 
 Result<int> run_on_devices(const NodeArguments& args, RunArguments given) {
   DUNLIN_ASSIGN(const Duration expires, config::parse_duration(given.expires));
-  DUNLIN_ASSIGN(const Duration patience, config::parse_duration(args.timeout));
+  DUNLIN_ASSIGN(const Duration timeout, config::parse_duration(args.timeout));
   std::vector<std::string> scopes{given.scope.of_options()};
   if (scopes[0].empty()) {
     DUNLIN_ASSIGN(const auto devices, find_devices(args, given.words[0]));
@@ -78,7 +78,7 @@ Result<int> run_on_devices(const NodeArguments& args, RunArguments given) {
   std::fprintf(args.format == "text" ? stdout : stderr, "command %s\n", id.c_str());
   std::fflush(stdout);
   report_progress("waiting for the devices");
-  return follow_results(args, id, patience);
+  return follow_results(args, id, timeout);
 }
 
 // Prints what the devices' programs wrote, or their diagnoses.

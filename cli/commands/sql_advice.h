@@ -4,7 +4,7 @@
 
 namespace dunlin::cli {
 
-// Adds advice to the error of a statement if the user made a common mistake with a name.
+// Adds advice to the error of a statement if the user made a common error with a name.
 Error with_sql_advice(Error error, const std::string& sql, SharedTables& node);
 
 // Prints a warning if a query treats the time of readings as a text. SQLite accepts such a query,

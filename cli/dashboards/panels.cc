@@ -61,8 +61,8 @@ Series series_of(Table& table) {
   for (const std::string& text : table.texts("combine")) {
     const std::optional<Step> step = step_of(text);
     step ? series.combine.push_back(*step)
-         : table.mistake("combine",
-                         "unknown step \"" + text + "\": begin with sum, max, min or median");
+         : table.add_error("combine",
+                           "unknown step \"" + text + "\": begin with sum, max, min or median");
   }
   series.named = table.boolean("named", false);
   series.top = static_cast<std::size_t>(table.integer("top", 0, 0, 100));
@@ -85,7 +85,7 @@ Panel panel_of(Table& table) {
   panel.bad_below = number(table, "bad_below");
   if (table.has("words")) panel.words = table.texts("words");
   for (Table& each : table.tables("series")) panel.series.push_back(series_of(each));
-  if (panel.series.empty()) table.mistake("series", "missing");
+  if (panel.series.empty()) table.add_error("series", "missing");
   return panel;
 }
 
@@ -116,10 +116,9 @@ Result<std::vector<Dashboard>> read_dashboards(std::string_view toml) {
   DUNLIN_ASSIGN(config::Document document, config::Document::parse(toml, "panels.toml", {}));
   std::vector<Dashboard> out;
   for (Table& table : document.root().tables("dashboard")) out.push_back(dashboard_of(table));
-  std::string mistakes;
-  for (const std::string& each : document.mistakes())
-    mistakes += (mistakes.empty() ? "" : "\n") + each;
-  if (!mistakes.empty()) return {Errc::config, mistakes};
+  std::string errors;
+  for (const std::string& each : document.errors()) errors += (errors.empty() ? "" : "\n") + each;
+  if (!errors.empty()) return {Errc::config, errors};
   return out;
 }
 

@@ -83,7 +83,7 @@ struct Dashboard {
   std::vector<Row> rows;
 };
 
-// Parses dashboards. Returns `config` with all mistakes and their lines.
+// Parses dashboards. Returns `config` with all errors and their lines.
 Result<std::vector<Dashboard>> read_dashboards(std::string_view toml);
 // Returns the dashboards of panels.toml, which is compiled into the program.
 const std::vector<Dashboard>& dashboards();

@@ -33,7 +33,7 @@ struct BuiltImage {
 // settings on its boot partition.
 //
 // Errors: `invalid_argument` for a bundle together with a token, and for settings files with names
-// that the agent ignores; `config` for mistakes in profile, recipe or settings; `not_found` for
+// that the agent ignores; `config` for errors in profile, recipe or settings; `not_found` for
 // missing inputs; `io` with the message of a failed tool; `too_large` when something exceeds its
 // partition.
 Result<BuiltImage> build(const BuildOptions& options);

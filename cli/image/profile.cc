@@ -44,7 +44,7 @@ std::string shown(std::uint64_t bytes) {
 
 bool missing(Table& table, std::string_view key) {
   if (table.has(key)) return false;
-  table.mistake(key, "missing");
+  table.add_error(key, "missing");
   return true;
 }
 
@@ -55,20 +55,21 @@ std::string word(Table& table, std::string_view key) {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
            std::string_view("-_.,+=").find(c) != std::string_view::npos;
   });
-  if (!plain) table.mistake(key, "should be letters, digits and -_.,+=");
+  if (!plain) table.add_error(key, "should be letters, digits and -_.,+=");
   return text;
 }
 
 std::uint64_t size(Table& table, std::string_view key, std::uint64_t min) {
   if (missing(table, key)) return 0;
   const std::uint64_t bytes = table.size(key, min);
-  if (bytes < min) table.mistake(key, "should be at least " + shown(min) + ", not " + shown(bytes));
+  if (bytes < min)
+    table.add_error(key, "should be at least " + shown(min) + ", not " + shown(bytes));
   return bytes;
 }
 
 std::uint64_t partition(Table& table, std::string_view key) {
   const std::uint64_t bytes = size(table, key, kMiB);
-  if (bytes % kMiB != 0) table.mistake(key, "should be whole MiB, not " + shown(bytes));
+  if (bytes % kMiB != 0) table.add_error(key, "should be whole MiB, not " + shown(bytes));
   return bytes;
 }
 
@@ -78,10 +79,10 @@ std::vector<std::string> sensors(Table& table) {
   std::set<std::string> seen;
   for (const std::string& type : types) {
     if (std::ranges::find(input_types(), type) == input_types().end()) {
-      table.mistake("sensors", "no input has the type \"" + type + "\"" +
-                                   config::did_you_mean(type, input_types()));
+      table.add_error("sensors", "no input has the type \"" + type + "\"" +
+                                     config::did_you_mean(type, input_types()));
     } else if (!seen.insert(type).second) {
-      table.mistake("sensors", "\"" + type + "\" is listed twice");
+      table.add_error("sensors", "\"" + type + "\" is listed twice");
     }
   }
   return types;
@@ -93,8 +94,8 @@ Profile::Partitions partitions(Table table, Table& root, std::uint64_t flash) {
   // Each size is below 2^53, so this sum cannot overflow.
   const std::uint64_t all = out.boot + 2 * out.root + out.data + kTables;
   if (flash != 0 && all > flash) {
-    root.mistake("flash",
-                 "the partitions need " + shown(all) + ", but the flash has " + shown(flash));
+    root.add_error("flash",
+                   "the partitions need " + shown(all) + ", but the flash has " + shown(flash));
   }
   return out;
 }
@@ -104,21 +105,21 @@ Profile::Limits limits(Table table, const Profile& profile) {
   // Reserve a tenth of the data partition for the file system's overhead.
   const std::uint64_t room = profile.partitions.data - profile.partitions.data / 10;
   if (room != 0 && out.max_bytes + out.min_free_bytes > room) {
-    table.mistake("max_bytes", "together with min_free_bytes, needs " +
-                                   shown(out.max_bytes + out.min_free_bytes) +
-                                   ", but the data partition has room for " + shown(room));
+    table.add_error("max_bytes", "together with min_free_bytes, needs " +
+                                     shown(out.max_bytes + out.min_free_bytes) +
+                                     ", but the data partition has room for " + shown(room));
   }
   if (missing(table, "flush_interval")) return out;
   out.flush_interval = table.duration("flush_interval", {});
   if (out.flush_interval <= std::chrono::microseconds(0)) {
-    table.mistake("flush_interval", "should be more than 0");
+    table.add_error("flush_interval", "should be more than 0");
     return out;
   }
   const auto flushes = static_cast<std::uint64_t>(kDay / out.flush_interval);
   if (profile.wear_per_day != 0 && flushes * kBytesPerFlush > profile.wear_per_day) {
-    table.mistake("flush_interval", "writes up to " + shown(flushes * kBytesPerFlush) +
-                                        " a day, but wear_per_day allows " +
-                                        shown(profile.wear_per_day));
+    table.add_error("flush_interval", "writes up to " + shown(flushes * kBytesPerFlush) +
+                                          " a day, but wear_per_day allows " +
+                                          shown(profile.wear_per_day));
   }
   return out;
 }
@@ -173,7 +174,7 @@ Result<Profile> load_profile(const std::string& profiles, const std::string& nam
   Profile profile = read(document.root());
   profile.name = name;
   std::string wrong;
-  for (const std::string& each : document.mistakes()) wrong += (wrong.empty() ? "" : "\n") + each;
+  for (const std::string& each : document.errors()) wrong += (wrong.empty() ? "" : "\n") + each;
   if (!wrong.empty()) return {Errc::config, wrong};
   return profile;
 }

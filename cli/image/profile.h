@@ -48,7 +48,7 @@ struct Profile {
 std::vector<std::string> profile_names(const std::string& profiles);
 
 // Loads a profile. Returns `not_found` with the names of existing profiles, or `config` with every
-// mistake as `file:line: [section] key: what`. Mistakes are unknown, missing and invalid values,
+// error as `file:line: [section] key: what`. Errors are unknown, missing and invalid values,
 // and contradictions: partitions that exceed the flash, a log that exceeds the data partition, a
 // flush interval that wears out the flash.
 Result<Profile> load_profile(const std::string& profiles, const std::string& name);

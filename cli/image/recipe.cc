@@ -41,7 +41,7 @@ Result<void> read(const std::string& path, Recipe& recipe, bool of_class) {
     recipe.variables = qemu.texts("variables");
   }
   std::string all;
-  for (const std::string& mistake : document.mistakes()) all += (all.empty() ? "" : "\n") + mistake;
+  for (const std::string& error : document.errors()) all += (all.empty() ? "" : "\n") + error;
   if (!all.empty()) return {Errc::config, all};
   return {};
 }

@@ -30,7 +30,7 @@ struct Recipe {
   std::vector<std::string> variables;  // NAME=value; replaces U-Boot's default environment
 };
 
-// Loads a recipe. Returns `config` with each mistake as `file:line: [section] key: problem`.
+// Loads a recipe. Returns `config` with each error as `file:line: [section] key: problem`.
 Result<Recipe> load_recipe(const std::string& profiles, const std::string& name);
 
 }  // namespace dunlin::image

@@ -11,7 +11,7 @@ namespace dunlin::api {
 namespace {
 
 constexpr std::size_t kBytesMax = 16 * 1024;
-constexpr std::chrono::seconds kPatience{5};
+constexpr std::chrono::seconds kTimeout{5};
 
 class IssuerProxy {
  public:
@@ -27,8 +27,8 @@ class IssuerProxy {
       return busy;
     }
     httplib::Client issuer(issuer_url_);
-    issuer.set_connection_timeout(kPatience);
-    issuer.set_read_timeout(kPatience);
+    issuer.set_connection_timeout(kTimeout);
+    issuer.set_read_timeout(kTimeout);
     const httplib::Result answer = issuer.Post("/v1/enrol", request.body, "application/json");
     if (!answer)
       return http::problem(503, "issuer_not_reached", "No issuer",

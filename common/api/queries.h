@@ -42,7 +42,7 @@ class Queries {
   // Waits until no other query runs, then computes the response in a background thread.
   http::Response answer(const Ask& ask, bool csv = false);
   http::Response run(const Ask& ask, bool csv);
-  // Folds all that etcd has decided. Returns `backpressure` if too many requests wait.
+  // Applies all that etcd has decided. Returns `backpressure` if too many requests wait.
   Result<void> refresh(SharedTables& tables);
   // Sets `incomplete` to the reason if the result may lack readings that only an engine has.
   Result<query::Table> read_series(query::Reader& reader, const http::Request& request,

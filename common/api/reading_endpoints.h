@@ -28,7 +28,7 @@ class ReadingEndpoints {
   std::atomic<bool> appending_ = false;
 };
 
-// Parses the body of POST /v1/readings. Returns `invalid_argument` with the first mistake.
+// Parses the body of POST /v1/readings. Returns `invalid_argument` with the first error.
 Result<PostedReadings> parse_posted_readings(const std::string& body);
 
 }  // namespace dunlin::api

@@ -106,8 +106,8 @@ void note_boot(std::uint64_t boot, std::int64_t low, std::int64_t high, SegmentI
 void summarize(std::span<const Entry> entries, SegmentInfo& info) {
   bool timed = false;
   for (const Entry& entry : entries) {
-    if (holds_tables(info.log.track) && restatement_of(entry))
-      info.restatement = restatement_of(entry);
+    if (holds_tables(info.log.track) && snapshot_ended_by(entry))
+      info.snapshot = snapshot_ended_by(entry);
     for (const Op& op : entry.ops) {
       const auto* samples = std::get_if<Samples>(&op);
       if (samples == nullptr) continue;

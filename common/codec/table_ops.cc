@@ -6,7 +6,7 @@ namespace dunlin {
 
 namespace {
 
-Result<Seq> decode_restated(ByteView cbor) {
+Result<Seq> decode_snapshot_end(ByteView cbor) {
   CborReader r(cbor);
   DUNLIN_TRY(r.array_of(2));
   DUNLIN_TRY(r.uint());
@@ -24,19 +24,19 @@ Result<ChangeBytes> decode_moved(ByteView cbor) {
 
 }  // namespace
 
-UnknownOp restated_op(Seq first) {
-  UnknownOp op{.code = kRestatedCode};
+UnknownOp snapshot_end_op(Seq first) {
+  UnknownOp op{.code = kSnapshotEndCode};
   CborWriter w(op.cbor);
   w.array(2);
-  w.uint(kRestatedCode);
+  w.uint(kSnapshotEndCode);
   w.uint(first);
   return op;
 }
 
-std::optional<Interval> restatement_of(const Entry& entry) {
+std::optional<Interval> snapshot_ended_by(const Entry& entry) {
   const auto* op = entry.ops.size() == 1 ? std::get_if<UnknownOp>(&entry.ops[0]) : nullptr;
-  if (op == nullptr || op->code != kRestatedCode) return std::nullopt;
-  const Result<Seq> first = decode_restated(op->cbor);
+  if (op == nullptr || op->code != kSnapshotEndCode) return std::nullopt;
+  const Result<Seq> first = decode_snapshot_end(op->cbor);
   if (!first.ok() || *first == 0 || *first > entry.seq) return std::nullopt;
   return Interval{*first, entry.seq};
 }

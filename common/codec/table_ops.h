@@ -10,14 +10,14 @@ namespace dunlin {
 // Codes of the log operations for shared tables (common/doc/tables.md, "The operations"). This file
 // parses only their outer structure; common/table/change.h decodes the contents.
 
-inline constexpr std::uint64_t kChangeCode = 4, kRestatedCode = 5, kMovedCode = 6;
+inline constexpr std::uint64_t kChangeCode = 4, kSnapshotEndCode = 5, kMovedCode = 6;
 
-// Builds the log operation that marks the end of a snapshot of table changes (a restatement). The
+// Builds the log operation that marks the end of a snapshot of table changes. The
 // snapshot starts at entry `first` and makes all earlier entries of the log obsolete.
-UnknownOp restated_op(Seq first);
+UnknownOp snapshot_end_op(Seq first);
 // A snapshot of table changes spans several entries. If `entry` is the end marker of such a
 // snapshot, returns the snapshot's range of entries.
-std::optional<Interval> restatement_of(const Entry& entry);
+std::optional<Interval> snapshot_ended_by(const Entry& entry);
 
 // Wraps a table change that a node copies to a new log because its old log has two conflicting
 // versions (a fork). `from` identifies the old log.

@@ -43,7 +43,7 @@ std::vector<std::string> drop_ins(const std::filesystem::path& path) {
 // Reports unknown keys, also in nested tables. A table that the program never opened counts as one
 // unknown key.
 void find_unknown(const Tree& table, const std::string& path, bool in_array,
-                  std::vector<std::string>& mistakes) {
+                  std::vector<std::string>& errors) {
   for (const auto& [key, member] : table.members) {
     const std::string member_path = path.empty() ? key : path + "." + key;
     const bool known = std::find(table.known.begin(), table.known.end(), key) != table.known.end();
@@ -51,13 +51,13 @@ void find_unknown(const Tree& table, const std::string& path, bool in_array,
       if (member.optional) continue;
       std::string section = path;
       if (!path.empty()) section = in_array ? "[[" + path + "]] " : "[" + path + "] ";
-      mistakes.push_back(member.place() + ": " + section + key + ": unknown key" +
-                         did_you_mean(key, table.known));
+      errors.push_back(member.place() + ": " + section + key + ": unknown key" +
+                       did_you_mean(key, table.known));
     } else if (member.opened) {
-      find_unknown(member, member_path, false, mistakes);
+      find_unknown(member, member_path, false, errors);
     } else {
       for (const Tree& item : member.items) {
-        if (item.opened) find_unknown(item, member_path, true, mistakes);
+        if (item.opened) find_unknown(item, member_path, true, errors);
       }
     }
   }
@@ -68,8 +68,8 @@ void find_unknown(const Tree& table, const std::string& path, bool in_array,
 Document::Document(Tree tree, const Environment& environment)
     : state_(std::make_shared<State>(State{std::move(tree), {}})),
       root_(state_, &state_->root, "", false) {
-  substitute(state_->root, environment, state_->mistakes);
-  apply_overrides(state_->root, environment, state_->mistakes);
+  substitute(state_->root, environment, state_->errors);
+  apply_overrides(state_->root, environment, state_->errors);
 }
 
 Result<Document> Document::load(const Source& source) {
@@ -79,7 +79,7 @@ Result<Document> Document::load(const Source& source) {
     merge(tree, std::move(later));
   }
   Document document(std::move(tree), source.environment);
-  apply_settings(document.state_->root, source.settings, document.state_->mistakes);
+  apply_settings(document.state_->root, source.settings, document.state_->errors);
   return document;
 }
 
@@ -89,8 +89,8 @@ Result<Document> Document::parse(std::string_view toml, const std::string& name,
   return Document(std::move(tree), environment);
 }
 
-std::vector<std::string> Document::mistakes() {
-  std::vector<std::string> all = state_->mistakes;
+std::vector<std::string> Document::errors() {
+  std::vector<std::string> all = state_->errors;
   find_unknown(state_->root, "", false, all);
   return all;
 }

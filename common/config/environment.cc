@@ -124,28 +124,27 @@ Result<std::string> expand_all(std::string_view text, const Environment& environ
 }
 
 void substitute(Tree& tree, const std::string& section, const std::string& key,
-                const Environment& environment, std::vector<std::string>& mistakes) {
+                const Environment& environment, std::vector<std::string>& errors) {
   if (tree.kind == Tree::Kind::text) {
     if (tree.from_environment) return;
     Result<std::string> text = expand_all(tree.text, environment);
     if (text.ok()) {
       tree.text = std::move(text).value();
     } else {
-      mistakes.push_back(tree.place() + ": " + (section.empty() ? "" : "[" + section + "] ") + key +
-                         ": " + text.error().context);
+      errors.push_back(tree.place() + ": " + (section.empty() ? "" : "[" + section + "] ") + key +
+                       ": " + text.error().context);
     }
   }
   const std::string inside = section.empty() || key.empty() ? section + key : section + "." + key;
   for (auto& [name, member] : tree.members) {
-    substitute(member, inside, name, environment, mistakes);
+    substitute(member, inside, name, environment, errors);
   }
-  for (Tree& item : tree.items) substitute(item, section, key, environment, mistakes);
+  for (Tree& item : tree.items) substitute(item, section, key, environment, errors);
 }
 
 }  // namespace
 
-void apply_overrides(Tree& root, const Environment& environment,
-                     std::vector<std::string>& mistakes) {
+void apply_overrides(Tree& root, const Environment& environment, std::vector<std::string>& errors) {
   constexpr std::string_view kPrefix = "DUNLIN_";
   struct Override {
     std::string variable;
@@ -168,7 +167,7 @@ void apply_overrides(Tree& root, const Environment& environment,
       if (node != nullptr) node = step(*node, key, variable);
     }
     if (!is_replaceable(node, variable)) {
-      if (path.size() > 1) mistakes.push_back(variable + ": the configuration has no such key");
+      if (path.size() > 1) errors.push_back(variable + ": the configuration has no such key");
       continue;
     }
     *node = override_of(variable, value);
@@ -177,7 +176,7 @@ void apply_overrides(Tree& root, const Environment& environment,
 }
 
 void apply_settings(Tree& root, const std::map<std::string, std::string>& settings,
-                    std::vector<std::string>& mistakes) {
+                    std::vector<std::string>& errors) {
   for (const auto& [key, value] : settings) {
     const std::string origin = "setting " + key;
     std::vector<std::string> path(1);
@@ -192,7 +191,7 @@ void apply_settings(Tree& root, const std::map<std::string, std::string>& settin
         may_add = path[1] == "samples" || std::ranges::any_of(settings, sends_there);
       const Result<Tree*> table = named_table(root, path[0], path[1], may_add);
       if (!table.ok()) {
-        mistakes.push_back(origin + ": " + table.error().context);
+        errors.push_back(origin + ": " + table.error().context);
         continue;
       }
       node = *table;
@@ -200,7 +199,7 @@ void apply_settings(Tree& root, const std::map<std::string, std::string>& settin
     }
     for (const std::string& part : path) node = node == nullptr ? node : step(*node, part, origin);
     if (!is_replaceable(node, origin)) {
-      mistakes.push_back(origin + ": the configuration has no such key");
+      errors.push_back(origin + ": the configuration has no such key");
       continue;
     }
     *node = override_of(origin, value);
@@ -208,8 +207,8 @@ void apply_settings(Tree& root, const std::map<std::string, std::string>& settin
   }
 }
 
-void substitute(Tree& tree, const Environment& environment, std::vector<std::string>& mistakes) {
-  substitute(tree, "", "", environment, mistakes);
+void substitute(Tree& tree, const Environment& environment, std::vector<std::string>& errors) {
+  substitute(tree, "", "", environment, errors);
 }
 
 Environment process_environment() {

@@ -85,7 +85,7 @@ Tree* Table::ask(std::string_view key) const {
 std::string Table::path(std::string_view key, std::string fallback) {
   const Tree* const member = ask(key);
   if (member != nullptr && member->remote) {
-    mistake(key, "names a file, so only the device's own configuration may set it");
+    add_error(key, "names a file, so only the device's own configuration may set it");
     return fallback;
   }
   const std::string given = text(key, std::move(fallback));
@@ -109,7 +109,7 @@ std::string Table::where(std::string_view key) const {
 void Table::wrong(std::string_view key, std::string_view wanted, const Tree& found) {
   std::string is(name_of(found.kind));
   if (found.kind == Tree::Kind::text) is = "\"" + found.text.substr(0, 64) + "\"";
-  mistake(key, "should be " + std::string(wanted) + ", not " + is);
+  add_error(key, "should be " + std::string(wanted) + ", not " + is);
 }
 
 std::string Table::text(std::string_view key, std::string fallback) {
@@ -123,7 +123,7 @@ std::string Table::text(std::string_view key, std::string fallback) {
 std::string Table::required_text(std::string_view key) {
   const Tree* value = ask(key);
   if (value == nullptr || (value->kind == Tree::Kind::text && value->text.empty())) {
-    mistake(key, value == nullptr ? "missing" : "must not be empty");
+    add_error(key, value == nullptr ? "missing" : "must not be empty");
     return "";
   }
   return text(key);
@@ -139,7 +139,7 @@ std::int64_t Table::integer(std::string_view key, std::int64_t fallback, std::in
   if (fits && number >= min && number <= max) return number;
   const std::string range = std::to_string(min) + " to " + std::to_string(max);
   if (fits) {
-    mistake(key, "should be within " + range + ", not " + std::to_string(number));
+    add_error(key, "should be within " + range + ", not " + std::to_string(number));
   } else {
     wrong(key, "an integer within " + range, *value);
   }
@@ -156,7 +156,7 @@ double Table::real(std::string_view key, double fallback, double min, double max
   if (fits && number >= min && number <= max) return number;
   const std::string range = shown(min) + " to " + shown(max);
   if (fits) {
-    mistake(key, "should be within " + range + ", not " + shown(number));
+    add_error(key, "should be within " + range + ", not " + shown(number));
   } else {
     wrong(key, "a number within " + range, *value);
   }
@@ -212,9 +212,10 @@ std::string Table::choice(std::string_view key, std::string fallback,
   }
   std::string list;
   for (const std::string& name : allowed) list += (list.empty() ? "" : ", ") + name;
-  mistake(key, (is_text ? "unknown value \"" + value->text.substr(0, 64) + "\""
-                        : "should be a text, not " + std::string(name_of(value->kind))) +
-                   " (one of " + list + ")" + (is_text ? did_you_mean(value->text, allowed) : ""));
+  add_error(key, (is_text ? "unknown value \"" + value->text.substr(0, 64) + "\""
+                          : "should be a text, not " + std::string(name_of(value->kind))) +
+                     " (one of " + list + ")" +
+                     (is_text ? did_you_mean(value->text, allowed) : ""));
   return fallback;
 }
 
@@ -283,17 +284,17 @@ std::vector<std::pair<std::string, std::string>> Table::text_pairs() {
   return out;
 }
 
-void Table::mistake(std::string_view key, const std::string& what) {
-  state_->mistakes.push_back(where(key) + ": " + what);
+void Table::add_error(std::string_view key, const std::string& what) {
+  state_->errors.push_back(where(key) + ": " + what);
 }
 
-void Table::mistake(const Error& error) {
+void Table::add_error(const Error& error) {
   const std::string& text = error.context;
   const std::size_t place = std::min(text.find(": ", text.find("]] ")), text.size());
-  const bool known = std::ranges::any_of(state_->mistakes, [&](const std::string& mistake) {
-    return mistake.compare(0, place, text, 0, place) == 0;
+  const bool known = std::ranges::any_of(state_->errors, [&](const std::string& each) {
+    return each.compare(0, place, text, 0, place) == 0;
   });
-  if (!known) state_->mistakes.push_back(text);
+  if (!known) state_->errors.push_back(text);
 }
 
 }  // namespace dunlin::config

@@ -20,7 +20,7 @@ struct State;
 using Environment = std::vector<std::pair<std::string, std::string>>;
 
 // A TOML table that is read strictly. The program asks for every key by name and type; any other
-// key is a mistake. Mistakes are collected, so that one `check` shows them all in the form
+// key is an error. Errors are collected, so that one `check` shows them all in the form
 // `file:line: [section] key: what; did you mean "x"?`.
 //
 // A table shares the document's state and may outlive it. Use a document and its tables from one
@@ -28,9 +28,9 @@ using Environment = std::vector<std::pair<std::string, std::string>>;
 class Table {
  public:
   // These functions return the value, or `fallback` if the key is absent or invalid. They record an
-  // invalid value as a configuration mistake.
+  // invalid value as a configuration error.
   std::string text(std::string_view key, std::string fallback = "");
-  // Reads a text. Records a configuration mistake if the key is absent or empty.
+  // Reads a text. Records a configuration error if the key is absent or empty.
   std::string required_text(std::string_view key);
   // Reads the path of a file or folder. A relative path counts from the main configuration file, or
   // from the working directory if an environment variable sets it.
@@ -39,7 +39,7 @@ class Table {
                        std::int64_t max);
   double real(std::string_view key, double fallback, double min, double max);
   bool boolean(std::string_view key, bool fallback);
-  // Reads "200ms", "5s", "1.5h" or "2d". A number without a unit is a mistake, except 0.
+  // Reads "200ms", "5s", "1.5h" or "2d". A number without a unit is an error, except 0.
   std::chrono::microseconds duration(std::string_view key, std::chrono::microseconds fallback);
   // Reads a size in bytes, such as "64MiB", "10kB" or 4096.
   std::uint64_t size(std::string_view key, std::uint64_t fallback);
@@ -61,11 +61,11 @@ class Table {
   // contain secrets.
   std::string contents() const;
 
-  // Records a mistake about a key of this table; `what` describes it.
-  void mistake(std::string_view key, const std::string& what);
-  // Records `error` as a configuration mistake. Its text must begin with where(key) for the faulty
-  // key. Does nothing if that key already has a mistake.
-  void mistake(const Error& error);
+  // Records an error about a key of this table; `what` describes it.
+  void add_error(std::string_view key, const std::string& what);
+  // Records `error` as a configuration error. Its text must begin with where(key) for the faulty
+  // key. Does nothing if that key already has an error.
+  void add_error(const Error& error);
   // Returns the position of a key: "agent.toml:12: [[input]] stream". For an override this is the
   // name of its environment variable, for an absent key the position of its table.
   std::string where(std::string_view key) const;
@@ -89,11 +89,11 @@ class Table {
 // name order. A later file replaces single keys and appends to arrays of tables.
 //
 // Texts may contain ${VAR} and ${VAR:-default}; $${ is a literal ${. A ${VAR} that is neither set
-// nor has a default is a mistake.
+// nor has a default is an error.
 //
 // Environment variables override keys: DUNLIN_BROKER__URL sets broker.url, DUNLIN_INPUT__0__FILE
 // sets file of the first [[input]], DUNLIN_CELLS the top-level cells. An override takes the type
-// that the program asks for. An unknown nested variable is a mistake; an unknown single-level one
+// that the program asks for. An unknown nested variable is an error; an unknown single-level one
 // is ignored, because other programs use the prefix, too.
 class Document {
  public:
@@ -109,8 +109,8 @@ class Document {
   static Result<Document> parse(std::string_view toml, const std::string& name,
                                 const Environment& environment);
   Table& root() { return root_; }
-  // Returns all mistakes so far, including unknown keys. Call it after asking for all keys.
-  std::vector<std::string> mistakes();
+  // Returns all errors so far, including unknown keys. Call it after asking for all keys.
+  std::vector<std::string> errors();
 
  private:
   Document(Tree tree, const Environment& environment);

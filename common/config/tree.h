@@ -46,7 +46,7 @@ struct Tree::Member {
 // State that a document shares with its tables. The tables may outlive the document.
 struct State {
   Tree root;
-  std::vector<std::string> mistakes;
+  std::vector<std::string> errors;
 };
 
 // Parses TOML. `name` is the file name for error messages. Returns `config` for a syntax error:
@@ -58,17 +58,16 @@ void merge(Tree& onto, Tree&& later);
 
 // Sets a.b for every DUNLIN_A__B=value. Sets the top-level a for DUNLIN_A=value if the program asks
 // for that key.
-void apply_overrides(Tree& root, const Environment& environment,
-                     std::vector<std::string>& mistakes);
+void apply_overrides(Tree& root, const Environment& environment, std::vector<std::string>& errors);
 
 // Sets a.b for every setting "a.b". In [[input]], the second part of a key selects the table by its
 // `id`, or else by its `type`. In [[track]] and [[stream]], it selects the table by its `name`.
 // Adds such a table if none matches. To catch typos, a new [[input]] needs a setting for its
 // `type`, and a new [[track]] other than "samples" needs a setting that sends a stream there.
 void apply_settings(Tree& root, const std::map<std::string, std::string>& settings,
-                    std::vector<std::string>& mistakes);
+                    std::vector<std::string>& errors);
 
 // Replaces ${VAR} and ${VAR:-default} in all texts that come from a file; $${ is a literal ${.
-void substitute(Tree& tree, const Environment& environment, std::vector<std::string>& mistakes);
+void substitute(Tree& tree, const Environment& environment, std::vector<std::string>& errors);
 
 }  // namespace dunlin::config

@@ -9,7 +9,7 @@ namespace dunlin::daemon {
 
 namespace {
 
-constexpr Duration kAckPatience = std::chrono::minutes(5);
+constexpr Duration kAckTimeout = std::chrono::minutes(5);
 constexpr Duration kAckSilenceMax = std::chrono::hours(24);
 
 }  // namespace
@@ -27,7 +27,7 @@ void AckWatch::look(const node::NodeReport& report) {
   const bool moves = acked != std::exchange(acked_, acked) || waiting == 0;
   if (!since_ || moves || !report.broker.connected) {
     since_ = now;
-    silence_ = kAckPatience;
+    silence_ = kAckTimeout;
     warning_.clear();
     return;
   }

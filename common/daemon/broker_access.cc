@@ -14,28 +14,28 @@ void read_broker_access(config::Table& table, TransportOptions& options) {
   if (!password_file.empty()) {
     options.password_file = security::find_private_file(password_file);
     if (!std::ifstream(options.password_file).good()) {
-      table.mistake("password_file", "cannot be read");
+      table.add_error("password_file", "cannot be read");
     } else if (options.username.empty()) {
-      table.mistake("password_file", "has no effect without `username`");
+      table.add_error("password_file", "has no effect without `username`");
     }
   }
   const bool has_own = table.has("cert_file") || table.has("key_file");
   options.cert_file = security::find_private_file(table.path("cert_file", options.cert_file));
   options.key_file = security::find_private_file(table.path("key_file", options.key_file));
   if (has_own && (options.cert_file.empty() || options.key_file.empty())) {
-    table.mistake("cert_file", "set both cert_file and key_file, or neither");
+    table.add_error("cert_file", "set both cert_file and key_file, or neither");
   } else if (has_own) {
     const Result<void> read = check_certificate(options.cert_file, options.key_file);
-    if (!read.ok()) table.mistake("cert_file", read.error().context);
+    if (!read.ok()) table.add_error("cert_file", read.error().context);
   }
   if (table.has("ca_file")) {
     options.ca_file = security::find_private_file(table.path("ca_file"));
     const Result<void> read = check_authorities(options.ca_file);
-    if (!read.ok()) table.mistake("ca_file", read.error().context);
+    if (!read.ok()) table.add_error("ca_file", read.error().context);
   }
   for (const char* const key : {"ca_file", "cert_file"}) {
     if (options.url.starts_with("mqtt://") && options.more_urls.empty() && table.has(key))
-      table.mistake(key, "has no effect with mqtt://; use mqtts://");
+      table.add_error(key, "has no effect with mqtt://; use mqtts://");
   }
   options.protocol = static_cast<int>(table.integer("protocol", 5, 4, 5));
 }
@@ -43,7 +43,7 @@ void read_broker_access(config::Table& table, TransportOptions& options) {
 std::vector<std::string> read_topic_filters(config::Table& table, std::string_view key) {
   std::vector<std::string> filters = table.texts(key);
   for (const std::string& filter : filters) {
-    if (!is_valid_filter(filter)) table.mistake(key, '"' + filter + "\" is not a topic filter");
+    if (!is_valid_filter(filter)) table.add_error(key, '"' + filter + "\" is not a topic filter");
   }
   return filters;
 }

@@ -43,7 +43,7 @@ std::optional<security::Membership> read_membership(config::Table& node, Role ro
   const std::string bundle_file =
       security::find_private_file(node.path("bundle", has_usual ? usual : ""));
   const auto wrong = [&](const char* key, const std::string& what) {
-    node.mistake(key, what);
+    node.add_error(key, what);
     return std::optional<security::Membership>();
   };
   Result<std::optional<security::Membership>> there =
@@ -99,18 +99,18 @@ void read_interest(config::Table& root, config::Table& node, const security::Mem
   const std::size_t follows_max = replication::kFollowsMax - (out.tables ? 1 : 0);
   for (config::Table& table : root.tables("follow")) {
     if (member != nullptr && !mirror)
-      table.mistake(
+      table.add_error(
           "node", "only a mirror may follow nodes, but this node's certificate has the role agent");
     if (out.follows.size() == follows_max)
-      table.mistake("node", "may name at most " + std::to_string(follows_max) + " nodes");
+      table.add_error("node", "may name at most " + std::to_string(follows_max) + " nodes");
     out.follows.push_back({table.required_text("node"), table.text("track")});
   }
   if (member == nullptr) return;
   if (out.interest != InterestScope::own && !mirror)
-    node.mistake("interest", "should be own, because this node's certificate has the role agent");
+    node.add_error("interest", "should be own, because this node's certificate has the role agent");
   else if (out.interest == InterestScope::fleet && !certified(kBackboneName))
-    node.mistake("interest", "needs a certificate for the backbone, but this node's is for \"" +
-                                 member->cell + "\"");
+    node.add_error("interest", "needs a certificate for the backbone, but this node's is for \"" +
+                                   member->cell + "\"");
 }
 
 // Version 0.1 resolved a relative data_dir against the working directory, not the configuration
@@ -123,8 +123,8 @@ std::string read_data_dir(config::Table& node) {
     return ::access((at + "/log.db").c_str(), F_OK) == 0;
   };
   if (has_log(written) && !has_log(data_dir))
-    node.mistake("data_dir", "counts from the configuration file and means " + data_dir +
-                                 ", but a database is in ./" + written + "; write the full path");
+    node.add_error("data_dir", "counts from the configuration file and means " + data_dir +
+                                   ", but a database is in ./" + written + "; write the full path");
   return data_dir;
 }
 
@@ -136,12 +136,12 @@ void read_node(config::Table& root, Role role, NodeConfig& out) {
   const security::Member* member = membership ? &*membership->certificate.member() : nullptr;
   const auto certified = [&](const char* key, const std::string& value, const std::string& by) {
     if (member != nullptr && value != by)
-      node.mistake(key, "differs from this node's certificate, which says \"" + by + "\"");
+      node.add_error(key, "differs from this node's certificate, which says \"" + by + "\"");
   };
   options.name = node.text("name", member != nullptr ? member->name : host_name());
   options.fleet = node.text("fleet", member != nullptr ? member->fleet : "default");
   if (!node::is_topic_level(options.fleet))
-    node.mistake("fleet", "should have 1 to 64 letters, digits, '_', '.' or '-'");
+    node.add_error("fleet", "should have 1 to 64 letters, digits, '_', '.' or '-'");
   const std::string cell = member != nullptr ? member->cell : "default";
   if (role == Role::gateway) {
     options.cells = node.texts("cells");
@@ -152,8 +152,9 @@ void read_node(config::Table& root, Role role, NodeConfig& out) {
   }
   for (const std::string& each : options.cells) {
     if (!node::is_cell_name(each)) {
-      node.mistake(role == Role::gateway ? "cells" : "cell",
-                   "should have 1 to 64 letters, digits, '_', '.' or '-', but no '_' as the first");
+      node.add_error(
+          role == Role::gateway ? "cells" : "cell",
+          "should have 1 to 64 letters, digits, '_', '.' or '-', but no '_' as the first");
     }
   }
   if (member == nullptr) return;
@@ -162,8 +163,8 @@ void read_node(config::Table& root, Role role, NodeConfig& out) {
   std::vector<std::string> cells = security::cells_of(cell);
   if (role == Role::agent) cells.resize(1);
   if (options.cells != cells)
-    node.mistake(role == Role::gateway ? "cells" : "cell",
-                 "differs from this node's certificate, which says \"" + cell + "\"");
+    node.add_error(role == Role::gateway ? "cells" : "cell",
+                   "differs from this node's certificate, which says \"" + cell + "\"");
   options.broker_url = membership->addresses.broker;
   out.member_files = {security::certificate_file(options.data_dir),
                       security::key_file(options.data_dir),
@@ -185,11 +186,11 @@ void read_broker(config::Table broker, NodeConfig& out) {
   for (const std::string& text : urls) {
     const Result<BrokerUrl> url = BrokerUrl::parse(text);
     if (!url.ok()) {
-      broker.mistake("url", url.error().context);
+      broker.add_error("url", url.error().context);
     } else if (!url->tls && !out.member_files.certificate.empty()) {
-      broker.mistake("url", "should begin with mqtts://, because a member of a fleet uses TLS");
+      broker.add_error("url", "should begin with mqtts://, because a member of a fleet uses TLS");
     } else if (url->is_exposed() && !options.transport.plain) {
-      broker.mistake("url", "is not encrypted; use mqtts://, or allow it with plain = true");
+      broker.add_error("url", "is not encrypted; use mqtts://, or allow it with plain = true");
     }
   }
   read_broker_access(broker, options.transport);
@@ -201,8 +202,8 @@ void read_archive(config::Table archive, DatabaseOptions& options) {
   std::set<NodeId> once;
   for (const std::string& gateway : options.archive_gateways) {
     const Result<NodeId> id = NodeId::from_string(gateway);
-    if (!id.ok()) archive.mistake("gateways", "should be node ids of 32 hexadecimal digits");
-    if (id.ok() && !once.insert(*id).second) archive.mistake("gateways", "names a gateway twice");
+    if (!id.ok()) archive.add_error("gateways", "should be node ids of 32 hexadecimal digits");
+    if (id.ok() && !once.insert(*id).second) archive.add_error("gateways", "names a gateway twice");
   }
   const std::size_t most = options.archive_gateways.empty() ? 16 : options.archive_gateways.size();
   options.archive_acks =
@@ -214,14 +215,14 @@ void read_readings(config::Table& http, NodeConfig& out) {
   constexpr std::size_t kReadingsMax = 32;
   const std::vector<std::string> names = http.texts("readings");
   if (names.size() > kReadingsMax)
-    http.mistake("readings", "more than " + std::to_string(kReadingsMax) + " names");
+    http.add_error("readings", "more than " + std::to_string(kReadingsMax) + " names");
   for (const std::string& name : names) {
     const std::size_t dot = std::min(name.find('.'), name.size());
     const std::string stream = name.substr(0, dot);
     const std::string field = name.substr(std::min(dot + 1, name.size()));
     if (stream.empty() || field.empty() || stream.size() > kNameBytesMax ||
         field.size() > kNameBytesMax || field.find(',') != std::string::npos)
-      http.mistake("readings", "names are STREAM.FIELD, not \"" + name.substr(0, 64) + "\"");
+      http.add_error("readings", "names are STREAM.FIELD, not \"" + name.substr(0, 64) + "\"");
     std::vector<std::string>& fields = out.http_readings[stream];
     if (std::find(fields.begin(), fields.end(), field) == fields.end()) fields.push_back(field);
   }
@@ -240,7 +241,7 @@ TrackOptions read_track(config::Table& track, Overflow overflow) {
   out.name = track.required_text("name");
   out.flush_readings = static_cast<std::uint32_t>(track.integer("flush_readings", 1000, 1, 1000));
   const std::uint64_t bytes = track.size("flush_bytes", out.flush_bytes);
-  if (bytes < 64 || bytes > 46 * 1024) track.mistake("flush_bytes", "should be from 64 to 46KiB");
+  if (bytes < 64 || bytes > 46 * 1024) track.add_error("flush_bytes", "should be from 64 to 46KiB");
   out.flush_bytes = static_cast<std::uint32_t>(bytes);
   out.flush_interval = track.duration("flush_interval", out.flush_interval);
   out.bytes_max = track.size("max_bytes", 0);
@@ -252,15 +253,15 @@ TrackOptions read_track(config::Table& track, Overflow overflow) {
 void read_https(config::Table https, NodeConfig& out) {
   out.https_listen = https.text("listen");
   if (!out.https_listen.empty() && out.member_files.certificate.empty())
-    https.mistake("listen", "needs a certificate of a fleet; set bundle in [node]");
+    https.add_error("listen", "needs a certificate of a fleet; set bundle in [node]");
   out.browser_certificate = security::find_private_file(https.path("cert_file"));
   out.browser_key = security::find_private_file(https.path("key_file"));
   if (out.browser_certificate.empty() && out.browser_key.empty()) return;
-  if (out.https_listen.empty()) https.mistake("cert_file", "has no effect without listen");
+  if (out.https_listen.empty()) https.add_error("cert_file", "has no effect without listen");
   for (const char* const key : {"cert_file", "key_file"}) {
     const Result<std::string> pem = read_small_file(security::find_private_file(https.path(key)));
     if (!pem.ok() || pem->find("-----BEGIN ") == std::string::npos)
-      https.mistake(key, "must name a PEM file that this program can read");
+      https.add_error(key, "must name a PEM file that this program can read");
   }
 }
 
@@ -311,12 +312,12 @@ NodeConfig read_node_config(config::Table& root, Role role) {
   config::Table storage = root.table("storage");
   options.bytes_max = storage.size("max_bytes", role == Role::gateway ? 0 : options.bytes_max);
   if (options.bytes_max != 0 && options.bytes_max < 1024 * 1024)
-    storage.mistake("max_bytes", "should be at least 1MiB, or 0");
+    storage.add_error("max_bytes", "should be at least 1MiB, or 0");
   options.disk_free_min = storage.size(
       "min_free_bytes", role == Role::gateway ? kGatewayDiskFreeMin : options.disk_free_min);
   options.table_quota = storage.size("table_quota", options.table_quota);
   if (options.table_quota < (64 << 10) || options.table_quota > (std::uint64_t{1} << 40))
-    storage.mistake("table_quota", "must be between 64KiB and 1024GiB");
+    storage.add_error("table_quota", "must be between 64KiB and 1024GiB");
   if (role == Role::gateway)
     options.shards = static_cast<std::size_t>(storage.integer("shards", 1, 1, storage::kShardsMax));
   const Overflow overflow = read_overflow(storage, Overflow::drop_oldest);
@@ -337,7 +338,7 @@ NodeConfig read_node_config(config::Table& root, Role role) {
     const std::string track = stream.text("track", "samples");
     const bool known = std::any_of(options.tracks.begin(), options.tracks.end(),
                                    [&](const TrackOptions& t) { return t.name == track; });
-    if (!known) stream.mistake("track", "no [[track]] has this name");
+    if (!known) stream.add_error("track", "no [[track]] has this name");
     options.stream_tracks[name] = track;
   }
 
@@ -347,7 +348,7 @@ NodeConfig read_node_config(config::Table& root, Role role) {
   out.http_listen = http.text("listen", role == Role::gateway ? "127.0.0.1:7380" : "");
   out.http_exposed = !out.http_listen.empty() && !is_loopback_address(out.http_listen);
   if (!http.boolean("plain", false) && out.http_exposed)
-    http.mistake(
+    http.add_error(
         "listen",
         "is open to other machines without encryption; use [https], or allow it with plain = true");
   out.http_hosts = http.texts("hosts");
@@ -359,9 +360,9 @@ NodeConfig read_node_config(config::Table& root, Role role) {
     out.issuer = enrol.text("issuer");
     if (!out.issuer.empty() &&
         !HostPort::parse_url(out.issuer, "http://").value_or(HostPort()).is_loopback())
-      enrol.mistake("issuer", "should be http://127.0.0.1:PORT, on this machine");
+      enrol.add_error("issuer", "should be http://127.0.0.1:PORT, on this machine");
     if (!out.issuer.empty() && out.https_listen.empty())
-      enrol.mistake("issuer", "devices enrol over HTTPS; set listen in [https], too");
+      enrol.add_error("issuer", "devices enrol over HTTPS; set listen in [https], too");
   }
   config::Table logging = root.table("log");
   out.log_level =

@@ -68,9 +68,9 @@ std::optional<Loaded> load(const Program& program, const std::string& path) {
   loaded.config.file = path;
   loaded.config.database.on_progress = tell_of_progress();
   loaded.run = program.configure(document->root());
-  const std::vector<std::string> mistakes = document->mistakes();
-  for (const std::string& mistake : mistakes) std::fprintf(stderr, "%s\n", mistake.c_str());
-  if (!mistakes.empty()) return std::nullopt;
+  const std::vector<std::string> errors = document->errors();
+  for (const std::string& error : errors) std::fprintf(stderr, "%s\n", error.c_str());
+  if (!errors.empty()) return std::nullopt;
   log::set_level(loaded.config.log_level);
   log::set_format(loaded.config.log_format);
   return loaded;
@@ -277,9 +277,9 @@ void serve_until(const std::stop_token& stop, Database& database, const NodeConf
                     }});
   const std::stop_callback on_refused_reload(config.reload_refused, [&] {
     problems.set("reload", {Problem::Severity::warning, "not_reloaded",
-                            "The configuration has mistakes, so the program still runs with the "
+                            "The configuration has errors, so the program still runs with the "
                             "former one. It would not start again.",
-                            "Run `dunlin doctor` on the node, correct the mistakes, and reload."});
+                            "Run `dunlin doctor` on the node, correct the errors, and reload."});
   });
   if (duties.work) chores.push_back({{}, [&] { chores.back().every = duties.work(); }});
   const Result<HealthSocket> health = HealthSocket::listen(data_dir);
@@ -333,7 +333,7 @@ int run_program(const Program& program, int argc, char** argv) {
       "run",
       "Run in the foreground until SIGINT or SIGTERM. SIGHUP reads the configuration again; "
       "SIGUSR1 logs everything, and SIGUSR2 returns to the configured level");
-  CLI::App* check_command = with_config("check", "Report all mistakes of the configuration");
+  CLI::App* check_command = with_config("check", "Report all errors of the configuration");
   CLI::App* health_command =
       with_config("healthcheck", "Check that the running program answers and can store readings");
   CLI::App* status_command = with_config("status", "Show the logs in the database");

@@ -12,7 +12,7 @@ using std::chrono::milliseconds;
 
 // Limits for TLS clients without a certificate.
 constexpr std::size_t kStrangersBodyBytesMax = 16 << 10;
-constexpr milliseconds kStrangersPatience{2'000};
+constexpr milliseconds kStrangerTimeout{2'000};
 // Closing a socket with unread input resets the connection, and the reset may overtake the answer.
 // So we first shut down the write side and drain the remaining input.
 constexpr milliseconds kFarewell{500};
@@ -39,14 +39,14 @@ std::string format(const Response& response, bool with_body, bool last) {
 
 Exchange::Exchange(FileDescriptor fd, std::string address, const ServerOptions& options)
     : options_(options), connection_(std::move(fd)), address_(std::move(address)) {
-  enter(Phase::handshake, std::min(options_.head_timeout, kStrangersPatience));
+  enter(Phase::handshake, std::min(options_.head_timeout, kStrangerTimeout));
   if (options_.tls == nullptr) await_request();
 }
 
-void Exchange::enter(Phase phase, milliseconds patience) {
+void Exchange::enter(Phase phase, milliseconds timeout) {
   phase_ = phase;
   since_ = Clock::now();
-  deadline_ = since_ + patience;
+  deadline_ = since_ + timeout;
 }
 
 void Exchange::await_request() {
@@ -55,8 +55,8 @@ void Exchange::await_request() {
   enter(Phase::request, options_.idle_timeout);
 }
 
-milliseconds Exchange::patience(milliseconds of_members) const {
-  return is_stranger() ? std::min(of_members, kStrangersPatience) : of_members;
+milliseconds Exchange::timeout_for_peer(milliseconds of_members) const {
+  return is_stranger() ? std::min(of_members, kStrangerTimeout) : of_members;
 }
 
 std::size_t Exchange::body_bytes_max() const {
@@ -116,7 +116,7 @@ std::optional<Exchange::Next> Exchange::read_request() {
   for (bool may_read = true;; may_read = false) {
     if (!begun_ && !input_.empty()) {
       begun_ = true;
-      enter(Phase::request, patience(options_.head_timeout));
+      enter(Phase::request, timeout_for_peer(options_.head_timeout));
     }
     const auto state = reader_.read(input_, body_bytes_max());
     if (state == RequestReader::State::refused) {
@@ -145,7 +145,7 @@ void Exchange::handle(const Router& router) {
     admitted_ = true;
   }
   if (whole_) return answer(router.dispatch(request), !reader_.keeps_alive());
-  enter(Phase::request, patience(options_.body_timeout));
+  enter(Phase::request, timeout_for_peer(options_.body_timeout));
   // Ask a client that awaits "100 Continue" to send its body. One write is enough, because the
   // socket's buffer is empty and the line is short.
   if (reader_.awaits_continue()) (void)connection_.write("HTTP/1.1 100 Continue\r\n\r\n");

@@ -49,7 +49,7 @@ class Exchange {
  private:
   enum class Phase { handshake, request, answer, stream, farewell };
 
-  void enter(Phase phase, std::chrono::milliseconds patience);
+  void enter(Phase phase, std::chrono::milliseconds timeout);
   void await_request();
   void answer(Response response, bool last);
   void continue_stream();
@@ -62,7 +62,7 @@ class Exchange {
   Next await_part();
 
   bool is_stranger() const { return options_.tls != nullptr && certificate_.empty(); }
-  std::chrono::milliseconds patience(std::chrono::milliseconds of_members) const;
+  std::chrono::milliseconds timeout_for_peer(std::chrono::milliseconds of_members) const;
   std::size_t body_bytes_max() const;
 
   const ServerOptions& options_;

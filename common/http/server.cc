@@ -136,12 +136,12 @@ struct Server::Impl {
     } else {
       until = std::min(until, accept_again);
     }
-    int patience = -1;
+    int timeout = -1;
     if (until != Clock::time_point::max()) {
       const auto left = std::chrono::ceil<std::chrono::milliseconds>(until - Clock::now());
-      patience = static_cast<int>(std::clamp<std::int64_t>(left.count(), 0, 3'600'000));
+      timeout = static_cast<int>(std::clamp<std::int64_t>(left.count(), 0, 3'600'000));
     }
-    if (::poll(events.data(), events.size(), patience) < 0) return;  // interrupted by a signal
+    if (::poll(events.data(), events.size(), timeout) < 0) return;  // interrupted by a signal
     eventfd_t woken = 0;
     (void)::eventfd_read(wake.get(), &woken);
     const auto now = Clock::now();

@@ -61,7 +61,7 @@ struct SegmentInfo {
   std::vector<BootSpan> boots = {};  // time ranges of the readings without UTC, by boot
   // A log of table changes contains snapshots that span several entries. This is the range of the
   // last snapshot that ends in this segment, if any.
-  std::optional<Interval> restatement = {};
+  std::optional<Interval> snapshot = {};
 
   Interval interval() const { return {first, last}; }
 };

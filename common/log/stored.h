@@ -25,7 +25,7 @@ struct KnownNode {
 };
 
 // The time at which this node heard from another node, by this node's clock.
-struct Sighting {
+struct LastSeen {
   NodeId node;
   UtcMicros at = 0;
 };
@@ -69,7 +69,7 @@ struct ReadSource {
 };
 
 // All changes of one storage transaction. They are applied in this order: `epoch`, `rollbacks`,
-// `releases`, `segments`, `acks`, `members`, `revocations`, `refused`, `sightings`.
+// `releases`, `segments`, `acks`, `members`, `revocations`, `refused`, `last_seen`.
 struct Changes {
   std::vector<SegmentRecord> segments = {};
   std::vector<Release> releases = {};
@@ -81,7 +81,7 @@ struct Changes {
   std::vector<std::pair<Hlc, Revoke>> revocations = {};
   std::vector<Quarantined> refused = {};
   std::vector<std::int64_t> settled = {};  // ids of refused segments to remove from quarantine
-  std::vector<Sighting> sightings = {};    // when we last heard from each node
+  std::vector<LastSeen> last_seen = {};    // when we last heard from each node
   std::vector<ReadSource> sources = {};
   std::optional<Epoch> epoch = {};  // set if this node starts a new generation of logs
 
@@ -96,7 +96,7 @@ struct Changes {
     revocations.insert(revocations.end(), more.revocations.begin(), more.revocations.end());
     refused.insert(refused.end(), more.refused.begin(), more.refused.end());
     settled.insert(settled.end(), more.settled.begin(), more.settled.end());
-    sightings.insert(sightings.end(), more.sightings.begin(), more.sightings.end());
+    last_seen.insert(last_seen.end(), more.last_seen.begin(), more.last_seen.end());
     sources.insert(sources.end(), more.sources.begin(), more.sources.end());
   }
 };

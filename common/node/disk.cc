@@ -308,7 +308,7 @@ void Disk::write(std::vector<Write> batch) {
     // A snapshot of table changes makes older log entries obsolete. Count it as a large write,
     // which triggers the next search for entries to delete at once.
     for (const SegmentRecord& segment : item.segments)
-      written_since_look_ += segment.info.restatement ? options_.look_bytes : segment.bytes->size();
+      written_since_look_ += segment.info.snapshot ? options_.look_bytes : segment.bytes->size();
   }
 }
 
@@ -389,8 +389,8 @@ void Disk::retire(const Held& here, const Held& all, std::uint64_t room) {
     reply_(Retire{std::exchange(due, {}), reason});
     return true;
   };
-  add(store_->restated(options_.role));
-  ask(Retire::Reason::restated);
+  add(store_->obsolete_segments(options_.role));
+  ask(Retire::Reason::compacted);
   for (const LogId& id : store_->logs()) {
     const auto age = options_.retain_age.find(id.track);
     if (age == options_.retain_age.end()) continue;

@@ -94,7 +94,7 @@ Node::Node(NodeOptions options, std::unique_ptr<Transport> transport, Signer& si
     : options_(std::move(options)),
       replica_(options_.replica, Nonce{security::random_u64()}, signer, verifier),
       transport_(std::move(transport)),
-      extra_topics_(transport_.get(), [this] { post([this](const Moment&) { listen(); }); }),
+      control_channel_(transport_.get(), [this] { post([this](const Moment&) { listen(); }); }),
       mailbox_(options_.mailbox_bytes_max),
       bulk_(options_.mailbox_bytes_max / 2),
       muted_(options_.muted_for),
@@ -424,7 +424,7 @@ void Node::on_connected() {
 }
 
 void Node::on_disconnected(const Error& reason) {
-  extra_topics_.on_disconnected(reason);
+  control_channel_.on_disconnected(reason);
   post([this, reason](const Moment& now) {
     if (on_event_) on_event_({Event::Kind::error, "", "no broker: " + reason.context});
     link_.down(reason, now.mono);
@@ -434,7 +434,7 @@ void Node::on_disconnected(const Error& reason) {
 
 void Node::on_message(std::string_view topic, ByteView payload, bool retained) {
   const std::optional<ParsedTopic> parsed = parse_topic(options_.fleet, topic);
-  if (!parsed) return extra_topics_.deliver(topic, payload);
+  if (!parsed) return control_channel_.deliver(topic, payload);
   log::debug("received", {{"topic", topic}, {"bytes", payload.size()}});
   if (parsed->topic == TopicClass::inbox && parsed->reader != replica_.self()) return;
   const std::vector<std::string>& cells = options_.replica.cells;
@@ -740,7 +740,7 @@ void Node::listen() {
   // Fall back to wildcards if there are too many topic filters, since the broker might reject them.
   listens_narrowly_ = !muted.empty() && all.size() <= kNamedFiltersMax;
   if (!listens_narrowly_) all = all_subscriptions();
-  extra_topics_.add_to(all);
+  control_channel_.add_to(all);
   transport_->listen(std::move(all));
 }
 

@@ -13,8 +13,8 @@
 #include <thread>
 
 #include "common/node/change_log.h"
+#include "common/node/control_channel.h"
 #include "common/node/disks.h"
-#include "common/node/extra_topics.h"
 #include "common/node/mailbox.h"
 #include "common/node/muted.h"
 #include "common/node/read_ahead.h"
@@ -66,7 +66,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   Result<void> flush(std::chrono::milliseconds timeout);
   // Returns whether a gateway has acknowledged the newest entry of this node's log on `track`.
   bool delivered(Track track);
-  ExtraTopics& extra_topics() { return extra_topics_; }
+  ControlChannel& control_channel() { return control_channel_; }
 
   LogId tables_log() override;
   Result<Seq> change(const LogId& log, UnknownOp op, const std::stop_token& stop) override;
@@ -140,7 +140,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   NodeOptions options_;
   replication::Replica replica_;
   std::unique_ptr<Transport> transport_;
-  ExtraTopics extra_topics_;
+  ControlChannel control_channel_;
   std::unique_ptr<Disks> disks_;
 
   std::mutex stop_mutex_;

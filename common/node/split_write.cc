@@ -38,8 +38,8 @@ SplitWrite::SplitWrite(Write write, const storage::Placement& placement, std::si
     part(placement.of(rollback.log.node)).rollbacks.push_back(std::move(rollback));
   for (KnownNode& member : write.members)
     part(placement.of(member.node)).members.push_back(std::move(member));
-  for (const Sighting& sighting : write.sightings)
-    part(placement.of(sighting.node)).sightings.push_back(sighting);
+  for (const LastSeen& seen : write.last_seen)
+    part(placement.of(seen.node)).last_seen.push_back(seen);
   if (!write.refused.empty()) part(0).refused = std::move(write.refused);
   // A segment must leave the quarantine in the same transaction that stores it, but a transaction
   // cannot span database files. So remove it only if all segments go to the first file, which holds

@@ -69,7 +69,7 @@ Result<void> TimeScan::add_sources(std::size_t shard, bool anchored) {
   }
   // Never switch the query for segments timed since boot to a more selective one. SQLite computes
   // that query's whole result before it returns the first row, so a switch would save nothing.
-  sources_.back().patience = ScanFilter::kHighest;
+  sources_.back().passed_max = ScanFilter::kHighest;
   // Times since boot cannot be converted unless the UTC time of some boot is known.
   if (!anchored) sources_.pop_back();
   Shard& both = shards_[shard];
@@ -94,7 +94,7 @@ Result<void> TimeScan::list_logs(Source& source) {
     if (storage::shard_of_id(id) == source.shard && ++count <= kLogsMax)
       ids += "," + std::to_string(id);
   }
-  source.patience *= 2;
+  source.passed_max *= 2;
   if (count > kLogsMax) return {};
   DUNLIN_ASSIGN(const std::int64_t segments,
                 db_->query_integer("SELECT ifnull(sum(segments), 0) FROM " + schema +
@@ -109,7 +109,7 @@ Result<void> TimeScan::list_logs(Source& source) {
                              " ORDER BY 6" +
                              (newest ? " DESC" : "")));
   source.segments.bind(1, filter_.time_min).bind(2, filter_.time_max);
-  source.patience = ScanFilter::kHighest;
+  source.passed_max = ScanFilter::kHighest;
   return {};
 }
 
@@ -120,7 +120,7 @@ Result<void> TimeScan::step(Source& source) {
     if (!source.more) return {};
     const auto wanted = logs_.find(source.segments.integer(1));
     if (wanted == logs_.end()) {
-      if (++source.passed > source.patience) DUNLIN_TRY(list_logs(source));
+      if (++source.passed > source.passed_max) DUNLIN_TRY(list_logs(source));
       continue;
     }
     if (filter_.wanted.stream) {

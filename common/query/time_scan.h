@@ -49,8 +49,8 @@ class TimeScan {
     // An upper bound for the sort keys of all readings in the segments that are not decoded yet.
     std::int64_t key = ScanFilter::kHighest;
     // `passed` counts the segments skipped because the filter excludes their log. When it reaches
-    // `patience`, the scan tries to switch to a query over the wanted logs only (list_logs()).
-    std::uint64_t passed = 0, patience = 256;
+    // `passed_max`, the scan tries to switch to a query over the wanted logs only (list_logs()).
+    std::uint64_t passed = 0, passed_max = 256;
   };
   struct Shard {
     storage::Statement body, earlier;

@@ -20,7 +20,7 @@ constexpr Duration kShowAgain = std::chrono::seconds(2);
 constexpr std::size_t kIgnoredMax = 64;
 // A gap in the gateway's copy of a log can hide where the log forked. The repair waits this long
 // for the missing entries to reach the gateway.
-constexpr Duration kGapPatience = std::chrono::seconds(5);
+constexpr Duration kGapTimeout = std::chrono::seconds(5);
 // We abandon a postponed repair if no gateway has reported the diverged log again by this time.
 constexpr Duration kPostponedAtMost = std::chrono::minutes(1);
 
@@ -174,7 +174,7 @@ void BranchRepair::compare(const Moment& now) {
   found(now, job_->at, job_->at == 0 ? chain_start(job_->said.log) : job_->own.at(job_->at));
 }
 
-// Returns whether to wait, at most kGapPatience, for the gateway to receive entries that it lacks.
+// Returns whether to wait, at most kGapTimeout, for the gateway to receive entries that it lacks.
 // Without those entries we cannot tell exactly where its copy and ours diverge. Repairing too early
 // could copy shared entries into a new log and so duplicate them.
 bool BranchRepair::may_close(const Moment& now) {
@@ -182,7 +182,7 @@ bool BranchRepair::may_close(const Moment& now) {
   Instant& met = gaps_.try_emplace(job_->said.log, now.mono).first->second;
   // A wait that began long ago belongs to an earlier gap in this log, so restart the timer.
   if (met + kIgnoredFor <= now.mono) met = now.mono;
-  return now.mono < met + kGapPatience;
+  return now.mono < met + kGapTimeout;
 }
 
 // Searches the loaded hashes backwards for an entry that is equal in our copy and the gateway's.

@@ -14,7 +14,7 @@ constexpr Duration kOfferGrace = std::chrono::milliseconds(500);
 // A Fetch fails if the peer sends nothing for this long.
 constexpr Duration kFetchTimeout = std::chrono::seconds(3);
 // If a peer delivers none of the requested entries for this long, we may ask other peers for them.
-constexpr Duration kPatience = std::chrono::seconds(10);
+constexpr Duration kTimeout = std::chrono::seconds(10);
 constexpr Duration kFetchBackoffMax = std::chrono::seconds(300);
 // The maximum number of ranges of entries that one request asks for in one log.
 constexpr std::size_t kWantIntervalsMax = 512;
@@ -129,11 +129,11 @@ IntervalSet Fetcher::wanted_of_offer(const LogId& id, const Offer& offer) const 
 // ---- building a request for missing entries ----
 
 // Returns `wanted` without the entries that we are already fetching from another peer. Disregards
-// peers that have delivered nothing new for kPatience.
+// peers that have delivered nothing new for kTimeout.
 IntervalSet Fetcher::not_asked_of_others(const Moment& now, const LogId& log,
                                          IntervalSet wanted) const {
   for (const auto& [peer, session] : sessions_) {
-    if (session.news_at + kPatience < now.mono) continue;
+    if (session.news_at + kTimeout < now.mono) continue;
     const auto asked = session.asked.find(log);
     if (asked != session.asked.end()) wanted.erase(asked->second);
   }

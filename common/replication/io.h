@@ -91,9 +91,9 @@ struct StorageUsed {
 };
 // Asks the replica to delete old segments. It keeps its own readings until they are acknowledged.
 // Node metadata and table changes are exempt from age and size limits. Table changes are deleted
-// with the reason `restated` once a later snapshot has replaced them.
+// with the reason `compacted` once a later snapshot has replaced them.
 struct Retire {
-  enum class Reason { age, bytes, disk, restated };
+  enum class Reason { age, bytes, disk, compacted };
   std::vector<OldSegment> segments;
   Reason reason = Reason::age;
 };

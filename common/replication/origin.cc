@@ -529,7 +529,7 @@ Result<void> Origin::move(const Moment& now, const StoredSegment& segment, Seq l
   for (Entry& entry : entries) {
     // Skip entries that stay in the old log. Also skip the entry that ends a snapshot of the
     // tables, because it refers to sequence numbers of the old log.
-    if (entry.seq <= last || restatement_of(entry)) continue;
+    if (entry.seq <= last || snapshot_ended_by(entry)) continue;
     for (Op& op : entry.ops) {
       const auto* change = std::get_if<UnknownOp>(&op);
       if (change != nullptr && change->code == kChangeCode)

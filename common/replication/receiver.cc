@@ -43,9 +43,9 @@ std::set<LogId> named_by(const LogId& log, const std::vector<Entry>& entries) {
 // Keeps the entries after `last` from having any effect. They are stored all the same.
 void ignore_after(Seq last, DecodedSegment& decoded) {
   std::erase_if(decoded.entries, [&](const Entry& entry) { return entry.seq > last; });
-  if (!std::exchange(decoded.info.restatement, {})) return;
+  if (!std::exchange(decoded.info.snapshot, {})) return;
   for (const Entry& entry : decoded.entries) {
-    if (restatement_of(entry)) decoded.info.restatement = restatement_of(entry);
+    if (snapshot_ended_by(entry)) decoded.info.snapshot = snapshot_ended_by(entry);
   }
 }
 
@@ -606,7 +606,7 @@ void Receiver::retired(const Retire& retire) {
     if (state.held().contains(release.interval)) readings += held;
     state.release(release.interval, release.before, release.after);
   }
-  if (retire.reason == Retire::Reason::restated) return;
+  if (retire.reason == Retire::Reason::compacted) return;
   constexpr std::string_view kReasons[] = {"age", "bytes", "disk"};
   c_.stats.retired_readings[kReasons[static_cast<std::size_t>(retire.reason)]] += readings;
   if (retire.reason == Retire::Reason::disk && readings > 0) {

@@ -218,9 +218,9 @@ void Replica::write_last_seen(const Moment& now) {
     if (record == context_.table.nodes.end()) continue;  // skip nodes that storage does not know
     if (peer.last_heard_utc <= record->second.last_seen) continue;
     record->second.last_seen = peer.last_heard_utc;
-    write.sightings.push_back({node, peer.last_heard_utc});
+    write.last_seen.push_back({node, peer.last_heard_utc});
   }
-  if (write.sightings.empty()) return;
+  if (write.last_seen.empty()) return;
   last_seen_token_ = write.token = context_.next_token();
   write.lane = Lane::bulk;
   context_.outputs.push_back(std::move(write));

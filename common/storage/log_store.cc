@@ -12,12 +12,12 @@
 #include "common/codec/segment_codec.h"
 #include "common/log/limits.h"
 #include "common/storage/feed.h"
-#include "common/storage/restatements.h"
+#include "common/storage/last_seen.h"
 #include "common/storage/row_values.h"
 #include "common/storage/schema.h"
 #include "common/storage/shard_files.h"
-#include "common/storage/sightings.h"
 #include "common/storage/sources.h"
+#include "common/storage/table_snapshots.h"
 
 namespace dunlin::storage {
 
@@ -202,7 +202,7 @@ Result<std::vector<WriteOutcome>> LogStore::write(const Changes& changes,
   for (const auto& [hlc, revoke] : changes.revocations) DUNLIN_TRY(keep_revocation(hlc, revoke));
   for (const Quarantined& refused : changes.refused) DUNLIN_TRY(quarantine().keep(refused));
   for (const std::int64_t id : changes.settled) DUNLIN_TRY(quarantine().discard(id));
-  DUNLIN_TRY(keep_sightings(db_, changes.sightings));
+  DUNLIN_TRY(store_last_seen(db_, changes.last_seen));
   DUNLIN_TRY(keep_sources(db_, changes.sources));
   for (const auto& [log, row] : changed) DUNLIN_TRY(write_row(row));
   DUNLIN_TRY(allocate());
@@ -302,7 +302,7 @@ Result<void> LogStore::insert(LogRow& row, const SegmentRecord& segment) {
   row.state.admit(info);
   row.bytes += segment.bytes->size();
   row.segments += 1;
-  DUNLIN_TRY(note_restatement(db_, info));
+  DUNLIN_TRY(note_snapshot(db_, info));
   return insert_boot_spans(last_segment_, info);
 }
 
@@ -515,7 +515,7 @@ Result<void> LogStore::roll_back(const Rollback& rollback, std::map<LogId, LogRo
 // Deletes all segments after entry `last`, which must be a segment boundary.
 Result<void> LogStore::cut(LogRow& row, Seq last, const Hash& hash) {
   DUNLIN_TRY(delete_range(row, {last + 1, kSeqMax}));
-  DUNLIN_TRY(roll_back_restatement(db_, row.state, row.id, last));
+  DUNLIN_TRY(roll_back_snapshot(db_, row.state, row.id, last));
   row.state.roll_back(last, hash);
   DUNLIN_TRY(note_rollback(db_, row.id, last));
   const bool control = row.state.id().track == kControlTrack;

@@ -51,8 +51,8 @@ class LogStore {
   Result<void> scrub(std::uint64_t bytes_max);
 
   // Moves committed pages from the WAL into the database file and empties the WAL. Returns
-  // `backpressure` when a reader blocks that for longer than `patience`.
-  Result<void> checkpoint(std::chrono::milliseconds patience);
+  // `backpressure` when a reader blocks that for longer than `timeout`.
+  Result<void> checkpoint(std::chrono::milliseconds timeout);
   // Reserves disk space for the next WAL in the file "<path>.room", so that the next start works on
   // a full disk. Call it after closing the store, which deletes the WAL. Applies only with
   // `wal_in_place`.
@@ -95,7 +95,7 @@ class LogStore {
   // Returns the ranges of logged table changes that a later snapshot has made obsolete, so that
   // they can be deleted. The ranges may include entries that never arrived. On an agent, its own
   // entries are left out until a gateway has acknowledged them.
-  Result<std::vector<OldSegment>> restated(Role role);
+  Result<std::vector<OldSegment>> obsolete_segments(Role role);
 
   // Merges some small segments of one log in a separate, short transaction. Returns the reduction
   // in the number of segments. Hashes, states and query results stay the same. An error changes

@@ -165,8 +165,8 @@ Result<void> LogStore::take_epoch(Epoch fresh_epoch) {
 // Runs at every start, because appending to an old WAL is unsafe. After a failed fsync, parts of it
 // may exist only in the page cache, and a power failure would lose all later commits, too. A
 // checkpoint rewrites and syncs those pages. A full disk is ignored, so that the node still starts.
-Result<void> LogStore::checkpoint(std::chrono::milliseconds patience) {
-  sqlite3_busy_timeout(db_.raw(), static_cast<int>(patience.count()));
+Result<void> LogStore::checkpoint(std::chrono::milliseconds timeout) {
+  sqlite3_busy_timeout(db_.raw(), static_cast<int>(timeout.count()));
   const Result<std::int64_t> busy = db_.query_integer("PRAGMA wal_checkpoint(TRUNCATE)");
   if (!busy.ok() && busy.error().code != Errc::storage_full) return busy.error();
   if (busy.ok() && *busy != 0)

@@ -56,14 +56,14 @@ class PatternParser {
   explicit PatternParser(std::string_view pattern) : rest_(pattern) {}
 
   Result<Steps> parse() {
-    if (rest_.size() > kStepsMax) return mistake("is too long");
+    if (rest_.size() > kStepsMax) return syntax_error("is too long");
     DUNLIN_ASSIGN(Steps steps, choice(0));
-    if (!rest_.empty()) return mistake("has a ) without a (");
+    if (!rest_.empty()) return syntax_error("has a ) without a (");
     return steps;
   }
 
  private:
-  static Error mistake(const char* what) {
+  static Error syntax_error(const char* what) {
     return {Errc::invalid_argument, std::string("the pattern of REGEXP ") + what};
   }
   bool eat(std::string_view word) {
@@ -73,14 +73,14 @@ class PatternParser {
   }
 
   Result<Steps> choice(int depth) {
-    if (depth > kGroupDepthMax) return mistake("has too many groups within each other");
+    if (depth > kGroupDepthMax) return syntax_error("has too many groups within each other");
     DUNLIN_ASSIGN(Steps steps, sequence(depth));
     while (eat("|")) {
       DUNLIN_ASSIGN(const Steps other, sequence(depth));
       steps.insert(steps.begin(), Step{Step::Kind::fork, length(steps) + 2});
       steps.push_back({Step::Kind::jump, length(other) + 1});
       add_steps(steps, other);
-      if (length(steps) > kStepsMax) return mistake("is too long");
+      if (length(steps) > kStepsMax) return syntax_error("is too long");
     }
     return steps;
   }
@@ -91,7 +91,7 @@ class PatternParser {
       DUNLIN_ASSIGN(const Steps once, atom(depth));
       DUNLIN_ASSIGN(const Steps all, repeat(once));
       add_steps(steps, all);
-      if (length(steps) > kStepsMax) return mistake("is too long");
+      if (length(steps) > kStepsMax) return syntax_error("is too long");
     }
     return steps;
   }
@@ -109,7 +109,7 @@ class PatternParser {
       least = number();
       most = eat(",") ? number() : least;
       if (!least || !eat("}") || most.value_or(*least) < *least)
-        return mistake("has a wrong {m,n}");
+        return syntax_error("has a wrong {m,n}");
     } else if (eat("+")) {
       least = 1;
     } else if (eat("?")) {
@@ -119,7 +119,7 @@ class PatternParser {
     }
     eat("?");  // ignore the lazy modifier, which does not change whether a text matches
     const int copies = most.value_or(*least + 1);
-    if (copies * length(once) > kStepsMax) return mistake("repeats too much");
+    if (copies * length(once) > kStepsMax) return syntax_error("repeats too much");
     Steps steps;
     for (int i = 0; i < copies; ++i) {
       if (i >= *least) steps.push_back({Step::Kind::fork, length(once) + (most ? 1 : 2)});
@@ -130,16 +130,17 @@ class PatternParser {
   }
 
   Result<Steps> atom(int depth) {
-    if (eat("(?i")) return mistake("cannot ignore case; use lower(text) REGEXP ...");
+    if (eat("(?i")) return syntax_error("cannot ignore case; use lower(text) REGEXP ...");
     if (eat("(?:") || eat("(")) {
       DUNLIN_ASSIGN(Steps steps, choice(depth + 1));
-      if (!eat(")")) return mistake("lacks a )");
+      if (!eat(")")) return syntax_error("lacks a )");
       return steps;
     }
     if (eat("^")) return Steps{{Step::Kind::begin}};
     if (eat("$")) return Steps{{Step::Kind::end}};
     if (eat(".")) return Steps{{.negated = true}};
-    if (rest_.find_first_of("*+?{") == 0) return mistake("has *, +, ? or { with nothing to repeat");
+    if (rest_.find_first_of("*+?{") == 0)
+      return syntax_error("has *, +, ? or { with nothing to repeat");
     DUNLIN_ASSIGN(Step step, eat("[") ? set() : character());
     return Steps{std::move(step)};
   }
@@ -149,11 +150,11 @@ class PatternParser {
     do {
       DUNLIN_ASSIGN(Step item, character());
       if (item.negated || (item.ranges[0] == '[' && eat(":")))
-        return mistake("has \\D, \\S, \\W or [:name:] within [ ]");
+        return syntax_error("has \\D, \\S, \\W or [:name:] within [ ]");
       if (item.ranges.front() == item.ranges.back() && !rest_.starts_with("-]") && eat("-")) {
         DUNLIN_ASSIGN(const Step last, character());
         if (last.ranges.back() < item.ranges.front())
-          return mistake("has a range that runs backwards");
+          return syntax_error("has a range that runs backwards");
         item.ranges.back() = last.ranges.back();
       }
       step.ranges += item.ranges;
@@ -163,14 +164,14 @@ class PatternParser {
 
   Result<Step> character() {
     const bool escaped = eat("\\");
-    if (rest_.empty()) return mistake("ends too early");
+    if (rest_.empty()) return syntax_error("ends too early");
     const char32_t c = take_character(rest_);
     if (!escaped || !Step{.ranges = U"09AZaz"}.takes(c)) return Step{.ranges = {c, c}};
     if (c == 'd' || c == 'D') return Step{.ranges = U"09", .negated = c == 'D'};
     if (c == 'w' || c == 'W') return Step{.ranges = U"09AZ__az", .negated = c == 'W'};
     if (c == 's' || c == 'S') return Step{.ranges = U"\t\r  ", .negated = c == 'S'};
     if (c == 'n' || c == 't') return Step{.ranges = c == 'n' ? U"\n\n" : U"\t\t"};
-    return mistake("has an unknown letter or a digit after a backslash");
+    return syntax_error("has an unknown letter or a digit after a backslash");
   }
 
   std::string_view rest_;

@@ -13,7 +13,7 @@
 namespace dunlin::storage {
 
 // Converts an SQLite error: FULL becomes storage_full, CORRUPT and NOTADB corrupt, BUSY and LOCKED
-// backpressure, TOOBIG too_large, mistakes in SQL invalid_argument, most others io. `what` names
+// backpressure, TOOBIG too_large, errors in SQL invalid_argument, most others io. `what` names
 // the failed action.
 Error sqlite_error(sqlite3* db, std::string_view what);
 

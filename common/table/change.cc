@@ -11,15 +11,15 @@ namespace {
 constexpr std::uint64_t kItems = 5;  // number of CBOR items in an encoded change
 
 // Returns the number of CBOR array items that encode one written value.
-std::uint64_t items_of_cell(const std::optional<LogId>& restates) {
-  return restates ? 3 : 2;
+std::uint64_t items_of_cell(const std::optional<LogId>& snapshot_of) {
+  return snapshot_of ? 3 : 2;
 }
 
 void encode_row(CborWriter& w, const Change& change, const Change::Row& row) {
-  w.array(2 + row.key.size() + row.cells.size() * items_of_cell(change.restates));
+  w.array(2 + row.key.size() + row.cells.size() * items_of_cell(change.snapshot_of));
   w.uint(row.generation);
   // Store the row's previous timestamp as a difference from the time of the change, to save bytes.
-  w.integer(change.restates ? row.time : change.time - row.seen);
+  w.integer(change.snapshot_of ? row.time : change.time - row.seen);
   for (const Value& key : row.key) encode_value(w, key);
   for (const Change::Cell& cell : row.cells) {
     w.uint(cell.column);
@@ -28,7 +28,7 @@ void encode_row(CborWriter& w, const Change& change, const Change::Row& row) {
       w.integer(cell.added);
     }
     encode_value(w, cell.value);
-    if (change.restates) w.integer(cell.time);
+    if (change.snapshot_of) w.integer(cell.time);
   }
 }
 
@@ -42,7 +42,7 @@ Result<UtcMicros> decode_stamp(CborReader& r, UtcMicros end = 2 * kGatewayStamps
 Result<Change::Row> decode_row(CborReader& r, const Change& change, const Change::Part& part,
                                std::uint64_t keys) {
   Change::Row row;
-  const std::uint64_t items_each = items_of_cell(change.restates);
+  const std::uint64_t items_each = items_of_cell(change.snapshot_of);
   DUNLIN_ASSIGN(const std::uint64_t items, r.array());
   if (items < 2 + keys || (items - 2 - keys) % items_each != 0) {
     return r.error(Errc::malformed, "a row with another number of items");
@@ -51,7 +51,7 @@ Result<Change::Row> decode_row(CborReader& r, const Change& change, const Change
   if (row.generation == 0 || row.generation > kSeqMax) {
     return r.error(Errc::malformed, "a generation out of range");
   }
-  if (change.restates) {
+  if (change.snapshot_of) {
     DUNLIN_ASSIGN(row.time, decode_stamp(r));
   } else {
     DUNLIN_ASSIGN(const std::int64_t before, r.integer());
@@ -72,18 +72,18 @@ Result<Change::Row> decode_row(CborReader& r, const Change& change, const Change
       return r.error(Errc::malformed, "cells out of order");
     }
     cell.column = static_cast<std::uint32_t>(column);
-    if (!change.restates && r.peek() == CborReader::Type::array) {
+    if (!change.snapshot_of && r.peek() == CborReader::Type::array) {
       DUNLIN_TRY(r.array_of(2));
       DUNLIN_ASSIGN(cell.added, r.integer());
       if (cell.added == 0) return r.error(Errc::malformed, "a counter that does not change");
     }
     DUNLIN_ASSIGN(cell.value, decode_value(r));
-    if (change.restates) {
+    if (change.snapshot_of) {
       DUNLIN_ASSIGN(cell.time, decode_stamp(r));
     }
     row.cells.push_back(std::move(cell));
   }
-  if (change.restates && row.time == 0 && row.cells.empty()) {
+  if (change.snapshot_of && row.time == 0 && row.cells.empty()) {
     return r.error(Errc::malformed, "a row that says nothing");
   }
   if (row.generation % 2 == 0 && !row.cells.empty()) {
@@ -124,7 +124,7 @@ Result<Change::Part> decode_part(CborReader& r, const Change& change, std::size_
   return part;
 }
 
-Result<std::optional<LogId>> decode_restates(CborReader& r) {
+Result<std::optional<LogId>> decode_snapshot_of(CborReader& r) {
   if (r.peek() == CborReader::Type::null) {
     DUNLIN_TRY(r.null());
     return {std::nullopt};
@@ -145,11 +145,11 @@ UnknownOp encode_change(const Change& change) {
   w.array(kItems);
   w.uint(kChangeCode);
   w.integer(change.time);
-  if (change.restates) {
+  if (change.snapshot_of) {
     w.array(3);
-    w.bytes(change.restates->node.bytes);
-    w.uint(change.restates->epoch.value);
-    w.uint(change.restates->track.value);
+    w.bytes(change.snapshot_of->node.bytes);
+    w.uint(change.snapshot_of->epoch.value);
+    w.uint(change.snapshot_of->track.value);
   } else {
     w.null();
   }
@@ -182,8 +182,8 @@ Result<Change> decode_change(ByteView cbor) {
   DUNLIN_ASSIGN(const std::uint64_t code, r.uint());
   if (code != kChangeCode) return r.error(Errc::malformed, "not a change");
   DUNLIN_ASSIGN(change.time, decode_stamp(r, kGatewayStamps));
-  DUNLIN_ASSIGN(change.restates, decode_restates(r));
-  if (!change.restates && change.time == 0) {
+  DUNLIN_ASSIGN(change.snapshot_of, decode_snapshot_of(r));
+  if (!change.snapshot_of && change.time == 0) {
     return r.error(Errc::malformed, "a change without a time");
   }
   DUNLIN_ASSIGN(const std::uint64_t definitions, r.array());

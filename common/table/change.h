@@ -45,7 +45,7 @@ struct Change {
 
   UtcMicros time = 0;  // time of the write; may be 0 in a snapshot of the tables
   // If this change is part of a snapshot, names the log whose earlier writes the snapshot repeats.
-  std::optional<LogId> restates;
+  std::optional<LogId> snapshot_of;
   std::vector<Defined> definitions;
   std::vector<Part> parts;
   bool operator==(const Change&) const = default;

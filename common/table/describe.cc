@@ -39,7 +39,7 @@ std::vector<RowText> describe(const Change& change, const Author& author, Schema
     for (const Change::Row& row : part.rows) {
       if (table == nullptr || row.key.size() != table->definition.key.size()) continue;
       const bool allowed = may_write(table->definition, author, author.log.node, row.key).ok();
-      const char* const mark = !allowed ? "refused: " : change.restates ? "restated: " : "";
+      const char* const mark = !allowed ? "refused: " : change.snapshot_of ? "snapshot: " : "";
       rows.push_back({table->name, key_text(row.key), mark + describe_row(*table, part, row)});
     }
   }

@@ -50,7 +50,7 @@ class RowMerge {
  private:
   // Records a conflict for each incoming write that lost to a later generation of the row.
   void list_late_cells() {
-    if (in_.restated || in_.generation % 2 == 0) return;
+    if (in_.from_snapshot || in_.generation % 2 == 0) return;
     const CellState* row = state_.cells.empty() ? nullptr : &state_.cells.front();
     if (row == nullptr || row->stamp.log == in_.log) return;
     for (const IncomingCell& cell : in_.cells) {
@@ -66,7 +66,7 @@ class RowMerge {
   }
 
   void begin_generation() {
-    if (!in_.restated && state_.exists()) {
+    if (!in_.from_snapshot && state_.exists()) {
       for (std::size_t i = 0; i < rules_.columns.size(); ++i) {
         const CellState* cell = state_.find(rules_.columns[i].number);
         if (cell == nullptr || cell->stamp.time <= in_.seen || cell->stamp.log == in_.log ||
@@ -120,7 +120,7 @@ class RowMerge {
 
   // Records a conflict if the author of the winning value had not seen the losing one.
   void list_loss(const IncomingCell& in, const CellState& known, const Value& present, bool wins) {
-    if (in_.restated || known.stamp.log == in_.log || *in.value == present) return;
+    if (in_.from_snapshot || known.stamp.log == in_.log || *in.value == present) return;
     const Stamp stamp{in.time, in_.log};
     if (wins && known.stamp.time > in_.seen) {
       losses_.push_back({in.column, present, *in.value, known.stamp, stamp});
@@ -129,7 +129,7 @@ class RowMerge {
     }
   }
 
-  UtcMicros seen(UtcMicros time) const { return in_.restated ? time : in_.seen; }
+  UtcMicros seen(UtcMicros time) const { return in_.from_snapshot ? time : in_.seen; }
 
   const MergeRules& rules_;
   const IncomingRow& in_;

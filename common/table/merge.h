@@ -82,8 +82,8 @@ struct IncomingRow {
   std::uint32_t log = 0;
   std::uint64_t generation = 1;
   UtcMicros seen = 0;
-  bool restated = false;  // the values come from a snapshot, so they cause no conflicts
-  UtcMicros time = 0;     // timestamp of the row itself; 0 to merge only its values
+  bool from_snapshot = false;  // the values come from a snapshot, so they cause no conflicts
+  UtcMicros time = 0;          // timestamp of the row itself; 0 to merge only its values
   std::vector<IncomingCell> cells;
 };
 

@@ -5,8 +5,8 @@
 #include "common/manage/fleet_schema.h"
 #include "common/storage/sandbox.h"
 #include "common/storage/set_aside.h"
+#include "common/table/change_applier.h"
 #include "common/table/describe.h"
-#include "common/table/folder.h"
 
 namespace dunlin::table {
 
@@ -14,7 +14,7 @@ namespace {
 
 // Every node has this table from the start. Never change the definition: its hash is its identity.
 constexpr std::string_view kKeyValueTable = "CREATE TABLE kv(key TEXT PRIMARY KEY, value)";
-constexpr std::uint64_t kFoldRowsMax = 1000;  // rows to apply in one transaction, about 10 ms
+constexpr std::uint64_t kApplyRowsMax = 1000;  // rows to apply in one transaction, about 10 ms
 // Local statements cannot grow a table beyond this many columns.
 constexpr std::size_t kOwnColumnsMax = 500;
 
@@ -146,13 +146,13 @@ Result<void> Tables::begin(Scope scope) {
 Result<void> Tables::check_complete() const {
   if (!missed_) return {};
   return {Errc::backpressure, "the tables lack entry " + std::to_string(missed_->second) +
-                                  " of the own log, because its commit failed; fold it first"};
+                                  " of the own log, because its commit failed; apply it first"};
 }
 
 void Tables::roll_back() {
   if (!transaction_) return;
   transaction_.reset();
-  if (scope_ == Scope::restatement) restating_ = {};  // abandon the incomplete snapshot
+  if (scope_ == Scope::snapshot) compaction_ = {};  // abandon the incomplete snapshot
   if (scope_ != Scope::structure) return;
   statements_.clear();
   (void)store_->reload();
@@ -172,8 +172,8 @@ Result<void> Tables::commit(Seq seq) {
   }
   if (done.ok()) done = transaction_->commit();
   if (!done.ok()) {
-    // The entry is in the log but not in the tables. Block writes until fold() applies it, or else
-    // the next write would compute counter totals without this entry's increments.
+    // The entry is in the log but not in the tables. Block writes until apply() has taken it, or
+    // else the next write would compute counter totals without this entry's increments.
     missed_ = {self_.log, seq};
     roll_back();
     return done;
@@ -211,8 +211,8 @@ Result<Written> Tables::finish(const Result<Change>& change) {
   }
   written.op = encode_change(*change);
   op_bytes_ = written.op->cbor.size();
-  constexpr std::size_t kRoomToRestate = 128;
-  if (written.op->cbor.size() > kEntryOpsBytesMax - kRoomToRestate) {
+  constexpr std::size_t kRoomForSnapshot = 128;
+  if (written.op->cbor.size() > kEntryOpsBytesMax - kRoomForSnapshot) {
     roll_back();
     return Error{Errc::too_large, "the write takes " + std::to_string(written.op->cbor.size()) +
                                       " bytes; split what takes more than 47 KiB"};
@@ -278,26 +278,27 @@ Result<Written> Tables::adopt(const Change& change) {
   DUNLIN_TRY(begin(change.definitions.empty() ? Scope::rows : Scope::structure));
   if (!change.definitions.empty()) statements_.clear();
   const UnknownOp op = encode_change(change);
-  const Result<Folder::Outcome> outcome = Folder(*store_, self_).fold({.cbor = op.cbor});
+  const Result<ChangeApplier::Outcome> outcome =
+      ChangeApplier(*store_, self_).apply({.cbor = op.cbor});
   if (!outcome.ok()) return finish(outcome.error());
-  if (*outcome == Folder::Outcome::folded) return finish(change);
+  if (*outcome == ChangeApplier::Outcome::applied) return finish(change);
   return finish(Error{Errc::malformed, "a row or a definition does not fit its table"});
 }
 
-Result<Written> Tables::restate(const RestatePolicy& policy) {
+Result<Written> Tables::compact(const CompactionPolicy& policy) {
   DUNLIN_TRY(check_complete());
   for (const Track track : {kTablesTrack, kManagementTrack}) {
-    if (restating()) break;
+    if (compacting()) break;
     Author author = self_;
     author.log.track = track;
     DUNLIN_ASSIGN(const LogCursor own, store_->cursor(author.log));
     if (own.bytes >= std::max(policy.bytes_min, measure_at_[track]))
-      restating_ = {std::make_unique<Restatement>(*store_, author), track};
+      compaction_ = {std::make_unique<SnapshotWriter>(*store_, author), track};
   }
-  if (!restating()) return Written{};
-  DUNLIN_TRY(begin(Scope::restatement));
-  self_.log.track = restating_.track;
-  Result<std::optional<UnknownOp>> op = restate_step(policy);
+  if (!compacting()) return Written{};
+  DUNLIN_TRY(begin(Scope::snapshot));
+  self_.log.track = compaction_.track;
+  Result<std::optional<UnknownOp>> op = compact_step(policy);
   if (!op.ok()) {
     roll_back();
     return op.error();
@@ -306,37 +307,37 @@ Result<Written> Tables::restate(const RestatePolicy& policy) {
   return Written{.op = *std::move(op), .track = self_.log.track};
 }
 
-Result<std::optional<UnknownOp>> Tables::restate_step(const RestatePolicy& policy) {
-  const Track track = restating_.track;
-  if (restating_.first > 0 && restating_.pass->done()) {
+Result<std::optional<UnknownOp>> Tables::compact_step(const CompactionPolicy& policy) {
+  const Track track = compaction_.track;
+  if (compaction_.first > 0 && compaction_.pass->done()) {
     op_bytes_.reset();
-    return std::optional(restated_op(std::exchange(restating_, {}).first));
+    return std::optional(snapshot_end_op(std::exchange(compaction_, {}).first));
   }
-  DUNLIN_ASSIGN(std::optional<UnknownOp> op, restating_.pass->step());
+  DUNLIN_ASSIGN(std::optional<UnknownOp> op, compaction_.pass->step());
   op_bytes_ = op ? op->cbor.size() : 0;
-  if (restating_.first > 0) return op;
-  restating_.bytes += *op_bytes_;
-  if (restating_.pass->done()) {
+  if (compaction_.first > 0) return op;
+  compaction_.bytes += *op_bytes_;
+  if (compaction_.pass->done()) {
     DUNLIN_ASSIGN(const LogCursor own, store_->cursor(self_.log));
-    const std::uint64_t worth_at = policy.times * restating_.bytes;
+    const std::uint64_t worth_at = policy.times * compaction_.bytes;
     if (own.bytes < worth_at) {
       measure_at_[track] = std::max(worth_at, own.bytes + own.bytes / 4);
-      restating_ = {};
+      compaction_ = {};
     } else {
       // Start writing the snapshot. It is built from the tables, so it can replace only those log
       // entries that the tables already contain.
       measure_at_[track] = 0;
-      restating_ = {std::make_unique<Restatement>(*store_, self_), track,
-                    own.taken.first_absent(1)};
+      compaction_ = {std::make_unique<SnapshotWriter>(*store_, self_), track,
+                     own.taken.first_absent(1)};
     }
   }
   return std::optional<UnknownOp>();
 }
 
-Result<Folded> Tables::fold(const Author& author, std::uint64_t rollbacks,
-                            std::span<const Entry> entries) {
+Result<Applied> Tables::apply(const Author& author, std::uint64_t rollbacks,
+                              std::span<const Entry> entries) {
   DUNLIN_TRY(begin(Scope::structure));
-  Folded folded;
+  Applied applied;
   const auto all = [&]() -> Result<void> {
     DUNLIN_ASSIGN(LogCursor cursor, store_->cursor(author.log));
     if (!cursor.taken.empty() && cursor.rollbacks != rollbacks) {
@@ -345,7 +346,7 @@ Result<Folded> Tables::fold(const Author& author, std::uint64_t rollbacks,
     }
     cursor.rollbacks = rollbacks;
     cursor.role = author.role;
-    DUNLIN_TRY(fold_entries(author, entries, cursor, folded));
+    DUNLIN_TRY(apply_entries(author, entries, cursor, applied));
     DUNLIN_TRY(store_->set_cursor(author.log, cursor));
     return transaction_->commit();
   }();
@@ -354,29 +355,29 @@ Result<Folded> Tables::fold(const Author& author, std::uint64_t rollbacks,
     return all.error();
   }
   committed();
-  if (folded.defined) statements_.clear();
-  if (missed_ && author.log == missed_->first && folded.taken.contains(missed_->second))
+  if (applied.defined) statements_.clear();
+  if (missed_ && author.log == missed_->first && applied.taken.contains(missed_->second))
     missed_.reset();
-  return folded;
+  return applied;
 }
 
-Result<void> Tables::fold_entries(const Author& author, std::span<const Entry> entries,
-                                  LogCursor& cursor, Folded& folded) {
+Result<void> Tables::apply_entries(const Author& author, std::span<const Entry> entries,
+                                   LogCursor& cursor, Applied& applied) {
   IntervalSet& taken = cursor.taken;
-  Folder folder(*store_, author);
+  ChangeApplier applier(*store_, author);
   for (const Entry& entry : entries) {
-    if (folder.looked_at() >= kFoldRowsMax) {
-      folded.more = true;
+    if (applier.looked_at() >= kApplyRowsMax) {
+      applied.more = true;
       break;
     }
     DUNLIN_ASSIGN(const std::int64_t used, store_->used_by(author.log.node));
-    folded.over_quota = used > author.limit() && author.log.node != self_.log.node;
-    if (folded.over_quota) break;
-    ++folded.next;
-    if (const auto restatement = restatement_of(entry); restatement && !taken.contains(entry.seq)) {
+    applied.over_quota = used > author.limit() && author.log.node != self_.log.node;
+    if (applied.over_quota) break;
+    ++applied.next;
+    if (const auto snapshot = snapshot_ended_by(entry); snapshot && !taken.contains(entry.seq)) {
       // This entry marks the end of a snapshot. Once the whole snapshot is applied, all earlier
       // entries of the log count as applied too, because the snapshot replaces them.
-      if (taken.first_absent(restatement->first) < entry.seq) continue;
+      if (taken.first_absent(snapshot->first) < entry.seq) continue;
       taken.insert({1, entry.seq});
       cursor.bytes = 0;
     }
@@ -385,17 +386,17 @@ Result<void> Tables::fold_entries(const Author& author, std::span<const Entry> e
       const std::optional<ChangeBytes> change = change_in(op);
       if (!change || taken.contains(entry.seq)) continue;
       cursor.bytes += change->cbor.size();
-      DUNLIN_ASSIGN(const Folder::Outcome outcome, folder.fold(*change));
-      folded.refused += outcome == Folder::Outcome::refused ? 1U : 0U;
-      waits = waits || outcome == Folder::Outcome::waits;
+      DUNLIN_ASSIGN(const ChangeApplier::Outcome outcome, applier.apply(*change));
+      applied.refused += outcome == ChangeApplier::Outcome::refused ? 1U : 0U;
+      waits = waits || outcome == ChangeApplier::Outcome::waits;
     }
-    folded.waiting += waits ? 1U : 0U;
+    applied.waiting += waits ? 1U : 0U;
     if (waits) continue;
     taken.insert({entry.seq, entry.seq});
-    folded.taken.insert({entry.seq, entry.seq});
+    applied.taken.insert({entry.seq, entry.seq});
   }
-  folded.rows = folder.rows();
-  folded.defined = folder.defined();
+  applied.rows = applier.rows();
+  applied.defined = applier.defined();
   return {};
 }
 

@@ -9,7 +9,7 @@
 
 #include "common/table/access.h"
 #include "common/table/guard.h"
-#include "common/table/restatement.h"
+#include "common/table/snapshot_writer.h"
 #include "common/table/types.h"
 
 namespace dunlin::table {
@@ -26,14 +26,14 @@ namespace dunlin::table {
 //   }
 //
 // If commit() fails, for example on a full disk, do not retry the write: it is already in the log.
-// Apply this node's log with fold() instead. Until then, other writes return `backpressure`.
+// Apply this node's log with apply() instead. Until then, other writes return `backpressure`.
 //
-// At startup, also fold() this node's log before the first write. A crash between the append and
+// At startup, also apply() this node's log before the first write. A crash between the append and
 // commit() leaves an entry unapplied, and new writes depend on all earlier ones.
 class Tables {
  public:
   // Opens or creates the file. Replaces a corrupt or outdated file with an empty one; the caller
-  // must then fold() all logs again. `self` has this node's permissions and its log on track 2.
+  // must then apply() all logs again. `self` has this node's permissions and its log on track 2.
   static Result<std::unique_ptr<Tables>> open(const std::string& path, const Author& self,
                                               const TablesOptions& options);
   ~Tables();
@@ -88,13 +88,13 @@ class Tables {
 
   // Returns which entries of a log have been applied to the tables.
   Result<LogCursor> cursor(const LogId& log) { return store_->cursor(log); }
-  // Applies ("folds") log entries to the tables in one transaction, skipping those already applied.
+  // Applies log entries to the tables in one transaction, skipping those already applied.
   // `rollbacks` says how often the log has been rolled back.
   //
   // Returns `revoked` if that number has changed. Applied entries cannot be undone, so the caller
   // must then delete tables.db and rebuild it from all logs.
-  Result<Folded> fold(const Author& author, std::uint64_t rollbacks,
-                      std::span<const Entry> entries);
+  Result<Applied> apply(const Author& author, std::uint64_t rollbacks,
+                        std::span<const Entry> entries);
 
   // Tells whether an entry of this node's own log waits for a definition. Writes that change a
   // counter then return `backpressure`, because they would miss that entry's additions.
@@ -103,10 +103,10 @@ class Tables {
   // Runs one step of log compaction, which replaces this node's logged changes with a snapshot. The
   // first steps measure the snapshot. Later steps write it, if `policy` finds that worthwhile.
   //
-  // Call it after each write, and repeat while restating() is true. Handle the result as for
-  // write(). Calls of write() and fold() may come between the steps.
-  Result<Written> restate(const RestatePolicy& policy);
-  bool restating() const { return restating_.pass != nullptr; }
+  // Call it after each write, and repeat while compacting() is true. Handle the result as for
+  // write(). Calls of write() and apply() may come between the steps.
+  Result<Written> compact(const CompactionPolicy& policy);
+  bool compacting() const { return compaction_.pass != nullptr; }
 
  private:
   struct Prepared {
@@ -119,8 +119,8 @@ class Tables {
   // What a transaction may modify.
   // - `rows`: table rows.
   // - `structure`: rows, the schema and the list of known logs.
-  // - `restatement`: only the applied position in this node's log; used during log compaction.
-  enum class Scope { rows, structure, restatement };
+  // - `snapshot`: only the applied position in this node's log; used during log compaction.
+  enum class Scope { rows, structure, snapshot };
   Result<void> begin(Scope scope);
   // Returns `backpressure` while an entry of this node's log has not been applied to the tables.
   Result<void> check_complete() const;
@@ -132,9 +132,9 @@ class Tables {
   Result<Change> apply_definitions(std::string_view sql, UtcMicros now);
   Result<void> check_quota(std::int64_t used_before);
   Result<Written> finish(const Result<Change>& change);
-  Result<void> fold_entries(const Author& author, std::span<const Entry> entries, LogCursor& cursor,
-                            Folded& folded);
-  Result<std::optional<UnknownOp>> restate_step(const RestatePolicy& policy);
+  Result<void> apply_entries(const Author& author, std::span<const Entry> entries,
+                             LogCursor& cursor, Applied& applied);
+  Result<std::optional<UnknownOp>> compact_step(const CompactionPolicy& policy);
 
   Author self_;  // its log has the track that the open transaction writes
   OnEvent on_event_;
@@ -153,12 +153,12 @@ class Tables {
   // The number of bytes that the open transaction adds to the log. Absent if the transaction writes
   // the last part of a snapshot.
   std::optional<std::size_t> op_bytes_;
-  struct Restating {
-    std::unique_ptr<Restatement> pass;
+  struct Compaction {
+    std::unique_ptr<SnapshotWriter> pass;
     Track track;
     Seq first = 0;  // the snapshot's first log entry; 0 while its size is only being measured
     std::uint64_t bytes = 0;  // the snapshot's size so far
-  } restating_;
+  } compaction_;
   // For each track, check again whether a snapshot is worthwhile when this many bytes of changes
   // have been logged since the last snapshot.
   std::map<Track, std::uint64_t> measure_at_;

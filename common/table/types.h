@@ -35,14 +35,15 @@ struct TablesOptions {
 };
 
 // Controls log compaction, in which a node replaces its logged table changes with a snapshot
-// (Restatement). Compaction starts when the bytes logged since the last one reach both thresholds.
-struct RestatePolicy {
+// (SnapshotWriter). Compaction starts when the bytes logged since the last one reach both
+// thresholds.
+struct CompactionPolicy {
   std::uint64_t bytes_min = 256 << 10;
   // The logged changes must be this many times as large as the snapshot that would replace them.
   std::uint64_t times = 2;
 };
 
-struct Folded {
+struct Applied {
   IntervalSet taken;          // the given entries that are now applied to the tables
   std::uint64_t rows = 0;     // number of changed rows
   std::uint64_t refused = 0;  // changes that are malformed, or that the author may not make

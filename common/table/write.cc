@@ -17,7 +17,7 @@ constexpr std::size_t kStatementsMax = 100;  // maximum number of prepared state
 constexpr std::size_t kReturnedBytesMax = 96 << 10;
 
 // Translates an SQLite constraint violation into `exists` or `invalid_argument`.
-Error as_mistake(sqlite3* db, const Error& error) {
+Error as_constraint_error(sqlite3* db, const Error& error) {
   const int code = sqlite3_extended_errcode(db);
   if ((code & 0xff) != SQLITE_CONSTRAINT) return error;
   const bool taken = code == SQLITE_CONSTRAINT_PRIMARYKEY || code == SQLITE_CONSTRAINT_UNIQUE;
@@ -138,7 +138,7 @@ Result<Change> Tables::record(std::span<const Sql> statements, UtcMicros now) {
   guard_.leave();
   Recorder::Rows rows = std::move(running_.recorder->rows());
   running_.recorder.reset();
-  if (!done.ok()) return guard_.explain(as_mistake(db, done.error()));
+  if (!done.ok()) return guard_.explain(as_constraint_error(db, done.error()));
 
   DUNLIN_TRY(choose_log(rows));
   DUNLIN_ASSIGN(const std::uint32_t log, store_->number_of(self_.log));

@@ -22,7 +22,7 @@ namespace {
 constexpr std::array<std::string_view, 4> kLevels{"debug", "info", "warn", "error"};
 constexpr std::array<std::string_view, 2> kFormats{"logfmt", "json"};
 
-constexpr std::chrono::milliseconds kPatience(100);  // how long to wait for a slow reader
+constexpr std::chrono::milliseconds kTimeout(100);  // how long to wait for a slow reader
 
 std::atomic<Format> current_format{Format::logfmt};
 std::atomic<int> output{STDERR_FILENO};
@@ -160,10 +160,10 @@ void append_field(std::string& out, Format format, std::string_view key, const V
 }
 
 // Writes a text to the log. Returns false if the write does not complete in time.
-bool write_now(std::string_view text, std::chrono::milliseconds patience) {
+bool write_now(std::string_view text, std::chrono::milliseconds timeout) {
   while (!text.empty() && output >= 0) {
     pollfd out{output, POLLOUT, 0};
-    if (::poll(&out, 1, static_cast<int>(patience.count())) == 0) return false;
+    if (::poll(&out, 1, static_cast<int>(timeout.count())) == 0) return false;
     // A writable pipe accepts PIPE_BUF bytes without blocking.
     const ssize_t written =
         ::write(output, text.data(), std::min<std::size_t>(text.size(), PIPE_BUF));
@@ -231,7 +231,7 @@ void detail::write(Level line_level, std::string_view event, Fields fields) {
         format_line(current_format, utc_now(), Level::warn, "log_lines_lost", {{"lines", lost}});
     line.insert(0, "\n" + gap + "\n");  // start on a new line: the last write may have been cut off
   }
-  lost = write_now(line, lost == 0 ? kPatience : std::chrono::milliseconds(0)) ? 0 : lost + 1;
+  lost = write_now(line, lost == 0 ? kTimeout : std::chrono::milliseconds(0)) ? 0 : lost + 1;
   errno = caller_errno;
 }
 

@@ -55,8 +55,8 @@ Result<Piece> answer(const Piece& request, const Blobs& blobs, const NodeId& sel
 std::optional<Piece> Download::request(const Blob& wanted, Instant now) {
   if (wanted == wanted_ && waiting_ && now < due_) return std::nullopt;
   if (waiting_) gateway_ = {};  // our gateway did not answer, so ask all gateways
-  patience_ = waiting_ ? std::min(2 * patience_, kAskAgainMax) : kAskAgainFirst;
-  due_ = now + (gateway_ == NodeId() ? patience_ : kPieceTakesMax);
+  timeout_ = waiting_ ? std::min(2 * timeout_, kAskAgainMax) : kAskAgainFirst;
+  due_ = now + (gateway_ == NodeId() ? timeout_ : kPieceTakesMax);
   wanted_ = wanted;
   waiting_ = true;
   return Piece{gateway_, {wanted.hash, 0}, blobs_.received(wanted.hash)};

@@ -45,7 +45,7 @@ class Download {
   NodeId gateway_;  // zero while no gateway is chosen
   bool waiting_ = false;
   Instant due_{};
-  Duration patience_{};
+  Duration timeout_{};
 };
 
 }  // namespace dunlin::update

@@ -2,8 +2,8 @@
 // hangs. It also feeds the machine's watchdog. It implements the part of systemd's notify protocol
 // that common/daemon/service_manager.h uses, so the program needs no changes.
 //
-// If the program neither becomes ready nor makes progress (patience.h), the supervisor stops
-// feeding the watchdog, and the hardware resets the machine. A mistake in the configuration (exit
+// If the program neither becomes ready nor makes progress (ready_timeout.h), the supervisor stops
+// feeding the watchdog, and the hardware resets the machine. An error in the configuration (exit
 // code 2) causes no reset, only slow restarts.
 #include <fcntl.h>
 #include <grp.h>
@@ -30,7 +30,7 @@
 #include <string>
 #include <string_view>
 
-#include "firmware-profiles/base/patience.h"
+#include "firmware-profiles/base/ready_timeout.h"
 
 namespace {
 
@@ -47,7 +47,7 @@ constexpr seconds kResetAfter{60};  // timeout of the watchdog, if the hardware 
 constexpr seconds kBackOffMax{60};  // longest pause between restarts
 constexpr minutes kStartMax{10};    // long enough for the program to repair its database
 constexpr seconds kStopMax{30};
-constexpr int kConfigurationMistake = 2;
+constexpr int kConfigurationError = 2;
 
 template <typename... Args>
 void say(const char* format, Args... args) {
@@ -140,7 +140,8 @@ class Supervisor {
       const Clock::time_point now = Clock::now();
       if (!stopping_ && pid_ <= 0 && now >= start_at_) start(now);
       if (pid_ > 0 && now >= deadline_) kill_it();
-      if (watchdog_.there() && now >= watchdog_.due() && patience_.lasts(now)) watchdog_.feed(now);
+      if (watchdog_.there() && now >= watchdog_.due() && ready_timeout_.lasts(now))
+        watchdog_.feed(now);
       wait(now);
     }
     return 0;
@@ -176,12 +177,12 @@ class Supervisor {
     say("%s does not respond, so it is killed", command_[0]);
     ::kill(pid_, SIGKILL);
     deadline_ = Clock::now() + kStopMax;
-    patience_.is_down(Clock::now());
+    ready_timeout_.is_down(Clock::now());
   }
 
   void wait(Clock::time_point now) {
     Clock::time_point next = pid_ > 0 ? deadline_ : start_at_;
-    if (watchdog_.there() && patience_.lasts(now)) next = std::min(next, watchdog_.due());
+    if (watchdog_.there() && ready_timeout_.lasts(now)) next = std::min(next, watchdog_.due());
     const auto pause = std::chrono::ceil<milliseconds>(next - now).count();
     pollfd polled[] = {{signals_, POLLIN, 0}, {socket_, POLLIN, 0}};
     ::poll(polled, 2, int(std::clamp<long long>(pause, 0, 600'000)));
@@ -204,7 +205,7 @@ class Supervisor {
       if (line == "READY=1") {
         ready_ = true;
         ready_at_ = now;
-        patience_.is_ready();
+        ready_timeout_.is_ready();
         deadline_ = now + silence_max_;
       } else if (line == "RELOADING=1") {
         ready_ = false;
@@ -225,7 +226,7 @@ class Supervisor {
     std::from_chars(microseconds.data(), microseconds.data() + microseconds.size(), value);
     const auto longer = std::chrono::microseconds(std::clamp<long long>(value, 0, 600'000'000));
     deadline_ = std::max(deadline_, now + longer);
-    patience_.gets_on(now + longer);
+    ready_timeout_.gets_on(now + longer);
   }
 
   void reap() {
@@ -239,13 +240,13 @@ class Supervisor {
 
   void came_to_an_end(int status) {
     const Clock::time_point now = Clock::now();
-    const bool mistake = WIFEXITED(status) && WEXITSTATUS(status) == kConfigurationMistake;
+    const bool misconfigured = WIFEXITED(status) && WEXITSTATUS(status) == kConfigurationError;
     if (ready_ && now - ready_at_ > kBackOffMax) back_off_ = seconds(1);
-    if (mistake) back_off_ = kBackOffMax;
-    if (mistake)
-      patience_.is_ready();  // rebooting would not fix the configuration
+    if (misconfigured) back_off_ = kBackOffMax;
+    if (misconfigured)
+      ready_timeout_.is_ready();  // rebooting would not fix the configuration
     else
-      patience_.is_down(now);
+      ready_timeout_.is_down(now);
     const bool well = WIFEXITED(status) && WEXITSTATUS(status) == 0;
     start_at_ = well ? now : now + back_off_;
     if (!stopping_ && WIFSIGNALED(status))
@@ -277,7 +278,7 @@ class Supervisor {
   Clock::time_point start_at_{};
   Clock::time_point ready_at_{};
   Clock::time_point deadline_{};  // when the next message of the program is due
-  dunlin::Patience patience_{Clock::now()};
+  dunlin::ReadyTimeout ready_timeout_{Clock::now()};
 };
 
 const char* environment(const char* name, const char* otherwise) {

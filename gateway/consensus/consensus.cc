@@ -219,7 +219,7 @@ class Consensus final : public table::Agreement {
   }
 
   // Applies all new writes from etcd. If etcd has lost writes, halts the writes of all gateways.
-  Result<void> fold_news() {
+  Result<void> apply_news() {
     // Check that etcd answers before a full comparison. Otherwise the gateway would list all its
     // rows again and again while etcd is down.
     if (!copy_) DUNLIN_TRY(ledger_.news_since(head_));
@@ -244,9 +244,9 @@ class Consensus final : public table::Agreement {
     return {};
   }
 
-  // Like fold_news(), but also updates the health, and fails if writes are halted.
+  // Like apply_news(), but also updates the health, and fails if writes are halted.
   Result<void> catch_up() {
-    Result<void> done = with_restarts([this] { return fold_news(); });
+    Result<void> done = with_restarts([this] { return apply_news(); });
     if (!done.ok()) {
       if (!stop_.stop_requested()) health_.unavailable(done.error());
       return done;
@@ -354,7 +354,7 @@ class Consensus final : public table::Agreement {
     while (head_.halted) {
       DUNLIN_ASSIGN(table::Change change,
                     ask_copy<table::Change>([next = ++revision](LocalCopy& copy) {
-                      return copy.restate_missing(next);
+                      return copy.snapshot_of_missing(next);
                     }));
       for (const table::Change::Part& part : change.parts) rows += part.rows.size();
       const bool more = !change.parts.empty() || !change.definitions.empty();

@@ -103,7 +103,7 @@ std::optional<Etcd> Etcd::read(config::Table& root) {
   config::Table table = root.table("consensus");
   const Duration timeout = table.duration("timeout", std::chrono::seconds(5));
   if (timeout < std::chrono::seconds(1) || timeout > std::chrono::seconds(10))
-    table.mistake("timeout", "should be between 1s and 10s");
+    table.add_error("timeout", "should be between 1s and 10s");
   return Etcd(table, timeout);
 }
 

@@ -17,7 +17,7 @@ std::string value_of(const table::Change& change) {
 
 Result<table::Change> change_from(std::string_view value) {
   Result<table::Change> change = table::decode_change(as_bytes(value));
-  if (change.ok() && !change->restates) return change;
+  if (change.ok() && !change->snapshot_of) return change;
   return {Errc::malformed, "etcd has a value that this version of Dunlin cannot read"};
 }
 

@@ -259,7 +259,7 @@ Result<void> LocalCopy::report_twins(const AgreedRow& row) {
   return {};
 }
 
-Result<Change> LocalCopy::restate_missing(std::uint64_t revision) {
+Result<Change> LocalCopy::snapshot_of_missing(std::uint64_t revision) {
   Change change = change_with({});
   for (const table::Definition& definition : missing_definitions_) {
     DUNLIN_ASSIGN(const auto time, store_.schema().time_of(table::id_of(definition)));

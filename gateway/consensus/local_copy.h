@@ -56,7 +56,7 @@ class LocalCopy {
   Result<std::uint64_t> revision_of_missing();
   // Returns a change that writes some of the missing definitions or rows back to etcd, with the
   // revision `revision`. Logs an error for each of these rows that violates a UNIQUE constraint.
-  Result<table::Change> restate_missing(std::uint64_t revision);
+  Result<table::Change> snapshot_of_missing(std::uint64_t revision);
   // A write that etcd has lost may still arrive through a gateway's log. It is dropped if the row
   // was written again after CONSENSUS RECOVER. From now on, the copy logs an error for a dropped
   // write that has at least this revision and differs from the present row.

@@ -323,7 +323,7 @@ bool Controller::is_due(const manage::Device& device, const manage::DesiredState
   const std::string digest = manage::digest_of(state);
   if (published->second.digest != digest) return true;
   const bool confirmed = received != nullptr && received->report.data == digest;
-  return !confirmed && device.up && now.mono >= published->second.at + published->second.patience;
+  return !confirmed && device.up && now.mono >= published->second.at + published->second.timeout;
 }
 
 Result<void> Controller::publish(const manage::Device& device, manage::DesiredState state,
@@ -335,13 +335,14 @@ Result<void> Controller::publish(const manage::Device& device, manage::DesiredSt
   const std::int64_t highest = manage::highest_revision_after(reported);
   const std::int64_t known = std::min(std::max(before.revision, reported), highest - 1);
   Published next{manage::digest_of(state), std::max(now.utc, known + 1), now.mono, kConfirmFirst};
-  if (next.digest == before.digest) next.patience = std::min(2 * before.patience, kConfirmMax);
+  if (next.digest == before.digest) next.timeout = std::min(2 * before.timeout, kConfirmMax);
   DUNLIN_ASSIGN(const Bytes message,
                 manage::sign_message({device.node, next.revision, now.utc, std::move(state)},
                                      *signer_, certificate_));
   const std::string topic = node::topic_root(options_.fleet, device.cell) + manage::kDesiredTopic +
                             device.node.to_string();
-  DUNLIN_TRY(database_.node().extra_topics().publish(topic, message, {.qos = 1, .retain = true}));
+  DUNLIN_TRY(
+      database_.node().control_channel().publish(topic, message, {.qos = 1, .retain = true}));
   published_[device.node] = std::move(next);
   return {};
 }

@@ -64,7 +64,7 @@ class Controller {
     std::string digest;
     std::int64_t revision = 0;
     Instant at{};
-    Duration patience{};  // how long to wait for the device's confirmation
+    Duration timeout{};  // how long to wait for the device's confirmation
   };
   Controller(Database& database, SharedTables& tables, const daemon::NodeConfig& config);
 

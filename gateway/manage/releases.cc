@@ -58,7 +58,8 @@ Result<std::unique_ptr<Releases>> Releases::start(Database& database,
 
 Releases::~Releases() {
   thread_ = {};
-  for (const std::string& filter : filters_) database_.node().extra_topics().subscribe(filter, {});
+  for (const std::string& filter : filters_)
+    database_.node().control_channel().subscribe(filter, {});
 }
 
 void Releases::reread_rollouts() {
@@ -101,15 +102,16 @@ Result<void> Releases::take_stock() {
       filters_.push_back(node::topic_root(options_.fleet, cell) + update::kWantTopic + "+");
     for (const std::string& filter : filters_) {
       const std::size_t most = filter == filters_[0] ? update::kTransferBytesMax : kRequestBytesMax;
-      database_.node().extra_topics().subscribe(filter, [this, most](auto topic, ByteView payload) {
-        const std::lock_guard lock(mutex_);
-        if (payload.size() > most || arrived_.size() >= kAskingNodesMax) return;
-        Bytes& kept = arrived_[std::string(topic)];
-        // Keep the longer message. Another gateway's late answer without data must not replace a
-        // piece.
-        if (payload.size() >= kept.size()) kept.assign(payload.begin(), payload.end());
-        wake_.notify_all();
-      });
+      database_.node().control_channel().subscribe(
+          filter, [this, most](auto topic, ByteView payload) {
+            const std::lock_guard lock(mutex_);
+            if (payload.size() > most || arrived_.size() >= kAskingNodesMax) return;
+            Bytes& kept = arrived_[std::string(topic)];
+            // Keep the longer message. Another gateway's late answer without data must not replace
+            // a piece.
+            if (payload.size() >= kept.size()) kept.assign(payload.begin(), payload.end());
+            wake_.notify_all();
+          });
     }
   }
   const std::lock_guard lock(blobs_mutex_);
@@ -155,7 +157,7 @@ Result<void> Releases::take(const std::string& topic, ByteView payload) {
   std::string to = topic;
   to.replace(to.rfind(update::kWantTopic), sizeof update::kWantTopic - 1, update::kPieceTopic);
   // Ignore an error of publish(). The node repeats its request if it gets no answer.
-  (void)database_.node().extra_topics().publish(to, update::write_piece(*reply), {});
+  (void)database_.node().control_channel().publish(to, update::write_piece(*reply), {});
   std::this_thread::sleep_for(kPauseAfterAnswer);
   return {};
 }
@@ -178,7 +180,7 @@ Instant Releases::ask(Instant now) {
     unanswered_ += 1;
     const std::string topic =
         node::topic_root(options_.fleet, kBackboneName) + update::kWantTopic + self_.to_string();
-    (void)database_.node().extra_topics().publish(topic, update::write_piece(*request), {});
+    (void)database_.node().control_channel().publish(topic, update::write_piece(*request), {});
   }
   return download_.due();
 }

@@ -70,17 +70,17 @@ Channels read_channels(config::Table& root) {
     const std::string name = table.required_text("name"), type = table.required_text("type");
     ConfiguredChannel made{.timeout = table.duration("timeout", std::chrono::seconds(10))};
     if (made.timeout < std::chrono::seconds(1) || made.timeout > std::chrono::minutes(5))
-      table.mistake("timeout", "should be between 1s and 5min");
+      table.add_error("timeout", "should be between 1s and 5min");
     if (type == "webhook") made.channel = make_webhook_channel(table, made.timeout);
     if (type == "mail") made.channel = make_mail_channel(table, made.timeout);
     if (type == "mqtt") made.channel = make_mqtt_channel(table, made.timeout);
-    if (!made.channel && !type.empty()) table.mistake("type", "should be webhook, mail or mqtt");
+    if (!made.channel && !type.empty()) table.add_error("type", "should be webhook, mail or mqtt");
     if (!name.empty() && !node::is_topic_level(name))
-      table.mistake("name", "should have 1 to 64 letters, digits, '_', '.' or '-'");
+      table.add_error("name", "should have 1 to 64 letters, digits, '_', '.' or '-'");
     if (!channels.emplace(name, std::move(made)).second)
-      table.mistake("name", "another [[channel]] has this name");
+      table.add_error("name", "another [[channel]] has this name");
     if (capability_of(channels).size() > kCapabilityBytesMax)
-      table.mistake("name", "the names of all channels are too long together; shorten some");
+      table.add_error("name", "the names of all channels are too long together; shorten some");
   }
   return channels;
 }

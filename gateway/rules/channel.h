@@ -39,7 +39,7 @@ struct ConfiguredChannel {
 };
 using Channels = std::map<std::string, ConfiguredChannel>;  // by name
 
-// Reads the [[channel]] sections, and records mistakes in the config::Document of `root`. Connects
+// Reads the [[channel]] sections, and records errors in the config::Document of `root`. Connects
 // to nothing.
 Channels read_channels(config::Table& root);
 

@@ -39,9 +39,9 @@ class MailChannel final : public Channel {
         from_(table.required_text("from")),
         to_(table.text_or_texts("to")) {
     if (!from_.empty() && !is_mail_address(from_))
-      table.mistake("from", "should be an address, such as dunlin@example.org");
+      table.add_error("from", "should be an address, such as dunlin@example.org");
     if (to_.empty() || !std::ranges::all_of(to_, is_mail_address))
-      table.mistake("to", "should be one or more addresses, such as ops@example.org");
+      table.add_error("to", "should be one or more addresses, such as ops@example.org");
   }
 
   Result<void> deliver(const Message& message, const std::stop_token& stop) override {

@@ -22,11 +22,11 @@ class MqttChannel final : public Channel, private TransportEvents {
     options.client_id = "dunlin-alerts-" + std::to_string(security::random_u64() % 1'000'000'000);
     daemon::read_broker_access(table, options);
     if (topic_.empty() || topic_.find_first_of("+#") != topic_.npos)
-      table.mistake("topic", "should be a topic without wildcards");
+      table.add_error("topic", "should be a topic without wildcards");
     if (options.url.empty()) return;
     Result<std::unique_ptr<Transport>> made = make_transport(std::move(options));
     if (made.ok()) transport_ = *std::move(made);
-    if (!made.ok()) table.mistake("url", made.error().context);
+    if (!made.ok()) table.add_error("url", made.error().context);
   }
 
   Result<void> deliver(const Message& message, const std::stop_token& stop) override {

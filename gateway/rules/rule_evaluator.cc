@@ -8,7 +8,7 @@ namespace {
 
 // While a device's backlog is arriving, the evaluator postpones its alert state. It waits at most
 // this long, and only until it has collected this many readings.
-constexpr Duration kBacklogPatience = std::chrono::minutes(2);
+constexpr Duration kBacklogTimeout = std::chrono::minutes(2);
 constexpr std::size_t kSamplesWaitingMax = 20'000;
 // Readings of a connected device may take this long to arrive, and its clock may be off by as much.
 constexpr Duration kSlack = std::chrono::minutes(1);
@@ -110,7 +110,7 @@ void RuleEvaluator::decide_missing(Followed& followed, const Observation& observ
 void RuleEvaluator::decide_comparison(Followed& followed, const Observation& observed) const {
   manage::Watch& watch = followed.watch;
   std::vector<Sample>& waiting = followed.waiting;
-  if (behind_since_ && observed.now.mono < *behind_since_ + kBacklogPatience &&
+  if (behind_since_ && observed.now.mono < *behind_since_ + kBacklogTimeout &&
       waiting.size() < kSamplesWaitingMax)
     return;
   std::ranges::stable_sort(waiting, {}, &Sample::time);

@@ -101,7 +101,7 @@ struct EngineConfig {
   bool answers_series = false;  // the engine implements series()
 };
 
-// Each of these functions reads the keys of one type of [[sink]]. They record mistakes in the
+// Each of these functions reads the keys of one type of [[sink]]. They record errors in the
 // config::Document of `table`, and connect to nothing. `timeout` limits the wait for one answer.
 EngineConfig read_clickhouse(config::Table& table, Duration timeout);
 EngineConfig read_files(config::Table& table, Duration timeout);

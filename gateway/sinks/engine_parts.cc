@@ -14,7 +14,7 @@ namespace dunlin::gateway {
 Duration read_settle(config::Table& table) {
   const Duration settle = table.duration("settle", std::chrono::minutes(1));
   if (settle < std::chrono::seconds(1) || settle > std::chrono::hours(24))
-    table.mistake("settle", "should be between 1s and 1d");
+    table.add_error("settle", "should be between 1s and 1d");
   return settle;
 }
 

@@ -306,7 +306,7 @@ EngineConfig read_home_assistant(config::Table& table, Duration timeout) {
   const auto topic = [&](const char* key, const char* fallback) {
     const std::string text = table.text(key, fallback);
     if (text.empty() || text.find_first_of("+#") != text.npos || text.ends_with('/'))
-      table.mistake(key, "should be a topic without wildcards");
+      table.add_error(key, "should be a topic without wildcards");
     return text;
   };
   HomeOptions options{
@@ -320,7 +320,7 @@ EngineConfig read_home_assistant(config::Table& table, Duration timeout) {
   daemon::read_broker_access(table, options.broker);
   if (!options.broker.url.empty()) {
     if (const auto made = make_transport(options.broker); !made.ok())
-      table.mistake("url", made.error().context);
+      table.add_error("url", made.error().context);
   }
   return {.connect = [options](const EngineUser& user) -> Result<std::unique_ptr<Engine>> {
             return {std::make_unique<HomeAssistant>(options, user)};

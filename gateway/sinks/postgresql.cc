@@ -302,9 +302,9 @@ EngineConfig read_postgresql(config::Table& table, Duration timeout) {
   const std::string url = table.required_text("url"), schema = table.text("schema", "dunlin");
   const std::optional<bool> local = is_local_database(url);
   if (!local && !url.empty())
-    table.mistake("url", "should look like postgresql://user@host/database");
+    table.add_error("url", "should look like postgresql://user@host/database");
   if (identifier(schema) != schema)
-    table.mistake("schema", "should have 1 to 48 letters, digits, '_' or '-'");
+    table.add_error("schema", "should have 1 to 48 letters, digits, '_' or '-'");
   const bool plain = table.boolean("plain", false) || local.value_or(false);
   const std::string authorities = security::find_private_file(
       table.path("ca_file", plain ? "" : "/etc/ssl/certs/ca-certificates.crt"));

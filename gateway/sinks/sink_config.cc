@@ -68,21 +68,21 @@ std::vector<SinkConfig> read_sinks(config::Table& root) {
     SinkConfig sink{.name = table.required_text("name"), .type = table.choice("type", "", types)};
     if (!table.has("type")) (void)table.required_text("type");
     if (!sink.name.empty() && (!node::is_topic_level(sink.name) || sink.name[0] == '.'))
-      table.mistake("name", "should have 1 to 64 letters, digits, '_', '.' or '-'");
+      table.add_error("name", "should have 1 to 64 letters, digits, '_', '.' or '-'");
     if (std::ranges::count(sinks, sink.name, &SinkConfig::name) > 0)
-      table.mistake("name", "another [[sink]] has this name");
+      table.add_error("name", "another [[sink]] has this name");
     read_patterns(table, "streams", sink.filter.streams);
     read_patterns(table, "devices", sink.filter.devices);
     read_patterns(table, "tables", sink.filter.tables);
     const Duration timeout = table.duration("timeout", std::chrono::seconds(30));
     if (timeout < std::chrono::seconds(1) || timeout > std::chrono::hours(24))
-      table.mistake("timeout", "should be between 1s and 24h");
+      table.add_error("timeout", "should be between 1s and 24h");
     if (!sink.type.empty()) sink.engine = kEngineTypes.at(sink.type)(table, timeout);
     if (sink.engine.takes_tables) sink.limits = read_limits(table);
     if (!sink.type.empty() && !sink.engine.takes_tables && table.has("tables"))
-      table.mistake("tables", "has no effect, because this type of sink copies no tables");
+      table.add_error("tables", "has no effect, because this type of sink copies no tables");
     // If the type is missing or wrong, mark the usual keys as read. Otherwise each of them would be
-    // reported as a further mistake.
+    // reported as a further error.
     for (const char* const key : {"url", "username", "password_file", "ca_file", "plain"})
       if (sink.type.empty()) (void)table.has(key);
     sinks.push_back(std::move(sink));

@@ -27,7 +27,7 @@ struct SinkConfig {
   Quota::Limits limits = {};  // count only if the engine has tables
 };
 
-// Reads the [[sink]] sections, and records mistakes in the config::Document of `root`. Connects to
+// Reads the [[sink]] sections, and records errors in the config::Document of `root`. Connects to
 // nothing.
 std::vector<SinkConfig> read_sinks(config::Table& root);
 

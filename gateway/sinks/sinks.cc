@@ -15,11 +15,11 @@ namespace {
 // Requests a stop after some time, or as soon as `outer` does.
 class Deadline {
  public:
-  Deadline(std::chrono::seconds patience, const std::stop_token& outer)
-      : thread_([patience, source = source_](const std::stop_token& ended) mutable {
+  Deadline(std::chrono::seconds timeout, const std::stop_token& outer)
+      : thread_([timeout, source = source_](const std::stop_token& ended) mutable {
           std::mutex mutex;
           std::unique_lock lock(mutex);
-          std::condition_variable_any().wait_for(lock, ended, patience, [] { return false; });
+          std::condition_variable_any().wait_for(lock, ended, timeout, [] { return false; });
           source.request_stop();
         }),
         on_outer_(outer, [this] { source_.request_stop(); }) {}
@@ -33,7 +33,7 @@ class Deadline {
 
 // A check must end before the command `dunlin` gives up, which it does after 60 s. A history query
 // must end sooner, because it holds up all other queries.
-constexpr std::chrono::seconds kCheckPatience{50}, kHistoryPatience{10};
+constexpr std::chrono::seconds kCheckTimeout{50}, kHistoryTimeout{10};
 
 http::Response response_of(const Result<SqlResult>& table) {
   if (!table.ok()) return http::problem(table.error());
@@ -144,7 +144,7 @@ Result<SqlResult> Sinks::check(const http::Request& request) {
     return {Errc::io, "the sink " + state.name + " is down: " + state.error};
   // Run one check at a time. Checks are slow, and could otherwise occupy all threads of the server.
   if (checking_.exchange(true)) return {Errc::backpressure, "another check is running; try again"};
-  const Deadline deadline(kCheckPatience, stopping_.get_token());
+  const Deadline deadline(kCheckTimeout, stopping_.get_token());
   Result<SqlResult> table = check_sink(*sink, log_path_, from, deadline.token());
   checking_ = false;
   if (table.ok() || !deadline.token().stop_requested()) return table;
@@ -168,7 +168,7 @@ Result<SqlResult> Sinks::replay(const http::Request& request) {
 query::HistoryAnswer Sinks::history(const query::HistoryQuestion& question) const {
   std::map<std::tuple<UtcMicros, std::string, std::string>, query::HistoryLine> fullest;
   query::HistoryAnswer answer;
-  const Deadline deadline(kHistoryPatience, stopping_.get_token());
+  const Deadline deadline(kHistoryTimeout, stopping_.get_token());
   for (const std::unique_ptr<Sink>& sink : sinks_) {
     const SinkConfig& config = sink->config();
     if (!config.engine.answers_series || !config.filter.takes_stream(question.stream)) continue;

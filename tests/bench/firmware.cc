@@ -212,7 +212,7 @@ class Bench {
   // between the two reports.
   Result<Window> measure(Device& device, const std::string& name,
                          const std::vector<std::string>& qemu) {
-    constexpr std::chrono::minutes kPatience{20};
+    constexpr std::chrono::minutes kTimeout{20};
     std::vector<Usage> usages;
     std::int64_t readings[2] = {0, 0};
     DUNLIN_TRY(device.machine().start(qemu));
@@ -222,7 +222,7 @@ class Bench {
             usages = read_usages(device.machine().console());
             return usages.size() > i || !device.machine().running();
           },
-          options_.live + options_.window + kPatience);
+          options_.live + options_.window + kTimeout);
       readings[i] = gateway_.readings(node(name));
     }
     const std::string console = device.machine().console();

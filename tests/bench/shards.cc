@@ -24,7 +24,7 @@ namespace {
 using std::chrono::steady_clock;
 
 constexpr std::size_t kOnTheirWayBytes = 2 * 1024 * 1024;
-constexpr auto kPatience = std::chrono::minutes(1);
+constexpr auto kTimeout = std::chrono::minutes(1);
 
 enum class WriteMode { large, small, mixed };
 
@@ -146,7 +146,7 @@ class Gateway {
 
  private:
   Result<void> wait_durable(std::uint64_t segments) {
-    if (test::eventually([&] { return durable_ >= segments; }, kPatience)) return {};
+    if (test::eventually([&] { return durable_ >= segments; }, kTimeout)) return {};
     return {Errc::timeout, std::to_string(durable_) + " of " + std::to_string(segments) +
                                " segments became durable"};
   }

@@ -389,13 +389,13 @@ Result<void> measure_backlog(Figures& out) {
   DUNLIN_TRY(node.start());
   double longest = 0;
   for (std::int64_t n = 0; !holds(seen, last); ++n) {
-    if (seconds_since(begin) > 120) return {Errc::timeout, "the backlog is not folded"};
+    if (seconds_since(begin) > 120) return {Errc::timeout, "the backlog is not applied"};
     const auto asked = steady_clock::now();
     DUNLIN_TRY(node.write("INSERT OR REPLACE INTO kv VALUES('beside', ?1)", n));
     longest = std::max(longest, seconds_since(asked));
     std::this_thread::sleep_for(std::chrono::milliseconds(5));
   }
-  out.push_back({.figure = "folded_rows_per_second",
+  out.push_back({.figure = "applied_rows_per_second",
                  .value = static_cast<double>(kChanges) / seconds_since(begin),
                  .unit = "1/s",
                  .system = "dunlin",

@@ -132,7 +132,7 @@ TEST_F(Agreed, AGatewayThatIsBehindDecidesByThePresentRows) {
   EXPECT_THAT(changed(*north_, "DELETE FROM spares; DELETE FROM kv"), HasSubstr("other tables"));
 }
 
-TEST_F(Agreed, AGatewayFoldsWhatADeadOneWroteAfterEtcdCompacted) {
+TEST_F(Agreed, AGatewayAppliesWhatADeadOneWroteAfterEtcdCompacted) {
   DUNLIN_AGREED_FLEET(1, kAgreedSchema);
   ASSERT_EQ(changed(*south_, "INSERT INTO valve_locks(valve) VALUES('v1')"), "1");
   fleet_->broker().kill();

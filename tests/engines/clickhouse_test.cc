@@ -197,7 +197,7 @@ TEST_F(ClickHouseSink, SendsRecentReadingsAgainAfterACrashThatKeptTheirCursors) 
   EXPECT_EQ(await_numbers(*servers_, 10), "");
 }
 
-TEST_F(ClickHouseSink, CopiesTablesAndFindsAndMendsMissingRows) {
+TEST_F(ClickHouseSink, CopiesTablesAndFindsAndFixesMissingRows) {
   DUNLIN_START_CLICKHOUSE(Shape::two_shards);
   for (const char* change :
        {"CREATE TABLE stock(item TEXT PRIMARY KEY, amount INTEGER, photo BLOB)",

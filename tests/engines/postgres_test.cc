@@ -147,7 +147,7 @@ TEST_F(PostgresSink, CopiesReplicatedTablesAndObeysItsFilter) {
   }));
 }
 
-TEST_F(PostgresSink, ReplaysOlderReadingsAndFindsAndMendsMissingRows) {
+TEST_F(PostgresSink, ReplaysOlderReadingsAndFindsAndFixesMissingRows) {
   gateway_->configure([](auto& options) { options.more = ""; });
   DUNLIN_ASSERT_OK(fleet_->start());
   count(*agent_, 0, 100);

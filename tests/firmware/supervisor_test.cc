@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "firmware-profiles/base/patience.h"
+#include "firmware-profiles/base/ready_timeout.h"
 #include "tests/support/as_root.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fleet.h"
@@ -14,29 +14,29 @@
 namespace dunlin::test {
 namespace {
 
-TEST(Patience, WaitsForHoursWhileTheAgentReportsProgress) {
+TEST(ReadyTimeout, WaitsForHoursWhileTheAgentReportsProgress) {
   using namespace std::chrono_literals;
-  const Patience::Time start{};
-  Patience patience(start);
-  EXPECT_TRUE(patience.lasts(start + 30min - 1s));
-  EXPECT_FALSE(patience.lasts(start + 30min));
-  Patience::Time now = start;
+  const ReadyTimeout::Time start{};
+  ReadyTimeout timeout(start);
+  EXPECT_TRUE(timeout.lasts(start + 30min - 1s));
+  EXPECT_FALSE(timeout.lasts(start + 30min));
+  ReadyTimeout::Time now = start;
   // Simulate an agent that spends hours recovering a damaged log and reports progress every minute.
   for (; now < start + 5h; now += 50s) {
-    ASSERT_TRUE(patience.lasts(now)) << (now - start) / 1min;
-    patience.gets_on(now + 1min);
+    ASSERT_TRUE(timeout.lasts(now)) << (now - start) / 1min;
+    timeout.gets_on(now + 1min);
   }
   // A crash of the agent does not extend the supervisor's deadline.
-  patience.is_down(now);
-  EXPECT_FALSE(patience.lasts(now + 1min));
-  patience.gets_on(start + 9h);
-  EXPECT_TRUE(patience.lasts(start + 6h - 1s));
-  EXPECT_FALSE(patience.lasts(start + 6h));
-  patience.is_ready();
-  patience.gets_on(now + 1min);
-  EXPECT_TRUE(patience.lasts(start + 99h));
-  patience.is_down(start + 99h);
-  EXPECT_FALSE(patience.lasts(start + 99h + 30min));
+  timeout.is_down(now);
+  EXPECT_FALSE(timeout.lasts(now + 1min));
+  timeout.gets_on(start + 9h);
+  EXPECT_TRUE(timeout.lasts(start + 6h - 1s));
+  EXPECT_FALSE(timeout.lasts(start + 6h));
+  timeout.is_ready();
+  timeout.gets_on(now + 1min);
+  EXPECT_TRUE(timeout.lasts(start + 99h));
+  timeout.is_down(start + 99h);
+  EXPECT_FALSE(timeout.lasts(start + 99h + 30min));
 }
 
 namespace fs = std::filesystem;

@@ -35,7 +35,7 @@ void take(ByteView input) {
     return;
   }
   ask_everything(document->root());
-  for (const std::string& mistake : document->mistakes()) DUNLIN_CHECK(!mistake.empty());
+  for (const std::string& error : document->errors()) DUNLIN_CHECK(!error.empty());
 }
 
 }  // namespace dunlin::fuzz

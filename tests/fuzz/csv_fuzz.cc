@@ -37,7 +37,7 @@ void take(ByteView input) {
       "file = \"" + file_of(input.subspan(1)) + "\"\n" + std::string(keys), "fuzz.toml", {});
   DUNLIN_CHECK(document.ok());
   const auto csv = agent::make_csv_input(document->root());
-  DUNLIN_CHECK(csv.ok() && document->mistakes().empty());
+  DUNLIN_CHECK(csv.ok() && document->errors().empty());
   ReadingSink sink;
   const Result<void> read = (*csv)->run(sink, {});
   DUNLIN_CHECK(read.ok() || !read.error().message().empty());

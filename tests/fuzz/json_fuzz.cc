@@ -12,7 +12,7 @@ agent::LineFormat format(std::string_view keys) {
   auto document = config::Document::parse(keys, "fuzz.toml", {});
   DUNLIN_CHECK(document.ok());
   agent::LineFormat made = agent::line_format(document->root(), "stream");
-  DUNLIN_CHECK(document->mistakes().empty());
+  DUNLIN_CHECK(document->errors().empty());
   return made;
 }
 

@@ -27,7 +27,7 @@ constexpr std::size_t kWaitingBytesMax = 2048;
 constexpr int kOutputsMax = 2000;
 constexpr int kDeadlinesAtOnceMax = 200;
 // Once the storage works again, all readings must become durable within this many rounds.
-constexpr int kPatience = 400;
+constexpr int kRoundsMax = 400;
 
 ReplicaOptions options(Role role) {
   ReplicaOptions options;
@@ -532,7 +532,7 @@ class Machine {
     const Ticket taken = appended_.empty() ? 0 : appended_.back().first;
     input(Flush{});
     for (int n = 0; durable_ < taken; ++n) {
-      DUNLIN_CHECK(n < kPatience);
+      DUNLIN_CHECK(n < kRoundsMax);
       while (!requests_.empty()) answer_front(7);
       const std::optional<Instant> next = replica_->next_deadline();
       DUNLIN_CHECK(next.has_value() || durable_ >= taken);

@@ -315,7 +315,7 @@ TEST_F(CommandLine, StatusReportsAnInputWhileItCannotReachItsBroker) {
   EXPECT_TRUE(prints("dunlin status --config agent.toml", "nothing needs attention"));
 }
 
-TEST_F(CommandLine, ExplainsCommonMistakesInSql) {
+TEST_F(CommandLine, ExplainsCommonErrorsInSql) {
   sh("dunlin append air t=1");
   const auto sql = [&](const std::string& text) {
     return sh("dunlin sql --config agent.toml <" + folder_.write("query.sql", text));

@@ -9,7 +9,7 @@ namespace {
 TEST(Delivery, AShortProgramWaitsUntilAGatewayHasItsReadings) {
   DUNLIN_OPEN_FLEET(fleet);
   const test::Member& gateway = fleet.add_gateway();
-  const auto run_once = [&](std::chrono::milliseconds patience) -> Result<void> {
+  const auto run_once = [&](std::chrono::milliseconds timeout) -> Result<void> {
     DUNLIN_ASSIGN(const auto database, Database::open({.name = "probe",
                                                        .data_dir = fleet.folder().file("probe"),
                                                        .broker_url = fleet.broker().url()}));
@@ -17,7 +17,7 @@ TEST(Delivery, AShortProgramWaitsUntilAGatewayHasItsReadings) {
     rows.begin_row(1000);
     rows.add_real(21.5);
     DUNLIN_TRY(database->append({"air", {{"t"}}}, rows));
-    return database->wait_for_gateway(patience);
+    return database->wait_for_gateway(timeout);
   };
   EXPECT_EQ(run_once(std::chrono::milliseconds(500)).error().code, Errc::timeout);
   DUNLIN_ASSERT_OK(fleet.start());

@@ -27,7 +27,7 @@ double errors(const Member& member, const std::string& input) {
 }
 
 // Returns the position of an input's first invalid reading, as reported in the agent's log output.
-std::string first_mistake(const Member& member, const std::string& input) {
+std::string first_error(const Member& member, const std::string& input) {
   for (const json& event : member.events("input_malformed")) {
     if (event["input"] == input) return event["where"];
   }
@@ -54,7 +54,7 @@ TEST(Inputs, CsvReplaysAndPassesOverBadRows) {
             "1767225602000000,21.54,\r\n1767225603000000,,47\r\n"
             "1767225604000000,-0.5,48\r\n");
   EXPECT_EQ(errors(a, "csv"), 2);
-  EXPECT_TRUE(first_mistake(a, "csv").ends_with("air.csv:3")) << first_mistake(a, "csv");
+  EXPECT_TRUE(first_error(a, "csv").ends_with("air.csv:3")) << first_error(a, "csv");
   EXPECT_EQ(a.events("input_ended").size(), 1u);
   EXPECT_TRUE(a.process().running());
 }
@@ -94,7 +94,7 @@ TEST(Inputs, StdinTakesJsonLines) {
             "\r\n1767225603,1,\r\n1767225604,"
             "0,4.0\r\n");
   EXPECT_EQ(errors(a, "stdin"), 3);
-  EXPECT_EQ(first_mistake(a, "stdin"), "stdin:2");
+  EXPECT_EQ(first_error(a, "stdin"), "stdin:2");
   a.process().close_stdin();
   EXPECT_TRUE(test::eventually([&] { return a.events("input_ended").size() == 1; }));
   EXPECT_EQ(fleet.converge(), "");
@@ -113,10 +113,10 @@ TEST(Inputs, LineProtocolPassesOverBadLines) {
   ASSERT_TRUE(a.say("air t=5.5 1767225605000000\nair\nair t=6.5 1767225606000000\nair t=7.5"));
   ASSERT_TRUE(test::eventually([&] { return a.readings() == 7; })) << a.log();
   EXPECT_EQ(errors(a, "stdin"), 1);
-  EXPECT_EQ(first_mistake(a, "stdin"), "stdin:4");
+  EXPECT_EQ(first_error(a, "stdin"), "stdin:4");
   EXPECT_EQ(errors(a, "line_protocol"), 1);
-  EXPECT_TRUE(first_mistake(a, "line_protocol").ends_with("a.sock client 1:2"))
-      << first_mistake(a, "line_protocol");
+  EXPECT_TRUE(first_error(a, "line_protocol").ends_with("a.sock client 1:2"))
+      << first_error(a, "line_protocol");
   EXPECT_EQ(csv(a, "SELECT t, u FROM stream_air WHERE time = 1767225604000000"),
             "t,u\r\n4.5,1\r\n");
   EXPECT_EQ(fleet.converge(), "");
@@ -135,7 +135,7 @@ TEST(Inputs, DatagramsOfLineProtocolPassOverBadLines) {
   ASSERT_TRUE(port.send("air t=3.5 1767225603\n"));
   ASSERT_TRUE(test::eventually([&] { return a.readings() == 3; })) << a.log();
   EXPECT_EQ(errors(a, "line_protocol"), 1);
-  EXPECT_TRUE(first_mistake(a, "line_protocol").ends_with(":2"));
+  EXPECT_TRUE(first_error(a, "line_protocol").ends_with(":2"));
   EXPECT_EQ(fleet.converge(), "");
   EXPECT_EQ(csv(fleet.gateway(), "SELECT t FROM stream_air ORDER BY time"),
             "t\r\n1.5\r\n2.5\r\n3.5\r\n");
@@ -175,7 +175,7 @@ TEST(Inputs, MqttMessagesBecomeReadings) {
   EXPECT_EQ(csv(a, "SELECT \"AM2301.Temperature\", \"AM2301.Humidity\", TempUnit FROM stream_shed"),
             "AM2301.Temperature,AM2301.Humidity,TempUnit\r\n8.1,70.0,C\r\n");
   EXPECT_EQ(errors(a, "mqtt"), 1);
-  EXPECT_EQ(first_mistake(a, "mqtt"), "topic \"zigbee2mqtt/kitchen\"");
+  EXPECT_EQ(first_error(a, "mqtt"), "topic \"zigbee2mqtt/kitchen\"");
   EXPECT_EQ(fleet.converge(), "");
 }
 

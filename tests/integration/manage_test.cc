@@ -150,8 +150,8 @@ TEST(Settings, LoseNoReadingWhileTheDatabaseReopens) {
   std::atomic<std::int64_t> said = 0, failed = 0;
   std::jthread sensor([&](const std::stop_token& stop) {
     // A socket that closes for a moment refuses the connection, because the sensor does not wait.
-    for (std::chrono::seconds patience(20); !stop.stop_requested(); patience = {})
-      ++(pump.say("air n=" + std::to_string(said) + "i\n", patience) ? said : failed);
+    for (std::chrono::seconds timeout(20); !stop.stop_requested(); timeout = {})
+      ++(pump.say("air n=" + std::to_string(said) + "i\n", timeout) ? said : failed);
   });
   for (const std::string size : {"40MiB", "50MiB", "60MiB"}) {
     ASSERT_TRUE(desk.does({"set", "pump", "storage.max_bytes=" + size}));

@@ -180,7 +180,7 @@ TEST(Service, StoppingFlushesWhatIsPending) {
   EXPECT_EQ(a.stop(), 0);
 }
 
-TEST(Service, NamesEveryMistakeOfAConfiguration) {
+TEST(Service, NamesEveryErrorOfAConfiguration) {
   const test::TempDir folder;
   const std::string file = folder.write(
       "bad.toml", "[node]\nname = \"x\"\ndata_dir = \"" + folder.file("data") +

@@ -47,7 +47,7 @@ TEST(Status, ListsAlarmsRefusedSettingsAndFailingInputs) {
 
   pond.configure([](test::Member::Options& options) { options.more += "colour = 1\n"; });
   pond.process().kill(SIGHUP);
-  EXPECT_TRUE(status_says(desk.gateway, "The configuration has mistakes"));
+  EXPECT_TRUE(status_says(desk.gateway, "The configuration has errors"));
 }
 
 }  // namespace

@@ -87,11 +87,11 @@ class Reader {
     const auto appended = appended_.find(id);
     if (appended == appended_.end())
       return problem("reading " + std::to_string(id) + " was never appended");
-    const std::string mistake = compare(appended->second, schema, samples, row);
-    if (!out_.readings.emplace(id, Holdings::Found{log_, entry.seq, mistake}).second) {
+    const std::string difference = compare(appended->second, schema, samples, row);
+    if (!out_.readings.emplace(id, Holdings::Found{log_, entry.seq, difference}).second) {
       problem("reading " + std::to_string(id) + " is there twice");
     }
-    if (!mistake.empty()) problem("reading " + std::to_string(id) + " " + mistake);
+    if (!difference.empty()) problem("reading " + std::to_string(id) + " " + difference);
   }
 
   const std::map<std::uint64_t, Reading>& appended_;

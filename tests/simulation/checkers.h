@@ -20,7 +20,7 @@ struct Holdings {
   struct Found {
     LogId log;
     Seq seq = 0;
-    std::string mistake;  // how the stored reading differs from the appended one
+    std::string difference;  // how the stored reading differs from the appended one
   };
   std::map<LogId, Log> logs;
   std::map<std::uint64_t, Found> readings;  // keyed by the reading's id

@@ -283,7 +283,7 @@ void Cluster::next_append(std::size_t index, Duration mean, std::size_t rows_max
   after(wait, [=, this] {
     // Ignore refused readings. The checkers find all other errors.
     if (node(index).up()) (void)node(index).append(rows_max);
-    if (node(index).up() && random_.below(10) == 0) node(index).append_mistake();
+    if (node(index).up() && random_.below(10) == 0) node(index).append_invalid();
     next_append(index, mean, rows_max, end);
   });
 }

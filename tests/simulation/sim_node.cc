@@ -201,7 +201,7 @@ void SimNode::sample(const StreamSchema& schema, std::span<const std::int64_t> v
   carry_out();
 }
 
-void SimNode::append_mistake() {
+void SimNode::append_invalid() {
   Append append{{"stream.0", {{"id", FieldType::int64, "", 0}}}, Rows(2), false, ++last_ticket_};
   append.rows.begin_row(0);
   append.rows.add_integer(7);

@@ -90,7 +90,7 @@ class SimNode final : private TransportEvents {
   // run do not track this reading.
   void sample(const StreamSchema& schema, std::span<const std::int64_t> values);
   // Appends a reading that does not fit its schema. The replica must refuse it and change nothing.
-  void append_mistake();
+  void append_invalid();
   Result<void> change(replication::Change change);
   void step(replication::Input input);
   void jump_clock(Duration by) { options_.clock.offset += by; }

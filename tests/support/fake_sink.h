@@ -175,7 +175,7 @@ class InputRun {
 // reports.
 struct MadeInput {
   std::unique_ptr<agent::Input> input;
-  std::vector<std::string> mistakes;
+  std::vector<std::string> errors;
 };
 inline MadeInput make_input(const std::string& body) {
   auto document = config::Document::parse("[[input]]\n" + body, "test.toml", {});
@@ -184,7 +184,7 @@ inline MadeInput make_input(const std::string& body) {
   auto tables = document->root().tables("input");
   auto input = agent::make_input(tables.at(0));
   if (input.ok()) made.input = std::move(input).value();
-  made.mistakes = document->mistakes();
+  made.errors = document->errors();
   return made;
 }
 

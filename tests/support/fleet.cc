@@ -129,7 +129,7 @@ std::optional<int> Member::stop() {
   return process_.wait(kStopTimeout);
 }
 
-bool Member::say(const std::string& lines, std::chrono::milliseconds patience) const {
+bool Member::say(const std::string& lines, std::chrono::milliseconds timeout) const {
   const std::string path = folder_.file(options_.name + ".sock");
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
@@ -140,7 +140,7 @@ bool Member::say(const std::string& lines, std::chrono::milliseconds patience) c
       [&] {
         return ::connect(fd, reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0;
       },
-      patience);
+      timeout);
   for (std::size_t done = 0; said && done < lines.size();) {
     const ssize_t n = ::send(fd, lines.data() + done, lines.size() - done, MSG_NOSIGNAL);
     said = n > 0;

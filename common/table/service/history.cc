@@ -125,9 +125,9 @@ Result<void> build_tables_as_of(const std::string& data_dir, UtcMicros time,
           return change.definitions.empty() && time_of(e, change) > time;
         });
         for (std::span<const Entry> rest = entries; !rest.empty();) {
-          DUNLIN_ASSIGN(const Folded folded, tables->fold(log.author, 0, rest));
-          defined = defined || folded.defined;
-          rest = rest.subspan(folded.next);
+          DUNLIN_ASSIGN(const Applied applied, tables->apply(log.author, 0, rest));
+          defined = defined || applied.defined;
+          rest = rest.subspan(applied.next);
         }
         return {};
       }));
@@ -192,7 +192,7 @@ Result<SqlResult> outbox(const std::string& data_dir) {
                           node->gateways_holding(
                               {0, entry.seq, log.feed.log.epoch.value, log.feed.log.track.value}));
             const Change change = change_of(entry);
-            if (holding > 0 || change.restates) continue;
+            if (holding > 0 || change.snapshot_of) continue;
             for (const RowText& row : describe(change, log.author, names.schema))
               result.rows.push_back({change.time, row.table, row.key, row.change});
           }

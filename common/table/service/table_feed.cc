@@ -214,24 +214,24 @@ Result<bool> TableFeed::step() {
     if (!more) return false;
   }
   Log& log = logs_.at(batch_.log);
-  const Result<Folded> folded = tables_->fold(log.author, log.feed.rollbacks.times,
-                                              std::span(batch_.entries).subspan(batch_.next));
-  if (!folded.ok()) {
-    const Errc code = folded.error().code;
-    if (code != Errc::revoked && code != Errc::corrupt) return folded.error();
-    DUNLIN_TRY(code == Errc::revoked ? on_replaced(LogId(batch_.log), folded.error())
-                                     : begin_anew(folded.error()));
+  const Result<Applied> applied = tables_->apply(log.author, log.feed.rollbacks.times,
+                                                 std::span(batch_.entries).subspan(batch_.next));
+  if (!applied.ok()) {
+    const Errc code = applied.error().code;
+    if (code != Errc::revoked && code != Errc::corrupt) return applied.error();
+    DUNLIN_TRY(code == Errc::revoked ? on_replaced(LogId(batch_.log), applied.error())
+                                     : begin_anew(applied.error()));
     DUNLIN_TRY(look());
     return true;
   }
   DUNLIN_TRY(note_usage(log.author));
-  batch_.next += folded->next;
-  if (folded->over_quota) {
+  batch_.next += applied->next;
+  if (applied->over_quota) {
     due_.erase(batch_.log);  // the next look_at_all() tries the log again
     batch_ = {};
   }
-  log.waits = log.waits || folded->waiting > 0;
-  if (!folded->defined) return true;
+  log.waits = log.waits || applied->waiting > 0;
+  if (!applied->defined) return true;
   for (auto& [id, each] : logs_) {
     if (!std::exchange(each.waits, false)) continue;
     DUNLIN_TRY(add(storage::FeedLog(each.feed)));

@@ -17,7 +17,7 @@
 
 namespace dunlin::table {
 
-// Applies ("folds") the table changes in a node's log.db to its tables.db, step by step. Rebuilds
+// Applies the table changes in a node's log.db to its tables.db, step by step. Rebuilds
 // tables.db when it is damaged or contains changes that are no longer valid. Not thread-safe.
 class TableFeed {
  public:

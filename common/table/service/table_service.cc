@@ -11,7 +11,7 @@ namespace {
 using std::chrono::seconds;
 
 constexpr std::size_t kJobsMax = 64;
-constexpr auto kPatience = seconds(10);  // how long a caller waits for its write
+constexpr auto kTimeout = seconds(10);  // how long a caller waits for its write
 // How often we check all logs for table changes. We must poll because some changes raise no event,
 // for example those that become usable when their author's certificate arrives.
 constexpr auto kLookAgain = seconds(60);
@@ -81,7 +81,7 @@ Result<TableService::Outcome> TableService::submit(TableStep step, bool dry) {
     jobs_.push_back(job);
   }
   wake_.notify_all();
-  if (done.wait_for(kPatience) == std::future_status::ready) return done.get();
+  if (done.wait_for(kTimeout) == std::future_status::ready) return done.get();
   const std::lock_guard lock(mutex_);
   if (std::erase(jobs_, job) > 0)
     return {Errc::backpressure, "the tables are busy; nothing was written"};
@@ -147,20 +147,20 @@ void TableService::warn(std::string_view name, const Error& error) {
 void TableService::run(const std::stop_token& stop) {
   next_look_ = steady_now() + kLookAgain;
   while (!stop.stop_requested()) {
-    const Result<bool> more = fold();
+    const Result<bool> more = apply();
     if (!more.ok() || !*more) note_problems(more);
     if (!more.ok()) {
       warn("tables_behind", more.error());
       feed_.reset();
     }
-    const bool busy = more.ok() && (restate(stop) || *more);
+    const bool busy = more.ok() && (compact(stop) || *more);
     if (const std::shared_ptr<Job> job = next_job(stop, busy))
       job->done.set_value(run_job(*job, stop));
   }
 }
 
-void TableService::note_problems(const Result<bool>& folded) {
-  const Result<std::vector<Problem>> found = folded.ok() ? feed_->problems() : folded.error();
+void TableService::note_problems(const Result<bool>& applied) {
+  const Result<std::vector<Problem>> found = applied.ok() ? feed_->problems() : applied.error();
   if (found.ok()) return log_.problems().set("tables", *found);
   if (found.error().code == Errc::closed) return;
   log_.problems().set("tables",
@@ -170,7 +170,7 @@ void TableService::note_problems(const Result<bool>& folded) {
 }
 
 // Applies the next batch of logged changes to the tables. Returns false when nothing is left.
-Result<bool> TableService::fold() {
+Result<bool> TableService::apply() {
   bool changed = false;
   {
     const std::lock_guard lock(mutex_);
@@ -227,9 +227,9 @@ Result<TableService::Outcome> TableService::run_job(const Job& job, const std::s
   bool rebuilt = false;
   while (true) {
     if (!feed_) DUNLIN_TRY(open_feed());
-    if (const Result<void> folded = feed_->complete_own(stop); !folded.ok()) {
+    if (const Result<void> applied = feed_->complete_own(stop); !applied.ok()) {
       feed_.reset();
-      return folded.error();
+      return applied.error();
     }
     const Result<table::Written> written = job.step(feed_->tables());
     if (!written.ok() && written.error().code == Errc::corrupt && !std::exchange(rebuilt, true)) {
@@ -262,17 +262,17 @@ Result<TableService::Outcome> TableService::run_job(const Job& job, const std::s
   }
 }
 
-// Does one step of compacting this node's log of table changes (Tables::restate()), if needed.
+// Does one step of compacting this node's log of table changes (Tables::compact()), if needed.
 // Returns whether more steps follow.
-bool TableService::restate(const std::stop_token& stop) {
+bool TableService::compact(const std::stop_token& stop) {
   if (!wrote_) return false;
   const auto step = [&]() -> Result<void> {
-    DUNLIN_ASSIGN(const table::Written written, feed_->tables().restate({}));
+    DUNLIN_ASSIGN(const table::Written written, feed_->tables().compact({}));
     if (written.op) DUNLIN_TRY(append(written, stop));
     return {};
   }();
-  if (!step.ok()) warn("tables_not_restated", step.error());
-  wrote_ = step.ok() && feed_->tables().restating();
+  if (!step.ok()) warn("tables_not_compacted", step.error());
+  wrote_ = step.ok() && feed_->tables().compacting();
   return wrote_;
 }
 

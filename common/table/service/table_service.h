@@ -59,13 +59,13 @@ class TableService final : public SharedTables {
 
   // These functions run on the worker thread.
   void run(const std::stop_token& stop);
-  Result<bool> fold();
+  Result<bool> apply();
   Result<void> open_feed();
   std::shared_ptr<Job> next_job(const std::stop_token& stop, bool busy);
   Result<Outcome> run_job(const Job& job, const std::stop_token& stop);
-  bool restate(const std::stop_token& stop);
+  bool compact(const std::stop_token& stop);
   void look_again();
-  void note_problems(const Result<bool>& folded);
+  void note_problems(const Result<bool>& applied);
   Result<Seq> append(const table::Written& written, const std::stop_token& stop);
 
   node::ChangeLog& log_;

@@ -20,8 +20,8 @@ namespace dunlin {
 
 namespace {
 
-constexpr timeval kPatience{2, 0};
-constexpr int kPatienceMs = 2'000;
+constexpr timeval kTimeout{2, 0};
+constexpr int kTimeoutMs = 2'000;
 constexpr int kObjectionMs = 500;  // a broker may refuse our certificate after the handshake
 
 using Context = Owned<SSL_CTX, SSL_CTX_free>;
@@ -63,9 +63,9 @@ Context make_context() {
 // Returns a connected socket, or the error of TCP.
 Result<FileDescriptor> connect_to(const addrinfo& address) {
   FileDescriptor fd(::socket(address.ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
-  ::setsockopt(fd.get(), SOL_SOCKET, SO_SNDTIMEO, &kPatience,
-               sizeof kPatience);  // the send timeout also limits connect()
-  ::setsockopt(fd.get(), SOL_SOCKET, SO_RCVTIMEO, &kPatience, sizeof kPatience);
+  ::setsockopt(fd.get(), SOL_SOCKET, SO_SNDTIMEO, &kTimeout,
+               sizeof kTimeout);  // the send timeout also limits connect()
+  ::setsockopt(fd.get(), SOL_SOCKET, SO_RCVTIMEO, &kTimeout, sizeof kTimeout);
   if (::connect(fd.get(), address.ai_addr, address.ai_addrlen) == 0) return fd;
   return {Errc::not_connected, errno == EINPROGRESS ? "no answer" : std::strerror(errno)};
 }

@@ -269,7 +269,7 @@ EngineConfig read_clickhouse(config::Table& table, Duration timeout) {
                                     table.text("database", "dunlin"), table.text("cluster"),
                                     read_settle(table)};
   if (identifier(options.database) != options.database)
-    table.mistake("database", "should have at most 48 letters, digits, '_' and '-'");
+    table.add_error("database", "should have at most 48 letters, digits, '_' and '-'");
   return {.connect = [options](const EngineUser& user) -> Result<std::unique_ptr<Engine>> {
             return {std::make_unique<clickhouse::ClickHouse>(options, user)};
           },

@@ -67,7 +67,7 @@ TEST(Fleet, RepeatsWithItsSeed) {
 }
 
 // Checks that all HTML elements are nested correctly and all quotes are closed.
-std::string first_mistake(const std::string& page) {
+std::string first_error(const std::string& page) {
   std::vector<std::string> open;
   for (std::size_t at = page.find('<'); at != std::string::npos; at = page.find('<', at)) {
     const std::size_t end = page.find('>', at);
@@ -92,7 +92,7 @@ std::string first_mistake(const std::string& page) {
 TEST(FleetReport, IsAPageWithTheNumbersOfTheRun) {
   const FleetRun& run = small_run();
   const std::string page = fleet_page(run, "dunlin-sim --agents 12 <&>");
-  EXPECT_EQ(first_mistake(page), "");
+  EXPECT_EQ(first_error(page), "");
   for (const char* elsewhere : {"http:", "https:", "src=", "@import", "url("})
     EXPECT_EQ(page.find(elsewhere), std::string::npos) << elsewhere;
   EXPECT_THAT(page, HasSubstr("dunlin-sim --agents 12 &lt;&amp;&gt;"));
@@ -132,7 +132,7 @@ TEST(FleetCommand, WritesItsReport) {
     EXPECT_THAT(testing::internal::GetCapturedStdout(), HasSubstr("3 agents, 1 gateway\n"));
     std::ifstream in(file);
     const std::string page(std::istreambuf_iterator<char>(in), {});
-    EXPECT_EQ(first_mistake(page), "");
+    EXPECT_EQ(first_error(page), "");
     EXPECT_THAT(page, HasSubstr("\"outage_seconds\":600.0"));
   }
 }

@@ -116,7 +116,7 @@ RunResult tables_revoked(const RunOptions& options) {
   for (const std::size_t node : {gateway, agent}) {
     revocations.push_back(revocation_of(cluster, cluster.node(node).id()));
     // The node writes on until the revocation arrives. None of that may count afterwards.
-    fleet.tables(node).restates = false;
+    fleet.tables(node).compacts = false;
     for (std::uint64_t left = cluster.random().below(3) * 20; left > 0; --left)
       fleet.write_now(node, "UPDATE counts SET n = n + 1");
     cluster.run_for(10min);

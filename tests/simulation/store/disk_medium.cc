@@ -27,7 +27,9 @@ class DiskStore final : public SimStore {
   Result<std::vector<OldSegment>> first_arrived(std::uint64_t bytes_min) override {
     return store_.first_arrived(bytes_min);
   }
-  Result<std::vector<OldSegment>> restated(Role role) override { return store_.restated(role); }
+  Result<std::vector<OldSegment>> obsolete_segments(Role role) override {
+    return store_.obsolete_segments(role);
+  }
   std::string data_dir() const override {
     return store_.options().path.substr(0, store_.options().path.rfind('/'));
   }

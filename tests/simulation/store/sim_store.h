@@ -23,7 +23,9 @@ class SimStore {
                                                  Seq from = 1) = 0;
   virtual Result<std::vector<OldSegment>> first_arrived(std::uint64_t bytes_min) = 0;
   // The in-memory store does not support tables.
-  virtual Result<std::vector<OldSegment>> restated(Role) { return std::vector<OldSegment>(); }
+  virtual Result<std::vector<OldSegment>> obsolete_segments(Role) {
+    return std::vector<OldSegment>();
+  }
   virtual std::string data_dir() const { return {}; }
   virtual Result<std::uint64_t> compact_step() = 0;  // the in-memory store has nothing to merge
   virtual std::vector<LogId> logs() const = 0;

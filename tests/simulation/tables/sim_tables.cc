@@ -92,9 +92,10 @@ Result<void> SimTables::step() {
   }
   // Delete the log entries that a snapshot has replaced before applying the log to the tables. A
   // real node may also do these steps in this order.
-  DUNLIN_ASSIGN(const auto restated, node().store()->restated(node().options().replica.role));
-  if (!restated.empty())
-    node().step(replication::Retire{restated, replication::Retire::Reason::restated});
+  DUNLIN_ASSIGN(const auto obsolete,
+                node().store()->obsolete_segments(node().options().replica.role));
+  if (!obsolete.empty())
+    node().step(replication::Retire{obsolete, replication::Retire::Reason::compacted});
   if (std::exchange(behind_, false)) DUNLIN_TRY(feed_->look());
   for (bool more = true; more;) {
     DUNLIN_ASSIGN(more, feed_->step());
@@ -102,9 +103,9 @@ Result<void> SimTables::step() {
   DUNLIN_TRY(feed_->complete_own({}));
   // Write a snapshot of this node's table changes step by step. Sometimes stop early, so that
   // writes and faults happen while the snapshot is incomplete.
-  while (restates && wrote_ && !acknowledged_ && cluster_.random().below(8) != 0) {
-    DUNLIN_ASSIGN(const table::Written written, feed_->tables().restate({.bytes_min = 1000}));
-    wrote_ = feed_->tables().restating();
+  while (compacts && wrote_ && !acknowledged_ && cluster_.random().below(8) != 0) {
+    DUNLIN_ASSIGN(const table::Written written, feed_->tables().compact({.bytes_min = 1000}));
+    wrote_ = feed_->tables().compacting();
     if (written.op) append(written, [] {});
   }
   return {};

@@ -31,7 +31,7 @@ class SimTables {
   void delete_file();
   // Returns why the last write() was refused, or "".
   const std::string& refusal() const { return refusal_; }
-  bool restates = true;  // whether the node writes snapshots
+  bool compacts = true;  // whether the node writes snapshots
 
   // Returns the first value of a query as text, or the error.
   std::string query(const std::string& sql);

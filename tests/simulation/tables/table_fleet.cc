@@ -200,7 +200,7 @@ RunResult TableFleet::finish() {
                             log.id().to_string());
     }
   }
-  if (released == 0) cluster_.on_problem("no node has deleted restated entries");
+  if (released == 0) cluster_.on_problem("no node has deleted entries before a snapshot");
   return simulation::finish(cluster_, cluster_.problems());
 }
 

@@ -12,7 +12,7 @@ using testing::HasSubstr;
 
 class RemoteSettingsTest : public ::testing::Test {
  protected:
-  std::string mistake(const manage::Settings& settings) const {
+  std::string error_of(const manage::Settings& settings) const {
     const Result<AgentConfig> loaded = load_agent_config(file_, settings);
     return loaded.ok() ? "none" : loaded.error().context;
   }
@@ -40,30 +40,30 @@ TEST_F(RemoteSettingsTest, OverrideKeysAndAddTracksAndInputs) {
 }
 
 TEST_F(RemoteSettingsTest, AreCheckedLikeTheFile) {
-  EXPECT_THAT(mistake({{"input.host.interval", "soon"}}), HasSubstr("should be a duration"));
-  EXPECT_THAT(mistake({{"input.host.intervall", "1s"}}), HasSubstr("did you mean \"interval\""));
-  EXPECT_THAT(mistake({{"input.hots.interval", "1s"}}), HasSubstr("did you mean \"host\""));
-  EXPECT_THAT(mistake({{"input.model.period", "1s"}}), HasSubstr("several [[input]]"));
-  EXPECT_THAT(mistake({{"track.sample.flush_interval", "1s"}}),
+  EXPECT_THAT(error_of({{"input.host.interval", "soon"}}), HasSubstr("should be a duration"));
+  EXPECT_THAT(error_of({{"input.host.intervall", "1s"}}), HasSubstr("did you mean \"interval\""));
+  EXPECT_THAT(error_of({{"input.hots.interval", "1s"}}), HasSubstr("did you mean \"host\""));
+  EXPECT_THAT(error_of({{"input.model.period", "1s"}}), HasSubstr("several [[input]]"));
+  EXPECT_THAT(error_of({{"track.sample.flush_interval", "1s"}}),
               HasSubstr("no [[track]] is called"));
-  EXPECT_EQ(mistake({{"track.slow.flush_interval", "1h"}, {"stream.air.track", "slow"}}), "none");
-  EXPECT_THAT(mistake({{"input.host", "1s"}}), HasSubstr("no such key"));
-  EXPECT_THAT(mistake({{"log.level.x", "1"}}), HasSubstr("should be a text"));
+  EXPECT_EQ(error_of({{"track.slow.flush_interval", "1h"}, {"stream.air.track", "slow"}}), "none");
+  EXPECT_THAT(error_of({{"input.host", "1s"}}), HasSubstr("no such key"));
+  EXPECT_THAT(error_of({{"log.level.x", "1"}}), HasSubstr("should be a text"));
 }
 
 TEST_F(RemoteSettingsTest, GiveNoShellAndReachNoFile) {
-  EXPECT_THAT(mistake({{"input.exec.command", "sh"}}), HasSubstr("may name a program"));
-  EXPECT_THAT(mistake({{"input.exec.command.0", "sh"}}), HasSubstr("may name a program"));
-  EXPECT_THAT(mistake({{"input.x.type", "exec"}}), HasSubstr("command"));
-  EXPECT_THAT(mistake({{"input.csv.file", "/etc/shadow"}}), HasSubstr("names a file"));
-  EXPECT_THAT(mistake({{"broker.password_file", file_}}), HasSubstr("names a file"));
+  EXPECT_THAT(error_of({{"input.exec.command", "sh"}}), HasSubstr("may name a program"));
+  EXPECT_THAT(error_of({{"input.exec.command.0", "sh"}}), HasSubstr("may name a program"));
+  EXPECT_THAT(error_of({{"input.x.type", "exec"}}), HasSubstr("command"));
+  EXPECT_THAT(error_of({{"input.csv.file", "/etc/shadow"}}), HasSubstr("names a file"));
+  EXPECT_THAT(error_of({{"broker.password_file", file_}}), HasSubstr("names a file"));
   for (const char* key :
        {"program.0.command", "manage.rollback_after", "node.data_dir", "http.listen"})
-    EXPECT_THAT(mistake({{key, "x"}}), HasSubstr("cannot set")) << key;
-  EXPECT_THAT(mistake({{"input.host.proc", "/etc"}}), HasSubstr("names a file"));
-  EXPECT_THAT(mistake({{"input.x.type", "serial"}, {"input.x.port", "/dev/watchdog"}}),
+    EXPECT_THAT(error_of({{key, "x"}}), HasSubstr("cannot set")) << key;
+  EXPECT_THAT(error_of({{"input.host.proc", "/etc"}}), HasSubstr("names a file"));
+  EXPECT_THAT(error_of({{"input.x.type", "serial"}, {"input.x.port", "/dev/watchdog"}}),
               HasSubstr("names a file"));
-  EXPECT_THAT(mistake({{"input.host.stream", "a\nb"}}), HasSubstr("control character"));
+  EXPECT_THAT(error_of({{"input.host.stream", "a\nb"}}), HasSubstr("control character"));
   const auto loaded = load_agent_config(file_, {{"broker.username", "${HOME}"}});
   EXPECT_EQ(loaded->node.database.transport.username, "${HOME}");
 }

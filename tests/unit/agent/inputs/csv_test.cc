@@ -28,7 +28,7 @@ class CsvInputTest : public ::testing::Test {
   Result<void> replay(std::string_view text, const std::string& keys) {
     const std::string file = dir_.write("data.csv", text);
     auto made = test::make_input("type = \"csv\"\nfile = \"" + file + "\"\n" + keys);
-    EXPECT_THAT(made.mistakes, IsEmpty());
+    EXPECT_THAT(made.errors, IsEmpty());
     return test::InputRun(sink_, std::move(made.input)).wait();
   }
   // Returns the fields of each row.

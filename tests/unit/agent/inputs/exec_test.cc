@@ -131,16 +131,16 @@ TEST_F(ExecInputTest, KillsLeftoverChildProcesses) {
 
 TEST_F(ExecInputTest, AProgramThatIsNotThereIsAnError) {
   auto made = test::make_input("type = \"exec\"\ncommand = [\"/nowhere/sensor\"]\n");
-  ASSERT_THAT(made.mistakes, IsEmpty());
+  ASSERT_THAT(made.errors, IsEmpty());
   test::InputRun run(sink_, std::move(made.input));
   EXPECT_EQ(run.wait().error().code, Errc::not_found);
 }
 
 TEST_F(ExecInputTest, KeysAreChecked) {
-  EXPECT_THAT(test::make_input("type = \"exec\"\n").mistakes, ElementsAre(HasSubstr("command")));
+  EXPECT_THAT(test::make_input("type = \"exec\"\n").errors, ElementsAre(HasSubstr("command")));
   EXPECT_THAT(test::make_input("type = \"exec\"\ncommand = [\"x\"]\ntimeout = \"2d\"\n"
                                "format = \"number\"\nfield = \"t:decimal(99)\"\n")
-                  .mistakes.size(),
+                  .errors.size(),
               2u);
 }
 

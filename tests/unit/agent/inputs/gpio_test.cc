@@ -122,12 +122,12 @@ TEST_F(GpioInputTest, ReportsRatesInEdgesPerSecond) {
 TEST(GpioInput, KeysAreChecked) {
   EXPECT_THAT(test::make_input("type = \"gpio\"\nedge = \"both\"\nbias = \"pull_up\"\n"
                                "debounce = \"5ms\"\nrates = true\n[input.lines]\nrain = \"17\"\n")
-                  .mistakes,
+                  .errors,
               IsEmpty());
-  EXPECT_THAT(test::make_input("type = \"gpio\"\n").mistakes,
+  EXPECT_THAT(test::make_input("type = \"gpio\"\n").errors,
               ElementsAre(HasSubstr("at least one line")));
   EXPECT_THAT(test::make_input("type = \"gpio\"\nedge = \"up\"\n[input.lines]\nrain = \"\"\n")
-                  .mistakes.size(),
+                  .errors.size(),
               2u);
 }
 

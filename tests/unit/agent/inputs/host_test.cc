@@ -40,7 +40,7 @@ TEST(HostInput, ReadsARecordedTree) {
              "253 0 dm-0 1 0 7 0 1 0 7 0\n179 0 mmcblk0 1 0 4 0 1 0 8 0\n");
   auto made = test::make_input("type = \"host\"\ninterval = \"10ms\"\nproc = \"" +
                                proc.path().string() + "\"\ndisk_path = \"/\"\n");
-  ASSERT_THAT(made.mistakes, IsEmpty());
+  ASSERT_THAT(made.errors, IsEmpty());
   test::FakeSink sink;
   test::InputRun run(sink, std::move(made.input));
   ASSERT_TRUE(test::eventually([&] { return sink.rows() >= 1; }));

@@ -93,7 +93,7 @@ TEST_F(HwmonInputTest, ReportsAFailedSensorAndReadsTheOthers) {
 TEST_F(HwmonInputTest, ReadsOnlyTheConfiguredKinds) {
   sys_.write("class/hwmon/hwmon0", {{"name", "a"}, {"in1_input", "1"}, {"fan1_input", "2"}});
   EXPECT_EQ(first_line("kinds = [\"fan\"]\n"), "hwmon 1700000000000000 a.fan1=2");
-  EXPECT_THAT(test::make_input("type = \"hwmon\"\nkinds = [\"volts\"]\n").mistakes,
+  EXPECT_THAT(test::make_input("type = \"hwmon\"\nkinds = [\"volts\"]\n").errors,
               ElementsAre(HasSubstr("\"volts\" is not one of temp")));
 }
 

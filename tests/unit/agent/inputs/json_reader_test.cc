@@ -16,7 +16,7 @@ JsonReader reader(const std::string& toml, const std::string& time = "") {
   auto document = config::Document::parse(toml, "test.toml", {});
   EXPECT_TRUE(document.ok());
   JsonReader out = JsonReader::from(document->root(), time);
-  EXPECT_THAT(document->mistakes(), IsEmpty());
+  EXPECT_THAT(document->errors(), IsEmpty());
   return out;
 }
 
@@ -212,11 +212,11 @@ TEST(JsonReader, EveryTruncationIsSurvived) {
   EXPECT_THAT(readings[0].values, SizeIs(4));
 }
 
-TEST(JsonReader, WrongMappingsAreMistakes) {
+TEST(JsonReader, WrongMappingsAreErrors) {
   auto document = config::Document::parse(
       "time_format = \"%Q\"\n[fields]\na = \"x:float\"\nb = \"\"\n", "test.toml", {});
   JsonReader::from(document->root(), "time");
-  EXPECT_THAT(document->mistakes(),
+  EXPECT_THAT(document->errors(),
               ElementsAre(HasSubstr("test.toml:3: [fields] a: unknown field type"),
                           HasSubstr("test.toml:4: [fields] b: a field has no name"),
                           HasSubstr("test.toml:1: time_format")));

@@ -70,7 +70,7 @@ TEST(LineProtocol, SkipsEmptyLinesAndComments) {
   }
 }
 
-TEST(LineProtocol, MistakesNameTheirColumn) {
+TEST(LineProtocol, ErrorsNameTheirColumn) {
   EXPECT_THAT(error_of("m"), HasSubstr("column 2: the fields are missing"));
   EXPECT_THAT(error_of(",t=1 f=1"), HasSubstr("column 1: the measurement is missing"));
   EXPECT_THAT(error_of("m f"), HasSubstr("column 4: an equals sign"));

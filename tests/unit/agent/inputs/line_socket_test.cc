@@ -25,7 +25,7 @@ class LineSocketTest : public ::testing::Test {
  protected:
   std::unique_ptr<Input> input(const std::string& keys = "") {
     auto made = test::make_input("type = \"line_protocol\"\nsocket = \"" + path_ + "\"\n" + keys);
-    EXPECT_THAT(made.mistakes, IsEmpty());
+    EXPECT_THAT(made.errors, IsEmpty());
     return std::move(made.input);
   }
   FileDescriptor new_socket(sockaddr_un& address) {
@@ -117,10 +117,10 @@ TEST_F(LineSocketTest, OnlyADeadSocketIsReplaced) {
 }
 
 TEST_F(LineSocketTest, ThePathIsChecked) {
-  EXPECT_EQ(test::make_input("type = \"line_protocol\"\n").mistakes.size(), 1u);
+  EXPECT_EQ(test::make_input("type = \"line_protocol\"\n").errors.size(), 1u);
   EXPECT_EQ(
       test::make_input("type = \"line_protocol\"\nsocket = \"/" + std::string(200, 'x') + "\"\n")
-          .mistakes.size(),
+          .errors.size(),
       1u);
 }
 

@@ -22,7 +22,7 @@ class LineUdpTest : public ::testing::Test {
   std::unique_ptr<Input> input(const std::string& keys = "") {
     auto made = test::make_input("type = \"line_protocol\"\nprecision = \"s\"\nlisten = \"" +
                                  port_.url() + "\"\n" + keys);
-    EXPECT_THAT(made.mistakes, IsEmpty());
+    EXPECT_THAT(made.errors, IsEmpty());
     return std::move(made.input);
   }
   void send(std::string_view datagram) { ASSERT_TRUE(port_.send(datagram)); }
@@ -127,25 +127,25 @@ TEST_F(LineUdpTest, StopsWhileDatagramsKeepComing) {
 }
 
 TEST(LineUdpKeys, AreChecked) {
-  const auto mistakes = [](const std::string& keys) {
-    return test::make_input("type = \"line_protocol\"\n" + keys).mistakes.size();
+  const auto errors = [](const std::string& keys) {
+    return test::make_input("type = \"line_protocol\"\n" + keys).errors.size();
   };
   for (const char* good :
        {"udp://127.0.0.1:8094", "udp://0.0.0.0:1", "udp://[::1]:65535", "udp://:8094"}) {
-    EXPECT_EQ(mistakes("listen = \"" + std::string(good) + "\"\n"), 0u) << good;
+    EXPECT_EQ(errors("listen = \"" + std::string(good) + "\"\n"), 0u) << good;
   }
   for (const char* bad :
        {"", "8094", ":8094", "127.0.0.1:8094", "tcp://127.0.0.1:8094", "udp://", "udp://127.0.0.1",
         "udp://127.0.0.1:", "udp://127.0.0.1:0", "udp://127.0.0.1:65536", "udp://127.0.0.1:8094/",
         "udp://::1:8094", "udp://[::1:8094", "udp://[127.0.0.1]:1", "udp://localhost:8094",
         "udp://1.2.3:5"}) {
-    EXPECT_EQ(mistakes("listen = \"" + std::string(bad) + "\"\n"), 1u) << bad;
+    EXPECT_EQ(errors("listen = \"" + std::string(bad) + "\"\n"), 1u) << bad;
   }
   const std::string listen = "listen = \"udp://:8094\"\n";
-  EXPECT_EQ(mistakes(listen + "socket = \"/tmp/a.sock\"\n"), 1u);
-  EXPECT_EQ(mistakes(listen + "buffer_bytes = 4095\n"), 1u);
-  EXPECT_EQ(mistakes(listen + "buffer_bytes = \"65MiB\"\n"), 1u);
-  EXPECT_EQ(mistakes(listen + "clients = 3\n"), 1u);  // a UDP input has no `clients` setting
+  EXPECT_EQ(errors(listen + "socket = \"/tmp/a.sock\"\n"), 1u);
+  EXPECT_EQ(errors(listen + "buffer_bytes = 4095\n"), 1u);
+  EXPECT_EQ(errors(listen + "buffer_bytes = \"65MiB\"\n"), 1u);
+  EXPECT_EQ(errors(listen + "clients = 3\n"), 1u);  // a UDP input has no `clients` setting
 }
 
 }  // namespace

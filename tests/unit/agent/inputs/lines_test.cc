@@ -48,13 +48,13 @@ TEST(LineSplitter, AStrayQuoteHoldsLinesBackOnlyWithinBounds) {
   EXPECT_EQ(std::exchange(got, ""), "\"a@3 b@5 1,\"c\nd\"@13 ");
   splitter.feed("\"a\n12345\n67890\n", take);  // the row gets too long
   EXPECT_EQ(std::exchange(got, ""), "\"a@16 12345@22 67890@28 ");
-  const Duration patience = std::chrono::seconds(5);
+  const Duration timeout = std::chrono::seconds(5);
   splitter.feed("\"a\nb", take);
-  splitter.release_overdue(Instant(), patience, take);
-  splitter.release_overdue(Instant() + patience, patience, take);
+  splitter.release_overdue(Instant(), timeout, take);
+  splitter.release_overdue(Instant() + timeout, timeout, take);
   EXPECT_EQ(got, "") << "the writer is in the middle of a line";
   splitter.feed("\n", take);
-  splitter.release_overdue(Instant() + patience, patience, take);
+  splitter.release_overdue(Instant() + timeout, timeout, take);
   EXPECT_EQ(got, "\"a@31 b@33 ");
 }
 

@@ -101,29 +101,29 @@ TEST(ModbusRequests, AreBounded) {
   EXPECT_EQ(plan_requests(bits)[0].count, 2000);
 }
 
-std::vector<std::string> mistakes(const std::string& reg, const std::string& more = "") {
+std::vector<std::string> errors(const std::string& reg, const std::string& more = "") {
   return test::make_input("type = \"modbus\"\nurl = \"tcp://127.0.0.1\"\n" + more +
                           "[[input.register]]\n" + reg)
-      .mistakes;
+      .errors;
 }
 
 TEST(ModbusRegister, KeysAreChecked) {
-  EXPECT_THAT(mistakes("field = \"u:decimal(1):V\"\naddress = 1\ntype = \"s32\"\nslave = 247\n"
-                       "table = \"input\"\nword_order = \"little\"\n"),
+  EXPECT_THAT(errors("field = \"u:decimal(1):V\"\naddress = 1\ntype = \"s32\"\nslave = 247\n"
+                     "table = \"input\"\nword_order = \"little\"\n"),
               IsEmpty());
-  EXPECT_THAT(mistakes("field = \"on\"\naddress = 1\ntable = \"coil\"\n"), IsEmpty());
-  EXPECT_THAT(mistakes("field = \"u\"\naddress = 1\nslave = 255\n"), IsEmpty());
-  EXPECT_THAT(mistakes("field = \"u\"\n"), ElementsAre(HasSubstr("address: missing")));
-  EXPECT_THAT(mistakes("address = 1\n"), ElementsAre(HasSubstr("field")));
-  EXPECT_THAT(mistakes("field = \"u\"\naddress = 65535\ntype = \"u32\"\n"),
+  EXPECT_THAT(errors("field = \"on\"\naddress = 1\ntable = \"coil\"\n"), IsEmpty());
+  EXPECT_THAT(errors("field = \"u\"\naddress = 1\nslave = 255\n"), IsEmpty());
+  EXPECT_THAT(errors("field = \"u\"\n"), ElementsAre(HasSubstr("address: missing")));
+  EXPECT_THAT(errors("address = 1\n"), ElementsAre(HasSubstr("field")));
+  EXPECT_THAT(errors("field = \"u\"\naddress = 65535\ntype = \"u32\"\n"),
               ElementsAre(HasSubstr("before the last register")));
-  EXPECT_THAT(mistakes("field = \"u\"\naddress = 0\nslave = 250\n"),
+  EXPECT_THAT(errors("field = \"u\"\naddress = 0\nslave = 250\n"),
               ElementsAre(HasSubstr("1 to 247")));
-  EXPECT_THAT(mistakes("field = \"u:int64\"\naddress = 0\ntype = \"float32\"\n"),
+  EXPECT_THAT(errors("field = \"u:int64\"\naddress = 0\ntype = \"float32\"\n"),
               ElementsAre(HasSubstr("is double and cannot be stored as int64")));
-  EXPECT_THAT(mistakes("field = \"u:text\"\naddress = 0\n"),
+  EXPECT_THAT(errors("field = \"u:text\"\naddress = 0\n"),
               ElementsAre(HasSubstr("is int64 and cannot be stored as text")));
-  EXPECT_THAT(mistakes("field = \"on\"\naddress = 1\ntable = \"coil\"\ntype = \"u16\"\n"),
+  EXPECT_THAT(errors("field = \"on\"\naddress = 1\ntable = \"coil\"\ntype = \"u16\"\n"),
               ElementsAre(HasSubstr("type: unknown key")));
 }
 

@@ -25,7 +25,7 @@ class ModbusInputTest : public ::testing::Test {
                                       const std::string& interval = "10ms") {
     auto made = test::make_input("type = \"modbus\"\n" + bus + "interval = \"" + interval +
                                  "\"\ntimeout = \"200ms\"\n" + registers);
-    EXPECT_THAT(made.mistakes, IsEmpty());
+    EXPECT_THAT(made.errors, IsEmpty());
     return std::move(made.input);
   }
   static std::unique_ptr<Input> tcp(const test::ModbusSlaves& slaves,
@@ -188,22 +188,22 @@ TEST_F(ModbusInputTest, FailsWhenNoSlaveAnswers) {
 }
 
 TEST(ModbusInput, KeysAreChecked) {
-  const auto mistakes = [](const std::string& keys) {
-    return test::make_input("type = \"modbus\"\n" + keys + reg("a", 0)).mistakes;
+  const auto errors = [](const std::string& keys) {
+    return test::make_input("type = \"modbus\"\n" + keys + reg("a", 0)).errors;
   };
-  EXPECT_THAT(mistakes("url = \"tcp://[::1]:1502\"\n"), IsEmpty());
-  EXPECT_THAT(mistakes("url = \"tcp://meter.example.org\"\n"), IsEmpty());
+  EXPECT_THAT(errors("url = \"tcp://[::1]:1502\"\n"), IsEmpty());
+  EXPECT_THAT(errors("url = \"tcp://meter.example.org\"\n"), IsEmpty());
   for (const char* url : {"meter", "tcp://", "tcp://x:0", "tcp://x:port", "tcp://[::1"}) {
-    EXPECT_THAT(mistakes("url = \"" + std::string(url) + "\"\n"),
+    EXPECT_THAT(errors("url = \"" + std::string(url) + "\"\n"),
                 ElementsAre(HasSubstr("should be such as")))
         << url;
   }
-  EXPECT_THAT(mistakes("url = \"tcp://x\"\nport = \"/dev/ttyS0\"\n"),
+  EXPECT_THAT(errors("url = \"tcp://x\"\nport = \"/dev/ttyS0\"\n"),
               ElementsAre(HasSubstr("not both")));
-  EXPECT_THAT(mistakes("port = \"/dev/ttyS0\"\nslave = 255\n"), ElementsAre(HasSubstr("1 to 247")));
-  EXPECT_THAT(mistakes("url = \"tcp://x\"\n" + reg("a", 1)),
+  EXPECT_THAT(errors("port = \"/dev/ttyS0\"\nslave = 255\n"), ElementsAre(HasSubstr("1 to 247")));
+  EXPECT_THAT(errors("url = \"tcp://x\"\n" + reg("a", 1)),
               ElementsAre(HasSubstr("another register already has this field")));
-  EXPECT_THAT(test::make_input("type = \"modbus\"\nurl = \"tcp://x\"\n").mistakes,
+  EXPECT_THAT(test::make_input("type = \"modbus\"\nurl = \"tcp://x\"\n").errors,
               ElementsAre(HasSubstr("needs 1 to 256 tables [[input.register]]")));
 }
 

@@ -17,7 +17,7 @@ TEST(ModelInput, WritesBatchesAtFullSpeed) {
   auto made = test::make_input(
       "type = \"model\"\nseed = 9\nreadings = 2500\nspeed = 0\nbatch = 1000\nstream = \"m\"\n"
       "start = \"1970-01-02\"\n");
-  ASSERT_THAT(made.mistakes, IsEmpty());
+  ASSERT_THAT(made.errors, IsEmpty());
   test::FakeSink sink;
   ASSERT_TRUE(test::InputRun(sink, std::move(made.input)).wait().ok());
   ASSERT_THAT(sink.batches(), SizeIs(3));
@@ -61,7 +61,7 @@ TEST(ModelInput, AnEndlessRunCanBeStopped) {
 TEST(ModelInput, KeysAreChecked) {
   EXPECT_THAT(test::make_input(
                   "type = \"model\"\nstart = \"soon\"\nperiod = \"1us\"\nspeed = -1\nsede = 1\n")
-                  .mistakes,
+                  .errors,
               SizeIs(4));
 }
 

@@ -61,7 +61,7 @@ class MqttInputTest : public ::testing::Test {
         "type = \"mqtt\"\nurl = \"testbus://x\"\ntopics = [\"zigbee2mqtt/+\", "
         "\"tele/+/SENSOR\"]\n" +
         keys);
-    EXPECT_THAT(made.mistakes, IsEmpty());
+    EXPECT_THAT(made.errors, IsEmpty());
     return std::move(made.input);
   }
   void connected() {
@@ -136,14 +136,14 @@ TEST_F(MqttInputTest, TheQueueIsBoundedAndLossIsReported) {
 }
 
 TEST(MqttInput, KeysAreChecked) {
-  EXPECT_EQ(test::make_input("type = \"mqtt\"\nstream = \"{x}\"\n").mistakes.size(), 3u);
-  const auto mistakes = test::make_input(
-                            "type = \"mqtt\"\nurl = \"mqtts://sensors\"\ntopics = [\"#\"]\n"
-                            "password_file = \"/no/password\"\nca_file = \"/no/authority\"\n"
-                            "cert_file = \"/no/certificate\"\nkey_file = \"/no/key\"\n")
-                            .mistakes;
-  ASSERT_EQ(mistakes.size(), 3U);
-  EXPECT_NE(mistakes[2].find("/no/authority: No such file"), std::string::npos) << mistakes[2];
+  EXPECT_EQ(test::make_input("type = \"mqtt\"\nstream = \"{x}\"\n").errors.size(), 3u);
+  const auto errors = test::make_input(
+                          "type = \"mqtt\"\nurl = \"mqtts://sensors\"\ntopics = [\"#\"]\n"
+                          "password_file = \"/no/password\"\nca_file = \"/no/authority\"\n"
+                          "cert_file = \"/no/certificate\"\nkey_file = \"/no/key\"\n")
+                          .errors;
+  ASSERT_EQ(errors.size(), 3U);
+  EXPECT_NE(errors[2].find("/no/authority: No such file"), std::string::npos) << errors[2];
 }
 
 TEST(StreamTemplate, BuildsStreamNamesFromTopicLevels) {

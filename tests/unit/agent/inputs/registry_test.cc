@@ -18,14 +18,14 @@ TEST(InputRegistry, KnowsTheBuiltInDrivers) {
 }
 
 TEST(InputRegistry, SuggestsTheNearestTypeForAnUnknownOne) {
-  EXPECT_THAT(test::make_input("type = \"hots\"\n").mistakes,
+  EXPECT_THAT(test::make_input("type = \"hots\"\n").errors,
               ElementsAre(HasSubstr("did you mean \"host\"?")));
-  EXPECT_THAT(test::make_input("").mistakes, ElementsAre(HasSubstr("[[input]] type: missing")));
+  EXPECT_THAT(test::make_input("").errors, ElementsAre(HasSubstr("[[input]] type: missing")));
 }
 
-TEST(InputRegistry, UnknownKeysOfADriverAreMistakes) {
+TEST(InputRegistry, UnknownKeysOfADriverAreErrors) {
   EXPECT_THAT(
-      test::make_input("type = \"host\"\nintervall = \"5s\"\n").mistakes,
+      test::make_input("type = \"host\"\nintervall = \"5s\"\n").errors,
       ElementsAre("test.toml:3: [[input]] intervall: unknown key; did you mean \"interval\"?"));
 }
 
@@ -44,7 +44,7 @@ TEST(Inputs, RefuseKeysThatWouldHaveNoEffect) {
         std::string("type = 'csv'\nfile = 'a.csv'\ntime_format = 'unix'\n"),
         std::string("type = 'modbus'\nurl = 'tcp://x'\n[[input.register]]\nfield = 'a'\n"
                     "address = 1\nword_order = 'little'\n")})
-    EXPECT_EQ(test::make_input(keys).mistakes.size(), 1U) << keys;
+    EXPECT_EQ(test::make_input(keys).errors.size(), 1U) << keys;
 }
 
 }  // namespace

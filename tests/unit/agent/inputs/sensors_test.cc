@@ -51,22 +51,22 @@ TEST(SensorInput, ReportsWhenItWaitsForSensors) {
    public:
     Stamp now() override { return {}; }
     Result<void> append(const StreamSchema&, Rows, bool) override {
-      waited_in_append = patience.has_value();
+      waited_in_append = timeout.has_value();
       return {Errc::closed, "enough"};
     }
     void report(const std::string&, const Error&, std::uint64_t) override {}
-    void waiting(std::optional<std::chrono::microseconds> given) override { patience = given; }
-    std::optional<std::chrono::microseconds> patience;
+    void waiting(std::optional<std::chrono::microseconds> given) override { timeout = given; }
+    std::optional<std::chrono::microseconds> timeout;
     std::optional<bool> waited_in_append;
   };
   Watched sink;
-  std::optional<std::chrono::microseconds> patience;
+  std::optional<std::chrono::microseconds> timeout;
   const auto input = make_sensor_input({"s", "there", 10s}, [&](Sensors& sensors) {
-    patience = sink.patience;
+    timeout = sink.timeout;
     sensors.add("x", 1, {"V", 3});
   });
   EXPECT_TRUE(input->run(sink, {}).ok());
-  EXPECT_EQ(patience, 30s);
+  EXPECT_EQ(timeout, 30s);
   EXPECT_EQ(sink.waited_in_append, false);
 }
 

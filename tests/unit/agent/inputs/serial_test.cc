@@ -92,10 +92,10 @@ TEST_F(SerialInputTest, AnEndlessLineIsBounded) {
 TEST(SerialPort, KeysAreChecked) {
   EXPECT_THAT(test::make_input("type = \"serial\"\nport = \"/dev/null\"\nmode = \"8N3\"\n"
                                "baud = 9601\n")
-                  .mistakes,
+                  .errors,
               ElementsAre(HasSubstr("9601 is not a standard speed"),
                           HasSubstr("should be such as \"8N1\"")));
-  EXPECT_THAT(test::make_input("type = \"serial\"\n").mistakes, ElementsAre(HasSubstr("port")));
+  EXPECT_THAT(test::make_input("type = \"serial\"\n").errors, ElementsAre(HasSubstr("port")));
 }
 
 TEST(SerialPort, RefusesAFileThatIsNotASerialPort) {

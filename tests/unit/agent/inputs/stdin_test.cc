@@ -111,7 +111,7 @@ TEST_F(LinesInputTest, ReadsCsvRows) {
       "column_3 = \"h\"\n",
       "test.toml", {});
   const LineFormat format = line_format(document->root(), "board");
-  EXPECT_THAT(document->mistakes(), IsEmpty());
+  EXPECT_THAT(document->errors(), IsEmpty());
   test::InputRun run(sink_, make_lines_input(format, out_.get(), "in"));
   send("1600000000;21,5;40\n1600000001;warm;41\n1600000002;21,7\nx;1;2\n");
   in_.reset();
@@ -148,15 +148,14 @@ TEST_F(LinesInputTest, EndsQuietlyWhenTheLogCloses) {
 }
 
 TEST(StdinInput, KeysAreChecked) {
-  EXPECT_THAT(test::make_input("type = \"stdin\"\nformat = \"line_protocol\"\nprecision = \"s\"\n")
-                  .mistakes,
-              IsEmpty());
   EXPECT_THAT(
-      test::make_input("type = \"stdin\"\nformat = \"number\"\nfield = \"t:int64:Cel\"\n").mistakes,
+      test::make_input("type = \"stdin\"\nformat = \"line_protocol\"\nprecision = \"s\"\n").errors,
       IsEmpty());
   EXPECT_THAT(
-      test::make_input("type = \"stdin\"\nformat = \"xml\"\nstream = \"a b\"\n").mistakes.size(),
-      2u);
+      test::make_input("type = \"stdin\"\nformat = \"number\"\nfield = \"t:int64:Cel\"\n").errors,
+      IsEmpty());
+  EXPECT_THAT(
+      test::make_input("type = \"stdin\"\nformat = \"xml\"\nstream = \"a b\"\n").errors.size(), 2u);
 }
 
 }  // namespace

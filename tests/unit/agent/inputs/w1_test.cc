@@ -89,9 +89,8 @@ TEST_F(W1InputTest, ASensorThatComesLaterIsAField) {
 }
 
 TEST(W1Input, RefusesANameWithoutAThermometerId) {
-  EXPECT_THAT(
-      test::make_input("type = \"w1\"\n[input.names]\n\"boiler\" = \"28-00000a\"\n").mistakes,
-      ElementsAre(HasSubstr("should be the id of a thermometer")));
+  EXPECT_THAT(test::make_input("type = \"w1\"\n[input.names]\n\"boiler\" = \"28-00000a\"\n").errors,
+              ElementsAre(HasSubstr("should be the id of a thermometer")));
 }
 
 }  // namespace

@@ -47,7 +47,7 @@ TEST(Panels, BuiltInDashboardsMatchPanelsToml) {
     EXPECT_EQ(grafana_json(read->at(i)), grafana_json(dashboards()[i]));
 }
 
-TEST(Panels, MistakesHaveTheirLine) {
+TEST(Panels, ErrorsHaveTheirLine) {
   const auto read = read_dashboards(
       "[[dashboard]]\nname = \"d\"\ntitle = \"D\"\nabout = \"a\"\n[[dashboard.row]]\ntitle = "
       "\"r\"\n[[dashboard.row.panel]]\ntitle = \"p\"\nabout = \"a\"\nkind = \"pie\"\n"

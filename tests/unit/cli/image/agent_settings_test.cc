@@ -40,9 +40,9 @@ TEST(AgentSettings, ExtraFilesMustBeTomlWithDistinctNames) {
   EXPECT_EQ(check_settings({folder.file("missing.toml")}).error().code, Errc::not_found);
 
   const std::string bad = folder.write("bad.toml", "[storage]\nmax_bytes = \n");
-  const Error mistake = check_settings({good, bad}).error();
-  EXPECT_EQ(mistake.code, Errc::config);
-  EXPECT_THAT(mistake.context, HasSubstr(bad + ":2:"));
+  const Error error = check_settings({good, bad}).error();
+  EXPECT_EQ(error.code, Errc::config);
+  EXPECT_THAT(error.context, HasSubstr(bad + ":2:"));
 }
 
 TEST(AgentSettings, RefusesInvalidSettings) {

@@ -53,7 +53,7 @@ class Profiles {
   Result<Profile> load() const { return load_profile(path(), "board"); }
   // Returns the profile's validation errors with the directory stripped: "profile.toml:3: cpu:
   // ...".
-  std::string mistakes() const {
+  std::string errors() const {
     const Result<Profile> profile = load();
     if (profile) return "";
     std::string text = profile.error().context;
@@ -111,11 +111,11 @@ TEST(Profile, DescribesTheHardware) {
   EXPECT_EQ(board->qemu->cpu, "cortex-a7");
 }
 
-TEST(Profile, MistakesHaveTheirLine) {
+TEST(Profile, ErrorsHaveTheirLine) {
   struct Case {
     const char* line;
     const char* instead;
-    const char* mistake;
+    const char* error;
   };
   const Case cases[] = {
       {"cpu =", "cpus =", "profile.toml:3: cpus: unknown key; did you mean \"cpu\"?"},
@@ -152,17 +152,16 @@ TEST(Profile, MistakesHaveTheirLine) {
       {"[agent]", "[qemu]\nmachine = \"virt\"\n[agent]", "profile.toml:15: [qemu] cpu: missing"},
   };
   for (const Case& each : cases) {
-    EXPECT_THAT(Profiles(with(each.line, each.instead)).mistakes(), HasSubstr(each.mistake));
+    EXPECT_THAT(Profiles(with(each.line, each.instead)).errors(), HasSubstr(each.error));
   }
 }
 
-TEST(Profile, AllMistakesAreToldAtOnce) {
-  const std::string mistakes =
-      Profiles("ram = \"1kB\"\nspeed = 3\n[agent]\nmax_byte = 1").mistakes();
+TEST(Profile, AllErrorsAreToldAtOnce) {
+  const std::string errors = Profiles("ram = \"1kB\"\nspeed = 3\n[agent]\nmax_byte = 1").errors();
   for (const char* each : {"ram", "speed", "max_byte", "architecture", "flash", "boot"}) {
-    EXPECT_THAT(mistakes, HasSubstr(each));
+    EXPECT_THAT(errors, HasSubstr(each));
   }
-  EXPECT_THAT(Profiles("ram = ").mistakes(), HasSubstr("profile.toml:1:"));
+  EXPECT_THAT(Profiles("ram = ").errors(), HasSubstr("profile.toml:1:"));
 }
 
 TEST(Profile, AClassIsAFolderAndNothingElse) {
@@ -201,8 +200,8 @@ TEST(Profile, EveryTypeOfInputMayBeNamed) {
   for (const std::string& type : agent::input_types()) {
     if (type == "nothing") continue;  // a fake input type that registry_test.cc registers
     const Profiles profiles(with("\"csv\"", "\"" + type + "\", \"nonsense\""));
-    EXPECT_THAT(profiles.mistakes(), Not(HasSubstr("the type \"" + type + "\""))) << type;
-    EXPECT_THAT(profiles.mistakes(), HasSubstr("the type \"nonsense\""));
+    EXPECT_THAT(profiles.errors(), Not(HasSubstr("the type \"" + type + "\""))) << type;
+    EXPECT_THAT(profiles.errors(), HasSubstr("the type \"nonsense\""));
   }
 }
 

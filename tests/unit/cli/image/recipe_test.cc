@@ -38,7 +38,7 @@ TEST_F(ProfileFolder, AClassExtendsTheCommonRecipe) {
   EXPECT_THAT(recipe.variables, ::testing::ElementsAre("a=${b}"));
 }
 
-TEST_F(ProfileFolder, MistakesHaveALine) {
+TEST_F(ProfileFolder, ErrorsHaveALine) {
   const auto recipe = load("kernel = \"k\"\nboot = \"grub\"\nmodul = []\n");
   ASSERT_FALSE(recipe.ok());
   EXPECT_EQ(recipe.error().code, Errc::config);

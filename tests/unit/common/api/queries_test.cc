@@ -104,7 +104,7 @@ TEST_F(SeriesEndpoint, GivesTheValuesThatAreAskedFor) {
                                ",node,t,5,1,9.0\r\n");
 }
 
-TEST_F(SeriesEndpoint, NamesEachMistake) {
+TEST_F(SeriesEndpoint, NamesEachError) {
   EXPECT_EQ(rows({{"values", "mean,median"}}),
             "values are count, mean, min, max, sum, first and last");
   EXPECT_EQ(rows({{"fields", "x"}}), "the stream 'air' has no field 'x'");

@@ -7,7 +7,7 @@ namespace {
 
 const std::vector<std::string> kKnown = {"url", "username", "password_file", "ca_file", "interval"};
 
-TEST(Nearest, FindsTypingMistakes) {
+TEST(Nearest, FindsTypos) {
   EXPECT_EQ(nearest("intreval", kKnown), "interval");
   EXPECT_EQ(nearest("usernam", kKnown), "username");
   EXPECT_EQ(nearest("pasword_file", kKnown), "password_file");

@@ -50,7 +50,7 @@ mode = "fast"
   EXPECT_EQ(node.size("bytes", 0), 64u << 20);
   EXPECT_EQ(node.size("plain", 0), 4096u);
   EXPECT_EQ(node.choice("mode", "slow", {"slow", "fast"}), "fast");
-  EXPECT_THAT(document.mistakes(), IsEmpty());
+  EXPECT_THAT(document.errors(), IsEmpty());
 }
 
 TEST(Table, AbsentKeysGiveTheFallback) {
@@ -61,7 +61,7 @@ TEST(Table, AbsentKeysGiveTheFallback) {
   EXPECT_EQ(node.duration("wait", 5s), 5s);
   EXPECT_FALSE(node.has("name"));
   EXPECT_THAT(document.root().tables("input"), IsEmpty());
-  EXPECT_THAT(document.mistakes(), IsEmpty());
+  EXPECT_THAT(document.errors(), IsEmpty());
 }
 
 TEST(Table, WrongTypesAndRangesAreGathered) {
@@ -79,7 +79,7 @@ mode = "fsat"
   EXPECT_FALSE(node.boolean("on", false));
   EXPECT_EQ(node.choice("mode", "slow", {"slow", "fast"}), "slow");
   EXPECT_THAT(
-      document.mistakes(),
+      document.errors(),
       ElementsAre("agent.toml:2: [node] name: should be a text, not an integer",
                   "agent.toml:3: [node] count: should be within 0 to 10, not 11",
                   HasSubstr("agent.toml:4: [node] wait: should be a duration"),
@@ -91,14 +91,14 @@ mode = "fsat"
 TEST(Table, NanIsOutOfRange) {
   Document document = parse("share = nan\n");
   EXPECT_EQ(document.root().real("share", 0.25, 0, 1), 0.25);
-  EXPECT_EQ(document.mistakes().size(), 1u);
+  EXPECT_EQ(document.errors().size(), 1u);
 }
 
 TEST(Table, ReportsAMissingRequiredKey) {
   Document document = parse("[broker]\n");
   Table broker = document.root().table("broker");
   EXPECT_EQ(broker.required_text("url"), "");
-  EXPECT_THAT(document.mistakes(), ElementsAre("agent.toml:1: [broker] url: missing"));
+  EXPECT_THAT(document.errors(), ElementsAre("agent.toml:1: [broker] url: missing"));
 }
 
 TEST(Table, UnknownKeysNameTheNearestKnownOne) {
@@ -119,7 +119,7 @@ intervall = "5s"
   inputs[0].text("type");
   inputs[0].duration("interval", 1s);
   EXPECT_THAT(
-      document.mistakes(),
+      document.errors(),
       ElementsAre("agent.toml:2: borker: unknown key; did you mean \"broker\"?",
                   "agent.toml:5: [broker] usrname: unknown key; did you mean \"username\"?",
                   "agent.toml:8: [[input]] intervall: unknown key; did you mean \"interval\"?"));
@@ -137,14 +137,14 @@ wrong = 5
   Table columns = inputs.at(0).table("columns");
   EXPECT_THAT(columns.text_pairs(), ElementsAre(std::pair<std::string, std::string>("zeta", "a"),
                                                 std::pair<std::string, std::string>("alpha", "b")));
-  EXPECT_THAT(document.mistakes(),
+  EXPECT_THAT(document.errors(),
               ElementsAre("agent.toml:6: [input.columns] wrong: should be a text, not an integer"));
 }
 
 TEST(Table, ATableIsNoArrayOfTables) {
   Document document = parse("[input]\ntype = \"host\"\n");
   EXPECT_THAT(document.root().tables("input"), IsEmpty());
-  EXPECT_THAT(document.mistakes(), ElementsAre(HasSubstr("an array of tables, [[input]]")));
+  EXPECT_THAT(document.errors(), ElementsAre(HasSubstr("an array of tables, [[input]]")));
 }
 
 TEST(Document, SyntaxErrorsSayWhere) {
@@ -169,15 +169,15 @@ e = ["${HOME}"]
   EXPECT_EQ(document.root().text("c"), "dflt-");
   EXPECT_EQ(document.root().text("d"), "${HOME} $5");
   EXPECT_THAT(document.root().texts("e"), ElementsAre("/root"));
-  EXPECT_THAT(document.mistakes(), IsEmpty());
+  EXPECT_THAT(document.errors(), IsEmpty());
 }
 
-TEST(Document, UndefinedVariablesAreMistakes) {
+TEST(Document, UndefinedVariablesAreErrors) {
   Document document = parse("[broker]\nurl = \"mqtt://${HOST}\"\nuser = \"${OPEN\"\n");
   Table broker = document.root().table("broker");
   broker.text("url");
   broker.text("user");
-  EXPECT_THAT(document.mistakes(),
+  EXPECT_THAT(document.errors(),
               ElementsAre("agent.toml:2: [broker] url: ${HOST} is not set in the environment",
                           "agent.toml:3: [broker] user: a ${ has no closing }"));
 }
@@ -200,7 +200,7 @@ TEST(Document, TheEnvironmentOverrides) {
   EXPECT_THAT(document.root().texts("cells"), ElementsAre("a", "b"));
   EXPECT_THAT(document.root().text_or_texts("cells"), ElementsAre("a", "b"));
   EXPECT_EQ(document.root().table("log").text("level"), "debug");
-  EXPECT_THAT(document.mistakes(), IsEmpty());
+  EXPECT_THAT(document.errors(), IsEmpty());
 }
 
 TEST(Document, OverridesAreCheckedLikeTheFile) {
@@ -209,7 +209,7 @@ TEST(Document, OverridesAreCheckedLikeTheFile) {
   broker.text("url");
   EXPECT_EQ(broker.integer("port", 3, 0, 10), 3);
   EXPECT_THAT(
-      document.mistakes(),
+      document.errors(),
       ElementsAre("DUNLIN_BROKER__PORT: [broker] port: should be an integer within 0 to 10, "
                   "not \"many\"",
                   "DUNLIN_BROKER__ULR: [broker] ulr: unknown key; did you mean \"url\"?"));
@@ -236,7 +236,7 @@ type = "a"
   std::vector<std::string> types;
   for (Table& input : document->root().tables("input")) types.push_back(input.text("type"));
   EXPECT_THAT(types, ElementsAre("a", "b", "c"));
-  EXPECT_THAT(document->mistakes(),
+  EXPECT_THAT(document->errors(),
               ElementsAre(HasSubstr("conf.d/10-early.toml:5: [[input]] x: unknown key")));
 }
 
@@ -274,8 +274,8 @@ TEST(Table, ErrorsThatNameAPositionAreListedOnce) {
   Table input = document.root().tables("input").front();
   (void)input.text("type", "");
   for (int i = 0; i < 2; ++i)
-    input.mistake(Error{Errc::config, input.where("command") + ": missing"});
-  EXPECT_EQ(document.mistakes(),
+    input.add_error(Error{Errc::config, input.where("command") + ": missing"});
+  EXPECT_EQ(document.errors(),
             std::vector<std::string>{"agent.toml:1: [[input]] command: missing"});
 }
 

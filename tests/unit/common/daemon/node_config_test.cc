@@ -28,11 +28,11 @@ struct ReadConfig {
     auto document = config::Document::parse(text, "node.toml", {}).value();
     config = read_node_config(document.root(), role);
     options = config.database;
-    mistakes = document.mistakes();
+    errors = document.errors();
   }
   NodeConfig config;
   DatabaseOptions options;
-  std::vector<std::string> mistakes;
+  std::vector<std::string> errors;
 };
 
 constexpr UtcMicros kLate = 4'000'000'000'000'000;
@@ -66,92 +66,92 @@ TEST(NodeConfig, GatewaysLeaveMoreOfTheDiskFreeThanAgents) {
 TEST(NodeConfig, AGatewayMaySpreadItsStorage) {
   EXPECT_EQ(ReadConfig("", Role::gateway).options.shards, 1u);
   const ReadConfig two("[storage]\nshards = 2\n", Role::gateway);
-  EXPECT_THAT(two.mistakes, IsEmpty());
+  EXPECT_THAT(two.errors, IsEmpty());
   EXPECT_EQ(two.options.shards, 2u);
-  EXPECT_EQ(ReadConfig("[storage]\nshards = 9\n", Role::gateway).mistakes.size(), 1u);
-  EXPECT_EQ(ReadConfig("[storage]\nshards = 0\n", Role::gateway).mistakes.size(), 1u);
+  EXPECT_EQ(ReadConfig("[storage]\nshards = 9\n", Role::gateway).errors.size(), 1u);
+  EXPECT_EQ(ReadConfig("[storage]\nshards = 0\n", Role::gateway).errors.size(), 1u);
   // An agent has one database file.
-  EXPECT_EQ(ReadConfig("[storage]\nshards = 2\n").mistakes.size(), 1u);
+  EXPECT_EQ(ReadConfig("[storage]\nshards = 2\n").errors.size(), 1u);
 }
 
 TEST(NodeConfig, TheArchiveListsTheGatewaysWhoseAcksCount) {
   const ReadConfig absent("");
-  EXPECT_THAT(absent.mistakes, IsEmpty());
+  EXPECT_THAT(absent.errors, IsEmpty());
   EXPECT_THAT(absent.options.archive_gateways, IsEmpty());
   EXPECT_EQ(absent.options.archive_acks, 1u);
   const ReadConfig two("[archive]\n" + std::string(kIds) + "acks = 2\n");
-  EXPECT_THAT(two.mistakes, IsEmpty());
+  EXPECT_THAT(two.errors, IsEmpty());
   EXPECT_EQ(two.options.archive_gateways.size(), 2u);
   EXPECT_EQ(two.options.archive_acks, 2u);
   // Without a list of gateways, Acks from any gateway count.
-  EXPECT_THAT(ReadConfig("[archive]\nacks = 16\n").mistakes, IsEmpty());
+  EXPECT_THAT(ReadConfig("[archive]\nacks = 16\n").errors, IsEmpty());
 }
 
-TEST(NodeConfig, NamesTheMistakesOfAnArchive) {
+TEST(NodeConfig, NamesTheErrorsOfAnArchive) {
   const auto at = [](int line, const char* what) {
     return AllOf(StartsWith("node.toml:" + std::to_string(line) + ": "), HasSubstr(what));
   };
   // The configuration must not require more acknowledgements than it lists gateways.
-  EXPECT_THAT(ReadConfig("[archive]\n" + std::string(kIds) + "acks = 3\n").mistakes,
+  EXPECT_THAT(ReadConfig("[archive]\n" + std::string(kIds) + "acks = 3\n").errors,
               ElementsAre(at(5, "acks")));
-  EXPECT_THAT(ReadConfig("[archive]\nacks = 17\n").mistakes, ElementsAre(at(4, "acks")));
-  EXPECT_THAT(ReadConfig("[archive]\nacks = 0\n").mistakes, ElementsAre(at(4, "acks")));
-  EXPECT_THAT(ReadConfig("[archive]\ngateways = [\"cellar\"]\n").mistakes,
+  EXPECT_THAT(ReadConfig("[archive]\nacks = 17\n").errors, ElementsAre(at(4, "acks")));
+  EXPECT_THAT(ReadConfig("[archive]\nacks = 0\n").errors, ElementsAre(at(4, "acks")));
+  EXPECT_THAT(ReadConfig("[archive]\ngateways = [\"cellar\"]\n").errors,
               ElementsAre(at(4, "gateways: should be node ids of 32 hexadecimal digits")));
   const std::string twice = std::string(32, 'a') + "\", \"" + std::string(32, 'a');
-  EXPECT_THAT(ReadConfig("[archive]\ngateways = [\"" + twice + "\"]\nacks = 2\n").mistakes,
+  EXPECT_THAT(ReadConfig("[archive]\ngateways = [\"" + twice + "\"]\nacks = 2\n").errors,
               ElementsAre(at(4, "names a gateway twice")));
   // The [archive] section is valid only for agents.
-  EXPECT_THAT(ReadConfig("[archive]\nacks = 1\n", Role::gateway).mistakes,
+  EXPECT_THAT(ReadConfig("[archive]\nacks = 1\n", Role::gateway).errors,
               ElementsAre(at(3, "archive")));
 }
 
 TEST(NodeConfig, PlainTcpToARemoteBrokerNeedsAnExplicitSetting) {
   for (const char* here : {"mqtt://127.0.0.1", "mqtt://localhost:1884", "mqtt://[::1]:1883",
                            "mqtts://broker.example.org"})
-    EXPECT_THAT(ReadConfig("[broker]\nurl = \"" + std::string(here) + "\"\n").mistakes, IsEmpty())
+    EXPECT_THAT(ReadConfig("[broker]\nurl = \"" + std::string(here) + "\"\n").errors, IsEmpty())
         << here;
   for (const char* away : {"mqtt://broker.example.org", "mqtt://10.0.0.1:1883", "mqtt://[fe80::1]",
                            "mqtt://127.example.org", "mqtt://localhost.example.org"}) {
     const std::string url = "[broker]\nurl = \"" + std::string(away) + "\"\n";
-    EXPECT_THAT(ReadConfig(url).mistakes, ElementsAre(HasSubstr("is not encrypted")));
+    EXPECT_THAT(ReadConfig(url).errors, ElementsAre(HasSubstr("is not encrypted")));
     const ReadConfig asked(url + "plain = true\n");
-    EXPECT_THAT(asked.mistakes, IsEmpty());
+    EXPECT_THAT(asked.errors, IsEmpty());
     EXPECT_TRUE(asked.options.transport.plain);
   }
-  EXPECT_THAT(ReadConfig("[broker]\nurl = \"http://x\"\n").mistakes,
+  EXPECT_THAT(ReadConfig("[broker]\nurl = \"http://x\"\n").errors,
               ElementsAre(HasSubstr("scheme")));
 }
 
 TEST(NodeConfig, SeveralBrokersAreOfOneKind) {
   const ReadConfig read("[broker]\nurl = [\"mqtt://127.0.0.1\", \"mqtt://127.0.0.2\"]\n");
-  EXPECT_THAT(read.mistakes, IsEmpty());
+  EXPECT_THAT(read.errors, IsEmpty());
   EXPECT_EQ(read.options.broker_url, "mqtt://127.0.0.1");
   EXPECT_THAT(read.options.transport.more_urls, ElementsAre("mqtt://127.0.0.2"));
-  EXPECT_THAT(ReadConfig("[broker]\nurl = [\"mqtt://127.0.0.1\", \"mqtt://10.0.0.1\"]\n").mistakes,
+  EXPECT_THAT(ReadConfig("[broker]\nurl = [\"mqtt://127.0.0.1\", \"mqtt://10.0.0.1\"]\n").errors,
               ElementsAre(HasSubstr("is not encrypted")));
-  EXPECT_THAT(ReadConfig("[broker]\nurl = 1\n").mistakes, ElementsAre(HasSubstr("url")));
+  EXPECT_THAT(ReadConfig("[broker]\nurl = 1\n").errors, ElementsAre(HasSubstr("url")));
 }
 
 TEST(NodeConfig, ABrokerMayBeSparedQosOne) {
   EXPECT_EQ(ReadConfig("").options.transport.qos_max, 1);
   EXPECT_EQ(ReadConfig("[broker]\nqos = 0\n").options.transport.qos_max, 0);
-  EXPECT_THAT(ReadConfig("[broker]\nqos = 2\n").mistakes, ElementsAre(HasSubstr("qos")));
+  EXPECT_THAT(ReadConfig("[broker]\nqos = 2\n").errors, ElementsAre(HasSubstr("qos")));
 }
 
 TEST(NodeConfig, PlainHttpForOtherMachinesNeedsAnExplicitSetting) {
-  const auto mistakes = [](const std::string& text) {
-    return ReadConfig(text, Role::gateway).mistakes;
+  const auto errors = [](const std::string& text) {
+    return ReadConfig(text, Role::gateway).errors;
   };
   for (const char* here : {"127.0.0.1:7380", "localhost:0", "[::1]:7380"})
-    EXPECT_THAT(mistakes("[http]\nlisten = \"" + std::string(here) + "\"\n"), IsEmpty()) << here;
+    EXPECT_THAT(errors("[http]\nlisten = \"" + std::string(here) + "\"\n"), IsEmpty()) << here;
   for (const char* away : {"0.0.0.0:7380", "0.0.0.0:0", "10.0.0.1:80", "[::]:7380", ":7380"}) {
     const std::string listen = "[http]\nlisten = \"" + std::string(away) + "\"\n";
-    EXPECT_THAT(mistakes(listen),
+    EXPECT_THAT(errors(listen),
                 ElementsAre(HasSubstr("is open to other machines without encryption")))
         << away;
     const ReadConfig plain(listen + "plain = true\n", Role::gateway);
-    EXPECT_THAT(plain.mistakes, IsEmpty()) << away;
+    EXPECT_THAT(plain.errors, IsEmpty()) << away;
     EXPECT_TRUE(plain.config.http_exposed) << away;
   }
 }
@@ -161,31 +161,31 @@ TEST(NodeConfig, NamesReadingsForMetrics) {
     return ReadConfig("[http]\nreadings = [" + names + "]\n", Role::gateway);
   };
   const ReadConfig good = read(R"("air.temperature", "air.humidity", "soil.*", "air.humidity")");
-  EXPECT_THAT(good.mistakes, IsEmpty());
+  EXPECT_THAT(good.errors, IsEmpty());
   const std::map<std::string, std::vector<std::string>> fields{{"air", {"temperature", "humidity"}},
                                                                {"soil", {"*"}}};
   EXPECT_EQ(good.config.http_readings, fields);
   for (const char* wrong : {"air", "", ".", "air.", ".temperature", "air.a,b"}) {
-    EXPECT_THAT(read("\"" + std::string(wrong) + "\"").mistakes,
+    EXPECT_THAT(read("\"" + std::string(wrong) + "\"").errors,
                 ElementsAre(AllOf(HasSubstr("[http] readings: names are STREAM.FIELD, not"),
                                   HasSubstr(":4: "))))
         << wrong;
   }
   std::string many;
   for (int i = 0; i < 33; ++i) many += "\"air.f" + std::to_string(i) + "\",";
-  EXPECT_THAT(read(many).mistakes, ElementsAre(HasSubstr("more than 32 names")));
+  EXPECT_THAT(read(many).errors, ElementsAre(HasSubstr("more than 32 names")));
 }
 
 TEST(NodeConfig, HttpsIsForMembersAndTheIssuerForThisMachine) {
-  const auto mistakes = [](const std::string& text) {
-    return ReadConfig(text, Role::gateway).mistakes;
+  const auto errors = [](const std::string& text) {
+    return ReadConfig(text, Role::gateway).errors;
   };
-  EXPECT_THAT(mistakes("[https]\nlisten = \"0.0.0.0:7443\"\n"),
+  EXPECT_THAT(errors("[https]\nlisten = \"0.0.0.0:7443\"\n"),
               ElementsAre(HasSubstr("needs a certificate of a fleet")));
-  EXPECT_THAT(mistakes("[enrol]\nissuer = \"http://127.0.0.1:7390\"\n"),
+  EXPECT_THAT(errors("[enrol]\nissuer = \"http://127.0.0.1:7390\"\n"),
               ElementsAre(HasSubstr("devices enrol over HTTPS")));
   for (const char* wrong : {"https://127.0.0.1:7390", "http://10.0.0.1:7390", "127.0.0.1:7390"})
-    EXPECT_THAT(mistakes("[enrol]\nissuer = \"" + std::string(wrong) + "\"\n"),
+    EXPECT_THAT(errors("[enrol]\nissuer = \"" + std::string(wrong) + "\"\n"),
                 Contains(HasSubstr("on this machine")))
         << wrong;
 }
@@ -195,11 +195,11 @@ TEST(NodeConfig, AMemberSpeaksTls) {
   const std::string data_dir = folder.file("data");
   ASSERT_TRUE(
       security::install(make_member({"mountain", "north", "agent", "pond"}), data_dir).ok());
-  const auto mistakes = [&](const std::string& text) {
-    return ReadConfig(text, Role::agent, data_dir).mistakes;
+  const auto errors = [&](const std::string& text) {
+    return ReadConfig(text, Role::agent, data_dir).errors;
   };
-  EXPECT_THAT(mistakes("[broker]\nurl = \"mqtts://elsewhere\"\n"), IsEmpty());
-  EXPECT_THAT(mistakes("[broker]\nurl = \"mqtt://127.0.0.1:1883\"\n"),
+  EXPECT_THAT(errors("[broker]\nurl = \"mqtts://elsewhere\"\n"), IsEmpty());
+  EXPECT_THAT(errors("[broker]\nurl = \"mqtt://127.0.0.1:1883\"\n"),
               ElementsAre(HasSubstr("a member of a fleet uses TLS")));
 }
 
@@ -209,14 +209,14 @@ TEST(NodeConfig, RefusesTheBundleOfAnotherNode) {
   const security::Member pond{"mountain", "north", "agent", "pond"};
   const security::Bundle own = make_member(pond);
   ASSERT_TRUE(security::install(own, data_dir).ok());
-  const auto mistakes = [&] {
-    return ReadConfig("bundle = \"" + file + "\"\n", Role::agent, data_dir).mistakes;
+  const auto errors = [&] {
+    return ReadConfig("bundle = \"" + file + "\"\n", Role::agent, data_dir).errors;
   };
-  EXPECT_THAT(mistakes(), IsEmpty()) << "it may be gone";
+  EXPECT_THAT(errors(), IsEmpty()) << "it may be gone";
   ASSERT_TRUE(security::write_private_file(file, write_bundle(own)).ok());
-  EXPECT_THAT(mistakes(), IsEmpty());
+  EXPECT_THAT(errors(), IsEmpty());
   ASSERT_TRUE(security::write_private_file(file, write_bundle(make_member(pond))).ok());
-  EXPECT_THAT(mistakes(), ElementsAre(HasSubstr("belongs to another node")));
+  EXPECT_THAT(errors(), ElementsAre(HasSubstr("belongs to another node")));
 }
 
 TEST(NodeConfig, ABundleThatLastsLongerIsTaken) {
@@ -243,25 +243,25 @@ TEST(NodeConfig, AnAgentMayKeepLogsOfOthers) {
   const ReadConfig read(
       "interest = \"fleet\"\n[[follow]]\nnode = \"pump\"\n"
       "[[follow]]\nnode = \"pond\"\ntrack = \"alarms\"\n");
-  EXPECT_THAT(read.mistakes, IsEmpty());
+  EXPECT_THAT(read.errors, IsEmpty());
   EXPECT_EQ(read.options.interest, InterestScope::fleet);
   ASSERT_EQ(read.options.follows.size(), 2u);
   EXPECT_EQ(read.options.follows[1].node, "pond");
   EXPECT_EQ(read.options.follows[1].track, "alarms");
-  EXPECT_THAT(ReadConfig("interest = \"all\"\n").mistakes, ElementsAre(HasSubstr("interest")));
-  EXPECT_THAT(ReadConfig("[[follow]]\ntrack = \"alarms\"\n").mistakes,
+  EXPECT_THAT(ReadConfig("interest = \"all\"\n").errors, ElementsAre(HasSubstr("interest")));
+  EXPECT_THAT(ReadConfig("[[follow]]\ntrack = \"alarms\"\n").errors,
               ElementsAre(HasSubstr("node")));
   std::string many;
   for (int i = 0; i < 17; ++i) many += "[[follow]]\nnode = \"pump\"\n";
-  EXPECT_THAT(ReadConfig(many).mistakes, ElementsAre(HasSubstr("at most 16")));
+  EXPECT_THAT(ReadConfig(many).errors, ElementsAre(HasSubstr("at most 16")));
 }
 
 TEST(NodeConfig, AnAgentMayKeepTables) {
   EXPECT_FALSE(ReadConfig("").options.tables);
   const ReadConfig read("[tables]\n");
-  EXPECT_THAT(read.mistakes, IsEmpty());
+  EXPECT_THAT(read.errors, IsEmpty());
   EXPECT_TRUE(read.options.tables);
-  EXPECT_THAT(ReadConfig("[tables]\nkeep = 1\n").mistakes, ElementsAre(HasSubstr("keep")));
+  EXPECT_THAT(ReadConfig("[tables]\nkeep = 1\n").errors, ElementsAre(HasSubstr("keep")));
 }
 
 // An agent's certificate determines whose logs it may replicate, and whose it replicates by
@@ -276,16 +276,16 @@ TEST(NodeConfig, AMirrorsInterestIsCertified) {
   EXPECT_EQ(with("north", "agent", "").options.interest, InterestScope::own);
   EXPECT_EQ(with("north", "keeper", "").options.interest, InterestScope::cell);
   const ReadConfig fleet = with("north,_core", "keeper", "");
-  EXPECT_THAT(fleet.mistakes, IsEmpty());
+  EXPECT_THAT(fleet.errors, IsEmpty());
   EXPECT_EQ(fleet.options.interest, InterestScope::fleet);
   EXPECT_THAT(fleet.options.cells, ElementsAre("north"));
   EXPECT_EQ(with("north,_core", "keeper", "interest = \"own\"\n").options.interest,
             InterestScope::own);
-  EXPECT_THAT(with("north", "agent", "interest = \"cell\"\n").mistakes,
+  EXPECT_THAT(with("north", "agent", "interest = \"cell\"\n").errors,
               ElementsAre(HasSubstr("has the role agent")));
-  EXPECT_THAT(with("north", "agent", "[[follow]]\nnode = \"pump\"\n").mistakes,
+  EXPECT_THAT(with("north", "agent", "[[follow]]\nnode = \"pump\"\n").errors,
               ElementsAre(HasSubstr("has the role agent")));
-  EXPECT_THAT(with("north", "keeper", "interest = \"fleet\"\n").mistakes,
+  EXPECT_THAT(with("north", "keeper", "interest = \"fleet\"\n").errors,
               ElementsAre(HasSubstr("needs a certificate for the backbone")));
 }
 
@@ -299,13 +299,13 @@ TEST(NodeConfig, HttpsShowsTheMembersOwnCertificate) {
                              folder.write("cert", other.membership.certificate.to_pem()) +
                              "\"\nkey_file = \"" + folder.write("key", other.key_pem) + "\"\n";
   const std::string https = "[https]\nlisten = \"0.0.0.0:7443\"\n";
-  EXPECT_THAT(ReadConfig(others + https, Role::gateway).mistakes,
+  EXPECT_THAT(ReadConfig(others + https, Role::gateway).errors,
               ElementsAre(HasSubstr("needs a certificate of a fleet")));
   const std::string data_dir = folder.file("data");
   ASSERT_TRUE(
       security::install(make_member({"mountain", "north", "gateway", "gate"}), data_dir).ok());
   const ReadConfig read(others + https, Role::gateway, data_dir);
-  EXPECT_THAT(read.mistakes, IsEmpty());
+  EXPECT_THAT(read.errors, IsEmpty());
   EXPECT_EQ(read.config.database.transport.ca_file, ca);
   EXPECT_EQ(read.config.member_files.authority, data_dir + "/fleet.crt");
   EXPECT_EQ(read.config.member_files.certificate, data_dir + "/node.crt");
@@ -320,7 +320,7 @@ TEST(NodeConfig, EveryFileForTheBrokerMustBeReadable) {
   const std::string key =
       folder.write("key", make_member({"mountain", "north", "agent", "b"}).key_pem);
   const auto broker = [](const std::string& lines) {
-    return ReadConfig("[broker]\n" + lines).mistakes;
+    return ReadConfig("[broker]\n" + lines).errors;
   };
   const auto quoted = [](const std::string& file) { return " = \"" + file + "\"\n"; };
   EXPECT_THAT(broker("ca_file" + quoted(cert)), IsEmpty());
@@ -340,11 +340,11 @@ TEST(NodeConfig, ATrackInheritsTheOverflowPolicyByDefault) {
   const ReadConfig mixed(
       "[storage]\noverflow = \"drop_alternate\"\n"
       "[[track]]\nname = \"alarms\"\noverflow = \"refuse_new\"\n");
-  EXPECT_THAT(mixed.mistakes, IsEmpty());
+  EXPECT_THAT(mixed.errors, IsEmpty());
   ASSERT_EQ(mixed.options.tracks.size(), 2u);
   EXPECT_EQ(mixed.options.tracks[0].overflow, Overflow::drop_alternate);
   EXPECT_EQ(mixed.options.tracks[1].overflow, Overflow::refuse_new);
-  EXPECT_THAT(ReadConfig("[storage]\noverflow = \"drop_all\"\n").mistakes,
+  EXPECT_THAT(ReadConfig("[storage]\noverflow = \"drop_all\"\n").errors,
               ElementsAre(HasSubstr("drop_oldest, refuse_new, drop_alternate")));
 }
 

@@ -42,7 +42,7 @@ TEST(Condition, AllowsDotsAndSlashesInNames) {
   EXPECT_FALSE(condition_of("air2 missing for 1s").concerns("air"));
 }
 
-TEST(Condition, ExplainsMistakes) {
+TEST(Condition, ExplainsErrors) {
   const std::pair<const char*, const char*> instances[] = {
       {"", "write a condition like"},     {"freezer > 1", "a stream and a field"},
       {"a.b => 1", "compare with"},       {"a.b > for 1m", "a value must follow"},

@@ -7,7 +7,7 @@
 
 #include "common/transport/topic_filter.h"
 
-#include "common/node/extra_topics.h"
+#include "common/node/control_channel.h"
 
 namespace dunlin::node {
 namespace {
@@ -117,9 +117,9 @@ TEST(Topics, LevelsAreBounded) {
   }
 }
 
-TEST(ExtraTopicsTest, OneConnectionDoesWithoutTopicsThatTheBrokerRefused) {
+TEST(ControlChannelTest, OneConnectionDoesWithoutTopicsThatTheBrokerRefused) {
   int renewals = 0;
-  ExtraTopics topics(nullptr, [&] { ++renewals; });
+  ControlChannel topics(nullptr, [&] { ++renewals; });
   const auto filters = [&] {
     std::vector<Transport::Subscription> all;
     topics.add_to(all);

@@ -200,7 +200,7 @@ TEST_F(LatestTest, RevokedEntriesDoNotCount) {
   EXPECT_EQ(answer("SELECT value FROM latest('air')"), "0.300000 | ");
 }
 
-TEST_F(LatestTest, NamesEachMistake) {
+TEST_F(LatestTest, NamesEachError) {
   Origin origin(*store_, 10);
   define_air(origin);
   EXPECT_EQ(answer("SELECT * FROM latest('air')"), "");

@@ -317,7 +317,7 @@ TEST_F(SeriesTest, TakesSeveralFields) {
   EXPECT_EQ(answer("SELECT field, sum FROM series('air', '*', '')"), "t 6.50 | n 6.00 | ");
 }
 
-TEST_F(SeriesTest, NamesEachMistake) {
+TEST_F(SeriesTest, NamesEachError) {
   EXPECT_EQ(answer("SELECT * FROM series('water', 't', '1h')"), "there is no stream 'water'");
   EXPECT_EQ(answer("SELECT * FROM series('air', 'x', '1h')"), "the stream 'air' has no field 'x'");
   EXPECT_EQ(answer("SELECT * FROM series('air', 't', 'hour')"),

@@ -53,9 +53,9 @@ class AntiEntropyTest : public GatewayTest {
     return found;
   }
   // Advances time until the gateway broadcasts the root hashes of its logs, and returns that
-  // message. Returns nullopt if `patience` elapses first.
-  std::optional<Said> next_said(Duration patience) {
-    const Instant end = now_.mono + patience;
+  // message. Returns nullopt if `timeout` elapses first.
+  std::optional<Said> next_said(Duration timeout) {
+    const Instant end = now_.mono + timeout;
     while (now_.mono < end) {
       const Instant next = std::max(now_.mono, replica_->next_deadline().value_or(end));
       pass(std::min(next, end) - now_.mono);

@@ -49,14 +49,14 @@ class AntiEntropyWalkTest : public testing::Test {
     net_.link(*two_);
   }
   // Returns whether the gateways' root hashes become equal and their comparison ends.
-  bool settles(Duration patience) {
+  bool settles(Duration timeout) {
     const auto different = [&] {
       return one_->replica->stats().vectors_different + two_->replica->stats().vectors_different;
     };
     const auto equal = [&] {
       return one_->replica->stats().vectors_equal + two_->replica->stats().vectors_equal;
     };
-    for (const Instant end = net_.now().mono + patience; net_.now().mono < end;) {
+    for (const Instant end = net_.now().mono + timeout; net_.now().mono < end;) {
       const auto different_before = different(), equal_before = equal();
       net_.pass(500s);
       if (different() == different_before && equal() > equal_before) return true;

@@ -111,8 +111,8 @@ class GatewayNet {
     }
   }
   // Advances time until `holds` returns true. Returns false on timeout.
-  bool pass_until(Duration patience, const std::function<bool()>& holds) {
-    for (const Instant end = now_.mono + patience; now_.mono < end && !holds();)
+  bool pass_until(Duration timeout, const std::function<bool()>& holds) {
+    for (const Instant end = now_.mono + timeout; now_.mono < end && !holds();)
       pass(std::chrono::seconds(1));
     return holds();
   }

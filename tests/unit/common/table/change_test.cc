@@ -22,12 +22,12 @@ struct Examples {
     write.parts[0].rows = {{.key = {"nut"}, .seen = kTime - 60'000'000, .cells = {{1, Value()}}},
                            {.key = {"bolt"}, .cells = {{0, 5, 0, 5}, {1, "shelf"}}},
                            {.generation = 2, .key = {"washer"}, .seen = kTime - 60'000'000}};
-    restatement.restates = LogId{NodeId{{9}}, Epoch{3}, Track{2}};
-    restatement.parts = {{.table = table, .columns = {amount}}};
-    restatement.parts[0].rows = {{.key = {"bolt"}, .cells = {{0, 5, kTime}}},
-                                 {.generation = 2, .key = {"washer"}, .time = kTime}};
+    snapshot.snapshot_of = LogId{NodeId{{9}}, Epoch{3}, Track{2}};
+    snapshot.parts = {{.table = table, .columns = {amount}}};
+    snapshot.parts[0].rows = {{.key = {"bolt"}, .cells = {{0, 5, kTime}}},
+                              {.generation = 2, .key = {"washer"}, .time = kTime}};
   }
-  Change definitions{.time = kTime}, write{.time = kTime}, restatement;
+  Change definitions{.time = kTime}, write{.time = kTime}, snapshot;
 };
 
 TEST(Change, ComesBackFromItsBytes) {
@@ -41,11 +41,11 @@ TEST(Change, ComesBackFromItsBytes) {
        {"write", "the update of a nut, the insert of a bolt, the end of a washer",
         encode_change(all.write).cbor},
        {"restatement", "what the log of that write still decides",
-        encode_change(all.restatement).cbor},
-       {"restated", "the end of a restatement that began with entry 300", restated_op(300).cbor},
+        encode_change(all.snapshot).cbor},
+       {"restated", "the end of a snapshot that began with entry 300", snapshot_end_op(300).cbor},
        {"moved", "the write above, moved out of epoch 3",
         moved_op(Epoch{3}, encode_change(all.write)).cbor}});
-  for (const Change& change : {all.definitions, all.write, all.restatement}) {
+  for (const Change& change : {all.definitions, all.write, all.snapshot}) {
     const Result<Change> back = decode_change(encode_change(change).cbor);
     ASSERT_TRUE(back.ok()) << back.error().message();
     EXPECT_EQ(*back, change);
@@ -61,7 +61,7 @@ TEST(Change, TravelsAsAnOperationThatOldNodesPassOn) {
 
 TEST(Change, RefusesDamage) {
   const Examples all;
-  for (const Change& change : {all.definitions, all.write, all.restatement}) {
+  for (const Change& change : {all.definitions, all.write, all.snapshot}) {
     const Bytes good = encode_change(change).cbor;
     for (std::size_t size = 0; size < good.size(); ++size) {
       EXPECT_FALSE(decode_change(ByteView(good).first(size)).ok()) << size;
@@ -100,7 +100,7 @@ TEST(Change, NamesEachTableAndRowOnce) {
   EXPECT_FALSE(accepts({1}, {7, 8, 7}));
 }
 
-TEST(Change, ALaterVersionIsNoMistake) {
+TEST(Change, ALaterVersionIsNoError) {
   EXPECT_EQ(decode_change(*from_hex("860401f6808000")).error().code, Errc::unsupported);
 }
 
@@ -116,8 +116,10 @@ TEST(Change, TakesFewBytesForARow) {
   EXPECT_LE(bytes, 100 * 32);
 }
 
-TEST(Change, ARestatementCannotBeginAfterItsEnd) {
-  const auto ended = [](Seq first) { return restatement_of({9, Hlc{}, {restated_op(first)}}); };
+TEST(Change, ASnapshotCannotBeginAfterItsEnd) {
+  const auto ended = [](Seq first) {
+    return snapshot_ended_by({9, Hlc{}, {snapshot_end_op(first)}});
+  };
   EXPECT_EQ(ended(5), (Interval{5, 9}));
   EXPECT_EQ(ended(9), (Interval{9, 9}));
   EXPECT_EQ(ended(10), std::nullopt);

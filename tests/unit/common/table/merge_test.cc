@@ -139,7 +139,7 @@ struct Pair {
     if (!op.cells.empty()) append(op);
   }
 
-  void restate() {
+  void compact() {
     std::vector<ModelOp> all;
     for (const auto& [key, row] : model.rows) {
       ModelOp op{key, row.generation, {}};
@@ -148,7 +148,7 @@ struct Pair {
       }
       if (!op.cells.empty()) all.push_back(op);
     }
-    replica.restate();
+    replica.compact();
     ops.assign(replica.log().size(), {});  // the first entries may hold only definitions
     if (!all.empty()) ops.back() = all;
   }
@@ -164,8 +164,8 @@ struct Pair {
       // Give a repeated change a new entry number, so that the replica does not skip it as already
       // read.
       if (!fresh) entry.seq += 1'000'000 + random() % 1'000'000;
-      const Folded folded = replica.fold(other.replica.self(), {entry});
-      ASSERT_EQ(folded.refused + folded.waiting, 0U);
+      const Applied applied = replica.apply(other.replica.self(), {entry});
+      ASSERT_EQ(applied.refused + applied.waiting, 0U);
       read.insert({other.number, entry.seq});
       for (const ModelOp& op : other.ops[i]) model.join(op);
     }
@@ -197,7 +197,7 @@ void run(std::uint64_t seed) {
       Pair& other = *pairs[random() % pairs.size()];
       if (&other != &pair) pair.pull(other, random, false);
     } else {
-      pair.restate();
+      pair.compact();
     }
     if (time % 10 == 0) {
       ASSERT_EQ(pair.text(), pair.model.text()) << "step " << time;
@@ -250,7 +250,7 @@ void run_row_rules(std::uint64_t seed) {
     } else if (what < 95) {
       writer.pull(*writers[random() % 3]);
     } else {
-      writer.restate();
+      writer.compact();
     }
   }
   test::exchange({&a, &b, &gateway, &late});

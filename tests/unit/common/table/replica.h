@@ -61,19 +61,19 @@ class Replica {
     return written.error().message();
   }
 
-  Folded fold(const Author& author, const std::vector<Entry>& entries) {
-    const Result<Folded> folded = tables_->fold(author, 0, entries);
-    EXPECT_TRUE(folded.ok()) << folded.error().message();
-    return folded.ok() ? *folded : Folded{};
+  Applied apply(const Author& author, const std::vector<Entry>& entries) {
+    const Result<Applied> applied = tables_->apply(author, 0, entries);
+    EXPECT_TRUE(applied.ok()) << applied.error().message();
+    return applied.ok() ? *applied : Applied{};
   }
-  Folded pull(Replica& other) { return fold(other.self_, other.log_); }
+  Applied pull(Replica& other) { return apply(other.self_, other.log_); }
 
   // Replaces the log with a snapshot of this node's changes.
-  void restate() {
+  void compact() {
     log_.clear();
     do {
-      keep(tables_->restate({.bytes_min = 0, .times = 0}));
-    } while (tables_->restating());
+      keep(tables_->compact({.bytes_min = 0, .times = 0}));
+    } while (tables_->compacting());
     log_.pop_back();  // drop the snapshot's end marker, which only a real store needs
   }
 

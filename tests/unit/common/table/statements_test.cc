@@ -149,7 +149,7 @@ class Comparison {
 
   void keep(const Result<Written>& written) {
     writer_.keep(written);
-    reader_.fold(writer_.self(), std::exchange(writer_.log(), {}));
+    reader_.apply(writer_.self(), std::exchange(writer_.log(), {}));
   }
 
   Connection plain_;

@@ -205,8 +205,8 @@ TEST_F(TablesTest, AuthorAndReceiverBothCheckWriteRights) {
   // The same entries are refused when their author has no right to write the table.
   Author agent = b_.self();
   agent.log.epoch.value = 99;
-  EXPECT_EQ(a_.fold(agent, gateway_.log()).refused, 1U);
-  EXPECT_EQ(b_.fold(agent, {a_.log().back()}).refused, 1U);
+  EXPECT_EQ(a_.apply(agent, gateway_.log()).refused, 1U);
+  EXPECT_EQ(b_.apply(agent, {a_.log().back()}).refused, 1U);
 }
 
 TEST_F(TablesTest, ChangesWaitForTheirDefinitions) {
@@ -215,7 +215,7 @@ TEST_F(TablesTest, ChangesWaitForTheirDefinitions) {
   exchange();
   b_.write("UPDATE stock SET colour = 'blue'");
   Replica late(9);
-  const Folded early = late.pull(b_);
+  const Applied early = late.pull(b_);
   EXPECT_EQ(early.waiting, 1U);
   EXPECT_TRUE(early.taken.empty());
   EXPECT_TRUE(late.pull(a_).defined);
@@ -289,7 +289,7 @@ TEST_F(TablesTest, AFailedCommitLosesNoIncrement) {
                   .ok());
   EXPECT_EQ(a_.tables().write(add, kNow + 6).error().code, Errc::backpressure);
   EXPECT_EQ(a_.tables().define(kStock, kNow).error().code, Errc::backpressure);
-  EXPECT_EQ(a_.tables().restate({}).error().code, Errc::backpressure);
+  EXPECT_EQ(a_.tables().compact({}).error().code, Errc::backpressure);
   b_.write("INSERT INTO kv VALUES('x', 1)");
   // After a restart, writes stay blocked until the node has applied its own log to its tables.
   // Applying another node's log does not unblock them.
@@ -311,9 +311,9 @@ TEST_F(TablesTest, ADamagedFileIsBuiltAgain) {
 }
 
 TEST_F(TablesTest, ReplacedEntriesNeedANewFile) {
-  const Result<Folded> folded = b_.tables().fold(a_.self(), 1, a_.log());
-  ASSERT_FALSE(folded.ok());
-  EXPECT_EQ(folded.error().code, Errc::revoked);
+  const Result<Applied> applied = b_.tables().apply(a_.self(), 1, a_.log());
+  ASSERT_FALSE(applied.ok());
+  EXPECT_EQ(applied.error().code, Errc::revoked);
 }
 
 TEST_F(TablesTest, RefusedWritesLeaveNothingBehind) {
@@ -412,7 +412,7 @@ TEST_F(TablesTest, EveryNodeHasTheTableKv) {
              "config/interval|10s|text\nconfig/limit|5|integer\n");
 }
 
-TEST_F(TablesTest, ARestatementNeedsNoEarlierEntries) {
+TEST_F(TablesTest, ASnapshotNeedsNoEarlierEntries) {
   for (int i = 0; i < 50; ++i) {
     a_.write(Sql{"INSERT INTO stock(item, place, amount) VALUES(?1, hex(randomblob(2000)), 2)",
                  {"item " + std::to_string(i)}});
@@ -424,7 +424,7 @@ TEST_F(TablesTest, ARestatementNeedsNoEarlierEntries) {
   b_.write("UPDATE stock SET amount = amount + 10 WHERE item = 'item 8'");
   exchange();
   const std::string before = stock(a_);
-  a_.restate();
+  a_.compact();
   EXPECT_GT(a_.log().size(), 1U);  // a snapshot of 200 KB needs several log entries
   EXPECT_LT(a_.log().size(), 10U);
   Replica late(9);
@@ -436,11 +436,11 @@ TEST_F(TablesTest, ARestatementNeedsNoEarlierEntries) {
 
 // A node wrote a snapshot of its changes and later lost the right to define tables, as when a fleet
 // introduces certificates. The snapshot's rows must still be applied.
-TEST_F(TablesTest, RestatedRowsCountWithoutTheRightToDefine) {
+TEST_F(TablesTest, RowsOfASnapshotCountWithoutTheRightToDefine) {
   a_.write("INSERT INTO kv VALUES('a', 1)");
-  a_.restate();
+  a_.compact();
   Replica late(9);
-  late.fold({a_.self().log, Role::agent, false}, a_.log());
+  late.apply({a_.self().log, Role::agent, false}, a_.log());
   EXPECT_EQ(late.query("SELECT * FROM kv"), "a|1\n");
 }
 
@@ -458,7 +458,7 @@ TEST_F(TablesTest, ManyConflictsMakeFewEvents) {
 }
 
 // A revocation can take a definition back only if no other node's log has repeated it.
-TEST_F(TablesTest, ARestatementHasOnlyItsOwnDefinitions) {
+TEST_F(TablesTest, ASnapshotHasOnlyItsOwnDefinitions) {
   b_.define("CREATE TABLE notes(id INTEGER PRIMARY KEY, text)", kNow + 10);
   Replica thief(8);
   thief.define("CREATE TABLE stock(other TEXT PRIMARY KEY)", 1);
@@ -466,19 +466,19 @@ TEST_F(TablesTest, ARestatementHasOnlyItsOwnDefinitions) {
   a_.write("INSERT INTO notes VALUES(1, 'a'); INSERT INTO stock(item) VALUES('nut')");
   exchange();
   a_.pull(thief);
-  a_.restate();
+  a_.compact();
   Replica late(9);
   late.pull(a_);
   EXPECT_EQ(late.query("SELECT * FROM notes, stock"), "1|a|nut|0|||hall\n");
 }
 
-TEST_F(TablesTest, ARestatementRepeatsALongKeyWithinTheLimit) {
+TEST_F(TablesTest, ASnapshotRepeatsALongKeyWithinTheLimit) {
   a_.define("CREATE TABLE pages(name TEXT PRIMARY KEY, a, b, c, d)");
   a_.write("INSERT INTO pages(name) VALUES(hex(zeroblob(15000)))");
   for (const char* column : {"a", "b", "c", "d"}) {
     a_.write("UPDATE pages SET " + std::string(column) + " = hex(zeroblob(7000))");
   }
-  a_.restate();
+  a_.compact();
   for (const Entry& entry : a_.log()) {
     EXPECT_LE(std::get<UnknownOp>(entry.ops[0]).cbor.size(), kEntryOpsBytesMax);
   }
@@ -501,20 +501,20 @@ TEST_F(TablesTest, AHostileChangeIsRefusedWhole) {
   bad[2].parts[0].rows[1].key = {Value::real(1)};
   bad[3].parts[0].rows[1].generation = 0;
   bad[4].parts[0].rows[1].generation = 2;
-  bad[5].restates = gateway_.self().log;  // this change claims to replace another node's log
+  bad[5].snapshot_of = gateway_.self().log;  // this change claims to replace another node's log
   bad[6].time = kGatewayStamps;
   std::vector<Entry> entries;
   for (const Change& change : bad)
     entries.push_back({entries.size() + 1, {}, {encode_change(change)}});
   entries.push_back({entries.size() + 1, {}, {UnknownOp{4, {0x81, 0x04}}}});
-  const Folded folded = b_.fold({{NodeId{{66}}, Epoch{1}, Track{2}}}, entries);
-  EXPECT_EQ(folded.refused, entries.size());
-  EXPECT_EQ(folded.taken.count(), entries.size());
+  const Applied applied = b_.apply({{NodeId{{66}}, Epoch{1}, Track{2}}}, entries);
+  EXPECT_EQ(applied.refused, entries.size());
+  EXPECT_EQ(applied.taken.count(), entries.size());
   EXPECT_EQ(stock(b_), "");
 }
 
 // A damaged table change must never stop a node from applying later entries.
-TEST_F(TablesTest, NoChangeStopsAFold) {
+TEST_F(TablesTest, NoChangeStopsTheApplier) {
   a_.define("ALTER TABLE stock ADD COLUMN size REAL NOT NULL DEFAULT 1.5");
   exchange();
   a_.write("INSERT INTO stock VALUES('bolt', 5, 3, 2.5, 'shelf', 2)");
@@ -531,10 +531,10 @@ TEST_F(TablesTest, NoChangeStopsAFold) {
   }
   std::uint64_t waiting = 0, refused = 0;
   while (!entries.empty() && !testing::Test::HasFailure()) {
-    const Folded folded = b_.fold(author, entries);
-    waiting += folded.waiting;
-    refused += folded.refused;
-    entries.erase(entries.begin(), entries.begin() + static_cast<std::ptrdiff_t>(folded.next));
+    const Applied applied = b_.apply(author, entries);
+    waiting += applied.waiting;
+    refused += applied.refused;
+    entries.erase(entries.begin(), entries.begin() + static_cast<std::ptrdiff_t>(applied.next));
   }
   EXPECT_GT(waiting, 0U);
   EXPECT_GT(refused, 0U);
@@ -550,7 +550,7 @@ TEST_F(TablesTest, ALongBacklogLetsOthersWrite) {
             " INSERT INTO stock(item) SELECT ?1 || ' ' || i FROM n",
             {i}});
   }
-  const Folded first = b_.pull(a_);
+  const Applied first = b_.pull(a_);
   EXPECT_TRUE(first.more);
   EXPECT_EQ(first.rows, 1000U);
   b_.write("INSERT INTO stock(item) VALUES('mine')");

@@ -70,7 +70,7 @@ TEST_F(WriteTest, ColumnsHaveOneOrderWhateverOrderTheyArriveIn) {
 }
 
 TEST_F(WriteTest, ColumnsOfAnOlderLogKeepTheirOrder) {
-  a_.fold(other_, defining("CREATE TABLE t(k PRIMARY KEY, e, d, c, b, a, f)"));
+  a_.apply(other_, defining("CREATE TABLE t(k PRIMARY KEY, e, d, c, b, a, f)"));
   EXPECT_EQ(a_.query("SELECT group_concat(name, '') FROM pragma_table_info('t')"), "kedcbaf\n");
 }
 
@@ -136,7 +136,7 @@ TEST_F(WriteTest, ALaterWriteWinsAlsoWithTheValueThatItsNodeHad) {
 
 TEST_F(WriteTest, AReplacementNeedsNoColumnThatNobodySet) {
   a_.define("CREATE TABLE t(k PRIMARY KEY, v)");
-  a_.fold(other_, defining("CREATE TABLE t(k PRIMARY KEY, added DEFAULT 1)"));
+  a_.apply(other_, defining("CREATE TABLE t(k PRIMARY KEY, added DEFAULT 1)"));
   a_.write("REPLACE INTO t(k, v) VALUES(1, 1)");
   a_.write("REPLACE INTO t(k, v) VALUES(1, 2)");
   EXPECT_EQ(b_.pull(a_).waiting, 0U);
@@ -167,7 +167,7 @@ TEST_F(WriteTest, NoTableGetsABuiltInName) {
     const std::string sql = "CREATE TABLE " + name + "(k PRIMARY KEY)";
     EXPECT_THAT(refused_definition(sql), HasSubstr("choose another one"));
     author.log.epoch.value += 1;
-    EXPECT_TRUE(a_.fold(author, defining(sql)).defined);
+    EXPECT_TRUE(a_.apply(author, defining(sql)).defined);
     EXPECT_EQ(a_.query("SELECT count(*), sum(name = '" + name +
                        "') FROM sqlite_schema"
                        " WHERE name GLOB '" +
@@ -179,10 +179,10 @@ TEST_F(WriteTest, NoTableGetsABuiltInName) {
 }
 
 TEST_F(WriteTest, OlderLogsKeepTheirColumnsInKvAndTheirTableLogs) {
-  a_.fold(other_, defining("CREATE TABLE kv(key TEXT PRIMARY KEY, value, n INTEGER COUNTER)"));
+  a_.apply(other_, defining("CREATE TABLE kv(key TEXT PRIMARY KEY, value, n INTEGER COUNTER)"));
   Author author = other_;
   author.log.epoch.value += 1;
-  a_.fold(author, defining("CREATE TABLE logs(k PRIMARY KEY)"));
+  a_.apply(author, defining("CREATE TABLE logs(k PRIMARY KEY)"));
   a_.define("CREATE TABLE logs(k PRIMARY KEY, more)");
   a_.write("INSERT INTO kv VALUES('a', 1, 2); INSERT INTO logs VALUES(3, 4)");
   a_.write("UPDATE kv SET n = n + 1");
@@ -194,7 +194,7 @@ TEST_F(WriteTest, NothingThatDevicesNeedCountsOnTheTrackOfManagement) {
   b_.write("INSERT INTO kv VALUES('a', 1)");
   Author hiding = b_.self();
   hiding.log.track = kManagementTrack;
-  EXPECT_EQ(a_.fold(hiding, b_.log()).refused, 2U);
+  EXPECT_EQ(a_.apply(hiding, b_.log()).refused, 2U);
 }
 
 TEST_F(WriteTest, ManagementHasALogOfItsOwn) {
@@ -220,15 +220,15 @@ TEST_F(WriteTest, ANodeKeepsWithinItsQuota) {
   EXPECT_EQ(small.query("SELECT key FROM kv"), "b\nc\n");
 }
 
-TEST_F(WriteTest, OthersStopFoldingANodeThatIgnoresItsQuota) {
+TEST_F(WriteTest, OthersStopApplyingANodeThatIgnoresItsQuota) {
   for (int n = 0; n < 10; ++n)
     b_.write("INSERT INTO kv VALUES(hex(randomblob(9)), zeroblob(45000))");
   Author limited = b_.self();
   limited.quota = 20'000;
-  EXPECT_TRUE(a_.fold(limited, b_.log()).over_quota);
+  EXPECT_TRUE(a_.apply(limited, b_.log()).over_quota);
   EXPECT_EQ(a_.query("SELECT count(*) FROM kv"), "5\n");
   a_.write("DELETE FROM kv");
-  a_.fold(limited, b_.log());
+  a_.apply(limited, b_.log());
   EXPECT_EQ(a_.query("SELECT count(*) FROM kv"), "5\n") << "the other five";
 }
 

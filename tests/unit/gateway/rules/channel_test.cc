@@ -9,26 +9,25 @@
 namespace dunlin::gateway {
 namespace {
 
-std::string channel_mistakes(const std::string& keys) {
+std::string channel_errors(const std::string& keys) {
   auto document =
       config::Document::parse("[[channel]]\nname = 'ops'\n" + keys, "g.toml", {}).value();
   read_channels(document.root());
-  return testing::PrintToString(document.mistakes());
+  return testing::PrintToString(document.errors());
 }
 
 TEST(Channel, RefusesUnsafeSettingsWithoutQuotingSecrets) {
   using testing::HasSubstr;
-  EXPECT_EQ(channel_mistakes("type = 'webhook'\nurl = 'https://example.org/x'"), "{}");
-  EXPECT_EQ(channel_mistakes("type = 'webhook'\nurl = 'http://[::1]:80/x'"), "{}");
-  EXPECT_THAT(channel_mistakes("type = 'webhook'\nurl = 'http://example.org/secret'"),
+  EXPECT_EQ(channel_errors("type = 'webhook'\nurl = 'https://example.org/x'"), "{}");
+  EXPECT_EQ(channel_errors("type = 'webhook'\nurl = 'http://[::1]:80/x'"), "{}");
+  EXPECT_THAT(channel_errors("type = 'webhook'\nurl = 'http://example.org/secret'"),
               testing::AllOf(HasSubstr("is not encrypted"), testing::Not(HasSubstr("secret"))));
-  EXPECT_THAT(channel_mistakes("type = 'webhook'\nurl = 'file:///etc/passwd'"),
+  EXPECT_THAT(channel_errors("type = 'webhook'\nurl = 'file:///etc/passwd'"),
               HasSubstr("https://"));
-  EXPECT_THAT(channel_mistakes("type = 'mail'\nurl = 'smtp://a.org'\nfrom = 'a@a.org'\nto = 'b'"),
+  EXPECT_THAT(channel_errors("type = 'mail'\nurl = 'smtp://a.org'\nfrom = 'a@a.org'\nto = 'b'"),
               HasSubstr("to: should be"));
-  EXPECT_THAT(channel_mistakes("type = 'mqtt'\nurl = 'mqtt://example.org'"),
-              HasSubstr("encryption"));
-  EXPECT_THAT(channel_mistakes("type = 'pigeon'"), HasSubstr("webhook, mail or mqtt"));
+  EXPECT_THAT(channel_errors("type = 'mqtt'\nurl = 'mqtt://example.org'"), HasSubstr("encryption"));
+  EXPECT_THAT(channel_errors("type = 'pigeon'"), HasSubstr("webhook, mail or mqtt"));
 }
 
 TEST(Channel, AFailureNamesTheServerUnlessItsUrlIsASecret) {

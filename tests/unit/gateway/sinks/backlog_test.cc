@@ -150,17 +150,17 @@ TEST(SinkProgress, HasTheDocumentedBytesAndSurvivesDamage) {
   EXPECT_EQ(log.said("sink_progress_damaged"), 1);
 }
 
-TEST(SinkConfig, NamesMistakesWithoutQuotingSecrets) {
-  const auto mistakes = [](const std::string& keys) {
+TEST(SinkConfig, NamesErrorsWithoutQuotingSecrets) {
+  const auto errors = [](const std::string& keys) {
     auto document = config::Document::parse("[[sink]]\nname = 'a'\n" + keys, "g.toml", {}).value();
     read_sinks(document.root());
-    return testing::PrintToString(document.mistakes());
+    return testing::PrintToString(document.errors());
   };
   using testing::HasSubstr;
-  EXPECT_EQ(mistakes("type = 'postgresql'\nurl = 'postgresql://u@one,two/db'\ntables = []"), "{}");
-  EXPECT_THAT(mistakes("type = 'postgres'"), HasSubstr("postgresql"));
-  EXPECT_THAT(mistakes(""), HasSubstr("type"));
-  EXPECT_THAT(mistakes("type = 'postgresql'\nurl = 'postgresql://u:secret@[/db'"),
+  EXPECT_EQ(errors("type = 'postgresql'\nurl = 'postgresql://u@one,two/db'\ntables = []"), "{}");
+  EXPECT_THAT(errors("type = 'postgres'"), HasSubstr("postgresql"));
+  EXPECT_THAT(errors(""), HasSubstr("type"));
+  EXPECT_THAT(errors("type = 'postgresql'\nurl = 'postgresql://u:secret@[/db'"),
               testing::AllOf(HasSubstr("should look like"), testing::Not(HasSubstr("secret"))));
 }
 

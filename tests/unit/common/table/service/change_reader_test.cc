@@ -119,7 +119,7 @@ TEST_F(ChangeReaderTest, RefusesACursorOfAFormerFile) {
   here_.write("INSERT INTO stock(item) VALUES('nut')");
   for (const char* const end : {"", "-wal", "-shm"}) std::filesystem::remove(here_.path() + end);
   open(2);
-  here_.fold(here_.self(), here_.log());
+  here_.apply(here_.self(), here_.log());
   EXPECT_EQ(reader_.read("stock", cursor_).error().code, Errc::compacted);
   const RowEvents now = read("");
   ASSERT_EQ(now.events.size(), 1U);

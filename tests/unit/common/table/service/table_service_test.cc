@@ -179,7 +179,7 @@ TEST_F(TableServiceTest, ARebuildReportsAChangeOfEveryTable) {
   ASSERT_TRUE(tables_->on_event({}).ok());
 }
 
-TEST_F(TableServiceTest, EachTrackIsRestatedAlone) {
+TEST_F(TableServiceTest, EachTrackIsCompactedAlone) {
   write("INSERT INTO kv VALUES('kept', 1)");
   for (int n = 0; n < 12; ++n)
     write(
@@ -275,7 +275,7 @@ TEST_F(TableServiceTest, AnOwnDefinitionReleasesTheChangesThatWaitForIt) {
 }
 
 // Simulates a crash after a change was logged but before it was committed to tables.db.
-TEST_F(TableServiceTest, FoldsAnOwnEntryBeforeTheFirstWrite) {
+TEST_F(TableServiceTest, AppliesAnOwnEntryBeforeTheFirstWrite) {
   write("CREATE TABLE stock(item TEXT PRIMARY KEY, n INTEGER COUNTER)");
   write("INSERT INTO stock VALUES('nut', 5)");
   stop();
@@ -376,7 +376,7 @@ TEST_F(TableServiceTest, ADryRunChangesNothing) {
   EXPECT_EQ(text("SELECT n FROM stock"), "6");
 }
 
-TEST_F(TableServiceTest, HistoryReachesBackToTheLastRestatement) {
+TEST_F(TableServiceTest, HistoryReachesBackToTheLastSnapshot) {
   const auto as_of = [&](UtcMicros time) {
     const test::TempDir folder;
     const Result<void> built = build_tables_as_of(folder_.path(), time, folder.file("then.db"));
@@ -397,7 +397,7 @@ TEST_F(TableServiceTest, HistoryReachesBackToTheLastRestatement) {
   EXPECT_EQ(as_of(utc_now()), "3");
 }
 
-TEST_F(TableServiceTest, ALogOfLivingRowsIsNotRestated) {
+TEST_F(TableServiceTest, ALogOfLivingRowsIsNotCompacted) {
   for (std::int64_t i = 1; i <= 40; ++i)
     EXPECT_EQ(write("INSERT INTO kv VALUES(?, zeroblob(30000))", {i}).entry, static_cast<Seq>(i));
 }

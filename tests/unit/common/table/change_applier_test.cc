@@ -1,4 +1,4 @@
-#include "common/table/folder.h"
+#include "common/table/change_applier.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -30,7 +30,7 @@ Change::Part part_for(std::string_view sql) {
 }
 
 // Tests two replicas that receive hand-crafted changes from a hostile node.
-class FolderTest : public testing::Test {
+class ChangeApplierTest : public testing::Test {
  protected:
   // Returns a change of one row in the table kv.
   static Change change_kv(UtcMicros time, Change::Row row) {
@@ -42,7 +42,7 @@ class FolderTest : public testing::Test {
   // Applies a change of the hostile member to both replicas. Returns how many refused it.
   std::uint64_t spread(const Change& change) {
     const std::vector<Entry> entries{{++seq_, {}, {encode_change(change)}}};
-    return a_.fold(hostile_, entries).refused + b_.fold(hostile_, entries).refused;
+    return a_.apply(hostile_, entries).refused + b_.apply(hostile_, entries).refused;
   }
 
   Replica a_{1}, b_{2};
@@ -50,20 +50,20 @@ class FolderTest : public testing::Test {
   Seq seq_ = 0;
 };
 
-TEST_F(FolderTest, RefusesAChangeWithoutATime) {
+TEST_F(ChangeApplierTest, RefusesAChangeWithoutATime) {
   a_.write("INSERT INTO kv VALUES('x', 1)");
   b_.pull(a_);
   EXPECT_EQ(spread(change_kv(0, {.generation = 2, .key = {"x"}})), 2U);
   EXPECT_EQ(a_.query("SELECT * FROM kv"), "x|1\n");
 }
 
-TEST_F(FolderTest, AKeyWithTheLastGenerationIsRefusedHere) {
+TEST_F(ChangeApplierTest, AKeyWithTheLastGenerationIsRefusedHere) {
   EXPECT_EQ(spread(change_kv(kNow, {.generation = kSeqMax, .key = {"x"}})), 0U);
   EXPECT_EQ(a_.refusal("INSERT INTO kv VALUES('x', 1)"),
             "invalid_argument: kv [x]: this key can never be used again; take another one");
 }
 
-TEST_F(FolderTest, TheLastStampStaysInItsRow) {
+TEST_F(ChangeApplierTest, TheLastStampStaysInItsRow) {
   const std::string plan = "CREATE TABLE plan(key TEXT PRIMARY KEY, value) MERGE versions";
   a_.define(plan);
   const std::string pairs = "CREATE TABLE pairs(key TEXT PRIMARY KEY, value)";
@@ -94,24 +94,24 @@ TEST_F(FolderTest, TheLastStampStaysInItsRow) {
   EXPECT_EQ(b_.query("SELECT * FROM plan"), "x|6\n");
 }
 
-TEST_F(FolderTest, RefusedChangesCountAsWorkAndLeaveNoLog) {
+TEST_F(ChangeApplierTest, RefusedChangesCountAsWorkAndLeaveNoLog) {
   std::vector<Entry> entries;
   for (Seq seq = 1; seq <= 1001; ++seq) {
     // The change is invalid, because it has an integer key and the table's key is text.
     Change change = change_kv(0, {.key = {Value(1)}, .time = kNow});
-    change.restates = LogId{hostile_.log.node, Epoch{seq}, Track{9}};
+    change.snapshot_of = LogId{hostile_.log.node, Epoch{seq}, Track{9}};
     entries.push_back({seq, {}, {encode_change(change)}});
   }
-  const Folded folded = a_.fold(hostile_, entries);
-  EXPECT_TRUE(folded.more);
-  EXPECT_LT(folded.next, entries.size());
-  EXPECT_EQ(folded.refused, folded.next);
+  const Applied applied = a_.apply(hostile_, entries);
+  EXPECT_TRUE(applied.more);
+  EXPECT_LT(applied.next, entries.size());
+  EXPECT_EQ(applied.refused, applied.next);
   // Refused changes must not register the logs that they name. The replica still knows only its own
   // two logs and the sender's.
   EXPECT_EQ(a_.query("SELECT count(*) FROM dunlin_logs"), "3\n");
 }
 
-TEST_F(FolderTest, ConflictsHaveTheBeginningOfLongValues) {
+TEST_F(ChangeApplierTest, ConflictsHaveTheBeginningOfLongValues) {
   a_.write("INSERT INTO kv VALUES('x', 1)");
   b_.pull(a_);
   a_.write("UPDATE kv SET value = hex(zeroblob(5000))", kNow + 10);
@@ -122,7 +122,7 @@ TEST_F(FolderTest, ConflictsHaveTheBeginningOfLongValues) {
 
 // Three nodes define the column `size` differently. The default values are chosen so that two of
 // the definitions get ids with the same first 32 bits. They must still become separate columns.
-TEST_F(FolderTest, DefinitionsOfOneNameKeepApart) {
+TEST_F(ChangeApplierTest, DefinitionsOfOneNameKeepApart) {
   Replica c(3);
   a_.define("CREATE TABLE t(k TEXT PRIMARY KEY, size TEXT)", kNow + 10);
   b_.define("CREATE TABLE t(k TEXT PRIMARY KEY, size INTEGER DEFAULT 143871)", kNow + 20);
@@ -136,7 +136,7 @@ TEST_F(FolderTest, DefinitionsOfOneNameKeepApart) {
   }
 }
 
-TEST_F(FolderTest, NodesMayAddMoreColumnsTogetherThanOneAlone) {
+TEST_F(ChangeApplierTest, NodesMayAddMoreColumnsTogetherThanOneAlone) {
   const auto define = [](Replica& replica, const std::string& prefix, int columns) {
     std::string sql = "CREATE TABLE wide(k TEXT PRIMARY KEY";
     for (int i = 0; i < columns; ++i) sql += ", " + prefix + std::to_string(i);
@@ -153,7 +153,7 @@ TEST_F(FolderTest, NodesMayAddMoreColumnsTogetherThanOneAlone) {
 }
 
 // SQLite undoes the whole transaction after some of these errors.
-TEST(Folder, AFullDiskIsNoRefusal) {
+TEST(ChangeApplier, AFullDiskIsNoRefusal) {
   Change change{.time = kNow};
   std::string sql = "CREATE TABLE t(k TEXT PRIMARY KEY";
   for (int i = 0; i < 12; ++i) {
@@ -172,10 +172,10 @@ TEST(Folder, AFullDiskIsNoRefusal) {
     ASSERT_TRUE(db.query_integer("PRAGMA max_page_count = " + std::to_string(limit)).ok());
     const Result<storage::Transaction> transaction = storage::Transaction::begin(db);
     ASSERT_TRUE(transaction.ok());
-    const Result<Folder::Outcome> outcome =
-        Folder(**store, author).fold({encode_change(change).cbor});
+    const Result<ChangeApplier::Outcome> outcome =
+        ChangeApplier(**store, author).apply({encode_change(change).cbor});
     if (outcome.ok()) {
-      EXPECT_EQ(*outcome, Folder::Outcome::folded) << pages;
+      EXPECT_EQ(*outcome, ChangeApplier::Outcome::applied) << pages;
     } else {
       EXPECT_EQ(outcome.error().code, Errc::storage_full) << outcome.error().message();
       ++full;
@@ -269,13 +269,13 @@ TEST(AgreedTable, DoesNotTakeTheNameOfABuiltInTable) {
 }
 
 // An older node lets an operation wait if it defines an agreed table, as if it never had arrived.
-TEST(AgreedTable, IsRestatedApartFromTheTablesThatOlderNodesRead) {
+TEST(AgreedTable, IsCompactedApartFromTheTablesThatOlderNodesRead) {
   Replica gateway(1, Role::gateway), older(2), newer(3);
   gateway.keep(gateway.tables().adopt(spares_defined()));
   gateway.keep(gateway.tables().adopt(fuses_at(2, 3)));
   gateway.define("CREATE TABLE notes(text TEXT PRIMARY KEY)");
   gateway.write("INSERT INTO notes VALUES('hello')");
-  gateway.restate();
+  gateway.compact();
   newer.pull(gateway);
   EXPECT_EQ(newer.query("SELECT * FROM spares"), "fuse|3|2\n");
   std::erase_if(gateway.log(), [](const Entry& entry) {

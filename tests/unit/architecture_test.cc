@@ -107,7 +107,7 @@ const std::map<std::string, std::set<std::string>> kMayInclude = {
 const std::set<std::string> kOpenHeaders = {"common/log/limits.h", "common/log/stream_quota.h",
                                             "common/manage/fleet_schema.h"};
 
-TEST(House, IncludesPointInOneDirection) {
+TEST(Architecture, IncludesPointInOneDirection) {
   const std::regex include("^\\s*#\\s*include\\s*\"([^\"]+)\"");
   std::size_t seen = 0;
   for (const Source& source : sources()) {
@@ -201,7 +201,7 @@ const Exception* exception_for(const Source& source, const std::string& line) {
   return nullptr;
 }
 
-TEST(House, TheCoreIsDeterministic) {
+TEST(Architecture, TheCoreIsDeterministic) {
   std::vector<std::regex> patterns;
   for (const Ban& ban : kBans) patterns.emplace_back(ban.pattern);
   std::set<const Exception*> used;
@@ -228,7 +228,7 @@ TEST(House, TheCoreIsDeterministic) {
   }
 }
 
-TEST(House, EachBanDetectsItsExample) {
+TEST(Architecture, EachBanDetectsItsExample) {
   const std::pair<const char*, const char*> banned[] = {
       {"auto now = std::chrono::steady_clock::now();", "reads a clock"},
       {"const auto t = time(nullptr);", "reads a clock"},
@@ -261,7 +261,7 @@ TEST(House, EachBanDetectsItsExample) {
 
 // ---- sizes ----
 
-TEST(House, FilesStayShort) {
+TEST(Architecture, FilesStayShort) {
   constexpr std::size_t kHeaderLinesMax = 200;  // a hard limit; headers should aim for 150 lines
   constexpr std::size_t kSourceLinesMax = 800;
   for (const Source& source : sources()) {
@@ -302,7 +302,7 @@ std::vector<Function> functions_of(const std::vector<std::string>& lines) {
   return out;
 }
 
-TEST(House, FunctionsStayShort) {
+TEST(Architecture, FunctionsStayShort) {
   constexpr std::size_t kLinesMax = 70;
   std::size_t seen = 0;
   for (const Source& source : sources({"common", "agent", "cli", "gateway", "tests/support"})) {
@@ -315,7 +315,7 @@ TEST(House, FunctionsStayShort) {
   EXPECT_GT(seen, 2000U);
 }
 
-TEST(House, FindsFunctions) {
+TEST(Architecture, FindsFunctions) {
   std::istringstream code(R"(class Outer : public Base {
  public:
   Outer(int a)

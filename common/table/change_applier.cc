@@ -1,4 +1,4 @@
-#include "common/table/folder.h"
+#include "common/table/change_applier.h"
 
 #include <algorithm>
 
@@ -26,7 +26,7 @@ std::string unique_text(const IndexDefinition& unique) {
 
 }  // namespace
 
-Result<Folder::Outcome> Folder::fold(const ChangeBytes& bytes) {
+Result<ChangeApplier::Outcome> ChangeApplier::apply(const ChangeBytes& bytes) {
   moved_from_ = bytes.moved_from;
   ++looked_at_;
   const Result<Change> change = decode_change(bytes.cbor);
@@ -36,14 +36,14 @@ Result<Folder::Outcome> Folder::fold(const ChangeBytes& bytes) {
   }
   looked_at_ += change->definitions.size();
   for (const Change::Part& part : change->parts) looked_at_ += part.rows.size();
-  const LogId& log = change->restates ? *change->restates : author_.log;
+  const LogId& log = change->snapshot_of ? *change->snapshot_of : author_.log;
   if (log.node != author_.log.node && author_.role != Role::fleet_operator)
-    return refuse("only the operator restates the log of another node");
+    return refuse("only the operator writes a snapshot for the log of another node");
   DUNLIN_ASSIGN(const Outcome definitions, define(*change));
-  if (definitions != Outcome::folded) return definitions;
+  if (definitions != Outcome::applied) return definitions;
   std::vector<Target> targets;
   DUNLIN_ASSIGN(const Outcome resolved, resolve(*change, targets));
-  if (resolved != Outcome::folded) return resolved;
+  if (resolved != Outcome::applied) return resolved;
   // Look up the log's number only after all checks have passed, because the lookup adds an unknown
   // log to the database.
   DUNLIN_ASSIGN(log_, store_.number_of(moved_from_ ? author_.log : log));
@@ -51,18 +51,18 @@ Result<Folder::Outcome> Folder::fold(const ChangeBytes& bytes) {
     for (const Change::Row& row : change->parts[i].rows) {
       if (store_.before_agreed_row && targets[i].table->definition.agreed())
         store_.before_agreed_row(change->parts[i], row);
-      DUNLIN_TRY(fold_row(*change, row, targets[i]));
+      DUNLIN_TRY(apply_row(*change, row, targets[i]));
     }
   }
-  return Outcome::folded;
+  return Outcome::applied;
 }
 
-Folder::Outcome Folder::refuse(const std::string& reason) {
+ChangeApplier::Outcome ChangeApplier::refuse(const std::string& reason) {
   store_.note(Event::Kind::refused, author_.log.node.to_string(), reason);
   return Outcome::refused;
 }
 
-Result<Folder::Outcome> Folder::define(const Change& change) {
+Result<ChangeApplier::Outcome> ChangeApplier::define(const Change& change) {
   if (!change.definitions.empty() && (!author_.may_define || author_.log.track == kManagementTrack))
     return refuse("the node may not define tables");
   UtcMicros previous = 0, offset = 0;
@@ -85,10 +85,11 @@ Result<Folder::Outcome> Folder::define(const Change& change) {
       return added.error();
     }
   }
-  return Outcome::folded;
+  return Outcome::applied;
 }
 
-Result<Folder::Outcome> Folder::resolve(const Change& change, std::vector<Target>& targets) {
+Result<ChangeApplier::Outcome> ChangeApplier::resolve(const Change& change,
+                                                      std::vector<Target>& targets) {
   for (const Change::Part& part : change.parts) {
     Target& target = targets.emplace_back();
     target.table = store_.schema().find(part.table);
@@ -106,10 +107,11 @@ Result<Folder::Outcome> Folder::resolve(const Change& change, std::vector<Target
                     "]: the node may not write this row, or a value does not fit its column");
     }
   }
-  return Outcome::folded;
+  return Outcome::applied;
 }
 
-bool Folder::is_valid(const Change& change, const Change::Row& row, const Target& target) const {
+bool ChangeApplier::is_valid(const Change& change, const Change::Row& row,
+                             const Target& target) const {
   const TableDefinition& table = target.table->definition;
   // Devices would never get this row. Older logs have the rows of all tables on the other track.
   if (author_.log.track == kManagementTrack && target.table->track() != kManagementTrack)
@@ -118,7 +120,7 @@ bool Folder::is_valid(const Change& change, const Change::Row& row, const Target
   for (std::size_t i = 0; i < row.key.size(); ++i) {
     if (!fits_key(table.key[i].type, row.key[i])) return false;
   }
-  const NodeId& node = change.restates ? change.restates->node : author_.log.node;
+  const NodeId& node = change.snapshot_of ? change.snapshot_of->node : author_.log.node;
   if (!may_write(table, author_, node, row.key).ok()) return false;
   const bool late_stamps = table.rule == RowRule::versions ||
                            (table.rule == RowRule::gateways && author_.role != Role::agent);
@@ -130,20 +132,22 @@ bool Folder::is_valid(const Change& change, const Change::Row& row, const Target
   });
 }
 
-Result<IncomingRow> Folder::incoming(const Change& change, const Change::Row& row,
-                                     const Target& target) {
+Result<IncomingRow> ChangeApplier::incoming(const Change& change, const Change::Row& row,
+                                            const Target& target) {
   const Table& table = *target.table;
-  const bool restated = change.restates.has_value();
-  const UtcMicros time = restated ? 0 : stamp_of(table.definition, author_.role, change.time, row);
-  IncomingRow in{.log = log_, .generation = row.generation, .seen = row.seen, .restated = restated};
-  in.time = restated ? row.time : row.cells.empty() ? time : 0;
+  const bool from_snapshot = change.snapshot_of.has_value();
+  const UtcMicros time =
+      from_snapshot ? 0 : stamp_of(table.definition, author_.role, change.time, row);
+  IncomingRow in{
+      .log = log_, .generation = row.generation, .seen = row.seen, .from_snapshot = from_snapshot};
+  in.time = from_snapshot ? row.time : row.cells.empty() ? time : 0;
   in.cells.reserve(row.cells.size());
   totals_.clear();
   for (const Change::Cell& cell : row.cells) {
     const std::size_t column = target.columns[cell.column];
     if (!moved_from_ || table.columns[column].definition.rule != Rule::counter) {
-      in.cells.push_back({column, &cell.value, restated ? cell.time : time, log_});
-    } else if (!restated) {
+      in.cells.push_back({column, &cell.value, from_snapshot ? cell.time : time, log_});
+    } else if (!from_snapshot) {
       // This counter change was copied to a new log after its old log split into two conflicting
       // versions. Count only its increment, because its total includes what the old log already
       // counted.
@@ -158,7 +162,8 @@ Result<IncomingRow> Folder::incoming(const Change& change, const Change::Row& ro
   return in;
 }
 
-Result<void> Folder::fold_row(const Change& change, const Change::Row& row, const Target& target) {
+Result<void> ChangeApplier::apply_row(const Change& change, const Change::Row& row,
+                                      const Target& target) {
   Table& table = *target.table;
   DUNLIN_ASSIGN(const IncomingRow in, incoming(change, row, target));
   const Bytes key = encode_key(row.key);
@@ -185,13 +190,13 @@ Result<void> Folder::fold_row(const Change& change, const Change::Row& row, cons
   if (existed || state.exists()) DUNLIN_TRY(store_.write_values(table, row.key, values, state));
   DUNLIN_TRY(list_change(change, row, table, existed ? &before : nullptr,
                          state.exists() ? &values : nullptr));
-  return state.exists() && !in.restated && !agreed ? list_twins(table, row.key, state)
-                                                   : Result<void>();
+  return state.exists() && !in.from_snapshot && !agreed ? list_twins(table, row.key, state)
+                                                        : Result<void>();
 }
 
-Result<void> Folder::list_change(const Change& change, const Change::Row& row, const Table& table,
-                                 const std::vector<Value>* before,
-                                 const std::vector<Value>* after) {
+Result<void> ChangeApplier::list_change(const Change& change, const Change::Row& row,
+                                        const Table& table, const std::vector<Value>* before,
+                                        const std::vector<Value>* after) {
   if (before == after || (before != nullptr && after != nullptr && *before == *after)) return {};
   store_.note(Event::Kind::change, table.name);
   if (store_.changes().is_news(change.time))
@@ -201,8 +206,8 @@ Result<void> Folder::list_change(const Change& change, const Change::Row& row, c
   return outdated_.insert(table.number).second ? store_.changes().add_reset(table) : Result<void>();
 }
 
-Result<void> Folder::list_losses(const Table& table, const std::vector<Value>& key,
-                                 const std::vector<Loss>& losses) {
+Result<void> ChangeApplier::list_losses(const Table& table, const std::vector<Value>& key,
+                                        const std::vector<Loss>& losses) {
   for (const Loss& loss : losses) {
     DUNLIN_TRY(store_.add_conflict({table.name, key_text(key), table.sql_columns[loss.column].name,
                                     loss.lost, loss.kept, loss.lost_stamp, loss.kept_stamp}));
@@ -212,7 +217,8 @@ Result<void> Folder::list_losses(const Table& table, const std::vector<Value>& k
 
 // Records a conflict for each other row with the same UNIQUE value. On every node, the row that had
 // the value first wins.
-Result<void> Folder::list_twins(Table& table, const std::vector<Value>& key, RowState& state) {
+Result<void> ChangeApplier::list_twins(Table& table, const std::vector<Value>& key,
+                                       RowState& state) {
   for (std::size_t i = 0; i < table.unique.size(); ++i) {
     DUNLIN_ASSIGN(const auto twins, store_.twins(table, i, key));
     for (const std::vector<Value>& twin : twins) {

@@ -8,6 +8,6 @@
 namespace dunlin::storage {
 
 // Updates the last-seen times of nodes. Call it within a transaction.
-Result<void> keep_sightings(Connection& db, const std::vector<Sighting>& sightings);
+Result<void> store_last_seen(Connection& db, const std::vector<LastSeen>& last_seen);
 
 }  // namespace dunlin::storage

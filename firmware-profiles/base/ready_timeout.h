@@ -7,14 +7,14 @@ namespace dunlin {
 
 // Decides when to reset a machine whose supervised program does not become ready. The program gets
 // 30 minutes (kGiveUp), or up to 6 hours (kMost) if it keeps reporting progress.
-class Patience {
+class ReadyTimeout {
  public:
   using Time = std::chrono::steady_clock::time_point;
   static constexpr std::chrono::minutes kGiveUp{30};
   // The longest wait is enough to recover a large, damaged database on a slow SD card.
   static constexpr std::chrono::hours kMost{6};
 
-  explicit Patience(Time now) { is_down(now); }
+  explicit ReadyTimeout(Time now) { is_down(now); }
   // Starts the time limit. Further calls before is_ready() change nothing.
   void is_down(Time now) {
     if (end_ != Time::max()) return;

@@ -1,4 +1,4 @@
-#include "common/storage/restatements.h"
+#include "common/storage/table_snapshots.h"
 
 #include <algorithm>
 #include <cstdlib>
@@ -13,19 +13,19 @@ namespace dunlin::storage {
 
 namespace {
 
-std::string restatement_key(const LogId& log) {
+std::string snapshot_key(const LogId& log) {
   return "restated " + log.node.to_string() + " " + std::to_string(log.epoch.value) +
          (log.track == kTablesTrack ? "" : " " + std::to_string(log.track.value));
 }
 
 // Parses "FIRST LAST". An empty string yields two zeros.
-Interval parse_restatement(const std::string& text) {
+Interval parse_snapshot_range(const std::string& text) {
   char* end = nullptr;
   const Seq first = std::strtoull(text.c_str(), &end, 10);
   return {first, std::strtoull(end, nullptr, 10)};
 }
 
-Result<std::map<std::string, Interval>> read_restatements(Connection& db) {
+Result<std::map<std::string, Interval>> read_snapshots(Connection& db) {
   std::map<std::string, Interval> all;
   DUNLIN_ASSIGN(
       Statement select,
@@ -33,12 +33,12 @@ Result<std::map<std::string, Interval>> read_restatements(Connection& db) {
   while (true) {
     DUNLIN_ASSIGN(const bool more, select.step());
     if (!more) return all;
-    all.emplace(select.text(0), parse_restatement(std::string(select.text(1))));
+    all.emplace(select.text(0), parse_snapshot_range(std::string(select.text(1))));
   }
 }
 
-Result<void> forget_restatement(Connection& db, const LogId& log) {
-  const std::string key = restatement_key(log);
+Result<void> forget_snapshot(Connection& db, const LogId& log) {
+  const std::string key = snapshot_key(log);
   DUNLIN_ASSIGN(Statement erase, db.prepare("DELETE FROM meta WHERE key = ?1"));
   return erase.bind(1, std::string_view(key)).run();
 }
@@ -62,44 +62,44 @@ Result<std::optional<Release>> release_before(LogStore& store, const LogId& log,
 
 }  // namespace
 
-Result<void> note_restatement(Connection& db, const SegmentInfo& segment) {
-  if (!segment.restatement) return {};
-  const auto [first, last] = *segment.restatement;
-  DUNLIN_ASSIGN(const std::string known, read_meta(db, restatement_key(segment.log)));
-  if (parse_restatement(known).last >= last) return {};
-  return write_meta(db, restatement_key(segment.log),
+Result<void> note_snapshot(Connection& db, const SegmentInfo& segment) {
+  if (!segment.snapshot) return {};
+  const auto [first, last] = *segment.snapshot;
+  DUNLIN_ASSIGN(const std::string known, read_meta(db, snapshot_key(segment.log)));
+  if (parse_snapshot_range(known).last >= last) return {};
+  return write_meta(db, snapshot_key(segment.log),
                     std::to_string(first) + " " + std::to_string(last));
 }
 
-Result<void> roll_back_restatement(Connection& db, const LogState& before, std::int64_t row,
-                                   Seq kept) {
+Result<void> roll_back_snapshot(Connection& db, const LogState& before, std::int64_t row,
+                                Seq kept) {
   if (!holds_tables(before.id().track)) return {};
-  DUNLIN_ASSIGN(const std::string known, read_meta(db, restatement_key(before.id())));
-  if (before.released().empty() && parse_restatement(known).last <= kept) return {};
-  DUNLIN_TRY(forget_restatement(db, before.id()));
+  DUNLIN_ASSIGN(const std::string known, read_meta(db, snapshot_key(before.id())));
+  if (before.released().empty() && parse_snapshot_range(known).last <= kept) return {};
+  DUNLIN_TRY(forget_snapshot(db, before.id()));
   DUNLIN_ASSIGN(Statement select,
                 db.prepare("SELECT body FROM segments WHERE log = ?1 ORDER BY first DESC"));
   select.bind(1, row);
   SegmentInfo found{.log = before.id()};
-  while (!found.restatement) {
+  while (!found.snapshot) {
     DUNLIN_ASSIGN(const bool more, select.step());
     if (!more) return {};
     DUNLIN_ASSIGN(const std::vector<Entry> entries, entries_of(select.blob(0)));
     for (const Entry& entry : entries) {
-      if (restatement_of(entry)) found.restatement = restatement_of(entry);
+      if (snapshot_ended_by(entry)) found.snapshot = snapshot_ended_by(entry);
     }
   }
-  return note_restatement(db, found);
+  return note_snapshot(db, found);
 }
 
-Result<std::vector<OldSegment>> LogStore::restated(Role role) {
+Result<std::vector<OldSegment>> LogStore::obsolete_segments(Role role) {
   std::vector<OldSegment> found;
-  DUNLIN_ASSIGN(const auto restatements, read_restatements(db_));
-  if (restatements.empty()) return found;
+  DUNLIN_ASSIGN(const auto snapshots, read_snapshots(db_));
+  if (snapshots.empty()) return found;
   for (const auto& [log, row] : rows_) {
     if (!holds_tables(log.track)) continue;
-    const auto known = restatements.find(restatement_key(log));
-    if (known == restatements.end() || !row.state.held().contains(known->second)) continue;
+    const auto known = snapshots.find(snapshot_key(log));
+    if (known == snapshots.end() || !row.state.held().contains(known->second)) continue;
     // A snapshot that a revocation has taken back replaces nothing.
     DUNLIN_ASSIGN(const std::optional<LogState::Sealed> end, end_of(row));
     if (end && end->last < known->second.last) continue;
@@ -110,7 +110,7 @@ Result<std::vector<OldSegment>> LogStore::restated(Role role) {
       compactor_.listed(log, release->interval.last);
       found.push_back({*release});
     } else if (keep == known->second.first) {
-      DUNLIN_TRY(forget_restatement(db_, log));
+      DUNLIN_TRY(forget_snapshot(db_, log));
     }
   }
   return found;

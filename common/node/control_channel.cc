@@ -1,11 +1,11 @@
-#include "common/node/extra_topics.h"
+#include "common/node/control_channel.h"
 
 #include "common/telemetry/log.h"
 #include "common/transport/topic_filter.h"
 
 namespace dunlin::node {
 
-void ExtraTopics::subscribe(const std::string& filter, OnMessage callback) {
+void ControlChannel::subscribe(const std::string& filter, OnMessage callback) {
   {
     const std::lock_guard lock(mutex_);
     callbacks_.erase(filter);
@@ -14,13 +14,13 @@ void ExtraTopics::subscribe(const std::string& filter, OnMessage callback) {
   changed_();
 }
 
-Result<void> ExtraTopics::publish(const std::string& topic, ByteView payload,
-                                  PublishOptions options) {
+Result<void> ControlChannel::publish(const std::string& topic, ByteView payload,
+                                     PublishOptions options) {
   if (transport_ == nullptr) return {Errc::not_connected, "this node has no broker"};
   return transport_->publish(topic, payload, options);
 }
 
-void ExtraTopics::on_disconnected(const Error& reason) {
+void ControlChannel::on_disconnected(const Error& reason) {
   std::unique_lock lock(mutex_);
   const bool refused = !callbacks_.empty() && reason.code == Errc::untrusted &&
                        reason.context.find("subscription to ") != std::string::npos;
@@ -33,13 +33,13 @@ void ExtraTopics::on_disconnected(const Error& reason) {
   changed_();
 }
 
-void ExtraTopics::add_to(std::vector<Transport::Subscription>& subscriptions) const {
+void ControlChannel::add_to(std::vector<Transport::Subscription>& subscriptions) const {
   const std::lock_guard lock(mutex_);
   if (suspended_) return;
   for (const auto& [filter, callback] : callbacks_) subscriptions.push_back({filter, 1});
 }
 
-void ExtraTopics::deliver(std::string_view topic, ByteView payload) const {
+void ControlChannel::deliver(std::string_view topic, ByteView payload) const {
   const std::lock_guard lock(mutex_);
   for (const auto& [filter, callback] : callbacks_) {
     if (topic_matches(filter, topic)) callback(topic, payload);

@@ -9,16 +9,16 @@
 
 namespace dunlin::table {
 
-// Builds a "restatement": a snapshot of a node's table writes that are still in effect, which lets
+// Builds a snapshot of a node's table writes that are still in effect, which lets
 // the node delete its older log entries. It contains cell values, counter totals and row deletions.
 //
 // The snapshot is built incrementally, and the tables may change between steps. That is safe
 // because cells retain their original timestamps, so newer writes still win.
-class Restatement {
+class SnapshotWriter {
  public:
   // Covers the log `self.log` alone.
-  Restatement(Store& store, const Author& self);
-  ~Restatement();
+  SnapshotWriter(Store& store, const Author& self);
+  ~SnapshotWriter();
 
   // Scans up to 2,000 rows. Returns the snapshot's next log operation, if one is complete.
   Result<std::optional<UnknownOp>> step();

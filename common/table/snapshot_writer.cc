@@ -1,4 +1,4 @@
-#include "common/table/restatement.h"
+#include "common/table/snapshot_writer.h"
 
 #include <algorithm>
 #include <set>
@@ -10,17 +10,18 @@ namespace dunlin::table {
 
 // Packs schema definitions and cells into log operations, and queues each operation once it is
 // full.
-class Restatement::Builder {
+class SnapshotWriter::Builder {
  public:
   Builder(const LogId& log, std::deque<UnknownOp>& ready) : ready_(ready) {
-    change_.restates = log;
+    change_.snapshot_of = log;
   }
 
   void add(Definition definition, UtcMicros time) {
     Bytes size;
     CborWriter writer(size);
     encode_definition(writer, definition);
-    // Readers change equal times within one operation (Folder::define()), so keep them apart.
+    // Readers change equal times within one operation (ChangeApplier::define()), so keep them
+    // apart.
     const bool tie = !change_.definitions.empty() && change_.definitions.back().time == time;
     if (tie || !fits_in(size.size() + kNumberBytes)) finish();
     bytes_ += size.size() + kNumberBytes;
@@ -103,16 +104,16 @@ class Restatement::Builder {
   bool open_ = false;  // the current row was already added to the change that is being built
 };
 
-Restatement::Restatement(Store& store, const Author& self) : store_(store), self_(self) {}
-Restatement::~Restatement() = default;
+SnapshotWriter::SnapshotWriter(Store& store, const Author& self) : store_(store), self_(self) {}
+SnapshotWriter::~SnapshotWriter() = default;
 
-Restatement::Builder& Restatement::builder_of(const LogId& log) {
+SnapshotWriter::Builder& SnapshotWriter::builder_of(const LogId& log) {
   std::unique_ptr<Builder>& builder = builders_[log];
   if (!builder) builder = std::make_unique<Builder>(log, ready_);
   return *builder;
 }
 
-Result<std::optional<UnknownOp>> Restatement::step() {
+Result<std::optional<UnknownOp>> SnapshotWriter::step() {
   if (!std::exchange(begun_, true) && self_.may_define) {
     // An older node cannot read an operation that defines an agreed table. So these definitions get
     // operations of their own.
@@ -127,7 +128,7 @@ Result<std::optional<UnknownOp>> Restatement::step() {
 
 // Adds the definitions that this log has made. Those of other nodes stay in their logs, so that a
 // revocation can take them back.
-Result<void> Restatement::add_definitions(bool agreed) {
+Result<void> SnapshotWriter::add_definitions(bool agreed) {
   builder_of(self_.log).finish();
   DUNLIN_ASSIGN(const std::uint32_t log, store_.number_of(self_.log));
   DUNLIN_ASSIGN(storage::Statement select,
@@ -146,7 +147,7 @@ Result<void> Restatement::add_definitions(bool agreed) {
   }
 }
 
-Result<void> Restatement::read_rows() {
+Result<void> SnapshotWriter::read_rows() {
   constexpr int kRowsEachStep = 2000;
   const Bytes after = key_;
   DUNLIN_ASSIGN(storage::Statement rows,
@@ -178,7 +179,7 @@ Result<void> Restatement::read_rows() {
 }
 
 // Adds to the snapshot those values of the current row that were written in `log`.
-Result<void> Restatement::add_row(RowState& state, std::uint32_t log) {
+Result<void> SnapshotWriter::add_row(RowState& state, std::uint32_t log) {
   Table* const table = store_.schema().find_number(table_);
   if (table == nullptr) return {Errc::corrupt, "a row without its table"};
   DUNLIN_ASSIGN(const std::vector<Value> key, decode_key(key_));

@@ -8,19 +8,19 @@
 
 namespace dunlin::table {
 
-// Applies ("folds") the changes of one log to the tables, inside a transaction of the caller.
-class Folder {
+// Applies the changes of one log to the tables, inside a transaction of the caller.
+class ChangeApplier {
  public:
   enum class Outcome {
-    folded,
+    applied,
     refused,  // the change is malformed or breaks the rules, so every node refuses it
     waits,    // the change needs a schema definition that has not arrived, or a newer Dunlin
   };
 
-  Folder(Store& store, const Author& author) : store_(store), author_(author) {}
+  ChangeApplier(Store& store, const Author& author) : store_(store), author_(author) {}
 
   // Applies all rows of a change or none. Returns an error only if the storage fails.
-  Result<Outcome> fold(const ChangeBytes& bytes);
+  Result<Outcome> apply(const ChangeBytes& bytes);
   std::uint64_t rows() const { return rows_; }  // number of rows changed so far
   // Measures the work so far: the number of changes, definitions and rows examined, applied or not.
   std::uint64_t looked_at() const { return looked_at_; }
@@ -39,7 +39,7 @@ class Folder {
   bool is_valid(const Change& change, const Change::Row& row, const Target& target) const;
   // Converts a row to the input of merge_row(). The result points into `row` and `totals_`.
   Result<IncomingRow> incoming(const Change& change, const Change::Row& row, const Target& target);
-  Result<void> fold_row(const Change& change, const Change::Row& row, const Target& target);
+  Result<void> apply_row(const Change& change, const Change::Row& row, const Target& target);
   // Records a row change for programs that watch the table, unless no visible value changed.
   Result<void> list_change(const Change& change, const Change::Row& row, const Table& table,
                            const std::vector<Value>* before, const std::vector<Value>* after);

@@ -12,10 +12,10 @@ namespace dunlin::node {
 
 // Lets the code that manages devices share a node's connection to the broker. Its messages bypass
 // the replica. Thread-safe.
-class ExtraTopics {
+class ControlChannel {
  public:
   // `transport` is null on a node without a broker. `changed` renews the node's subscriptions.
-  ExtraTopics(Transport* transport, std::function<void()> changed)
+  ControlChannel(Transport* transport, std::function<void()> changed)
       : transport_(transport), changed_(std::move(changed)) {}
 
   // Runs on the transport's thread, so it may only copy its arguments into a bounded queue.
