@@ -11,8 +11,8 @@ namespace dunlin::agent {
 // whose time and values are not in the log yet.
 //
 // A malformed row is reported as "file:line" and skipped. A malformed value is reported and
-// becomes missing. run() returns an error when the file or a column is missing. docs/inputs.md
-// describes the keys.
+// becomes missing. run() returns an error when the file or a column is missing.
+// docs/guides/inputs.md describes the keys.
 Result<std::unique_ptr<Input>> make_csv_input(config::Table& table);
 
 }  // namespace dunlin::agent

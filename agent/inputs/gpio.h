@@ -14,7 +14,7 @@ namespace dunlin::agent {
 
 // type = "gpio": counts edges on GPIO lines. A field is the number of edges since the agent
 // started or reloaded. The kernel numbers the edges, so none is missed between two readings.
-// docs/inputs.md describes the keys.
+// docs/guides/inputs.md describes the keys.
 Result<std::unique_ptr<Input>> make_gpio_input(config::Table& table);
 
 struct GpioOptions {

@@ -17,7 +17,7 @@ namespace dunlin::agent {
 
 // Extracts readings from JSON documents. Treats null, NaN and Infinity as missing values; many
 // devices send the last two, although JSON does not allow them. Thread-safe.
-// docs/inputs.md describes the keys.
+// docs/guides/inputs.md describes the keys.
 class JsonReader {
  public:
   // Reads the JSON settings from a TOML table. Reports invalid ones through table.add_error().

@@ -40,7 +40,7 @@ using LineFormat = std::variant<LineProtocolFormat, JsonLinesFormat, SenmlFormat
                                 NumberLinesFormat>;
 
 // Reads the format settings of a line-based [[input]]. Reports invalid ones through
-// table.add_error(). docs/inputs.md describes the keys.
+// table.add_error(). docs/guides/inputs.md describes the keys.
 LineFormat line_format(config::Table& table, const std::string& stream_default);
 
 // Reads the `precision` key of line protocol.

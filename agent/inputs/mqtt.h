@@ -10,8 +10,8 @@
 namespace dunlin::agent {
 
 // type = "mqtt": reads sensors that already publish to an MQTT broker, such as Zigbee2MQTT,
-// Tasmota or ESPHome. Each input is one more MQTT client in the process. docs/inputs.md describes
-// the keys.
+// Tasmota or ESPHome. Each input is one more MQTT client in the process. docs/guides/inputs.md
+// describes the keys.
 Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table);
 
 // Derives the name of a stream from the topic of a message.

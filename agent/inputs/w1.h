@@ -9,7 +9,8 @@
 namespace dunlin::agent {
 
 // type = "w1": reads thermometers on 1-wire. A sensor that lost power shows 85 or 127.94 degrees
-// without having measured; such a value counts as missing. docs/inputs.md describes the keys.
+// without having measured; such a value counts as missing. docs/guides/inputs.md describes the
+// keys.
 Result<std::unique_ptr<Input>> make_w1_input(config::Table& table);
 
 // Parses a w1_slave file and returns millidegrees. The file has nine bytes of the sensor's memory,

@@ -10,7 +10,7 @@
 namespace dunlin::agent {
 
 // Runs the rules of the desired state on the device's readings, switches outputs, and reports the
-// alert states (common/doc/rules.md). It has no thread, and wakes the main thread only when a
+// alert states (docs/internals/rules.md). It has no thread, and wakes the main thread only when a
 // rule's state changes.
 //
 // Durations are measured on the monotonic clock, so the system clock may be wrong or jump. The file

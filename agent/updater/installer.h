@@ -5,8 +5,9 @@
 
 namespace dunlin::updater {
 
-// Installs the update that the agent requests, and then keeps or reverts it (common/doc/updates.md,
-// "States"). It checks everything that the agent gives it, and never writes to the running slot.
+// Installs the update that the agent requests, and then keeps or reverts it
+// (docs/internals/updates.md, "States"). It checks everything that the agent gives it, and never
+// writes to the running slot.
 //
 // A release that is refused, or cannot be installed, ends in the state "failed". The functions
 // return an error only if they cannot read the request, record a state or choose a slot.

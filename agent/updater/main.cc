@@ -1,5 +1,5 @@
 // dunlin-updater installs a release that the agent has downloaded, and decides which slot starts.
-// Scripts of the images and of the archives call it (common/doc/updates.md).
+// Scripts of the images and of the archives call it (docs/internals/updates.md).
 #include <linux/reboot.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>

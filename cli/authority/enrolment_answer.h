@@ -7,9 +7,9 @@
 
 namespace dunlin::cli {
 
-// Serialises the response to a device that enrols or renews its certificate (common/doc/http.md).
-// The authority signs all of it, because gateways forward it. That includes the addresses, which
-// decide whom the device will contact.
+// Serialises the response to a device that enrols or renews its certificate
+// (docs/reference/http.md). The authority signs all of it, because gateways forward it. That
+// includes the addresses, which decide whom the device will contact.
 Result<std::string> write_answer(const security::Membership& membership, Signer& authority);
 
 // Parses and verifies the untrusted answer to a device's enrolment request. Errors: `malformed`;

@@ -7,8 +7,8 @@
 
 namespace dunlin::cli {
 
-// Enrols this device (common/doc/http.md, POST /v1/enrol). Generates the device's key in the data
-// directory; the key never leaves the device. The token names the fleet's authority. So this
+// Enrols this device (docs/reference/http.md, POST /v1/enrol). Generates the device's key in the
+// data directory; the key never leaves the device. The token names the fleet's authority. So this
 // function fetches the authority's certificate from the gateway, compares it with the token, and
 // then uses it to authenticate the gateway over TLS.
 //

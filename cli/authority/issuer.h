@@ -9,9 +9,9 @@
 
 namespace dunlin::cli {
 
-// Issues certificates to devices that enrol or renew (common/doc/http.md, POST /v1/enrol). Signs
-// with the authority's key from the fleet's folder. The request `body` is untrusted. Logs refusals
-// once a minute for each reason. Thread-safe.
+// Issues certificates to devices that enrol or renew (docs/reference/http.md, POST /v1/enrol).
+// Signs with the authority's key from the fleet's folder. The request `body` is untrusted. Logs
+// refusals once a minute for each reason. Thread-safe.
 //
 // Enrolment needs a token, which is valid for exactly one key. That key's holder may retry, because
 // responses can get lost. A member whose certificate has expired needs a new token.

@@ -11,8 +11,8 @@
 
 namespace dunlin::cli {
 
-// Sends requests to a running node (common/doc/http.md) over its Unix socket, HTTP or HTTPS. All
-// errors have a text for the user. `not_connected` means that the node did not get the request,
+// Sends requests to a running node (docs/reference/http.md) over its Unix socket, HTTP or HTTPS.
+// All errors have a text for the user. `not_connected` means that the node did not get the request,
 // and `closed` that its answer did not arrive. Not thread-safe.
 class NodeClient {
  public:

@@ -29,8 +29,8 @@ struct TargetOptions {
   std::string url, context, config, data_dir;
 };
 
-// Returns the nodes that a command could mean, the likeliest first (docs/cli.md, "How dunlin finds
-// a node"). The list is never empty. `only` limits the search on this machine to one role.
+// Returns the nodes that a command could mean, the likeliest first (docs/guides/cli.md, "How dunlin
+// finds a node"). The list is never empty. `only` limits the search on this machine to one role.
 Result<std::vector<Target>> find_targets(const TargetOptions& options,
                                          std::optional<Role> only = {});
 

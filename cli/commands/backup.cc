@@ -1,4 +1,4 @@
-// The commands `snapshot` and `log` (docs/operate.md).
+// The commands `snapshot` and `log` (docs/guides/operate.md).
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -127,7 +127,7 @@ Result<int> restore_snapshot(const NodeArguments& args) {
   return kOk;
 }
 
-// ---- segments (common/doc/log_format.md, "Exported segments") ----
+// ---- segments (docs/reference/log_format.md, "Exported segments") ----
 
 constexpr std::int64_t kExportId = 0x444e4c58;  // "DNLX" in ASCII
 

@@ -1,4 +1,4 @@
-// The commands put, get, del and keys (docs/tables.md, "Keys and values").
+// The commands put, get, del and keys (docs/guides/tables.md, "Keys and values").
 #include <unistd.h>
 
 #include <cstdio>

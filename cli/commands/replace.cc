@@ -1,4 +1,4 @@
-// The command `device replace` (docs/manage.md, "Replace a broken board").
+// The command `device replace` (docs/guides/manage.md, "Replace a broken board").
 #include <cstdio>
 
 #include "cli/commands/scope.h"

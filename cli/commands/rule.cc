@@ -1,4 +1,4 @@
-// The command rule (docs/rules.md).
+// The command rule (docs/guides/rules.md).
 #include <cstdio>
 
 #include "cli/commands/scope.h"

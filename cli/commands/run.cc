@@ -1,4 +1,4 @@
-// The commands run, results and rollout (docs/manage.md).
+// The commands run, results and rollout (docs/guides/manage.md).
 #include <cstdio>
 
 #include "cli/commands/scope.h"

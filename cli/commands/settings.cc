@@ -1,4 +1,4 @@
-// The commands set and diff (docs/manage.md, "Settings").
+// The commands set and diff (docs/guides/manage.md, "Settings").
 #include <cstdio>
 
 #include "cli/commands/scope.h"

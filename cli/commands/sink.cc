@@ -1,4 +1,4 @@
-// The command sink (docs/sinks.md).
+// The command sink (docs/guides/sinks.md).
 #include <cstdio>
 
 #include "cli/client/stream_reader.h"

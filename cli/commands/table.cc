@@ -1,4 +1,4 @@
-// The commands sql, history, outbox, watch and events (docs/tables.md).
+// The commands sql, history, outbox, watch and events (docs/guides/tables.md).
 #include <unistd.h>
 
 #include <cstdio>

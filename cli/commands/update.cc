@@ -1,4 +1,4 @@
-// The command update (docs/updates.md).
+// The command update (docs/guides/updates.md).
 #include <charconv>
 #include <cstdio>
 

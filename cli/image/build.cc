@@ -222,7 +222,7 @@ class Build {
   Result<void> make_root() {
     DUNLIN_TRY(add_licences());
     DUNLIN_TRY(root_.set_times(manifest_.time));
-    // Without compression a small change of a program gives a small patch (common/doc/adr/0009).
+    // Without compression a small change of a program gives a small patch (docs/decisions/0009).
     DUNLIN_TRY(run({{"mksquashfs", root_.folder(), work_.file("root.squashfs"), "-all-root",
                      "-noappend", "-no-xattrs", "-noI", "-noD", "-noF", "-quiet", "-no-progress"},
                     environment()}));

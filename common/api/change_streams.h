@@ -9,7 +9,7 @@
 namespace dunlin::api {
 
 // Answers GET /v1/changes: the changes of one table as an endless stream of server-sent events
-// (common/doc/http.md, "Changes"). Thread-safe.
+// (docs/reference/http.md, "Changes"). Thread-safe.
 class ChangeStreams {
  public:
   // `tables` must outlive all responses. Pass null if the node keeps no tables.

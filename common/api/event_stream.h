@@ -15,7 +15,7 @@
 namespace dunlin::api {
 
 // Answers GET /v1/stream with server-sent events about nodes, readings and tables
-// (common/doc/http.md, "Stream"). One thread makes each event once for all clients. That thread
+// (docs/reference/http.md, "Stream"). One thread makes each event once for all clients. That thread
 // starts with the first client, and sleeps while no client is connected. Thread-safe.
 class EventStream {
  public:

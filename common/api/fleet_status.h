@@ -10,7 +10,7 @@
 namespace dunlin::api {
 
 // Says how the fleet is doing: counts, the most urgent problems, and one short row for each node
-// (common/doc/http.md, "Status").
+// (docs/reference/http.md, "Status").
 class FleetStatus {
  public:
   static constexpr std::size_t kProblemsMax = 100;

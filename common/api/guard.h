@@ -13,7 +13,7 @@
 
 namespace dunlin::api {
 
-// Decides who may read and write (common/doc/http.md, "Access"). Over HTTPS, a client needs the
+// Decides who may read and write (docs/reference/http.md, "Access"). Over HTTPS, a client needs the
 // certificate of a reader or of the operator, or a session that such a client started. Plain HTTP
 // only reads, except in a session that a client of the Unix socket started. Web pages of other
 // sites are always refused. Counts refusals, and logs them once a minute for each reason.

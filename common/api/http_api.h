@@ -73,8 +73,8 @@ struct HttpApiOptions {
   OnEvent on_event = {};  // also receives the events of the tables; must not block
 };
 
-// The HTTP endpoints of a node (common/doc/http.md). Serves until it is destroyed; `node` and the
-// tables must outlive it.
+// The HTTP endpoints of a node (docs/reference/http.md). Serves until it is destroyed; `node` and
+// the tables must outlive it.
 class HttpApi {
  public:
   static Result<std::unique_ptr<HttpApi>> start(node::NodeView& node, HttpApiOptions options);

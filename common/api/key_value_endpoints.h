@@ -9,7 +9,7 @@
 
 namespace dunlin::api {
 
-// Adds /v1/kv/ to the server (common/doc/http.md, "Keys and values"). `guard` must outlive it.
+// Adds /v1/kv/ to the server (docs/reference/http.md, "Keys and values"). `guard` must outlive it.
 void add_key_values(http::Server& server, const std::shared_ptr<Queries>& queries, Guard& guard,
                     const HttpApiOptions& options);
 

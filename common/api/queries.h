@@ -13,7 +13,7 @@
 
 namespace dunlin::api {
 
-// Answers queries about readings and tables, one at a time (common/doc/http.md, "SQL" and
+// Answers queries about readings and tables, one at a time (docs/reference/http.md, "SQL" and
 // "Series"), and forwards SQL writes to the shared tables. Opens the database at the first query.
 // Thread-safe.
 class Queries {

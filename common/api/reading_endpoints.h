@@ -7,8 +7,8 @@
 
 namespace dunlin::api {
 
-// Serves /v1/readings (common/doc/http.md, "Readings"). GET sends readings as they arrive, and POST
-// appends readings to an agent's log. Thread-safe. This object must outlive the servers.
+// Serves /v1/readings (docs/reference/http.md, "Readings"). GET sends readings as they arrive, and
+// POST appends readings to an agent's log. Thread-safe. This object must outlive the servers.
 class ReadingEndpoints {
  public:
   ReadingEndpoints(Guard& guard, const HttpApiOptions& options)

@@ -12,8 +12,9 @@
 
 namespace dunlin::api {
 
-// Finds the newest values of configured fields for /metrics (common/doc/metrics.md, "Readings").
-// Has its own connection to the database, so it never waits for a user's query. Thread-safe.
+// Finds the newest values of configured fields for /metrics (docs/reference/metrics.md,
+// "Readings"). Has its own connection to the database, so it never waits for a user's query.
+// Thread-safe.
 class Readings {
  public:
   // Maps a stream's name to its selected fields; '*' selects all fields.

@@ -13,7 +13,7 @@
 namespace dunlin {
 
 // Something that needs a person, in words for the fleet's owner. `dunlin status` and the console
-// list it. common/doc/http.md has all codes.
+// list it. docs/reference/http.md has all codes.
 struct Problem {
   // A `notice` reports something that is over or harmless. The other two need attention.
   enum class Severity { critical, warning, notice };

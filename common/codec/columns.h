@@ -8,7 +8,7 @@
 namespace dunlin {
 
 // The payload of a segment: consecutive entries, column by column. wire_format.md, "Columns", in
-// common/doc describes the layout.
+// docs/reference describes the layout.
 struct EncodedColumns {
   // The byte range of a large column that compresses best in a separate zstd block, because each
   // block has its own Huffman codes.

@@ -6,7 +6,7 @@
 namespace dunlin {
 
 // Encodes entries as canonical CBOR: [seq, hlc, [* op]], op = [code, ...]. The CDDL is in
-// common/doc/wire_format.md.
+// docs/reference/wire_format.md.
 
 void encode_op(CborWriter& writer, const Op& op);
 // Decodes an operation strictly. Returns an UnknownOp if the operation code is unknown or the

@@ -8,8 +8,8 @@
 
 namespace dunlin {
 
-// The encodings for a column of 64-bit integers (common/doc/wire_format.md, "Integer columns"). A
-// step is the difference between adjacent values, modulo 2^64. The writer divides all steps by
+// The encodings for a column of 64-bit integers (docs/reference/wire_format.md, "Integer columns").
+// A step is the difference between adjacent values, modulo 2^64. The writer divides all steps by
 // their greatest common divisor and picks the mode with the shortest output; ties go to the lowest
 // mode number. The number of values is not stored, and an empty column has no bytes.
 enum class IntMode : std::uint8_t {

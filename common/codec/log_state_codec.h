@@ -5,8 +5,8 @@
 
 namespace dunlin {
 
-// Serialises a LogState for storage (common/doc/log_format.md). Omits the log id, which is stored
-// in separate SQL columns.
+// Serialises a LogState for storage (docs/reference/log_format.md). Omits the log id, which is
+// stored in separate SQL columns.
 Bytes encode_log_state(const LogState& state);
 Result<LogState> decode_log_state(const LogId& log, ByteView bytes);
 

@@ -8,7 +8,7 @@
 namespace dunlin {
 
 // The version of the segment format. A segment is a signed run of consecutive log entries; see
-// common/doc/wire_format.md, "Segments".
+// docs/reference/wire_format.md, "Segments".
 inline constexpr std::uint64_t kSegmentFormat = 1;
 
 // The target size of a segment's entries, measured in canonical CBOR. Typical sensor data then

@@ -7,8 +7,8 @@
 
 namespace dunlin {
 
-// Codes of the log operations for shared tables (common/doc/tables.md, "The operations"). This file
-// parses only their outer structure; common/table/change.h decodes the contents.
+// Codes of the log operations for shared tables (docs/internals/tables.md, "The operations"). This
+// file parses only their outer structure; common/table/change.h decodes the contents.
 
 inline constexpr std::uint64_t kChangeCode = 4, kSnapshotEndCode = 5, kMovedCode = 6;
 

@@ -1,4 +1,4 @@
-// Requests to the node that served this page. common/doc/http.md describes the endpoints.
+// Requests to the node that served this page. docs/reference/http.md describes the endpoints.
 
 export type Value = string | number | bigint | null;
 export interface Rows<Row = Value[]> { columns: string[]; rows: Row[]; truncated: boolean }

@@ -14,7 +14,7 @@ using FieldValue = std::variant<double, std::string>;
 // Formats a value for a message. Shortens long texts, and replaces their control characters.
 std::string value_text(const FieldValue& value);
 
-// The condition of a rule (common/doc/rules.md, "Conditions").
+// The condition of a rule (docs/internals/rules.md, "Conditions").
 struct Condition {
   enum class Test { less, less_or_equal, greater, greater_or_equal, equal, unequal, missing };
 

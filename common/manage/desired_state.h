@@ -13,7 +13,7 @@ namespace dunlin::manage {
 
 // The desired state of a device is everything that the operator wants from it. A gateway computes
 // it from the fleet's tables and publishes it as one signed, retained MQTT message
-// (common/doc/management.md).
+// (docs/internals/management.md).
 
 // The message goes to the topic dunlin/v1/<fleet>/<cell>/desired/<device>.
 inline constexpr char kDesiredTopic[] = "desired/";

@@ -10,7 +10,8 @@
 namespace dunlin::manage {
 
 // A device answers its desired state with reports. A report is a reading in the device's own log,
-// so it is signed, survives outages, and SQL can read it. common/doc/management.md lists the kinds.
+// so it is signed, survives outages, and SQL can read it. docs/internals/management.md lists the
+// kinds.
 
 // The name of the stream of reports, and of its track. No sensor input can make a name with '@'.
 inline constexpr char kReports[] = "@reports";

@@ -1,4 +1,4 @@
-# Builds libdunlin.so, the library for other projects (docs/embedding.md). It reuses the objects of
+# Builds libdunlin.so, the library for other projects (docs/guides/embedding.md). It reuses the objects of
 # the static libraries. exports.map hides all but the public API, and the linker drops unused code.
 add_library(libdunlin SHARED)
 add_library(dunlin::dunlin ALIAS libdunlin)

@@ -17,7 +17,7 @@ constexpr std::int64_t day_of(UtcMicros time) {
 // The hourly aggregates of one field for one UTC day. An hour without values has count 0.
 using DayTotals = std::array<Totals, 24>;
 
-// Encodes a day for the table `days` (common/doc/log_format.md, "Summaries").
+// Encodes a day for the table `days` (docs/reference/log_format.md, "Summaries").
 Bytes encode_day(const DayTotals& day);
 // Inverse of encode_day(). Returns `malformed` or `truncated` for invalid input.
 Result<DayTotals> decode_day(ByteView bytes);

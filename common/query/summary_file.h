@@ -9,7 +9,7 @@ namespace dunlin::query {
 // The file summaries.db, next to log.db, stores the minimum, maximum, sum and count for each log,
 // field and hour. These summaries speed up long-range queries and remain after the readings are
 // deleted. They may lag behind the logs; the table `logs` records which entries they cover. See
-// common/doc/log_format.md, "Summaries".
+// docs/reference/log_format.md, "Summaries".
 inline constexpr int kSummaryVersion = 1;
 
 // Returns the path of the summaries.db that belongs to a log database.

@@ -23,7 +23,7 @@ Bytes hello_statement(const Hello& hello, const LaterFields& later = {});
 Bytes time_statement(const NodeId& sender, const TimeReply& reply, const LaterFields& later = {});
 
 // Every message travels in an envelope: [version, key id, sender's nonce, counter, message]. See
-// common/doc/wire_format.md.
+// docs/reference/wire_format.md.
 struct Envelope {
   Nonce nonce;
   std::uint64_t counter = 0;

@@ -45,7 +45,7 @@ struct Append {
   Ticket ticket = 0;
   Instant since = {};  // when the caller submitted the readings; 0: now
 };
-// A change of the shared tables (common/doc/tables.md). It is valid only in `log`, because it
+// A change of the shared tables (docs/internals/tables.md). It is valid only in `log`, because it
 // stores a counter column as the running total of all increments made in that log.
 struct Change {
   LogId log;

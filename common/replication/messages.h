@@ -17,7 +17,7 @@
 
 namespace dunlin::replication {
 
-// The messages of protocol 1 (common/doc/wire_format.md), which envelope.h encodes. kCode is a
+// The messages of protocol 1 (docs/reference/wire_format.md), which envelope.h encodes. kCode is a
 // message's number on the wire. The MQTT topic identifies the sender.
 
 inline constexpr std::uint64_t kProtocolVersion = 1;  // major version; peers must match it

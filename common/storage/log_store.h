@@ -20,7 +20,7 @@ namespace dunlin::storage {
 
 // Stores a node's own logs and those it replicates in one SQLite file. Uses WAL with
 // synchronous=FULL: a successful commit() is on the disk. Not thread-safe; one thread owns the
-// store. common/doc/log_format.md describes the tables.
+// store. docs/reference/log_format.md describes the tables.
 class LogStore {
  public:
   struct Options {
@@ -64,7 +64,7 @@ class LogStore {
   // Applies all changes atomically, in the order documented at Changes. Returns `invalid_argument`
   // if a rollback would split a stored segment. Otherwise returns one outcome per segment:
   // `stored`, `duplicate`, `won` (it replaced conflicting entries) or `fork` (it lost such a
-  // conflict and is kept only as evidence; see "Forks" in common/doc/replication.md).
+  // conflict and is kept only as evidence; see "Forks" in docs/internals/replication.md).
   //
   // Rolling back a node's log of metadata undoes only its stream definitions and boot times.
   Result<std::vector<WriteOutcome>> commit(const Changes& changes);

@@ -8,7 +8,7 @@
 namespace dunlin::storage {
 
 // Reads and writes the table `meta`, which holds settings of a database file by key
-// (common/doc/log_format.md).
+// (docs/reference/log_format.md).
 // read_meta() returns "" for an absent key.
 Result<std::string> read_meta(Connection& db, std::string_view key);
 Result<std::uint64_t> read_meta_number(Connection& db,

@@ -10,7 +10,7 @@
 namespace dunlin::table {
 
 // The table changes of one transaction. The log stores them as one operation with opcode 4
-// (common/doc/tables.md).
+// (docs/internals/tables.md).
 struct Change {
   struct Cell {
     std::uint32_t column = 0;  // index into Part::columns; the values are sorted by it

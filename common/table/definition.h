@@ -11,7 +11,7 @@
 namespace dunlin::table {
 
 // A schema consists of definitions: tables, columns and indexes. Definitions never change, and
-// nothing removes them, so a schema only grows (common/doc/tables.md).
+// nothing removes them, so a schema only grows (docs/internals/tables.md).
 
 enum class Type : std::uint8_t { any, integer, real, text, blob };
 // How concurrent writes to a column merge: last write wins, sum, maximum or minimum.

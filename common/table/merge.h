@@ -9,8 +9,8 @@
 
 namespace dunlin::table {
 
-// Merges concurrent changes to one row, in memory (common/doc/tables.md, "How rows merge"). Merging
-// is order-independent and idempotent, so nodes that receive the same changes converge.
+// Merges concurrent changes to one row, in memory (docs/internals/tables.md, "How rows merge").
+// Merging is order-independent and idempotent, so nodes that receive the same changes converge.
 
 // Identifies when a value was written, and in which log. `log` is an index into MergeRules::logs.
 struct Stamp {

@@ -59,7 +59,7 @@ struct Snapshot {
     std::uint64_t total = 0;
   };
 
-  // A gateway's connection to an engine (common/doc/sinks.md).
+  // A gateway's connection to an engine (docs/internals/sinks.md).
   struct Sink {
     std::string name, type;
     bool up = false;

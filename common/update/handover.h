@@ -6,7 +6,7 @@
 namespace dunlin::update {
 
 // The agent downloads a release, and the program dunlin-updater installs it. They talk through two
-// files with lines of KEY=VALUE. The updater does not trust the agent (common/doc/updates.md).
+// files with lines of KEY=VALUE. The updater does not trust the agent (docs/internals/updates.md).
 
 // The folder below the agent's data directory that holds the blobs and the file `request`.
 inline constexpr char kDownloadFolder[] = "update";

@@ -22,7 +22,7 @@ struct Blob {
 };
 
 // A release is the set of files of one slot. The operator signs its description, which is called
-// the manifest (common/doc/updates.md).
+// the manifest (docs/internals/updates.md).
 struct Release {
   struct Patch {
     Hash base{};  // SHA-256 of the earlier file to which the patch applies

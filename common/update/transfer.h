@@ -5,7 +5,7 @@
 namespace dunlin::update {
 
 // A node downloads a blob from a gateway through the broker, one piece at a time
-// (common/doc/updates.md). It publishes on <cell>/want/<node>, and reads <cell>/piece/<node>.
+// (docs/internals/updates.md). It publishes on <cell>/want/<node>, and reads <cell>/piece/<node>.
 inline constexpr char kWantTopic[] = "want/", kPieceTopic[] = "piece/";
 inline constexpr std::size_t kPieceBytes = 16 * 1024;
 inline constexpr std::size_t kTransferBytesMax = kPieceBytes + 128;

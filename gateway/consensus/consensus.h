@@ -7,8 +7,8 @@
 namespace dunlin::gateway {
 
 // Returns the factory with which a TableService writes agreed tables through etcd, and applies the
-// writes of other gateways (common/doc/tables.md, "Agreed tables"). Returns an empty function if
-// `etcd` is empty. `health` must outlive the service.
+// writes of other gateways (docs/internals/tables.md, "Agreed tables"). Returns an empty function
+// if `etcd` is empty. `health` must outlive the service.
 table::StartAgreement consensus_through(const std::optional<Etcd>& etcd, const std::string& fleet,
                                         ConsensusHealth& health);
 

@@ -32,7 +32,7 @@ struct Decision {
 };
 
 // Keeps the agreed tables in etcd: the head, the definitions, the rows, and a journal of the newest
-// writes (common/doc/tables.md, "Agreed tables"). Its functions return the errors of the class
+// writes (docs/internals/tables.md, "Agreed tables"). Its functions return the errors of the class
 // Etcd, and `malformed` for values that no gateway wrote. One thread at a time may use it.
 class Ledger {
  public:

@@ -9,7 +9,7 @@ namespace dunlin::gateway {
 SqlResult rollout_report(const FleetView& view, const manage::Plan::Rollout& rollout,
                          const Moment& now);
 
-// Adds /v1/settings, /v1/results and /v1/rollouts (common/doc/management.md, "HTTP"). The
+// Adds /v1/settings, /v1/results and /v1/rollouts (docs/internals/management.md, "HTTP"). The
 // controller must outlive the server.
 void add_device_endpoints(http::Server& server, Controller& controller);
 

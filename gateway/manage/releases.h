@@ -13,7 +13,7 @@
 namespace dunlin::gateway {
 
 // Keeps the releases of the fleet's rollouts in the folder `releases` of the data directory, and
-// serves them to devices and to other gateways (common/doc/updates.md).
+// serves them to devices and to other gateways (docs/internals/updates.md).
 //
 // The operator uploads a release to one gateway. Each other gateway downloads it as soon as it sees
 // the rollout. One thread does this work, and sleeps while there is none.

@@ -7,7 +7,7 @@
 namespace dunlin::gateway {
 
 // Sends a message to the gateway's channels (webhooks, mail, MQTT) when a rule begins or ceases to
-// fire, and records each delivery in the table fleet_alerts (common/doc/rules.md). Its thread
+// fire, and records each delivery in the table fleet_alerts (docs/internals/rules.md). Its thread
 // sleeps while the fleet has no rule.
 class Alerts {
  public:

@@ -6,8 +6,9 @@
 
 namespace dunlin::gateway {
 
-// Decides which entries a sink sends next, and counts what it has not sent (common/doc/sinks.md).
-// The entries themselves stay in the gateway's logs. Does no I/O, and is not thread-safe.
+// Decides which entries a sink sends next, and counts what it has not sent
+// (docs/internals/sinks.md). The entries themselves stay in the gateway's logs. Does no I/O, and is
+// not thread-safe.
 //
 // Several gateways may feed one engine (the external system). Each log then has one of them as its
 // owner. Another gateway adopts the log for kAdoptFor if the engine still lacks entries after

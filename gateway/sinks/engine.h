@@ -10,10 +10,10 @@
 
 namespace dunlin::gateway {
 
-// One connection to the system that a sink feeds (common/doc/sinks.md). One thread uses it. That
-// thread destroys it after any error, except when a write returns `exists` or `invalid_argument`.
-// Each call ends soon after a stop request, and gives up when the system does not answer. Errors
-// say what to do and contain no secret.
+// One connection to the system that a sink feeds (docs/internals/sinks.md). One thread uses it.
+// That thread destroys it after any error, except when a write returns `exists` or
+// `invalid_argument`. Each call ends soon after a stop request, and gives up when the system does
+// not answer. Errors say what to do and contain no secret.
 class Engine {
  public:
   virtual ~Engine() = default;

@@ -1,4 +1,4 @@
-// The engine that writes daily files (common/doc/sinks.md).
+// The engine that writes daily files (docs/internals/sinks.md).
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/stat.h>

@@ -1,5 +1,5 @@
 // The engine that shows the newest readings in Home Assistant, through its MQTT discovery
-// (common/doc/sinks.md).
+// (docs/internals/sinks.md).
 #include <charconv>
 #include <cmath>
 #include <condition_variable>

@@ -6,8 +6,9 @@
 
 namespace dunlin::gateway {
 
-// The table of one stream in PostgreSQL (common/doc/sinks.md, "PostgreSQL"). It caches the table's
-// columns and partitions, so call forget() after an error. Errors are those of PgConnection.
+// The table of one stream in PostgreSQL (docs/internals/sinks.md, "PostgreSQL"). It caches the
+// table's columns and partitions, so call forget() after an error. Errors are those of
+// PgConnection.
 class PgStreamTable {
  public:
   // `schema` is quoted. `db` must outlive this object.

@@ -1,4 +1,4 @@
-// The engine PostgreSQL (common/doc/sinks.md). Rows and cursors change in one transaction.
+// The engine PostgreSQL (docs/internals/sinks.md). Rows and cursors change in one transaction.
 #include <algorithm>
 #include <sstream>
 

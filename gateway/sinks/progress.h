@@ -29,7 +29,7 @@ struct Progress {
 };
 using ProgressByLog = std::map<LogId, Progress>;
 
-// The SQLite file in which a sink keeps its progress (common/doc/sinks.md). Not thread-safe.
+// The SQLite file in which a sink keeps its progress (docs/internals/sinks.md). Not thread-safe.
 class ProgressFile {
  public:
   // Opens the file and reads it into `progress`. A new file instead gets the contents of

@@ -11,7 +11,7 @@
 
 namespace dunlin::gateway {
 
-// Feeds one engine from the gateway's logs (common/doc/sinks.md). One thread calls run(); any
+// Feeds one engine from the gateway's logs (docs/internals/sinks.md). One thread calls run(); any
 // thread may call the other functions, and none of them waits for the engine.
 class Sink {
  public:

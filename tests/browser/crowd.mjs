@@ -1,4 +1,4 @@
-// Imitates thousands of agents by publishing their signed Hellos (common/doc/wire_format.md).
+// Imitates thousands of agents by publishing their signed Hellos (docs/reference/wire_format.md).
 import crypto from 'node:crypto';
 import { once } from 'node:events';
 import net from 'node:net';

@@ -1,4 +1,4 @@
-// Writes agreed tables through two real gateways and a real etcd (docs/agreement.md).
+// Writes agreed tables through two real gateways and a real etcd (docs/guides/agreement.md).
 #include <atomic>
 #include <csignal>
 #include <fstream>
@@ -318,7 +318,7 @@ TEST_F(Agreed, CommandsOfTheGuidePrintTheDocumentedOutput) {
   const auto words = [](const std::string& text) {
     return std::regex_replace(" " + text + " ", std::regex("\\s+"), " ");
   };
-  std::ifstream guide(DUNLIN_SOURCE_DIR "/docs/agreement.md");
+  std::ifstream guide(DUNLIN_SOURCE_DIR "/docs/guides/agreement.md");
   std::string printed;
   for (std::string fence; std::getline(guide, fence);) {
     std::string block;

@@ -11,8 +11,8 @@ installed() {
   inside usermod -aG dunlin ada
 }
 
-open_fleet() { follow docs/first-fleet.md "Add a reading"; }
-certified_fleet() { follow docs/certificates.md "Give a person access"; }
+open_fleet() { follow docs/guides/first-fleet.md "Add a reading"; }
+certified_fleet() { follow docs/guides/certificates.md "Give a person access"; }
 
 three_greenhouses() {
   local n
@@ -90,7 +90,7 @@ carry() {
   inside tar -xP </run/carried
 }
 
-# ---- docs/inputs.md ----
+# ---- docs/guides/inputs.md ----
 
 # Provides the files that the examples read, with sensors in /sys as the kernel shows them.
 input_sources() {
@@ -119,7 +119,7 @@ TEXT
 
 # section ANCHOR: prints the text under one heading.
 section() {
-  awk -v wanted="$1" '/^##+ / { sub(/^#+ /, ""); gsub(/ /, "-"); on = tolower($0) == wanted } on' docs/inputs.md
+  awk -v wanted="$1" '/^##+ / { sub(/^#+ /, ""); gsub(/ /, "-"); on = tolower($0) == wanted } on' docs/guides/inputs.md
 }
 
 # Prints the keys that the examples on standard input set, without those of free-form tables.
@@ -142,7 +142,7 @@ every_input_key_is_documented() {
   local keys types type key shown explained others said
   keys=$(cat agent/inputs/*.cc common/daemon/broker_access.cc | grep -zoP '\btable\.\w+\(\s*"\K\w+(?=")' | tr '\0' '\n' | sort -u)
   types=$(grep -oP '^ +\{"\K\w+' agent/inputs/registry.cc)
-  said=$(comm -3 <(echo "$keys") <(example_keys <docs/inputs.md | sort -u))
+  said=$(comm -3 <(echo "$keys") <(example_keys <docs/guides/inputs.md | sort -u))
   [[ -z $said ]] || fail "the examples and the code differ in these keys: $said"
   for type in $types; do
     shown=$(sections_of "$type" | example_keys)

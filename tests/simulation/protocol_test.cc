@@ -11,7 +11,7 @@ namespace {
 
 // Returns the lines between the command that prints a transcript and the end of its code block.
 std::string documented(const std::string& command) {
-  std::ifstream page(DUNLIN_SOURCE_DIR "/common/doc/replication.md");
+  std::ifstream page(DUNLIN_SOURCE_DIR "/docs/internals/replication.md");
   std::string line;
   while (std::getline(page, line) && line != "$ " + command) continue;
   std::string block;
@@ -25,7 +25,7 @@ TEST_P(ProtocolTranscript, IsInTheDocument) {
   const std::string command = std::string("dunlin-sim transcript ") + GetParam();
   EXPECT_EQ(documented(command), protocol_transcript(GetParam()))
       << "If this change of the protocol is intended, put the output of `" << command
-      << "` into common/doc/replication.md.";
+      << "` into docs/internals/replication.md.";
 }
 INSTANTIATE_TEST_SUITE_P(Of, ProtocolTranscript, testing::Values("append", "outage", "reflash"),
                          [](const auto& of) { return std::string(of.param); });

@@ -48,7 +48,7 @@ Names in_code() {
   return matches(content("common/telemetry", ".cc"), "\"((?:dunlin|process)_[a-z_]+)\"");
 }
 Names documented() {
-  return matches(content("common/doc/metrics.md"), "(?:^|\n)\\| `((?:dunlin|process)_[a-z_]+)");
+  return matches(content("docs/reference/metrics.md"), "(?:^|\n)\\| `((?:dunlin|process)_[a-z_]+)");
 }
 Names alerts() {
   return matches(content("docker/prometheus/rules", ".yml"), "- alert: (\\w+)");
@@ -95,7 +95,7 @@ TEST(Monitoring, EveryAlertHasACaseInWhichItFiresAndOneInWhichItDoesNot) {
 }
 
 TEST(Monitoring, EveryAlertIsDocumented) {
-  EXPECT_EQ(matches(content("common/doc/monitoring.md"), "`(Dunlin[A-Z]\\w+)`"), alerts());
+  EXPECT_EQ(matches(content("docs/reference/monitoring.md"), "`(Dunlin[A-Z]\\w+)`"), alerts());
 }
 
 }  // namespace

@@ -63,7 +63,7 @@ TEST(Release, HasItsGoldenBytes) {
   } signer;
   const Piece piece{{{9}}, {{2}, 900}, 896, {1, 2, 3, 4}};
   auto stored = test::expect_golden(
-      "release.txt", "A release's manifest and a piece of a download (common/doc/updates.md).",
+      "release.txt", "A release's manifest and a piece of a download (docs/internals/updates.md).",
       {{"manifest", "one file with one patch; no certificates; r is the hash of what is signed",
         sign_release(small_release(), signer, {}).value()},
        {"piece", "the last four bytes of a blob", write_piece(piece)}});

@@ -121,7 +121,7 @@ class Database {
   // the last append of a program that ends soon. After `timeout`, the readings stay on this device
   // and replicate later.
   Result<void> wait_for_gateway(std::chrono::milliseconds timeout);
-  // Runs one SELECT on the flushed readings and the tables (docs/sql.md). `values` fill the
+  // Runs one SELECT on the flushed readings and the tables (docs/guides/sql.md). `values` fill the
   // parameters ?1, ?2 and so on. Returns at most 10,000 rows or 8 MiB. Errors: `invalid_argument`
   // for invalid SQL, `timeout` after 5 s.
   Result<SqlResult> query(const std::string& sql, const SqlValues& values = {}) const;

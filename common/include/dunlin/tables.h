@@ -16,7 +16,7 @@ class Database;
 struct RowEvent {
   std::string cursor;  // pass this cursor to watch() to continue after this event
   // A JSON object with the keys "id" (the cursor), "table", "kind", "before", "after", "node" and
-  // "time"; see common/doc/tables.md, "Events".
+  // "time"; see docs/internals/tables.md, "Events".
   std::string json;
   bool reset = false;  // some changes of rows are not reported, so read the whole table again
 };
@@ -26,7 +26,7 @@ struct RowEvents {
 };
 
 // SQLite tables that the whole fleet shares. Every node may read and write them, also offline
-// (docs/tables.md; examples/ has programs). Thread-safe.
+// (docs/guides/tables.md; examples/ has programs). Thread-safe.
 //
 //   auto tables = dunlin::SharedTables::connect("/var/lib/dunlin-agent");
 //   auto written = tables->write("UPDATE stock SET amount = amount - 1 WHERE item = ?", {"fuse"});
@@ -61,8 +61,8 @@ class SharedTables {
   // permission is denied, `exists` for a duplicate key or UNIQUE value, `too_large` above 1,000
   // rows or 47 KiB, `storage_full` for a full disk or quota, `backpressure`. On `timeout` or
   // `closed`, the error message states whether the write may still take effect. Agreed tables
-  // (docs/agreement.md) add these errors, after which nothing was written: `stale` with the present
-  // row, `not_connected` without etcd, `unsupported` without [consensus].
+  // (docs/guides/agreement.md) add these errors, after which nothing was written: `stale` with the
+  // present row, `not_connected` without etcd, `unsupported` without [consensus].
   virtual Result<Written> write(const std::string& sql, const SqlValues& values = {}) = 0;
   // Returns the changes that write() would make, without making them. The result has the columns
   // `table`, `key` and `change`.

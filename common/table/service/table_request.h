@@ -7,7 +7,7 @@
 namespace dunlin::table {
 
 // The protocol of the Unix socket tables.sock. Each message is a CBOR array of SQL values
-// (common/doc/tables.md, "The local socket").
+// (docs/internals/tables.md, "The local socket").
 
 inline constexpr const char* kTablesSocket = "tables.sock";
 inline constexpr std::size_t kTableMessageBytesMax = 128 * 1024;

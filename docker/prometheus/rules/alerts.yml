@@ -1,4 +1,4 @@
-# A summary says what is wrong, and a description says what to do. common/doc/monitoring.md has the reasons
+# A summary says what is wrong, and a description says what to do. docs/reference/monitoring.md has the reasons
 # for the thresholds.
 groups:
   - name: dunlin-gateways

@@ -1,4 +1,4 @@
-// The engine that feeds ClickHouse (common/doc/sinks.md).
+// The engine that feeds ClickHouse (docs/internals/sinks.md).
 #include <algorithm>
 #include <fstream>
 

@@ -1,4 +1,4 @@
-// The engine that speaks Prometheus's remote write protocol (common/doc/sinks.md).
+// The engine that speaks Prometheus's remote write protocol (docs/internals/sinks.md).
 #include <algorithm>
 
 #include "common/base/wall_clock.h"

@@ -5,7 +5,7 @@
 namespace dunlin::simulation {
 
 // Estimates a fleet's hardware requirements from a simulated run and from measurements of real
-// programs (common/doc/performance.md).
+// programs (docs/internals/performance.md).
 struct Needs {
   double memory_bytes = 0;
   double disk_bytes_a_year = 0;

@@ -81,7 +81,7 @@ TEST(EntryCodec, ALongRevocationHasGoldenBytes) {
   for (std::uint64_t n = 1; n <= 257; ++n)
     std::get<Revoke>(entry.ops[0]).ends.push_back({Epoch{n}, kTablesTrack, n, {}});
   const auto stored = test::expect_golden(
-      "long_revoke.txt", "A revocation with more than 256 logs (common/doc/wire_format.md).",
+      "long_revoke.txt", "A revocation with more than 256 logs (docs/reference/wire_format.md).",
       {{"long_revoke", "257 logs of track 2; log n ends at entry n", encode_entry(entry)}});
   EXPECT_EQ(decode_entry(stored.at("long_revoke")).value(), entry);
 }

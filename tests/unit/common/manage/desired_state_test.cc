@@ -92,7 +92,8 @@ TEST_F(DesiredStateTest, MatchesTheGoldenBytes) {
     Bytes key;
   } nobody;
   const auto stored = test::expect_golden(
-      "desired_state.txt", "Desired states (common/doc/management.md), with a signature of zeros.",
+      "desired_state.txt",
+      "Desired states (docs/internals/management.md), with a signature of zeros.",
       {{"empty", "nothing is wanted", sign_message({{{7}}, 1}, nobody, {}).value()},
        {"full", "a setting, a rule, a command and an update",
         sign_message(full_message(), nobody, {}).value()}});

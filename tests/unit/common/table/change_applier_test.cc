@@ -208,7 +208,7 @@ Change fuses_at(std::uint64_t revision, int n) {
 TEST(AgreedTable, HasGoldenBytes) {
   const Bytes defined = encode_change(spares_defined()).cbor;
   dunlin::test::expect_golden(
-      "agreed.txt", "Changes of agreed tables (common/doc/tables.md).",
+      "agreed.txt", "Changes of agreed tables (docs/internals/tables.md).",
       {{"definitions", kSpares, defined},
        {"row", "three fuses at revision 2", encode_change(fuses_at(2, 3)).cbor}});
   EXPECT_EQ(decode_change(defined).value(), spares_defined());

@@ -33,7 +33,7 @@ struct Examples {
 TEST(Change, ComesBackFromItsBytes) {
   const Examples all;
   test::expect_golden(
-      "changes.txt", "Changes of tables (common/doc/tables.md).",
+      "changes.txt", "Changes of tables (docs/internals/tables.md).",
       {{"definitions",
         "CREATE TABLE stock(item TEXT PRIMARY KEY, amount INTEGER"
         " COUNTER, place TEXT)",
