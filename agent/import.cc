@@ -10,11 +10,11 @@
 #include <optional>
 
 #include "agent/import_time.h"
-#include "agent/inputs/csv.h"
-#include "agent/inputs/text.h"
+#include "agent/inputs/input.h"
 #include "agent/stream_types.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/formats/text.h"
 #include "common/node/new_rows.h"
 
 namespace dunlin::agent {
@@ -73,12 +73,12 @@ Result<Wanted> parse(const std::vector<std::string>& arguments) {
 }
 
 Result<std::unique_ptr<Input>> make_input(const Wanted& wanted) {
-  std::string toml =
-      "file = " + toml_text(wanted.file) + "\nstream = " + toml_text(wanted.stream) + "\n";
+  std::string toml = "type = 'csv'\nfile = " + toml_text(wanted.file) +
+                     "\nstream = " + toml_text(wanted.stream) + "\n";
   for (const auto& [key, value] : wanted.keys) toml += key + " = " + value + "\n";
   toml += "[columns]\n" + wanted.columns;
   DUNLIN_ASSIGN(config::Document document, config::Document::parse(toml, "options", {}));
-  Result<std::unique_ptr<Input>> input = make_csv_input(document.root());
+  Result<std::unique_ptr<Input>> input = agent::make_input(document.root());
   const std::vector<std::string> errors = document.errors();
   if (errors.empty()) return input;
   return Error{Errc::invalid_argument, errors.front()};

@@ -4,10 +4,10 @@
 #include <fstream>
 #include <vector>
 
-#include "agent/inputs/csv_layout.h"
-#include "agent/inputs/lines.h"
-#include "agent/inputs/text.h"
 #include "common/base/text.h"
+#include "common/formats/csv_layout.h"
+#include "common/formats/lines.h"
+#include "common/formats/text.h"
 
 namespace dunlin::agent {
 

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "agent/inputs/field_spec.h"
-#include "agent/inputs/text.h"
+#include "common/formats/field_spec.h"
+#include "common/formats/text.h"
 #include "common/log/limits.h"
 #include "common/node/node.h"
 

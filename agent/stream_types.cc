@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <cstdio>
 
-#include "agent/inputs/field_spec.h"
 #include "common/daemon/program.h"
+#include "common/formats/field_spec.h"
 
 namespace dunlin::agent {
 

@@ -2,6 +2,7 @@
 
 #include "common/base/files.h"
 #include "common/base/host_port.h"
+#include "common/formats/format_table.h"
 #include "common/security/private_file.h"
 #include "gateway/curl_list.h"
 
@@ -170,6 +171,14 @@ Result<RemoteServer::Answer> RemoteServer::post(const Post& post, const std::sto
   if (received.too_large) return {Errc::too_large, "the server's answer is too long"};
   if (!status.ok()) return status.error();
   return Answer{*status, std::move(received.body), sendings > 1};
+}
+
+Error refusal_of(const std::string& system, const RemoteServer::Answer& answer) {
+  const std::string first_line = answer.body.substr(0, answer.body.find('\n')).substr(0, 400);
+  const bool login = answer.status == 401 || answer.status == 403;
+  return {Errc::io, system + " answered " + std::to_string(answer.status) + ": " +
+                        query::printable(first_line) +
+                        (login ? "; check username, password_file and the user's rights" : "")};
 }
 
 }  // namespace dunlin::gateway

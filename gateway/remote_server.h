@@ -72,4 +72,7 @@ class RemoteServer {
   bool local_ = true, needs_tls_ = true;
 };
 
+// Returns the error for an answer with a bad status. It quotes the beginning of the answer.
+Error refusal_of(const std::string& system, const RemoteServer::Answer& answer);
+
 }  // namespace dunlin::gateway

@@ -3,11 +3,11 @@
 #include <algorithm>
 #include <utility>
 
-#include "agent/inputs/field_spec.h"
-#include "agent/inputs/line_protocol.h"
 #include "agent/inputs/schedule.h"
-#include "agent/inputs/senml.h"
-#include "agent/inputs/text.h"
+#include "common/formats/field_spec.h"
+#include "common/formats/line_protocol.h"
+#include "common/formats/senml.h"
+#include "common/formats/text.h"
 
 namespace dunlin::agent {
 

@@ -7,11 +7,11 @@
 #include <variant>
 #include <vector>
 
-#include "agent/inputs/csv_reader.h"
 #include "agent/inputs/input.h"
-#include "agent/inputs/json_lines.h"
-#include "agent/inputs/json_reader.h"
 #include "agent/inputs/streams.h"
+#include "common/formats/csv_reader.h"
+#include "common/formats/json_lines.h"
+#include "common/formats/json_reader.h"
 
 namespace dunlin::agent {
 

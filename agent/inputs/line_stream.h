@@ -5,7 +5,7 @@
 #include <string>
 
 #include "agent/inputs/line_intake.h"
-#include "agent/inputs/lines.h"
+#include "common/formats/lines.h"
 
 namespace dunlin::agent {
 

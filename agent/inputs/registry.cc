@@ -2,52 +2,20 @@
 #include <map>
 #include <mutex>
 
-#include "agent/inputs/csv.h"
-#include "agent/inputs/exec.h"
-#include "agent/inputs/gpio.h"
-#include "agent/inputs/host.h"
-#include "agent/inputs/hwmon.h"
-#include "agent/inputs/iio.h"
 #include "agent/inputs/input.h"
-#include "agent/inputs/line_socket.h"
-#include "agent/inputs/line_udp.h"
-#include "agent/inputs/modbus.h"
-#include "agent/inputs/model.h"
-#include "agent/inputs/mqtt.h"
-#include "agent/inputs/serial.h"
-#include "agent/inputs/stdin.h"
-#include "agent/inputs/thermal.h"
-#include "agent/inputs/w1.h"
+#include "agent/inputs/list.h"
 
 namespace dunlin::agent {
 
+#define DUNLIN_DECLARE_INPUT(name) \
+  Result<std::unique_ptr<Input>> make_##name##_input(config::Table& table);
+DUNLIN_FOR_EACH_INPUT(DUNLIN_DECLARE_INPUT)
+
 namespace {
 
-// Line protocol arrives by socket or by UDP.
-Result<std::unique_ptr<Input>> make_line_protocol_input(config::Table& table) {
-  if (!table.has("listen")) return make_line_socket_input(table);
-  if (table.has("socket")) table.add_error("listen", "use either `socket` or `listen`, not both");
-  return make_line_udp_input(table);
-}
-
 using Factory = Result<std::unique_ptr<Input>> (*)(config::Table& table);
-
-const std::map<std::string, Factory> kFactories = {
-    {"csv", make_csv_input},
-    {"exec", make_exec_input},
-    {"gpio", [](config::Table& table) { return make_gpio_input(table); }},
-    {"host", make_host_input},
-    {"hwmon", make_hwmon_input},
-    {"iio", make_iio_input},
-    {"line_protocol", make_line_protocol_input},
-    {"modbus", make_modbus_input},
-    {"model", make_model_input},
-    {"mqtt", make_mqtt_input},
-    {"serial", make_serial_input},
-    {"stdin", make_stdin_input},
-    {"thermal", make_thermal_input},
-    {"w1", make_w1_input},
-};
+#define DUNLIN_NAME_INPUT(name) {#name, make_##name##_input},
+const std::map<std::string, Factory> kFactories = {DUNLIN_FOR_EACH_INPUT(DUNLIN_NAME_INPUT)};
 
 }  // namespace
 

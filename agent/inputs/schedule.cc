@@ -1,6 +1,6 @@
 #include "agent/inputs/schedule.h"
 
-#include "agent/inputs/text.h"
+#include "common/formats/text.h"
 
 namespace dunlin::agent {
 

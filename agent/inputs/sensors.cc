@@ -2,11 +2,11 @@
 
 #include <algorithm>
 
-#include "agent/inputs/number.h"
 #include "agent/inputs/schedule.h"
 #include "agent/inputs/streams.h"
 #include "agent/inputs/sysfs.h"
-#include "agent/inputs/text.h"
+#include "common/formats/number.h"
+#include "common/formats/text.h"
 
 namespace dunlin::agent {
 

@@ -11,8 +11,8 @@
 #include <string_view>
 
 #include "agent/inputs/input.h"
-#include "agent/inputs/reading.h"
 #include "common/config/table.h"
+#include "common/formats/reading.h"
 
 namespace dunlin::agent {
 

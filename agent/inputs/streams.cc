@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "agent/inputs/field_spec.h"
-#include "agent/inputs/text.h"
 #include "common/base/wall_clock.h"
+#include "common/formats/field_spec.h"
+#include "common/formats/text.h"
 #include "common/log/limits.h"
 #include "common/log/stream_quota.h"
 

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "agent/inputs/input.h"
-#include "agent/inputs/reading.h"
+#include "common/formats/reading.h"
 
 namespace dunlin::agent {
 

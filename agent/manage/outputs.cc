@@ -1,6 +1,6 @@
 #include "agent/manage/outputs.h"
 
-#include "agent/inputs/gpio_line.h"
+#include "agent/inputs/gpio/gpio_line.h"
 #include "common/telemetry/log.h"
 
 namespace dunlin::agent {

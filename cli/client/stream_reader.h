@@ -1,7 +1,7 @@
 #pragma once
 
 #include "common/base/time.h"
-#include "common/query/format_table.h"
+#include "common/formats/format_table.h"
 #include "dunlin/stream.h"
 #include "dunlin/tables.h"
 

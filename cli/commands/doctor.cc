@@ -13,7 +13,7 @@
 #include "common/base/wall_clock.h"
 #include "common/daemon/node_config.h"
 #include "common/daemon/print_sql.h"
-#include "common/query/format_table.h"
+#include "common/formats/format_table.h"
 
 namespace dunlin::cli {
 

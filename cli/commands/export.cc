@@ -12,7 +12,7 @@
 #include "common/base/wall_clock.h"
 #include "common/config/units.h"
 #include "common/daemon/print_sql.h"
-#include "common/query/export_format.h"
+#include "common/formats/export_format.h"
 
 namespace dunlin::cli {
 

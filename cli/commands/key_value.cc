@@ -5,7 +5,7 @@
 
 #include "cli/commands/node_command.h"
 #include "common/daemon/print_sql.h"
-#include "common/query/format_table.h"
+#include "common/formats/format_table.h"
 
 namespace dunlin::cli {
 

@@ -6,7 +6,7 @@
 #include "cli/commands/node_command.h"
 #include "common/base/wall_clock.h"
 #include "common/daemon/print_sql.h"
-#include "common/query/format_table.h"
+#include "common/formats/format_table.h"
 #include "common/storage/quarantine.h"
 #include "common/storage/schema.h"
 #include "common/storage/shard_files.h"

@@ -4,9 +4,9 @@
 #include "cli/commands/scope.h"
 #include "common/base/wall_clock.h"
 #include "common/config/nearest.h"
+#include "common/formats/format_table.h"
 #include "common/manage/condition.h"
 #include "common/node/topics.h"
-#include "common/query/format_table.h"
 
 namespace dunlin::cli {
 

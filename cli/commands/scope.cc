@@ -3,8 +3,8 @@
 #include "common/base/wall_clock.h"
 #include "common/config/nearest.h"
 #include "common/daemon/print_sql.h"
+#include "common/formats/format_table.h"
 #include "common/manage/desired_state.h"
-#include "common/query/format_table.h"
 #include "common/security/keys.h"
 
 namespace dunlin::cli {

@@ -6,7 +6,7 @@
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/config/nearest.h"
-#include "common/query/format_table.h"
+#include "common/formats/format_table.h"
 
 namespace dunlin::cli {
 

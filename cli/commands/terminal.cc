@@ -10,7 +10,7 @@
 #include <mutex>
 #include <optional>
 
-#include "common/query/format_table.h"
+#include "common/formats/format_table.h"
 
 namespace dunlin::cli {
 

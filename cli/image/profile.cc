@@ -4,6 +4,7 @@
 #include <filesystem>
 #include <set>
 
+#include "agent/inputs/input.h"
 #include "common/config/nearest.h"
 #include "common/config/table.h"
 
@@ -26,14 +27,6 @@ constexpr std::chrono::microseconds kDay = std::chrono::hours(24);
 
 const std::vector<std::string>& architectures() {
   static const std::vector<std::string> kAll = {"amd64", "arm64", "armhf"};
-  return kAll;
-}
-
-// The types of [[input]] that the agent supports (agent/inputs/registry.cc).
-const std::vector<std::string>& input_types() {
-  static const std::vector<std::string> kAll = {
-      "csv",    "exec",  "gpio", "host",   "hwmon", "iio",     "line_protocol",
-      "modbus", "model", "mqtt", "serial", "stdin", "thermal", "w1"};
   return kAll;
 }
 
@@ -77,10 +70,11 @@ std::vector<std::string> sensors(Table& table) {
   if (missing(table, "sensors")) return {};
   std::vector<std::string> types = table.texts("sensors");
   std::set<std::string> seen;
+  const std::vector<std::string> known = agent::input_types();
   for (const std::string& type : types) {
-    if (std::ranges::find(input_types(), type) == input_types().end()) {
-      table.add_error("sensors", "no input has the type \"" + type + "\"" +
-                                     config::did_you_mean(type, input_types()));
+    if (std::ranges::find(known, type) == known.end()) {
+      table.add_error("sensors",
+                      "no input has the type \"" + type + "\"" + config::did_you_mean(type, known));
     } else if (!seen.insert(type).second) {
       table.add_error("sensors", "\"" + type + "\" is listed twice");
     }

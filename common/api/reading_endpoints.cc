@@ -3,6 +3,7 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
+#include "common/formats/format_table.h"
 #include "common/query/tail.h"
 
 namespace dunlin::api {

@@ -22,6 +22,13 @@ Error os_error(const std::string& path) {
   return {code, path + ": " + last_os_error()};
 }
 
+Result<void> overwrite_small_file(const std::string& path, std::string_view text) {
+  const FileDescriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0666));
+  if (file.get() < 0 || ::write(file.get(), text.data(), text.size()) != std::ssize(text))
+    return os_error(path);
+  return {};
+}
+
 Result<void> sync_folder(const std::string& path) {
   const FileDescriptor folder(open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (folder.get() < 0 || fsync(folder.get()) != 0) return os_error(path);

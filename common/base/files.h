@@ -8,6 +8,10 @@ namespace dunlin {
 
 // Reads a file of at most 1 MiB, such as a /proc entry or a password. Errors: `io`, `not_found`.
 Result<std::string> read_small_file(const std::string& path);
+// Overwrites a small file in place, without waiting for the disk. A full disk does not prevent it,
+// and a reader never finds the file empty. Does not truncate the file, so the tail of a longer old
+// text remains.
+Result<void> overwrite_small_file(const std::string& path, std::string_view text);
 
 // Returns the error message for the current errno.
 std::string last_os_error();

@@ -63,6 +63,26 @@ function(dunlin_library name)
   target_link_libraries(dunlin_${name} PUBLIC dunlin_options ${arg_DEPS} PRIVATE ${arg_PRIVATE_DEPS})
 endfunction()
 
+# dunlin_drivers(KIND VARIABLE NAME...) sets VARIABLE to the sources in the folders NAME. It also
+# generates the header list.h of the current folder, whose macro DUNLIN_FOR_EACH_<KIND>(X) expands to
+# X(NAME) for each name.
+function(dunlin_drivers kind variable)
+  set(macro "#define DUNLIN_FOR_EACH_${kind}(X)")
+  set(all)
+  foreach(name ${ARGN})
+    file(GLOB sources CONFIGURE_DEPENDS ${name}/*.cc)
+    if(NOT sources)
+      message(FATAL_ERROR "${CMAKE_CURRENT_SOURCE_DIR}/${name} has no source file")
+    endif()
+    list(APPEND all ${sources})
+    string(APPEND macro " X(${name})")
+  endforeach()
+  set(${variable} ${all} PARENT_SCOPE)
+  file(RELATIVE_PATH folder ${PROJECT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR})
+  file(CONFIGURE OUTPUT ${PROJECT_BINARY_DIR}/generated/${folder}/list.h CONTENT "${macro}\n")
+  include_directories(${PROJECT_BINARY_DIR}/generated)
+endfunction()
+
 # dunlin_program(NAME SOURCES ... DEPS ...) makes an executable in <build>/bin.
 function(dunlin_program name)
   cmake_parse_arguments(arg "" "" "SOURCES;DEPS" ${ARGN})

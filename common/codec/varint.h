@@ -34,7 +34,8 @@ inline std::uint8_t* put_varint(std::uint8_t* to, std::uint64_t value) {
   return to;
 }
 
-inline void append_varint(Bytes& out, std::uint64_t value) {
+// `out` is Bytes or a string.
+void append_varint(auto& out, std::uint64_t value) {
   std::uint8_t buffer[kVarintBytesMax];
   out.insert(out.end(), buffer, put_varint(buffer, value));
 }

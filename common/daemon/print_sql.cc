@@ -10,7 +10,7 @@
 #include <filesystem>
 
 #include "common/base/text.h"
-#include "common/query/format_table.h"
+#include "common/formats/format_table.h"
 
 namespace dunlin::daemon {
 

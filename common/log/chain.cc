@@ -1,6 +1,7 @@
 #include "common/log/chain.h"
 
 #include <algorithm>
+#include <charconv>
 
 #include "common/base/big_endian.h"
 #include "common/log/entry.h"
@@ -17,6 +18,17 @@ std::array<std::uint8_t, 32> log_id_bytes(const LogId& log) {
 
 std::string LogId::to_string() const {
   return node.to_string() + "/" + epoch_text(epoch) + "/" + std::to_string(track.value);
+}
+
+Result<LogId> LogId::from_string(std::string_view text) {
+  LogId log;
+  if (text.size() > 50) {
+    DUNLIN_ASSIGN(log.node, NodeId::from_string(text.substr(0, 32)));
+    std::from_chars(text.data() + 33, text.data() + 49, log.epoch.value, 16);
+    std::from_chars(text.data() + 50, text.data() + text.size(), log.track.value);
+  }
+  if (log.to_string() != text) return {Errc::malformed, "the id of a log is damaged"};
+  return log;
 }
 
 Hash chain_start(const LogId& log) {

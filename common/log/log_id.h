@@ -18,6 +18,8 @@ struct LogId {
   auto operator<=>(const LogId&) const = default;
   LogId control() const { return {node, epoch, kControlTrack}; }
   std::string to_string() const;  // "<node>/<epoch as 16 hex digits>/<track>"
+  // Reverses to_string(). Returns `malformed` for any other text.
+  static Result<LogId> from_string(std::string_view text);
 };
 
 // Returns the bytes that stand for a log's id in hashes and signatures: the node id (16 bytes),

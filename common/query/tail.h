@@ -5,7 +5,7 @@
 #include <set>
 
 #include "common/query/catalog.h"
-#include "common/query/format_table.h"
+#include "common/query/reading.h"
 #include "common/storage/feed.h"
 
 namespace dunlin::query {

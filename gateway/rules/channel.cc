@@ -4,8 +4,8 @@
 
 #include "common/base/sha256.h"
 #include "common/base/wall_clock.h"
+#include "common/formats/format_table.h"
 #include "common/node/topics.h"
-#include "common/query/format_table.h"
 
 namespace dunlin::gateway {
 

@@ -3,9 +3,9 @@
 #include <map>
 #include <set>
 
+#include "common/formats/format_table.h"
 #include "common/manage/alert_state.h"
 #include "common/manage/condition.h"
-#include "common/query/format_table.h"
 
 namespace dunlin::gateway {
 

@@ -22,8 +22,8 @@ void forget_refusals(Progress& progress, const IntervalSet& entries) {
 
 }  // namespace
 
-Backlog::Backlog(std::string self, const ProgressByLog& saved, bool engine_deletes)
-    : self_(std::move(self)), engine_deletes_(engine_deletes) {
+Backlog::Backlog(std::string self, const ProgressByLog& saved, bool output_deletes)
+    : self_(std::move(self)), output_deletes_(output_deletes) {
   for (const auto& [id, progress] : saved) log_of(id).progress = log_of(id).saved = progress;
 }
 
@@ -34,15 +34,15 @@ Backlog::Log& Backlog::log_of(const LogId& log) {
 }
 
 // Uses rendezvous hashing. When a gateway comes or goes, only its own logs change their owner.
-const Engine::Feeder* Backlog::owner_of(std::string_view name,
+const Output::Writer* Backlog::owner_of(std::string_view name,
                                         const std::set<std::string>& absent) const {
   if (others_.empty()) return nullptr;
   const auto score = [&](const std::string& id) {
     return sha256(as_bytes(id + std::string(name)));
   };
-  const Engine::Feeder* owner = nullptr;
+  const Output::Writer* owner = nullptr;
   Hash best = score(self_);
-  for (const Engine::Feeder& other : others_) {
+  for (const Output::Writer& other : others_) {
     if (absent.contains(other.id)) continue;
     if (const Hash its = score(other.id); its > best) {
       best = its;
@@ -61,7 +61,7 @@ void Backlog::stored(const StoredLog& stored, bool live, Instant now) {
   const std::uint64_t rollbacks = stored.feed.rollbacks.times;
   if (std::exchange(progress.rollbacks, rollbacks) != rollbacks) {
     // The log was rolled back, so the entries after the point of the rollback may now have other
-    // contents. The engine must erase them, and then get them again.
+    // contents. The output must erase them, and then get them again.
     const IntervalSet replaced =
         without(entries_after(stored.feed.rollbacks.kept), entries_after(log.highest));
     progress.replaced.insert(replaced);
@@ -69,7 +69,7 @@ void Backlog::stored(const StoredLog& stored, bool live, Instant now) {
     progress.skipped.erase(without(replaced, stored.released));
   }
   log.highest = std::max(log.highest, stored.held.last().value_or(0));
-  // Never erase entries that retention has deleted here, because the engine has their only copy.
+  // Never erase entries that retention has deleted here, because the output has their only copy.
   progress.to_erase.erase(stored.released);
   progress.replaced.erase(stored.released);
   progress.to_erase.insert(both(entries_after(stored.last), progress.taken));
@@ -80,9 +80,9 @@ void Backlog::stored(const StoredLog& stored, bool live, Instant now) {
   if (!log.waits_since) log.waits_since = now;
 }
 
-bool Backlog::set_others(std::vector<Engine::Feeder> others) {
-  std::ranges::sort(others, {}, &Engine::Feeder::id);
-  if (std::ranges::equal(others, others_, {}, &Engine::Feeder::id, &Engine::Feeder::id)) {
+bool Backlog::set_others(std::vector<Output::Writer> others) {
+  std::ranges::sort(others, {}, &Output::Writer::id);
+  if (std::ranges::equal(others, others_, {}, &Output::Writer::id, &Output::Writer::id)) {
     // Copy in place, because each Log::owner points into this vector.
     std::ranges::copy(others, others_.begin());
     return false;
@@ -101,18 +101,18 @@ void Backlog::set_cursors(const Entries& cursors, const std::vector<LogId>& logs
     const auto found = cursors.find(id);
     const IntervalSet taken = found == cursors.end() ? IntervalSet() : found->second;
     Progress& progress = log.progress;
-    // If the engine has lost entries, it was probably restored from a backup. The backup may have
+    // If the output has lost entries, it was probably restored from a backup. The backup may have
     // rows that a rollback of the log has replaced since, so erase those again.
-    if (engine_deletes_ && !progress.replaced.empty() && !without(progress.taken, taken).empty())
+    if (output_deletes_ && !progress.replaced.empty() && !without(progress.taken, taken).empty())
       progress.to_erase.insert(both(progress.replaced, taken));
-    // The engine has entries that we know nothing of, so the sink is older than its progress file.
-    // Entries after the first of them were waiting for the engine, and must not stay skipped.
+    // The output has entries that we know nothing of, so the sink is older than its progress file.
+    // Entries after the first of them were waiting for the output, and must not stay skipped.
     if (progress.taken.empty() && !taken.empty())
       progress.skipped.erase(entries_after(*taken.first()));
     forget_refusals(progress, without(progress.taken, taken));
     progress.taken = taken;
-    // Entries that the engine holds no longer count as skipped, even if another gateway sent them.
-    // So if the engine loses them later, we send them again.
+    // Entries that the output holds no longer count as skipped, even if another gateway sent them.
+    // So if the output loses them later, we send them again.
     progress.skipped.erase(taken);
   };
   for (const LogId& id : logs) set(id, log_of(id));
@@ -191,7 +191,7 @@ std::uint64_t Backlog::replay(const Entries& entries, bool again) {
     const IntervalSet added = both(asked, progress.skipped);
     progress.skipped.erase(added);
     progress.replayed.insert(added);
-    // Entries that the engine already has are erased and then sent in Lane::backlog. That lane is
+    // Entries that the output already has are erased and then sent in Lane::backlog. That lane is
     // faster than Lane::replay, which matters because we hold their only copy meanwhile.
     const IntervalSet erased = again ? both(asked, progress.taken) : IntervalSet();
     progress.to_erase.insert(erased);
@@ -267,7 +267,7 @@ Backlog::Totals Backlog::review(Instant now) {
     totals.skipped +=
         progress.skipped.empty() ? 0 : both(log.stored.held, progress.skipped).count();
     // If another gateway owns the log, our copy of its cursor is some seconds old. So count only
-    // those deleted entries as lost that the engine already lacked when we last asked.
+    // those deleted entries as lost that the output already lacked when we last asked.
     const IntervalSet lost = progress.undelivered(log.stored.released);
     totals.lost += (log.ours() ? lost : both(lost, log.lacking)).count();
     const IntervalSet undelivered = progress.undelivered(log.stored.held);

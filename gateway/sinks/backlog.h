@@ -10,32 +10,32 @@ namespace dunlin::gateway {
 // (docs/internals/sinks.md). The entries themselves stay in the gateway's logs. Does no I/O, and is
 // not thread-safe.
 //
-// Several gateways may feed one engine (the external system). Each log then has one of them as its
-// owner. Another gateway adopts the log for kAdoptFor if the engine still lacks entries after
+// Several gateways may feed one output (the external system). Each log then has one of them as its
+// owner. Another gateway adopts the log for kAdoptFor if the output still lacks entries after
 // kAdoptAfter, for example because the owner never got them.
 class Backlog {
  public:
   static constexpr std::chrono::seconds kAdoptAfter{5}, kAdoptFor{60};
-  // The sink postpones entries for this long if the engine has refused them, or if the time or the
+  // The sink postpones entries for this long if the output has refused them, or if the time or the
   // stream definition of their readings is not known yet.
   static constexpr std::chrono::seconds kSetAsideFor{60};
 
-  // `self` is this gateway's Engine::Feeder::id.
-  Backlog(std::string self, const ProgressByLog& saved, bool engine_deletes = true);
+  // `self` is this gateway's Output::Writer::id.
+  Backlog(std::string self, const ProgressByLog& saved, bool output_deletes = true);
 
-  // ---- News from the gateway's logs, the engine and the operator ----
+  // ---- News from the gateway's logs, the output and the operator ----
 
   // Records what the gateway now stores of a log. New entries are queued in Lane::live, or in
   // Lane::backlog if `live` is false. Their lag counts from `now`.
   void stored(const StoredLog& stored, bool live, Instant now);
-  // Sets the other gateways that feed the engine. Returns whether any has come or gone; the caller
+  // Sets the other gateways that feed the output. Returns whether any has come or gone; the caller
   // should then read all cursors again.
-  bool set_others(std::vector<Engine::Feeder> others);
-  // Records the engine's cursors, which say which entries it holds. Updates the cursors of `logs`,
+  bool set_others(std::vector<Output::Writer> others);
+  // Records the output's cursors, which say which entries it holds. Updates the cursors of `logs`,
   // or of all logs if `logs` is empty.
   void set_cursors(const Entries& cursors, const std::vector<LogId>& logs);
   void delivered(const Entries& entries);
-  // Notes readings that the engine has refused among the entries that were just delivered.
+  // Notes readings that the output has refused among the entries that were just delivered.
   void refused(const LogId& log, const RefusedReadings& refused);
   // Returns the numbers of such readings, by device.
   std::map<NodeId, std::uint64_t> refused_readings() const;
@@ -43,13 +43,13 @@ class Backlog {
   // Notes that another gateway has delivered entries of this log first. If we have adopted the log,
   // we leave it to its owner again.
   void collided(const LogId& log) { logs_.at(log).adopted_until = {}; }
-  // Keeps entries out of the next batches for kSetAsideFor. `refused` says that the engine objected
+  // Keeps entries out of the next batches for kSetAsideFor. `refused` says that the output objected
   // to them; otherwise the time or the stream definition of their readings is still unknown.
   void set_aside(const LogId& log, const IntervalSet& entries, bool refused, Instant now);
   // Queues the entries again that were set aside. Includes refused ones only with `refused_too`.
   void retry(bool refused_too);
   // Queues those of `entries` that the sink has skipped. With `again`, also sends those again that
-  // the engine already has. Returns how many entries the sink will send because of this call.
+  // the output already has. Returns how many entries the sink will send because of this call.
   std::uint64_t replay(const Entries& entries, bool again);
 
   // ---- Work ----
@@ -61,10 +61,10 @@ class Backlog {
   // Queues a log again because a batch had no room for all its entries. A log from Lane::live moves
   // to Lane::backlog.
   void put_back(const LogId& log, Lane lane);
-  // Returns the entries that the engine must erase, for at most `logs_max` logs. Logs take turns.
+  // Returns the entries that the output must erase, for at most `logs_max` logs. Logs take turns.
   Entries to_erase(std::size_t logs_max);
-  // Returns whether this gateway, among all feeders, is responsible for a log or table. The
-  // feeders in `absent` do not count.
+  // Returns whether this gateway, among all writers, is responsible for a log or table. The
+  // writers in `absent` do not count.
   bool owns(std::string_view name, const std::set<std::string>& absent = {}) const {
     return owner_of(name, absent) == nullptr;
   }
@@ -79,7 +79,7 @@ class Backlog {
     std::uint64_t waiting = 0;    // entries that this gateway has to send, without replays
     std::uint64_t replaying = 0;  // entries of replays that it has to send
     std::uint64_t skipped = 0;    // stored entries that only a replay would send
-    std::uint64_t lost = 0;       // entries that retention deleted before the engine had them
+    std::uint64_t lost = 0;       // entries that retention deleted before the output had them
     std::optional<Instant> waits_since = {};  // since when the most delayed log has waited
   };
   // Queues each log that has entries to send, and returns the totals. Call it about once a second.
@@ -99,17 +99,17 @@ class Backlog {
   struct Log {
     StoredLog stored;
     Progress progress, saved;
-    const Engine::Feeder* owner = nullptr;  // null if this gateway is the owner
+    const Output::Writer* owner = nullptr;  // null if this gateway is the owner
     IntervalSet live;                       // entries that arrived since the last batch
     // `aside` has the entries that set_aside() has postponed. After kSetAsideFor they move to
     // `overdue`, and are then sent even if their readings still have no time.
     IntervalSet aside, overdue;
-    IntervalSet offered;  // entries that the engine lacked at the last verified()
-    IntervalSet lacking;  // entries that retention deleted and the engine lacked at verified()
+    IntervalSet offered;  // entries that the output lacked at the last verified()
+    IntervalSet lacking;  // entries that retention deleted and the output lacked at verified()
     std::optional<Instant> waits_since, aside_since, adopted_until;
     Instant offered_at{};
     Seq highest = 0;       // the highest entry number ever seen, even before a rollback
-    bool refused = false;  // the engine objected to entries in `aside`
+    bool refused = false;  // the output objected to entries in `aside`
     bool ours() const { return owner == nullptr || adopted_until; }
   };
   struct Queue {
@@ -117,15 +117,15 @@ class Backlog {
     LogId last{};  // the log that next() returned last
   };
   Log& log_of(const LogId& log);
-  const Engine::Feeder* owner_of(std::string_view name,
+  const Output::Writer* owner_of(std::string_view name,
                                  const std::set<std::string>& absent = {}) const;
 
   static IntervalSet wanted(const Log& log, Lane lane);
   Queue& queue(Lane lane) { return lanes_[static_cast<std::size_t>(lane)]; }
 
   const std::string self_;
-  const bool engine_deletes_;           // see EngineConfig::deletes
-  std::vector<Engine::Feeder> others_;  // sorted by id
+  const bool output_deletes_;           // see OutputConfig::deletes
+  std::vector<Output::Writer> others_;  // sorted by id
   std::map<LogId, Log> logs_;
   std::array<Queue, 3> lanes_;
   LogId erased_last_{};

@@ -42,4 +42,11 @@ std::string column_of_field(std::string_view field) {
   return taken ? std::string(field) + "__field" : identifier(field);
 }
 
+Entries only_logs(Entries entries, const std::vector<LogId>& logs) {
+  if (logs.empty()) return entries;
+  Entries wanted;
+  for (const LogId& log : logs) wanted.insert(entries.extract(log));
+  return wanted;
+}
+
 }  // namespace dunlin::gateway

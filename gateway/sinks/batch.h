@@ -13,8 +13,10 @@ namespace dunlin::gateway {
 
 // A set of log entries: for each log, the sequence numbers of the entries.
 using Entries = std::map<LogId, IntervalSet>;
+// Returns the entries of these logs; all entries if `logs` is empty.
+Entries only_logs(Entries entries, const std::vector<LogId>& logs);
 
-// Readings of one log that an engine has refused, and the entries that have them.
+// Readings of one log that an output has refused, and the entries that have them.
 struct RefusedReadings {
   std::uint64_t readings = 0;
   IntervalSet entries = {};
@@ -36,7 +38,7 @@ struct Block {
   std::uint64_t row(std::size_t at) const { return part.row + (at - part.begin); }
 };
 
-// Whole log entries on their way to an engine. Devices chose the names, texts and times in a batch,
+// Whole log entries on their way to an output. Devices chose the names, texts and times in a batch,
 // so expect any bytes and any number. A reading may also have no time.
 struct Batch {
   // The readings that pass the sink's filter, by stream. Blocks of one log keep the log's order.
@@ -62,7 +64,7 @@ struct TableCopy {
   std::vector<SqlValues> rows;
 };
 
-// Returns the name of a stream, field, table or column in an engine. It has at most 48 letters,
+// Returns the name of a stream, field, table or column in an output. It has at most 48 letters,
 // digits, '_' and '-'. A name that had to change gets a hash as its suffix, so names stay distinct.
 std::string identifier(std::string_view name);
 // Returns whether PostgreSQL reserves this name for a system column.

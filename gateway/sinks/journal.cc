@@ -3,7 +3,6 @@
 #include <sstream>
 
 #include "common/update/files.h"
-#include "gateway/sinks/engine_parts.h"
 
 namespace dunlin::gateway {
 
@@ -20,7 +19,7 @@ Result<Journal> Journal::parse(std::string_view text) {
     std::string id;
     Interval range;
     lines >> key >> id >> range.first >> range.last;
-    const Result<LogId> log = log_id_from(id);
+    const Result<LogId> log = LogId::from_string(id);
     if (!lines || !log.ok() || range.first == 0 || range.first > range.last || range.last > kSeqMax)
       return damaged;
     journal.records[key][*log].insert(range);

@@ -4,7 +4,7 @@
 
 namespace dunlin::gateway {
 
-// Records in a file which log entries an engine holds, as sets of entries under numeric keys. For
+// Records in a file which log entries an output holds, as sets of entries under numeric keys. For
 // Prometheus, a key is the time of a write, and `mark` is the time of the last marker sample that
 // the server has shown (see Markers). A sink of files uses the key 0, and counts its writes in
 // `mark`. The file has `mark` in its first line, and then one line "KEY LOG FIRST LAST" for each

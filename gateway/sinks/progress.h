@@ -11,10 +11,10 @@ IntervalSet without(IntervalSet a, const IntervalSet& b);
 
 // How far a sink has delivered one log. The sink saves this in its ProgressFile.
 struct Progress {
-  IntervalSet taken;            // entries that the engine holds, as far as we know
+  IntervalSet taken;            // entries that the output holds, as far as we know
   IntervalSet skipped;          // entries older than the sink that no replay has asked for
   IntervalSet replayed;         // entries that a replay has asked for; they are sent last
-  IntervalSet to_erase;         // the engine must delete these entries before it gets them again
+  IntervalSet to_erase;         // the output must delete these entries before it gets them again
   IntervalSet replaced;         // entries that a rollback replaced; a backup may have the old ones
   std::uint64_t rollbacks = 0;  // how often the log was rolled back
   // Of the delivered entries that the gateway still stores. The count may be too high once some of
@@ -22,7 +22,7 @@ struct Progress {
   RefusedReadings refused = {};
 
   bool operator==(const Progress&) const = default;
-  // Returns those of `entries` that the engine should have, but lacks.
+  // Returns those of `entries` that the output should have, but lacks.
   IntervalSet undelivered(const IntervalSet& entries) const {
     return without(without(entries, skipped), without(taken, to_erase));
   }
@@ -37,7 +37,7 @@ class ProgressFile {
   static Result<ProgressFile> open(const std::string& path, ProgressByLog& progress);
   // Replaces the rows of these logs, durably and in one transaction.
   Result<void> save(const ProgressByLog& changed);
-  // These two read and extend the list of what devices have made the engine create.
+  // These two read and extend the list of what devices have made the output create.
   Result<std::vector<Quota::Charge>> charges();
   Result<void> add_charges(const std::vector<Quota::Charge>& charges);
   // Returns a named timestamp, or 0 if it was never set. "added" is when the file was created.

@@ -6,7 +6,7 @@ namespace dunlin::gateway {
 
 namespace {
 
-// The years 2000 and 2100. Engines keep all readings outside of them in one partition.
+// The years 2000 and 2100. Outputs keep all readings outside of them in one partition.
 constexpr UtcMicros kPartitionsFrom = 946'684'800'000'000, kPartitionsUntil = 4'102'444'800'000'000;
 // Partitions for times this near to the present are free, or a device would use up its quota just
 // by running for years.

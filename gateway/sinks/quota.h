@@ -6,7 +6,7 @@
 
 namespace dunlin::gateway {
 
-// Limits the tables, columns and partitions that one device can make an engine create. Each of them
+// Limits the tables, columns and partitions that one device can make an output create. Each of them
 // counts against the first device that needs it; all others then use it for free. Does no I/O, and
 // is not thread-safe.
 class Quota {

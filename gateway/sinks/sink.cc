@@ -4,8 +4,8 @@
 
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/formats/format_table.h"
 #include "common/node/node.h"
-#include "common/query/format_table.h"
 #include "common/telemetry/log.h"
 
 namespace dunlin::gateway {
@@ -60,7 +60,7 @@ Sink::Sink(SinkConfig config, const DatabaseOptions& gateway)
 void Sink::run(const std::string& gateway, const std::stop_token& stop, node::Node* node) {
   node_ = node;
   std::unique_lock lock(mutex_);
-  feeder_ = gateway + "/" + config_.name;
+  writer_ = gateway + "/" + config_.name;
   lock.unlock();
   for (Duration pause = kFirstRetry; !stop.stop_requested();) {
     const Result<void> done = step(stop);
@@ -70,7 +70,7 @@ void Sink::run(const std::string& gateway, const std::stop_token& stop, node::No
       continue;
     }
     if (stop.stop_requested()) break;
-    engine_.reset();
+    output_.reset();
     if (const auto repeated = warnings_.pass("failed", steady_now())) {
       log::warn(
           "sink_failed",
@@ -85,7 +85,7 @@ void Sink::run(const std::string& gateway, const std::stop_token& stop, node::No
     lock.unlock();
     pause = std::min(2 * pause, kLastRetry);
   }
-  engine_.reset();
+  output_.reset();
   if (const Result<void> saved = file_ ? save() : Result<void>(); !saved.ok())
     complain(saved.error().message());
 }
@@ -93,13 +93,13 @@ void Sink::run(const std::string& gateway, const std::stop_token& stop, node::No
 Result<void> Sink::step(const std::stop_token& stop) {
   if (!file_) DUNLIN_TRY(open());
   DUNLIN_TRY(look(steady_now() >= next_scan_));
-  if (engine_ == nullptr) {
+  if (output_ == nullptr) {
     review();
-    DUNLIN_ASSIGN(engine_, connect(stop));
+    DUNLIN_ASSIGN(output_, connect(stop));
     cursors_read_ = false;
   }
   if (!cursors_read_ || steady_now() >= next_heartbeat_) DUNLIN_TRY(heartbeat());
-  const std::size_t full = config_.engine.batch_readings;
+  const std::size_t full = config_.output.batch_readings;
   if (steady_now() >= next_live_) DUNLIN_TRY(send(Lane::live, full));
   const bool live = steady_now() - last_live_ < kLiveFor;
   DUNLIN_TRY(send(Lane::backlog, live ? full / kBacklogShare : full));
@@ -117,7 +117,7 @@ void Sink::wait(const std::stop_token& stop) {
   if (backlog_->has_work(Lane::replay)) until = std::min(until, next_replay_);
   if (more_tables_) until = std::min(until, next_table_);
   const Instant now = steady_now();
-  // New readings need not wake us before `next_live_`, because EngineConfig::gather delays them.
+  // New readings need not wake us before `next_live_`, because OutputConfig::gather delays them.
   const bool gathers = now < next_live_ && stored_;
   if (gathers) until = std::min(until, next_live_);
   if (until > now) wake_.wait_for(lock, stop, until - now, [&] { return stored_ && !gathers; });
@@ -131,13 +131,13 @@ Result<void> Sink::open() {
   DUNLIN_ASSIGN(const UtcMicros added, file.time("added"));
   DUNLIN_ASSIGN(const UtcMicros behind, file.time("behind"));
   DUNLIN_ASSIGN(const std::vector<Quota::Charge> charges, file.charges());
-  if (config_.engine.takes_tables) quota_.emplace(config_.limits, charges);
+  if (config_.output.takes_tables) quota_.emplace(config_.limits, charges);
   if (behind > 0) lag_at_start_ = Duration(std::max<UtcMicros>(utc_now() - behind, 0));
   const std::scoped_lock lock(save_mutex_, mutex_);
   added_ = added;
   saved_behind_ = behind;
   file_.emplace(std::move(file));
-  backlog_.emplace(feeder_, std::exchange(at_start_, {}), config_.engine.deletes);
+  backlog_.emplace(writer_, std::exchange(at_start_, {}), config_.output.deletes);
   return {};
 }
 
@@ -186,11 +186,11 @@ Result<void> Sink::save() {
   return {};
 }
 
-// Learns who else feeds the engine and what the engine holds, and makes it erase what is invalid.
+// Learns who else feeds the output and what the output holds, and makes it erase what is invalid.
 Result<void> Sink::heartbeat() {
   const bool behind = locked([](Backlog& backlog) { return backlog.has_work(Lane::backlog); });
-  DUNLIN_ASSIGN(const Engine::Heartbeat heartbeat,
-                engine_->heartbeat(behind && steady_now() - last_write_ < kStuckAfter));
+  DUNLIN_ASSIGN(const Output::Heartbeat heartbeat,
+                output_->heartbeat(behind && steady_now() - last_write_ < kStuckAfter));
   next_heartbeat_ = steady_now() + kHeartbeatEvery;
   if (heartbeat.rewound) log::warn("sink_rewound", {{"sink", config_.name}});
   const bool regrouped =
@@ -230,16 +230,16 @@ Result<void> Sink::heartbeat() {
   return {};
 }
 
-// A gateway that reaches the engine but not the other gateways misses changes of tables. So it must
+// A gateway that reaches the output but not the other gateways misses changes of tables. So it must
 // not own a table, and the others must not leave one to it.
-void Sink::look_at_gateways(const std::vector<Engine::Feeder>& others) {
+void Sink::look_at_gateways(const std::vector<Output::Writer>& others) {
   const Instant now = steady_now();
   next_gateways_ = now + kScanEvery;
-  if (node_ == nullptr || !config_.engine.takes_tables) return;
+  if (node_ == nullptr || !config_.output.takes_tables) return;
   std::set<std::string> absent;
   if (!others.empty()) {
     const node::NodeReport report = node_->report();
-    for (const Engine::Feeder& other : others) {
+    for (const Output::Writer& other : others) {
       const auto is_its_gateway = [&](const replication::NodeStatus& node) {
         return node.role == Role::gateway && node.state == replication::PeerState::up &&
                other.id.starts_with(node.node.to_string());
@@ -276,13 +276,13 @@ void Sink::list_problems() {
        locked([](Backlog& backlog) { return backlog.refused_readings(); })) {
     problems.push_back({Problem::Severity::notice, "sink_refused",
                         sink + " could not deliver " + count_of(readings, "reading") +
-                            ", because its engine refused them.",
+                            ", because its output refused them.",
                         "Run `dunlin sink check`. The gateway's log says why.", 0, node});
   }
   node_->problems().set("sink " + config_.name, std::move(problems));
 }
 
-// Makes the engine erase invalid entries. After a failure, the sink waits before it tries again, so
+// Makes the output erase invalid entries. After a failure, the sink waits before it tries again, so
 // that it can deliver other entries meanwhile.
 Result<void> Sink::erase() {
   const Entries invalid = locked(
@@ -292,7 +292,7 @@ Result<void> Sink::erase() {
     return {};
   }
   const Instant began = steady_now();
-  if (const Result<void> erased = engine_->erase(invalid); !erased.ok()) {
+  if (const Result<void> erased = output_->erase(invalid); !erased.ok()) {
     erase_failed_ = true;
     next_erase_ = steady_now() + kScanEvery + kTableRest * (steady_now() - began);
     complain("cannot delete replaced rows: " + erased.error().context);
@@ -305,7 +305,7 @@ Result<void> Sink::erase() {
 }
 
 Result<void> Sink::read_cursors(const std::vector<LogId>& logs) {
-  DUNLIN_ASSIGN(const std::optional<Entries> cursors, engine_->cursors(logs));
+  DUNLIN_ASSIGN(const std::optional<Entries> cursors, output_->cursors(logs));
   if (cursors) locked([&](Backlog& backlog) { backlog.set_cursors(*cursors, logs); });
   return {};
 }
@@ -366,10 +366,10 @@ void Sink::hold_back(Batch& batch) {
 }
 
 Result<void> Sink::write(const Batch& batch, Lane lane) {
-  const Result<Engine::Refused> refused = engine_->write(batch);
+  const Result<Output::Refused> refused = output_->write(batch);
   if (lane == Lane::live) {
     last_live_ = steady_now();
-    next_live_ = last_live_ + config_.engine.gather;
+    next_live_ = last_live_ + config_.output.gather;
   }
   std::vector<LogId> logs;
   for (const auto& [log, entries] : batch.entries) logs.push_back(log);
@@ -391,7 +391,7 @@ Result<void> Sink::write(const Batch& batch, Lane lane) {
   if (error.code != Errc::exists && error.code != Errc::invalid_argument) return error;
   if (error.code == Errc::exists) DUNLIN_TRY(read_cursors(logs));
   // Send each log of a refused batch alone from now on. That finds the device whose readings the
-  // engine refuses, so that it does not hold up the others.
+  // output refuses, so that it does not hold up the others.
   if (error.code == Errc::invalid_argument) suspects_.insert(logs.begin(), logs.end());
   const bool found = error.code == Errc::invalid_argument && logs.size() == 1;
   if (found) complain("readings of " + logs_->name_of(logs[0].node) + " wait: " + error.context);
@@ -407,12 +407,12 @@ Result<void> Sink::write(const Batch& batch, Lane lane) {
 
 Result<void> Sink::copy_tables() {
   const Instant began = steady_now();
-  if (!config_.engine.takes_tables || began < next_table_) return {};
+  if (!config_.output.takes_tables || began < next_table_) return {};
   if (copy_all_at_ && began >= *copy_all_at_) {
     copy_all_at_.reset();
     tables_.changed("");
   }
-  const Result<bool> copied = tables_.copy_one(*engine_, [&](const std::string& table) {
+  const Result<bool> copied = tables_.copy_one(*output_, [&](const std::string& table) {
     return locked([&](Backlog& backlog) { return !cut_off_ && backlog.owns(table, absent_); });
   });
   more_tables_ = !copied.ok() || *copied;
@@ -443,7 +443,7 @@ telemetry::Snapshot::Sink Sink::state() const {
   telemetry::Snapshot::Sink state = state_;
   const Instant now = steady_now();
   state.lag = now - waits_since_.value_or(now);
-  if (config_.engine.takes_tables)
+  if (config_.output.takes_tables)
     state.lag = std::max<Duration>(state.lag, now - tables_.waits_since().value_or(now));
   if (state.up) state.error.clear();
   if (now - complained_at_ > kComplaintShownFor) state.problem = lasting_problem_;
@@ -473,12 +473,12 @@ Result<std::uint64_t> Sink::replay(const Entries& entries, bool again) {
   return count;
 }
 
-Result<std::unique_ptr<Engine>> Sink::connect(const std::stop_token& stop) const {
+Result<std::unique_ptr<Output>> Sink::connect(const std::stop_token& stop) const {
   std::unique_lock lock(mutex_);
   if (!backlog_) return kSinkStarts;
-  const EngineUser user{config_.name, feeder_, filter_hash_, folder_, stop};
+  const OutputUser user{config_.name, writer_, filter_hash_, folder_, stop};
   lock.unlock();
-  return config_.engine.connect(user);
+  return config_.output.connect(user);
 }
 
 }  // namespace dunlin::gateway

@@ -11,15 +11,15 @@
 
 namespace dunlin::gateway {
 
-// Feeds one engine from the gateway's logs (docs/internals/sinks.md). One thread calls run(); any
-// thread may call the other functions, and none of them waits for the engine.
+// Feeds one output from the gateway's logs (docs/internals/sinks.md). One thread calls run(); any
+// thread may call the other functions, and none of them waits for the output.
 class Sink {
  public:
   // Create the sink before the gateway opens its database. A new sink skips the entries that are
   // stored at that moment.
   Sink(SinkConfig config, const DatabaseOptions& gateway);
 
-  // Feeds the engine until `stop` is requested. Logs errors and tries again. `node`, if given,
+  // Feeds the output until `stop` is requested. Logs errors and tries again. `node`, if given,
   // lists the sink's problems and tells which other gateways are connected.
   void run(const std::string& gateway, const std::stop_token& stop, node::Node* node = nullptr);
   void readings_stored();
@@ -35,8 +35,8 @@ class Sink {
   Result<ProgressByLog> progress() const;
   // See Backlog::replay(). The request is durable when this function returns.
   Result<std::uint64_t> replay(const Entries& entries, bool again);
-  // Opens another connection to the engine, for reading.
-  Result<std::unique_ptr<Engine>> connect(const std::stop_token& stop) const;
+  // Opens another connection to the output, for reading.
+  Result<std::unique_ptr<Output>> connect(const std::stop_token& stop) const;
 
  private:
   using Lane = Backlog::Lane;
@@ -52,7 +52,7 @@ class Sink {
   Result<void> write(const Batch& batch, Lane lane);
   // Takes the entries out of a batch whose devices have reached their quota.
   void hold_back(Batch& batch);
-  void look_at_gateways(const std::vector<Engine::Feeder>& others);
+  void look_at_gateways(const std::vector<Output::Writer>& others);
   void list_problems();
   Result<void> copy_tables();
   void wait(const std::stop_token& stop);
@@ -72,9 +72,9 @@ class Sink {
   // Only the thread of run() uses these members.
   ProgressByLog at_start_;  // the progress of a new sink
   std::unique_ptr<StoredLogs> logs_;
-  std::unique_ptr<Engine> engine_;
+  std::unique_ptr<Output> output_;
   bool cursors_read_ = false;  // the backlog has the cursors of this connection
-  std::set<LogId> suspects_;   // logs of a batch that the engine refused; each is now sent alone
+  std::set<LogId> suspects_;   // logs of a batch that the output refused; each is now sent alone
   Instant next_heartbeat_{}, next_scan_{}, next_cursors_{}, next_erase_{}, next_table_{};
   Instant next_replay_{}, next_live_{}, last_live_{}, last_write_{};
   bool erase_failed_ = false;  // erasing has failed, so we now erase one log at a time
@@ -88,9 +88,9 @@ class Sink {
     Instant at;
   };
   std::map<NodeId, QuotaReached> quotas_reached_;
-  // The other feeders that are not connected to this gateway, and so may have other tables.
+  // The other writers that are not connected to this gateway, and so may have other tables.
   std::set<std::string> absent_;
-  bool cut_off_ = false;  // other gateways feed the engine, and this one has no broker
+  bool cut_off_ = false;  // other gateways feed the output, and this one has no broker
   Instant next_gateways_{};
   std::optional<Instant> absent_since_, copy_all_at_;
 
@@ -102,7 +102,7 @@ class Sink {
   mutable std::mutex mutex_;  // guards the members below
   std::condition_variable_any wake_;
   bool stored_ = false;  // there are new readings, or a new replay, since the last look
-  std::string feeder_;
+  std::string writer_;
   std::optional<Backlog> backlog_;
   telemetry::Snapshot::Sink state_;
   std::optional<Instant> waits_since_;

@@ -49,7 +49,7 @@ SqlResult table_of(const std::map<NodeId, DeviceCounts>& devices, const StoredLo
 
 Result<SqlResult> check_sink(const Sink& sink, const std::string& log_path, UtcMicros from,
                              const std::stop_token& stop) {
-  DUNLIN_ASSIGN(const std::unique_ptr<Engine> engine, sink.connect(stop));
+  DUNLIN_ASSIGN(const std::unique_ptr<Output> output, sink.connect(stop));
   DUNLIN_ASSIGN(const auto logs, StoredLogs::open(log_path, sink.config().filter));
   DUNLIN_ASSIGN(const std::vector<StoredLog> stored, logs->changed(true));
   DUNLIN_ASSIGN(Entries recent, logs->entries_since(from));
@@ -76,7 +76,7 @@ Result<SqlResult> check_sink(const Sink& sink, const std::string& log_path, UtcM
     if (!both(progress.refused.entries, held).empty())
       counts.refused += static_cast<std::int64_t>(progress.refused.readings);
   }
-  DUNLIN_ASSIGN(std::optional<Engine::Counts> found, engine->count(delivered));
+  DUNLIN_ASSIGN(std::optional<Output::Counts> found, output->count(delivered));
   if (!found) return table_of(devices, *logs, false);
   for (const auto& [id, readings] : expected) {
     const std::int64_t difference = static_cast<std::int64_t>((*found)[id]) - readings;

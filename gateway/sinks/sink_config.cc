@@ -7,16 +7,20 @@
 #include "common/base/sha256.h"
 #include "common/log/internal_stream.h"
 #include "common/node/topics.h"
+#include "gateway/sinks/list.h"
 
 namespace dunlin::gateway {
 
+// Each of these functions reads the keys of one type of [[sink]]. They record errors in the
+// config::Document of `table`, and connect to nothing. `timeout` limits the wait for one answer.
+#define DUNLIN_DECLARE_SINK(name) OutputConfig read_##name(config::Table& table, Duration timeout);
+DUNLIN_FOR_EACH_SINK(DUNLIN_DECLARE_SINK)
+
 namespace {
 
-const std::map<std::string, EngineConfig (*)(config::Table&, Duration)> kEngineTypes = {
-    {"clickhouse", read_clickhouse},         {"files", read_files},
-    {"home_assistant", read_home_assistant}, {"postgresql", read_postgresql},
-    {"prometheus", read_prometheus},
-};
+#define DUNLIN_NAME_SINK(name) {#name, read_##name},
+const std::map<std::string, OutputConfig (*)(config::Table&, Duration)> kOutputTypes = {
+    DUNLIN_FOR_EACH_SINK(DUNLIN_NAME_SINK)};
 
 void read_patterns(config::Table& table, const char* key, Patterns& out) {
   if (!table.has(key)) return;
@@ -62,7 +66,7 @@ std::string SinkFilter::hash(const std::string& fleet) const {
 
 std::vector<SinkConfig> read_sinks(config::Table& root) {
   std::vector<std::string> types;
-  for (const auto& [type, read] : kEngineTypes) types.push_back(type);
+  for (const auto& [type, read] : kOutputTypes) types.push_back(type);
   std::vector<SinkConfig> sinks;
   for (config::Table& table : root.tables("sink")) {
     SinkConfig sink{.name = table.required_text("name"), .type = table.choice("type", "", types)};
@@ -77,9 +81,9 @@ std::vector<SinkConfig> read_sinks(config::Table& root) {
     const Duration timeout = table.duration("timeout", std::chrono::seconds(30));
     if (timeout < std::chrono::seconds(1) || timeout > std::chrono::hours(24))
       table.add_error("timeout", "should be between 1s and 24h");
-    if (!sink.type.empty()) sink.engine = kEngineTypes.at(sink.type)(table, timeout);
-    if (sink.engine.takes_tables) sink.limits = read_limits(table);
-    if (!sink.type.empty() && !sink.engine.takes_tables && table.has("tables"))
+    if (!sink.type.empty()) sink.output = kOutputTypes.at(sink.type)(table, timeout);
+    if (sink.output.takes_tables) sink.limits = read_limits(table);
+    if (!sink.type.empty() && !sink.output.takes_tables && table.has("tables"))
       table.add_error("tables", "has no effect, because this type of sink copies no tables");
     // If the type is missing or wrong, mark the usual keys as read. Otherwise each of them would be
     // reported as a further error.

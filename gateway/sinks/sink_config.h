@@ -1,6 +1,6 @@
 #pragma once
 
-#include "gateway/sinks/engine.h"
+#include "gateway/sinks/output.h"
 #include "gateway/sinks/quota.h"
 
 namespace dunlin::gateway {
@@ -23,8 +23,8 @@ struct SinkFilter {
 struct SinkConfig {
   std::string name, type;
   SinkFilter filter;
-  EngineConfig engine;
-  Quota::Limits limits = {};  // count only if the engine has tables
+  OutputConfig output;
+  Quota::Limits limits = {};  // count only if the output has tables
 };
 
 // Reads the [[sink]] sections, and records errors in the config::Document of `root`. Connects to

@@ -4,8 +4,8 @@
 
 #include "common/api/guard.h"
 #include "common/config/nearest.h"
+#include "common/formats/format_table.h"
 #include "common/http/server.h"
-#include "common/query/format_table.h"
 #include "gateway/sinks/sink_check.h"
 
 namespace dunlin::gateway {
@@ -87,7 +87,7 @@ void Sinks::add_to(api::HttpApiOptions& options) {
     for (const std::unique_ptr<Sink>& sink : sinks_) snapshot.sinks.push_back(sink->state());
   };
   if (std::ranges::any_of(sinks_,
-                          [](const auto& sink) { return sink->config().engine.answers_series; }))
+                          [](const auto& sink) { return sink->config().output.answers_series; }))
     options.history = std::bind_front(&Sinks::history, this);
 }
 
@@ -171,10 +171,10 @@ query::HistoryAnswer Sinks::history(const query::HistoryQuestion& question) cons
   const Deadline deadline(kHistoryTimeout, stopping_.get_token());
   for (const std::unique_ptr<Sink>& sink : sinks_) {
     const SinkConfig& config = sink->config();
-    if (!config.engine.answers_series || !config.filter.takes_stream(question.stream)) continue;
-    const auto engine = sink->state().up ? sink->connect(deadline.token())
+    if (!config.output.answers_series || !config.filter.takes_stream(question.stream)) continue;
+    const auto output = sink->state().up ? sink->connect(deadline.token())
                                          : Error{Errc::not_connected, "it is not connected"};
-    const auto lines = engine.ok() ? (*engine)->series(question) : engine.error();
+    const auto lines = output.ok() ? (*output)->series(question) : output.error();
     if (!lines.ok()) {
       const bool late = deadline.token().stop_requested();
       answer.failure = "the sink " + config.name + " did not answer" +

@@ -15,7 +15,7 @@ constexpr std::size_t kSegmentWeight = 10;
 constexpr std::size_t kFieldsPerWeight = 16;
 constexpr std::size_t kTextBytesPerWeight = 256;
 
-// Returns the size of a part's texts in an engine's request. That can far exceed the size of the
+// Returns the size of a part's texts in an output's request. That can far exceed the size of the
 // segment, which stores a repeated text only once.
 std::size_t text_bytes_of(const query::SegmentRows::Part& part) {
   std::size_t bytes = 0;

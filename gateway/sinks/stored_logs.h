@@ -39,7 +39,7 @@ class StoredLogs {
     bool values = true;  // false decodes only enough to count readings
   };
   struct Collected {
-    // The work for an engine, in readings. A wide reading or a small segment counts as several.
+    // The work for an output, in readings. A wide reading or a small segment counts as several.
     std::size_t weight = 0;
     bool more = false;    // the call stopped at weight_max
     IntervalSet unready;  // entries with readings whose time or stream is still unknown

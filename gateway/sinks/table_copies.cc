@@ -112,7 +112,7 @@ Result<TableCopy> TableCopies::read(const std::string& table) const {
   return {Errc::invalid_argument, "it has more than 256 MiB; leave it out with the key tables"};
 }
 
-Result<bool> TableCopies::copy_one(Engine& engine,
+Result<bool> TableCopies::copy_one(Output& output,
                                    const std::function<bool(const std::string&)>& owns) {
   std::string table;
   Instant since;
@@ -122,7 +122,7 @@ Result<bool> TableCopies::copy_one(Engine& engine,
   } while (!owns(table));
   const Result<TableCopy> copy = read(table);
   if (copy.ok() && copy->columns.empty()) return true;
-  const Result<void> written = copy.ok() ? engine.write_table(*copy) : copy.error();
+  const Result<void> written = copy.ok() ? output.write_table(*copy) : copy.error();
   if (written.ok()) return true;
   changed(table, since);
   if (!copy.ok() && copy.error().code == Errc::backpressure) return false;

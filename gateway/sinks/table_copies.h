@@ -7,7 +7,7 @@
 
 namespace dunlin::gateway {
 
-// Keeps an engine's copies of the replicated tables up to date. It copies a whole table after each
+// Keeps an output's copies of the replicated tables up to date. It copies a whole table after each
 // change, so a copy is always a state that the gateway's table has had.
 class TableCopies {
  public:
@@ -19,7 +19,7 @@ class TableCopies {
   void changed(const std::string& table);
   // Copies one changed table that `owns` accepts. Returns whether it has tried one. After an error
   // the table counts as changed again.
-  Result<bool> copy_one(Engine& engine, const std::function<bool(const std::string&)>& owns);
+  Result<bool> copy_one(Output& output, const std::function<bool(const std::string&)>& owns);
   // Returns since when the most outdated copy has waited.
   std::optional<Instant> waits_since() const;
 

@@ -8,7 +8,7 @@
 #include <thread>
 #include <utility>
 
-#include "agent/inputs/greenhouse.h"
+#include "agent/inputs/model/greenhouse.h"
 #include "common/log/limits.h"
 #include "common/log/log_id.h"
 #include "common/storage/sqlite.h"

@@ -130,8 +130,8 @@ TEST_F(OddLogs, ADamagedSegmentIsReportedAndPassedOver) {
 
 TEST_F(OddLogs, PostgresRefusesABatchWithEntriesThatItHas) {
   const auto logs = gateway::StoredLogs::open(path_, {}).value();
-  const auto write_all = [&](const std::string& feeder) {
-    const auto engine = config_.engine.connect({.feeder = feeder}).value();
+  const auto write_all = [&](const std::string& writer) {
+    const auto engine = config_.output.connect({.writer = writer}).value();
     const gateway::StoredLog log = logs->changed(true).value().at(0);
     gateway::Batch batch;
     EXPECT_TRUE(engine->heartbeat(false).ok() && logs->collect({log.feed, log.held}, batch).ok());

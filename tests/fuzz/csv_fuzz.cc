@@ -1,9 +1,9 @@
 // Replays any CSV file at full speed. The first byte selects the options.
-#include "agent/inputs/csv.h"
 
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "agent/inputs/input.h"
 #include "tests/fuzz/reading_sink.h"
 
 namespace dunlin::fuzz {
@@ -34,9 +34,10 @@ void take(ByteView input) {
   if (input.empty()) return;
   const std::string_view keys = kKeys[input[0] % std::size(kKeys)];
   auto document = config::Document::parse(
-      "file = \"" + file_of(input.subspan(1)) + "\"\n" + std::string(keys), "fuzz.toml", {});
+      "type = 'csv'\nfile = \"" + file_of(input.subspan(1)) + "\"\n" + std::string(keys),
+      "fuzz.toml", {});
   DUNLIN_CHECK(document.ok());
-  const auto csv = agent::make_csv_input(document->root());
+  const auto csv = agent::make_input(document->root());
   DUNLIN_CHECK(csv.ok() && document->errors().empty());
   ReadingSink sink;
   const Result<void> read = (*csv)->run(sink, {});

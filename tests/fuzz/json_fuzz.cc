@@ -1,7 +1,7 @@
 // Fuzzes the line-based sensor formats other than InfluxDB line protocol. Every parsed reading must
 // be storable in a log. The first input byte selects the format.
 #include "agent/inputs/line_intake.h"
-#include "agent/inputs/lines.h"
+#include "common/formats/lines.h"
 #include "tests/fuzz/reading_sink.h"
 
 namespace dunlin::fuzz {
@@ -30,7 +30,7 @@ void take(ByteView input) {
   if (input.empty()) return;
   ReadingSink sink;
   agent::LineIntake intake(kFormats[input[0] % std::size(kFormats)], sink);
-  agent::LineSplitter lines(4096);
+  LineSplitter lines(4096);
   const auto on_line = [&](std::uint64_t number, Result<std::string_view> line) {
     DUNLIN_CHECK(intake.take("fuzz", number, std::move(line)).ok());
   };

@@ -1,12 +1,12 @@
 // Fuzzes the InfluxDB line protocol parser. Every parsed reading must be storable in a log.
 #include "agent/inputs/line_intake.h"
-#include "agent/inputs/lines.h"
+#include "common/formats/lines.h"
 #include "tests/fuzz/reading_sink.h"
 
 void dunlin::fuzz::take(ByteView input) {
   ReadingSink sink;
-  agent::LineIntake intake(agent::LineProtocolFormat{agent::TimeUnit::seconds}, sink);
-  agent::LineSplitter lines(4096);
+  agent::LineIntake intake(agent::LineProtocolFormat{TimeUnit::seconds}, sink);
+  LineSplitter lines(4096);
   const auto on_line = [&](std::uint64_t number, Result<std::string_view> line) {
     DUNLIN_CHECK(intake.take("fuzz", number, std::move(line)).ok());
   };

@@ -2,11 +2,11 @@
 // numbers. The first byte selects the format.
 #include <cmath>
 
-#include "agent/inputs/iio.h"
+#include "agent/inputs/iio/iio.h"
 #include "agent/inputs/line_intake.h"
-#include "agent/inputs/lines.h"
-#include "agent/inputs/modbus_register.h"
-#include "agent/inputs/w1.h"
+#include "agent/inputs/modbus/modbus_register.h"
+#include "agent/inputs/w1/w1.h"
+#include "common/formats/lines.h"
 #include "tests/fuzz/reading_sink.h"
 
 namespace dunlin::fuzz {
@@ -20,7 +20,7 @@ std::string_view next_line(std::string_view& text) {
   return line;
 }
 
-long double real(const agent::DecimalNumber& number) {
+long double real(const DecimalNumber& number) {
   return static_cast<long double>(number.mantissa) * std::pow(10.0L, -number.decimals);
 }
 
@@ -31,9 +31,9 @@ void scale(std::string_view text) {
   const int shift = static_cast<unsigned char>(text[0]) % 7 - 3;
   const auto decimals = static_cast<std::uint8_t>(static_cast<unsigned char>(text[1]) % 10);
   text.remove_prefix(2);
-  const auto raw = agent::parse_decimal(next_line(text));
-  const auto offset = agent::parse_decimal(next_line(text));
-  const auto factor = agent::parse_decimal(next_line(text));
+  const auto raw = parse_decimal(next_line(text));
+  const auto offset = parse_decimal(next_line(text));
+  const auto factor = parse_decimal(next_line(text));
   if (!raw || !offset || !factor) return;
   const auto mantissa =
       agent::to_mantissa(agent::IioValue{*raw, *offset, *factor, shift}, decimals);
@@ -68,7 +68,7 @@ void take_numbers(std::string_view text) {
   ReadingSink sink;
   agent::LineIntake intake(agent::NumberLinesFormat{{"x", FieldType::decimal, "V", 3}, "numbers"},
                            sink);
-  agent::LineSplitter lines(4096);
+  LineSplitter lines(4096);
   const auto on_line = [&](std::uint64_t number, Result<std::string_view> line) {
     DUNLIN_CHECK(intake.take("fuzz", number, std::move(line)).ok());
   };

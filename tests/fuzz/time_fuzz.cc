@@ -1,6 +1,6 @@
 // Fuzzes timestamp parsing; results must lie in the range that a log supports. The first input line
 // is the format and the second is the time zone. The whole input is also parsed as a TZif file.
-#include "agent/inputs/time_format.h"
+#include "common/formats/time_format.h"
 
 #include "tests/fuzz/fuzz.h"
 
@@ -17,7 +17,7 @@ void dunlin::fuzz::take(ByteView input) {
   };
   const std::string_view pattern = line();
   auto zone = TimeZone::from(line());
-  const auto format = agent::TimeFormat::from(pattern, zone.ok() ? *std::move(zone) : TimeZone());
+  const auto format = TimeFormat::from(pattern, zone.ok() ? *std::move(zone) : TimeZone());
   if (!format.ok()) return;
   const auto time = format->parse(text);
   // A time zone's offset is less than a week.

@@ -1,6 +1,6 @@
 // Parses MQTT topics, filters, stream templates, broker URLs and field specifications.
-#include "agent/inputs/field_spec.h"
-#include "agent/inputs/mqtt.h"
+#include "agent/inputs/mqtt/mqtt.h"
+#include "common/formats/field_spec.h"
 #include "common/node/topics.h"
 #include "common/transport/mqtt/broker_url.h"
 #include "common/transport/topic_filter.h"
@@ -32,11 +32,11 @@ void take(ByteView input) {
     const auto again = BrokerUrl::parse((url->tls ? "mqtts://" : "mqtt://") + url->address());
     DUNLIN_CHECK(again.ok() && again->address() == url->address());
   }
-  if (const auto spec = agent::parse_field_spec(first); spec.ok()) {
-    agent::NamedValue value;
+  if (const auto spec = parse_field_spec(first); spec.ok()) {
+    NamedValue value;
     value.field = spec->field;
     // Ignore a parse error, because read_value() sets `value` even then.
-    (void)agent::read_value(topic, value);
+    (void)read_value(topic, value);
     DUNLIN_CHECK(value.cell.kind != Cell::Kind::text || value.text == topic);
   }
 }

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "gateway/sinks/engine_parts.h"
+#include "common/codec/varint.h"
+#include "gateway/remote_server.h"
+#include "gateway/sinks/output.h"
 
 namespace dunlin::gateway::clickhouse {
 

@@ -1,6 +1,6 @@
 #include "gateway/sinks/clickhouse/cursors.h"
 
-#include "gateway/sinks/engine_parts.h"
+#include "gateway/sinks/output.h"
 
 namespace dunlin::gateway::clickhouse {
 
@@ -21,7 +21,7 @@ void add_difference(const Cursors::Claim& before, const IntervalSet& after,
 }  // namespace
 
 Result<LogId> log_of(const Row& row) {
-  return log_id_from(row.cells[0] + "/" + row.cells[1] + "/" + row.cells[2]);
+  return LogId::from_string(row.cells[0] + "/" + row.cells[1] + "/" + row.cells[2]);
 }
 
 IntervalSet Cursors::Claim::entries() const {

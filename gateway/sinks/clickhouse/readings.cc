@@ -177,8 +177,8 @@ std::vector<std::string> conditions_of(const Entries& entries) {
   return conditions;
 }
 
-Result<Engine::Line> line_of(const Row& row, const std::string& field) {
-  Engine::Line line{.node = row.cells[1], .field = field};
+Result<Output::Line> line_of(const Row& row, const std::string& field) {
+  Output::Line line{.node = row.cells[1], .field = field};
   DUNLIN_ASSIGN(line.time, row.number<UtcMicros>(0));
   DUNLIN_ASSIGN(line.name, row.unhex(2));
   DUNLIN_ASSIGN(line.count, row.number<std::uint64_t>(3));
@@ -215,8 +215,8 @@ Result<void> Readings::write_units(const Batch& batch) {
   return inserted;
 }
 
-Result<Engine::Refused> Readings::write(const Batch& batch) {
-  Engine::Refused refused;
+Result<Output::Refused> Readings::write(const Batch& batch) {
+  Output::Refused refused;
   const auto refuse = [&](const Block& block, const char* reason) {
     refused.add(block, block.part.end - block.part.begin, reason);
   };
@@ -286,9 +286,9 @@ Result<void> Readings::erase(const Entries& entries) {
   });
 }
 
-Result<Engine::Counts> Readings::count(const Entries& entries) {
+Result<Output::Counts> Readings::count(const Entries& entries) {
   DUNLIN_TRY(schema_.read(client_));
-  Engine::Counts counts;
+  Output::Counts counts;
   for (const std::string& condition : conditions_of(entries)) {
     for (const auto& [table, columns] : schema_.streams()) {
       DUNLIN_ASSIGN(const std::vector<Row> rows,
@@ -306,9 +306,9 @@ Result<Engine::Counts> Readings::count(const Entries& entries) {
   return counts;
 }
 
-Result<std::vector<Engine::Line>> Readings::series(const Engine::Question& question) {
+Result<std::vector<Output::Line>> Readings::series(const Output::Question& question) {
   DUNLIN_TRY(schema_.read(client_));
-  std::vector<Engine::Line> lines;
+  std::vector<Output::Line> lines;
   const auto table = schema_.streams().find(table_of_stream(question.stream));
   if (table == schema_.streams().end()) return lines;
   const std::string time = "assumeNotNull(time__us)",

@@ -3,21 +3,21 @@
 #include <tuple>
 
 #include "gateway/sinks/clickhouse/schema.h"
-#include "gateway/sinks/engine.h"
+#include "gateway/sinks/output.h"
 
 namespace dunlin::gateway::clickhouse {
 
-// The tables of readings. The functions do what those of Engine do, but leave the cursors alone.
+// The tables of readings. The functions do what those of Output do, but leave the cursors alone.
 class Readings {
  public:
   Readings(Client& client, Schema& schema) : client_(client), schema_(schema) {}
 
-  Result<Engine::Refused> write(const Batch& batch);
+  Result<Output::Refused> write(const Batch& batch);
   // Starts the deletion. ClickHouse finishes it in the background, and does not delete rows
   // inserted later.
   Result<void> erase(const Entries& entries);
-  Result<Engine::Counts> count(const Entries& entries);
-  Result<std::vector<Engine::Line>> series(const Engine::Question& question);
+  Result<Output::Counts> count(const Entries& entries);
+  Result<std::vector<Output::Line>> series(const Output::Question& question);
   // Makes the next write() store the units of its fields again.
   void forget_units() { units_.clear(); }
 

@@ -69,7 +69,7 @@ std::map<std::string, Layout> bookkeeping_layouts() {
             "",
             "ORDER BY (node, epoch, track, written, seq)",
             kByNode}},
-          {kFeeders,
+          {kWritersTable,
            {{{"feeder", "String"},
              {"slot", "UInt32"},
              {"serial", "UInt64"},

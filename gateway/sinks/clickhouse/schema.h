@@ -7,7 +7,7 @@
 
 namespace dunlin::gateway::clickhouse {
 
-inline constexpr char kCursors[] = "dunlin_cursors", kFeeders[] = "dunlin_feeders",
+inline constexpr char kCursors[] = "dunlin_cursors", kWritersTable[] = "dunlin_feeders",
                       kFields[] = "dunlin_fields";
 
 struct Layout;

@@ -7,7 +7,7 @@
 
 namespace dunlin::gateway::remote_write {
 
-Markers::Markers(const RemoteServer& query, const EngineUser& user, Duration settle, int& blind)
+Markers::Markers(const RemoteServer& query, const OutputUser& user, Duration settle, int& blind)
     : query_(query),
       user_(user),
       path_(user.folder + "/journal"),
@@ -17,7 +17,7 @@ Markers::Markers(const RemoteServer& query, const EngineUser& user, Duration set
 Result<std::set<std::int64_t>> Markers::ask(const std::string& function, std::int64_t seconds,
                                             std::int64_t until) {
   const std::string range =
-      kMarkerName + ("{feeder=\"" + user_.feeder) + "\"}[" + std::to_string(seconds) + "s]";
+      kMarkerName + ("{writer=\"" + user_.writer) + "\"}[" + std::to_string(seconds) + "s]";
   DUNLIN_ASSIGN(const auto all,
                 run_query(query_, function.empty() ? range : function + "(" + range + ")", until,
                           user_.stop));

@@ -4,14 +4,14 @@
 #include <set>
 
 #include "gateway/remote_server.h"
-#include "gateway/sinks/engine.h"
 #include "gateway/sinks/journal.h"
+#include "gateway/sinks/output.h"
 
 namespace dunlin::gateway::remote_write {
 
 inline constexpr char kMarkerName[] = "dunlin_sink_marker_seconds";
 
-// Finds out what the server still holds. About once a second the engine writes a marker, which is a
+// Finds out what the server still holds. About once a second the output writes a marker, which is a
 // sample whose value is its own time. This class reads the markers back, and notes in a journal
 // when each entry was written. An entry counts as safely stored if the server has a marker that was
 // written at least `settle` later. All times are seconds since 1970, by the gateway's clock.
@@ -19,7 +19,7 @@ class Markers {
  public:
   // `blind` counts the checks that expected a marker and saw none at all. Any visible marker resets
   // it. The caller owns it, so that the count survives a reconnect.
-  Markers(const RemoteServer& query, const EngineUser& user, Duration settle, int& blind);
+  Markers(const RemoteServer& query, const OutputUser& user, Duration settle, int& blind);
   ~Markers() { save(); }
   Markers(const Markers&) = delete;
 
@@ -41,7 +41,7 @@ class Markers {
   void save() const;
 
   RemoteServer query_;
-  const EngineUser user_;
+  const OutputUser user_;
   const std::string path_;
   const std::int64_t settle_;
   int& blind_;

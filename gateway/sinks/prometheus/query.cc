@@ -4,7 +4,8 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
-#include "gateway/sinks/engine_parts.h"
+#include "gateway/remote_server.h"
+#include "gateway/sinks/output.h"
 
 namespace dunlin::gateway::remote_write {
 

@@ -7,8 +7,9 @@
 #include <cmath>
 
 #include "common/base/utf8.h"
+#include "common/codec/varint.h"
 #include "common/query/aggregate.h"
-#include "gateway/sinks/engine_parts.h"
+#include "gateway/sinks/output.h"
 
 namespace dunlin::gateway::remote_write {
 

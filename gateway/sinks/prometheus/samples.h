@@ -3,7 +3,7 @@
 #include <set>
 #include <span>
 
-#include "gateway/sinks/engine.h"
+#include "gateway/sinks/output.h"
 
 namespace dunlin::gateway::remote_write {
 
@@ -48,7 +48,7 @@ class Samples {
   std::span<Sample> all() { return samples_; }
   // Counts a reading as refused. A reading counts once, even if several of its values are refused.
   void refuse(std::size_t reading, std::string_view reason);
-  Engine::Refused refused() const { return refusals_; }
+  Output::Refused refused() const { return refusals_; }
 
  private:
   // Returns the encoded labels of a field's series, or null if SeriesLimit does not admit the
@@ -63,7 +63,7 @@ class Samples {
   std::vector<Sample> samples_;
   std::vector<const Block*> readings_;  // the block of each reading
   std::set<std::size_t> refused_;
-  Engine::Refused refusals_;
+  Output::Refused refusals_;
 };
 
 }  // namespace dunlin::gateway::remote_write

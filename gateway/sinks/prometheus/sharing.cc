@@ -1,6 +1,6 @@
 #include "gateway/sinks/prometheus/sharing.h"
 
-#include "gateway/sinks/engine_parts.h"
+#include "gateway/sinks/output.h"
 #include "gateway/sinks/prometheus/markers.h"
 #include "gateway/sinks/prometheus/query.h"
 
@@ -18,15 +18,15 @@ constexpr Seq kAnnouncedSeqMax = 99'999'999'999;  // VictoriaMetrics rounds grea
 }  // namespace
 
 std::string Sharing::of_others(const char* series, std::int64_t seconds) const {
-  return series + ("{filter=\"" + user_.filter) + "\",feeder!=\"" + user_.feeder + "\"}[" +
+  return series + ("{filter=\"" + user_.filter) + "\",writer!=\"" + user_.writer + "\"}[" +
          std::to_string(seconds) + "s]";
 }
 
-Result<std::vector<Engine::Feeder>> Sharing::others(std::int64_t now) {
-  DUNLIN_ASSIGN(auto markers, run_query(query_, of_others(kMarkerName, kFeederTimeout.count() + 1),
+Result<std::vector<Output::Writer>> Sharing::others(std::int64_t now) {
+  DUNLIN_ASSIGN(auto markers, run_query(query_, of_others(kMarkerName, kWriterTimeout.count() + 1),
                                         now, user_.stop));
-  std::vector<Engine::Feeder> found;
-  for (NotedSeries& series : markers) found.push_back({series.labels["feeder"]});
+  std::vector<Output::Writer> found;
+  for (NotedSeries& series : markers) found.push_back({series.labels["writer"]});
   alone_ = found.empty();
   return found;
 }
@@ -37,12 +37,12 @@ Result<Entries> Sharing::announced(std::int64_t now) {
   DUNLIN_ASSIGN(auto all,
                 run_query(query_, of_others(kSentName, kAnnouncedSeconds), now + 1, user_.stop));
   std::map<std::tuple<std::string, LogId, std::int64_t>, Interval>
-      ranges;  // by feeder, log and time
+      ranges;  // by writer, log and time
   for (NotedSeries& series : all) {
-    const Result<LogId> log = log_id_from(series.labels["log"]);
+    const Result<LogId> log = LogId::from_string(series.labels["log"]);
     for (const auto& [millis, seq] : series.values) {
       if (!log.ok() || millis < trusted_from_ * 1000) continue;
-      Interval& range = ranges[{series.labels["feeder"], *log, millis}];
+      Interval& range = ranges[{series.labels["writer"], *log, millis}];
       (series.labels["end"] == "first" ? range.first : range.last) = static_cast<Seq>(seq);
     }
   }
@@ -65,7 +65,7 @@ std::vector<Sample> Sharing::announcements(std::int64_t now) {
       const std::string& labels = *labels_
                                        .insert(encode_labels({{"__name__", kSentName},
                                                               {"end", first ? "first" : "last"},
-                                                              {"feeder", user_.feeder},
+                                                              {"writer", user_.writer},
                                                               {"filter", user_.filter},
                                                               {"log", id}}))
                                        .first;

@@ -11,10 +11,10 @@ namespace dunlin::gateway::remote_write {
 // them once. Times are seconds since 1970, by the gateway's clock.
 class Sharing {
  public:
-  Sharing(const RemoteServer& query, const EngineUser& user) : query_(query), user_(user) {}
+  Sharing(const RemoteServer& query, const OutputUser& user) : query_(query), user_(user) {}
 
   // Returns the other gateways that feed the server with our filter.
-  Result<std::vector<Engine::Feeder>> others(std::int64_t now);
+  Result<std::vector<Output::Writer>> others(std::int64_t now);
   // Returns the entries that the others have announced lately. Call it after others().
   Result<Entries> announced(std::int64_t now);
   // Ignores all earlier announcements, because the server may have lost their samples.
@@ -29,7 +29,7 @@ class Sharing {
   std::string of_others(const char* series, std::int64_t seconds) const;
 
   RemoteServer query_;
-  const EngineUser user_;
+  const OutputUser user_;
   bool alone_ = true;
   std::int64_t trusted_from_ = 0;
   Entries written_;

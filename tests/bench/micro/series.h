@@ -2,7 +2,7 @@
 
 #include <vector>
 
-#include "agent/inputs/greenhouse.h"
+#include "agent/inputs/model/greenhouse.h"
 #include "common/codec/segment_codec.h"
 #include "common/log/chain.h"
 #include "tests/simulation/keys.h"

@@ -1,6 +1,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <filesystem>
+
 #include "agent/inputs/input.h"
 #include "tests/support/fake_sink.h"
 
@@ -9,12 +11,13 @@ namespace {
 
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
-using ::testing::IsSupersetOf;
 
-TEST(InputRegistry, KnowsTheBuiltInDrivers) {
-  EXPECT_THAT(input_types(),
-              IsSupersetOf({"csv", "exec", "gpio", "host", "hwmon", "iio", "line_protocol",
-                            "modbus", "model", "mqtt", "serial", "stdin", "thermal", "w1"}));
+TEST(InputRegistry, EveryFolderIsInTheList) {
+  std::vector<std::string> folders;
+  for (const auto& entry : std::filesystem::directory_iterator(DUNLIN_SOURCE_DIR "/agent/inputs")) {
+    if (entry.is_directory()) folders.push_back(entry.path().filename());
+  }
+  EXPECT_THAT(input_types(), ::testing::UnorderedElementsAreArray(folders));
 }
 
 TEST(InputRegistry, SuggestsTheNearestTypeForAnUnknownOne) {

@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "agent/inputs/line_protocol.h"
+#include "common/formats/line_protocol.h"
 #include "tests/support/fake_sink.h"
 
 namespace dunlin::agent {

@@ -194,11 +194,8 @@ TEST(Profile, TheErrorForAnUnknownClassListsTheKnownClasses) {
   EXPECT_THAT(profile_names("/nowhere"), IsEmpty());
 }
 
-// The `dunlin` tool does not link the agent, so it validates profiles against a copy of the agent's
-// list of input types. That copy must be complete.
 TEST(Profile, EveryTypeOfInputMayBeNamed) {
   for (const std::string& type : agent::input_types()) {
-    if (type == "nothing") continue;  // a fake input type that registry_test.cc registers
     const Profiles profiles(with("\"csv\"", "\"" + type + "\", \"nonsense\""));
     EXPECT_THAT(profiles.errors(), Not(HasSubstr("the type \"" + type + "\""))) << type;
     EXPECT_THAT(profiles.errors(), HasSubstr("the type \"nonsense\""));

@@ -4,7 +4,7 @@
 #include <filesystem>
 #include <thread>
 
-#include "common/query/format_table.h"
+#include "common/formats/format_table.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::query {

@@ -2,9 +2,9 @@
 
 #include <limits>
 
+#include "common/formats/format_table.h"
 #include "common/log/stream_quota.h"
 #include "common/query/catalog.h"
-#include "common/query/format_table.h"
 #include "common/query/query.h"
 #include "common/storage/log_files.h"
 #include "tests/unit/common/storage/fleet_fixture.h"

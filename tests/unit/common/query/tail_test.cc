@@ -1,5 +1,6 @@
 #include "common/query/tail.h"
 
+#include "common/formats/format_table.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::storage::fleet {

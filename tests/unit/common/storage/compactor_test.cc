@@ -2,10 +2,10 @@
 // effect.
 #include "common/storage/compactor.h"
 
-#include "agent/inputs/greenhouse.h"
+#include "agent/inputs/model/greenhouse.h"
 #include "common/base/random.h"
+#include "common/formats/format_table.h"
 #include "common/log/limits.h"
-#include "common/query/format_table.h"
 #include "tests/simulation/keys.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 #include "tests/vectors/samples.h"

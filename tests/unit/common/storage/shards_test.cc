@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <set>
 
-#include "common/query/format_table.h"
+#include "common/formats/format_table.h"
 #include "common/query/inspect.h"
 #include "tests/support/segment_maker.h"
 #include "tests/support/temp_dir.h"

@@ -1,0 +1,129 @@
+#include "common/formats/export_format.h"
+
+#define ZLIB_CONST
+#include <zlib.h>
+#include <zstd.h>
+
+#include <algorithm>
+#include <cmath>
+
+#include "common/base/check.h"
+#include "common/base/wall_clock.h"
+
+namespace dunlin::query {
+
+namespace {
+
+// Escapes backslashes and the characters of `special` for InfluxDB's line protocol, which cannot
+// hold line breaks.
+std::string escaped(const std::string& text, std::string_view special) {
+  std::string out;
+  for (const char c : text) {
+    if (c == '\n' || c == '\\' || special.find(c) != std::string_view::npos) out += '\\';
+    out += c == '\n' ? 'n' : c;
+  }
+  return out;
+}
+
+std::string line_value(const SqlValue& value, FieldType type) {
+  const std::string text = plain_text(value);
+  if (std::holds_alternative<std::string>(value)) return '"' + escaped(text, "\"") + '"';
+  if (std::holds_alternative<double>(value)) return text;
+  if (type == FieldType::boolean) return text == "0" ? "false" : "true";
+  return type == FieldType::int64 ? text + "i" : text;
+}
+
+// UTC times have all six digits of the microseconds, so they stay exact.
+std::string csv_time(UtcMicros time, const std::optional<TimeZone>& zone) {
+  if (zone) time += zone->offset_at(time / 1'000'000) * 1'000'000;
+  std::string text = utc_text(time);
+  text.insert(text.size() - 1, std::to_string(1000 + (time % 1000 + 1000) % 1000).substr(1));
+  if (zone) {
+    text.erase(text.find(time % 1'000'000 == 0 ? '.' : 'Z'));
+    std::ranges::replace(text, 'T', ' ');
+  }
+  return text;
+}
+
+std::string gzip_member(std::string_view text) {
+  z_stream stream{};
+  constexpr int kGzipWindow = 15 + 16;
+  DUNLIN_CHECK(deflateInit2(&stream, Z_DEFAULT_COMPRESSION, Z_DEFLATED, kGzipWindow, 8,
+                            Z_DEFAULT_STRATEGY) == Z_OK);
+  std::string out(deflateBound(&stream, text.size()), '\0');
+  stream.next_in = as_bytes(text).data();
+  stream.avail_in = static_cast<uInt>(text.size());
+  stream.next_out = reinterpret_cast<Bytef*>(out.data());
+  stream.avail_out = static_cast<uInt>(out.size());
+  DUNLIN_CHECK(deflate(&stream, Z_FINISH) == Z_STREAM_END);
+  out.resize(stream.total_out);
+  deflateEnd(&stream);
+  return out;
+}
+
+std::string zstd_frame(std::string_view text) {
+  std::string out(ZSTD_compressBound(text.size()), '\0');
+  const std::size_t size =
+      ZSTD_compress(out.data(), out.size(), text.data(), text.size(), ZSTD_CLEVEL_DEFAULT);
+  DUNLIN_CHECK(!ZSTD_isError(size));
+  out.resize(size);
+  return out;
+}
+
+}  // namespace
+
+ExportFormat::ExportFormat(std::string format, std::vector<Field> fields,
+                           std::optional<TimeZone> zone)
+    : format_(std::move(format)), fields_(std::move(fields)), zone_(std::move(zone)) {
+  for (const Field& field : fields_) positions_.emplace(field.name, positions_.size());
+}
+
+std::string ExportFormat::header() const {
+  if (format_ != "csv") return "";
+  Table table{{"time", "name"}, {}};
+  for (const Field& field : fields_) {
+    std::string column = field.name;
+    if (column == "name" || column == "time") {
+      while (has_field(column)) column += "_2";
+    }
+    table.columns.push_back(std::move(column));
+  }
+  return format_csv(table);
+}
+
+std::string ExportFormat::line(const Reading& reading) const {
+  if (format_ == "csv") return csv(reading);
+  return format_ == "line" ? line_protocol(reading) : format_json(reading) + "\n";
+}
+
+std::string ExportFormat::csv(const Reading& reading) const {
+  SqlValues row(2 + fields_.size());
+  if (const auto* time = std::get_if<std::int64_t>(&reading.time)) row[0] = csv_time(*time, zone_);
+  row[1] = reading.name.empty() ? reading.node : reading.name;
+  for (const auto& [name, value] : reading.fields) row[2 + positions_.at(name)] = value;
+  constexpr std::size_t kEmptyHeader = 2;
+  return format_csv({{}, {std::move(row)}}).substr(kEmptyHeader);
+}
+
+std::string ExportFormat::line_protocol(const Reading& reading) const {
+  std::string values;
+  for (const auto& [name, value] : reading.fields) {
+    if (const auto* real = std::get_if<double>(&value); real != nullptr && !std::isfinite(*real))
+      continue;
+    values += (values.empty() ? " " : ",") + escaped(name, ",= ") + "=" +
+              line_value(value, fields_[positions_.at(name)].type);
+  }
+  if (values.empty()) return "";
+  const std::string time = plain_text(reading.time);
+  // A line that begins with '#' would be a comment.
+  return (reading.stream.starts_with('#') ? "\\" : "") + escaped(reading.stream, ", ") +
+         ",name=" + escaped(reading.name.empty() ? reading.node : reading.name, ",= ") + values +
+         (time.empty() ? "" : " " + time + "000") + "\n";
+}
+
+std::string compressed(std::string_view text, const std::string& method) {
+  if (method == "gzip") return gzip_member(text);
+  return method == "zstd" ? zstd_frame(text) : std::string(text);
+}
+
+}  // namespace dunlin::query

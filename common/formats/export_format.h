@@ -1,0 +1,41 @@
+#pragma once
+
+#include <map>
+#include <optional>
+
+#include "common/base/time_zone.h"
+#include "common/formats/format_table.h"
+#include "dunlin/stream.h"
+
+namespace dunlin::query {
+
+// Formats the readings of one stream for other programs. `dunlin export` and the sink `files` use
+// it, so both write the same text.
+class ExportFormat {
+ public:
+  // `format` is "csv", "jsonl" or "line" (InfluxDB's line protocol). `fields` has each field of the
+  // stream once. With a zone, CSV has local times in the short form that spreadsheets understand.
+  ExportFormat(std::string format, std::vector<Field> fields, std::optional<TimeZone> zone = {});
+
+  bool has_field(const std::string& name) const { return positions_.contains(name); }
+  // Returns the first line of CSV, and "" for the other formats.
+  std::string header() const;
+  // Returns the line of a reading, all of whose fields must be known. Line protocol gives "" for a
+  // reading without a finite value.
+  std::string line(const Reading& reading) const;
+
+ private:
+  std::string csv(const Reading& reading) const;
+  std::string line_protocol(const Reading& reading) const;
+
+  std::string format_;
+  std::vector<Field> fields_;
+  std::optional<TimeZone> zone_;
+  std::map<std::string, std::size_t> positions_;  // field name -> index in `fields_`
+};
+
+// Compresses a text with "gzip", "zstd" or "none". Several results, one after the other, are again
+// a valid file.
+std::string compressed(std::string_view text, const std::string& method);
+
+}  // namespace dunlin::query

@@ -1,0 +1,343 @@
+#include "common/formats/json_reader.h"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "common/base/utf8.h"
+#include "common/formats/number.h"
+#include "common/formats/text.h"
+#include "common/log/limits.h"
+
+namespace dunlin {
+
+namespace {
+
+using Json = nlohmann::ordered_json;  // keeps fields in their original order
+constexpr int kDepthMax = 16;
+// Sensors that share an input may have different members. So a mapped member counts as missing only
+// after this many documents without it.
+constexpr int kObjectsBeforeMissing = 100;
+
+// Splits a JSON path, "/a~1b/c" or "a.b", into its components.
+std::vector<std::string> split_path(std::string_view key) {
+  const bool pointer = key.starts_with('/');
+  const char separator = pointer ? '/' : '.';
+  if (pointer) key.remove_prefix(1);
+  std::vector<std::string> path(1);
+  for (std::size_t i = 0; i < key.size(); ++i) {
+    if (key[i] == separator) {
+      path.emplace_back();
+    } else if (pointer && key[i] == '~' && i + 1 < key.size()) {
+      path.back().push_back(key[++i] == '1' ? '/' : '~');
+    } else {
+      path.back().push_back(key[i]);
+    }
+  }
+  return path;
+}
+
+// Returns a member of an object or an element of an array; null if it does not exist.
+const Json* step(const Json& json, const std::string& key) {
+  if (json.is_object()) {
+    const auto member = json.find(key);
+    return member == json.end() ? nullptr : &*member;
+  }
+  if (json.is_array()) {
+    const auto index = parse_integer(key);
+    if (!index || *index < 0 || static_cast<std::size_t>(*index) >= json.size()) return nullptr;
+    return &json[static_cast<std::size_t>(*index)];
+  }
+  return nullptr;
+}
+
+// Repairs invalid JSON by replacing NaN, infinity and missing values with null. Leaves quoted
+// strings unchanged.
+std::string with_nulls(std::string_view json) {
+  const auto is_word = [](char c) {
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '-' || c == '+';
+  };
+  std::string out;
+  bool quoted = false;
+  for (std::size_t i = 0; i < json.size();) {
+    std::size_t end = i;
+    while (!quoted && end < json.size() && is_word(json[end])) ++end;
+    const std::string_view word = json.substr(i, end - i);
+    if (word.size() > 2 && is_missing(word)) {
+      out += "null";
+      i = end;
+      continue;
+    }
+    if (json[i] == '"') quoted = !quoted;
+    if (quoted && json[i] == '\\' && i + 1 < json.size()) out += json[i++];
+    out += json[i++];
+    if (!quoted && out.back() == ':') {
+      const std::size_t next = json.find_first_not_of(" \t\r\n", i);
+      if (next != json.npos && (json[next] == ',' || json[next] == '}')) out += "null";
+    }
+    if (end > i) {
+      out += json.substr(i, end - i);
+      i = end;
+    }
+  }
+  return out;
+}
+
+Json parse(std::string_view text) {
+  Json document = Json::parse(text.begin(), text.end(), nullptr, false);
+  if (!document.is_discarded()) return document;
+  const std::string cleared = with_nulls(text);
+  return cleared == text ? document : Json::parse(cleared, nullptr, false);
+}
+
+// Returns whether `text` is printable UTF-8 that does not start like a JSON object, array or
+// string.
+bool is_plain(std::string_view text) {
+  const std::size_t first = text.find_first_not_of(" \t\r\n");
+  return first != std::string_view::npos && is_utf8(text) &&
+         std::string_view("{[\"").find(text[first]) == std::string_view::npos &&
+         std::none_of(text.begin(), text.end(),
+                      [](unsigned char c) { return c < ' ' && c != '\t'; });
+}
+
+// Adds a scalar with the type that it has in JSON.
+void add_natural(const std::string& name, const Json& json, Reading& out) {
+  constexpr std::int64_t kExact = std::int64_t{1}
+                                  << 53;  // doubles cannot represent all larger integers
+  if (json.is_null()) out.add_missing(name);
+  if (json.is_boolean()) out.add_boolean(name, json.get<bool>());
+  if (json.is_string()) {
+    std::string text = json.get<std::string>();
+    is_missing(text) ? out.add_missing(name) : out.add_text(name, std::move(text));
+  }
+  if (!json.is_number()) return;
+  if (json.is_number_unsigned() && json.get<std::uint64_t>() > INT64_MAX)
+    // Store an integer that exceeds int64 as text, because it is probably an identifier.
+    return out.add_text(name, json.dump());
+  const auto whole = json.is_number_integer() ? parse_integer(json.dump()) : std::nullopt;
+  if (whole && (*whole > kExact || *whole < -kExact)) {
+    out.add_integer(name, *whole);
+  } else {
+    out.add_real(name, json.get<double>());
+  }
+}
+
+// Adds a scalar with the configured type.
+void add_mapped(const Field& field, const Json& json, Reading& out) {
+  NamedValue& value = out.values.emplace_back();
+  value.field = field;
+  if (json.is_null()) return;
+  const std::string text = json.is_string() ? json.get<std::string>() : json.dump();
+  if (const Result<void> read = read_value(text, value); !read.ok()) out.complain(read.error());
+}
+
+}  // namespace
+
+struct JsonReader::Access {
+  const JsonReader& reader;
+  const bool wrapped;
+  std::vector<Reading>& out;
+
+  const Json* outer = nullptr;  // the document, while the elements of `each` are read
+
+  static const Json* find(const Json& json, const Key& key) {
+    const Json* const found = key.text.empty() ? nullptr : follow(json, key);
+    if (found != nullptr) *key.seen = true;
+    return found;
+  }
+
+  static const Json* follow(const Json& json, const Key& key) {
+    if (const Json* member = step(json, key.text))
+      return member;  // a member's name may itself contain dots
+    const Json* at = &json;
+    for (const std::string& part : key.path) {
+      if (at != nullptr) at = step(*at, part);
+    }
+    return at;
+  }
+
+  bool ignored(const std::string& name, const Json& json) const {
+    const auto names = [&](const Key& key) { return name == key.text || name == key.dotted; };
+    if (name.empty()) return false;
+    return std::ranges::any_of(reader.ignore_, names) ||
+           (!json.is_structured() && (names(reader.time_) || names(reader.name_)));
+  }
+
+  Result<void> flatten(const std::string& name, const Json& json, int depth, Reading& to) {
+    if (to.values.size() == kFieldsMax) {
+      to.complain(
+          {Errc::too_large, "the JSON has more than 256 values; choose some in [input.fields]"});
+      return {};
+    }
+    if (ignored(name, json)) return {};
+    if (!json.is_structured()) {
+      add_natural(name.empty() ? "value" : name, json, to);
+    } else if (depth == kDepthMax) {
+      return {Errc::too_large, "the JSON is nested deeper than 16 levels"};
+    }
+    const std::string prefix = name.empty() ? "" : name + ".";
+    if (json.is_object()) {
+      for (const auto& [key, member] : json.items()) {
+        DUNLIN_TRY(flatten(prefix + key, member, depth + 1, to));
+      }
+    } else if (json.is_array()) {
+      for (std::size_t i = 0; i < json.size(); ++i) {
+        DUNLIN_TRY(flatten(prefix + std::to_string(i), json[i], depth + 1, to));
+      }
+    }
+    return {};
+  }
+
+  void map(const Json& json, Reading& to) {
+    for (const Mapping& mapping : reader.mappings_) {
+      const bool plain = !json.is_structured() && mapping.key.text == "value";
+      const Json* value = plain ? &json : find(json, mapping.key);
+      if (plain) *mapping.key.seen = true;
+      if (value == nullptr && outer != nullptr) value = find(*outer, mapping.key);
+      if (value == nullptr) continue;
+      if (value->is_structured()) {
+        to.complain({Errc::malformed, excerpt(mapping.key.text) + " is not a single value"});
+      } else if (mapping.spec.inferred) {
+        add_natural(mapping.spec.field.name, *value, to);
+      } else {
+        add_mapped(mapping.spec.field, *value, to);
+      }
+    }
+  }
+
+  void read_time(const Json& json, Reading& to) {
+    const Json* time = find(json, reader.time_);
+    if (time == nullptr || time->is_null()) return;
+    if (!time->is_string() && !time->is_number()) {
+      return to.complain({Errc::malformed, "the time is neither a text nor a number"});
+    }
+    const Result<std::int64_t> read =
+        reader.time_format_.parse(time->is_string() ? time->get<std::string>() : time->dump());
+    if (!read.ok()) return to.complain(read.error());
+    to.time_us = *read;
+  }
+
+  // Reads the stream's name, which may be a text or a number.
+  Result<void> read_name(const Json& name, Reading& to) {
+    if (!name.is_string() && !name.is_number())
+      return {Errc::malformed, "the name of the stream is not a text"};
+    to.stream = stream_name_from(name.is_string() ? name.get<std::string>() : name.dump());
+    return {};
+  }
+
+  // Adds the values of `json` to the reading `to`. If `json` is one element of an array of
+  // readings, `to` already holds the values that the enclosing document gives to all elements.
+  Result<void> read_one(const Json& json, Reading to) {
+    const Json* values = &json;
+    if (wrapped && json.is_object() && json.contains("fields") && json["fields"].is_object()) {
+      values = &json["fields"];
+      if (json.contains("stream")) DUNLIN_TRY(read_name(json["stream"], to));
+    }
+    if (const Json* name = find(json, reader.name_)) DUNLIN_TRY(read_name(*name, to));
+    read_time(json, to);
+    if (reader.mappings_.empty()) {
+      DUNLIN_TRY(flatten("", *values, 0, to));
+    } else {
+      map(*values, to);
+    }
+    if (to.values.empty()) {
+      return to.complaint.value_or(Error{Errc::malformed, "the JSON has no value to store"});
+    }
+    out.push_back(std::move(to));
+    return {};
+  }
+
+  Result<void> read(const Json& json, Reading to) {
+    const Json* elements = find(json, reader.each_);
+    if (elements != nullptr) {
+      if (!elements->is_array())
+        to.complain({Errc::malformed,
+                     "`each` names " + excerpt(reader.each_.text) + ", which is not an array"});
+      if (elements->is_array()) outer = &json;
+      read_time(json, to);
+      if (const Json* name = find(json, reader.name_)) DUNLIN_TRY(read_name(*name, to));
+    } else if (json.is_array() && !json.empty() && json.front().is_object()) {
+      elements = &json;
+    }
+    if (elements == nullptr || !elements->is_array()) return read_one(json, std::move(to));
+    std::optional<Error> first;
+    for (const Json& element : *elements) {
+      const Result<void> read = read_one(element, to);
+      if (!read.ok() && !first) first = read.error();
+    }
+    if (!first) return {};
+    if (out.empty()) return *first;
+    out.back().complain(*first);
+    return {};
+  }
+
+  // Reports the members that the settings name, and that no document has had so far.
+  void complain_of_unseen(Reading& to) const {
+    const auto check = [&](const char* setting, const Key& key) {
+      if (key.text.empty() || *key.seen) return;
+      to.complain({Errc::not_found, std::string(setting) + " names " + excerpt(key.text) +
+                                        ", which no message has had"});
+    };
+    check("`name`", reader.name_);
+    check("`each`", reader.each_);
+    check("`time`", reader.time_);
+    if (*reader.objects_ > kObjectsBeforeMissing || ++*reader.objects_ != kObjectsBeforeMissing)
+      return;
+    for (const Mapping& mapping : reader.mappings_) check("[input.fields]", mapping.key);
+  }
+};
+
+JsonReader::Key JsonReader::key_from(std::string text) {
+  Path path = split_path(text);
+  std::string dotted;
+  for (const std::string& part : path) dotted += (&part == &path.front() ? "" : ".") + part;
+  return {std::move(text), std::move(path), std::move(dotted)};
+}
+
+JsonReader JsonReader::from(config::Table& table, const std::string& time_default) {
+  JsonReader reader;
+  config::Table fields = table.table("fields");
+  for (const auto& [key, text] : fields.text_pairs()) {
+    Result<FieldSpec> spec = parse_field_spec(text);
+    if (!spec.ok()) {
+      fields.add_error(key, spec.error().context);
+      continue;
+    }
+    reader.mappings_.push_back({key_from(key), std::move(spec).value()});
+  }
+  reader.time_ = key_from(table.text("time", time_default));
+  *reader.time_.seen = !table.has("time");
+  reader.each_ = key_from(table.text("each"));
+  reader.name_ = key_from(table.text("name"));
+  reader.time_format_ = TimeFormat::from(table);
+  if (reader.time_.text.empty()) TimeFormat::refuse_keys(table);
+  for (const std::string& name : table.texts("ignore")) reader.ignore_.push_back(key_from(name));
+  if (!reader.ignore_.empty() && !reader.mappings_.empty())
+    table.add_error("ignore", "has no effect, because [input.fields] already chooses the members");
+  if (!table.has("ignore")) reader.ignore_ = {key_from("Time"), key_from("last_seen")};
+  return reader;
+}
+
+Result<void> JsonReader::read(std::string_view json, const std::string& stream, bool wrapped,
+                              std::vector<Reading>& out) const {
+  const std::size_t before = out.size();
+  Result<void> read;
+  try {
+    Json document = parse(json);
+    if (document.is_discarded()) {
+      if (!is_plain(json)) return {Errc::malformed, excerpt(json) + " is not JSON"};
+      document = std::string(json);
+    }
+    Reading reading;
+    reading.stream = stream;
+    Access access{*this, wrapped, out};
+    read = access.read(document, std::move(reading));
+    if (read.ok() && out.size() > before && document.is_structured())
+      access.complain_of_unseen(out.back());
+  } catch (const std::exception& error) {
+    read = {Errc::malformed, excerpt(error.what())};
+  }
+  if (!read.ok()) out.resize(before);
+  return read;
+}
+
+}  // namespace dunlin

@@ -1,0 +1,87 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "dunlin/result.h"
+#include "dunlin/stream.h"
+
+namespace dunlin {
+
+// A value with its name and type.
+struct NamedValue {
+  Field field;
+  Cell cell;         // the value, unless it is text
+  std::string text;  // the value, if it is text
+};
+
+// A reading from a self-describing source, such as a line of line protocol or a JSON object.
+struct Reading {
+  std::string stream;
+  std::optional<std::int64_t> time_us;  // if absent, the reading gets the current time
+  std::vector<NamedValue> values;
+  std::optional<SourcePosition> reached;  // the read position in the source after this reading
+  // Why a value or the time could not be used as received. The rest of the reading is stored. The
+  // caller, who knows the line or topic, reports the complaint.
+  std::optional<Error> complaint;
+
+  void clear() {
+    stream.clear();
+    time_us.reset();
+    values.clear();
+    reached.reset();
+    complaint.reset();
+  }
+  // Appends an error to `complaint`. Earlier errors stay, so that a field that is always invalid
+  // does not hide errors in other fields.
+  void complain(const Error& error) {
+    constexpr std::size_t kBytes = 256;
+    if (!complaint) {
+      complaint = error;
+    } else if (complaint->context.size() < kBytes) {
+      complaint->context += "; " + error.context;
+    }
+  }
+  NamedValue& add(std::string_view name, FieldType type) {
+    NamedValue& value = values.emplace_back();
+    value.field.name = name;
+    value.field.type = type;
+    return value;
+  }
+  // Adds a field without a value.
+  void add_missing(std::string_view name) { add(name, FieldType::text); }
+  void add_real(std::string_view name, double value) {
+    Cell& cell = add(name, FieldType::float64).cell;
+    cell.kind = Cell::Kind::real;
+    cell.real = value;
+  }
+  void add_integer(std::string_view name, std::int64_t value) {
+    Cell& cell = add(name, FieldType::int64).cell;
+    cell.kind = Cell::Kind::integer;
+    cell.integer = value;
+  }
+  void add_boolean(std::string_view name, bool value) {
+    Cell& cell = add(name, FieldType::boolean).cell;
+    cell.kind = Cell::Kind::boolean;
+    cell.boolean = value;
+  }
+  void add_text(std::string_view name, std::string value) {
+    NamedValue& named = add(name, FieldType::text);
+    named.cell.kind = Cell::Kind::text;
+    named.text = std::move(value);
+  }
+  // Adds a decimal: `mantissa` / 10^`decimals`.
+  void add_decimal(std::string_view name, std::int64_t mantissa, std::uint8_t decimals,
+                   std::string_view unit) {
+    NamedValue& value = add(name, FieldType::decimal);
+    value.field.decimals = decimals;
+    value.field.unit = unit;
+    value.cell.kind = Cell::Kind::integer;
+    value.cell.integer = mantissa;
+  }
+};
+
+}  // namespace dunlin

@@ -1,0 +1,20 @@
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "common/query/query.h"
+
+namespace dunlin::query {
+
+// One reading, with the values that SQL gives for it.
+struct Reading {
+  Value time;  // UTC microseconds; NULL if the time is unknown
+  std::string stream, node, name;
+  std::vector<std::pair<std::string, Value>> fields = {};  // only the fields that have a value
+  // The logical time at which the device logged the reading: milliseconds since 1970 times 65,536,
+  // plus a counter. It never goes back while the device keeps its database.
+  std::uint64_t logged = 0;
+};
+
+}  // namespace dunlin::query

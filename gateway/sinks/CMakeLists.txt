@@ -1,0 +1,18 @@
+# The types of [[sink]]. Each has a folder of this name (CONTRIBUTING.md, "Add a sink").
+dunlin_drivers(SINK drivers
+  clickhouse
+  files
+  home_assistant
+  postgresql
+  prometheus
+)
+
+dunlin_library(outputs
+  SOURCES batch.cc journal.cc output.cc ${drivers}
+  DEPS dunlin::gateway PostgreSQL::PostgreSQL
+  PRIVATE_DEPS dunlin::export_format nlohmann_json::nlohmann_json dunlin_snappy)
+dunlin_library(sinks
+  SOURCES
+    backlog.cc progress.cc quota.cc sink.cc sink_check.cc sink_config.cc sinks.cc stored_logs.cc
+    table_copies.cc
+  DEPS dunlin::outputs)

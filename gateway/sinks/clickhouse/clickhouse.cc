@@ -1,0 +1,285 @@
+// The output that feeds ClickHouse (docs/internals/sinks.md).
+#include <algorithm>
+#include <fstream>
+
+#include "common/base/files.h"
+#include "common/formats/format_table.h"
+#include "gateway/remote_server.h"
+#include "gateway/sinks/clickhouse/cursors.h"
+#include "gateway/sinks/clickhouse/readings.h"
+#include "gateway/sinks/output.h"
+
+namespace dunlin::gateway {
+
+namespace clickhouse {
+namespace {
+
+// The pause before the sink retries a server that has failed doubles within these bounds.
+constexpr std::uint32_t kProbeSecondsMin = 2, kProbeSecondsMax = 120;
+
+// Returns whether two values of Clock::started differ by more than their rounding.
+bool is_other_start(std::uint32_t a, std::uint32_t b) {
+  return std::max(a, b) - std::min(a, b) > 1;
+}
+
+NativeBlock block_of(const TableCopy& table) {
+  NativeBlock block;
+  block.rows = table.rows.size();
+  for (std::size_t i = 0; i < table.columns.size(); ++i) {
+    const TableCopy::Type type = table.columns[i].type;
+    NativeBlock::Column& column = block.add(safe_column(identifier(table.columns[i].name)),
+                                            type == TableCopy::Type::integer ? "Nullable(Int64)"
+                                            : type == TableCopy::Type::real  ? "Nullable(Float64)"
+                                                                             : "Nullable(String)");
+    for (std::size_t row = 0; row < block.rows; ++row) {
+      const SqlValue& value = table.rows[row][i];
+      if (std::holds_alternative<std::monostate>(value)) continue;
+      if (type == TableCopy::Type::integer) {
+        column.at(row).add(std::get<std::int64_t>(value));
+      } else if (type == TableCopy::Type::real) {
+        column.at(row).add(std::get<double>(value));
+      } else {
+        const Bytes* const blob = std::get_if<Bytes>(&value);
+        column.at(row).add_text(blob ? std::string(as_text(*blob)) : query::plain_text(value));
+      }
+    }
+  }
+  return block;
+}
+
+class ClickHouse final : public Output {
+ public:
+  ClickHouse(const Options& options, const OutputUser& user)
+      : user_(user),
+        cluster_(options.cluster),
+        urls_(options.server.urls()),
+        client_(options.server, options.database, user.stop),
+        schema_(options, user.sink, user.stop),
+        cursors_(client_, schema_.all(kCursors), options.settle) {}
+
+  Result<Heartbeat> heartbeat(bool behind) override {
+    const bool first = slots_.empty();
+    if (first) DUNLIN_TRY(read_cluster());
+    const std::uint32_t started = clock_.started;
+    DUNLIN_ASSIGN(clock_, read_clock());
+    Heartbeat heartbeat{.rewound = !first && is_other_start(clock_.started, started)};
+    if (!schema_.skips_a_server()) {
+      probed_ = clock_.now;
+      probe_seconds_ = kProbeSecondsMin;
+    } else if (clock_.now - probed_ >= probe_seconds_) {
+      heartbeat.rewound |= schema_.server_returned();
+      probed_ = clock_.now;
+      probe_seconds_ = std::min(2 * probe_seconds_, kProbeSecondsMax);
+    }
+    if (first || heartbeat.rewound) DUNLIN_TRY(schema_.repair());
+    DUNLIN_ASSIGN(const bool lost, read_writers(heartbeat));
+    if (lost) DUNLIN_TRY(cursors_.distrust());
+    heartbeat.rewound |= lost;
+    if (heartbeat.rewound) readings_.forget_units();
+    DUNLIN_TRY(write_writer(behind));
+    const auto is_before = [&](const Writer& other) { return other.id < user_.writer; };
+    if (clock_.now - settled_ >= cursors_.window() &&
+        std::ranges::none_of(heartbeat.others, is_before)) {
+      DUNLIN_TRY(cursors_.settle(clock_));
+      settled_ = clock_.now;
+    }
+    return heartbeat;
+  }
+
+  Result<std::optional<Entries>> cursors(const std::vector<LogId>& logs) override {
+    if (slots_.empty()) {
+      DUNLIN_ASSIGN(clock_, read_clock());
+    }
+    DUNLIN_ASSIGN(Entries held, cursors_.read(logs, clock_));
+    return {std::move(held)};
+  }
+
+  // A reading that two gateways deliver counts once, so this function never returns `exists`.
+  Result<Refused> write(const Batch& batch) override {
+    DUNLIN_ASSIGN(Refused refused, readings_.write(batch));
+    // Read the clock again for the record in the cursors. If that record were dated before its
+    // readings were inserted, it would become permanent before they are safely on disk.
+    DUNLIN_ASSIGN(const Clock after, read_clock());
+    if (is_other_start(after.started, clock_.started))
+      return {Errc::not_connected, "a server of ClickHouse restarted during a write"};
+    DUNLIN_TRY(cursors_.add(batch.entries, after));
+    return refused;
+  }
+
+  Result<void> erase(const Entries& entries) override {
+    if (entries.empty()) return {};
+    DUNLIN_TRY(cursors_.erase(entries));
+    DUNLIN_TRY(readings_.erase(entries));
+    // Erase the cursors a second time. Another gateway may have sent the entries again meanwhile,
+    // and we may just have deleted its rows.
+    return cursors_.erase(entries);
+  }
+
+  // Each server gets a whole copy of the table, so that queries can join it with local readings.
+  Result<void> write_table(const TableCopy& table) override {
+    NativeBlock block = block_of(table);
+    std::vector<std::string> columns;
+    for (const auto& column : block.columns)
+      columns.push_back(sql_name(column.name) + " " + column.type);
+    const std::string layout = " (" + joined(columns) + ") ENGINE = MergeTree ORDER BY tuple()";
+    const std::string name = "table_" + identifier(table.name),
+                      draft = "dunlin_new_" + identifier(user_.writer);
+    const Result<void> copied = schema_.on_each_server([&](Client& server) -> Result<void> {
+      const std::string present = server.table(name), next = server.table(draft),
+                        old = server.table("dunlin_old_" + identifier(user_.writer));
+      for (const std::string& sql : {"DROP TABLE IF EXISTS " + next, "DROP TABLE IF EXISTS " + old,
+                                     "CREATE TABLE " + next + layout})
+        DUNLIN_TRY(server.run(sql));
+      DUNLIN_TRY(server.insert(draft, block));
+      DUNLIN_TRY(server.run("CREATE TABLE IF NOT EXISTS " + present + layout));
+      DUNLIN_TRY(
+          server.run("RENAME TABLE " + present + " TO " + old + ", " + next + " TO " + present));
+      return server.run("DROP TABLE " + old);
+    });
+    // Return `invalid_argument`, so that the sink goes on sending readings without this table. If
+    // the connection is at fault, the next heartbeat() fails anyway.
+    if (copied.ok() || copied.error().code == Errc::closed) return copied;
+    return {Errc::invalid_argument, copied.error().context};
+  }
+
+  Result<std::optional<Counts>> count(const Entries& entries) override {
+    DUNLIN_ASSIGN(Counts counts, readings_.count(entries));
+    return {std::move(counts)};
+  }
+
+  Result<std::vector<Line>> series(const Question& question) override {
+    return readings_.series(question);
+  }
+
+ private:
+  // Fills `slots_` with one sharding key for each shard. A Distributed table gives each shard as
+  // many consecutive keys as the shard's weight says.
+  Result<void> read_cluster() {
+    if (cluster_.empty()) {
+      slots_ = {0};
+      return {};
+    }
+    DUNLIN_ASSIGN(const std::vector<Row> shards,
+                  client_.select("SELECT any(shard_weight), count() FROM system.clusters WHERE "
+                                 "cluster = " +
+                                     literal(cluster_) + " GROUP BY shard_num ORDER BY shard_num",
+                                 2));
+    std::uint32_t slot = 0;
+    std::size_t servers = 0;
+    for (const Row& shard : shards) {
+      DUNLIN_ASSIGN(const auto weight, shard.number<std::uint32_t>(0));
+      DUNLIN_ASSIGN(const auto replicas, shard.number<std::uint16_t>(1));
+      if (weight > 0) slots_.push_back(slot);
+      slot += weight;
+      servers += replicas;
+    }
+    if (slots_.empty())
+      return {Errc::config, "ClickHouse has no cluster " + cluster_ + "; see system.clusters"};
+    if (servers == urls_) return {};
+    return {Errc::config, "the cluster " + cluster_ + " has " + std::to_string(servers) +
+                              " servers; let url name each of them once"};
+  }
+
+  Result<Clock> read_clock() {
+    const std::string from =
+        cluster_.empty() ? "system.one" : "cluster(" + literal(cluster_) + ", system.one)";
+    DUNLIN_ASSIGN(const std::vector<Row> rows,
+                  client_.select("SELECT toUInt32(now()), min(uptime()) FROM " + from, 2));
+    if (rows.empty()) return {Errc::malformed, "ClickHouse does not tell its time"};
+    Clock clock;
+    DUNLIN_ASSIGN(clock.now, rows[0].number<std::uint32_t>(0));
+    DUNLIN_ASSIGN(const auto uptime, rows[0].number<std::uint32_t>(1));
+    clock.started = clock.now - uptime;
+    // The server's clock has whole seconds. Right after a start, a new write could get the same
+    // time as one from before the start, so we wait.
+    if (uptime < 2) return {Errc::not_connected, "a server of ClickHouse has only just started"};
+    return clock;
+  }
+
+  // Lists the other living gateways in `heartbeat`. Returns whether ClickHouse may have lost
+  // writes: a shard lacks our last heartbeat, or the start time has changed, as when another
+  // replica answers. A file keeps the number and the start time of our last heartbeat, so the check
+  // also works on a new connection.
+  Result<bool> read_writers(Heartbeat& heartbeat) {
+    // With FINAL and ORDER BY, old versions of ClickHouse fail unless the query selects the whole
+    // key.
+    DUNLIN_ASSIGN(
+        const std::vector<Row> rows,
+        client_.select("SELECT hex(feeder), serial, filter, behind, toUInt32(time), slot FROM " +
+                           client_.table(schema_.all(kWritersTable)) +
+                           " FINAL ORDER BY feeder, serial DESC",
+                       6));
+    std::uint64_t last = 0;
+    std::uint32_t started = clock_.started;
+    std::ifstream(user_.folder + "/beat") >> last >> started;
+    serial_ = last;
+    std::size_t shards_with_last = 0;
+    for (const Row& row : rows) {
+      DUNLIN_ASSIGN(const std::string id, row.unhex(0));
+      DUNLIN_ASSIGN(const auto serial, row.number<std::uint64_t>(1));
+      DUNLIN_ASSIGN(const auto time, row.number<std::uint32_t>(4));
+      if (id == user_.writer) {
+        shards_with_last += serial >= last ? 1 : 0;
+        serial_ = std::max(serial_, serial);
+      } else if (std::int64_t{clock_.now} - time <= kWriterTimeout.count() &&
+                 (heartbeat.others.empty() || heartbeat.others.back().id != id)) {
+        if (row.cells[2] != user_.filter) return other_filter("database");
+        heartbeat.others.push_back({id, row.cells[3] == "1"});
+      }
+    }
+    return last > 0 &&
+           (shards_with_last < slots_.size() || is_other_start(started, clock_.started));
+  }
+
+  Result<void> write_writer(bool behind) {
+    NativeBlock block;
+    auto &feeder = block.add("feeder", "String"), &slots = block.add("slot", "UInt32"),
+         &serial = block.add("serial", "UInt64"), &filter = block.add("filter", "String"),
+         &flag = block.add("behind", "UInt8"), &time = block.add("time", "DateTime");
+    for (const std::uint32_t slot : slots_) {
+      feeder.add_text(user_.writer);
+      slots.add(slot);
+      serial.add(serial_ + 1);
+      filter.add_text(user_.filter);
+      flag.add(behind);
+      time.add(clock_.now);
+    }
+    block.rows = slots_.size();
+    DUNLIN_TRY(client_.insert(schema_.all(kWritersTable), block));
+    return overwrite_small_file(user_.folder + "/beat", std::to_string(serial_ + 1) + " " +
+                                                            std::to_string(clock_.started) + "\n");
+  }
+
+  const OutputUser user_;
+  const std::string cluster_;
+  const std::size_t urls_;
+  Client client_;
+  Schema schema_;
+  Cursors cursors_;
+  Readings readings_{client_, schema_};
+  std::vector<std::uint32_t> slots_;  // for each shard, a sharding key that selects it
+  Clock clock_;                       // ClickHouse's clock at the last heartbeat()
+  std::uint32_t settled_ = 0, probed_ = 0, probe_seconds_ = kProbeSecondsMin;
+  std::uint64_t serial_ = 0;
+};
+
+}  // namespace
+}  // namespace clickhouse
+
+OutputConfig read_clickhouse(config::Table& table, Duration timeout) {
+  const clickhouse::Options options{RemoteServer(table, "http", timeout),
+                                    table.text("database", "dunlin"), table.text("cluster"),
+                                    read_settle(table)};
+  if (identifier(options.database) != options.database)
+    table.add_error("database", "should have at most 48 letters, digits, '_' and '-'");
+  return {.connect = [options](const OutputUser& user) -> Result<std::unique_ptr<Output>> {
+            return {std::make_unique<clickhouse::ClickHouse>(options, user)};
+          },
+          .batch_readings = 1'000'000,
+          .gather = std::chrono::seconds(1),  // each insert makes files that ClickHouse must merge
+          .deletes = true,
+          .takes_tables = true,
+          .answers_series = true};
+}
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,366 @@
+// The output that writes daily files (docs/internals/sinks.md).
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <fstream>
+#include <set>
+#include <sstream>
+#include <thread>
+
+#include "common/base/file_descriptor.h"
+#include "common/base/files.h"
+#include "common/base/wall_clock.h"
+#include "common/formats/export_format.h"
+#include "common/query/aggregate.h"
+#include "common/update/files.h"
+#include "gateway/sinks/journal.h"
+#include "gateway/sinks/output.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+constexpr UtcMicros kFirstFileDay = 946'684'800'000'000;  // the year 2000
+constexpr std::size_t kMemberBytes = 1 << 20;             // how much text is compressed at once
+
+struct FilesOptions {
+  std::string folder, format, compression;
+  Duration timeout;
+
+  std::string ending(const std::string& kind) const {
+    return (kind == "line" ? ".lp" : "." + kind) + (compression == "gzip"   ? ".gz"
+                                                    : compression == "zstd" ? ".zst"
+                                                                            : "");
+  }
+};
+
+// Returns the fields that any device has declared for a stream, in the order of its SQL columns.
+// Fields with several types count as doubles, as they do in `dunlin export`.
+std::vector<Field> declared_fields(const query::Catalog& catalog, const std::string& stream) {
+  std::set<const query::Catalog::Shape*> seen;
+  std::map<std::size_t, Field> by_column;
+  for (const query::Catalog::Log& log : catalog.logs()) {
+    for (const auto& [id, shape] : *log.definitions) {
+      if (shape->stream->name != stream || !seen.insert(shape).second) continue;
+      for (std::size_t column = 0; column < shape->stream->columns.size(); ++column) {
+        if (shape->field_at(column) < 0) continue;
+        const Field& field = shape->fields[static_cast<std::size_t>(shape->field_at(column))];
+        Field& known = by_column.try_emplace(column, field).first->second;
+        if (known.type != field.type) known.type = FieldType::float64;
+      }
+    }
+  }
+  std::vector<Field> fields;
+  for (auto& [column, field] : by_column) fields.push_back(std::move(field));
+  return fields;
+}
+
+// Returns each field of a schema once.
+std::vector<Field> distinct_fields(std::vector<Field> fields) {
+  std::set<std::string> seen;
+  std::erase_if(fields, [&](const Field& field) { return !seen.insert(field.name).second; });
+  return fields;
+}
+
+// Returns the date that names a reading's file. Readings without a time, from before 2000, or from
+// more than 31 days ahead share the name "undated".
+std::string day_name(std::optional<UtcMicros> time, UtcMicros now) {
+  if (!time || *time < kFirstFileDay || *time > now + 31 * kUtcDay) return "undated";
+  return utc_text(*time).substr(0, 10);
+}
+
+// Creates a folder that survives a power cut.
+Result<void> make_folder(const std::filesystem::path& path) {
+  if (::access(path.c_str(), F_OK) == 0) return {};
+  if (path.has_parent_path()) DUNLIN_TRY(make_folder(path.parent_path()));
+  if (::mkdir(path.c_str(), 0777) != 0 && errno != EEXIST) return os_error(path);
+  return sync_folder(path / "..");
+}
+
+Result<void> append_to_file(const std::filesystem::path& path, std::string_view bytes) {
+  DUNLIN_TRY(make_folder(path.parent_path()));
+  const FileDescriptor file(
+      ::open(path.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0666));
+  if (file.get() < 0) return os_error(path);
+  const off_t size = ::lseek(file.get(), 0, SEEK_END);
+  // With the space reserved, a full disk cannot leave half of the bytes for a reader to find.
+  if (::fallocate(file.get(), FALLOC_FL_KEEP_SIZE, size, static_cast<off_t>(bytes.size())) != 0 &&
+      errno == ENOSPC)
+    return os_error(path);
+  while (!bytes.empty()) {
+    const ssize_t written = ::write(file.get(), bytes.data(), bytes.size());
+    if (written <= 0) return os_error(path);
+    bytes.remove_prefix(static_cast<std::size_t>(written));
+  }
+  if (::fdatasync(file.get()) != 0) return os_error(path);
+  return size == 0 ? sync_folder(path.parent_path()) : Result<void>();
+}
+
+// Cuts a file back to `size` bytes, or removes it if that is 0.
+Result<void> cut_file(const std::filesystem::path& path, off_t size) {
+  const FileDescriptor file(::open(path.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW));
+  if (file.get() < 0) return errno == ENOENT ? Result<void>() : os_error(path);
+  if (::lseek(file.get(), 0, SEEK_END) < size) return {};
+  if (::ftruncate(file.get(), size) != 0 || ::fsync(file.get()) != 0 ||
+      (size == 0 && ::unlink(path.c_str()) != 0))
+    return os_error(path);
+  return {};
+}
+
+// A write has three durable steps. The file `pending` first records the sizes of the files that
+// will grow. Then they grow. Then the file `cursors` is replaced, which commits the write. If
+// `pending` names a write that `cursors` does not know, the next user of the folder cuts the files
+// back.
+class Files final : public Output {
+ public:
+  Files(FilesOptions options, const OutputUser& user)
+      : options_(std::move(options)),
+        user_(user),
+        folder_((options_.folder.empty() ? user.folder + "/files" : options_.folder) + "/"),
+        own_(folder_ + ".dunlin/") {}
+
+  // Each gateway writes the time of its last heartbeat into a small file of its own. If ours has
+  // another time than we wrote last, the folder was restored from a backup.
+  Result<Heartbeat> heartbeat(bool behind) override {
+    DUNLIN_TRY(make_own_folder());
+    const std::string own_note = own_ + "feeder-" + identifier(user_.writer);
+    const UtcMicros now = utc_now();
+    Heartbeat heartbeat{.rewound = last_heartbeat_ != 0};
+    std::error_code failed;
+    for (std::filesystem::directory_iterator file(own_, failed), end; file != end;
+         file.increment(failed)) {
+      if (!file->path().filename().string().starts_with("feeder-")) continue;
+      std::ifstream note(file->path());
+      UtcMicros time = 0;
+      std::string filter;
+      Writer other;
+      if (!std::getline(note >> time >> other.behind >> filter >> std::ws, other.id)) continue;
+      if (other.id == user_.writer) {
+        heartbeat.rewound &= time != last_heartbeat_;
+      } else if (time > now - Duration(kWriterTimeout).count()) {
+        if (filter != user_.filter) return other_filter("folder");
+        heartbeat.others.push_back(std::move(other));
+      }
+    }
+    if (failed) return {Errc::io, own_ + ": " + failed.message()};
+    DUNLIN_TRY(overwrite_small_file(own_note, std::to_string(now) + (behind ? " 1 " : " 0 ") +
+                                                  user_.filter + " " + user_.writer + "\n"));
+    last_heartbeat_ = now;
+    return heartbeat;
+  }
+
+  Result<std::optional<Entries>> cursors(const std::vector<LogId>& logs) override {
+    DUNLIN_ASSIGN(const FileDescriptor locked, lock());
+    DUNLIN_ASSIGN(const Journal journal, recover());
+    return {only_logs(journal.all(), logs)};
+  }
+
+  Result<Refused> write(const Batch& batch) override {
+    std::vector<Addition> additions;
+    for (const auto& [stream, blocks] : batch.streams) format(batch, stream, additions);
+    DUNLIN_ASSIGN(const FileDescriptor locked, lock());
+    DUNLIN_ASSIGN(Journal journal, recover());
+    for (const auto& [log, entries] : batch.entries) {
+      const IntervalSet& held = journal.records[0][log];
+      for (const Interval& range : entries.intervals()) {
+        if (held.intersects(range)) return {Errc::exists, "another gateway wrote these readings"};
+      }
+    }
+    journal.add(0, batch.entries);
+    journal.mark += 1;
+    const Result<void> done = commit(additions, journal);
+    if (done.ok()) return Refused{};
+    // Undo the partial write, unless that would delay a stop. If the undo is skipped or fails, the
+    // next connection does it.
+    if (!user_.stop.stop_requested()) (void)recover();
+    return done.error();
+  }
+
+  Result<void> erase(const Entries& entries) override {
+    DUNLIN_ASSIGN(const FileDescriptor locked, lock());
+    DUNLIN_ASSIGN(Journal journal, recover());
+    journal.erase(entries);
+    return journal.write(own_ + "cursors");
+  }
+
+  Result<void> write_table(const TableCopy& table) override {
+    query::Table text{{}, table.rows};
+    for (const TableCopy::Column& column : table.columns) text.columns.push_back(column.name);
+    const std::string bytes = query::compressed(query::format_csv(text), options_.compression);
+    DUNLIN_ASSIGN(const FileDescriptor locked, lock());
+    return update::replace_file(
+        folder_ + "table_" + identifier(table.name) + options_.ending("csv"), bytes);
+  }
+
+ private:
+  // New readings of one stream and day.
+  struct Addition {
+    // The file's path within the folder. It has no extension until choose_file() adds one.
+    std::string name;
+    std::string header, bytes;  // the header line and the readings, both compressed
+    std::string text = {};      // readings that are not compressed yet
+  };
+
+  Result<void> make_own_folder() const {
+    const Result<void> made = make_folder(folder_ + ".dunlin");
+    if (made.ok() || made.error().code == Errc::storage_full) return made;
+    return {Errc::io, made.error().context +
+                          "; under systemd, name the folder in the service's ReadWritePaths"};
+  }
+
+  Result<FileDescriptor> lock() const {
+    DUNLIN_TRY(make_own_folder());
+    FileDescriptor file(::open((own_ + "lock").c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0666));
+    const Instant deadline = steady_now() + options_.timeout;
+    while (file.get() < 0 || ::flock(file.get(), LOCK_EX | LOCK_NB) != 0) {
+      if (file.get() < 0 || errno != EWOULDBLOCK) return os_error(own_ + "lock");
+      if (user_.stop.stop_requested() || steady_now() > deadline)
+        return {Errc::timeout, "another program holds " + own_ + "lock"};
+      std::this_thread::sleep_for(std::chrono::milliseconds(10));
+    }
+    return file;
+  }
+
+  // Undoes a write that was not committed, and returns the cursors.
+  Result<Journal> recover() const {
+    DUNLIN_ASSIGN(Journal journal, Journal::read(own_ + "cursors"));
+    const Result<Bytes> pending = update::read_part(own_ + "pending", {0, SIZE_MAX});
+    if (!pending.ok())
+      return pending.error().code == Errc::not_found ? Result(journal) : pending.error();
+    std::istringstream lines{std::string(as_text(*pending))};
+    std::int64_t mark = 0;
+    std::string name;
+    lines >> mark;
+    for (off_t size = 0; mark - 1 == journal.mark && lines >> size >> name;) {
+      if (name.starts_with("stream_") && name.find("..") == name.npos)
+        DUNLIN_TRY(cut_file(folder_ + name, size));
+    }
+    if (::unlink((own_ + "pending").c_str()) != 0) return os_error(own_ + "pending");
+    return journal;
+  }
+
+  // Returns the export format for a block. Usually that format has the stream's SQL columns, which
+  // all devices share. The number of these columns is limited, so a block with further fields gets
+  // a format with just its own fields.
+  const query::ExportFormat& format_of(const std::string& stream, const Block& block) {
+    if (!formats_.contains(stream))
+      formats_.try_emplace(stream, options_.format, declared_fields(*catalog_, stream));
+    const query::ExportFormat& shared = formats_.at(stream);
+    const auto fits = [&](const Field& field) { return shared.has_field(field.name); };
+    if (std::ranges::all_of(block.fields(), fits)) return shared;
+    return own_formats_
+        .try_emplace(block.part.columns->shape, options_.format, distinct_fields(block.fields()))
+        .first->second;
+  }
+
+  void format(const Batch& batch, const std::string& stream, std::vector<Addition>& additions) {
+    if (catalog_ != batch.catalog) {
+      formats_.clear();
+      own_formats_.clear();
+    }
+    catalog_ = batch.catalog;
+    const auto compress = [&](Addition& day) {
+      if (!day.text.empty())
+        day.bytes += query::compressed(std::exchange(day.text, {}), options_.compression);
+    };
+    using Days = std::map<std::string, Addition>;
+    std::map<std::string, Days> by_header;
+    std::map<const query::ExportFormat*, Days*> by_style;
+    const UtcMicros now = utc_now();
+    for (const Block& block : batch.streams.at(stream)) {
+      const query::ExportFormat& style = format_of(stream, block);
+      Days*& days = by_style[&style];
+      if (days == nullptr) days = &by_header[style.header()];
+      for (std::size_t at = block.part.begin; at < block.part.end; ++at) {
+        const std::optional<UtcMicros> time = block.part.time(at);
+        query::Reading reading{time ? query::Value(*time) : query::Value(), stream, block.log->node,
+                               block.log->name};
+        for (std::size_t i = 0; i < block.fields().size() && block.values(i) != nullptr; ++i) {
+          query::Value value = query::value_of(*block.values(i), at, block.fields()[i]);
+          if (!std::holds_alternative<std::monostate>(value))
+            reading.fields.emplace_back(block.fields()[i].name, std::move(value));
+        }
+        Addition& day = (*days)[day_name(time, now)];
+        day.text += style.line(reading);
+        if (day.text.size() >= kMemberBytes) compress(day);
+      }
+    }
+    for (auto& [header, days] : by_header) {
+      for (auto& [name, day] : days) {
+        compress(day);
+        day.name = "stream_" + identifier(stream) + "/" + name;
+        if (!header.empty()) day.header = query::compressed(header, options_.compression);
+        if (!day.bytes.empty()) additions.push_back(std::move(day));
+      }
+    }
+  }
+
+  // Chooses the file for an addition: the day's first file that is new or has the same header.
+  // Skips the files in `taken`, which other additions use. Returns the file's present size.
+  Result<std::uintmax_t> choose_file(Addition& addition, std::set<std::string>& taken) const {
+    for (int part = 1;; ++part) {
+      const std::string name = addition.name + (part == 1 ? "" : "_" + std::to_string(part)) +
+                               options_.ending(options_.format);
+      if (taken.contains(name)) continue;
+      std::error_code failed;
+      const std::uintmax_t size = std::filesystem::file_size(folder_ + name, failed);
+      if (failed && failed != std::errc::no_such_file_or_directory)
+        return {Errc::io, folder_ + name + ": " + failed.message()};
+      if (failed || size == 0) {
+        addition.bytes.insert(0, addition.header);
+      } else {
+        DUNLIN_ASSIGN(const Bytes header,
+                      update::read_part(folder_ + name, {0, addition.header.size()}));
+        if (as_text(header) != addition.header) continue;
+      }
+      addition.name = name;
+      taken.insert(name);
+      return failed ? 0 : size;
+    }
+  }
+
+  Result<void> commit(std::vector<Addition>& additions, const Journal& journal) const {
+    std::string pending = std::to_string(journal.mark) + "\n";
+    std::set<std::string> taken;
+    for (Addition& addition : additions) {
+      DUNLIN_ASSIGN(const std::uintmax_t size, choose_file(addition, taken));
+      pending += std::to_string(size) + " " + addition.name + "\n";
+    }
+    if (!additions.empty()) DUNLIN_TRY(update::replace_file(own_ + "pending", pending));
+    for (const Addition& addition : additions) {
+      if (user_.stop.stop_requested()) return {Errc::closed, "the sink was stopped"};
+      DUNLIN_TRY(append_to_file(folder_ + addition.name, addition.bytes));
+    }
+    DUNLIN_TRY(journal.write(own_ + "cursors"));
+    ::unlink((own_ + "pending").c_str());  // if this fails, recover() removes the file
+    return {};
+  }
+
+  const FilesOptions options_;
+  const OutputUser user_;
+  const std::string folder_, own_;  // both end with a slash
+  UtcMicros last_heartbeat_ = 0;
+  std::shared_ptr<const query::Catalog> catalog_;  // the catalog from which the formats were made
+  std::map<std::string, query::ExportFormat> formats_;
+  std::map<const query::Catalog::Shape*, query::ExportFormat> own_formats_;
+};
+
+}  // namespace
+
+OutputConfig read_files(config::Table& table, Duration timeout) {
+  const FilesOptions options{table.path("folder"), table.choice("format", "csv", {"csv", "line"}),
+                             table.choice("compression", "gzip", {"gzip", "zstd", "none"}),
+                             timeout};
+  return {.connect = [options](const OutputUser& user) -> Result<std::unique_ptr<Output>> {
+            return {std::make_unique<Files>(options, user)};
+          },
+          // Each write is compressed on its own, so fewer writes give smaller files.
+          .gather = table.duration("interval", std::chrono::seconds(10)),
+          .takes_tables = true};
+}
+
+}  // namespace dunlin::gateway

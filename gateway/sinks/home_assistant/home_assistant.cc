@@ -1,0 +1,331 @@
+// The output that shows the newest readings in Home Assistant, through its MQTT discovery
+// (docs/internals/sinks.md).
+#include <charconv>
+#include <cmath>
+#include <condition_variable>
+#include <mutex>
+#include <nlohmann/json.hpp>
+
+#include "common/base/sha256.h"
+#include "common/base/wall_clock.h"
+#include "common/daemon/broker_access.h"
+#include "common/query/aggregate.h"
+#include "common/security/keys.h"
+#include "gateway/sinks/output.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+constexpr std::size_t kEntitiesMax = 20'000;
+constexpr std::size_t kUnconfirmedMax = 100;  // brokers drop messages when their queue is full
+constexpr std::size_t kStateTextMax = 255;    // Home Assistant refuses longer states
+constexpr std::string_view kStateStart = R"({"time":)";
+
+struct HomeUnit {
+  std::string_view ucum, unit, device_class;
+  std::string_view in_name = {};  // the unit is ambiguous, so the field's name must contain this
+};
+constexpr HomeUnit kHomeUnits[] = {
+    // clang-format off
+    {"Cel", "°C", "temperature"}, {"[degF]", "°F", "temperature"}, {"K", "K", "temperature"},
+    {"Pa", "Pa", "pressure"}, {"hPa", "hPa", "pressure"}, {"kPa", "kPa", "pressure"},
+    {"bar", "bar", "pressure"}, {"mbar", "mbar", "pressure"}, {"[psi]", "psi", "pressure"},
+    {"V", "V", "voltage"}, {"mV", "mV", "voltage"}, {"A", "A", "current"}, {"mA", "mA", "current"},
+    {"W", "W", "power"}, {"kW", "kW", "power"}, {"W.h", "Wh", "energy"}, {"kW.h", "kWh", "energy"},
+    {"Hz", "Hz", "frequency"}, {"lx", "lx", "illuminance"}, {"W/m2", "W/m²", "irradiance"},
+    {"mm", "mm", "distance"}, {"cm", "cm", "distance"}, {"m", "m", "distance"},
+    {"m/s", "m/s", "speed"}, {"km/h", "km/h", "speed"}, {"g", "g", "weight"}, {"kg", "kg", "weight"},
+    {"ms", "ms", "duration"}, {"s", "s", "duration"}, {"min", "min", "duration"},
+    {"h", "h", "duration"}, {"By", "B", "data_size"}, {"dB[mW]", "dBm", "signal_strength"},
+    {"%", "%", "humidity", "humid"}, {"%", "%", "battery", "batt"}, {"%", "%", "moisture", "moist"},
+    {"[ppm]", "ppm", "carbon_dioxide", "co2"}, {"[ppm]", "ppm", ""},
+    // clang-format on
+};
+
+// One field of one device.
+struct Entity {
+  UtcMicros time = 0;
+  std::string state, config_topic, config;
+};
+
+struct HomeOptions {
+  TransportOptions broker;
+  std::string prefix, topic;
+  std::size_t entities_per_device;
+  Duration timeout;
+  // The entities outlive a connection, so that we can publish them again if the broker has lost its
+  // retained messages. Only the sink's thread uses them.
+  struct Known {
+    std::map<std::string, Entity> entities;  // by the topic of their state
+    std::map<std::string, std::size_t> count_of_device;
+  };
+  std::shared_ptr<Known> known = std::make_shared<Known>();
+};
+
+std::string home_json(const nlohmann::ordered_json& json) {
+  return json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+}
+
+// Returns null for a value that Home Assistant would refuse for this kind of field.
+nlohmann::ordered_json home_value(const query::Value& value, FieldType type) {
+  if (const auto* text = std::get_if<std::string>(&value); text && type == FieldType::text)
+    return text->substr(0, kStateTextMax);
+  if (const auto* integer = std::get_if<std::int64_t>(&value)) {
+    if (type == FieldType::boolean) return *integer != 0 ? "ON" : "OFF";
+    return *integer;
+  }
+  const double* const real = std::get_if<double>(&value);
+  if (real != nullptr && std::isfinite(*real) && type != FieldType::boolean) return *real;
+  return nullptr;
+}
+
+void describe_number(const Field& field, nlohmann::ordered_json& config) {
+  config["state_class"] = "measurement";
+  if (field.type == FieldType::decimal) config["suggested_display_precision"] = field.decimals;
+  if (!field.unit.empty()) config["unit_of_measurement"] = field.unit;
+  for (const HomeUnit& known : kHomeUnits) {
+    if ((field.unit != known.ucum && field.unit != known.unit) ||
+        field.name.find(known.in_name) == std::string::npos)
+      continue;
+    config["unit_of_measurement"] = known.unit;
+    if (!known.device_class.empty()) config["device_class"] = known.device_class;
+    if (known.device_class == "energy") config["state_class"] = "total_increasing";
+    return;
+  }
+}
+
+// A broker acknowledges a message even if its access list drops it. So the output subscribes to its
+// own topics, and a message counts as delivered when it comes back. This also tells the output how
+// new the states on the broker are, which other gateways may have published.
+class HomeAssistant final : public Output, private TransportEvents {
+ public:
+  HomeAssistant(const HomeOptions& options, const OutputUser& user)
+      : options_(options), stop_(user.stop), status_topic_(options.topic + "/status") {}
+  ~HomeAssistant() override {
+    if (transport_) transport_->stop(false);
+  }
+
+  Result<Heartbeat> heartbeat(bool) override {
+    if (!transport_) DUNLIN_TRY(connect());
+    DUNLIN_TRY(flush());
+    return Heartbeat{};
+  }
+
+  Result<Refused> write(const Batch& batch) override {
+    Refused refused;
+    const UtcMicros latest = utc_now() + kClockLeadMax;
+    for (const auto& [stream, blocks] : batch.streams) {
+      // Go backwards. The newest readings are usually last, and the older ones are then skipped
+      // cheaply.
+      for (auto block = blocks.rbegin(); block != blocks.rend(); ++block) {
+        bool fits = true;
+        for (std::size_t i = 0; i < block->fields().size() && block->values(i) != nullptr; ++i)
+          fits &= take_newest(*block, i, latest);
+        for (std::size_t at = block->part.begin; at < block->part.end; ++at) {
+          if (fits && block->part.time(at).value_or(INT64_MAX) <= latest) continue;
+          refused.add(*block, 1,
+                      fits ? "the time of a reading is unknown or in the future"
+                           : "there are too many entities; set streams, or entities_per_device");
+        }
+      }
+    }
+    DUNLIN_TRY(flush());
+    return refused;
+  }
+
+ private:
+  // Updates a field's entity with the newest value in the block. Returns false if the field needs a
+  // new entity, but a limit on the number of entities is reached.
+  bool take_newest(const Block& block, std::size_t index, UtcMicros latest) {
+    const Field& field = block.fields()[index];
+    const std::string& node = block.log->node;
+    const std::string topic = options_.topic + "/" + node + "/" +
+                              identifier(block.part.columns->shape->stream->name) + "/" +
+                              identifier(field.name);
+    auto& [entities, count_of_device] = *options_.known;
+    const auto known = entities.find(topic);
+    UtcMicros newest = known == entities.end() ? 0 : known->second.time;
+    nlohmann::ordered_json value;
+    for (std::size_t at = block.part.end; at-- > block.part.begin;) {
+      const UtcMicros time = block.part.time(at).value_or(0);
+      if (time <= newest || time > latest) continue;
+      auto found = home_value(query::value_of(*block.values(index), at, field), field.type);
+      if (!found.is_null()) {
+        value = std::move(found);
+        newest = time;
+      }
+    }
+    if (value.is_null()) return true;
+    if (known == entities.end()) {
+      if (count_of_device[node] >= options_.entities_per_device || entities.size() >= kEntitiesMax)
+        return false;
+      count_of_device[node] += 1;
+    }
+    Entity& entity = entities[topic];
+    entity.time = newest;
+    entity.state = home_json({{"time", newest}, {"value", value}});
+    describe(block, field, topic, entity);
+    return true;
+  }
+
+  void describe(const Block& block, const Field& field, const std::string& topic,
+                Entity& entity) const {
+    const std::string& node = block.log->node;
+    const std::string id =
+        node + "_" + to_hex(sha256(as_bytes(topic.substr(options_.topic.size())))).substr(0, 16);
+    nlohmann::ordered_json config{
+        {"name", block.part.columns->shape->stream->name + " " + field.name},
+        {"unique_id", "dunlin_" + id},
+        {"state_topic", topic},
+        {"value_template", "{{ value_json.value }}"},
+        {"availability_topic", status_topic_},
+        {"device",
+         {{"identifiers", nlohmann::ordered_json::array({"dunlin_" + node})},
+          {"name", block.log->name.empty() ? node : block.log->name}}},
+        {"origin", {{"name", "Dunlin"}}}};
+    const bool binary = field.type == FieldType::boolean;
+    if (!binary && field.type != FieldType::text) describe_number(field, config);
+    entity.config = home_json(config);
+    entity.config_topic =
+        options_.prefix + (binary ? "/binary_sensor" : "/sensor") + "/dunlin/" + id + "/config";
+  }
+
+  Result<void> connect() {
+    TransportOptions broker = options_.broker;
+    broker.seed = security::random_u64();
+    broker.client_id = "dunlin-home-" + std::to_string(broker.seed % 1'000'000'000);
+    DUNLIN_ASSIGN(transport_, make_transport(std::move(broker)));
+    const ByteView offline = as_bytes("offline");
+    DUNLIN_TRY(transport_->start(
+        *this, {{options_.topic + "/#"}, {options_.prefix + "/+/dunlin/+/config"}},
+        {status_topic_, Bytes(offline.begin(), offline.end())}));
+    return await([this] { return connected_; }, "the broker does not answer");
+  }
+
+  // Publishes whatever the broker lacks.
+  Result<void> flush() {
+    // Publish "online" and wait for its echo. The broker sends its retained states first, so we
+    // then know what it has. Publish it again after another gateway has left, because that
+    // gateway's last will sets the shared status to "offline".
+    if (must_announce()) DUNLIN_TRY(publish(status_topic_, "online"));
+    DUNLIN_TRY(await_echoes(0));
+    for (const auto& [topic, entity] : options_.known->entities) {
+      Entity& sent = configs_sent_[topic];
+      if (sent.config != entity.config || sent.config_topic != entity.config_topic) {
+        // A field that changes to or from boolean becomes another kind of entity. Remove the old
+        // one.
+        if (!sent.config.empty() && sent.config_topic != entity.config_topic)
+          DUNLIN_TRY(publish(sent.config_topic, ""));
+        DUNLIN_TRY(publish(entity.config_topic, entity.config));
+        sent = entity;
+      }
+      if (time_on_broker(topic) < entity.time) DUNLIN_TRY(publish(topic, entity.state));
+    }
+    return await_echoes(0);
+  }
+
+  bool must_announce() {
+    const std::lock_guard lock(mutex_);
+    return !std::exchange(online_, true);
+  }
+
+  UtcMicros time_on_broker(const std::string& topic) {
+    const std::lock_guard lock(mutex_);
+    return times_on_broker_[topic];
+  }
+
+  Result<void> publish(const std::string& topic, const std::string& payload) {
+    DUNLIN_TRY(await_echoes(kUnconfirmedMax));
+    std::unique_lock lock(mutex_);
+    unconfirmed_[topic] = payload;
+    lock.unlock();
+    return transport_->publish(topic, as_bytes(payload), {.qos = 1, .retain = true});
+  }
+
+  Result<void> await_echoes(std::size_t left) {
+    return await([&] { return unconfirmed_.size() <= left; }, no_echo_);
+  }
+
+  Result<void> await(const std::function<bool()>& done, const std::string& otherwise) {
+    std::unique_lock lock(mutex_);
+    if (!changed_.wait_for(lock, stop_, options_.timeout, [&] { return lost_ || done(); }))
+      return {Errc::timeout, otherwise};
+    if (lost_) return {Errc::not_connected, "no connection to the broker: " + lost_->context};
+    return {};
+  }
+
+  void on_connected() override {
+    const std::lock_guard lock(mutex_);
+    connected_ = true;
+    changed_.notify_all();
+  }
+  void on_disconnected(const Error& reason) override {
+    const std::lock_guard lock(mutex_);
+    lost_ = reason;
+    changed_.notify_all();
+  }
+  void on_message(std::string_view name, ByteView bytes, bool retained) override {
+    const std::string topic(name);
+    const std::string_view payload = as_text(bytes);
+    const std::lock_guard lock(mutex_);
+    const auto awaited = unconfirmed_.find(topic);
+    if (!retained && awaited != unconfirmed_.end() && awaited->second == payload)
+      unconfirmed_.erase(awaited);
+    if (topic == status_topic_ && !retained && payload != "online") online_ = false;
+    if (payload.starts_with(kStateStart) &&
+        (times_on_broker_.size() < 2 * kEntitiesMax || times_on_broker_.contains(topic))) {
+      UtcMicros time = 0;
+      std::from_chars(payload.data() + kStateStart.size(), payload.data() + payload.size(), time);
+      times_on_broker_[topic] = time <= utc_now() + kClockLeadMax ? time : 0;
+    }
+    changed_.notify_all();
+  }
+
+  const HomeOptions options_;
+  const std::stop_token stop_;
+  const std::string status_topic_;
+  const std::string no_echo_ =
+      "messages do not come back from the broker; let the gateway write "
+      "and read " +
+      options_.topic + "/# and " + options_.prefix + "/#";
+  std::map<std::string, Entity> configs_sent_;  // the configurations sent on this connection
+
+  std::mutex mutex_;  // guards the members up to the transport
+  std::condition_variable_any changed_;
+  bool connected_ = false, online_ = false;
+  std::optional<Error> lost_;
+  std::map<std::string, std::string> unconfirmed_;  // payloads by topic
+  std::map<std::string, UtcMicros> times_on_broker_;
+  std::unique_ptr<Transport> transport_;
+};
+
+}  // namespace
+
+OutputConfig read_home_assistant(config::Table& table, Duration timeout) {
+  const auto topic = [&](const char* key, const char* fallback) {
+    const std::string text = table.text(key, fallback);
+    if (text.empty() || text.find_first_of("+#") != text.npos || text.ends_with('/'))
+      table.add_error(key, "should be a topic without wildcards");
+    return text;
+  };
+  HomeOptions options{
+      {.url = table.required_text("url")},
+      topic("discovery_prefix", "homeassistant"),
+      topic("topic", "dunlin/home"),
+      static_cast<std::size_t>(table.integer("entities_per_device", 200, 1, kEntitiesMax)),
+      timeout};
+  options.broker.plain = table.boolean("plain", false);
+  options.broker.client_id = "dunlin-home";
+  daemon::read_broker_access(table, options.broker);
+  if (!options.broker.url.empty()) {
+    if (const auto made = make_transport(options.broker); !made.ok())
+      table.add_error("url", made.error().context);
+  }
+  return {.connect = [options](const OutputUser& user) -> Result<std::unique_ptr<Output>> {
+            return {std::make_unique<HomeAssistant>(options, user)};
+          },
+          .gather = table.duration("interval", std::chrono::seconds(1))};
+}
+
+}  // namespace dunlin::gateway

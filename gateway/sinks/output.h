@@ -1,0 +1,115 @@
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <stop_token>
+
+#include "common/config/table.h"
+#include "common/query/history.h"
+#include "gateway/sinks/batch.h"
+
+namespace dunlin::gateway {
+
+// One connection to the system that a sink feeds (docs/internals/sinks.md). One thread uses it.
+// That thread destroys it after any error, except when a write returns `exists` or
+// `invalid_argument`. Each call ends soon after a stop request, and gives up when the system does
+// not answer. Errors say what to do and contain no secret.
+class Output {
+ public:
+  virtual ~Output() = default;
+
+  // Another gateway that feeds the same output.
+  struct Writer {
+    std::string id;
+    bool behind = false;  // that gateway is still working on a backlog
+  };
+  struct Heartbeat {
+    std::vector<Writer> others = {};  // the gateways that called heartbeat() within kWriterTimeout
+    bool rewound = false;      // the output has lost writes, for example because of a restore
+    std::string problem = {};  // what needs a person, although the output takes all readings
+  };
+  // Sends a heartbeat that says that this gateway is alive. The sink calls it about once a second.
+  // It is the first call on a connection, so it also creates the tables for bookkeeping. Returns
+  // `config` if a living gateway feeds the same output with another filter.
+  virtual Result<Heartbeat> heartbeat(bool /*behind*/) { return Heartbeat{}; }
+
+  // Returns the cursors of `logs`, or of all logs if `logs` is empty. A cursor says which entries
+  // of a log the output holds. Returns nothing if the output keeps no cursors. The sink then trusts
+  // its own copy, which it saves every few seconds, so after a crash it sends some entries again.
+  virtual Result<std::optional<Entries>> cursors(const std::vector<LogId>& /*logs*/) {
+    return {std::nullopt};
+  }
+
+  // Readings that the output will never take.
+  struct Refused {
+    std::uint64_t readings = 0;
+    std::string reason = {};
+    std::map<LogId, RefusedReadings> by_log = {};
+
+    // Counts refused readings of a block.
+    void add(const Block& block, std::uint64_t count, std::string_view why) {
+      readings += count;
+      reason = why;
+      RefusedReadings& of_log = by_log[block.log->log];
+      of_log.readings += count;
+      of_log.entries.insert(Interval{block.part.seq, block.part.seq});
+    }
+  };
+  // Stores the readings and adds batch.entries to the cursors. Returns `exists`, and stores
+  // nothing, if another gateway has delivered one of the entries. Returns `invalid_argument` if the
+  // output objects to the contents. The sink then looks for the device at fault, lets its entries
+  // wait, and goes on with the others.
+  virtual Result<Refused> write(const Batch& batch) = 0;
+  // Removes entries from the cursors, and their readings if the output can delete.
+  virtual Result<void> erase(const Entries&) { return {}; }
+  // Replaces the output's copy of a replicated table.
+  virtual Result<void> write_table(const TableCopy&) { return {}; }
+
+  // The next two functions only read. They get a connection of their own, without a heartbeat().
+
+  // Counts the stored readings of these entries, by log. Returns nothing if the output cannot.
+  using Counts = std::map<LogId, std::uint64_t>;
+  virtual Result<std::optional<Counts>> count(const Entries&) { return {std::nullopt}; }
+
+  using Question = query::HistoryQuestion;
+  using Line = query::HistoryLine;
+  // Returns at most `lines_max` lines in any order, and none for an unknown stream or field.
+  virtual Result<std::vector<Line>> series(const Question&) { return std::vector<Line>(); }
+};
+
+// A gateway counts as gone when its last heartbeat() is this old, by the output's clock.
+inline constexpr std::chrono::seconds kWriterTimeout{5};
+
+// Describes the sink that opens a connection to an output.
+struct OutputUser {
+  std::string sink;    // the sink's name
+  std::string writer;  // identifies this sink of this gateway, also across restarts
+  std::string filter;  // a hash of the sink's filter, in hex
+  std::string folder;  // exists, and belongs to this sink; outputs may keep files there
+  std::stop_token stop;
+};
+
+// A configured output, and how it wants to be fed.
+struct OutputConfig {
+  // Opens a connection. Any thread may call it.
+  std::function<Result<std::unique_ptr<Output>>(const OutputUser&)> connect;
+  std::size_t batch_readings = 50'000;  // a batch ends with the segment that reaches this number
+  Duration gather{0};                   // the least time between two batches that are not full
+  bool deletes = false;                 // erase() also removes the readings
+  bool takes_tables =
+      false;  // the output implements write_table(), and has a table for each stream
+  bool answers_series = false;  // the output implements series()
+};
+
+// A reading counts as dated in the future if its time is more than this ahead of the gateway's
+// clock.
+inline constexpr UtcMicros kClockLeadMax = 300'000'000;
+
+// Reads the key `settle`: the time after which the output will not lose a write in a crash.
+Duration read_settle(config::Table& table);
+
+// Returns the error for two gateways that copy different selections of readings to the same
+// destination. `place` is the configuration key that names the destination, such as "database".
+Error other_filter(const std::string& place);
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,328 @@
+// The output PostgreSQL (docs/internals/sinks.md). Rows and cursors change in one transaction.
+#include <algorithm>
+#include <sstream>
+
+#include "common/base/host_port.h"
+#include "common/base/text.h"
+#include "common/formats/format_table.h"
+#include "common/security/private_file.h"
+#include "common/storage/row_values.h"
+#include "gateway/remote_server.h"
+#include "gateway/sinks/output.h"
+#include "gateway/sinks/postgresql/stream_table.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+constexpr char kPgBookkeeping[] = R"sql(
+CREATE TABLE IF NOT EXISTS @dunlin_cursors (
+  node text, epoch text, track bigint, dunlin_entries int8multirange NOT NULL,
+  PRIMARY KEY (node, epoch, track)) WITH (fillfactor = 50);
+CREATE TABLE IF NOT EXISTS @dunlin_feeders (
+  id text PRIMARY KEY, beats bigint NOT NULL, seen timestamptz NOT NULL, filter text NOT NULL,
+  behind boolean NOT NULL);
+CREATE TABLE IF NOT EXISTS @dunlin_fields (
+  stream text, field text, unit text, table_name text NOT NULL, column_name text NOT NULL,
+  PRIMARY KEY (stream, field, unit));
+)sql";
+
+// Returns the values of the columns node, epoch and track.
+std::string pg_log(const LogId& log) {
+  const std::string text = log.to_string();
+  return "'" + text.substr(0, 32) + "', '" + text.substr(33, 16) + "', " +
+         std::to_string(storage::stored(log.track.value)) + "::bigint";
+}
+
+// Returns a VALUES list with the columns of dunlin_cursors.
+std::string pg_values(const Entries& entries) {
+  std::string values;
+  for (const auto& [log, set] : entries) {
+    values += (values.empty() ? "VALUES (" : ", (") + pg_log(log) + ", '{";
+    for (const Interval& part : set.intervals()) {
+      values += (values.back() == '{' ? "[" : ",[") + std::to_string(part.first) + "," +
+                std::to_string(part.last) + "]";
+    }
+    values += "}'::int8multirange)";
+  }
+  return values;
+}
+
+// Reads the columns node, epoch and track at the start of a row.
+Result<LogId> log_of_row(const std::vector<std::string>& row) {
+  const Result<NodeId> node = NodeId::from_string(row.at(0));
+  const auto epoch = number_from<std::uint64_t>(row.at(1), 16);
+  const auto track = number_from<std::int64_t>(row.at(2));
+  if (!node.ok() || !epoch || !track)
+    return {Errc::corrupt, "PostgreSQL has a row with an invalid node, epoch or track"};
+  return LogId{*node, {*epoch}, {storage::loaded(*track)}};
+}
+
+class Postgres final : public Output {
+ public:
+  Postgres(std::unique_ptr<PgConnection> db, std::string schema, OutputUser user)
+      : db_(std::move(db)), schema_(std::move(schema)), user_(std::move(user)) {}
+
+  Result<Heartbeat> heartbeat(bool behind) override;
+  Result<std::optional<Entries>> cursors(const std::vector<LogId>& logs) override;
+  Result<Refused> write(const Batch& batch) override;
+  Result<void> erase(const Entries& entries) override;
+  Result<void> write_table(const TableCopy& table) override;
+  Result<std::optional<Counts>> count(const Entries& entries) override;
+  Result<std::vector<Line>> series(const Question& question) override {
+    return PgStreamTable(*db_, pg_name(schema_), question.stream).series(question);
+  }
+
+ private:
+  std::string table(const std::string& name) const {
+    return pg_name(schema_) + "." + pg_name(name);
+  }
+  Result<void> create_bookkeeping();
+  Result<void> try_write(const Batch& batch);
+  Result<std::vector<std::string>> stream_tables();
+
+  const std::unique_ptr<PgConnection> db_;
+  const std::string schema_;
+  const OutputUser user_;
+  std::optional<std::int64_t> heartbeats_;  // the count of heartbeats in our row of dunlin_feeders
+  std::map<std::string, PgStreamTable> streams_;
+};
+
+Result<void> Postgres::create_bookkeeping() {
+  // Look for the schema first. CREATE SCHEMA IF NOT EXISTS needs a privilege even if it exists.
+  DUNLIN_ASSIGN(const auto found,
+                db_->run(db_->begin_change(pg_name(schema_)) + "SELECT to_regnamespace(" +
+                         pg_literal(pg_name(schema_)) + ")"));
+  const bool exists = !found.empty() && !found.back().at(0).empty();
+  std::string sql = exists ? "" : "CREATE SCHEMA " + pg_name(schema_) + ";";
+  for (const char c : std::string_view(kPgBookkeeping))
+    sql += c == '@' ? pg_name(schema_) + "." : std::string(1, c);
+  DUNLIN_TRY(db_->run(sql + "COMMIT"));
+  return {};
+}
+
+// Counts our heartbeats in a row of dunlin_feeders. An unexpected count reveals that the database
+// was restored from a backup, even if the connection has survived the restore.
+Result<Output::Heartbeat> Postgres::heartbeat(bool behind) {
+  if (!heartbeats_) {
+    DUNLIN_ASSIGN(const auto found, db_->run("SELECT 1 WHERE to_regclass(" +
+                                             pg_literal(table("dunlin_fields")) + ") IS NOT NULL"));
+    if (found.empty()) DUNLIN_TRY(create_bookkeeping());
+  }
+  const std::string feeders = table("dunlin_feeders"), self = pg_literal(user_.writer);
+  DUNLIN_ASSIGN(const auto others,
+                db_->run("SELECT id, behind, filter FROM " + feeders + " WHERE id <> " + self +
+                         " AND abs(extract(epoch FROM now() - seen)) < " +
+                         std::to_string(kWriterTimeout.count())));
+  Heartbeat heartbeat;
+  for (const auto& row : others) {
+    if (row.at(2) != user_.filter)
+      return {Errc::config, "the sink " + query::printable(row.at(0)) +
+                                " feeds this schema for another fleet, or with another filter; use "
+                                "the same filter, or another schema"};
+    heartbeat.others.push_back({row.at(0), row.at(1) == "t"});
+  }
+  DUNLIN_ASSIGN(
+      const auto counted,
+      db_->run("SET LOCAL synchronous_commit = off; INSERT INTO " + feeders + " AS f VALUES (" +
+               self + ", 1, now(), " + pg_literal(user_.filter) + (behind ? ", true" : ", false") +
+               ") ON CONFLICT (id) DO UPDATE SET (beats, seen, filter, behind) ="
+               " (f.beats + 1, now(), excluded.filter, excluded.behind) RETURNING beats"));
+  const auto beats = number_from<std::int64_t>(counted.empty() ? "" : counted[0].at(0));
+  if (!beats) return {Errc::corrupt, "PostgreSQL did not count the sink's heartbeat"};
+  heartbeat.rewound = heartbeats_ && *beats != *heartbeats_ + 1;
+  heartbeats_ = beats;
+  if (heartbeat.rewound) streams_.clear();
+  for (const auto& [stream, its] : streams_) {
+    if (heartbeat.problem.empty()) heartbeat.problem = its.problem();
+  }
+  return heartbeat;
+}
+
+Result<std::optional<Entries>> Postgres::cursors(const std::vector<LogId>& logs) {
+  std::string only;
+  for (const LogId& log : logs) only += (only.empty() ? "(" : ", (") + pg_log(log) + ")";
+  DUNLIN_ASSIGN(
+      const auto rows,
+      db_->run("SELECT node, epoch, track, lower(part), upper(part) - 1 FROM " +
+               table("dunlin_cursors") + ", unnest(dunlin_entries) part" +
+               (only.empty() ? "" : " WHERE (node, epoch, track) IN (VALUES " + only + ")")));
+  Entries entries;
+  for (const auto& row : rows) {
+    DUNLIN_ASSIGN(const LogId log, log_of_row(row));
+    const Interval part{number_from<Seq>(row.at(3)).value_or(0),
+                        number_from<Seq>(row.at(4)).value_or(0)};
+    if (part.first < 1 || part.first > part.last || part.last > kSeqMax)
+      return {Errc::corrupt,
+              "the table dunlin_cursors has an invalid range for " + log.to_string()};
+    entries[log].insert(part);
+  }
+  return std::optional(std::move(entries));
+}
+
+Result<void> Postgres::try_write(const Batch& batch) {
+  for (const auto& [stream, blocks] : batch.streams)
+    DUNLIN_TRY(
+        streams_.try_emplace(stream, *db_, pg_name(schema_), stream).first->second.prepare(blocks));
+  std::string begin = "BEGIN;";
+  for (const auto& [stream, blocks] : batch.streams)
+    DUNLIN_TRY(streams_.at(stream).copy(blocks, std::exchange(begin, "")));
+  // Add the entries to the cursors. If a cursor already has one of them, the CASE gives NULL. That
+  // violates the column's NOT NULL constraint, and rolls back the whole transaction.
+  const auto committed = db_->run(
+      begin + "INSERT INTO " + table("dunlin_cursors") + " AS c " + pg_values(batch.entries) +
+      " ON CONFLICT (node, epoch, track) DO UPDATE SET dunlin_entries = CASE WHEN NOT "
+      "c.dunlin_entries &&"
+      " excluded.dunlin_entries THEN c.dunlin_entries + excluded.dunlin_entries END; COMMIT");
+  if (committed.ok()) return {};
+  if (committed.error().code == Errc::invalid_argument && db_->failed_column() == "dunlin_entries")
+    return {Errc::exists, "another gateway has delivered these entries"};
+  return committed.error();
+}
+
+Result<Output::Refused> Postgres::write(const Batch& batch) {
+  Result<void> written = try_write(batch);
+  if (!written.ok() && written.error().code == Errc::invalid_argument) {
+    // Read the tables' layouts again and retry once. Another gateway or a user may have changed
+    // them.
+    for (const auto& [stream, blocks] : batch.streams)
+      if (streams_.contains(stream)) streams_.at(stream).forget();
+    written = try_write(batch);
+  }
+  if (!written.ok()) return written.error();
+  return Refused{};
+}
+
+Result<std::vector<std::string>> Postgres::stream_tables() {
+  DUNLIN_ASSIGN(
+      const auto rows,
+      db_->run("SELECT oid::regclass FROM pg_class WHERE relkind = 'p' AND relname ^@ 'stream_'"
+               " AND relnamespace = to_regnamespace(" +
+               pg_literal(pg_name(schema_)) + ")"));
+  std::vector<std::string> tables;
+  for (const auto& row : rows) tables.push_back(row.at(0));
+  return tables;
+}
+
+Result<void> Postgres::erase(const Entries& entries) {
+  DUNLIN_ASSIGN(const std::vector<std::string> tables, stream_tables());
+  const std::string gone = " (" + pg_values(entries) +
+                           ") v (node, epoch, track, entries) WHERE"
+                           " (t.node, t.epoch, t.track) = (v.node, v.epoch, v.track)";
+  // Update the cursors before deleting rows. The locks on the cursors keep other gateways from
+  // committing readings of these logs meanwhile.
+  std::string sql = "BEGIN; UPDATE " + table("dunlin_cursors") +
+                    " t SET dunlin_entries = t.dunlin_entries - v.entries FROM" + gone + ";";
+  for (const std::string& each : tables)
+    sql += "DELETE FROM " + each + " t USING" + gone + " AND v.entries @> t.seq;";
+  DUNLIN_TRY(db_->run(sql + "COMMIT"));
+  return {};
+}
+
+Result<std::optional<Output::Counts>> Postgres::count(const Entries& entries) {
+  DUNLIN_ASSIGN(const std::vector<std::string> tables, stream_tables());
+  Counts counts;
+  for (const std::string& each : entries.empty() ? std::vector<std::string>() : tables) {
+    DUNLIN_ASSIGN(
+        const auto rows,
+        db_->run("SET LOCAL statement_timeout = '60s'; SELECT node, epoch, track, count(*) FROM " +
+                 each + " t JOIN (" + pg_values(entries) +
+                 ") v (node, epoch, track, dunlin__entries) USING (node, epoch, track)"
+                 " WHERE dunlin__entries @> t.seq GROUP BY 1, 2, 3"));
+    for (const auto& row : rows) {
+      DUNLIN_ASSIGN(const LogId log, log_of_row(row));
+      counts[log] += std::strtoull(row.at(3).c_str(), nullptr, 10);
+    }
+  }
+  return std::optional(std::move(counts));
+}
+
+void append_table_value(std::string& out, const SqlValue& value) {
+  if (std::holds_alternative<std::monostate>(value)) return void(out += "\\N");
+  if (const auto* bytes = std::get_if<Bytes>(&value)) return void(out += "\\\\x" + to_hex(*bytes));
+  append_copy_text(out, query::plain_text(value));
+}
+
+Result<void> Postgres::write_table(const TableCopy& copy) {
+  constexpr const char* kTypes[] = {"bigint", "double precision", "text", "bytea", "text"};
+  const std::string name = table("table_" + identifier(copy.name));
+  DUNLIN_ASSIGN(
+      const auto present,
+      db_->run(db_->begin_change(pg_name(schema_)) + "CREATE TABLE IF NOT EXISTS " + name +
+               " (); SELECT attname FROM pg_attribute WHERE attrelid = to_regclass(" +
+               pg_literal(name) + ")"));
+  std::string sql, columns, text;
+  for (const TableCopy::Column& column : copy.columns) {
+    const std::string its =
+        is_system_column(column.name) ? column_of_field(column.name) : identifier(column.name);
+    if (std::ranges::count(present, std::vector{its}) == 0)
+      sql += "ALTER TABLE " + name + " ADD " + pg_name(its) + " " +
+             kTypes[static_cast<int>(column.type)] + ";";
+    columns += (columns.empty() ? "" : ", ") + pg_name(its);
+  }
+  // The lock keeps other gateways out. Readers see the old rows until the commit.
+  const auto begun = db_->run(sql + "COMMIT; BEGIN; SET LOCAL lock_timeout = '2s'; LOCK " + name +
+                              " IN EXCLUSIVE MODE; DELETE FROM " + name + "; COPY " + name + " (" +
+                              columns + ") FROM STDIN");
+  if (!begun.ok())
+    return {begun.error().code == Errc::io ? Errc::invalid_argument : begun.error().code,
+            begun.error().context};
+  for (const SqlValues& row : copy.rows) {
+    for (const SqlValue& value : row) {
+      append_table_value(text, value);
+      text += '\t';
+    }
+    text.back() = '\n';
+    if (text.size() > 64 << 10) DUNLIN_TRY(db_->copy(std::exchange(text, {})));
+  }
+  DUNLIN_TRY(db_->copy(text));
+  DUNLIN_TRY(db_->end_copy());
+  DUNLIN_TRY(db_->run("COMMIT"));
+  return {};
+}
+
+// Returns whether all hosts of a URL are on this machine, or nothing if the URL is invalid.
+std::optional<bool> is_local_database(const std::string& url) {
+  const std::unique_ptr<PQconninfoOption, decltype(&PQconninfoFree)> options(
+      PQconninfoParse(url.c_str(), nullptr), PQconninfoFree);
+  if (options == nullptr || !url.starts_with("postgres")) return std::nullopt;
+  bool local = true;
+  for (const PQconninfoOption* option = options.get(); option->keyword != nullptr; ++option) {
+    if (option->val == nullptr || !std::string_view(option->keyword).starts_with("host")) continue;
+    std::istringstream hosts(option->val);
+    for (std::string host; std::getline(hosts, host, ',');)
+      local = local && (host.starts_with('/') || HostPort{host}.is_loopback());
+  }
+  return local;
+}
+
+}  // namespace
+
+OutputConfig read_postgresql(config::Table& table, Duration timeout) {
+  const std::string url = table.required_text("url"), schema = table.text("schema", "dunlin");
+  const std::optional<bool> local = is_local_database(url);
+  if (!local && !url.empty())
+    table.add_error("url", "should look like postgresql://user@host/database");
+  if (identifier(schema) != schema)
+    table.add_error("schema", "should have 1 to 48 letters, digits, '_' or '-'");
+  const bool plain = table.boolean("plain", false) || local.value_or(false);
+  const std::string authorities = security::find_private_file(
+      table.path("ca_file", plain ? "" : "/etc/ssl/certs/ca-certificates.crt"));
+  // The URL, given as `dbname`, overrides the parameters listed before it. libpq ignores empty
+  // values.
+  const PgConnection::Parameters parameters = {{"application_name", "dunlin-gateway"},
+                                               {"connect_timeout", "4"},
+                                               {"target_session_attrs", "read-write"},
+                                               {"sslmode", plain ? "prefer" : "verify-full"},
+                                               {"sslrootcert", authorities},
+                                               {"dbname", url},
+                                               {"password", secret_in(table, "password_file")},
+                                               {"client_encoding", "UTF8"}};
+  const auto connect = [=](const OutputUser& user) -> Result<std::unique_ptr<Output>> {
+    DUNLIN_ASSIGN(auto db, PgConnection::open(parameters, timeout, user.stop));
+    return {std::make_unique<Postgres>(std::move(db), schema, user)};
+  };
+  return {.connect = connect, .deletes = true, .takes_tables = true, .answers_series = true};
+}
+
+}  // namespace dunlin::gateway

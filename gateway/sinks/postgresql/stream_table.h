@@ -1,0 +1,53 @@
+#pragma once
+
+#include "common/query/history.h"
+#include "gateway/sinks/postgresql/connection.h"
+#include "gateway/sinks/postgresql/rows.h"
+
+namespace dunlin::gateway {
+
+// The table of one stream in PostgreSQL (docs/internals/sinks.md, "PostgreSQL"). It caches the
+// table's columns and partitions, so call forget() after an error. Errors are those of
+// PgConnection.
+class PgStreamTable {
+ public:
+  // `schema` is quoted. `db` must outlive this object.
+  PgStreamTable(PgConnection& db, const std::string& schema, const std::string& stream)
+      : db_(db), schema_(schema), stream_(stream), name_("stream_" + identifier(stream)) {}
+
+  // Creates the table, columns and partitions that the blocks need, in a transaction of its own.
+  Result<void> prepare(const std::vector<Block>& blocks);
+  // Clears the cached columns, partitions and units.
+  void forget();
+  // Says which numbers are in a second column because theirs cannot be widened; "" if none are.
+  std::string problem() const;
+  // Inserts blocks with COPY. Pass the same blocks to prepare() first. Runs the SQL `before` first.
+  Result<void> copy(const std::vector<Block>& blocks, const std::string& before);
+  Result<std::vector<query::HistoryLine>> series(const query::HistoryQuestion& question);
+
+ private:
+  std::string quoted(const std::string& suffix = {}) const {
+    return schema_ + "." + pg_name(name_ + suffix);
+  }
+  std::string type_of(const std::string& column) const;
+  bool may_widen(const std::string& column) const;
+  Result<void> read_columns();
+  Result<void> change(const TableNeeds& needs);
+  // Returns the SQL that adds or widens a field's columns and records its units; "" if none is due.
+  std::string column_changes(const std::string& field, const ValueKinds& kinds,
+                             bool was_wide) const;
+
+  PgConnection& db_;
+  const std::string schema_, stream_, name_;
+  // The SQL type of each column. Empty if we have not read the table yet, or if it does not exist.
+  std::map<std::string, std::string> types_;
+  std::set<int> months_;
+  std::set<std::pair<std::string, std::string>> units_;  // field and unit in dunlin_fields
+  std::vector<CopyColumn> copy_columns_;
+  std::string copy_names_;
+  std::set<std::string> pinned_;  // the columns whose type a user's view or the like depends on
+  Instant next_look_{};           // when to look again whether such a view has gone
+  Instant next_widening_{};       // after a widening has timed out, we try none until then
+};
+
+}  // namespace dunlin::gateway
