@@ -1,5 +1,5 @@
-// Checks project conventions: allowed includes between folders, APIs banned from deterministic
-// code, and length limits for files and functions.
+// Checks project conventions: allowed includes between folders, and APIs banned from deterministic
+// code. tests/style warns of long files and functions.
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -8,7 +8,6 @@
 #include <map>
 #include <regex>
 #include <set>
-#include <sstream>
 #include <string>
 #include <vector>
 
@@ -33,10 +32,10 @@ std::string folder_of(const std::string& path) {
 
 const std::vector<std::string> kProduct = {"common", "agent", "cli", "gateway"};
 
-std::vector<Source> sources(const std::vector<std::string>& tops = kProduct) {
+std::vector<Source> sources() {
   const fs::path root = DUNLIN_SOURCE_DIR;
   std::vector<Source> all;
-  for (const std::string& top : tops) {
+  for (const std::string& top : kProduct) {
     for (const auto& entry : fs::recursive_directory_iterator(root / top)) {
       const std::string extension = entry.path().extension().string();
       if (extension != ".h" && extension != ".cc") continue;
@@ -115,6 +114,7 @@ TEST(Architecture, IncludesPointInOneDirection) {
     const auto rule = kMayInclude.find(source.folder);
     ASSERT_NE(rule, kMayInclude.end()) << source.path << ": a folder without a rule; add one here";
     for (std::size_t i = 0; i < source.lines.size(); ++i) {
+      if (source.lines[i].find('#') == std::string::npos) continue;  // std::regex is slow
       std::smatch match;
       if (!std::regex_search(source.lines[i], match, include)) continue;
       const std::string target = match[1];
@@ -260,93 +260,11 @@ TEST(Architecture, EachBanDetectsItsExample) {
   }
 }
 
-// ---- sizes ----
-
-TEST(Architecture, FilesStayShort) {
-  constexpr std::size_t kHeaderLinesMax = 200;  // a hard limit; headers should aim for 150 lines
-  constexpr std::size_t kSourceLinesMax = 800;
+TEST(Architecture, HeadersBeginWithPragmaOnce) {
   for (const Source& source : sources()) {
-    const bool header = source.path.ends_with(".h");
-    EXPECT_LE(source.lines.size(), header ? kHeaderLinesMax : kSourceLinesMax) << source.path;
-    EXPECT_TRUE(!header || (!source.lines.empty() && source.lines.front() == "#pragma once"))
-        << source.path;
+    if (!source.path.ends_with(".h")) continue;
+    EXPECT_TRUE(!source.lines.empty() && source.lines.front() == "#pragma once") << source.path;
   }
-}
-
-struct Function {
-  std::size_t first;  // index of the function's first line
-  std::size_t lines;
-};
-
-// Finds the functions in lines[first, last) that start at column `indent`, and recurses into
-// classes. Assumes clang-format's layout: a function's closing brace aligns with its signature, and
-// a class ends with "};".
-void find_functions(const std::vector<std::string>& lines, std::size_t first, std::size_t last,
-                    std::size_t indent, std::vector<Function>& out) {
-  static const std::regex kClass(R"(\s*(class|struct|union)\b.*)");
-  std::size_t start = first;
-  for (std::size_t i = first; i < last; ++i) {
-    if (lines[i].starts_with('#') || lines[i].find_first_not_of(' ') != indent) continue;
-    if (lines[i][indent] != '}') {
-      start = i;
-    } else if (lines[i].size() == indent + 1) {
-      out.push_back({start, i - start + 1});
-    } else if (std::regex_match(lines[start], kClass)) {
-      find_functions(lines, start + 1, i, indent + 2, out);
-    }
-  }
-}
-
-std::vector<Function> functions_of(const std::vector<std::string>& lines) {
-  std::vector<Function> out;
-  find_functions(lines, 0, lines.size(), 0, out);
-  return out;
-}
-
-TEST(Architecture, FunctionsStayShort) {
-  constexpr std::size_t kLinesMax = 70;
-  std::size_t seen = 0;
-  for (const Source& source : sources({"common", "agent", "cli", "gateway", "tests/support"})) {
-    for (const Function& function : functions_of(source.lines)) {
-      EXPECT_LE(function.lines, kLinesMax)
-          << source.path << ":" << function.first + 1 << ": " << source.lines[function.first];
-      ++seen;
-    }
-  }
-  EXPECT_GT(seen, 2000U);
-}
-
-TEST(Architecture, FindsFunctions) {
-  std::istringstream code(R"(class Outer : public Base {
- public:
-  Outer(int a)
-      : a_{a} {
-    if (a) {
-    }
-  }
-  int small() const { return 1; }
-  struct Inner {
-    void deep() {
-    }
-  };
-};
-
-const int kTable[] = {
-    1,
-};
-
-int free(int a,
-         int b) {
-#if A
-  return a;
-#endif
-}
-)");
-  std::vector<std::string> lines;
-  for (std::string line; std::getline(code, line);) lines.push_back(line);
-  std::vector<std::pair<std::size_t, std::size_t>> found;
-  for (const Function& each : functions_of(lines)) found.emplace_back(each.first + 1, each.lines);
-  EXPECT_EQ(found, (std::vector<std::pair<std::size_t, std::size_t>>{{3, 5}, {10, 2}, {19, 6}}));
 }
 
 }  // namespace

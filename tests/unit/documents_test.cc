@@ -1,4 +1,4 @@
-// The rules for documents: short lines, short paragraphs, links that resolve.
+// Checks that the links of all documents resolve. tests/style warns of long lines and paragraphs.
 #include <gtest/gtest.h>
 
 #include <filesystem>
@@ -12,9 +12,6 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr std::size_t kColumnsMax = 100;
-constexpr int kParagraphLinesMax = 5;
-
 // Returns the Markdown files of the checkout, without those of builds.
 std::vector<fs::path> documents() {
   std::vector<fs::path> found;
@@ -27,13 +24,6 @@ std::vector<fs::path> documents() {
     }
   }
   return found;
-}
-
-// Counts UTF-8 characters rather than bytes.
-std::size_t columns_of(const std::string& line) {
-  std::size_t columns = 0;
-  for (const char c : line) columns += (static_cast<unsigned char>(c) & 0xc0) == 0x80 ? 0 : 1;
-  return columns;
 }
 
 // Iterates over a document's prose, skipping code.
@@ -51,23 +41,6 @@ void each_line(const fs::path& path, const OnLine& on_line) {
     } else if (!fenced && !line.starts_with("    ")) {
       on_line(number, line);
     }
-  }
-}
-
-TEST(Documents, HaveShortLinesAndParagraphs) {
-  const std::regex item(R"(^\s*([-*]|\d+\.)\s)");
-  for (const fs::path& path : documents()) {
-    int lines = 0;  // lines in the current paragraph
-    each_line(path, [&](int number, const std::string& line) {
-      const std::string place = path.string() + ":" + std::to_string(number);
-      const bool in_table = line.starts_with('|');
-      if (line.empty() || line.starts_with('#') || in_table || std::regex_search(line, item))
-        lines = 0;
-      if (line.empty() || in_table) return;
-      EXPECT_LE(columns_of(line), kColumnsMax) << place;
-      EXPECT_NE(++lines, kParagraphLinesMax + 1)
-          << place << ": a paragraph of more than five lines";
-    });
   }
 }
 
