@@ -1,0 +1,118 @@
+# Builds the packages, archives and container images of a tag, and drafts its release. No forge has
+# run this file yet; see CONTRIBUTING.md.
+name: Release
+
+on:
+  push:
+    tags: ['v*']
+
+permissions:
+  contents: read
+
+jobs:
+  version:
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v4
+      - name: Compare the tag with the version of the project
+        run: grep -F "project(dunlin VERSION ${GITHUB_REF_NAME#v} " CMakeLists.txt
+
+  check:
+    needs: version
+    uses: ./.github/workflows/ci.yml
+
+  packages:
+    needs: version
+    strategy:
+      matrix:
+        debian: [bookworm, trixie]
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    container: debian:${{ matrix.debian }}
+    steps:
+      - run: apt-get update -q && apt-get install -q -y --no-install-recommends ca-certificates git
+      - uses: actions/checkout@v4
+      - run: git config --global --add safe.directory "$PWD"
+      - run: ./package
+      - name: Add the release of Debian to the file names
+        run: for file in build/packages/*.deb; do mv "$file" "${file%.deb}_${{ matrix.debian }}.deb"; done
+      - uses: actions/upload-artifact@v4
+        with:
+          name: release-packages-${{ matrix.debian }}-${{ matrix.runner }}
+          path: build/packages/*.deb
+          if-no-files-found: error
+
+  archives:
+    needs: version
+    strategy:
+      matrix:
+        architecture: [amd64, arm64, armhf]
+    runs-on: ubuntu-24.04
+    container:
+      image: debian:bookworm
+      options: --privileged  # for mmdebstrap, which makes the sysroot
+    steps:
+      - run: apt-get update -q && apt-get install -q -y --no-install-recommends ca-certificates git
+      - uses: actions/checkout@v4
+      - run: git config --global --add safe.directory "$PWD"
+      - run: ./package portable ${{ matrix.architecture }}
+      - uses: actions/upload-artifact@v4
+        with:
+          name: release-archive-${{ matrix.architecture }}
+          path: build/portable/*.tar.xz
+          if-no-files-found: error
+
+  images:
+    needs: check
+    strategy:
+      matrix:
+        include:
+          - {architecture: amd64, runner: ubuntu-24.04}
+          - {architecture: arm64, runner: ubuntu-24.04-arm}
+    runs-on: ${{ matrix.runner }}
+    permissions:
+      contents: read
+      packages: write
+    steps:
+      - uses: actions/checkout@v4
+      - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+        env:
+          TOKEN: ${{ github.token }}
+      - name: Build and push the images of this processor
+        run: |
+          version=${GITHUB_REF_NAME#v}
+          for target in gateway agent tools postgresql; do
+            image=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/dunlin-$target:$version-${{ matrix.architecture }}
+            docker build -f docker/Dockerfile --target "$target" --tag "$image" \
+              --build-arg VERSION="$version" --build-arg REVISION="${GITHUB_SHA:0:12}" .
+            docker push "$image"
+          done
+
+  publish:
+    needs: [packages, archives, images]
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: write
+      packages: write
+    env:
+      GH_TOKEN: ${{ github.token }}
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/download-artifact@v4
+        with:
+          pattern: release-*
+          path: build/files
+          merge-multiple: true
+      - name: Join the images of both processors under one name
+        run: |
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          for target in gateway agent tools postgresql; do
+            image=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/dunlin-$target:${GITHUB_REF_NAME#v}
+            docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
+          done
+      - name: Draft the release, with the first section of the changelog
+        run: |
+          (cd build/files && sha256sum -- * >../SHA256SUMS)
+          awk '/^## / { sections++; next } sections == 1' CHANGELOG.md >build/notes.md
+          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "Dunlin ${GITHUB_REF_NAME#v}" \
+            --notes-file build/notes.md build/files/* build/SHA256SUMS
