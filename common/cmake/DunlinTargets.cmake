@@ -12,7 +12,7 @@ include(GNUInstallDirs)
 # so a clean build takes a quarter of the time. The preset `dev` compiles each file alone, which is
 # faster after a small change.
 option(CMAKE_UNITY_BUILD "Compile several sources as one" ON)
-set(CMAKE_UNITY_BUILD_BATCH_SIZE 0)
+set(CMAKE_UNITY_BUILD_BATCH_SIZE 0 CACHE STRING "How many sources to compile as one; 0 is all")
 
 find_program(DUNLIN_CCACHE ccache)
 if(DUNLIN_CCACHE AND NOT CMAKE_CXX_COMPILER_LAUNCHER)

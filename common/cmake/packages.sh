@@ -34,6 +34,14 @@ image_packages=(
 # Content of a sysroot.
 sysroot_packages=(libc6-dev libstdc++-12-dev "${library_packages[@]}")
 
+# missing_packages PACKAGE... prints the packages that are not installed.
+missing_packages() {
+  local package
+  for package in $(printf '%s\n' "$@" | sort -u); do
+    dpkg-query -W -f='${db:Status-Status}\n' "$package" 2>/dev/null | grep -qx installed || echo "$package"
+  done
+}
+
 # install_missing PACKAGE... installs the packages that are missing, through sudo unless we are root.
 # Names packages that this release of Debian does not have, and leaves them out.
 install_missing() {
@@ -41,13 +49,10 @@ install_missing() {
     echo "This is not a Debian system. Please install: $*" >&2
     return 0
   fi
-  local package missing=() as_root=()
-  for package in "$@"; do
-    dpkg-query -W -f='${db:Status-Status}\n' "$package" 2>/dev/null | grep -qx installed ||
-      missing+=("$package")
-  done
+  local package missing as_root=()
+  mapfile -t missing < <(missing_packages "$@")
   [[ ${#missing[@]} -gt 0 ]] || return 0
-  echo "installing ${missing[*]}"
+  echo "These Debian packages are missing, so apt-get will now install them: ${missing[*]}"
   if [[ $EUID -ne 0 ]]; then
     if ! command -v sudo >/dev/null; then
       echo "Neither root nor sudo. As root: apt-get install ${missing[*]}" >&2

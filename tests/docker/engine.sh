@@ -8,6 +8,7 @@ export PATH=/usr/bin:/usr/sbin:/sbin:$PATH LC_ALL=C.UTF-8
 
 work=$(mktemp -d "${TMPDIR:-/tmp}/dunlin-docker.XXXXXX")
 export DOCKER_HOST=unix://$work/docker.sock
+# shellcheck disable=SC2034  # the scripts that source this file read it
 checkout=$work/checkout
 
 step() { printf '%4d s  %s\n' "$SECONDS" "$*"; }
