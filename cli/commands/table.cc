@@ -58,7 +58,7 @@ Result<void> query_now(const NodeArguments& args, SharedTables& tables, const st
 }
 
 Result<int> run_statement(const NodeArguments& args, SharedTables& tables, const std::string& sql) {
-  if (query::statement_of(sql).kind == query::Statement::Kind::reads) {
+  if (query::kind_of_statement(sql) == query::StatementKind::reads) {
     DUNLIN_TRY(args.as_of.empty() ? query_now(args, tables, sql) : query_as_of(args, tables, sql));
     return kOk;
   }

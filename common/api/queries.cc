@@ -289,7 +289,7 @@ http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTa
     }
   }
   const std::string sql = body["sql"].get<std::string>();
-  if (query::statement_of(sql).kind != query::Statement::Kind::reads) {
+  if (query::kind_of_statement(sql) != query::StatementKind::reads) {
     // Ask for the name first: a session that has expired by then is also refused below.
     const std::string user = guard.writer_of(request).value_or("anonymous");
     if (std::optional<http::Response> refused = guard.write_refusal(request)) return *refused;

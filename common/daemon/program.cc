@@ -195,7 +195,7 @@ int healthcheck(const std::string& data_dir) {
 // Runs a query directly on the database file, or sends a write to the running node.
 Result<void> run_sql(const std::string& data_dir, const std::string& sql,
                      const std::string& format) {
-  if (query::statement_of(sql).kind == query::Statement::Kind::reads)
+  if (query::kind_of_statement(sql) == query::StatementKind::reads)
     return print_query(data_dir + kDatabase, sql, format);
   DUNLIN_ASSIGN(const SqlValues answer, table::ask_tables(data_dir, {"write", sql}));
   print_written(table::written_of(answer), format);

@@ -6,18 +6,15 @@
 
 namespace dunlin::query {
 
-// An SQL statement, classified by its first word. A statement that begins with WITH counts as a
-// read.
-struct Statement {
-  enum class Kind {
-    reads,    // a query, which Reader runs
-    writes,   // changes rows of the replicated tables
-    defines,  // changes the schema of the replicated tables
-  };
-  Kind kind = Kind::reads;
-  std::string_view text;  // the SQL without outer blanks, leading comments and final semicolons
+enum class StatementKind {
+  reads,    // a query, which Reader runs
+  writes,   // changes rows of the replicated tables
+  defines,  // changes the schema of the replicated tables
 };
-Statement statement_of(std::string_view sql);
+// Classifies the first statement of `sql` by its verb, which may follow a WITH clause. This only
+// chooses the connection. SQLite cannot do it, because it does not know our additions to SQL. A
+// Reader still asks SQLite, and refuses every statement that is not read-only.
+StatementKind kind_of_statement(std::string_view sql);
 
 // Rewrites `SELECT min(time), max(time) FROM stream_x WHERE ...` to read only the oldest and newest
 // reading. SQLite itself optimises only a lone max(time). Returns nothing if `sql`, which must be

@@ -2,6 +2,7 @@
 
 #include "common/base/text.h"
 #include "common/storage/sandbox.h"
+#include "common/storage/sql_words.h"
 #include "common/table/definition.h"
 
 // To parse a schema statement, we run it in an empty in-memory database and inspect the result with
@@ -13,81 +14,14 @@ namespace {
 
 using storage::Connection;
 using storage::Statement;
+using storage::Word;
+using storage::words_of;
 
 constexpr std::string_view kLaterTypeWords =
     " big char character int integer precision signed time unsigned varying with without zone ";
 
 Error cannot_merge(std::string reason) {
   return {Errc::invalid_argument, std::move(reason)};
-}
-
-struct Word {
-  std::string text;       // the word in lower case, without quotes
-  std::size_t begin = 0;  // offset in the SQL text
-  std::size_t end = 0;
-  int depth = 0;  // number of parentheses around the word
-  bool quoted = false;
-};
-
-bool is_word(char c) {
-  return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' ||
-         static_cast<unsigned char>(c) >= 0x80;
-}
-
-// Returns the offset just past the SQL comment at `at`, or `at` if no comment starts there.
-std::size_t skip_comment(std::string_view sql, std::size_t at) {
-  const std::string_view rest = sql.substr(at);
-  if (!rest.starts_with("--") && !rest.starts_with("/*")) return at;
-  const std::string_view close = rest.starts_with("--") ? "\n" : "*/";
-  const std::size_t end = sql.find(close, at + 2);
-  return end == std::string_view::npos ? sql.size() : end + close.size();
-}
-
-// Returns the offset just past the quoted string or identifier at `at`. Skips escaped quotes.
-std::size_t end_of_quote(std::string_view sql, std::size_t at) {
-  const char close = sql[at] == '[' ? ']' : sql[at];
-  while (true) {
-    at = sql.find(close, at + 1);
-    if (at == std::string_view::npos) return sql.size();
-    if (at + 1 == sql.size() || sql[at + 1] != close || close == ']') return at + 1;
-    ++at;
-  }
-}
-
-// Splits SQL into words, quoted texts and single characters.
-std::vector<Word> words_of(std::string_view sql) {
-  std::vector<Word> words;
-  int depth = 0;
-  for (std::size_t at = 0; at < sql.size();) {
-    const char c = sql[at];
-    if (const std::size_t end = skip_comment(sql, at); end != at) {
-      at = end;
-      continue;
-    }
-    std::size_t end = at + 1;
-    if (c == ' ' || c == '\t' || c == '\r' || c == '\n') {
-      at = end;
-      continue;
-    }
-    const bool quoted = c == '\'' || c == '"' || c == '`' || c == '[';
-    if (quoted) {
-      end = end_of_quote(sql, at);
-    } else if (is_word(c)) {
-      while (end < sql.size() && is_word(sql[end])) ++end;
-    }
-    if (c == ')') --depth;
-    const std::string_view text =
-        quoted && end - at >= 2 ? sql.substr(at + 1, end - at - 2) : sql.substr(at, end - at);
-    words.push_back({lower(text), at, end, depth, quoted});
-    if (c == '(') ++depth;
-    at = end;
-  }
-  while (!words.empty() && !words.back().quoted && words.back().text == ";") words.pop_back();
-  return words;
-}
-
-bool is(const std::vector<Word>& words, std::size_t at, std::string_view text) {
-  return at < words.size() && !words[at].quoted && words[at].text == text;
 }
 
 // Parses the WRITERS and MERGE clauses after the closing parenthesis, and blanks them in the SQL.

@@ -105,6 +105,7 @@ Result<std::unique_ptr<Tables>> Tables::open(const std::string& path, const Auth
   }
   if (!store.ok()) return store.error();
   std::unique_ptr<Tables> tables(new Tables(*std::move(store), self, options));
+  if (options.add_functions != nullptr) DUNLIN_TRY(options.add_functions(tables->store_->db()));
   DUNLIN_TRY(tables->prepare());
   return tables;
 }

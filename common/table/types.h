@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "common/log/interval_set.h"
+#include "common/storage/sqlite.h"
 #include "common/table/change.h"
 #include "dunlin/sql.h"
 
@@ -32,6 +33,9 @@ struct TablesOptions {
   // Chooses the generated ids. It must be a new random number each time, also after a restore.
   std::uint64_t seed = 0;
   Duration write_time_max = std::chrono::seconds(5);  // slower writes fail with `timeout`
+  // Adds SQL functions for writes. They need not be deterministic, because a write logs the values
+  // that it has computed. Definitions cannot call them.
+  Result<void> (*add_functions)(storage::Connection&) = nullptr;
 };
 
 // Controls log compaction, in which a node replaces its logged table changes with a snapshot

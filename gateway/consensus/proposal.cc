@@ -229,7 +229,7 @@ Result<Proposal> read_rehearsal(table::Tables& tables, const table::Written& wri
 Result<Proposal> propose(table::Tables& tables, const table::Sql& sql, std::uint64_t revision,
                          bool describe) {
   table::Store& store = tables.store();
-  const bool defines = query::statement_of(sql.text).kind == query::Statement::Kind::defines;
+  const bool defines = query::kind_of_statement(sql.text) == query::StatementKind::defines;
   Touches touches;
   DUNLIN_TRY(touches.start(store));
   DUNLIN_ASSIGN(const table::Sql plain, defines ? sql : with_expectations(sql));

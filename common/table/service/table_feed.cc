@@ -1,5 +1,6 @@
 #include "common/table/service/table_feed.h"
 
+#include "common/query/time_functions.h"
 #include "common/storage/set_aside.h"
 #include "common/telemetry/log.h"
 
@@ -48,7 +49,9 @@ Result<TableFeed> TableFeed::open(Options options) {
 Result<void> TableFeed::open_tables() {
   DUNLIN_ASSIGN(const std::optional<Author> author, stored_->author_of(self()));
   if (!author) return {Errc::untrusted, "this node has no certificate"};
-  DUNLIN_ASSIGN(tables_, Tables::open(path(), *author, {.seed = options_.random()}));
+  TablesOptions options{.add_functions = query::register_time_functions};
+  options.seed = options_.random();
+  DUNLIN_ASSIGN(tables_, Tables::open(path(), *author, options));
   DUNLIN_ASSIGN(building_, tables_->building());
   tables_->on_event(options_.on_event);
   return tables_->list_changes(static_cast<std::uint32_t>(options_.random()), options_.now());

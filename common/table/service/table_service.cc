@@ -59,7 +59,7 @@ Result<TableService::Outcome> TableService::execute(const std::string& user,
                                                     const SqlValues& values, bool dry) {
   const auto sql = std::make_shared<Sql>(Sql{.text = text, .user = user});
   for (const SqlValue& value : values) sql->values.push_back(value_of(value));
-  const bool defines = query::statement_of(text).kind == query::Statement::Kind::defines;
+  const bool defines = query::kind_of_statement(text) == query::StatementKind::defines;
   const auto step = [sql, defines](Tables& tables) {
     return defines ? tables.define(sql->text, utc_now()) : tables.write(*sql, utc_now());
   };

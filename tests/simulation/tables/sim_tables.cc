@@ -122,7 +122,7 @@ void SimTables::append(const table::Written& written, std::function<void()> ackn
 
 bool SimTables::write(const std::string& sql, std::function<void()> acknowledged) {
   const UtcMicros now = node().moment().utc;
-  const bool defines = query::statement_of(sql).kind == query::Statement::Kind::defines;
+  const bool defines = query::kind_of_statement(sql) == query::StatementKind::defines;
   const Result<table::Written> written =
       defines ? feed_->tables().define(sql, now) : feed_->tables().write(table::Sql{sql}, now);
   refusal_ = written.ok() ? "" : written.error().message();

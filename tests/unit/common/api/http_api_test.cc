@@ -282,13 +282,12 @@ TEST_F(HttpApiTest, SqlReadsTheLogAlone) {
   const std::string loot = folder_.file("loot");
   const json before = rows("SELECT * FROM meta");
   ASSERT_TRUE(before.contains("rows")) << before;
-  for (const std::string sql :
-       {"INSERT INTO meta VALUES('a', 1)", "DELETE FROM meta", "DROP TABLE meta",
-        "REPLACE INTO meta VALUES('a', 1)", "CREATE TABLE t(x)"}) {
+  for (const std::string sql : {"INSERT INTO meta VALUES('a', 1)", "DELETE FROM meta",
+                                "DROP TABLE meta", "REPLACE INTO meta VALUES('a', 1)",
+                                "CREATE TABLE t(x)", "WITH a AS (SELECT 1) DELETE FROM meta"}) {
     EXPECT_EQ(ask(sql), "404 no_tables") << sql;
   }
-  const std::vector<std::string> hostile{"WITH a AS (SELECT 1) DELETE FROM meta",
-                                         "ATTACH '" + loot + "' AS o",
+  const std::vector<std::string> hostile{"ATTACH '" + loot + "' AS o",
                                          "ATTACH '/etc/passwd' AS o",
                                          "VACUUM INTO '" + loot + "'",
                                          "SELECT load_extension('x')",
