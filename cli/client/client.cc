@@ -8,6 +8,7 @@
 #include "cli/authority/fleet_folder.h"
 #include "common/base/files.h"
 #include "common/http/json_text.h"
+#include "common/http/message.h"
 #include "common/security/bundle.h"
 #include "common/security/private_file.h"
 
@@ -64,16 +65,10 @@ Error unanswered(const Target& target, httplib::Error why) {
 }
 
 Error refusal_in(const Target& target, int status, const std::string& body) {
-  const auto problem = nlohmann::json::parse(body, nullptr, false);
-  const std::string code = text_of(problem, "code"), detail = text_of(problem, "detail");
-  if (code.empty())
-    return {Errc::malformed, target.describe() + " answers HTTP " + std::to_string(status) +
-                                 " and does not seem to be a Dunlin node; check the address"};
-  if (code == "busy") return {Errc::backpressure, detail};
-  for (int known = 0; known <= static_cast<int>(Errc::stale); ++known) {
-    if (to_string(static_cast<Errc>(known)) == code) return {static_cast<Errc>(known), detail};
-  }
-  return {status == 401 || status == 403 ? Errc::untrusted : Errc::io, detail};
+  return http::error_in(status, body)
+      .value_or(
+          Error{Errc::malformed, target.describe() + " answers HTTP " + std::to_string(status) +
+                                     " and does not seem to be a Dunlin node; check the address"});
 }
 
 Result<security::Certificate> authority_in(const std::string& path, bool folder) {

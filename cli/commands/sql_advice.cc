@@ -7,6 +7,8 @@
 
 #include "cli/client/stream_reader.h"
 #include "common/config/nearest.h"
+#include "common/http/json_text.h"
+#include "common/query/query.h"
 
 namespace dunlin::cli {
 
@@ -24,11 +26,11 @@ bool reads_readings(const std::string& sql) {
   return has_pattern(sql, R"(\b(stream_|samples\b|series *\(|latest *\())");
 }
 
-std::string advice_for(const std::string& error, const std::string& sql, SharedTables& node) {
+std::string advice_for(const Error& error, const std::string& sql, SharedTables& node) {
   if (has_pattern(sql, R"(^\s*(delete\s+from|drop\s+table|update|insert\s+into)\s+["[]?stream_)"))
     return "; SQL cannot change or delete readings. After a wrong import, use another --stream";
-  if (error.starts_with("no such table: ")) {
-    const std::string name = error.substr(error.find(": ") + 2);
+  if (error.reason == query::kNoSuchTable) {
+    const std::string name = text_of(nlohmann::json::parse(error.payload, nullptr, false), "name");
     const auto streams = stream_names(node);
     const std::string meant =
         streams.ok() ? config::nearest(name.substr(name.starts_with("stream_") ? 7 : 0), *streams)
@@ -37,11 +39,12 @@ std::string advice_for(const std::string& error, const std::string& sql, SharedT
     return meant.empty() ? "; `dunlin streams` lists the streams, and each is a table stream_NAME"
                          : "; did you mean stream_" + meant + "?";
   }
-  if (has_pattern(error, "syntax error") && has_pattern(sql, R"(\sstream_\w+[-./])"))
+  if (error.reason == query::kSyntaxError && has_pattern(sql, R"(\sstream_\w+[-./])"))
     return "; put such a name into brackets, like [stream_bed-room]";
-  if (error.starts_with("no such column") && has_pattern(sql, "\""))
+  if (error.reason == query::kNoSuchColumn && has_pattern(sql, "\""))
     return "; double quotes mean the exact name of a column, and a text needs single quotes";
-  if (reads_readings(sql) && has_pattern(error, "^no such column|is no stream|has no field"))
+  if (reads_readings(sql) &&
+      (error.reason == query::kNoSuchColumn || error.reason == query::kNoSuchStream))
     return "; `dunlin streams` lists the exact names";
   return "";
 }
@@ -49,7 +52,7 @@ std::string advice_for(const std::string& error, const std::string& sql, SharedT
 }  // namespace
 
 Error with_sql_advice(Error error, const std::string& sql, SharedTables& node) {
-  error.context += advice_for(error.context, sql, node);
+  error.context += advice_for(error, sql, node);
   return error;
 }
 

@@ -137,18 +137,6 @@ void select_values(query::Table& table, const std::string& wanted) {
   for (SqlValues& row : table.rows) select(row);
 }
 
-// Describes a refused write. If the error ends with a row of an agreed table, the response also has
-// that row as the member `present`.
-http::Response refused_write(const Error& error) {
-  constexpr std::string_view kBeforeRow = "; the present row is ";
-  http::Response response = http::problem(error);
-  const std::size_t at = error.context.find(kBeforeRow);
-  if (response.status != 409 || at == std::string::npos) return response;
-  const std::string row = error.context.substr(at + kBeforeRow.size());
-  if (json::accept(row)) response.body.insert(response.body.size() - 1, ",\"present\":" + row);
-  return response;
-}
-
 // Executes an SQL write. `body` may have the keys dry_run and wait_gateways.
 http::Response change_tables(SharedTables& tables, const std::string& user, const json& body,
                              const std::string& sql, const SqlValues& parameters) {
@@ -163,11 +151,11 @@ http::Response change_tables(SharedTables& tables, const std::string& user, cons
          "a write has the keys sql, params, dry_run (true or false) and wait_gateways (a number)"});
   if (has_dry && dry->get<bool>()) {
     const Result<SqlResult> changes = tables.dry_run_as(user, sql, parameters);
-    if (!changes.ok()) return refused_write(changes.error());
+    if (!changes.ok()) return http::problem(changes.error());
     return {.body = query::format_json(*changes) + "\n"};
   }
   const Result<SharedTables::Written> written = tables.write_as(user, sql, parameters);
-  if (!written.ok()) return refused_write(written.error());
+  if (!written.ok()) return http::problem(written.error());
   const bool held =
       !has_wait ||
       tables.wait_for_gateways(*written, wait->get<std::size_t>(), kWaitForGateways).ok();

@@ -1,6 +1,7 @@
 #include "common/http/message.h"
 
 #include <nlohmann/json.hpp>
+#include "common/http/json_text.h"
 
 namespace dunlin::http {
 
@@ -76,7 +77,42 @@ Response problem(int status, std::string_view code, std::string_view title,
 
 Response problem(const Error& error) {
   const int status = status_of(error.code);
-  return problem(status, to_string(error.code), reason_phrase(status), error.context);
+  Response response = problem(status, to_string(error.code), reason_phrase(status), error.context);
+  if (error.reason.empty() && error.payload.empty()) return response;
+  auto body = nlohmann::ordered_json::parse(response.body);
+  if (!error.reason.empty()) body["reason"] = error.reason;
+  const auto payload = nlohmann::ordered_json::parse(error.payload, nullptr, false);
+  if (payload.is_object()) {
+    for (const auto& [name, value] : payload.items()) {
+      if (!body.contains(name)) body[name] = value;
+    }
+  }
+  response.body = body.dump();
+  return response;
+}
+
+std::optional<Error> error_in(int status, const std::string& body) {
+  // Leave out deeply nested values, because writing them recurses.
+  const auto is_shallow = [](int depth, nlohmann::json::parse_event_t, const nlohmann::json&) {
+    return depth < 8;
+  };
+  auto members = nlohmann::json::parse(body, is_shallow, false);
+  const std::string code = text_of(members, "code");
+  if (code.empty()) return std::nullopt;
+  // A code that names no kind of errors, such as "busy", becomes the reason.
+  Error error{status == 401 || status == 403 ? Errc::untrusted
+              : code == kBusy                ? Errc::backpressure
+                                             : Errc::io,
+              text_of(members, "detail"), code};
+  for (int known = 0; known <= static_cast<int>(Errc::stale); ++known) {
+    if (to_string(static_cast<Errc>(known)) != code) continue;
+    error.code = static_cast<Errc>(known);
+    error.reason = text_of(members, "reason");
+  }
+  for (const char* name : {"type", "title", "status", "code", "detail", "reason"})
+    members.erase(name);
+  if (!members.empty()) error.payload = members.dump();
+  return error;
 }
 
 std::string_view reason_phrase(int status) {

@@ -53,8 +53,17 @@ Response problem(int status, std::string_view code, std::string_view title,
                  std::string_view detail);
 
 // Converts an Error into an HTTP response: 400 for client errors, 404, 409, 413, 503 or 507 where
-// they fit, else 500.
+// they fit, else 500. The error's reason becomes the member `reason`, and each member of its
+// payload becomes a further one.
 Response problem(const Error& error);
+// Reads the error back from the body of a response. Returns nothing for a body of another form.
+std::optional<Error> error_in(int status, const std::string& body);
+
+// The reason of `backpressure` when the server has not begun the request, so a client may repeat
+// it.
+inline constexpr const char* kBusy = "busy";
+// The reason of `not_found` when the server has no endpoint with the request's path.
+inline constexpr const char* kNoRoute = "no_route";
 
 // Returns "Not Found" for 404, and so on; "Error" for codes that this server does not use.
 std::string_view reason_phrase(int status);

@@ -23,7 +23,7 @@ Response Router::dispatch(const Request& request) const {
     });
   }
   if (found == handlers_.end())
-    return problem(404, "not_found", reason_phrase(404), "not found: " + request.path);
+    return problem({Errc::not_found, "not found: " + request.path, kNoRoute});
   const auto& methods = found->second;
   if (const auto handler = methods.find(request.method); handler != methods.end()) {
     try {

@@ -1,6 +1,7 @@
 #include "common/node/control_channel.h"
 
 #include "common/telemetry/log.h"
+#include "common/transport/reasons.h"
 #include "common/transport/topic_filter.h"
 
 namespace dunlin::node {
@@ -23,7 +24,7 @@ Result<void> ControlChannel::publish(const std::string& topic, ByteView payload,
 void ControlChannel::on_disconnected(const Error& reason) {
   std::unique_lock lock(mutex_);
   const bool refused = !callbacks_.empty() && reason.code == Errc::untrusted &&
-                       reason.context.find("subscription to ") != std::string::npos;
+                       reason.reason == kSubscriptionRefused;
   if (std::exchange(suspended_, refused) == refused) return;
   lock.unlock();
   if (refused) {

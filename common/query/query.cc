@@ -7,6 +7,7 @@
 #include <array>
 #include <filesystem>
 #include <map>
+#include <nlohmann/json.hpp>
 #include <utility>
 
 #include "common/query/day_totals.h"
@@ -99,7 +100,17 @@ Error statement_error(sqlite3* db) {
       code == SQLITE_NOMEM) {
     error.code = Errc::invalid_argument;
   }
-  error.context = sqlite3_errmsg(db);
+  // SQLite gives all the following errors one code, so only its own words tell them apart.
+  const std::string_view said = sqlite3_errmsg(db);
+  error.context = said;
+  if (constexpr std::string_view kNoTable = "no such table: "; said.starts_with(kNoTable)) {
+    error.reason = kNoSuchTable;
+    error.payload = nlohmann::json{{"name", said.substr(kNoTable.size())}}.dump(
+        -1, ' ', false, nlohmann::json::error_handler_t::replace);
+  }
+  if (said.starts_with("no such column")) error.reason = kNoSuchColumn;
+  if (said.ends_with("syntax error")) error.reason = kSyntaxError;
+  if (said == "ambiguous column name: name") error.reason = kAmbiguousName;
   return error;
 }
 
@@ -503,7 +514,7 @@ Result<Table> Reader::Impl::query(const std::string& sql, std::span<const Value>
   end();
   // The tables of readings and the table `nodes` both have a column `name`. If SQLite finds that
   // ambiguous in a join, hide the column in the tables of readings and run the query again.
-  const bool twice = !table.ok() && table.error().context == "ambiguous column name: name";
+  const bool twice = !table.ok() && table.error().reason == kAmbiguousName;
   if (!twice || !context.names) return table;
   DUNLIN_TRY(show_names(false));
   table = query(sql, parameters, limits, take);

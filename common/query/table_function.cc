@@ -4,6 +4,7 @@
 #include <cstring>
 
 #include "common/query/constraints.h"
+#include "common/query/query.h"
 
 namespace dunlin::query {
 
@@ -75,14 +76,15 @@ Result<ChosenFields> choose_fields(const Catalog& catalog, const std::string& st
                                    const std::vector<std::string>& names) {
   const auto found = catalog.streams().find(stream);
   if (found == catalog.streams().end())
-    return {Errc::invalid_argument, "there is no stream '" + stream + "'"};
+    return Error{Errc::invalid_argument, "there is no stream '" + stream + "'", kNoSuchStream};
   const std::vector<Catalog::Column>& columns = found->second.columns;
   ChosenFields chosen{&found->second, {}};
   for (std::size_t i = 0; i < columns.size() && names.empty(); ++i) chosen.columns.push_back(i);
   for (const std::string& name : names) {
     const auto column = std::ranges::find(columns, name, &Catalog::Column::name);
     if (column == columns.end())
-      return {Errc::invalid_argument, "the stream '" + stream + "' has no field '" + name + "'"};
+      return Error{Errc::invalid_argument,
+                   "the stream '" + stream + "' has no field '" + name + "'", kNoSuchStream};
     chosen.columns.push_back(static_cast<std::size_t>(column - columns.begin()));
   }
   return chosen;

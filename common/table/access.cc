@@ -14,7 +14,7 @@ Result<void> may_write(const TableDefinition& table, const Author& author, const
       return {Errc::untrusted, "only gateways write to this table"};
     case Writers::fleet_operator:
       if (author.role == Role::fleet_operator) return {};
-      return {Errc::untrusted, "only the operator writes to this table"};
+      return Error{Errc::untrusted, "only the operator writes to this table", kOperatorOnly};
     case Writers::owner:
       break;
   }

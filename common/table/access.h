@@ -22,6 +22,9 @@ struct Author {
   std::int64_t limit() const { return 10 * quota; }
 };
 
+// The reason of `untrusted` for a table that only the operator writes.
+inline constexpr const char* kOperatorOnly = "operator_only";
+
 // Returns `untrusted` if the author of a change may not write this row. `node` is the original
 // writer, which differs from the author only if a snapshot repeats another node's write.
 Result<void> may_write(const TableDefinition& table, const Author& author, const NodeId& node,

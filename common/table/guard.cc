@@ -35,7 +35,8 @@ Error needs_consensus() {
       Errc::unsupported,
       "agreed tables need a gateway with [consensus] for this statement, and nothing was written;"
       " on a gateway, add [consensus] to its configuration; from an agent, send it to one with "
-      "POST /v1/sql"};
+      "POST /v1/sql",
+      kNeedsConsensus};
 }
 
 Error mixes_tables() {

@@ -11,7 +11,8 @@
 
 namespace dunlin::table {
 
-// The error of a write that only a gateway with [consensus] can make.
+// The error of a write that only a gateway with [consensus] can make, and its reason.
+inline constexpr const char* kNeedsConsensus = "needs_consensus";
 Error needs_consensus();
 // The error of a write that changes both agreed tables and others.
 Error mixes_tables();

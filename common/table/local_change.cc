@@ -115,7 +115,9 @@ Result<void> LocalChange::check(const Row& row) const {
   const Table& table = *row.table;
   const Result<void> allowed = may_write(table.definition, self_, self_.log.node, row.key);
   if (!allowed.ok()) {
-    return refused(allowed.error().code, table, row.key, allowed.error().context);
+    Error error = refused(allowed.error().code, table, row.key, allowed.error().context);
+    error.reason = allowed.error().reason;
+    return error;
   }
   if (next_generation(table, row.state, row.action != SQLITE_DELETE, 0) > kSeqMax) {
     return refused(Errc::invalid_argument, table, row.key,

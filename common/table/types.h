@@ -21,6 +21,9 @@ struct Sql {
   std::string user = {};  // who asked, for the tables fleet_*; "" if the node itself writes
 };
 
+// The reason of `exists` when a write repeats a primary key.
+inline constexpr const char* kDuplicateKey = "duplicate_key";
+
 // The result of a local write, which the caller appends to the log.
 struct Written {
   std::optional<UnknownOp> op;  // the operation to append to our log; empty if no row changed

@@ -20,8 +20,9 @@ constexpr std::size_t kReturnedBytesMax = 96 << 10;
 Error as_constraint_error(sqlite3* db, const Error& error) {
   const int code = sqlite3_extended_errcode(db);
   if ((code & 0xff) != SQLITE_CONSTRAINT) return error;
-  const bool taken = code == SQLITE_CONSTRAINT_PRIMARYKEY || code == SQLITE_CONSTRAINT_UNIQUE;
-  return {taken ? Errc::exists : Errc::invalid_argument, sqlite3_errmsg(db)};
+  if (code == SQLITE_CONSTRAINT_PRIMARYKEY || code == SQLITE_CONSTRAINT_UNIQUE)
+    return {Errc::exists, sqlite3_errmsg(db), kDuplicateKey};
+  return {Errc::invalid_argument, sqlite3_errmsg(db)};
 }
 
 std::string_view without_blanks(std::string_view sql) {

@@ -115,16 +115,18 @@ nlohmann::ordered_json json_of_value(const Value& value) {
   return nullptr;
 }
 
-// Returns "; the present row is " and the row as JSON, for the end of an error message. The handler
-// of POST /v1/sql searches for these exact words to extract the row.
-std::string present_row(const AgreedRow& row) {
+// Adds the present row to an error, as text for people and as the member `present` of its payload.
+Error with_present_row(Error error, const AgreedRow& row) {
   nlohmann::ordered_json out;
   for (std::size_t i = 0; row.exists && i < row.key.size(); ++i)
     out[row.table->definition.key[i].name] = json_of_value(row.key[i]);
   for (std::size_t i = 0; i < row.values.size(); ++i)
     out[row.table->sql_columns[i].name] = json_of_value(row.values[i]);
-  return "; the present row is " +
-         out.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace);
+  const std::string text =
+      out.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace);
+  error.context += "; the present row is " + text;
+  error.payload = "{\"present\":" + text + "}";
+  return error;
 }
 
 Result<AgreedRow> read_touched(table::Store& store, Touches::Row row) {
@@ -147,11 +149,11 @@ Result<void> check_condition(table::Store& store, const Touches::Condition& cond
   const std::string stale =
       "the write is stale: it expects revision " + table::to_text(condition.revision);
   if (condition.rows.empty() && finished)
-    return {Errc::stale, stale + ", but no row matches; the present row is null"};
+    return with_present_row({Errc::stale, stale + ", but no row matches"}, {});
   for (const Touches::Row& touched : condition.rows) {
     DUNLIN_ASSIGN(const AgreedRow row, read_touched(store, touched));
     if (Value(row.exists ? row.revision : 0) != condition.revision)
-      return {Errc::stale, stale + " in " + row.table->name + present_row(row)};
+      return with_present_row({Errc::stale, stale + " in " + row.table->name}, row);
   }
   return {};
 }
@@ -245,10 +247,12 @@ Result<Proposal> propose(table::Tables& tables, const table::Sql& sql, std::uint
   }
   // The only UNIQUE constraint that SQLite itself checks is the primary key. SQLite stops at the
   // offending row, so the error can show the row that was touched last.
-  if (proposal.ok() || !touches.last || !proposal.error().context.starts_with("UNIQUE constraint"))
+  if (proposal.ok() || !touches.last || proposal.error().reason != table::kDuplicateKey)
     return proposal;
   DUNLIN_ASSIGN(const AgreedRow row, read_touched(store, *touches.last));
-  return {Errc::exists, "a row of " + row.table->name + " has this key already" + present_row(row)};
+  return with_present_row(
+      {Errc::exists, "a row of " + row.table->name + " has this key already", table::kDuplicateKey},
+      row);
 }
 
 }  // namespace dunlin::gateway

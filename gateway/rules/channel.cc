@@ -14,14 +14,19 @@ namespace {
 constexpr char kChannelsCapability[] = "channels/";
 constexpr std::size_t kCapabilityBytesMax = 128;
 
+std::string title_of(const Subject& subject, const manage::Alert& alert) {
+  const std::string state = alert.state == "firing" ? "FIRING "
+                            : alert.state == "ok"   ? "OK "
+                                                    : "WITHDRAWN ";
+  return state + subject.rule + " on " + subject.device;
+}
+
 std::string sentence_of(const Subject& subject, const manage::Alert& alert,
                         std::int64_t unnotified) {
   const manage::Episode& episode = alert.episode;
-  const std::string what = subject.rule + " on " + subject.device + ": " + alert.condition + ".";
-  std::string text = alert.state == "firing" ? "FIRING " + what
-                     : alert.state == "ok"
-                         ? "OK " + what + " All is well again."
-                         : "WITHDRAWN " + what + " The rule changed or no longer applies.";
+  std::string text = title_of(subject, alert) + ": " + alert.condition + ".";
+  if (alert.state == "ok") text += " All is well again.";
+  if (alert.state == "withdrawn") text += " The rule changed or no longer applies.";
   if (episode.began != 0) text += " It began at " + utc_second_text(episode.began) + ".";
   if (episode.ended != 0) text += " It ended at " + utc_second_text(episode.ended) + ".";
   if (!alert.value.empty()) text += " The value is " + alert.value + ".";
@@ -41,7 +46,10 @@ Message message_of(const Subject& subject, const manage::Alert& alert,
                                std::to_string(alert.episode.id);
   const std::string episode = to_hex(sha256(as_bytes(identity))).substr(0, 24);
   const auto time = [](UtcMicros utc) { return utc == 0 ? json() : json(utc_text(utc)); };
-  Message message{episode + "-" + alert.state, sentence_of(subject, alert, unnotified), {}};
+  Message message{episode + "-" + alert.state,
+                  sentence_of(subject, alert, unnotified),
+                  {},
+                  query::printable(title_of(subject, alert))};
   // One episode can be withdrawn and fire again several times. Append the time of the previous
   // message, so that each of these messages has a different id.
   if (notified != nullptr && notified->episode.id == alert.episode.id && alert.state != "ok")

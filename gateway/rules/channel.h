@@ -12,9 +12,10 @@ namespace dunlin::gateway {
 
 // An alert, ready for a channel.
 struct Message {
-  std::string id;    // the same on every gateway and in every attempt
-  std::string text;  // one human-readable line
-  std::string json;  // all facts, including `id` and `text`
+  std::string id;          // the same on every gateway and in every attempt
+  std::string text;        // one human-readable line
+  std::string json;        // all facts, including `id` and `text`
+  std::string title = {};  // the beginning of `text`, such as "FIRING warm on pond"
 };
 
 struct Subject {

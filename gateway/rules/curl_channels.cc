@@ -70,8 +70,7 @@ class MailChannel final : public Channel {
 
  private:
   std::vector<std::string> headers_of(const Message& message) const {
-    std::string subject =
-        message.text.substr(0, std::min<std::size_t>(message.text.find(": "), 200));
+    std::string subject = message.title.substr(0, 200);
     std::ranges::replace_if(
         subject, [](unsigned char c) { return c < ' ' || c > '~'; }, '?');
     std::string to;

@@ -130,6 +130,25 @@ TEST(Architecture, IncludesPointInOneDirection) {
   EXPECT_GT(seen, 200U);
 }
 
+// ---- errors ----
+
+TEST(House, NoCodeDecidesByTheTextOfAnError) {
+  const std::regex inspects(
+      R"(((\.|->)context|\.message\(\))(\.(r?find\w*|starts_with|ends_with|contains|compare)\(| *[!=]= *"))");
+  EXPECT_TRUE(std::regex_search(R"(if (done.error().context.find("full") != npos))", inspects));
+  for (const Source& source : sources()) {
+    for (std::size_t i = 0; i < source.lines.size(); ++i) {
+      const std::string& line = source.lines[i];
+      // This line only keeps a message from naming its file twice.
+      if (source.path == "common/storage/open.cc" && line.find("find(options.path)") != line.npos)
+        continue;
+      if (line.find("context") == line.npos && line.find("message()") == line.npos) continue;
+      EXPECT_FALSE(std::regex_search(line, inspects))
+          << source.path << ":" << i + 1 << ": give the error a reason, and compare that";
+    }
+  }
+}
+
 // ---- the deterministic core ----
 
 const std::set<std::string> kCore = {"common/log", "common/codec", "common/table",

@@ -64,7 +64,7 @@ Result<TableService::Outcome> TableService::execute(const std::string& user,
     return defines ? tables.define(sql->text, utc_now()) : tables.write(*sql, utc_now());
   };
   Result<Outcome> outcome = submit(step, dry);
-  if (!outcome.ok() && outcome.error().code == Errc::unsupported && agreement_)
+  if (!outcome.ok() && outcome.error().reason == kNeedsConsensus && agreement_)
     outcome = agreement_->write(*sql, dry);
   if (!outcome.ok() && !dry)
     publish({Event::Kind::refused, log_.tables_log().node.to_string(), outcome.error().context});

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/transport/mqtt/broker_role.h"
+#include "common/transport/reasons.h"
 #include "common/transport/topic_filter.h"
 
 namespace dunlin {
@@ -413,7 +414,8 @@ void MqttSession::Answers::on_failure(const mqtt::token& token) {
 // Describes a refusal; for a SUBSCRIBE also names the filter.
 Error MqttSession::refused(const mqtt::token& token, const std::string& filter) const {
   std::string what = url_.address();
-  if (token.get_type() == mqtt::token::SUBSCRIBE) what += ": subscription to " + filter;
+  const bool subscribes = token.get_type() == mqtt::token::SUBSCRIBE;
+  if (subscribes) what += ": subscription to " + filter;
   const int code = token.get_return_code();
   const bool unreached = code < 0 && token.get_type() == mqtt::token::CONNECT;
   const bool for_now = code == 3 || code == mqtt::ReasonCode::SERVER_UNAVAILABLE ||
@@ -421,7 +423,7 @@ Error MqttSession::refused(const mqtt::token& token, const std::string& filter) 
   return {unreached ? Errc::io
           : for_now ? Errc::not_connected
                     : Errc::untrusted,
-          what + " refused: " + describe(token)};
+          what + " refused: " + describe(token), subscribes ? kSubscriptionRefused : ""};
 }
 
 void MqttSession::InFlight::on_success(const mqtt::token& token) {

@@ -8,6 +8,7 @@
 #include "common/transport/topic_filter.h"
 
 #include "common/node/control_channel.h"
+#include "common/transport/reasons.h"
 
 namespace dunlin::node {
 namespace {
@@ -128,7 +129,7 @@ TEST(ControlChannelTest, OneConnectionDoesWithoutTopicsThatTheBrokerRefused) {
   topics.subscribe("desired/a", [](std::string_view, ByteView) {});
   topics.on_disconnected({Errc::untrusted, "broker refused: not authorised"});
   EXPECT_EQ(filters(), 1U);
-  topics.on_disconnected({Errc::untrusted, "broker: subscription to desired/a refused"});
+  topics.on_disconnected({Errc::untrusted, "any text", kSubscriptionRefused});
   EXPECT_EQ(filters(), 0U);
   topics.on_disconnected({Errc::not_connected, "connection lost"});
   EXPECT_EQ(filters(), 1U);
