@@ -32,7 +32,6 @@ void add_fleet_commands(CLI::App& app, Command& chosen);
 void add_device_commands(CLI::App& app, Command& chosen);
 void add_enrol_commands(CLI::App& app, Command& chosen);
 void add_quarantine_commands(CLI::App& app, Command& chosen);
-void add_dashboards_command(CLI::App& app, Command& chosen);
 void add_console_command(CLI::App& app, Command& chosen);
 void add_image_commands(CLI::App& app, Command& chosen);
 void add_table_commands(CLI::App& app, Command& chosen);

@@ -79,7 +79,6 @@ dunlin log import /media/stick/island.dunlin
 dunlin quarantine list
 dunlin quarantine release 17
 dunlin quarantine discard --all
-dunlin dashboards --out /var/lib/grafana/dashboards
 dunlin context add north https://gate.example.org:7443 --bundle ada.bundle
 dunlin context use north
 dunlin context list

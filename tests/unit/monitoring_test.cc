@@ -9,7 +9,7 @@
 #include <set>
 #include <string>
 
-#include "cli/dashboards/panels.h"
+#include "docker/grafana/tool/panels.h"
 
 namespace dunlin {
 namespace {
@@ -72,14 +72,14 @@ TEST(Monitoring, RulesUseOnlyExistingMetrics) {
 
 TEST(Monitoring, DashboardsShowOnlyExistingMetrics) {
   const Names known = in_code();
-  const auto expect_known = [&](const cli::Series& series) {
+  const auto expect_known = [&](const grafana::Series& series) {
     EXPECT_TRUE(series.metric == "up" || known.contains(series.metric)) << series.metric;
   };
-  for (const cli::Dashboard& dashboard : cli::dashboards()) {
+  for (const grafana::Dashboard& dashboard : grafana::dashboards()) {
     if (dashboard.choice) expect_known(dashboard.choice->among);
-    for (const cli::Row& row : dashboard.rows) {
-      for (const cli::Panel& panel : row.panels) {
-        for (const cli::Series& series : panel.series) expect_known(series);
+    for (const grafana::Row& row : dashboard.rows) {
+      for (const grafana::Panel& panel : row.panels) {
+        for (const grafana::Series& series : panel.series) expect_known(series);
       }
     }
   }

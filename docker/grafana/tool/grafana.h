@@ -2,11 +2,11 @@
 
 #include <string>
 
-#include "cli/dashboards/panels.h"
+#include "docker/grafana/tool/panels.h"
 
-namespace dunlin::cli {
+namespace dunlin::grafana {
 
 // Returns a dashboard as JSON that Grafana can import and provision.
 std::string grafana_json(const Dashboard& dashboard);
 
-}  // namespace dunlin::cli
+}  // namespace dunlin::grafana

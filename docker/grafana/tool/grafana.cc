@@ -1,11 +1,11 @@
-#include "cli/dashboards/grafana.h"
+#include "docker/grafana/tool/grafana.h"
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "cli/dashboards/promql.h"
+#include "docker/grafana/tool/promql.h"
 
-namespace dunlin::cli {
+namespace dunlin::grafana {
 
 namespace {
 
@@ -232,7 +232,7 @@ std::string grafana_json(const Dashboard& dashboard) {
       {"uid", "dunlin-" + dashboard.name},
       {"title", dashboard.title},
       {"description",
-       dashboard.about + " Made by `dunlin dashboards` from cli/dashboards/panels.toml."},
+       dashboard.about + " Made by `dunlin-dashboards` from docker/grafana/tool/panels.toml."},
       {"tags", {"dunlin"}},
       {"schemaVersion", kSchemaVersion},
       {"editable", true},
@@ -256,4 +256,4 @@ std::string grafana_json(const Dashboard& dashboard) {
   return out.dump(2) + "\n";
 }
 
-}  // namespace dunlin::cli
+}  // namespace dunlin::grafana

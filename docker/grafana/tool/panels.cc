@@ -1,13 +1,14 @@
-#include "cli/dashboards/panels.h"
+#include "docker/grafana/tool/panels.h"
 
 #include <algorithm>
+#include <cstdio>
 #include <sstream>
 
-#include "cli/dashboards/panels_toml.h"
 #include "common/base/check.h"
+#include "common/base/files.h"
 #include "common/config/table.h"
 
-namespace dunlin::cli {
+namespace dunlin::grafana {
 
 namespace {
 
@@ -124,11 +125,13 @@ Result<std::vector<Dashboard>> read_dashboards(std::string_view toml) {
 
 const std::vector<Dashboard>& dashboards() {
   static const std::vector<Dashboard> kDashboards = [] {
-    Result<std::vector<Dashboard>> read = read_dashboards(kPanelsToml);
+    const Result<std::string> toml = read_small_file(DUNLIN_GRAFANA_DIR "/tool/panels.toml");
+    Result<std::vector<Dashboard>> read = toml.ok() ? read_dashboards(*toml) : toml.error();
+    if (!read.ok()) std::fprintf(stderr, "%s\n", read.error().context.c_str());
     DUNLIN_CHECK(read.ok());
     return *std::move(read);
   }();
   return kDashboards;
 }
 
-}  // namespace dunlin::cli
+}  // namespace dunlin::grafana

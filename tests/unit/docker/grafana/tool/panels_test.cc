@@ -1,4 +1,4 @@
-#include "cli/dashboards/panels.h"
+#include "docker/grafana/tool/panels.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -8,10 +8,10 @@
 #include <set>
 #include <sstream>
 
-#include "cli/dashboards/grafana.h"
-#include "cli/dashboards/promql.h"
+#include "docker/grafana/tool/grafana.h"
+#include "docker/grafana/tool/promql.h"
 
-namespace dunlin::cli {
+namespace dunlin::grafana {
 namespace {
 
 using nlohmann::json;
@@ -35,16 +35,8 @@ TEST(Panels, CommittedDashboardsMatchTheirSource) {
   for (const Dashboard& dashboard : dashboards()) {
     EXPECT_TRUE(content("docker/grafana/dashboards/" + dashboard.name + ".json") ==
                 grafana_json(dashboard))
-        << "dunlin dashboards --out docker/grafana/dashboards";
+        << "run dunlin-dashboards";
   }
-}
-
-TEST(Panels, BuiltInDashboardsMatchPanelsToml) {
-  const auto read = read_dashboards(content("cli/dashboards/panels.toml"));
-  ASSERT_TRUE(read.ok()) << read.error().context;
-  ASSERT_EQ(read->size(), dashboards().size());
-  for (std::size_t i = 0; i < read->size(); ++i)
-    EXPECT_EQ(grafana_json(read->at(i)), grafana_json(dashboards()[i]));
 }
 
 TEST(Panels, ErrorsHaveTheirLine) {
@@ -101,4 +93,4 @@ TEST(Grafana, PanelsOfARowStandBesideEachOther) {
 }
 
 }  // namespace
-}  // namespace dunlin::cli
+}  // namespace dunlin::grafana

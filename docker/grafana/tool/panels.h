@@ -9,7 +9,7 @@
 
 #include "dunlin/result.h"
 
-namespace dunlin::cli {
+namespace dunlin::grafana {
 
 // How a panel transforms a metric. `rate` is the growth per second, `increase` the growth over the
 // visible time range. `age` and `left` are the time since and until a timestamp. `buckets` and
@@ -85,7 +85,7 @@ struct Dashboard {
 
 // Parses dashboards. Returns `config` with all errors and their lines.
 Result<std::vector<Dashboard>> read_dashboards(std::string_view toml);
-// Returns the dashboards of panels.toml, which is compiled into the program.
+// Returns the dashboards of panels.toml. Prints its errors and aborts if it has any.
 const std::vector<Dashboard>& dashboards();
 
-}  // namespace dunlin::cli
+}  // namespace dunlin::grafana

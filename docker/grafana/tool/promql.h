@@ -2,11 +2,11 @@
 
 #include <string>
 
-#include "cli/dashboards/panels.h"
+#include "docker/grafana/tool/panels.h"
 
-namespace dunlin::cli {
+namespace dunlin::grafana {
 
 // Returns the Prometheus query for a series. The query may contain Grafana's variables.
 std::string promql(const Series& series);
 
-}  // namespace dunlin::cli
+}  // namespace dunlin::grafana

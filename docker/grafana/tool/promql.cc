@@ -1,9 +1,9 @@
-#include "cli/dashboards/promql.h"
+#include "docker/grafana/tool/promql.h"
 
 #include <array>
 #include <charconv>
 
-namespace dunlin::cli {
+namespace dunlin::grafana {
 
 namespace {
 
@@ -83,4 +83,4 @@ std::string promql(const Series& series) {
   return query;
 }
 
-}  // namespace dunlin::cli
+}  // namespace dunlin::grafana
