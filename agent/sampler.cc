@@ -7,6 +7,7 @@
 #include <thread>
 #include <utility>
 
+#include "common/base/backoff.h"
 #include "common/node/node.h"
 #include "common/telemetry/log.h"
 #include "common/telemetry/rate_limit.h"
@@ -20,8 +21,7 @@ using Clock = std::chrono::steady_clock;
 // An input rate-limits its warnings separately for each source, such as a file. This is the most
 // sources that it keeps apart.
 constexpr std::size_t kPlacesMax = 64;
-constexpr auto kRestartFirst = std::chrono::seconds(1);
-constexpr auto kRestartMax = std::chrono::seconds(300);
+constexpr Backoff kRestart{std::chrono::seconds(1), std::chrono::seconds(300)};
 // Before an input resumes a file, it waits this long for its earlier readings to reach the disk.
 constexpr auto kStoredWithin = std::chrono::seconds(5);
 // An input that ran this long before it failed restarts with the shortest delay again.
@@ -308,7 +308,7 @@ std::optional<Clock::time_point> Sampler::Runner::stored_at() {
 
 void Sampler::Runner::run() {
   const std::stop_token stop = stop_.get_token();
-  std::chrono::seconds pause = kRestartFirst;
+  Duration pause = kRestart.first;
   while (!stop.stop_requested()) {
     const Clock::time_point began = Clock::now();
     const Result<void> result = input_->run(*this, stop);
@@ -317,10 +317,10 @@ void Sampler::Runner::run() {
       log::info("input_ended", {{"input", id_}});
       break;
     }
-    if (Clock::now() - began >= kRanWell) pause = kRestartFirst;
-    log::warn(
-        "input_failed",
-        {{"input", id_}, {"error", result.error().message()}, {"again_in_seconds", pause.count()}});
+    if (Clock::now() - began >= kRanWell) pause = kRestart.first;
+    log::warn("input_failed", {{"input", id_},
+                               {"error", result.error().message()},
+                               {"again_in_seconds", pause / std::chrono::seconds(1)}});
     report(type_, result.error(), 1);
     const auto set_failed = [&](bool failed) {
       const std::lock_guard lock(mutex_);
@@ -331,7 +331,7 @@ void Sampler::Runner::run() {
     if (!wait_for(stop, pause)) break;
     set_failed(false);
     recovered();
-    pause = std::min<std::chrono::seconds>(pause * 2, kRestartMax);
+    pause = kRestart.after(pause);
   }
   // Log the total of refused values, because the rate limit may have hidden their warnings.
   if (refused_ > 0) log::warn("input_refused", {{"input", id_}, {"values", refused_.load()}});

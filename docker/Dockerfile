@@ -27,7 +27,7 @@ FROM ${BASE} AS runtime
 RUN apt-get update -q && \
     DEBIAN_FRONTEND=noninteractive apt-get install -q -y --no-install-recommends \
       ca-certificates libcbor0.8 libcpp-httplib0.11 libmodbus5 libpaho-mqtt1.3 libpaho-mqttpp3-1 \
-      libprometheus-cpp-core1.0 libsqlite3-0 libssl3 libtomlplusplus3 && \
+      libcctz2 libprometheus-cpp-core1.0 libsqlite3-0 libssl3 libtomlplusplus3 && \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/* /var/cache/debconf/* /var/log/* && \
     groupadd --gid 7380 dunlin && \
     useradd --uid 7380 --gid 7380 --no-create-home --home-dir /var/lib/dunlin \

@@ -18,7 +18,7 @@ dunlin_drivers(INPUT drivers
 
 dunlin_library(inputs COLD
   SOURCES
-    child_program.cc line_intake.cc line_stream.cc registry.cc schedule.cc sensors.cc serial_port.cc
+    line_intake.cc line_stream.cc registry.cc schedule.cc sensors.cc serial_port.cc
     streams.cc sysfs.cc ${drivers}
   DEPS dunlin::formats dunlin::daemon Threads::Threads
   PRIVATE_DEPS dunlin_modbus)

@@ -3,8 +3,8 @@
 #include <poll.h>
 #include <unistd.h>
 
-#include "agent/inputs/child_program.h"
 #include "agent/manage/diagnosis.h"
+#include "common/base/child_program.h"
 #include "common/base/files.h"
 #include "common/base/wall_clock.h"
 #include "common/daemon/service_manager.h"

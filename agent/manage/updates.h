@@ -2,8 +2,8 @@
 
 #include <mutex>
 
-#include "agent/inputs/child_program.h"
 #include "agent/manage/device.h"
+#include "common/base/child_program.h"
 #include "common/update/handover.h"
 #include "common/update/transfer.h"
 

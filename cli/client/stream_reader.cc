@@ -3,10 +3,11 @@
 #include <algorithm>
 
 #include "common/base/text.h"
+#include "common/base/time_parser.h"
+#include "common/base/units.h"
 #include "common/base/wall_clock.h"
 #include "common/codec/entry_codec.h"
 #include "common/config/nearest.h"
-#include "common/config/units.h"
 #include "common/log/internal_stream.h"
 
 namespace dunlin::cli {
@@ -68,16 +69,14 @@ Result<std::vector<std::string>> stream_names(SharedTables& node) {
   return names;
 }
 
-Result<UtcMicros> time_from(SharedTables& node, const std::string& text, const std::string& zone) {
+Result<UtcMicros> time_from(const std::string& text, const TimeZone& zone) {
   if (text == "now") return utc_now();
   // Only a long number counts as microseconds. A short one more likely means a year or seconds.
   if (text.size() > 13 && text.size() < 19 &&
       text.find_first_not_of("0123456789") == std::string::npos)
     return std::strtoll(text.c_str(), nullptr, 10);
-  if (const auto age = config::parse_duration(text); age.ok()) return utc_now() - age->count();
-  const Result<SqlResult> time = node.query("SELECT time_of(?, ?)", {text, zone});
-  if (time.ok()) return std::get<std::int64_t>(time->rows.at(0).at(0));
-  if (time.error().code != Errc::invalid_argument) return time.error();
+  if (const auto age = parse_duration(text); age.ok()) return utc_now() - age->count();
+  if (const std::optional<UtcMicros> time = TimeParser(zone).parse(text)) return *time;
   return {Errc::invalid_argument,
           "cannot read the time " + text +
               "; write it like '2026-11-22 10:30', or like 7d for seven days ago"};

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "common/base/time.h"
+#include "common/base/time_zone.h"
 #include "common/formats/format_table.h"
 #include "dunlin/stream.h"
 #include "dunlin/tables.h"
@@ -40,7 +41,6 @@ class StreamReader {
 // Returns the names of all streams of a node.
 Result<std::vector<std::string>> stream_names(SharedTables& node);
 // Converts microseconds, a time in `zone` such as "2026-11-22 10:30", or an age such as "7d".
-Result<UtcMicros> time_from(SharedTables& node, const std::string& text,
-                            const std::string& zone = "UTC");
+Result<UtcMicros> time_from(const std::string& text, const TimeZone& zone = {});
 
 }  // namespace dunlin::cli

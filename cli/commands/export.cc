@@ -9,8 +9,8 @@
 #include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/base/time_zone.h"
+#include "common/base/units.h"
 #include "common/base/wall_clock.h"
-#include "common/config/units.h"
 #include "common/daemon/print_sql.h"
 #include "common/formats/export_format.h"
 
@@ -44,19 +44,18 @@ class ExportOutput {
   std::string text_;
 };
 
-Result<StreamReader::Selection> selection_of(const ExportOptions& options, SharedTables& node) {
+Result<StreamReader::Selection> selection_of(const ExportOptions& options, const TimeZone& zone) {
   StreamReader::Selection selection{.devices = options.devices};
-  const std::string zone = options.timezone.empty() ? "UTC" : options.timezone;
   if (!options.from.empty()) {
-    DUNLIN_ASSIGN(selection.from, time_from(node, options.from, zone));
+    DUNLIN_ASSIGN(selection.from, time_from(options.from, zone));
   }
   if (!options.to.empty()) {
-    DUNLIN_ASSIGN(selection.to, time_from(node, options.to, zone));
+    DUNLIN_ASSIGN(selection.to, time_from(options.to, zone));
   }
   if (selection.from >= selection.to)
     return {Errc::invalid_argument, "--from must be earlier than --to"};
   if (options.every.empty()) return selection;
-  const Result<Duration> every = config::parse_duration(options.every);
+  const Result<Duration> every = parse_duration(options.every);
   if (!every.ok() || every->count() == 0 || every->count() % 1000 != 0)
     return {Errc::invalid_argument, "write --every like 10s, 15m, 1h or 1d"};
   selection.every = *every;
@@ -84,7 +83,8 @@ Result<int> export_readings(const ExportOptions& options, const NodeArguments& a
   }
   DUNLIN_ASSIGN(const auto node, open_tables(args.node));
   DUNLIN_ASSIGN(StreamReader reader, StreamReader::open(*node, args.stream));
-  DUNLIN_ASSIGN(const StreamReader::Selection selection, selection_of(options, *node));
+  DUNLIN_ASSIGN(const StreamReader::Selection selection,
+                selection_of(options, zone.value_or(TimeZone())));
   if (zone && selection.every.count() > 0 &&
       zone->offset_at(utc_now() / 1'000'000) * 1'000'000 % selection.every.count() != 0)
     std::fputs("The periods begin at the full hours and days of UTC, not of your zone.\n", stderr);

@@ -12,6 +12,7 @@
 #include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/base/utf8.h"
+#include "common/formats/csv_layout.h"
 
 namespace dunlin::cli {
 
@@ -39,29 +40,26 @@ Result<SqlValues> read_record(std::istream& in) {
   while (in.peek() == '\n' || in.peek() == '\r') in.get();
   SqlValues fields;
   if (in.eof()) return fields;
-  std::string text;
-  bool has_quotes = false, open = false;
-  for (std::size_t bytes = 0; bytes < kRecordBytesMax; ++bytes) {
-    const int c = in.get();
-    if (in.bad()) return {Errc::io, "cannot read the file"};
-    if (c == EOF && open) break;
-    if (c == '"' && open && in.peek() == '"') {
-      text += static_cast<char>(in.get());
-    } else if (c == '"' && (open || text.empty())) {
-      open = !open;
-      has_quotes = true;
-    } else if (!open && (c == ',' || c == '\n' || c == '\r' || c == EOF)) {
-      if (!is_utf8(text)) return {Errc::malformed, "save the file with the encoding UTF-8"};
-      text = std::string(unescape_formula(text));
-      fields.push_back(has_quotes ? SqlValue(text) : bare_value(text));
-      if (c != ',') return fields;
-      text.clear();
-      has_quotes = false;
-    } else {
-      text += static_cast<char>(c);
-    }
+  CsvRow row(CsvRow::Blanks::keep);
+  std::string record;
+  Result<void> split;
+  // A quoted cell may go on in the next line.
+  for (std::string line; (record.empty() || row.unclosed()) && std::getline(in, line);) {
+    const bool may_end = record.empty() || line.find('"') != line.npos;
+    record += record.empty() ? line : '\n' + line;
+    if (record.size() > kRecordBytesMax)
+      return {Errc::malformed, "a quote is not closed, or the row is longer than 128 KiB"};
+    if (may_end)
+      split = row.split(std::string_view(record).substr(0, record.find_last_not_of('\r') + 1), ',');
   }
-  return {Errc::malformed, "a quote is not closed, or the row is longer than 128 KiB"};
+  if (in.bad()) return {Errc::io, "cannot read the file"};
+  DUNLIN_TRY(split);
+  if (!is_utf8(record)) return {Errc::malformed, "save the file with the encoding UTF-8"};
+  for (std::size_t i = 0; i < row.cells().size(); ++i) {
+    const std::string text(unescape_formula(row.cells()[i]));
+    fields.push_back(row.is_quoted(i) ? SqlValue(text) : bare_value(text));
+  }
+  return fields;
 }
 
 class RowImport {

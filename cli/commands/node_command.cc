@@ -7,7 +7,7 @@
 #include <cstdio>
 
 #include "common/base/files.h"
-#include "common/config/units.h"
+#include "common/base/units.h"
 
 namespace dunlin::cli {
 
@@ -97,7 +97,7 @@ NodeCommand& NodeCommand::with_wait() {
   app->add_option("--timeout", arguments->timeout,
                   "Wait at most this long for the gateways (default: 30s)")
       ->check([](const std::string& text) -> std::string {
-        return config::parse_duration(text).ok() ? "" : "write it like 30s or 5min";
+        return parse_duration(text).ok() ? "" : "write it like 30s or 5min";
       });
   return *this;
 }
@@ -116,7 +116,7 @@ Result<std::string> text_or_input(const NodeArguments& args) {
 
 Result<void> wait_if_requested(const NodeArguments& args, SharedTables& tables,
                                const SharedTables::Written& written) {
-  DUNLIN_ASSIGN(const Duration timeout, config::parse_duration(args.timeout));
+  DUNLIN_ASSIGN(const Duration timeout, parse_duration(args.timeout));
   report_progress("waiting for gateways");
   return tables.wait_for_gateways(written, gateways_in(args.wait),
                                   std::chrono::ceil<std::chrono::milliseconds>(timeout));

@@ -98,8 +98,7 @@ struct AppendOptions {
 Result<int> append_reading(const AppendOptions& options, const NodeArguments& args) {
   json columns = json::array(), row = json::array();
   if (!options.time.empty()) {
-    DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
-    DUNLIN_ASSIGN(const UtcMicros time, time_from(*tables, options.time));
+    DUNLIN_ASSIGN(const UtcMicros time, time_from(options.time));
     columns.push_back("time");
     row.push_back(time);
   }

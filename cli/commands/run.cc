@@ -2,8 +2,8 @@
 #include <cstdio>
 
 #include "cli/commands/scope.h"
+#include "common/base/units.h"
 #include "common/base/wall_clock.h"
-#include "common/config/units.h"
 #include "common/daemon/print_sql.h"
 #include "common/formats/format_table.h"
 
@@ -53,8 +53,8 @@ Result<int> follow_results(const NodeArguments& args, const std::string& id, Dur
 }
 
 Result<int> run_on_devices(const NodeArguments& args, RunArguments given) {
-  DUNLIN_ASSIGN(const Duration expires, config::parse_duration(given.expires));
-  DUNLIN_ASSIGN(const Duration timeout, config::parse_duration(args.timeout));
+  DUNLIN_ASSIGN(const Duration expires, parse_duration(given.expires));
+  DUNLIN_ASSIGN(const Duration timeout, parse_duration(args.timeout));
   std::vector<std::string> scopes{given.scope.of_options()};
   if (scopes[0].empty()) {
     DUNLIN_ASSIGN(const auto devices, find_devices(args, given.words[0]));

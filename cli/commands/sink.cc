@@ -36,8 +36,7 @@ Result<std::string> sink_parameters(const NodeArguments& args, SinkArguments& gi
             "this sink cannot delete lines, so --again would write them twice; move its folders "
             "stream_* away, choose a --from before the gateway's first reading, and add --yes"};
   if (given.from.empty()) return "?name=" + given.name;
-  DUNLIN_ASSIGN(const auto node, open_tables(args.node));
-  DUNLIN_ASSIGN(const UtcMicros from, time_from(*node, given.from));
+  DUNLIN_ASSIGN(const UtcMicros from, time_from(given.from));
   if (from > utc_now()) return {Errc::invalid_argument, "--from is in the future"};
   return "?name=" + given.name + "&from=" + std::to_string(std::max<UtcMicros>(from, 0));
 }

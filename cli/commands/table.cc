@@ -24,10 +24,10 @@ Result<int> print_rows(const Result<SqlResult>& rows, const NodeArguments& args)
 }
 
 // Rebuilds the tables as they were at --as-of in a temporary folder, and queries them.
-Result<void> query_as_of(const NodeArguments& args, SharedTables& tables, const std::string& sql) {
+Result<void> query_as_of(const NodeArguments& args, const std::string& sql) {
   DUNLIN_TRY(find_node(args.named, Needs::files));
   const bool number = args.as_of.find_first_not_of("0123456789") == std::string::npos;
-  DUNLIN_ASSIGN(const UtcMicros time, time_from(tables, args.as_of));
+  DUNLIN_ASSIGN(const UtcMicros time, time_from(args.as_of));
   // The user may have copied the time from `dunlin history`, which prints only milliseconds. So
   // include all changes up to the end of that millisecond.
   const UtcMicros until = time + (number ? 0 : 999);
@@ -59,7 +59,7 @@ Result<void> query_now(const NodeArguments& args, SharedTables& tables, const st
 
 Result<int> run_statement(const NodeArguments& args, SharedTables& tables, const std::string& sql) {
   if (query::kind_of_statement(sql) == query::StatementKind::reads) {
-    DUNLIN_TRY(args.as_of.empty() ? query_now(args, tables, sql) : query_as_of(args, tables, sql));
+    DUNLIN_TRY(args.as_of.empty() ? query_now(args, tables, sql) : query_as_of(args, sql));
     return kOk;
   }
   if (!args.as_of.empty()) return {Errc::invalid_argument, "--as-of works only with SELECT"};

@@ -4,8 +4,8 @@
 
 #include "cli/client/publisher.h"
 #include "cli/commands/scope.h"
+#include "common/base/units.h"
 #include "common/base/wall_clock.h"
-#include "common/config/units.h"
 #include "common/formats/format_table.h"
 
 namespace dunlin::cli {
@@ -64,8 +64,8 @@ Result<void> add_earlier_releases(const NodeArguments& args, const std::string& 
 Result<int> roll_out(const NodeArguments& args, const UpdateArguments& given) {
   DUNLIN_ASSIGN(const double first, percent_in(given.first, "--first"));
   DUNLIN_ASSIGN(const double failures, percent_in(given.failures, "--failures"));
-  DUNLIN_ASSIGN(const Duration healthy_for, config::parse_duration(given.healthy_for));
-  DUNLIN_ASSIGN(const Duration rollback_after, config::parse_duration(given.rollback_after));
+  DUNLIN_ASSIGN(const Duration healthy_for, parse_duration(given.healthy_for));
+  DUNLIN_ASSIGN(const Duration rollback_after, parse_duration(given.rollback_after));
   if (rollback_after <= healthy_for || rollback_after > std::chrono::hours(7 * 24))
     return {Errc::invalid_argument,
             "--rollback-after must exceed --healthy-for by the time of a boot, and be at most 7d"};

@@ -1,7 +1,5 @@
 #include "cli/image/command.h"
 
-#include <fcntl.h>
-#include <spawn.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -13,7 +11,7 @@
 #include <map>
 #include <memory>
 
-extern char** environ;
+#include "common/base/child_program.h"
 
 namespace dunlin::image {
 
@@ -60,13 +58,6 @@ Result<std::string> find_program(const std::string& name) {
 
 using File = std::unique_ptr<std::FILE, int (*)(std::FILE*)>;
 
-// Makes a temporary file that the program does not inherit, except as a standard stream.
-File temporary() {
-  File file(std::tmpfile(), &std::fclose);
-  if (file) ::fcntl(::fileno(file.get()), F_SETFD, FD_CLOEXEC);
-  return file;
-}
-
 std::string content(std::FILE* file) {
   std::string text;
   std::rewind(file);
@@ -76,66 +67,46 @@ std::string content(std::FILE* file) {
   return text;
 }
 
-std::vector<char*> pointers(std::vector<std::string>& texts) {
-  std::vector<char*> all;
-  for (std::string& each : texts) all.push_back(each.data());
-  all.push_back(nullptr);
-  return all;
-}
-
-std::vector<std::string> environment(const Command& command) {
-  std::vector<std::string> env;
-  for (char** each = environ; *each != nullptr; ++each) env.emplace_back(*each);
-  env.insert(env.end(), command.env.begin(), command.env.end());
-  return env;
-}
-
-// Runs a program and returns its exit code, or 128 + N for signal N.
-Result<int> spawn(const Command& command, const posix_spawn_file_actions_t& actions) {
-  DUNLIN_ASSIGN(const std::string path, find_program(command.argv.at(0)));
-  std::vector<std::string> argv = command.argv;
-  std::vector<std::string> env = environment(command);
-  pid_t pid = 0;
-  const int error = ::posix_spawn(&pid, path.c_str(), &actions, nullptr, pointers(argv).data(),
-                                  pointers(env).data());
-  if (error != 0) return {Errc::io, path + ": " + std::strerror(error)};
-  int status = 0;
-  while (::waitpid(pid, &status, 0) < 0 && errno == EINTR) {
-  }
-  return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+Result<Spawn> spawn_of(const Command& command) {
+  Spawn how{command.argv, own_environment()};
+  DUNLIN_ASSIGN(how.command.at(0), find_program(command.argv.at(0)));
+  how.environment.insert(how.environment.end(), command.env.begin(), command.env.end());
+  return how;
 }
 
 }  // namespace
 
 Result<std::string> run(const Command& command) {
-  const File in = temporary(), out = temporary(), said = temporary();
+  const File in(std::tmpfile(), std::fclose);
+  const File out(std::tmpfile(), std::fclose);
+  const File said(std::tmpfile(), std::fclose);
   if (!in || !out || !said)
     return {Errc::io, std::string("cannot make a temporary file: ") + std::strerror(errno)};
   std::fwrite(command.stdin_text.data(), 1, command.stdin_text.size(), in.get());
   std::rewind(in.get());
-  posix_spawn_file_actions_t actions;
-  ::posix_spawn_file_actions_init(&actions);
-  ::posix_spawn_file_actions_adddup2(&actions, ::fileno(in.get()), 0);
-  ::posix_spawn_file_actions_adddup2(&actions, ::fileno(out.get()), 1);
-  ::posix_spawn_file_actions_adddup2(&actions, ::fileno(said.get()), 2);
-  const Result<int> code = spawn(command, actions);
-  ::posix_spawn_file_actions_destroy(&actions);
-  if (!code.ok()) return code.error();
-  if (*code == 0) return content(out.get());
+  DUNLIN_ASSIGN(Spawn how, spawn_of(command));
+  how.in = ::fileno(in.get());
+  how.out = ::fileno(out.get());
+  how.err = ::fileno(said.get());
+  DUNLIN_ASSIGN(const pid_t pid, spawn(how));
+  int status = 0;
+  while (::waitpid(pid, &status, 0) < 0 && errno == EINTR) {
+  }
+  const int code = WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
+  if (code == 0) return content(out.get());
   std::string text = content(said.get());
   if (text.empty()) text = content(out.get());
   if (text.size() > kSaidMax) text.erase(0, text.size() - kSaidMax);
   while (text.ends_with('\n')) text.pop_back();
-  return {Errc::io, command.argv[0] + " failed with code " + std::to_string(*code) + ": " + text};
+  return {Errc::io, command.argv[0] + " failed with code " + std::to_string(code) + ": " + text};
 }
 
 Error become(const Command& command) {
-  const Result<std::string> path = find_program(command.argv.at(0));
-  if (!path.ok()) return path.error();
-  std::vector<std::string> argv = command.argv;
-  std::vector<std::string> env = environment(command);
-  ::execve(path->c_str(), pointers(argv).data(), pointers(env).data());
-  return {Errc::io, *path + ": " + std::strerror(errno)};
+  const Result<Spawn> how = spawn_of(command);
+  if (!how.ok()) return how.error();
+  ::execve(how->command[0].c_str(), c_strings(how->command).data(),
+           c_strings(how->environment).data());
+  return {Errc::io, how->command[0] + ": " + std::strerror(errno)};
 }
 
 }  // namespace dunlin::image

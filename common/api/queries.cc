@@ -10,6 +10,7 @@
 
 #include "common/api/replaced_nodes.h"
 #include "common/base/background_thread.h"
+#include "common/base/time_parser.h"
 #include "common/base/wall_clock.h"
 #include "common/formats/format_table.h"
 #include "common/query/day_totals.h"
@@ -67,10 +68,10 @@ Result<query::Reader::Span> range_of(query::Reader& reader, const http::Request&
     range = all.value_or(query::Reader::Span{0, from ? utc_now() : 0});
   }
   if (from) {
-    DUNLIN_ASSIGN(range.first, query::time_of(reader, *from));
+    DUNLIN_ASSIGN(range.first, parse_time_argument(*from));
   }
   if (to) {
-    DUNLIN_ASSIGN(range.last, query::time_of(reader, *to));
+    DUNLIN_ASSIGN(range.last, parse_time_argument(*to));
   }
   // Refuse times more than 73,000 years from 1970, so that their differences cannot overflow.
   constexpr std::int64_t kFarthest = std::int64_t{1} << 61;

@@ -28,6 +28,13 @@ add_library(dunlin_cbor INTERFACE)
 target_include_directories(dunlin_cbor SYSTEM INTERFACE ${CBOR_INCLUDE_DIR})
 target_link_libraries(dunlin_cbor INTERFACE ${CBOR_LIBRARY})
 
+# Debian 12 has no CMake configuration of cctz.
+find_path(CCTZ_INCLUDE_DIR cctz/time_zone.h REQUIRED)
+find_library(CCTZ_LIBRARY cctz REQUIRED)
+add_library(dunlin_cctz INTERFACE)
+target_include_directories(dunlin_cctz SYSTEM INTERFACE ${CCTZ_INCLUDE_DIR})
+target_link_libraries(dunlin_cctz INTERFACE ${CCTZ_LIBRARY})
+
 find_path(MODBUS_INCLUDE_DIR modbus/modbus.h REQUIRED)
 find_library(MODBUS_LIBRARY modbus REQUIRED)
 add_library(dunlin_modbus INTERFACE)

@@ -4,9 +4,9 @@
 #include <charconv>
 #include <cmath>
 
+#include "common/base/units.h"
 #include "common/config/nearest.h"
 #include "common/config/tree.h"
-#include "common/config/units.h"
 
 namespace dunlin::config {
 

@@ -25,17 +25,20 @@ std::string_view trimmed(std::string_view text, char delimiter) {
 }  // namespace
 
 Result<void> CsvRow::split(std::string_view line, char delimiter) {
+  const bool strips = blanks_ == Blanks::strip;
   cells_.clear();
+  quoted_.clear();
   unquoted_.clear();
   unclosed_ = false;
   // Reserve the space now: cells_ will point into this buffer, so it must not reallocate.
   unquoted_.reserve(line.size());
   for (;;) {
-    skip_blanks(line, delimiter);
+    if (strips) skip_blanks(line, delimiter);
     if (delimiter == ' ' && line.empty() && !cells_.empty()) return {};
-    if (!line.starts_with('"')) {
+    quoted_.push_back(line.starts_with('"'));
+    if (!quoted_.back()) {
       const std::size_t cut = line.find(delimiter);
-      cells_.push_back(trimmed(line.substr(0, cut), delimiter));
+      cells_.push_back(strips ? trimmed(line.substr(0, cut), delimiter) : line.substr(0, cut));
       if (cut == std::string_view::npos) return {};
       line.remove_prefix(cut + 1);
       continue;
@@ -51,7 +54,7 @@ Result<void> CsvRow::split(std::string_view line, char delimiter) {
     }
     cells_.push_back(std::string_view(unquoted_).substr(start));
     line.remove_prefix(at + 1);
-    if (delimiter != ' ') skip_blanks(line, delimiter);
+    if (strips && delimiter != ' ') skip_blanks(line, delimiter);
     if (line.empty()) return {};
     if (line.front() != delimiter) return {Errc::malformed, "text follows a closing quote"};
     line.remove_prefix(1);

@@ -18,15 +18,21 @@ namespace dunlin {
 // row or into this object; both must outlive them. LineSplitter finds the end of a row.
 class CsvRow {
  public:
+  enum class Blanks { strip, keep };
+  explicit CsvRow(Blanks blanks = Blanks::strip) : blanks_(blanks) {}
+
   // Returns `malformed` for a quote that is not closed, or that is followed by anything but the
   // delimiter.
   Result<void> split(std::string_view line, char delimiter);
   const std::vector<std::string_view>& cells() const { return cells_; }
+  bool is_quoted(std::size_t cell) const { return quoted_[cell]; }
   // Returns whether split() has failed because the text ends inside a quoted cell.
   bool unclosed() const { return unclosed_; }
 
  private:
+  Blanks blanks_;
   std::vector<std::string_view> cells_;
+  std::vector<bool> quoted_;
   std::string unquoted_;
   bool unclosed_ = false;
 };

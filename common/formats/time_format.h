@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-#include "common/base/time_zone.h"
+#include "common/base/time_parser.h"
 #include "common/config/table.h"
 #include "common/formats/number.h"
 #include "dunlin/result.h"
@@ -25,12 +25,7 @@ Result<std::int64_t> micros_from(DecimalNumber count, TimeUnit unit);
 //
 //   auto      ISO 8601, 20260131[2359[59]], or a number whose size tells its unit (TimeUnit)
 //   unix, unix_ms, unix_us, unix_ns   a number since 1970, fractions allowed, exact
-//   iso8601   2026-01-31[T| ]23:59[:59[.123]][Z|+01:00], or a date alone; slashes and one-digit
-//             months, days and hours are allowed
-//   a pattern of %Y %y %m %d %e %H %I %p %M %S %b %j %z %F %T %% and literal text; %S takes a
-//   fraction; blanks match any number of blanks
-//
-// A text without an offset is a local time in `zone`.
+//   iso8601, or a pattern such as "%d.%m.%Y"; see TimeParser
 class TimeFormat {
  public:
   // Returns `invalid_argument` for unknown names and patterns.
@@ -50,11 +45,10 @@ class TimeFormat {
                              std::optional<std::int64_t> previous_us = {}) const;
 
  private:
-  enum class Kind : std::uint8_t { automatic, number, iso8601, pattern };
+  enum class Kind : std::uint8_t { automatic, number, text };
   Kind kind_ = Kind::automatic;
   TimeUnit unit_ = TimeUnit::by_size;
-  std::string pattern_;
-  TimeZone zone_;
+  TimeParser parser_;
 };
 
 }  // namespace dunlin

@@ -6,8 +6,8 @@
 #include <cstdio>
 #include <utility>
 
+#include "common/base/units.h"
 #include "common/base/utf8.h"
-#include "common/config/units.h"
 
 namespace dunlin::manage {
 
@@ -37,7 +37,7 @@ Result<Duration> parse_hold(std::string_view text) {
   if (!text.starts_with("for "))
     return bad_condition("cannot understand \"" + std::string(text) +
                          "\"; a condition may only end with a duration, such as \"for 10m\"");
-  const Result<Duration> hold = config::parse_duration(without_spaces(text.substr(4)));
+  const Result<Duration> hold = parse_duration(without_spaces(text.substr(4)));
   if (hold.ok() && *hold <= kHoldMax) return hold;
   return bad_condition("write the duration like 30s, 10m, 2h or 1d, and at most 366d");
 }

@@ -2,14 +2,14 @@
 
 #include <algorithm>
 
+#include "common/base/backoff.h"
 #include "common/telemetry/log.h"
 
 namespace dunlin::node {
 
 namespace {
 
-constexpr Duration kSilenceMin = std::chrono::minutes(1);
-constexpr Duration kSilenceMax = std::chrono::hours(1);
+constexpr Backoff kLogSilence{std::chrono::minutes(1), std::chrono::hours(1)};
 
 }  // namespace
 
@@ -33,9 +33,9 @@ void BrokerLink::down(const Error& reason, Instant now) {
     return;
   }
   attempts_ += 1;
-  const Duration silence = reason.context == told_ ? silence_ : kSilenceMin;
+  const Duration silence = reason.context == told_ ? silence_ : kLogSilence.first;
   if (told_at_ && now - *told_at_ < silence) return;
-  silence_ = told_at_ ? std::min(silence * 2, kSilenceMax) : kSilenceMin;
+  silence_ = told_at_ ? kLogSilence.after(silence) : kLogSilence.first;
   told_at_ = now;
   told_ = reason.context;
   log::warn("broker_not_reached", {{"reason", reason.message()}, {"attempts", attempts_}});

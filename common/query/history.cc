@@ -130,13 +130,4 @@ Result<void> add_history(Table& table, Reader& reader, const History& history,
   return failure.empty() ? Result<void>() : Error{Errc::not_connected, failure};
 }
 
-Result<UtcMicros> time_of(Reader& reader, const std::string& text) {
-  const bool number =
-      !text.empty() && std::ranges::all_of(text, [](char c) { return c >= '0' && c <= '9'; });
-  const Value value[] = {text};
-  DUNLIN_ASSIGN(const Table table,
-                reader.query(number ? "SELECT CAST(? AS INTEGER)" : "SELECT time_of(?)", value));
-  return std::get<std::int64_t>(table.rows[0][0]);
-}
-
 }  // namespace dunlin::query

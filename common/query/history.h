@@ -43,7 +43,4 @@ Result<void> add_history(Table& table, Reader& reader, const History& history,
 // because retention deletes readings in the order of their arrival.
 Result<UtcMicros> complete_since(Reader& reader);
 
-// Returns a time in microseconds, from a number or a text such as "2026-11-22 10:30".
-Result<UtcMicros> time_of(Reader& reader, const std::string& text);
-
 }  // namespace dunlin::query

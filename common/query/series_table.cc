@@ -1,9 +1,9 @@
 #include "common/query/series_table.h"
 
 #include <algorithm>
-#include <charconv>
 #include <cstring>
 
+#include "common/base/units.h"
 #include "common/query/constraints.h"
 #include "common/query/series.h"
 #include "common/query/table_function.h"
@@ -140,21 +140,12 @@ struct SeriesFunction {
 }  // namespace
 
 Result<std::int64_t> bucket_length(std::string_view text) {
-  constexpr std::pair<std::string_view, std::int64_t> kUnits[] = {
-      {"ms", 1'000},        {"s", 1'000'000},      {"m", 60'000'000},
-      {"h", 3'600'000'000}, {"d", 86'400'000'000}, {"w", 604'800'000'000}};
   // Limit the length, so that adding it to a timestamp does not overflow.
-  constexpr std::int64_t kLengthMax = std::int64_t{1} << 61;
-  std::int64_t number = 0, length = 0;
-  const auto [unit, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  const std::string_view rest(unit, static_cast<std::size_t>(text.data() + text.size() - unit));
-  for (const auto& [name, micros] : kUnits) {
-    if (error == std::errc() && number > 0 && rest == name &&
-        !__builtin_mul_overflow(number, micros, &length) && length <= kLengthMax)
-      return length;
-  }
-  return {Errc::invalid_argument,
-          "'" + std::string(text) + "' is not a duration such as '15m' or '1h'"};
+  const Result<Duration> length = parse_duration(text, Duration(1LL << 61));
+  if (length.ok() && length->count() > 0 && length->count() % 1000 == 0) return length->count();
+  return {
+      Errc::invalid_argument,
+      "'" + std::string(text) + "' is not a duration such as '15m' or '1h', in whole milliseconds"};
 }
 
 Result<void> register_series(SamplesContext& context) {

@@ -1,10 +1,9 @@
 #include "common/query/time_functions.h"
 
-#include <chrono>
 #include <cmath>
 #include <cstdio>
 
-#include "common/base/time_zone.h"
+#include "common/base/time_parser.h"
 #include "common/base/wall_clock.h"
 
 namespace dunlin::query {
@@ -60,44 +59,12 @@ void time_text_function(sqlite3_context* out, int given, sqlite3_value** values)
   sqlite3_result_text(out, text.data(), static_cast<int>(text.size()), SQLITE_TRANSIENT);
 }
 
-// Parses a timestamp of the form "2026-11-22[(T| )10:30[:00[.250]]][Z|+01:00]".
-std::optional<UtcMicros> time_in(const std::string& text, const TimeZone& zone) {
-  int year = 0, month = 0, day = 0, hour = 0, minute = 0, used = 0;
-  double second = 0;
-  const char* at = text.c_str();
-  if (std::sscanf(at, "%4d-%2d-%2d%n", &year, &month, &day, &used) != 3) return std::nullopt;
-  at += used;
-  if (*at == 'T' || *at == ' ') {
-    if (std::sscanf(++at, "%2d:%2d%n", &hour, &minute, &used) != 2) return std::nullopt;
-    at += used;
-    if (*at == ':') {
-      if (std::sscanf(at, ":%lf%n", &second, &used) != 1) return std::nullopt;
-      at += used;
-    }
-  }
-  const std::chrono::year_month_day date{std::chrono::year(year),
-                                         std::chrono::month(static_cast<unsigned>(month)),
-                                         std::chrono::day(static_cast<unsigned>(day))};
-  const bool clock =
-      hour >= 0 && hour <= 24 && minute >= 0 && minute < 60 && second >= 0 && second < 61;
-  if (!date.ok() || !clock) return std::nullopt;
-  const std::int64_t whole =
-      std::chrono::sys_days(date).time_since_epoch().count() * 86'400 + hour * 3'600 + minute * 60;
-  const std::int64_t micros = std::llround(second * kMicrosPerSecond);
-  if (*at == 0) return zone.to_utc(whole) * kMicrosPerSecond + micros;
-  if (std::string_view(at) == "Z") return whole * kMicrosPerSecond + micros;
-  const Result<TimeZone> named =
-      *at == '+' || *at == '-' ? TimeZone::from(at) : Result<TimeZone>(Error{Errc::malformed, at});
-  if (!named.ok()) return std::nullopt;
-  return named->to_utc(whole) * kMicrosPerSecond + micros;
-}
-
 void time_of_function(sqlite3_context* out, int given, sqlite3_value** values) {
   if (sqlite3_value_type(values[0]) == SQLITE_NULL) return;
   const Result<TimeZone> zone = zone_of(2, given, values);
   if (!zone.ok()) return refuse(out, zone.error().context);
   const std::string text = argument(values[0]);
-  const std::optional<UtcMicros> time = time_in(text, *zone);
+  const std::optional<UtcMicros> time = TimeParser(*zone).parse(text);
   if (!time) return refuse(out, "'" + text + "' is not a time such as '2026-11-22 10:30'");
   sqlite3_result_int64(out, *time);
 }

@@ -1,4 +1,5 @@
 #include "common/replication/anti_entropy.h"
+#include "common/base/backoff.h"
 
 #include <algorithm>
 
@@ -10,8 +11,7 @@ using std::chrono::seconds;
 
 // Interval at which this node broadcasts hashes of its logs, so that peers can detect differences.
 // The interval doubles while no log changes.
-constexpr Duration kDigestPeriod = seconds(30);
-constexpr Duration kDigestPeriodMax = seconds(300);
+constexpr Backoff kDigestPeriod{seconds(30), seconds(300)};
 // After this node has broadcast the hashes of its logs, it accepts peers' replies for this long.
 constexpr Duration kAsked = seconds(10);
 // Limits on the traffic for comparing logs: the size of a message, and the byte rate to each peer.
@@ -92,7 +92,7 @@ void AntiEntropy::on_replica_up(const Moment& now, const NodeId& node, CellIndex
   const Instant soon = now.mono + Duration(c_.random.below(kGreetingSpread));
   if (c_.peers.replicas(cell).size() == 1) scope->second.due = soon;
   scope->second.due = std::min(scope->second.due, soon);
-  scope->second.period = kDigestPeriod;
+  scope->second.period = kDigestPeriod.first;
 }
 
 void AntiEntropy::on_link_down() {
@@ -107,8 +107,7 @@ void AntiEntropy::on_link_down() {
 
 // Schedules the next broadcast of our log hashes, at a random time 1 to 1.5 periods from now.
 void AntiEntropy::rest(const Moment& now, Scope& scope, bool same) {
-  scope.period = same && scope.period > Duration{} ? std::min(scope.period * 2, kDigestPeriodMax)
-                                                   : kDigestPeriod;
+  scope.period = same ? kDigestPeriod.after(scope.period) : kDigestPeriod.first;
   const auto spread = static_cast<std::uint64_t>(scope.period.count()) / 2;
   scope.due =
       now.mono + scope.period + Duration(static_cast<Duration::rep>(c_.random.below(spread)));
@@ -219,8 +218,8 @@ Result<void> AntiEntropy::on_digest(const Moment& now, const Received& received,
     difference = {roots, digest.roots};
   if (bare && to_all) difference.looks += 1;
   if (difference.looks <= kLooksMax) {
-    scope.period = kDigestPeriod;
-    scope.due = std::min(scope.due, now.mono + 3 * kDigestPeriod / 2);
+    scope.period = kDigestPeriod.first;
+    scope.due = std::min(scope.due, now.mono + 3 * kDigestPeriod.first / 2);
   }
   if (to_all && !bare) leave_answer(scope);
   if (bare && to_all) {

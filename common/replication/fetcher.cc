@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/base/backoff.h"
 #include "common/base/check.h"
 #include "common/log/limits.h"
 
@@ -15,7 +16,7 @@ constexpr Duration kOfferGrace = std::chrono::milliseconds(500);
 constexpr Duration kFetchTimeout = std::chrono::seconds(3);
 // If a peer delivers none of the requested entries for this long, we may ask other peers for them.
 constexpr Duration kTimeout = std::chrono::seconds(10);
-constexpr Duration kFetchBackoffMax = std::chrono::seconds(300);
+constexpr Backoff kFetchBackoff{Fetcher::kBackoffFirst, std::chrono::seconds(300)};
 // The maximum number of ranges of entries that one request asks for in one log.
 constexpr std::size_t kWantIntervalsMax = 512;
 
@@ -270,7 +271,7 @@ void Fetcher::close_session(const Moment& now, const NodeId& peer, bool failed) 
     source.backoff = failed ? kBackoffFirst : Duration{};
     fetched_.insert(peer);
   } else {
-    source.backoff = std::min(kFetchBackoffMax, std::max(kBackoffFirst, source.backoff * 2));
+    source.backoff = kFetchBackoff.after(source.backoff);
     // The peer sent nothing new, so forget which entries it claimed to have in the requested logs.
     for (const auto& [log, wanted] : session.asked) source.offers.erase(log);
   }

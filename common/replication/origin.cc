@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/base/backoff.h"
 #include "common/base/check.h"
 #include "common/codec/table_ops.h"
 #include "common/log/chain.h"
@@ -25,8 +26,7 @@ constexpr Duration kWriteSpacing = milliseconds(2);
 constexpr std::size_t kWriteBytes = 64 * 1024;
 // The node logs a warning if readings are still not on disk this long after their flush deadline.
 constexpr Duration kLate = seconds(1);
-constexpr Duration kRetryFirst = seconds(1);
-constexpr Duration kRetryMax = seconds(30);
+constexpr Backoff kWriteRetry{seconds(1), seconds(30)};
 // After losing its database, a node closes the old logs that only gateways still store. It closes
 // at most this many, because peers accept only a limited number of logs from one node.
 constexpr std::ptrdiff_t kLogsNamedMax = 192;
@@ -398,7 +398,7 @@ bool Origin::on_write_finished(const Moment& now, const WriteFinished& finished)
 // Schedules a retry of the failed write with the same bytes. Callers keep waiting for its entries.
 void Origin::on_write_failed(const Moment& now, const Error& error) {
   write_failed_ = true;
-  retry_after_ = std::min(kRetryMax, retry_after_ == Duration{} ? kRetryFirst : retry_after_ * 2);
+  retry_after_ = kWriteRetry.after(retry_after_);
   retry_at_ = now.mono + retry_after_;
   acks_due_ = now.mono;
   c_.notice(Notice::Kind::storage_failed, c_.self(), error.message());

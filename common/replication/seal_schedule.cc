@@ -1,4 +1,5 @@
 #include "common/replication/seal_schedule.h"
+#include "common/base/backoff.h"
 
 #include <algorithm>
 #include <chrono>
@@ -45,7 +46,7 @@ std::vector<Vector::Item> SealSchedule::take_due(const Moment& now) {
     if (!planned.due || *planned.due > now.mono) continue;
     due.push_back(planned.item);
     planned.due.reset();
-    planned.wait = std::min(kWaitMax, 2 * planned.wait);
+    planned.wait = Backoff{.max = kWaitMax}.after(planned.wait);
   }
   return due;
 }

@@ -1,12 +1,12 @@
 #include "common/replication/subscriber.h"
+#include "common/base/backoff.h"
 
 namespace dunlin::replication {
 
 namespace {
 
 // Initial interval at which the subscription is renewed. The interval then doubles.
-constexpr Duration kFollowPeriod = std::chrono::seconds(30);
-constexpr Duration kFollowPeriodMax = std::chrono::seconds(300);
+constexpr Backoff kFollowPeriod{std::chrono::seconds(30), std::chrono::seconds(300)};
 
 // The maximum number of logs for which an agent tracks whether a gateway's table changes have
 // arrived.
@@ -40,7 +40,7 @@ void Subscriber::follow_soon(const Moment& now) {
   if (!follows_any()) return;
   const Instant soon = now.mono + Duration(c_.random.below(kGreetingSpread));
   c_.timers.pull_forward(Timer::follow, soon);
-  period_ = kFollowPeriod;
+  period_ = kFollowPeriod.first;
 }
 
 void Subscriber::on_link_down() {
@@ -134,7 +134,7 @@ void Subscriber::on_deadline(const Moment& now) {
   for (const NodeId& gateway : c_.peers.gateways())
     c_.send(TopicClass::inbox, gateway, Lane::live, follow);
   c_.timers[Timer::follow] = now.mono + period_;
-  period_ = std::min(2 * period_, kFollowPeriodMax);
+  period_ = kFollowPeriod.after(period_);
 }
 
 }  // namespace dunlin::replication

@@ -1,4 +1,5 @@
 #include "common/replication/time_sync.h"
+#include "common/base/backoff.h"
 
 #include <algorithm>
 
@@ -8,9 +9,8 @@ namespace {
 
 using std::chrono::seconds;
 
-constexpr Duration kLookFirst = seconds(2);
-constexpr Duration kLookMax = seconds(60);      // longest pause between attempts to learn the time
-constexpr Duration kExchangeMax = seconds(30);  // a reply that takes longer is ignored
+constexpr Backoff kAskForTime{seconds(2), seconds(60)};  // pause between attempts to learn the time
+constexpr Duration kExchangeMax = seconds(30);           // a reply that takes longer is ignored
 constexpr Duration kJump = seconds(1);  // announce our time again if the clock jumps this much
 constexpr Duration kAnnounceSpacing = seconds(10);
 // This node answers at most this many time queries a second, and at most one a second from each
@@ -18,13 +18,13 @@ constexpr Duration kAnnounceSpacing = seconds(10);
 constexpr std::size_t kAnswersPerSecond = 100;
 // A Hello whose time is behind by no more than this gives the peer's skew without a check.
 constexpr Duration kSkewUnchecked = seconds(2);
-constexpr Duration kCheckAgainFirst = seconds(5), kCheckAgainMax = std::chrono::hours(1);
+constexpr Backoff kCheckAgain{seconds(5), std::chrono::hours(1)};
 constexpr std::size_t kChecksPerSecond = 100;
 
 }  // namespace
 
 void TimeSync::on_gateway_up(const Moment& now, bool newcomer) {
-  ask_after_ = kLookFirst;
+  ask_after_ = kAskForTime.first;
   if (c_.timers[Timer::ask_time] && !asked_) c_.timers[Timer::ask_time] = now.mono;
   if (!newcomer) return;
   const Instant at = now.mono + Duration(c_.random.below(kGreetingSpread));
@@ -108,7 +108,7 @@ void TimeSync::check_clocks(const Moment& now) {
     if (now.mono >= time.asked_at + time.pause && asked++ < kChecksPerSecond) {
       time.request = std::max<std::uint64_t>(c_.random.next(), 1);
       time.asked_at = now.mono;
-      time.pause = std::clamp(2 * time.pause, kCheckAgainFirst, kCheckAgainMax);
+      time.pause = kCheckAgain.after(time.pause);
       c_.send(TopicClass::inbox, node, Lane::live, TimeQuery{time.request});
     }
     c_.timers.pull_forward(Timer::check_clocks,
@@ -138,7 +138,7 @@ bool TimeSync::look(const Moment& now) {
     ask_at.reset();
   } else if (!ask_at || *ask_at <= now.mono) {
     if (c_.link_up && !c_.peers.gateways().empty()) ask(now);
-    ask_after_ = std::clamp(ask_after_ * 2, kLookFirst, kLookMax);
+    ask_after_ = kAskForTime.after(ask_after_);
     ask_at = now.mono + ask_after_;
   }
   if (c_.timers.due(Timer::check_clocks, now.mono)) check_clocks(now);

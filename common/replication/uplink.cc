@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/base/backoff.h"
 #include "common/base/check.h"
 #include "common/log/chain.h"
 #include "common/log/limits.h"
@@ -236,7 +237,7 @@ void Uplink::show_missing(const Moment& now, const Vector& vector) {
       // Back off, because the gateway may have no room for the log.
       Repeat& repeat = repeats_[log.track];
       if (in_flight(log) || now.mono < repeat.at) continue;
-      repeat.back_off = std::clamp(2 * repeat.back_off, kVectorPeriod, kRepeatMax);
+      repeat.back_off = Backoff{kVectorPeriod, kRepeatMax}.after(repeat.back_off);
       repeat.at = now.mono + repeat.back_off;
     }
     show(log, {head, head}, 0);
@@ -424,7 +425,7 @@ void Uplink::publish_vector(const Moment& now) {
   }
   c_.timers[Timer::idle] = now.mono + idle_after_;
   say_by_ = now.mono + kVectorPeriodMax;
-  idle_after_ = std::min(idle_after_ * 2, kVectorPeriodMax);
+  idle_after_ = Backoff{kVectorPeriod, kVectorPeriodMax}.after(idle_after_);
 }
 
 void Uplink::on_push_timeout(const Moment& now) {
@@ -439,7 +440,7 @@ void Uplink::on_probe(const Moment& now) {
   c_.timers[Timer::probe].reset();
   if (!behind()) return;
   publish_vector(now);
-  probe_after_ = std::min(probe_after_ * 2, kVectorPeriod);
+  probe_after_ = Backoff{kProbeFirst, kVectorPeriod}.after(probe_after_);
   c_.timers[Timer::probe] = now.mono + probe_after_;
 }
 

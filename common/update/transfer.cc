@@ -2,14 +2,14 @@
 
 #include <algorithm>
 
+#include "common/base/backoff.h"
 #include "common/codec/cbor.h"
 
 namespace dunlin::update {
 
 namespace {
 
-constexpr Duration kAskAgainFirst = std::chrono::seconds(1);
-constexpr Duration kAskAgainMax = std::chrono::seconds(60);
+constexpr Backoff kAskAgain{std::chrono::seconds(1), std::chrono::seconds(60)};
 // A link of 9600 bit/s needs 14 s for a piece. Asking again earlier would fill it with copies.
 constexpr Duration kPieceTakesMax = std::chrono::seconds(20);
 
@@ -55,7 +55,7 @@ Result<Piece> answer(const Piece& request, const Blobs& blobs, const NodeId& sel
 std::optional<Piece> Download::request(const Blob& wanted, Instant now) {
   if (wanted == wanted_ && waiting_ && now < due_) return std::nullopt;
   if (waiting_) gateway_ = {};  // our gateway did not answer, so ask all gateways
-  timeout_ = waiting_ ? std::min(2 * timeout_, kAskAgainMax) : kAskAgainFirst;
+  timeout_ = waiting_ ? kAskAgain.after(timeout_) : kAskAgain.first;
   due_ = now + (gateway_ == NodeId() ? timeout_ : kPieceTakesMax);
   wanted_ = wanted;
   waiting_ = true;

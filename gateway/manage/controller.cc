@@ -1,5 +1,6 @@
 #include "gateway/manage/controller.h"
 
+#include "common/base/backoff.h"
 #include "common/manage/problems.h"
 #include "common/node/topics.h"
 #include "common/telemetry/log.h"
@@ -18,7 +19,7 @@ constexpr Duration kCatchUpFirst = seconds(1);
 // The gateway waits at most this long for missing table changes, because their author may be gone.
 constexpr Duration kCatchUpMax = seconds(60);
 // The gateway repeats a desired state that a connected device does not confirm, with back-off.
-constexpr Duration kConfirmFirst = seconds(5), kConfirmMax = std::chrono::hours(1);
+constexpr Backoff kConfirmTimeout{seconds(5), std::chrono::hours(1)};
 
 // The gateway keeps a command in its plan for this long after the command has expired, so that it
 // can still list the devices that never answered.
@@ -334,8 +335,9 @@ Result<void> Controller::publish(const manage::Device& device, manage::DesiredSt
   const std::int64_t reported = received == nullptr ? 0 : received->report.number;
   const std::int64_t highest = manage::highest_revision_after(reported);
   const std::int64_t known = std::min(std::max(before.revision, reported), highest - 1);
-  Published next{manage::digest_of(state), std::max(now.utc, known + 1), now.mono, kConfirmFirst};
-  if (next.digest == before.digest) next.timeout = std::min(2 * before.timeout, kConfirmMax);
+  Published next{manage::digest_of(state), std::max(now.utc, known + 1), now.mono,
+                 kConfirmTimeout.first};
+  if (next.digest == before.digest) next.timeout = kConfirmTimeout.after(before.timeout);
   DUNLIN_ASSIGN(const Bytes message,
                 manage::sign_message({device.node, next.revision, now.utc, std::move(state)},
                                      *signer_, certificate_));

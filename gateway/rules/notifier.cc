@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/base/backoff.h"
 #include "common/base/wall_clock.h"
 #include "common/telemetry/log.h"
 
@@ -9,7 +10,7 @@ namespace dunlin::gateway {
 
 namespace {
 
-constexpr Duration kRetryFirst = std::chrono::seconds(1), kRetryMax = std::chrono::minutes(1);
+constexpr Backoff kNotifyRetry{std::chrono::seconds(1), std::chrono::minutes(1)};
 // A batch of deliveries ends after this time. The gateway then records them, so that the other
 // gateways see its progress.
 constexpr Duration kBatchTime = std::chrono::milliseconds(500);
@@ -32,7 +33,7 @@ Notifier::Notifications Notifier::collect(Instant now) {
   if (!outcome.delivered.empty()) back_off_ = {};
   if (outcome.failure) {
     const auto& [key, error] = *outcome.failure;
-    back_off_ = std::clamp(2 * back_off_, kRetryFirst, kRetryMax);
+    back_off_ = kNotifyRetry.after(back_off_);
     retry_at_ = now + back_off_;
     error_ = error.context;
     waiting_[key].failed = true;

@@ -2,6 +2,7 @@
 
 #include <filesystem>
 
+#include "common/base/backoff.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/formats/format_table.h"
@@ -25,7 +26,7 @@ constexpr Duration kStuckAfter = 30s;
 // For this long, retention by age keeps what a new sink has skipped, so that a replay can follow.
 constexpr Duration kTimeToReplay = 24h;
 constexpr std::size_t kErasedLogsMax = 100;
-constexpr Duration kFirstRetry = 250ms, kLastRetry = 4s;
+constexpr Backoff kReconnect{250ms, 4s};
 constexpr Duration kComplaintShownFor = 2 * Backlog::kSetAsideFor;
 // For kLiveFor after it has sent new readings, the sink divides the size of backlog and replay
 // batches by these shares, so that new readings wait less. After each batch, a replay then also
@@ -62,10 +63,10 @@ void Sink::run(const std::string& gateway, const std::stop_token& stop, node::No
   std::unique_lock lock(mutex_);
   writer_ = gateway + "/" + config_.name;
   lock.unlock();
-  for (Duration pause = kFirstRetry; !stop.stop_requested();) {
+  for (Duration pause = kReconnect.first; !stop.stop_requested();) {
     const Result<void> done = step(stop);
     if (done.ok()) {
-      pause = kFirstRetry;
+      pause = kReconnect.first;
       wait(stop);
       continue;
     }
@@ -83,7 +84,7 @@ void Sink::run(const std::string& gateway, const std::stop_token& stop, node::No
     if (backlog_) backlog_->set_others({});
     wake_.wait_for(lock, stop, pause, [] { return false; });
     lock.unlock();
-    pause = std::min(2 * pause, kLastRetry);
+    pause = kReconnect.after(pause);
   }
   output_.reset();
   if (const Result<void> saved = file_ ? save() : Result<void>(); !saved.ok())

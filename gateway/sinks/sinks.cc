@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/api/guard.h"
+#include "common/base/time_parser.h"
 #include "common/config/nearest.h"
 #include "common/formats/format_table.h"
 #include "common/http/server.h"
@@ -115,8 +116,7 @@ Result<Sink*> Sinks::sink_of(const http::Request& request) const {
 Result<UtcMicros> Sinks::from_of(const http::Request& request) const {
   const std::optional<std::string> text = request.parameter("from");
   if (!text) return std::numeric_limits<UtcMicros>::min();
-  DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(log_path_));
-  return query::time_of(reader, *text);
+  return parse_time_argument(*text);
 }
 
 Result<SqlResult> Sinks::list() const {

@@ -1,5 +1,5 @@
 // Fuzzes timestamp parsing; results must lie in the range that a log supports. The first input line
-// is the format and the second is the time zone. The whole input is also parsed as a TZif file.
+// is the format and the second is the time zone.
 #include "common/formats/time_format.h"
 
 #include "tests/fuzz/fuzz.h"
@@ -7,7 +7,6 @@
 void dunlin::fuzz::take(ByteView input) {
   constexpr std::int64_t kYear10000 = 253'402'300'800'000'000;
   constexpr std::int64_t kDay = 86'400;
-  if (const auto zone = TimeZone::parse(input); zone.ok()) (void)zone->to_utc(kDay);
   std::string_view text = as_text(input);
   const auto line = [&] {
     const std::size_t end = std::min(text.find('\n'), text.size());

@@ -7,10 +7,10 @@
 #include <cerrno>
 #include <functional>
 
-#include "agent/inputs/child_program.h"
 #include "agent/inputs/input.h"
 #include "agent/inputs/line_stream.h"
 #include "agent/inputs/schedule.h"
+#include "common/base/child_program.h"
 #include "common/base/files.h"
 #include "common/formats/text.h"
 

@@ -21,6 +21,7 @@
 #include "agent/inputs/schedule.h"
 #include "agent/inputs/serial_port.h"
 #include "agent/inputs/streams.h"
+#include "common/base/backoff.h"
 #include "common/base/host_port.h"
 #include "common/base/owned.h"
 #include "common/log/limits.h"
@@ -270,8 +271,8 @@ class ModbusInput final : public Input {
   }
 
   void back_off(Slave& slave) const {
-    slave.pause = std::min(std::max(slave.pause * 2, options_.interval),
-                           std::max(kPauseMax, options_.interval));
+    const Backoff backoff{options_.interval, std::max(kPauseMax, options_.interval)};
+    slave.pause = backoff.after(slave.pause);
     slave.ask_at = Clock::now() + slave.pause;
   }
 

@@ -4,9 +4,9 @@
 #include <chrono>
 #include <utility>
 
-#include "common/transport/mqtt/backoff.h"
 #include "common/transport/mqtt/diagnosis.h"
 #include "common/transport/mqtt/mqtt_session.h"
+#include "common/transport/mqtt/reconnect_delay.h"
 #include "common/transport/topic_filter.h"
 
 namespace dunlin {
@@ -121,7 +121,7 @@ bool MqttTransport::stopping() {
 }
 
 void MqttTransport::run() {
-  Backoff backoff(options_.seed ^ hash(options_.client_id));
+  ReconnectDelay backoff(options_.seed ^ hash(options_.client_id));
   for (std::size_t turn = 0; !stopping(); ++turn) {
     Duration held{0};
     const Error reason = hold_one_connection(urls_[turn % urls_.size()], held);

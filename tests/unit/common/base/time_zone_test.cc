@@ -43,32 +43,6 @@ TEST(TimeZone, ReadsATimeInTheSkippedHourAsStandardTime) {
   EXPECT_EQ(berlin.to_utc(kLocal), kLocal - kHour);
 }
 
-// A version 2 TZif file with two transitions and a rule for later years.
-std::string tz_file() {
-  const auto number = [](std::int64_t value, int bytes) {
-    std::string out;
-    for (int i = bytes - 1; i >= 0; --i) out += static_cast<char>(value >> (8 * i));
-    return out;
-  };
-  const std::string header =
-      "TZif2" + std::string(15, '\0') + number(0, 4) + number(0, 4) + number(0, 4);
-  return header + number(0, 4) + number(1, 4) + number(1, 4) + std::string(7, '\0') + header +
-         number(2, 4) + number(2, 4) + number(1, 4) + number(1000, 8) + number(2000, 8) +
-         std::string("\1\0", 2) + number(60, 4) + std::string(2, '\0') + number(120, 4) +
-         std::string(2, '\0') + std::string(1, '\0') + "\nXXX-3\n";
-}
-
-TEST(TimeZone, ParsesZoneFilesAndRefusesTruncatedOnes) {
-  const std::string file = tz_file();
-  const auto zone = TimeZone::parse(as_bytes(file));
-  ASSERT_TRUE(zone.ok());
-  EXPECT_EQ(zone->to_utc(-1'000'000), -1'000'060);
-  EXPECT_EQ(zone->to_utc(10'000'000), 10'000'000 - 3 * kHour);
-  for (std::size_t n = 0; n < file.size(); ++n) {
-    EXPECT_FALSE(TimeZone::parse(as_bytes(file).first(n)).ok()) << n;
-  }
-}
-
 TEST(TimeZone, FindsTheSystemsZonesByName) {
   if (!std::filesystem::exists("/usr/share/zoneinfo/Europe/Berlin")) {
     GTEST_SKIP() << "tzdata is not installed";
@@ -77,12 +51,29 @@ TEST(TimeZone, FindsTheSystemsZonesByName) {
   EXPECT_EQ(offset(berlin, kWinter), kHour);
   EXPECT_EQ(offset(berlin, kSummer), 2 * kHour);
   EXPECT_EQ(offset(berlin, kSummer + 50LL * 365 * 86400), 2 * kHour);
-  EXPECT_EQ(TimeZone::from("Europe/Atlantis").error().code, Errc::not_found);
+  for (const char* name : {"Europe/Atlantis", "Europe", "leapseconds"})
+    EXPECT_EQ(TimeZone::from(name).error().code, Errc::not_found) << name;
+}
+
+TEST(TimeZone, APosixRuleAgreesWithTheDatabase) {
+  if (!std::filesystem::exists("/usr/share/zoneinfo/Europe/Berlin")) {
+    GTEST_SKIP() << "tzdata is not installed";
+  }
+  for (const auto& [name, rule] :
+       {std::pair{"Europe/Berlin", "CET-1CEST,M3.5.0,M10.5.0/3"},
+        {"America/St_Johns", "NST3:30NDT,M3.2.0,M11.1.0"},
+        {"Australia/Lord_Howe", "<+1030>-10:30<+11>-11,M10.1.0,M4.1.0"}}) {
+    const TimeZone named = TimeZone::from(name).value();
+    const TimeZone posix = TimeZone::from(rule).value();
+    for (std::int64_t utc = 1'330'000'200; utc < kSummer; utc += kHour / 2)
+      ASSERT_EQ(named.offset_at(utc), posix.offset_at(utc)) << name << " " << utc;
+  }
 }
 
 TEST(TimeZone, RefusesInvalidNames) {
   for (const char* name : {"", "/etc/passwd", "../../../etc/passwd", "+1x", "UTC+", "CET,M3", "a b",
-                           "CET-1CEST,M13.1.0,M1.1.0", "+200"}) {
+                           "CET-1CEST,M13.1.0,M1.1.0", "+200", "file:/etc/localtime",
+                           "libc:localtime", "A1B,M1.1.7,M2.1.0", "A1B,J0,J5", "+01:60"}) {
     EXPECT_FALSE(TimeZone::from(name).ok()) << name;
   }
 }

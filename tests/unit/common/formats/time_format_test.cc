@@ -102,6 +102,23 @@ TEST(TimeFormat, RefusesTimesThatDoNotMatchTheFormat) {
   EXPECT_TRUE(refused("%Y %j", "2026 366"));
 }
 
+TEST(TimeFormat, ReadsTheSpellingsThatCctzLacks) {
+  constexpr std::int64_t kNewYear = 1'767'225'600'000'000;
+  EXPECT_EQ(parsed("auto", "2026-01-01 00:00:00,5"), kNewYear + 500'000);
+  EXPECT_EQ(parsed("%d %b, %Y %T", "1 January, 2026 00:00:00,5"), kNewYear + 500'000);
+  EXPECT_EQ(parsed("%F %T %z", "2026-01-01 00:00:00 gmt"), kNewYear);
+  EXPECT_EQ(parsed("auto", "202512312400"), kNewYear);
+  EXPECT_EQ(parsed("auto", "2025-12-31T24:00:00+01:00"), kNewYear - 3'600'000'000);
+  EXPECT_EQ(parsed("%Y %j %H%M", "2025 365 2400"), kNewYear);
+  EXPECT_EQ(parsed("%j/%y", "001/26"), kNewYear);
+  const TimeFormat format = TimeFormat::from("iso8601").value();
+  for (const std::string& text : std::vector<std::string>{
+           "2026-01-01 10:3", "2026-01-01 10:30:1", "2025-12-31 24:00:01", "2026-01-01T",
+           "26-01-01", "-026-01-01", std::string("2026-01-01") + '\0'})
+    EXPECT_FALSE(format.parse(text).ok()) << text;
+  EXPECT_FALSE(TimeFormat::from("%d.%m.%Y").value().parse("01.02.26").ok());
+}
+
 TEST(TimeFormat, UnknownFormatsAreRefused) {
   for (const char* text : {"", "unix_s", "ISO", "%Q", "%Y-%"}) {
     EXPECT_FALSE(TimeFormat::from(text).ok()) << text;

@@ -9,8 +9,8 @@
 #include <filesystem>
 #include <fstream>
 
-#include "agent/inputs/child_program.h"
 #include "agent/inputs/input.h"
+#include "common/base/child_program.h"
 #include "tests/support/eventually.h"
 #include "tests/support/fake_sink.h"
 #include "tests/support/temp_dir.h"

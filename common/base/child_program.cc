@@ -1,4 +1,4 @@
-#include "agent/inputs/child_program.h"
+#include "common/base/child_program.h"
 
 #include <fcntl.h>
 #include <poll.h>
@@ -15,7 +15,7 @@
 
 #include "common/base/files.h"
 
-namespace dunlin::agent {
+namespace dunlin {
 
 namespace {
 
@@ -41,38 +41,59 @@ bool is_ours(std::string_view variable) {
          variable.starts_with("WATCHDOG_");
 }
 
-std::vector<char*> environment() {
-  std::vector<char*> out;
-  for (char** variable = environ; *variable != nullptr; ++variable) {
-    if (!is_ours(*variable)) out.push_back(*variable);
-  }
-  out.push_back(nullptr);
-  return out;
-}
-
-// Settings for posix_spawn. The calls that build them fail only when out of memory.
-struct Spawning {
-  posix_spawn_file_actions_t files{};
-  posix_spawnattr_t attributes{};
-
-  Spawning() {
-    posix_spawn_file_actions_init(&files);
-    posix_spawnattr_init(&attributes);
-  }
-  Spawning(const Spawning&) = delete;
-  Spawning& operator=(const Spawning&) = delete;
-  ~Spawning() {
-    posix_spawn_file_actions_destroy(&files);
-    posix_spawnattr_destroy(&attributes);
-  }
-};
-
 std::string in_words(const siginfo_t& info) {
   if (info.si_code != CLD_EXITED) return "killed by signal " + std::to_string(info.si_status);
   return info.si_status == 0 ? "" : "exit code " + std::to_string(info.si_status);
 }
 
 }  // namespace
+
+std::vector<std::string> own_environment() {
+  std::vector<std::string> all;
+  for (char** each = environ; *each != nullptr; ++each) all.emplace_back(*each);
+  return all;
+}
+
+std::vector<char*> c_strings(const std::vector<std::string>& texts) {
+  std::vector<char*> all;
+  for (const std::string& each : texts) all.push_back(const_cast<char*>(each.c_str()));
+  all.push_back(nullptr);
+  return all;
+}
+
+Result<pid_t> spawn(const Spawn& how) {
+  // The calls that build these settings fail only when out of memory.
+  posix_spawn_file_actions_t files{};
+  posix_spawn_file_actions_init(&files);
+  int stream = STDIN_FILENO;
+  for (const int fd : {how.in, how.out, how.err}) {
+    if (fd < 0) posix_spawn_file_actions_addopen(&files, stream, "/dev/null", O_RDWR, 0);
+    if (fd >= 0) posix_spawn_file_actions_adddup2(&files, fd, stream);
+    ++stream;
+  }
+  // Close all other descriptors in the child: some libraries open sockets without close-on-exec.
+  posix_spawn_file_actions_addclosefrom_np(&files, STDERR_FILENO + 1);
+
+  sigset_t none, all;
+  sigemptyset(&none);
+  sigfillset(&all);
+  posix_spawnattr_t attributes{};
+  posix_spawnattr_init(&attributes);
+  constexpr short kSignals = POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF;
+  constexpr short kWithGroup = kSignals | POSIX_SPAWN_SETPGROUP;
+  posix_spawnattr_setflags(&attributes, how.own_group ? kWithGroup : kSignals);
+  posix_spawnattr_setsigmask(&attributes, &none);
+  posix_spawnattr_setsigdefault(&attributes, &all);
+
+  pid_t pid = -1;
+  const int error = posix_spawnp(&pid, how.command.at(0).c_str(), &files, &attributes,
+                                 c_strings(how.command).data(), c_strings(how.environment).data());
+  posix_spawn_file_actions_destroy(&files);
+  posix_spawnattr_destroy(&attributes);
+  if (error == 0) return pid;
+  return {error == ENOENT ? Errc::not_found : Errc::io,
+          how.command[0] + ": " + std::generic_category().message(error)};
+}
 
 ChildProgram::ChildProgram(pid_t pid, FileDescriptor out, FileDescriptor err)
     : pid_(pid),
@@ -93,34 +114,9 @@ ChildProgram::~ChildProgram() {
 Result<ChildProgram> ChildProgram::start(const std::vector<std::string>& command) {
   DUNLIN_ASSIGN(Pipe out, Pipe::make());
   DUNLIN_ASSIGN(Pipe err, Pipe::make());
-  Spawning spawning;
-  auto* files = &spawning.files;
-  posix_spawn_file_actions_addopen(files, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-  posix_spawn_file_actions_adddup2(files, out.in.get(), STDOUT_FILENO);
-  posix_spawn_file_actions_adddup2(files, err.in.get(), STDERR_FILENO);
-  // Close all other descriptors in the child: some libraries open sockets without close-on-exec.
-  posix_spawn_file_actions_addclosefrom_np(files, STDERR_FILENO + 1);
-
-  sigset_t none, all;
-  sigemptyset(&none);
-  sigfillset(&all);
-  auto* attributes = &spawning.attributes;
-  posix_spawnattr_setflags(attributes,
-                           POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF);
-  posix_spawnattr_setpgroup(attributes, 0);
-  posix_spawnattr_setsigmask(attributes, &none);
-  posix_spawnattr_setsigdefault(attributes, &all);
-
-  std::vector<char*> argv;
-  for (const std::string& word : command) argv.push_back(const_cast<char*>(word.c_str()));
-  argv.push_back(nullptr);
-  pid_t pid = -1;
-  const int error =
-      posix_spawnp(&pid, argv[0], files, attributes, argv.data(), environment().data());
-  if (error != 0) {
-    return Error{error == ENOENT ? Errc::not_found : Errc::io,
-                 command[0] + ": " + std::generic_category().message(error)};
-  }
+  Spawn how{command, own_environment(), -1, out.in.get(), err.in.get(), true};
+  std::erase_if(how.environment, is_ours);
+  DUNLIN_ASSIGN(const pid_t pid, spawn(how));
   return ChildProgram(pid, std::move(out.out), std::move(err.out));
 }
 
@@ -151,4 +147,4 @@ Result<void> ChildProgram::kill() {
   return {Errc::timeout, "the program was killed, but still hangs in the kernel"};
 }
 
-}  // namespace dunlin::agent
+}  // namespace dunlin

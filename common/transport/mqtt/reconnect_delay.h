@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/base/backoff.h"
 #include "common/base/random.h"
 #include "common/base/time.h"
 
@@ -12,9 +13,9 @@ namespace dunlin {
 // broker reconnect at different times, but soon. When a broker refuses us, the cap grows to 5 min,
 // because a handshake costs both sides more than an unanswered port. A connection that lasted 30 s
 // resets the cap.
-class Backoff {
+class ReconnectDelay {
  public:
-  explicit Backoff(std::uint64_t seed) : random_(seed) {}
+  explicit ReconnectDelay(std::uint64_t seed) : random_(seed) {}
 
   // Returns the delay before the next attempt. `held` is how long the last connection lasted; zero
   // for a failed attempt. `refused`: the broker answered but refused us, or we do not trust it.
@@ -23,7 +24,7 @@ class Backoff {
     cap_ = held >= kHeldLongEnough ? kCapMin : std::min(cap_, cap_max);
     const Duration delay(
         static_cast<Duration::rep>(random_.below(static_cast<std::uint64_t>(cap_.count()))));
-    cap_ = std::min(cap_ * 2, cap_max);
+    cap_ = Backoff{kCapMin, cap_max}.after(cap_);
     return delay;
   }
 

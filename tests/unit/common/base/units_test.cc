@@ -1,8 +1,8 @@
-#include "common/config/units.h"
+#include "common/base/units.h"
 
 #include <gtest/gtest.h>
 
-namespace dunlin::config {
+namespace dunlin {
 namespace {
 
 using namespace std::chrono_literals;
@@ -13,6 +13,7 @@ TEST(Units, DurationsHaveUnits) {
   EXPECT_EQ(parse_duration("1.5h").value(), 90min);
   EXPECT_EQ(parse_duration("2d").value(), 48h);
   EXPECT_EQ(parse_duration("3 min").value(), 3min);
+  EXPECT_EQ(parse_duration("1w").value(), 168h);
   EXPECT_EQ(parse_duration("7us").value(), 7us);
   EXPECT_EQ(parse_duration("0").value(), 0us);
 }
@@ -40,4 +41,4 @@ TEST(Units, WrongSizesAreRefused) {
 }
 
 }  // namespace
-}  // namespace dunlin::config
+}  // namespace dunlin

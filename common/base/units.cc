@@ -1,10 +1,10 @@
-#include "common/config/units.h"
+#include "common/base/units.h"
 
 #include <charconv>
 #include <cmath>
 #include <string>
 
-namespace dunlin::config {
+namespace dunlin {
 
 namespace {
 
@@ -13,18 +13,18 @@ struct Unit {
   double factor;
 };
 
-constexpr Unit kDurations[] = {{"us", 1},     {"ms", 1e3},   {"s", 1e6},    {"m", 60e6},
-                               {"min", 60e6}, {"h", 3600e6}, {"d", 86400e6}};
+constexpr Unit kDurations[] = {{"us", 1},     {"ms", 1e3},   {"s", 1e6},     {"m", 60e6},
+                               {"min", 60e6}, {"h", 3600e6}, {"d", 86400e6}, {"w", 604800e6}};
 constexpr Unit kSizes[] = {{"", 1},      {"B", 1},
                            {"kB", 1e3},  {"KiB", 1024},
                            {"MB", 1e6},  {"MiB", 1024.0 * 1024},
                            {"GB", 1e9},  {"GiB", 1024.0 * 1024 * 1024},
                            {"TB", 1e12}, {"TiB", 1024.0 * 1024 * 1024 * 1024}};
 
-// Parses a non-negative number with its unit into base units. Accepts values up to 2^53, where
-// doubles are exact.
+// Parses a non-negative number with its unit into base units.
 template <std::size_t N>
-Result<double> parse(std::string_view text, const Unit (&units)[N], const char* example) {
+Result<double> parse_with_unit(std::string_view text, const Unit (&units)[N], double max,
+                               const char* example) {
   const auto wrong = [&]() -> Error {
     return {Errc::invalid_argument,
             "\"" + std::string(text.substr(0, 64)) + "\" is not " + example};
@@ -39,7 +39,7 @@ Result<double> parse(std::string_view text, const Unit (&units)[N], const char* 
   for (const Unit& unit : units) {
     if (unit.name != name) continue;
     const double value = std::round(number * unit.factor);
-    if (!(value <= 0x1p53)) return wrong();
+    if (!(value <= max)) return wrong();
     return value;
   }
   return wrong();
@@ -47,17 +47,17 @@ Result<double> parse(std::string_view text, const Unit (&units)[N], const char* 
 
 }  // namespace
 
-Result<std::chrono::microseconds> parse_duration(std::string_view text) {
-  DUNLIN_ASSIGN(
-      const double value,
-      parse(text, kDurations, "a duration such as \"200ms\", \"5s\", \"1.5h\" or \"2d\""));
-  return std::chrono::microseconds(static_cast<std::int64_t>(value));
+Result<Duration> parse_duration(std::string_view text, Duration longest) {
+  DUNLIN_ASSIGN(const double value,
+                parse_with_unit(text, kDurations, static_cast<double>(longest.count()),
+                                "a duration such as \"200ms\", \"5s\", \"1.5h\" or \"2d\""));
+  return Duration(static_cast<std::int64_t>(value));
 }
 
 Result<std::uint64_t> parse_size(std::string_view text) {
-  DUNLIN_ASSIGN(const double value,
-                parse(text, kSizes, "a size such as 4096, \"10kB\" or \"64MiB\""));
+  DUNLIN_ASSIGN(const double value, parse_with_unit(text, kSizes, 0x1p53,
+                                                    "a size such as 4096, \"10kB\" or \"64MiB\""));
   return static_cast<std::uint64_t>(value);
 }
 
-}  // namespace dunlin::config
+}  // namespace dunlin

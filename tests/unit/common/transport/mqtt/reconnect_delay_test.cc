@@ -1,4 +1,4 @@
-#include "common/transport/mqtt/backoff.h"
+#include "common/transport/mqtt/reconnect_delay.h"
 
 #include <gtest/gtest.h>
 
@@ -7,11 +7,11 @@ namespace {
 
 using std::chrono::seconds;
 
-TEST(Backoff, StaysBelowACapThatDoubles) {
+TEST(ReconnectDelay, StaysBelowACapThatDoubles) {
   for (const bool refused : {false, true}) {
     const Duration most = refused ? seconds(300) : seconds(20);
     for (std::uint64_t seed = 0; seed < 200; ++seed) {
-      Backoff backoff(seed);
+      ReconnectDelay backoff(seed);
       Duration cap = seconds(1);
       for (int attempt = 0; attempt < 12; ++attempt) {
         const Duration delay = backoff.next(Duration(0), refused);
@@ -23,35 +23,35 @@ TEST(Backoff, StaysBelowACapThatDoubles) {
   }
 }
 
-TEST(Backoff, ABrokerThatWasAwayIsSoonAskedAgainThoughItRefusedUsBefore) {
+TEST(ReconnectDelay, ABrokerThatWasAwayIsSoonAskedAgainThoughItRefusedUsBefore) {
   for (std::uint64_t seed = 0; seed < 200; ++seed) {
-    Backoff backoff(seed);
+    ReconnectDelay backoff(seed);
     for (int attempt = 0; attempt < 12; ++attempt) backoff.next(Duration(0), true);
     EXPECT_LT(backoff.next(Duration(0)), seconds(20));
   }
 }
 
-TEST(Backoff, UsesTheWholeRange) {
+TEST(ReconnectDelay, UsesTheWholeRange) {
   Duration longest{0};
   for (std::uint64_t seed = 0; seed < 200; ++seed) {
-    Backoff backoff(seed);
+    ReconnectDelay backoff(seed);
     for (int attempt = 0; attempt < 12; ++attempt) longest = std::max(longest, backoff.next({}));
   }
   EXPECT_GT(longest, seconds(19));
 }
 
-TEST(Backoff, ComesBackDownAfterAConnectionThatHeld) {
+TEST(ReconnectDelay, ComesBackDownAfterAConnectionThatHeld) {
   for (std::uint64_t seed = 0; seed < 200; ++seed) {
-    Backoff backoff(seed);
+    ReconnectDelay backoff(seed);
     for (int attempt = 0; attempt < 12; ++attempt) backoff.next(Duration(0));
     EXPECT_LT(backoff.next(seconds(30)), seconds(1));
   }
 }
 
-TEST(Backoff, RepeatsItselfForOneSeed) {
-  Backoff one(7);
-  Backoff same(7);
-  Backoff other(8);
+TEST(ReconnectDelay, RepeatsItselfForOneSeed) {
+  ReconnectDelay one(7);
+  ReconnectDelay same(7);
+  ReconnectDelay other(8);
   bool differs = false;
   for (int attempt = 0; attempt < 12; ++attempt) {
     const Duration delay = one.next(Duration(0));

@@ -9,12 +9,28 @@
 #include "common/base/stop_event.h"
 #include "dunlin/result.h"
 
-namespace dunlin::agent {
+namespace dunlin {
+
+// How to start a program.
+struct Spawn {
+  std::vector<std::string>
+      command;  // a program, searched in PATH if it has no slash, and arguments
+  std::vector<std::string> environment;  // NAME=value
+  int in = -1, out = -1, err = -1;       // the standard streams; -1 stands for /dev/null
+  bool own_group = false;                // the program gets a process group of its own
+};
+// Starts a program without a shell, and returns its process id. The program inherits no other file
+// descriptors, and no blocked signals. Does not use fork(), which is not safe with the MQTT
+// library.
+Result<pid_t> spawn(const Spawn& how);
+// Returns the variables of this process, as NAME=value.
+std::vector<std::string> own_environment();
+// Returns pointers to the texts and a null pointer, as exec() wants them.
+std::vector<char*> c_strings(const std::vector<std::string>& texts);
 
 // A program that runs in its own process group, with pipes for its output and an empty standard
 // input. It inherits the agent's environment (except DUNLIN_* and variables of the service
-// manager), but no file descriptors or blocked signals. We spawn it without fork(), which is not
-// safe with the MQTT library.
+// manager).
 //
 // When the program ends, the remaining processes of its group are killed.
 class ChildProgram {
@@ -49,4 +65,4 @@ class ChildProgram {
   FileDescriptor out_, err_, end_;
 };
 
-}  // namespace dunlin::agent
+}  // namespace dunlin
