@@ -6,7 +6,7 @@ dunlin_library(agent COLD
     posted.cc sampler.cc stream_types.cc
     manage/commands.cc manage/device.cc manage/diagnosis.cc manage/reconciler.cc manage/settings.cc
     manage/outputs.cc manage/rules.cc manage/updates.cc
-  DEPS dunlin::inputs dunlin::manage dunlin::daemon dunlin::update
+  DEPS dunlin::feature dunlin::inputs dunlin::manage dunlin::daemon dunlin::update
   PRIVATE_DEPS ${CMAKE_DL_LIBS})
 dunlin_program(dunlin-agent
   SOURCES main.cc

@@ -23,22 +23,18 @@ namespace dunlin::agent {
 
 namespace {
 
-api::HttpApiOptions api_options(const daemon::NodeConfig& config, Database& database,
-                                Sampler& sampler, SharedTables* tables, std::stop_token stop) {
-  return {.database = database.path(),
-          .version = kVersion,
-          .revision = kRevision,
-          .input_counts = [&sampler] { return sampler.counts(); },
-          .log_level = config.log_level,
-          .log_format = config.log_format,
-          .http_exposed = config.http_exposed,
-          .http_hosts = config.http_hosts,
-          .anonymous_writes = config.http_anonymous_writes,
-          .tls = {config.member_files.certificate, {}, {}},
-          .readings = config.http_readings,
-          .tables = tables,
-          .append = std::bind_front(store_posted, std::ref(database), std::cref(config.database),
-                                    sampler.on_readings(), stop)};
+void attach_inputs(feature::Context& context, Sampler& sampler, const std::stop_token& stop) {
+  context.append =
+      std::bind_front(store_posted, std::ref(context.database()),
+                      std::cref(context.config().database), sampler.on_readings(), stop);
+  context.on_metrics([&sampler](telemetry::MetricsPage& page) {
+    const InputCounts counts = sampler.counts();
+    page.counter("dunlin_input_errors_total", "Errors while reading inputs, by input.")
+        .add_all("input", counts.errors);
+    page.gauge("dunlin_inputs_down",
+               "Inputs that hang, or wait to be started again after a failure, by input.")
+        .add_all("input", counts.down);
+  });
 }
 
 // Serves HTTP, tables and the desired state while the database is open. Returns when the program
@@ -52,12 +48,12 @@ Result<void> serve(Device& device, Reconciler& reconciler, const std::stop_token
   if (config.database.tables) {
     DUNLIN_ASSIGN(tables, load_tables(database.node(), config));
   }
-  std::unique_ptr<api::HttpApi> http;
+  feature::Context context({database.node(), config, database.path(), tables.get(), &database});
+  attach_inputs(context, device.sampler(), session.get_token());
+  api::HttpApi* http = nullptr;
   const auto load_http = [&]() -> Result<void> {
     if (http) return {};
-    DUNLIN_ASSIGN(http,
-                  load_http_api(database.node(), api_options(config, database, device.sampler(),
-                                                             tables.get(), session.get_token())));
+    DUNLIN_ASSIGN(http, load_http_api(context));
     return {};
   };
   bool logged = false;
@@ -68,13 +64,13 @@ Result<void> serve(Device& device, Reconciler& reconciler, const std::stop_token
     if (started.ok()) started = http->listen(config.http_listen);
     if (started.ok()) {
       if (logged) log::info("http_started", {{"http_port", http->port()}});
-      database.node().problems().clear("http");
+      context.problems().clear("http");
     } else if (!std::exchange(logged, true)) {
       log::error("http_not_started", {{"error", started.error().message()}});
-      database.node().problems().set(
-          "http", {Problem::Severity::warning, "http_not_started",
-                   "The agent cannot serve HTTP: " + started.error().context,
-                   "Stop the program that has the port, or change `listen` in [http]."});
+      context.problems().set("http",
+                             {Problem::Severity::warning, "http_not_started",
+                              "The agent cannot serve HTTP: " + started.error().context,
+                              "Stop the program that has the port, or change `listen` in [http]."});
     }
   };
   const auto answer_commands = [&](FileDescriptor listener) -> Result<void> {
@@ -92,7 +88,7 @@ Result<void> serve(Device& device, Reconciler& reconciler, const std::stop_token
     if (pause == Handler::kIdle) drop_startup_pages();  // frees the pages of code that rarely runs
     return pause;
   };
-  const auto beat = [&] {
+  const auto tick = [&] {
     device.sampler().look_after();
     reconciler.tick();
     start_http();
@@ -100,7 +96,7 @@ Result<void> serve(Device& device, Reconciler& reconciler, const std::stop_token
   daemon::serve_until(session.get_token(), database, config,
                       {.http_port = http ? http->port() : 0,
                        .answer_commands = answer_commands,
-                       .beat = beat,
+                       .tick = tick,
                        .work = work,
                        .wake_fd = device.wake_fd()});
   return {};

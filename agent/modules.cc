@@ -29,13 +29,11 @@ Result<void*> load(const std::string& module, const char* name) {
 
 }  // namespace
 
-Result<std::unique_ptr<api::HttpApi>> load_http_api(node::NodeView& node,
-                                                    api::HttpApiOptions options) {
-  using Start =
-      void (*)(node::NodeView&, api::HttpApiOptions&, Result<std::unique_ptr<api::HttpApi>>&);
+Result<api::HttpApi*> load_http_api(feature::Context& context) {
+  using Start = void (*)(feature::Context&, Result<api::HttpApi*>&);
   DUNLIN_ASSIGN(void* const start, load("dunlin-agent-http.so", "dunlin_start_http_api"));
-  Result<std::unique_ptr<api::HttpApi>> result{Errc::io, "the HTTP module did not start"};
-  reinterpret_cast<Start>(start)(node, options, result);
+  Result<api::HttpApi*> result{Errc::io, "the HTTP module did not start"};
+  reinterpret_cast<Start>(start)(context, result);
   return result;
 }
 

@@ -13,8 +13,7 @@ namespace dunlin::agent {
 // are in lib/dunlin beside bin/. Both functions return `io` when their module is missing.
 
 // Loads dunlin-agent-http.so and starts the HTTP endpoints.
-Result<std::unique_ptr<api::HttpApi>> load_http_api(node::NodeView& node,
-                                                    api::HttpApiOptions options);
+Result<api::HttpApi*> load_http_api(feature::Context& context);
 // Loads dunlin-agent-tables.so and starts the service for the tables of `log`, which must outlive
 // it.
 Result<std::unique_ptr<SharedTables>> load_tables(node::ChangeLog& log,

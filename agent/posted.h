@@ -1,7 +1,7 @@
 #pragma once
 
 #include "agent/sampler.h"
-#include "common/api/http_api.h"
+#include "common/feature/context.h"
 #include "dunlin/database.h"
 
 namespace dunlin::agent {
@@ -11,6 +11,6 @@ namespace dunlin::agent {
 // has. After `timeout` or `closed` the readings may still be stored.
 Result<std::size_t> store_posted(Database& database, const DatabaseOptions& options,
                                  const Sampler::OnReadings& on_readings, std::stop_token stop,
-                                 api::PostedReadings posted);
+                                 feature::PostedReadings posted);
 
 }  // namespace dunlin::agent

@@ -38,7 +38,7 @@ std::int64_t seconds_since(Clock::time_point since) {
 // Counters of all inputs. Shared, because a hanging input may outlive the sampler.
 struct Sampler::Books {
   std::mutex mutex;
-  api::InputCounts counts;
+  InputCounts counts;
   OnReadings on_readings;  // used only while the gate is open, and without the mutex
 };
 
@@ -435,8 +435,8 @@ std::map<std::string, std::chrono::microseconds> Sampler::working() const {
   return ages;
 }
 
-api::InputCounts Sampler::counts() const {
-  api::InputCounts counts;
+InputCounts Sampler::counts() const {
+  InputCounts counts;
   {
     const std::lock_guard lock(books_->mutex);
     counts = books_->counts;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <map>
 #include <memory>
 #include <mutex>
 #include <set>
@@ -8,9 +9,14 @@
 
 #include "agent/database_gate.h"
 #include "agent/inputs/input.h"
-#include "common/api/http_api.h"
 
 namespace dunlin::agent {
+
+// Failure counts of the inputs, by their type.
+struct InputCounts {
+  std::map<std::string, std::uint64_t> errors;  // malformed lines and files
+  std::map<std::string, std::uint64_t> down;    // inputs that hang or wait after a failure
+};
 
 // Runs each input on its own thread and stores its readings in the database. Logs a failed input
 // and restarts it after 1 s, with a delay that doubles up to 5 minutes. Also logs an input that
@@ -51,7 +57,7 @@ class Sampler {
   // Each comes with the time since its latest reading.
   std::map<std::string, std::chrono::microseconds> working() const;
 
-  api::InputCounts counts() const;  // may be called from any thread
+  InputCounts counts() const;  // may be called from any thread
 
  private:
   struct Books;

@@ -1,13 +1,35 @@
+# The gateway's features, in the order in which they start. Each has a folder of this name
+# (CONTRIBUTING.md, "Add an endpoint").
+set(features
+  summaries
+  consensus
+  manage
+  rules
+  enrolment
+  sinks
+)
+
 dunlin_library(gateway COLD
-  SOURCES remote_server.cc summaries/summariser.cc
+  SOURCES feature.cc remote_server.cc
   DEPS dunlin::api dunlin::manage dunlin::daemon dunlin::shared_tables dunlin::update
   PRIVATE_DEPS CURL::libcurl nlohmann_json::nlohmann_json)
-add_subdirectory(sinks)
-add_subdirectory(consensus)
-add_subdirectory(manage)
-add_subdirectory(rules)
-dunlin_program(dunlin-gateway
-  SOURCES main.cc
-  DEPS dunlin::consensus dunlin::rules dunlin::sinks)
+
+# Each folder becomes the library dunlin::gateway_NAME, and may use the features before it.
+dunlin_drivers(FEATURE all_sources ${features})
+set(started dunlin::gateway)
+foreach(name ${features})
+  if(EXISTS ${CMAKE_CURRENT_SOURCE_DIR}/${name}/CMakeLists.txt)
+    add_subdirectory(${name})
+  else()
+    file(GLOB sources ${name}/*.cc)
+    dunlin_library(gateway_${name} COLD
+      SOURCES ${sources}
+      DEPS ${started}
+      PRIVATE_DEPS CURL::libcurl dunlin_httplib dunlin_mbedcrypto nlohmann_json::nlohmann_json)
+  endif()
+  list(APPEND started dunlin::gateway_${name})
+endforeach()
+
+dunlin_program(dunlin-gateway SOURCES main.cc DEPS ${started})
 install(TARGETS dunlin-gateway RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR} COMPONENT gateway)
 add_subdirectory(packaging)

@@ -12,7 +12,7 @@
 #include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/security/bundle.h"
-#include "common/storage/log_files.h"
+#include "common/storage/log_file.h"
 #include "common/table/service/table_request.h"
 
 namespace dunlin::cli {
@@ -132,7 +132,7 @@ Result<int> restore_snapshot(const NodeArguments& args) {
 constexpr std::int64_t kExportId = 0x444e4c58;  // "DNLX" in ASCII
 
 Result<std::size_t> write_segments(const std::string& data_dir, const std::string& path) {
-  DUNLIN_ASSIGN(storage::LogFiles files, storage::open_log_files(data_dir + "/log.db"));
+  DUNLIN_ASSIGN(storage::Connection db, storage::open_log_file(data_dir + "/log.db"));
   DUNLIN_ASSIGN(const auto membership, security::load_membership(data_dir));
   DUNLIN_ASSIGN(auto out,
                 storage::Connection::open(path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE));
@@ -146,15 +146,15 @@ Result<std::size_t> write_segments(const std::string& data_dir, const std::strin
   // needs them to read the other logs. Export the authority's log of revocations last, because the
   // gateway refuses the certificates of revoked nodes once it has read that log.
   DUNLIN_ASSIGN(auto logs,
-                files.db.prepare("SELECT l.id, iif(l.node = ?1, ?2, n.certificate) FROM logs l "
-                                 "LEFT JOIN nodes n ON n.node = lower(hex(l.node))"
-                                 " ORDER BY l.node IS ?3, l.track <> 0"));
+                db.prepare("SELECT l.id, iif(l.node = ?1, ?2, n.certificate) FROM logs l "
+                           "LEFT JOIN nodes n ON n.node = lower(hex(l.node))"
+                           " ORDER BY l.node IS ?3, l.track <> 0"));
   const NodeId self = membership ? membership->certificate.node() : NodeId{};
   const NodeId authority = membership ? membership->authority.node() : NodeId{};
   const Bytes own = membership ? membership->certificate.der() : Bytes();
   logs.bind(1, ByteView(self.bytes)).bind(2, ByteView(own)).bind(3, ByteView(authority.bytes));
   DUNLIN_ASSIGN(auto segments,
-                files.db.prepare("SELECT body FROM segments WHERE log = ?1 ORDER BY first"));
+                db.prepare("SELECT body FROM segments WHERE log = ?1 ORDER BY first"));
   std::size_t count = 0;
   while (true) {
     DUNLIN_ASSIGN(const bool more_logs, logs.step());

@@ -9,7 +9,6 @@
 #include "common/formats/format_table.h"
 #include "common/storage/quarantine.h"
 #include "common/storage/schema.h"
-#include "common/storage/shard_files.h"
 
 namespace dunlin::cli {
 
@@ -37,22 +36,11 @@ Result<Connection> open(const std::string& path) {
   return db;
 }
 
-// Lists quarantined data from all database files (shards): segments that the node refused, and
-// entries that it set aside because a log had two conflicting histories.
-Result<std::vector<Quarantine::Item>> items_of(const QuarantineOptions& args) {
-  std::vector<std::size_t> shards = storage::further_shards(database_of(args));
-  shards.insert(shards.begin(), 0);
-  std::vector<Quarantine::Item> all;
-  for (const std::size_t shard : shards) {
-    DUNLIN_ASSIGN(Connection db, open(storage::shard_file(database_of(args), shard)));
-    DUNLIN_ASSIGN(const std::vector<Quarantine::Item> items, Quarantine(db).list());
-    all.insert(all.end(), items.begin(), items.end());
-  }
-  return all;
-}
-
-Result<int> list(const QuarantineOptions& args) {
-  DUNLIN_ASSIGN(const std::vector<Quarantine::Item> items, items_of(args));
+// Lists the segments that the node refused, and the entries that it set aside because a log had two
+// conflicting histories.
+Result<int> list(const QuarantineOptions& asked) {
+  DUNLIN_ASSIGN(Connection db, open(database_of(asked)));
+  DUNLIN_ASSIGN(const std::vector<Quarantine::Item> items, Quarantine(db).list());
   nlohmann::json out = nlohmann::json::array();
   if (!args.json)
     std::printf("%-6s %-20s %-32s %-14s %5s %7s  %s\n", "id", "last", "peer", "reason", "times",

@@ -37,7 +37,7 @@ const ConsoleFile* console_file(const http::Request& request) {
   return nullptr;
 }
 
-void add_console(http::Server& server, const char* overview) {
+void add_console(std::vector<feature::Route>& routes, const char* overview) {
   const auto serve = [overview](const http::Request& request) -> http::Response {
     const ConsoleFile* const file = console_file(request);
     if (file == nullptr) return {.content_type = "text/plain; charset=utf-8", .body = overview};
@@ -47,7 +47,8 @@ void add_console(http::Server& server, const char* overview) {
                         {"Content-Security-Policy", kPolicy},
                         {"Cross-Origin-Opener-Policy", "same-origin"}}};
   };
-  for (const ConsoleFile& file : kFiles) server.route("GET", file.path, serve);
+  for (const ConsoleFile& file : kFiles)
+    routes.push_back({"GET", file.path, feature::Permission::read, serve});
 }
 
 }  // namespace dunlin::api

@@ -2,7 +2,7 @@
 
 #include <string_view>
 
-#include "common/http/server.h"
+#include "common/feature/context.h"
 
 namespace dunlin::api {
 
@@ -17,6 +17,6 @@ struct ConsoleFile {
 const ConsoleFile* console_file(const http::Request& request);
 
 // Serves the console. At `/`, clients that do not ask for HTML get the text `overview`.
-void add_console(http::Server& server, const char* overview);
+void add_console(std::vector<feature::Route>& routes, const char* overview);
 
 }  // namespace dunlin::api

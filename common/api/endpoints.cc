@@ -6,10 +6,9 @@
 #include "common/api/change_streams.h"
 #include "common/api/console.h"
 #include "common/api/key_value_endpoints.h"
+#include "common/api/node_state.h"
 #include "common/api/queries.h"
-#include "common/api/readings.h"
 #include "common/api/replaced_nodes.h"
-#include "common/api/snapshot.h"
 #include "common/log/internal_stream.h"
 #include "common/storage/quarantine.h"
 
@@ -28,10 +27,6 @@ std::string protocol_text(const NodeStatus::Protocol& speaks) {
   return std::to_string(replication::kProtocolVersion) + "." + std::to_string(speaks.minor);
 }
 
-double seconds(Duration duration) {
-  return std::chrono::duration<double>(duration).count();
-}
-
 http::Response answer(const json& body) {
   return {.body = body.dump() + "\n"};
 }
@@ -43,8 +38,8 @@ json storage_of(const NodeStatus& node) {
           {"written_bytes", node.storage->written_bytes}};
 }
 
-http::Response nodes(NodeReport report, const OneNode& only, const HttpApiOptions& options) {
-  const query::Replacements replaced = replacements_of(options.database);
+http::Response nodes(NodeReport report, const OneNode& only, const std::string& log_path) {
+  const query::Replacements replaced = replacements_of(log_path);
   json out = json::array();
   for (const NodeStatus& node : report.nodes) {
     if (node.node != only.value_or(node.node)) continue;
@@ -84,7 +79,7 @@ http::Response nodes(NodeReport report, const OneNode& only, const HttpApiOption
          {"capabilities", node.speaks ? json(node.speaks->capabilities) : json()},
          {"last_seen_us", node.last_seen},
          {"clock_synchronised", node.synchronised ? json(*node.synchronised) : json()},
-         {"clock_skew_seconds", node.skew ? json(seconds(*node.skew)) : json()},
+         {"clock_skew_seconds", node.skew ? json(to_seconds(*node.skew)) : json()},
          {"certified_until_us", node.certified_until},
          {"storage", storage_of(node)},
          {"cloned", node.cloned},
@@ -95,7 +90,7 @@ http::Response nodes(NodeReport report, const OneNode& only, const HttpApiOption
          {"failing_inputs", node.inputs.failing},
          {"streams", std::move(streams)},
          {"lag_entries", lag.entries},
-         {"lag_seconds", seconds(lag.age)}});
+         {"lag_seconds", to_seconds(lag.age)}});
   }
   return answer({{"nodes", std::move(out)}});
 }
@@ -119,7 +114,7 @@ http::Response lag(const NodeReport& report) {
     out.push_back({{"cell", name},
                    {"nodes", cell.nodes},
                    {"lag_entries_max", cell.worst.entries},
-                   {"lag_seconds_max", seconds(cell.worst.age)}});
+                   {"lag_seconds_max", to_seconds(cell.worst.age)}});
   }
   return answer({{"cells", std::move(out)}});
 }
@@ -135,7 +130,7 @@ http::Response gaps(const NodeReport& report) {
                        {"track", log.log.track.value},
                        {"first", gap.first},
                        {"last", gap.last},
-                       {"age_seconds", seconds(lag_of(log, report.now))}});
+                       {"age_seconds", to_seconds(lag_of(log, report.now))}});
       }
     }
   }
@@ -204,68 +199,65 @@ GET  /readyz      whether it can store and replicate
 
 }  // namespace
 
-void add_endpoints(http::Server& server, NodeView& node, telemetry::Metrics& metrics, Guard& guard,
-                   EventStream& events, const HttpApiOptions& options, std::stop_token stop) {
+std::vector<feature::Route> node_routes(const feature::Context& context, Guard& guard,
+                                        EventStream& events) {
+  using feature::Permission;
+  using http::Request;
+  NodeView& node = context.node();
+  const std::string& log_path = context.log_path();
+  SharedTables* const tables = context.tables();
+  std::vector<feature::Route> routes;
+  const auto get = [&](const char* path, http::Handler handler) {
+    routes.push_back({"GET", path, Permission::read, std::move(handler)});
+  };
   const auto with_report = [&](http::Response (*make)(const NodeReport&)) {
-    return [&node, &options, make](const http::Request&) {
-      return make(in_service(node.report(), options.database));
+    return [&node, &log_path, make](const Request&) {
+      return make(in_service(node.report(), log_path));
     };
   };
   // Makes the handler for an endpoint that reports on all nodes, or on the one node that the URL
   // parameter `node` names.
   const auto about_nodes = [&](const auto& make) {
-    return [&node, &options, make](const http::Request& request) {
+    return [&node, &log_path, make](const Request& request) {
       const std::optional<std::string> only = request.parameter("node");
-      if (!only) return make(node.report(), OneNode(), options);
+      if (!only) return make(node.report(), OneNode(), log_path);
       const Result<NodeId> id = NodeId::from_string(*only);
-      return id.ok() ? make(node.report(), *id, options) : http::problem(id.error());
+      return id.ok() ? make(node.report(), *id, log_path) : http::problem(id.error());
     };
   };
-  add_console(server, kOverview);
-  guard.add_routes(server);
-  server.route(
-      "GET", "/v1/status",
-      about_nodes([&events](NodeReport report, const OneNode& only, const HttpApiOptions&) {
+  add_console(routes, kOverview);
+  get("/v1/status", about_nodes([&events](NodeReport report, const OneNode& only, const auto&) {
         return http::Response{.body = events.status_of(std::move(report), only).to_json() + "\n"};
       }));
-  server.route("GET", "/v1/stream", [&events](const http::Request&) { return events.open(); });
-  server.route("GET", "/v1/nodes", about_nodes(&nodes));
-  server.route("GET", "/v1/lag", with_report(lag));
-  server.route("GET", "/v1/gaps", with_report(gaps));
-  const auto readings = std::make_shared<Readings>(options.database, options.readings);
-  server.route("GET", "/metrics",
-               [&node, &metrics, &guard, options, readings](const http::Request&) {
-                 const NodeReport report = in_service(node.report(), options.database);
-                 telemetry::Snapshot snapshot = make_snapshot(report, guard, options);
-                 readings->add_to(snapshot, report.now.utc);
-                 if (options.add_engines) options.add_engines(snapshot);
-                 return http::Response{.content_type = telemetry::Metrics::kContentType,
-                                       .body = metrics.render(snapshot)};
-               });
-  const auto queries = std::make_shared<Queries>(options.database, options.history,
-                                                 options.agreed_writes_max, std::move(stop));
-  server.route("POST", "/v1/sql",
-               [queries, &guard, tables = options.tables](const http::Request& request) {
-                 return queries->sql(request, guard, tables);
-               });
-  server.route("GET", "/v1/series",
-               [queries](const http::Request& request) { return queries->series(request); });
-  server.route("GET", "/v1/fields",
-               [queries](const http::Request& request) { return queries->fields(request); });
-  server.route("POST", "/v1/quarantine", [queries, &guard, &options](const http::Request& request) {
-    if (std::optional<http::Response> refused = guard.write_refusal(request)) return *refused;
-    return queries->write([&] {
-      const Result<void> done = settle(options.database, request);
-      return done.ok() ? http::Response{.status = 204} : http::problem(done.error());
-    });
-  });
-  server.route("GET", "/v1/holders", std::bind_front(holders, options.tables));
-  add_key_values(server, queries, guard, options);
-  server.route("GET", "/v1/changes",
-               [streams = std::make_shared<ChangeStreams>(options.tables)](
-                   const http::Request& request) { return streams->open(request); });
-  server.route("GET", "/healthz", [](const http::Request&) { return answer({{"alive", true}}); });
-  server.route("GET", "/readyz", [&node](const http::Request&) { return ready(node); });
+  get("/v1/stream", [&events](const Request&) { return events.open(); });
+  get("/v1/nodes", about_nodes(&nodes));
+  get("/v1/lag", with_report(lag));
+  get("/v1/gaps", with_report(gaps));
+  const auto queries = std::make_shared<Queries>(log_path, context.history,
+                                                 context.agreed_writes_max, context.stopping());
+  // Only the statement tells whether the request writes, so this handler asks the guard itself.
+  routes.push_back(
+      {"POST", "/v1/sql", Permission::read, [queries, &guard, tables](const Request& request) {
+         return queries->sql(request, guard, tables);
+       }});
+  get("/v1/series", std::bind_front(&Queries::series, queries));
+  get("/v1/fields", std::bind_front(&Queries::fields, queries));
+  routes.push_back(
+      {"POST", "/v1/quarantine", Permission::write, [queries, &log_path](const Request& request) {
+         return queries->write([&] {
+           const Result<void> done = settle(log_path, request);
+           return done.ok() ? http::Response{.status = 204} : http::problem(done.error());
+         });
+       }});
+  get("/v1/holders", std::bind_front(holders, tables));
+  add_key_values(routes, queries, tables);
+  get("/v1/changes",
+      std::bind_front(&ChangeStreams::open, std::make_shared<ChangeStreams>(tables)));
+  get("/readyz", [&node](const Request&) { return ready(node); });
+  routes.push_back({"GET", "/healthz", Permission::anybody, [](const Request&) {
+                      return answer({{"alive", true}});
+                    }});
+  return routes;
 }
 
 }  // namespace dunlin::api

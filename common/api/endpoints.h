@@ -2,15 +2,12 @@
 
 #include "common/api/event_stream.h"
 #include "common/api/guard.h"
-#include "common/api/http_api.h"
-#include "common/http/server.h"
-#include "common/telemetry/metrics.h"
 
 namespace dunlin::api {
 
-// Adds all endpoints to the server. All references must outlive it. `stop` ends running queries.
-void add_endpoints(http::Server& server, node::NodeView& node, telemetry::Metrics& metrics,
-                   Guard& guard, EventStream& events, const HttpApiOptions& options,
-                   std::stop_token stop);
+// Returns the routes for the console, the status, queries and tables. Each call gives routes with a
+// connection to the database of their own. All arguments must outlive the routes.
+std::vector<feature::Route> node_routes(const feature::Context& context, Guard& guard,
+                                        EventStream& events);
 
 }  // namespace dunlin::api

@@ -108,7 +108,7 @@ void EventStream::add_changes() {
 
 FleetStatus EventStream::status_of(node::NodeReport report, const std::optional<NodeId>& only) {
   quotas_.add_to(report);
-  return FleetStatus(in_service(std::move(report), database_), only, add_engines_);
+  return FleetStatus(in_service(std::move(report), context_.log_path()), only, context_.status());
 }
 
 // Recomputes the fleet's status. Releases the lock meanwhile to avoid a deadlock: report() waits
@@ -116,7 +116,7 @@ FleetStatus EventStream::status_of(node::NodeReport report, const std::optional<
 void EventStream::update_status(std::unique_lock<std::mutex>& lock) {
   std::shared_ptr<const FleetStatus> before = status_;
   lock.unlock();
-  const auto status = std::make_shared<const FleetStatus>(status_of(node_.report(), {}));
+  const auto status = std::make_shared<const FleetStatus>(status_of(context_.node().report(), {}));
   const auto changes = before ? status->changes_since(*before) : std::nullopt;
   lock.lock();
   status_ = status;

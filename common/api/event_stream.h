@@ -22,12 +22,8 @@ class EventStream {
   static constexpr std::size_t kClientsMax = 48;
 
   // The thread calls `wake` when clients have new events. This object must outlive its responses.
-  EventStream(node::NodeView& node, std::string database, std::function<void()> wake,
-              telemetry::AddEngines add_engines = {})
-      : node_(node),
-        database_(std::move(database)),
-        wake_(std::move(wake)),
-        add_engines_(std::move(add_engines)) {}
+  EventStream(const feature::Context& context, std::function<void()> wake)
+      : context_(context), wake_(std::move(wake)) {}
 
   http::Response open();
   // Returns the status of the fleet, or of one node, for a report of this node.
@@ -47,11 +43,9 @@ class EventStream {
   // Returns the events after the one with the number `cursor`, and advances the cursor.
   std::string events_after(std::optional<std::uint64_t>& cursor);
 
-  node::NodeView& node_;
-  const std::string database_;  // the path of the log
+  const feature::Context& context_;
   const std::function<void()> wake_;
-  const telemetry::AddEngines add_engines_;
-  QuotaWatch quotas_{database_};
+  QuotaWatch quotas_{context_.log_path()};
 
   std::mutex mutex_;
   std::condition_variable_any changed_;

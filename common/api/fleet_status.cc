@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "common/api/node_state.h"
 #include "common/api/problems.h"
-#include "common/api/snapshot.h"
 
 namespace dunlin::api {
 
@@ -59,25 +59,11 @@ std::map<NodeId, std::vector<Problem>> listed_by_node(const node::NodeReport& re
   return by_node;
 }
 
-json sinks_of(const std::vector<telemetry::Snapshot::Sink>& sinks) {
-  json out = json::array();
-  for (const telemetry::Snapshot::Sink& sink : sinks) {
-    out.push_back({{"name", sink.name},
-                   {"type", sink.type},
-                   {"up", sink.up},
-                   {"lag_seconds", sink.lag / std::chrono::seconds(1)},
-                   {"replay_entries", sink.replay_entries}});
-  }
-  return out;
-}
-
 }  // namespace
 
 FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<NodeId>& only,
-                         const telemetry::AddEngines& add_engines)
+                         const feature::Status& features)
     : time_(report.now.utc) {
-  telemetry::Snapshot engines;
-  if (add_engines) add_engines(engines);
   // The readings of some nodes reach this gateway only through another gateway. If no other gateway
   // is online, count these nodes as offline.
   const bool relayed = std::ranges::any_of(report.nodes, [&](const NodeStatus& node) {
@@ -99,7 +85,7 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
     };
     if (node.node == report.self) {
       add(own_problems(report));
-      add(engine_problems(engines));
+      add(features.problems);
     }
     if (!node.revoked) add(problems_of(node, offline, report));
     if (const auto found = listed.find(node.node); found != listed.end() && !node.revoked)
@@ -115,13 +101,16 @@ FleetStatus::FleetStatus(const node::NodeReport& report, const std::optional<Nod
   }
   std::ranges::sort(rows_);
   const std::size_t total = all.size();
-  summary_ = dumped({{"self", report.self.to_string()},
-                     {"devices", devices},
-                     {"reporting", reporting},
-                     {"attention", attention},
-                     {"sinks", sinks_of(engines.sinks)},
-                     {"problems_total", total},
-                     {"problems", most_urgent(std::move(all))}});
+  json summary{{"self", report.self.to_string()},
+               {"devices", devices},
+               {"reporting", reporting},
+               {"attention", attention},
+               {"sinks", json::array()},
+               {"problems_total", total},
+               {"problems", most_urgent(std::move(all))}};
+  for (const auto& [name, text] : features.members)
+    summary[name] = json::parse(text, nullptr, false);
+  summary_ = dumped(summary);
 }
 
 std::string FleetStatus::json_with(const std::vector<std::string>& rows, bool complete) const {

@@ -4,8 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "common/node/node_view.h"
-#include "common/telemetry/snapshot.h"
+#include "common/feature/context.h"
 
 namespace dunlin::api {
 
@@ -17,7 +16,7 @@ class FleetStatus {
 
   // With `only`, the status covers that one node.
   explicit FleetStatus(const node::NodeReport& report, const std::optional<NodeId>& only = {},
-                       const telemetry::AddEngines& add_engines = {});
+                       const feature::Status& features = {});
 
   std::string to_json() const;
   // Returns JSON that lists only the nodes that differ from `before`; nothing if all is the same.

@@ -82,8 +82,9 @@ std::optional<http::Response> Guard::foreign_page(const http::Request& request) 
 
 std::optional<http::Response> Guard::https_refusal(const http::Request& request) {
   if (std::optional<http::Response> refused = foreign_page(request)) return refused;
-  for (const char* open : {"/healthz", "/v1/authority", "/v1/enrol", "/v1/sign-in"}) {
-    if (request.path == open) return std::nullopt;
+  {
+    const std::lock_guard lock(mutex_);
+    if (open_.contains({request.method, request.path})) return std::nullopt;
   }
   if (console_file(request) != nullptr) return std::nullopt;
   const Bytes certificate = identity_of(request).certificate;
@@ -177,17 +178,32 @@ void Guard::set_http_address(std::string address) {
   http_address_ = std::move(address);
 }
 
-void Guard::add_routes(http::Server& server) {
-  using http::Request;
-  server.route("POST", "/v1/ticket",
-               [this](const Request& request) { return issue_ticket(request); });
-  server.route("POST", "/v1/sign-in", [this](const Request& request) { return sign_in(request); });
-  server.route("DELETE", "/v1/session", [this](const Request& request) {
+std::vector<feature::Route> Guard::routes() {
+  using enum feature::Permission;
+  const auto sign_out = [this](const http::Request& request) {
     sessions_.close(session_of(request), request.header("host"));
     return request.tls ? set_session(request, "") : http::Response{.status = 204};
-  });
-  server.route("GET", "/v1/session",
-               [this](const Request& request) { return describe_session(request); });
+  };
+  return {{"POST", "/v1/ticket", read, std::bind_front(&Guard::issue_ticket, this)},
+          {"POST", "/v1/sign-in", anybody, std::bind_front(&Guard::sign_in, this)},
+          {"DELETE", "/v1/session", read, sign_out},
+          {"GET", "/v1/session", read, std::bind_front(&Guard::describe_session, this)}};
+}
+
+// The server has checked the right to read before it read the body: see https_refusal().
+void Guard::serve(http::Server& server, const std::vector<feature::Route>& routes) {
+  const std::lock_guard lock(mutex_);
+  for (const feature::Route& route : routes) {
+    if (route.permission == feature::Permission::anybody) open_.emplace(route.method, route.path);
+    const auto writes = [this, handler = route.handler](http::Request request) {
+      // Ask for the name first: a session that has expired by then is also refused below.
+      request.user = writer_of(request).value_or("");
+      const std::optional<http::Response> refused = write_refusal(request);
+      return refused ? *refused : handler(request);
+    };
+    server.route(route.method, route.path,
+                 route.permission == feature::Permission::write ? writes : route.handler);
+  }
 }
 
 bool Guard::covers(const std::string& cell) const {

@@ -3,12 +3,13 @@
 #include <map>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "common/api/sessions.h"
+#include "common/feature/context.h"
 #include "common/http/server.h"
-#include "common/node/node_view.h"
 #include "common/telemetry/rate_limit.h"
 
 namespace dunlin::api {
@@ -41,8 +42,10 @@ class Guard {
 
   // Sets the HOST:PORT on which plain HTTP listens, for `dunlin console`.
   void set_http_address(std::string address);
-  // Adds the endpoints for signing in and out. The guard must outlive the server.
-  void add_routes(http::Server& server);
+  // Returns the routes for signing in and out.
+  std::vector<feature::Route> routes();
+  // Adds routes to a server, and enforces their permissions. The guard must outlive the server.
+  void serve(http::Server& server, const std::vector<feature::Route>& routes);
   // Counts a client whose TLS handshake failed.
   void note_no_handshake(const Error& why);
   // Returns the number of refused requests and failed handshakes for each reason, such as
@@ -69,6 +72,7 @@ class Guard {
   mutable std::mutex mutex_;
   std::map<std::string, std::uint64_t> refused_;
   std::string http_address_;
+  std::set<std::pair<std::string, std::string>> open_;  // methods and paths that anybody may use
 };
 
 }  // namespace dunlin::api

@@ -3,9 +3,11 @@
 #include <atomic>
 
 #include "common/api/endpoints.h"
-#include "common/api/enrolment.h"
-#include "common/api/guard.h"
+#include "common/api/metrics.h"
 #include "common/api/reading_endpoints.h"
+#include "common/api/readings.h"
+#include "common/api/replaced_nodes.h"
+#include "common/telemetry/log.h"
 
 namespace dunlin::api {
 
@@ -13,29 +15,12 @@ namespace {
 
 class Serving final : public HttpApi {
  public:
-  Serving(node::NodeView& node, HttpApiOptions options)
-      : node_(node),
-        options_(std::move(options)),
-        guard_(node, options_.cells, options_.http_hosts, options_.anonymous_writes),
-        metrics_({options_.version, options_.revision}) {
-    log::set_level(options_.log_level);
-    log::set_format(options_.log_format);
-    node.on_replicated([this](const replication::Replicated&, Duration latency) {
-      metrics_.observe_replication_latency(latency);
-    });
-    node.on_readings([this](const NodeId& origin, UtcMicros earliest) {
-      if (options_.on_readings) options_.on_readings();
-      events_.readings_stored(origin, earliest);
-      if (readings_.followed()) wake_streams();
-    });
+  explicit Serving(feature::Context& context) : context_(context) {
     add_routes(http_);
     add_routes(local_);
   }
   ~Serving() override {
-    stopping_.request_stop();
-    node_.on_replicated({});
-    node_.on_readings({});
-    if (options_.tables != nullptr) (void)options_.tables->on_event({});
+    context_.node().on_replicated({});
     events_.stop();
     http_.stop();
     local_.stop();
@@ -43,10 +28,16 @@ class Serving final : public HttpApi {
   }
 
   Result<void> start() {
-    DUNLIN_TRY(start_servers());
+    context_.node().on_replicated([this](const replication::Replicated&, Duration latency) {
+      metrics_.observe_replication_latency(latency);
+    });
+    context_.on_readings([this](const NodeId& origin, UtcMicros earliest) {
+      events_.readings_stored(origin, earliest);
+      if (readings_.followed()) wake_streams();
+    });
+    context_.on_event(std::bind_front(&Serving::on_event, this));
+    if (!config_.https_listen.empty()) DUNLIN_TRY(start_https());
     started_ = true;
-    if (options_.tables != nullptr)
-      DUNLIN_TRY(options_.tables->on_event([this](const Event& event) { on_event(event); }));
     // Wake the streaming responses, because a client may have connected during the start.
     wake_streams();
     return {};
@@ -54,7 +45,7 @@ class Serving final : public HttpApi {
   Result<void> listen(const std::string& address) override {
     DUNLIN_ASSIGN(port_, http_.start(address));
     guard_.set_http_address(address.substr(0, address.rfind(':') + 1) + std::to_string(port_));
-    if (options_.http_exposed) log::warn("http_exposed", {{"listen", address}});
+    if (config_.http_exposed) log::warn("http_exposed", {{"listen", address}});
     return {};
   }
   void answer_commands(FileDescriptor listener) override { local_.start(std::move(listener)); }
@@ -63,9 +54,27 @@ class Serving final : public HttpApi {
 
  private:
   void add_routes(http::Server& server) {
-    add_endpoints(server, node_, metrics_, guard_, events_, options_, stopping_.get_token());
-    readings_.add_routes(server);
-    if (options_.add_routes) options_.add_routes(server, guard_);
+    guard_.serve(server, guard_.routes());
+    guard_.serve(server, node_routes(context_, guard_, events_));
+    guard_.serve(server, readings_.routes());
+    guard_.serve(server, {{"GET", "/metrics", feature::Permission::read,
+                           [this](const http::Request&) { return scrape(); }}});
+    guard_.serve(server, context_.routes());
+  }
+
+  http::Response scrape() {
+    const node::NodeReport report = in_service(context_.node().report(), context_.log_path());
+    telemetry::MetricsPage page;
+    add_process_metrics(page, config_.member_files.certificate);
+    add_node_metrics(page, report);
+    page.counter("dunlin_http_refused_total", "Requests refused, by reason.")
+        .add_all("reason", guard_.refused());
+    page.gauge("dunlin_http_exposed",
+               "1 if plain HTTP, without authentication, is open to other machines.")
+        .add(config_.http_exposed);
+    newest_.add_to(page, report.now.utc);
+    context_.add_metrics(page);
+    return {.content_type = Metrics::kContentType, .body = metrics_.render(std::move(page))};
   }
 
   void wake_streams() {
@@ -78,36 +87,34 @@ class Serving final : public HttpApi {
     if (event.kind == Event::Kind::change) events_.table_changed(event.subject);
     if (event.kind == Event::Kind::conflict) events_.table_changed("conflicts");
     if (event.kind == Event::Kind::schema) events_.table_changed("sqlite_schema");
-    if (options_.on_event) options_.on_event(event);
     wake_streams();
   }
 
-  Result<void> start_servers() {
-    if (!options_.listen.empty()) DUNLIN_TRY(listen(options_.listen));
-    if (options_.https_listen.empty()) return {};
+  Result<void> start_https() {
     http::ServerOptions members_only{.threads = threads_};
-    DUNLIN_ASSIGN(members_only.tls, http::TlsContext::load(options_.tls));
-    members_only.guard = [this](const http::Request& request) {
-      return guard_.https_refusal(request);
-    };
-    members_only.on_no_handshake = [this](const Error& why) { guard_.note_no_handshake(why); };
+    const auto& [certificate, key, authority] = config_.member_files;
+    DUNLIN_ASSIGN(members_only.tls,
+                  http::TlsContext::load({certificate, key, authority, config_.browser_certificate,
+                                          config_.browser_key}));
+    members_only.guard = std::bind_front(&Guard::https_refusal, &guard_);
+    members_only.on_no_handshake = std::bind_front(&Guard::note_no_handshake, &guard_);
     https_ = std::make_unique<http::Server>(std::move(members_only));
     add_routes(*https_);
-    if (!options_.issuer.empty()) add_enrolment(*https_, options_.issuer, options_.tls.authority);
-    DUNLIN_ASSIGN(https_port_, https_->start(options_.https_listen));
+    DUNLIN_ASSIGN(https_port_, https_->start(config_.https_listen));
     return {};
   }
 
-  node::NodeView& node_;
-  HttpApiOptions options_;
-  std::stop_source stopping_;
-  Guard guard_;
-  telemetry::Metrics metrics_;
-  EventStream events_{node_, options_.database, [this] { wake_streams(); }, options_.add_engines};
+  feature::Context& context_;
+  const daemon::NodeConfig& config_ = context_.config();
+  Guard guard_{context_.node(), config_.database.cells, config_.http_hosts,
+               config_.http_anonymous_writes};
+  Metrics metrics_;
+  Readings newest_{context_.log_path(), config_.http_readings};
+  EventStream events_{context_, [this] { wake_streams(); }};
   // Set once the servers have started. Only then may other threads use the HTTPS server.
   std::atomic<bool> started_ = false;
-  ReadingEndpoints readings_{guard_, options_};
-  const std::size_t threads_ = http::ServerOptions().threads + options_.agreed_writes_max;
+  ReadingEndpoints readings_{context_};
+  const std::size_t threads_ = http::ServerOptions().threads + context_.agreed_writes_max;
   http::Server http_{
       {.threads = threads_, .guard = std::bind_front(&Guard::http_refusal, &guard_)}};
   // This server needs no guard, because the Unix socket's permissions control access.
@@ -118,10 +125,10 @@ class Serving final : public HttpApi {
 
 }  // namespace
 
-Result<std::unique_ptr<HttpApi>> HttpApi::start(node::NodeView& node, HttpApiOptions options) {
-  auto serving = std::make_unique<Serving>(node, std::move(options));
-  DUNLIN_TRY(serving->start());
-  return std::unique_ptr<HttpApi>(std::move(serving));
+Result<HttpApi*> HttpApi::start(feature::Context& context) {
+  Serving& serving = context.keep(std::make_unique<Serving>(context));
+  DUNLIN_TRY(serving.start());
+  return &serving;
 }
 
 }  // namespace dunlin::api

@@ -25,7 +25,7 @@ bool names(const std::string& header, const std::optional<std::string>& present)
 
 class KeyValueEndpoints {
  public:
-  KeyValueEndpoints(SharedTables& tables, Guard& guard) : tables_(tables), guard_(guard) {}
+  explicit KeyValueEndpoints(SharedTables& tables) : tables_(tables) {}
 
   http::Response get(const http::Request& request) {
     const std::string key = request.path.substr(kPath.size());
@@ -41,7 +41,6 @@ class KeyValueEndpoints {
 
   // Stores `value` under the key. Deletes the key if `value` is nullopt.
   http::Response change(const http::Request& request, const std::optional<std::string>& value) {
-    if (std::optional<http::Response> refused = guard_.write_refusal(request)) return *refused;
     const std::string match = request.header("if-match"), none = request.header("if-none-match");
     const auto accepts = [&](const std::optional<std::string>& present) {
       return (match.empty() || names(match, present)) && (none.empty() || !names(none, present));
@@ -70,27 +69,27 @@ class KeyValueEndpoints {
   }
 
   SharedTables& tables_;
-  Guard& guard_;
 };
 
 }  // namespace
 
-void add_key_values(http::Server& server, const std::shared_ptr<Queries>& queries, Guard& guard,
-                    const HttpApiOptions& options) {
+void add_key_values(std::vector<feature::Route>& routes, const std::shared_ptr<Queries>& queries,
+                    SharedTables* tables) {
+  using enum feature::Permission;
   const std::string path = std::string(kPath) + "*";
-  if (options.tables == nullptr) {
+  if (tables == nullptr) {
     for (const char* method : {"GET", "PUT", "DELETE"})
-      server.route(method, path, [](const auto&) { return Queries::no_tables(); });
+      routes.push_back({method, path, read, [](const auto&) { return Queries::no_tables(); }});
     return;
   }
-  const auto endpoints = std::make_shared<KeyValueEndpoints>(*options.tables, guard);
-  server.route("GET", path, [endpoints](const auto& request) { return endpoints->get(request); });
-  server.route("PUT", path, [queries, endpoints](const auto& request) {
-    return queries->write([&] { return endpoints->change(request, request.body); });
-  });
-  server.route("DELETE", path, [queries, endpoints](const auto& request) {
-    return queries->write([&] { return endpoints->change(request, {}); });
-  });
+  const auto endpoints = std::make_shared<KeyValueEndpoints>(*tables);
+  const auto change = [queries, endpoints](const http::Request& request) {
+    const auto value = request.method == "PUT" ? std::optional(request.body) : std::nullopt;
+    return queries->write([&] { return endpoints->change(request, value); });
+  };
+  routes.push_back({"GET", path, read, std::bind_front(&KeyValueEndpoints::get, endpoints)});
+  routes.push_back({"PUT", path, write, change});
+  routes.push_back({"DELETE", path, write, change});
 }
 
 }  // namespace dunlin::api

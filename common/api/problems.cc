@@ -1,6 +1,6 @@
 #include "common/api/problems.h"
 
-#include "common/api/snapshot.h"
+#include "common/api/node_state.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/log/internal_stream.h"
@@ -136,37 +136,6 @@ Problems own_problems(const node::NodeReport& report) {
         {warning, "quarantine",
          "The quarantine holds " + count_of(report.disk.quarantined, "refused segment") + ".",
          "Look at the senders and reasons, then release or discard each segment."});
-  return out;
-}
-
-Problems engine_problems(const telemetry::Snapshot& engines) {
-  Problems out;
-  if (const auto& etcd = engines.consensus; etcd && etcd->halted) {
-    out.push_back({critical, "consensus_halted",
-                   "Writes to agreed tables are halted, because etcd has lost some.",
-                   "Start all gateways, and then run `dunlin sql \"CONSENSUS RECOVER\"` on one."});
-  } else if (etcd && !etcd->error.empty()) {
-    out.push_back({warning, "consensus_unavailable", "Writes to agreed tables fail: " + etcd->error,
-                   "Check that most nodes of etcd run, and the url in [consensus]."});
-  }
-  for (const telemetry::Snapshot::Sink& sink : engines.sinks) {
-    const std::string subject = "The sink " + sink.name;
-    if (!sink.error.empty()) {
-      out.push_back({warning, "sink_down", subject + " is down: " + sink.error,
-                     "Check its engine, or correct its [[sink]] and reload the gateway. The "
-                     "gateway keeps the readings as long as it has room."});
-    } else if (sink.lag > kLagMax) {
-      out.push_back({warning, "sink_behind", subject + " is more than ten minutes behind.",
-                     "Run `dunlin sink list`, and check the load of its engine."});
-    }
-    if (!sink.problem.empty())
-      out.push_back({warning, "sink_problem", subject + " reports: " + sink.problem,
-                     "Run `dunlin sink check` to see which devices this concerns."});
-    if (sink.lost_entries > 0)
-      out.push_back({notice, "sink_lost",
-                     subject + " has lost readings, because the gateway had to delete them first.",
-                     "Run `dunlin sink check` to see the devices. Give the gateway more room."});
-  }
   return out;
 }
 

@@ -5,14 +5,11 @@
 
 #include "common/base/problem.h"
 #include "common/node/node_view.h"
-#include "common/telemetry/snapshot.h"
 
 namespace dunlin::api {
 
 // Returns the problems of the node that made the report: with its broker, disk and quarantine.
 std::vector<Problem> own_problems(const node::NodeReport& report);
-// Returns the problems of a gateway's sinks and agreed tables.
-std::vector<Problem> engine_problems(const telemetry::Snapshot& engines);
 
 // Returns the problems of any node of the report. `offline` says that the node does not report.
 std::vector<Problem> problems_of(const replication::NodeStatus& node, bool offline,

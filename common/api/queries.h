@@ -18,7 +18,7 @@ namespace dunlin::api {
 // Thread-safe.
 class Queries {
  public:
-  // See HttpApiOptions for `history` and `agreed_writes_max`. `stop` ends a running query.
+  // See feature::Context for `history` and `agreed_writes_max`. `stop` ends a running query.
   explicit Queries(std::string path, query::History history = {}, std::size_t agreed_writes_max = 0,
                    std::stop_token stop = {})
       : path_(std::move(path)),

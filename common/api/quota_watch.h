@@ -5,6 +5,7 @@
 #include <string>
 
 #include "common/node/node_view.h"
+#include "common/query/follower.h"
 
 namespace dunlin::api {
 
@@ -19,12 +20,12 @@ class QuotaWatch {
   void add_to(node::NodeReport& report);
 
  private:
-  Result<void> look();
+  Result<void> refresh();
 
   const std::string database_;
   std::mutex mutex_;
-  Instant next_look_{};
-  std::string fingerprint_;  // of the definitions, boot times and revocations at the last look
+  Instant next_refresh_{};
+  std::optional<query::Follower> follower_;
   std::set<NodeId> nodes_;
 };
 

@@ -5,8 +5,11 @@
 
 #include "common/formats/format_table.h"
 #include "common/query/tail.h"
+#include "common/telemetry/log.h"
 
 namespace dunlin::api {
+
+using feature::PostedReadings;
 
 namespace {
 
@@ -128,16 +131,18 @@ Result<PostedReadings> parse_posted_readings(const std::string& body) {
   }
 }
 
-void ReadingEndpoints::add_routes(http::Server& server) {
-  server.route("GET", "/v1/readings", std::bind_front(&ReadingEndpoints::follow, this));
-  server.route("POST", "/v1/readings", std::bind_front(&ReadingEndpoints::append, this));
+std::vector<feature::Route> ReadingEndpoints::routes() {
+  using enum feature::Permission;
+  return {{"GET", "/v1/readings", read, std::bind_front(&ReadingEndpoints::follow, this)},
+          {"POST", "/v1/readings", write, std::bind_front(&ReadingEndpoints::append, this)}};
 }
 
 http::Response ReadingEndpoints::follow(const http::Request& request) {
   const std::shared_ptr<void> place(nullptr, [this](void*) { --followers_; });
   if (++followers_ > kFollowersMax)
     return http::problem(503, "busy", "Busy", "8 programs follow readings already; close one");
-  const auto tail = query::Tail::open(options_.database, request.parameter("stream").value_or(""));
+  const auto tail =
+      query::Tail::open(context_.log_path(), request.parameter("stream").value_or(""));
   if (!tail.ok()) return http::problem(tail.error());
   const auto more = [place, tail = *tail](bool idle) -> std::optional<std::string> {
     const auto readings = tail->next();
@@ -154,8 +159,7 @@ http::Response ReadingEndpoints::follow(const http::Request& request) {
 }
 
 http::Response ReadingEndpoints::append(const http::Request& request) {
-  if (std::optional<http::Response> refused = guard_.write_refusal(request)) return *refused;
-  if (!options_.append)
+  if (!context_.append)
     return http::problem(
         {Errc::invalid_argument,
          "this node is a gateway, which has no readings of its own; send them to an agent"});
@@ -165,7 +169,7 @@ http::Response ReadingEndpoints::append(const http::Request& request) {
   if (appending_.exchange(true))
     return http::problem(503, "busy", "Busy", "another append is under way; try again");
   const std::shared_ptr<void> turn(nullptr, [this](void*) { appending_ = false; });
-  const Result<std::size_t> stored = options_.append(*std::move(posted));
+  const Result<std::size_t> stored = context_.append(*std::move(posted));
   if (!stored.ok()) return http::problem(stored.error());
   return {.body = json{{"stored", *stored}}.dump() + "\n"};
 }

@@ -2,8 +2,7 @@
 
 #include <atomic>
 
-#include "common/api/guard.h"
-#include "common/api/http_api.h"
+#include "common/feature/context.h"
 
 namespace dunlin::api {
 
@@ -11,10 +10,9 @@ namespace dunlin::api {
 // POST appends readings to an agent's log. Thread-safe. This object must outlive the servers.
 class ReadingEndpoints {
  public:
-  ReadingEndpoints(Guard& guard, const HttpApiOptions& options)
-      : guard_(guard), options_(options) {}
+  explicit ReadingEndpoints(const feature::Context& context) : context_(context) {}
 
-  void add_routes(http::Server& server);
+  std::vector<feature::Route> routes();
   // Returns whether a client waits for readings. If so, wake the servers' streams when some arrive.
   bool followed() const { return followers_ > 0; }
 
@@ -22,13 +20,12 @@ class ReadingEndpoints {
   http::Response follow(const http::Request& request);
   http::Response append(const http::Request& request);
 
-  Guard& guard_;
-  const HttpApiOptions& options_;
+  const feature::Context& context_;
   std::atomic<int> followers_ = 0;
   std::atomic<bool> appending_ = false;
 };
 
 // Parses the body of POST /v1/readings. Returns `invalid_argument` with the first error.
-Result<PostedReadings> parse_posted_readings(const std::string& body);
+Result<feature::PostedReadings> parse_posted_readings(const std::string& body);
 
 }  // namespace dunlin::api

@@ -9,10 +9,16 @@ namespace dunlin::api {
 
 using query::Table;
 using query::Value;
-using telemetry::Snapshot;
+using telemetry::MetricsPage;
 
 // The newest readings for one /metrics page.
 class Readings::Collection {
+  struct Newest {
+    std::string node, name, stream, field;
+    double value = 0;
+    UtcMicros time = 0;
+  };
+
  public:
   explicit Collection(UtcMicros now) : oldest_(now - kAgeMax.count()) {}
 
@@ -48,18 +54,30 @@ class Readings::Collection {
     }
   }
 
-  // Moves at most kShownMax readings into `out`. Sorts them by node name first, so that every
+  // Moves at most kShownMax readings into `page`. Sorts them by node name first, so that every
   // scrape shows the same subset.
-  void move_to(Snapshot& out) {
-    std::ranges::stable_sort(readings_, {}, [](const Snapshot::Reading& reading) {
-      return std::tie(reading.name, reading.node);
-    });
+  void move_to(MetricsPage& page) {
+    std::ranges::stable_sort(
+        readings_, {}, [](const Newest& reading) { return std::tie(reading.name, reading.node); });
     if (readings_.size() > kShownMax) {
       leave_out("too_many", readings_.size() - kShownMax);
       readings_.resize(kShownMax);
     }
-    out.newest = std::move(readings_);
-    for (const auto& [reason, values] : left_out_) out.newest_unlisted.push_back({reason, values});
+    auto& values =
+        page.gauge("dunlin_reading", "Newest value of a field that [http] readings names.");
+    auto& times =
+        page.gauge("dunlin_reading_timestamp_seconds", "Time of that value, as Unix time.");
+    for (const Newest& reading : readings_) {
+      const MetricsPage::Labels labels{{"stream", reading.stream},
+                                       {"field", reading.field},
+                                       {"node", reading.node},
+                                       {"name", reading.name}};
+      values.add(reading.value, labels);
+      times.add(static_cast<double>(reading.time) / 1e6, labels);
+    }
+    page.gauge("dunlin_readings_unlisted",
+               "Newest values without a series, and fields without a value, by reason.")
+        .add_all("reason", left_out_);
   }
 
  private:
@@ -67,7 +85,7 @@ class Readings::Collection {
       std::chrono::steady_clock::now() + std::chrono::seconds(2);
   const UtcMicros oldest_;
   std::map<std::string, std::size_t> shown_;  // number of values added for each stream
-  std::vector<Snapshot::Reading> readings_;
+  std::vector<Newest> readings_;
   std::map<std::string, std::uint64_t> left_out_{
       {"failed", 0}, {"old", 0}, {"text", 0}, {"too_many", 0}, {"unknown", 0}};
 };
@@ -107,7 +125,7 @@ void Readings::add_stream(const std::string& stream, const std::vector<std::stri
     log::warn("reading_missing", {{"reading", name}, {"error", done.error().message()}});
 }
 
-void Readings::add_to(Snapshot& snapshot, UtcMicros now) {
+void Readings::add_to(MetricsPage& page, UtcMicros now) {
   if (fields_.empty()) return;
   const std::lock_guard lock(mutex_);
   Collection found(now);
@@ -115,7 +133,7 @@ void Readings::add_to(Snapshot& snapshot, UtcMicros now) {
     const bool all = std::ranges::find(fields, "*") != fields.end();
     add_stream(stream, all ? std::vector<std::string>{"*"} : fields, found);
   }
-  found.move_to(snapshot);
+  found.move_to(page);
 }
 
 }  // namespace dunlin::api

@@ -7,8 +7,9 @@
 #include <string>
 #include <vector>
 
+#include "common/base/time.h"
 #include "common/query/query.h"
-#include "common/telemetry/snapshot.h"
+#include "common/telemetry/metrics_page.h"
 
 namespace dunlin::api {
 
@@ -25,9 +26,9 @@ class Readings {
   Readings(std::string database, Fields fields)
       : path_(std::move(database)), fields_(std::move(fields)) {}
 
-  // Adds the newest values to a snapshot, and counts those that are left out. Takes at most two
+  // Adds the newest values to a page, and counts those that are left out. Takes at most two
   // seconds. Logs once which fields are missing.
-  void add_to(telemetry::Snapshot& snapshot, UtcMicros now);
+  void add_to(telemetry::MetricsPage& page, UtcMicros now);
 
  private:
   class Collection;

@@ -14,7 +14,7 @@ constexpr Duration kAckSilenceMax = std::chrono::hours(24);
 
 }  // namespace
 
-void AckWatch::look(const node::NodeReport& report) {
+void AckWatch::check(const node::NodeReport& report) {
   std::uint64_t acked = 0, waiting = 0;
   for (const replication::NodeStatus& node : report.nodes) {
     if (node.node != report.self || node.role != Role::agent) continue;

@@ -13,7 +13,7 @@ namespace dunlin::daemon {
 class AckWatch {
  public:
   // Checks `report` for overdue acknowledgements. Call it about once a minute.
-  void look(const node::NodeReport& report);
+  void check(const node::NodeReport& report);
   // Returns the current warning, or "" if no acknowledgement is overdue.
   const std::string& warning() const { return warning_; }
   // Returns that warning for the node's status.

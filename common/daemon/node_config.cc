@@ -13,7 +13,6 @@
 #include "common/node/topics.h"
 #include "common/replication/messages.h"
 #include "common/security/private_file.h"
-#include "common/storage/shard_files.h"
 #include "common/transport/mqtt/broker_url.h"
 
 namespace dunlin::daemon {
@@ -318,8 +317,10 @@ NodeConfig read_node_config(config::Table& root, Role role) {
   options.table_quota = storage.size("table_quota", options.table_quota);
   if (options.table_quota < (64 << 10) || options.table_quota > (std::uint64_t{1} << 40))
     storage.add_error("table_quota", "must be between 64KiB and 1024GiB");
-  if (role == Role::gateway)
-    options.shards = static_cast<std::size_t>(storage.integer("shards", 1, 1, storage::kShardsMax));
+  // Version 0.1 had this key. A gateway that used it must still start, to merge its files.
+  if (role == Role::gateway && storage.integer("shards", 1, 1, 8) > 1)
+    log::warn("key_ignored",
+              {{"key", "storage.shards"}, {"next", "remove it; there is one file now"}});
   const Overflow overflow = read_overflow(storage, Overflow::drop_oldest);
 
   options.tracks.clear();

@@ -31,7 +31,7 @@ namespace dunlin::daemon {
 
 namespace {
 
-constexpr auto kBeat = std::chrono::seconds(10);
+constexpr auto kTick = std::chrono::seconds(10);
 
 constexpr Duration kAcksEvery = std::chrono::minutes(1);
 
@@ -224,9 +224,9 @@ void announce(Database& database, const NodeConfig& config, int http_port, int h
 
 // Starts serving the local socket to which the `dunlin` command connects. If that fails,
 // disconnects the waiting client.
-bool hand_over(const node::LocalSocket& socket, const Duties& duties) {
+bool hand_over(const node::LocalSocket& socket, const Hooks& hooks) {
   const Result<void> done =
-      duties.answer_commands(FileDescriptor(::fcntl(socket.fd(), F_DUPFD_CLOEXEC, 0)));
+      hooks.answer_commands(FileDescriptor(::fcntl(socket.fd(), F_DUPFD_CLOEXEC, 0)));
   if (done.ok()) return true;
   log::error("no_command_socket", {{"error", done.error().message()}});
   (void)socket.accept();
@@ -251,7 +251,7 @@ Result<std::string> describe_streams(const std::string& data_dir) {
 }
 
 void serve_until(const std::stop_token& stop, Database& database, const NodeConfig& config,
-                 const Duties& duties) {
+                 const Hooks& hooks) {
   node::NodeView& node = database.node();
   const std::string& data_dir = config.database.data_dir;
   using Clock = std::chrono::steady_clock;
@@ -261,7 +261,7 @@ void serve_until(const std::stop_token& stop, Database& database, const NodeConf
     Clock::time_point at = Clock::now();
   };
   std::vector<Chore> chores;
-  if (duties.beat) chores.push_back({kBeat, duties.beat});
+  if (hooks.tick) chores.push_back({kTick, hooks.tick});
   const ServiceManager manager = ServiceManager::from_environment();
   if (const std::optional<Duration> interval = ServiceManager::watchdog_interval()) {
     chores.push_back({*interval / 2, [&] {
@@ -272,7 +272,7 @@ void serve_until(const std::stop_token& stop, Database& database, const NodeConf
   AckWatch acks;
   ProblemList& problems = database.node().problems();
   chores.push_back({kAcksEvery, [&] {
-                      acks.look(node.report());
+                      acks.check(node.report());
                       problems.set("acks", acks.problems());
                     }});
   const std::stop_callback on_refused_reload(config.reload_refused, [&] {
@@ -281,13 +281,13 @@ void serve_until(const std::stop_token& stop, Database& database, const NodeConf
                             "former one. It would not start again.",
                             "Run `dunlin doctor` on the node, correct the errors, and reload."});
   });
-  if (duties.work) chores.push_back({{}, [&] { chores.back().every = duties.work(); }});
+  if (hooks.work) chores.push_back({{}, [&] { chores.back().every = hooks.work(); }});
   const Result<HealthSocket> health = HealthSocket::listen(data_dir);
   if (!health.ok()) log::warn("no_healthcheck", {{"error", health.error().message()}});
   const Result<node::LocalSocket> commands = node::listen_for_commands(data_dir);
   if (!commands.ok()) log::warn("no_command_socket", {{"error", commands.error().message()}});
   int unanswered = commands.ok() ? commands->fd() : -1;
-  announce(database, config, duties.http_port, duties.https_port);
+  announce(database, config, hooks.http_port, hooks.https_port);
   const StopEvent event(stop);
   while (!stop.stop_requested()) {
     int wait_ms = event.timeout_ms();
@@ -303,11 +303,11 @@ void serve_until(const std::stop_token& stop, Database& database, const NodeConf
     pollfd polled[] = {{event.fd(), POLLIN, 0},
                        {health.ok() ? health->fd() : -1, POLLIN, 0},
                        {unanswered, POLLIN, 0},
-                       {duties.wake_fd, POLLIN, 0}};
+                       {hooks.wake_fd, POLLIN, 0}};
     if (::poll(polled, std::size(polled), wait_ms) <= 0) continue;
     if (polled[3].revents != 0) chores.back().at = Clock::now();
     if (polled[1].revents != 0) health->answer(node, acks.warning());
-    if (polled[2].revents != 0 && hand_over(*commands, duties)) unanswered = -1;
+    if (polled[2].revents != 0 && hand_over(*commands, hooks)) unanswered = -1;
   }
 }
 

@@ -41,12 +41,12 @@ Result<std::string> describe_field(const std::string& data_dir, const std::strin
 Result<std::string> describe_streams(const std::string& data_dir);
 
 // What a program does while its node runs.
-struct Duties {
+struct Hooks {
   int http_port = 0, https_port = 0;  // ports to log at startup; 0 = none
   // Starts serving the local socket to which the `dunlin` command connects. Called when the first
   // client connects, so that a node without such clients saves the memory.
   std::function<Result<void>(FileDescriptor listener)> answer_commands;
-  std::function<void()> beat = {};  // called every ten seconds
+  std::function<void()> tick = {};  // called every ten seconds
   // Called at the start, when `wake_fd` is readable, and after the pause that the last call
   // returned. It must read `wake_fd`.
   std::function<Duration()> work = {};
@@ -57,7 +57,7 @@ struct Duties {
 // long as the node's event loop is responsive, resets the systemd watchdog and serves
 // `healthcheck`.
 void serve_until(const std::stop_token& stop, Database& database, const NodeConfig& config,
-                 const Duties& duties);
+                 const Hooks& hooks);
 
 // Logs why the program cannot start and returns its exit code.
 int fail_to_start(const Error& error);

@@ -25,6 +25,8 @@ struct Request {
   std::string client_address;  // the IP address as bytes, from address_of_peer()
   bool tls = false;
   std::optional<uid_t> client_user = {};  // set only for clients of a Unix socket
+  // The name under which the node records what the client writes. Set only for routes that write.
+  std::string user = {};
 
   // Returns the first value of a query parameter.
   std::optional<std::string> parameter(const std::string& name) const;

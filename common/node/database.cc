@@ -23,6 +23,7 @@
 #include "common/security/bundle.h"
 #include "common/security/keys.h"
 #include "common/storage/forget.h"
+#include "common/storage/shards.h"
 #include "common/storage/sources.h"
 #include "common/telemetry/log.h"
 #include "common/transport/mqtt/broker_url.h"
@@ -173,9 +174,7 @@ storage::LogStore::Options file_options(const DatabaseOptions& options, const st
   file.fresh_epoch = Epoch{security::random_u64()};
   file.cache_bytes = gateway ? 8 * 1024 * 1024 : 128 * 1024;
   const std::uint64_t wal = gateway ? kWalBytesMax : kAgentWalBytesMax;
-  file.wal_bytes_max = options.bytes_max == 0
-                           ? wal
-                           : std::min(wal, options.bytes_max / (kWalShare * options.shards));
+  file.wal_bytes_max = options.bytes_max == 0 ? wal : std::min(wal, options.bytes_max / kWalShare);
   file.time_index = gateway;
   if (!gateway) {
     file.page_bytes = kAgentPageBytes;
@@ -214,12 +213,11 @@ Result<node::NodeOptions> node_options(const DatabaseOptions& options) {
 void bound_storage(const DatabaseOptions& options, storage::LogStore::Options& file,
                    node::NodeOptions& node) {
   const bool gateway = options.role == Role::gateway;
-  const std::uint64_t share = options.bytes_max / (kWalShare * options.shards);
-  const std::uint64_t reserve =
-      options.shards * (file.wal_bytes_max + std::min(kUnseenBytes, share));
+  const std::uint64_t share = options.bytes_max / kWalShare;
+  const std::uint64_t reserve = file.wal_bytes_max + std::min(kUnseenBytes, share);
   const std::uint64_t bound = options.bytes_max - (options.bytes_max == 0 ? 0 : reserve);
   if (bound > 0)
-    node.disk.look_bytes = std::clamp<std::uint64_t>(bound / 64, 16 * 1024, node.disk.look_bytes);
+    node.disk.check_bytes = std::clamp<std::uint64_t>(bound / 64, 16 * 1024, node.disk.check_bytes);
 
   node.replica.receiver.tables = {options.table_quota, bound / 2};
 
@@ -342,24 +340,28 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
   storage::LogStore::free_room(impl->path);
   const std::string interest = gateway ? std::string() : apply_interest(options, self, file, node);
   std::vector<storage::LogStore::Salvage> salvages;
-  DUNLIN_ASSIGN(storage::Shards shards,
-                storage::Shards::open(file, self, options.shards, *impl->verifier, salvages));
-  options.on_progress();
+  for (const std::string& shard : storage::shards_beside(impl->path))
+    log::info("merging_shard", {{"path", shard}});
+  DUNLIN_ASSIGN(storage::LogStore store,
+                storage::open_merged(file, self, *impl->verifier, salvages, options.on_progress));
   for (const auto& salvage : salvages) report_salvage(salvage);
   const replication::Interest& kept = node.replica.interest;
-  if (!gateway) report_former_keys(shards.contents, self, kept.any() || kept.tables);
+  if (!gateway) {
+    DUNLIN_ASSIGN(const storage::Contents contents, store.load());
+    report_former_keys(contents, self, kept.any() || kept.tables);
+  }
   if (!interest.empty()) {
     const Result<void> noted = storage::note_interest(impl->path, self, interest);
     if (!noted.ok()) log::warn("interest_not_noted", {{"error", noted.error().message()}});
   }
   replication::OriginOptions& origin = node.replica.origin;
   origin.boot_id = boot_id();
-  DUNLIN_ASSIGN(origin.boot, shards.stores.front().note_boot(origin.boot_id));
+  DUNLIN_ASSIGN(origin.boot, store.note_boot(origin.boot_id));
   DUNLIN_ASSIGN(std::unique_ptr<Transport> transport, connect(options, self, node.broker_exposed));
   std::unique_ptr<Verifier> ahead;
   if (gateway && std::thread::hardware_concurrency() > 1) ahead = security::make_openssl_verifier();
   DUNLIN_ASSIGN(impl->node,
-                node::Node::start(std::move(node), std::move(shards), std::move(transport),
+                node::Node::start(std::move(node), std::move(store), std::move(transport),
                                   *impl->key, *impl->verifier, std::move(ahead)));
   impl->node->problems().set("salvage", problems_of(salvages));
   return std::unique_ptr<Database>(new Database(std::move(impl)));

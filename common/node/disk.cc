@@ -26,8 +26,8 @@ using std::chrono::steady_clock;
 
 // How long the checkpoint at shutdown waits for readers.
 constexpr auto kStopCheckpoint = std::chrono::milliseconds(250);
-constexpr auto kLookEvery = std::chrono::seconds(1);
-constexpr auto kLookIdle = std::chrono::seconds(10);  // interval between disk checks while idle
+constexpr auto kCheckEvery = std::chrono::seconds(1);
+constexpr auto kCheckIdle = std::chrono::seconds(10);  // interval between disk checks while idle
 constexpr std::uint64_t kRetireShare = 32;       // delete at least 1/32 of a size limit at a time
 constexpr std::uint64_t kRoomLeast = 64 * 1024;  // with fewer free bytes, the disk counts as full
 // A node that may delete old segments to free the disk starts to do so below this much free space.
@@ -71,24 +71,10 @@ std::optional<ino_t> file_at(const std::string& path) {
   return errno == ENOENT || errno == ENOTDIR ? std::optional<ino_t>(0) : std::nullopt;
 }
 
-std::uint64_t bytes_of(const Held& held, Track track) {
-  const auto found = held.tracks.find(track);
-  return found == held.tracks.end() ? 0 : found->second;
-}
-
 // Returns how many bytes to delete if `bytes` exceeds the limit `bound`, else 0. Deleting at least
 // bound / kRetireShare at a time keeps deletions infrequent.
 std::uint64_t excess_of(std::uint64_t bytes, std::uint64_t bound) {
   return bytes > bound ? std::max(bytes - bound, bound / kRetireShare) : 0;
-}
-
-// Returns how many bytes one database file must delete when all files together are `excess` bytes
-// too large. Each file's share is proportional to its size.
-std::uint64_t share_of(std::uint64_t excess, std::uint64_t here, std::uint64_t all) {
-  return here == all
-             ? excess
-             : static_cast<std::uint64_t>(static_cast<double>(excess) * static_cast<double>(here) /
-                                          static_cast<double>(all));
 }
 
 // Returns the total bytes that this process has written to storage, according to /proc/self/io.
@@ -109,8 +95,7 @@ Duration compaction_rest(Duration step, std::size_t logs_due) {
   return std::max(std::min(kRestsPerStep * step, kRestMax), kRestsOfSlowStep * step) / share;
 }
 
-Disk::Disk(DiskOptions options, storage::LogStore store, Verifier& verifier, Reply reply,
-           Together together)
+Disk::Disk(DiskOptions options, storage::LogStore store, Verifier& verifier, Reply reply)
     : options_(std::move(options)),
       file_(store.options()),
       folder_(folder_of(file_.path)),
@@ -118,7 +103,6 @@ Disk::Disk(DiskOptions options, storage::LogStore store, Verifier& verifier, Rep
       store_(std::move(store)),
       verifier_(verifier),
       reply_(std::move(reply)),
-      together_(std::move(together)),
       epoch_(store_->epoch()) {
   thread_ = std::thread([this] { run(); });
 }
@@ -159,13 +143,13 @@ DiskState Disk::state() const {
 }
 
 void Disk::run() {
-  looked_at_ = steady_clock::now();
-  look_after_space(true);
+  checked_at_ = steady_clock::now();
+  check_space(true);
   while (true) {
     std::deque<DiskQueue::Request> round;
     {
       std::unique_lock lock(mutex_);
-      auto until = steady_clock::now() + (written_since_look_ > 0 ? kLookEvery : kLookIdle);
+      auto until = steady_clock::now() + (written_since_check_ > 0 ? kCheckEvery : kCheckIdle);
       if (store_ && store_->compactions_due() > 0) until = std::min(until, compact_at_);
       wake_.wait_until(lock, until, [this] { return stopping_ || !requests_.empty(); });
       if (requests_.empty() && stopping_) break;
@@ -173,13 +157,13 @@ void Disk::run() {
     }
     const bool idle = round.empty();
     handle(std::move(round));
-    look_after_space(false);
+    check_space(false);
     if (idle || (store_ && store_->compactions_due() > kLogsDueMax)) compact();
   }
   // Checkpoint the WAL, so that the database file can be copied on its own. If a reader blocks the
   // checkpoint, it happens at the next startup.
   if (store_) {
-    (void)store_->pass(std::chrono::duration_cast<Duration>(steady_clock::now() - looked_at_), {});
+    (void)store_->pass(std::chrono::duration_cast<Duration>(steady_clock::now() - checked_at_), {});
     (void)store_->checkpoint(kStopCheckpoint);
   }
   store_.reset();
@@ -308,7 +292,7 @@ void Disk::write(std::vector<Write> batch) {
     // A snapshot of table changes makes older log entries obsolete. Count it as a large write,
     // which triggers the next search for entries to delete at once.
     for (const SegmentRecord& segment : item.segments)
-      written_since_look_ += segment.info.snapshot ? options_.look_bytes : segment.bytes->size();
+      written_since_check_ += segment.info.snapshot ? options_.check_bytes : segment.bytes->size();
   }
 }
 
@@ -368,7 +352,7 @@ void Disk::compact() {
 
 // Applies retention: asks the replica to delete expired segments. If none have expired and a size
 // limit is exceeded, selects the segments that arrived first instead.
-void Disk::retire(const Held& here, const Held& all, std::uint64_t room) {
+void Disk::retire(std::uint64_t used, std::uint64_t room) {
   std::vector<OldSegment> due;
   const auto add = [&](Result<std::vector<OldSegment>> found) {
     if (found.ok()) std::move(found->begin(), found->end(), std::back_inserter(due));
@@ -402,17 +386,18 @@ void Disk::retire(const Held& here, const Held& all, std::uint64_t room) {
   const bool aged = ask(Retire::Reason::age);
   for (const auto& [track, bound] : options_.retain_track_bytes) {
     add_expired(store_->overtaken(track));
-    const std::uint64_t bytes = bytes_of(all, track);
+    const auto held = store_->track_bytes().find(track);
+    const std::uint64_t bytes = held == store_->track_bytes().end() ? 0 : held->second;
     if (const std::uint64_t excess = excess_of(bytes, bound); !aged && excess > 0)
-      add(store_->first_arrived(share_of(excess, bytes_of(here, track), bytes), track));
+      add(store_->first_arrived(excess, track));
   }
   if (options_.retain_bytes > 0) {
     add_expired(store_->overtaken());
-    const std::uint64_t excess = excess_of(all.bytes, options_.retain_bytes);
-    if (!aged && excess > 0) add(store_->first_arrived(share_of(excess, here.bytes, all.bytes)));
+    const std::uint64_t excess = excess_of(used, options_.retain_bytes);
+    if (!aged && excess > 0) add(store_->first_arrived(excess));
   }
   const bool bounded = ask(Retire::Reason::bytes);
-  const std::uint64_t wanted = std::max(kRoomLeast, std::min(kRoomWanted, here.bytes / kRoomShare));
+  const std::uint64_t wanted = std::max(kRoomLeast, std::min(kRoomWanted, used / kRoomShare));
   if (options_.retires_for_room && !aged && !bounded && room < wanted)
     add(store_->first_arrived(2 * wanted - room, std::nullopt, kYoung));
   ask(Retire::Reason::disk);
@@ -438,9 +423,10 @@ void Disk::reconsider() {
   if (!released->empty()) reply_(replication::Reconsider{*std::move(released)});
 }
 
-void Disk::look_after_space(bool force) {
+void Disk::check_space(bool force) {
   const auto now = steady_clock::now();
-  if (!force && written_since_look_ < options_.look_bytes && now - looked_at_ < kLookEvery) return;
+  if (!force && written_since_check_ < options_.check_bytes && now - checked_at_ < kCheckEvery)
+    return;
   if (!store_) return;
   check_place();
   if (const Result<void> sound = store_->scrub(kScrubBytes); !sound.ok()) {
@@ -456,10 +442,10 @@ void Disk::look_after_space(bool force) {
     if (sound.error().code == Errc::corrupt) storage::LogStore::suspect(file_.path);
   }
   const Result<void> passed =
-      store_->pass(std::chrono::duration_cast<Duration>(now - looked_at_), arrival_spacing());
+      store_->pass(std::chrono::duration_cast<Duration>(now - checked_at_), arrival_spacing());
   if (!passed.ok()) log::warn("retention_failed", {{"error", passed.error().message()}});
-  looked_at_ = now;
-  written_since_look_ = 0;
+  checked_at_ = now;
+  written_since_check_ = 0;
   const Result<std::uint64_t> refused = store_->quarantine().count();
   Result<replication::StorageUsed> used = measure();
   if (used.ok()) used->written = bytes_written();
@@ -476,20 +462,13 @@ void Disk::look_after_space(bool force) {
     }
   }
   if (!used.ok()) return log::warn("disk_not_measured", {{"error", used.error().message()}});
-  Held here{used->bytes, store_->track_bytes()};
   for (const LogId& id : store_->logs()) {
-    if (holds_tables(id.track) && id.node != options_.node)
-      here.tables[id.node] += store_->log_bytes(id);
+    if (id.node != options_.node && holds_tables(id.track))
+      used->tables[id.node] += store_->log_bytes(id);
+    if (id.node == options_.node && !is_kept_whole(id.track)) used->own[id] = store_->log_bytes(id);
   }
-  const Held all = together_ ? together_(here) : here;
-  const std::uint64_t room = used->room(options_.free_min);
-  used->bytes = all.bytes;
-  used->tables = all.tables;
-  for (const LogId& id : store_->logs_of(options_.node)) {
-    if (!is_kept_whole(id.track)) used->own[id] = store_->log_bytes(id);
-  }
-  reply_(*std::move(used));
-  retire(here, all, room);
+  reply_(*used);
+  retire(used->bytes, used->room(options_.free_min));
   reconsider();
 }
 

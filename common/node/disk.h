@@ -20,13 +20,6 @@
 
 namespace dunlin::node {
 
-// Disk usage of one database file (shard), or of all shards combined.
-struct Held {
-  std::uint64_t bytes = 0;                      // used bytes, including indexes and metadata
-  std::map<Track, std::uint64_t> tracks = {};   // bytes stored for each kind of log (track)
-  std::map<NodeId, std::uint64_t> tables = {};  // bytes of each other node's changes of tables
-};
-
 struct DiskOptions {
   NodeId node;
   Role role = Role::agent;
@@ -34,7 +27,6 @@ struct DiskOptions {
   std::uint64_t free_min = 0;
   // When the disk is full: if true, delete the earliest segments; if false, reject new ones.
   bool retires_for_room = false;
-  // Retention limits. Sizes apply to all database files combined; each shrinks proportionally.
   std::uint64_t retain_bytes = 0;  // size limit of the database; 0 = none
   // Size limit for each kind of log (track). A track that is not listed has no size limit.
   std::map<Track, std::uint64_t> retain_track_bytes;
@@ -42,7 +34,7 @@ struct DiskOptions {
   std::map<Track, Duration> retain_age;
   // Retention by age keeps entries while this function returns false.
   std::function<bool(const LogId&, const Interval&)> may_expire;
-  std::uint64_t look_bytes = 512 * 1024;  // bytes written between two checks of the space
+  std::uint64_t check_bytes = 512 * 1024;  // bytes written between two checks of the space
 };
 
 // Runs the I/O of one LogStore on a dedicated thread, so that no other thread blocks on fsync.
@@ -51,14 +43,10 @@ struct DiskOptions {
 // by at most one step: a few milliseconds plus a commit.
 class Disk {
  public:
-  // Receives the result of a request. This callback and the next one run on the disk thread.
+  // Receives the result of a request. It runs on the disk thread.
   using Reply = std::function<void(replication::Input)>;
-  // A database may have several files, each with its own Disk. A Disk calls this function with the
-  // disk usage of its file, and the function returns the total usage of all files.
-  using Together = std::function<Held(const Held&)>;
 
-  Disk(DiskOptions options, storage::LogStore store, Verifier& verifier, Reply reply,
-       Together together = {});
+  Disk(DiskOptions options, storage::LogStore store, Verifier& verifier, Reply reply);
   ~Disk();
 
   void submit(replication::Output request);  // `request` is a Write, Read or ListOldest
@@ -76,9 +64,9 @@ class Disk {
   Duration arrival_spacing() const;
   void reopen_after(const Error& error);
   void check_place() const;
-  void look_after_space(bool force);
+  void check_space(bool force);
   void compact();
-  void retire(const Held& here, const Held& all, std::uint64_t room);
+  void retire(std::uint64_t used, std::uint64_t room);
   void reconsider();
 
   DiskOptions options_;
@@ -88,15 +76,14 @@ class Disk {
   std::optional<storage::LogStore> store_;
   Verifier& verifier_;
   Reply reply_;
-  Together together_;
   Epoch epoch_;  // identifies the logs to which this node currently appends
   // The id (epoch) of the new set of logs that this node last tried to switch to. We remember it
   // because a commit that reported failure may still have reached the disk.
   std::optional<Epoch> next_epoch_;
   bool last_write_ok_ = true;
   RateLimit warnings_;
-  std::uint64_t written_since_look_ = 0;
-  std::chrono::steady_clock::time_point looked_at_{};
+  std::uint64_t written_since_check_ = 0;
+  std::chrono::steady_clock::time_point checked_at_{};
   std::chrono::steady_clock::time_point compact_at_{};
   std::set<std::int64_t> reconsidered_;  // quarantined segments already resubmitted
   std::chrono::steady_clock::time_point reconsider_at_{};

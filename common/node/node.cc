@@ -23,7 +23,7 @@ constexpr std::size_t kNamedFiltersMax = 4096;
 constexpr auto kStopFlush = std::chrono::seconds(3);
 // Backlog is sent only while the transport has at most this many unsent bytes.
 constexpr std::size_t kBulkUnsentBytes = 32 * 1024;
-constexpr Duration kUnsentLook = std::chrono::milliseconds(2);
+constexpr Duration kUnsentPoll = std::chrono::milliseconds(2);
 constexpr std::size_t kBulkReadsMax = 64;
 // For this long after a segment with new readings arrives, the loop spends at most half of its time
 // on backlog (bulk) messages.
@@ -100,20 +100,20 @@ Node::Node(NodeOptions options, std::unique_ptr<Transport> transport, Signer& si
       muted_(options_.muted_for),
       ahead_(std::move(ahead)) {}
 
-Result<std::unique_ptr<Node>> Node::start(NodeOptions options, storage::Shards shards,
+Result<std::unique_ptr<Node>> Node::start(NodeOptions options, storage::LogStore store,
                                           std::unique_ptr<Transport> transport, Signer& signer,
                                           Verifier& verifier, std::unique_ptr<Verifier> ahead) {
+  DUNLIN_ASSIGN(storage::Contents contents, store.load());
   options.disk.node = signer.node();
   options.disk.role = options.replica.role;
 
   std::unique_ptr<Node> node(
       new Node(std::move(options), std::move(transport), signer, verifier, std::move(ahead)));
-  node->disks_ = std::make_unique<Disks>(
-      node->options_.disk, std::move(shards.stores), std::move(shards.placement), verifier,
-      [n = node.get()](Input input) {
+  node->disk_ = std::make_unique<Disk>(
+      node->options_.disk, std::move(store), verifier, [n = node.get()](Input input) {
         n->post([n, input = std::move(input)](const Moment& now) { n->step(now, input); });
       });
-  DUNLIN_TRY(node->replica_.start(now(), replica_start(std::move(shards.contents))));
+  DUNLIN_TRY(node->replica_.start(now(), replica_start(std::move(contents))));
   node->post([n = node.get()](const Moment& moment) { n->carry_out(moment); });
   node->thread_ = std::thread([n = node.get()] { n->run(); });
   if (node->transport_ != nullptr) {
@@ -133,7 +133,7 @@ Node::~Node() {
 void Node::stop() {
   const std::lock_guard one_at_a_time(stop_mutex_);
   if (!thread_.joinable()) {
-    if (disks_ != nullptr) disks_->stop();
+    if (disk_ != nullptr) disk_->stop();
     return;
   }
   {
@@ -150,7 +150,7 @@ void Node::stop() {
   wake_.notify_all();
   durable_changed_.notify_all();
   thread_.join();
-  disks_->stop();
+  disk_->stop();
 }
 
 // ---- callers ----
@@ -280,7 +280,7 @@ LogId Node::tables_log() {
 Result<Seq> Node::change(const LogId& log, UnknownOp op, const std::stop_token& stop) {
   // Check for a full disk before appending the table change. Once the change is in the log, we can
   // no longer withdraw it and report a failure.
-  if (!disks_->state().writable)
+  if (!disk_->state().writable)
     return {Errc::storage_full, "the disk has no room for changes of the tables"};
   auto result = std::make_shared<std::promise<Result<Seq>>>();
   std::future<Result<Seq>> done = result->get_future();
@@ -355,10 +355,10 @@ void Node::on_connection(std::function<void()> callback) {
     const std::lock_guard lock(connection_mutex_);
     on_connection_ = std::move(callback);
   }
-  if (link_.connected()) tell_of_connection();
+  if (link_.connected()) notify_connection();
 }
 
-void Node::tell_of_connection() {
+void Node::notify_connection() {
   const std::lock_guard lock(connection_mutex_);
   if (on_connection_) on_connection_();
 }
@@ -384,7 +384,7 @@ NodeReport Node::report_after(const Moment& now, const NodeId* after) {
                   .broker_exposed = options_.broker_exposed,
                   .messages_dropped = messages_dropped_,
                   .mutes = mutes_,
-                  .disk = disks_->state(),
+                  .disk = disk_->state(),
                   .problems = problems_.all()};
   const std::lock_guard lock(mutex_);
   part.messages_waiting = mailbox_.messages() + bulk_.messages();
@@ -411,7 +411,7 @@ NodeReport Node::report() {
 // ---- the transport's thread ----
 
 void Node::on_handshake() {
-  tell_of_connection();
+  notify_connection();
 }
 
 void Node::on_connected() {
@@ -419,7 +419,7 @@ void Node::on_connected() {
     link_.up();
     step(now, LinkUp{});
     leave_backbone();
-    tell_of_connection();
+    notify_connection();
   });
 }
 
@@ -501,7 +501,7 @@ void Node::read_message(const Moment& now, Received message) {
 Instant Node::next_wake(Instant current) const {
   Instant at = current + kIdleWait;
   if (const auto deadline = replica_.next_deadline()) at = std::min(at, *deadline);
-  if (!bulk_reads_.empty() && !bulk_reading_) at = std::min(at, current + kUnsentLook);
+  if (!bulk_reads_.empty() && !bulk_reading_) at = std::min(at, current + kUnsentPoll);
   if (const auto end = muted_.deadline()) at = std::min(at, *end);
   return at;
 }
@@ -652,13 +652,13 @@ void Node::carry_out(const Moment& now) {
     } else if (auto* notice = std::get_if<Notice>(&*output)) {
       if (notice->kind == Notice::Kind::refused) refused_ += 1;
       if (notice->kind == Notice::Kind::peer_up && listens_narrowly_) listens_anew_ = true;
-      tell(now, *notice);
+      report_notice(now, *notice);
     } else if (auto* read = std::get_if<Read>(&*output); read && read->lane == Lane::bulk) {
       if (bulk_reads_.size() == kBulkReadsMax) bulk_reads_.pop_front();
       bulk_reads_.push_back(*read);
     } else {
       if (const auto* write = std::get_if<Write>(&*output)) note_own_readings(*write);
-      disks_->submit(std::move(*output));
+      disk_->submit(std::move(*output));
     }
   }
 }
@@ -676,7 +676,7 @@ void Node::read_bulk() {
   if (bulk_reads_.empty() || bulk_reading_) return;
   if (transport_ != nullptr && transport_->unsent_bytes() > kBulkUnsentBytes) return;
   bulk_reading_ = bulk_reads_.front().token;
-  disks_->submit(bulk_reads_.front());
+  disk_->submit(bulk_reads_.front());
   bulk_reads_.pop_front();
 }
 
@@ -745,7 +745,7 @@ void Node::listen() {
 }
 
 // Logs each kind of notice at most once a minute per peer, so that a peer cannot flood the output.
-void Node::tell(const Moment& now, const Notice& notice) {
+void Node::report_notice(const Moment& now, const Notice& notice) {
   const std::optional<Event> event = event_for(notice);
   if (event && on_event_) on_event_(*event);
   const std::string_view name = notice_name(notice.kind);

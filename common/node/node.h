@@ -14,7 +14,7 @@
 
 #include "common/node/change_log.h"
 #include "common/node/control_channel.h"
-#include "common/node/disks.h"
+#include "common/node/disk.h"
 #include "common/node/mailbox.h"
 #include "common/node/muted.h"
 #include "common/node/read_ahead.h"
@@ -48,7 +48,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   // `signer` and `verifier` must outlive the node. `transport` may be null for a standalone node.
   // If `ahead` is given, a separate thread uses it to decode and verify queued messages. This helps
   // a gateway with a spare core.
-  static Result<std::unique_ptr<Node>> start(NodeOptions options, storage::Shards shards,
+  static Result<std::unique_ptr<Node>> start(NodeOptions options, storage::LogStore store,
                                              std::unique_ptr<Transport> transport, Signer& signer,
                                              Verifier& verifier,
                                              std::unique_ptr<Verifier> ahead = {});
@@ -83,7 +83,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   bool revoked(const NodeId& who) override;
   bool keeps_other_cells() override;
   BrokerState broker() const override { return link_.state(); }
-  DiskState disk_state() const override { return disks_->state(); }
+  DiskState disk_state() const override { return disk_->state(); }
   void on_replicated(OnReplicated callback) override;
   void on_readings(OnReadings callback) override;
   // Sets a callback that runs after each connect to the broker, and repeatedly during handshakes.
@@ -121,7 +121,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   Instant next_wake(Instant current) const;  // the caller must hold both locks, turn_ and mutex_
   void wait_for_work(std::unique_lock<std::mutex>& lock);
   void run();
-  void tell_of_connection();
+  void notify_connection();
   void step(const Moment& now, replication::Input input);
   void retry_parked(const Moment& now);
   void carry_out(const Moment& now);
@@ -135,13 +135,13 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   void mute(const Muted::Writer& writer, const std::string& topic);
   std::vector<Transport::Subscription> all_subscriptions() const;
   void listen();
-  void tell(const Moment& now, const replication::Notice& notice);
+  void report_notice(const Moment& now, const replication::Notice& notice);
 
   NodeOptions options_;
   replication::Replica replica_;
   std::unique_ptr<Transport> transport_;
   ControlChannel control_channel_;
-  std::unique_ptr<Disks> disks_;
+  std::unique_ptr<Disk> disk_;
 
   std::mutex stop_mutex_;
   // Held by whichever thread is running the replica. While the event loop is idle, append() locks

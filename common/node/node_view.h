@@ -57,6 +57,8 @@ class NodeView {
   virtual bool keeps_other_cells() = 0;
   virtual BrokerState broker() const = 0;
   virtual DiskState disk_state() const = 0;
+  // Returns the list whose problems appear in the node's status.
+  virtual ProblemList& problems() = 0;
 
   // Sets a callback that runs when entries from other nodes become durable on this node. `latency`
   // is the time since their author appended them. Runs on the event loop thread.

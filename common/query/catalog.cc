@@ -171,6 +171,16 @@ class ColumnLayout {
 
 }  // namespace
 
+const Catalog::Log* Catalog::find(const LogId& log) const {
+  // The logs are in SQLite's order, which takes the epoch for a signed number.
+  const auto key = [](const LogId& id) {
+    return std::tuple(id.node, storage::stored(id.epoch.value), storage::stored(id.track.value));
+  };
+  const auto found =
+      std::ranges::lower_bound(logs_, key(log), {}, [&](const Log& each) { return key(each.log); });
+  return found != logs_.end() && found->log == log ? &*found : nullptr;
+}
+
 void Catalog::Placement::add(std::size_t column, std::size_t field) {
   const Place place(static_cast<std::uint16_t>(column), static_cast<std::uint16_t>(field));
   places_.insert(std::ranges::upper_bound(places_, place), place);
@@ -211,13 +221,8 @@ class Catalog::Builder {
   }
 
   Result<void> read_revocations(storage::Connection& db) {
-    DUNLIN_ASSIGN(storage::Statement select, db.prepare("SELECT operation FROM revocations"));
-    while (true) {
-      DUNLIN_ASSIGN(const bool more, select.step());
-      if (!more) return {};
-      DUNLIN_ASSIGN(Revoke revoke, storage::revocation_of(select.blob(0)));
-      revoked_[revoke.node] = std::move(revoke);
-    }
+    DUNLIN_ASSIGN(revoked_, storage::read_revocations(db));
+    return {};
   }
 
   Result<void> read_names(storage::Connection& db) {

@@ -97,6 +97,8 @@ class Catalog {
   const std::map<std::string, Stream>& streams() const { return streams_; }
   // Returns the logs of readings whose stream definitions are known, sorted by their LogId.
   const std::vector<Log>& logs() const { return logs_; }
+  // Returns one of these logs, or null. O(log n).
+  const Log* find(const LogId& log) const;
   // Returns the tables `stream_<name>`, keyed by their names, which are in lower case.
   const std::map<std::string, Stream>& tables() const { return tables_; }
   // Returns the nodes of which definitions, boot times or columns are left out for lack of room.

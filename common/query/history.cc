@@ -80,29 +80,18 @@ void merge_lines(Table& table, const std::vector<HistoryLine>& lines,
 }  // namespace
 
 Result<UtcMicros> complete_since(Reader& reader) {
-  constexpr UtcMicros kNever = std::numeric_limits<UtcMicros>::max();
-  UtcMicros earliest = kNever, cut = std::numeric_limits<UtcMicros>::min();
-  for (const std::string& schema : reader.schemas()) {
-    // Looks at the first stored segment of each log. Retention has cut logs that begin after 1.
-    DUNLIN_ASSIGN(
-        const Table found,
-        reader.query("SELECT min(time), max(iif(first > 1, time, NULL)) FROM (SELECT first,"
-                     " iif(time_max < time_min, now(), time_min) AS time FROM " +
-                     schema + ".segments WHERE id IN (SELECT (SELECT id FROM " + schema +
-                     ".segments WHERE log = l.id ORDER BY first LIMIT 1) FROM " + schema +
-                     ".logs l WHERE track NOT IN (0, 2)))"));
-    if (const auto* time = std::get_if<std::int64_t>(&found.rows[0][0]))
-      earliest = std::min(earliest, *time);
-    if (const auto* time = std::get_if<std::int64_t>(&found.rows[0][1])) cut = std::max(cut, *time);
-    // A log that retention has emptied ended before the oldest stored segment arrived.
-    DUNLIN_ASSIGN(
-        const Table oldest,
-        reader.query("SELECT ifnull((SELECT time_max FROM " + schema +
-                     ".segments WHERE time_max >= time_min ORDER BY id LIMIT 1), now()) FROM " +
-                     schema + ".logs WHERE segments = 0 AND track NOT IN (0, 2) LIMIT 1"));
-    if (!oldest.rows.empty()) cut = std::max(cut, std::get<std::int64_t>(oldest.rows[0][0]));
-  }
-  return std::max(earliest, cut);
+  // Looks at the first stored segment of each log. Retention has cut logs that begin after 1. A log
+  // that retention has emptied ended before the oldest stored segment arrived.
+  DUNLIN_ASSIGN(const Table found, reader.query(R"sql(
+SELECT min(time), max(iif(first > 1, time, NULL)),
+  (SELECT ifnull((SELECT time_max FROM segments WHERE time_max >= time_min ORDER BY id LIMIT 1),
+                 now()) FROM logs WHERE segments = 0 AND track NOT IN (0, 2) LIMIT 1)
+FROM (SELECT first, iif(time_max < time_min, now(), time_min) AS time FROM segments
+      WHERE id IN (SELECT (SELECT id FROM segments WHERE log = l.id ORDER BY first LIMIT 1)
+                   FROM logs l WHERE track NOT IN (0, 2))))sql"));
+  const SqlValues& times = found.rows[0];
+  if (!std::holds_alternative<std::int64_t>(times[0])) return std::numeric_limits<UtcMicros>::max();
+  return std::get<std::int64_t>(std::ranges::max(times));  // NULL sorts before all numbers
 }
 
 Result<void> add_history(Table& table, Reader& reader, const History& history,

@@ -11,31 +11,18 @@ namespace dunlin::query {
 
 namespace {
 
-// Lists the logs of one database file. `@` stands for the file's schema name.
-constexpr const char* kLogsOfASchema = R"sql(
-SELECT l.node, ifnull(n.name, '') AS name, l.epoch, l.track, l.state,
-       (SELECT ifnull(sum(readings), 0) FROM @segments s WHERE s.log = l.id) AS readings, l.bytes,
+constexpr const char* kLogs = R"sql(
+SELECT lower(hex(l.node)), ifnull(n.name, ''), printf('%016x', l.epoch), l.track, l.state,
+       (SELECT ifnull(sum(readings), 0) FROM segments s WHERE s.log = l.id) AS readings, l.bytes,
        (SELECT strftime('%Y-%m-%dT%H:%M:%SZ', min(t) / 1000000, 'unixepoch') FROM
-         (SELECT min(time_min) AS t FROM @segments s WHERE s.log = l.id AND time_max >= time_min
-          UNION ALL SELECT min(a.time_min) FROM @segments s JOIN @anchored_spans a
+         (SELECT min(time_min) AS t FROM segments s WHERE s.log = l.id AND time_max >= time_min
+          UNION ALL SELECT min(a.time_min) FROM segments s JOIN anchored_spans a
             ON a.segment = s.id WHERE s.log = l.id)) AS oldest,
        (SELECT strftime('%Y-%m-%dT%H:%M:%SZ', max(t) / 1000000, 'unixepoch') FROM
-         (SELECT max(time_max) AS t FROM @segments s WHERE s.log = l.id AND time_max >= time_min
-          UNION ALL SELECT max(a.time_max) FROM @segments s JOIN @anchored_spans a
+         (SELECT max(time_max) AS t FROM segments s WHERE s.log = l.id AND time_max >= time_min
+          UNION ALL SELECT max(a.time_max) FROM segments s JOIN anchored_spans a
             ON a.segment = s.id WHERE s.log = l.id)) AS newest
-FROM @logs l LEFT JOIN @nodes n USING (node))sql";
-
-std::string logs_of(const std::vector<std::string>& schemas) {
-  std::string all =
-      "SELECT lower(hex(node)), name, printf('%016x', epoch), track, state, readings, bytes,"
-      " oldest, newest FROM (";
-  for (const std::string& schema : schemas) {
-    all += schema == schemas.front() ? "" : " UNION ALL";
-    for (const char* c = kLogsOfASchema; *c != 0; ++c)
-      all += *c == '@' ? schema + "." : std::string(1, *c);
-  }
-  return all + ") ORDER BY node, epoch, track";
-}
+FROM logs l LEFT JOIN main.nodes n USING (node) ORDER BY l.node, l.epoch, l.track)sql";
 
 Value count(std::uint64_t value) {
   return static_cast<std::int64_t>(value);
@@ -45,7 +32,7 @@ Value count(std::uint64_t value) {
 
 Result<Table> inspect(const std::string& path) {
   DUNLIN_ASSIGN(Reader reader, Reader::open(path));
-  DUNLIN_ASSIGN(Table logs, reader.query(logs_of(reader.schemas())));
+  DUNLIN_ASSIGN(Table logs, reader.query(kLogs));
   Table out{{"node", "name", "epoch", "track", "first", "last", "missing", "lost", "acked",
              "readings", "bytes", "oldest", "newest"},
             {}};

@@ -17,7 +17,7 @@
 #include "common/query/statement.h"
 #include "common/query/summary_reader.h"
 #include "common/query/time_functions.h"
-#include "common/storage/log_files.h"
+#include "common/storage/log_file.h"
 #include "common/storage/sandbox.h"
 #include "common/storage/slow_functions.h"
 
@@ -219,14 +219,13 @@ struct Reader::Impl {
   // Member order matters: the connection must close after the statements below are destroyed, and
   // before the members above, which its virtual tables use.
   storage::Connection db;
-  std::vector<std::int64_t> data_versions;
+  std::int64_t data_version = -1;
   // We compare these numbers to find out whether the cached list of streams is out of date. They
   // count stream definitions, logs, boot times, and revocations or rollbacks. The last is a hash of
   // node names.
   using Counts = std::array<std::int64_t, 5>;
   Counts counts{-1};
-  std::vector<storage::Statement> select_data_version;
-  storage::Statement select_counts, select_names, select_tables_version;
+  storage::Statement select_data_version, select_counts, select_names, select_tables_version;
   // Caches statements that read only replicated tables, keyed by their SQL. Such statements do not
   // need the catalog of streams.
   std::map<std::string, UserStatement> table_queries;
@@ -274,16 +273,11 @@ Result<void> Reader::Impl::configure() {
   DUNLIN_TRY(register_latest(context));
   DUNLIN_TRY(register_time_functions(db));
   DUNLIN_TRY(register_replacements(db, replacements));
-  std::string redefined = "0";
-  for (const std::string& schema : context.schemas) {
-    DUNLIN_ASSIGN(storage::Statement version, db.prepare("PRAGMA " + schema + ".data_version"));
-    select_data_version.push_back(std::move(version));
-    redefined += " + ifnull((SELECT value FROM " + schema + ".meta WHERE key = 'redefined'), 0)";
-  }
+  DUNLIN_ASSIGN(select_data_version, db.prepare("PRAGMA data_version"));
   DUNLIN_ASSIGN(select_counts,
                 db.prepare("SELECT (SELECT count(*) FROM streams), (SELECT count(*) FROM logs),"
-                           " (SELECT count(*) FROM anchors), " +
-                           redefined));
+                           " (SELECT count(*) FROM anchors),"
+                           " (SELECT value FROM meta WHERE key = 'redefined')"));
   DUNLIN_ASSIGN(select_names, db.prepare("SELECT node || name FROM nodes ORDER BY node"));
   // cache_size also sets how much memory a sort may use before it spills to a temporary file.
   return db.execute("PRAGMA cache_size = -8000; PRAGMA query_only = ON");
@@ -320,7 +314,7 @@ Result<void> Reader::Impl::read_replacements() {
   tables_version = version;
   if (fresh == replacements) return {};
   replacements = std::move(fresh);
-  data_versions.clear();
+  data_version = -1;
   counts.fill(-1);
   return {};
 }
@@ -343,16 +337,13 @@ Result<Reader::Impl::Counts> Reader::Impl::count() {
 // Returns whether the loaded catalog still matches the database. Skips the comparison if no other
 // connection has committed since the last check.
 Result<bool> Reader::Impl::catalog_is_current() {
-  std::vector<std::int64_t> versions;
-  for (storage::Statement& select : select_data_version) {
-    DUNLIN_TRY(select.step());
-    versions.push_back(select.integer(0));
-    select.reset();
-  }
-  if (versions == data_versions) return true;
+  DUNLIN_TRY(select_data_version.step());
+  const std::int64_t version = select_data_version.integer(0);
+  select_data_version.reset();
+  if (version == data_version) return true;
   DUNLIN_ASSIGN(const auto now, count());
   if (now != counts) return false;
-  data_versions = std::move(versions);
+  data_version = version;
   return true;
 }
 
@@ -395,7 +386,7 @@ void Reader::Impl::end() {
 // on.
 Result<void> Reader::Impl::show_names(bool shown) {
   context.names = shown;
-  data_versions.clear();
+  data_version = -1;
   counts.fill(-1);
   return register_samples(context);
 }
@@ -481,9 +472,7 @@ Reader::~Reader() = default;
 Result<Reader> Reader::open(const std::string& path, const std::string& tables) {
   sqlite3_hard_heap_limit64(kMemoryMax);
   auto impl = std::make_unique<Impl>();
-  DUNLIN_ASSIGN(storage::LogFiles files, storage::open_log_files(path));
-  impl->db = std::move(files.db);
-  impl->context.schemas = std::move(files.schemas);
+  DUNLIN_ASSIGN(impl->db, storage::open_log_file(path));
   impl->path = path;
   impl->tables_path =
       tables.empty() ? std::filesystem::path(path).replace_filename("tables.db").string() : tables;
@@ -554,10 +543,6 @@ Result<std::optional<Reader::Span>> Reader::span_of(const std::string& stream) {
 
 void Reader::stop_at(std::stop_token stop) {
   impl_->stop = std::move(stop);
-}
-
-const std::vector<std::string>& Reader::schemas() const {
-  return impl_->context.schemas;
 }
 
 std::uint64_t Reader::segments_decoded() const {

@@ -73,10 +73,6 @@ class Reader {
   // Makes running and later queries fail with `closed` once `stop` is requested.
   void stop_at(std::stop_token stop);
 
-  // Returns the SQL schema name of each database file: `main`, `shard1` and so on. An unqualified
-  // table name refers to the rows of all files.
-  const std::vector<std::string>& schemas() const;
-
   // Returns the time range of a stream's readings in UTC microseconds, or nothing if none has a UTC
   // timestamp. If a day's readings were deleted but its aggregates remain, includes that whole day.
   struct Span {

@@ -26,10 +26,9 @@ class SummaryReader;
 // State shared by a Reader and its virtual tables. Must outlive the SQLite connection.
 struct SamplesContext {
   storage::Connection* db = nullptr;
-  const Catalog* catalog = nullptr;       // the catalog changes only between SQL statements
-  std::vector<std::string> schemas = {};  // SQL schema name of each database file
-  SummaryReader* summaries = nullptr;     // null if the database has no hourly summaries
-  bool names = true;                      // whether tables of readings have a `name` column
+  const Catalog* catalog = nullptr;    // the catalog changes only between SQL statements
+  SummaryReader* summaries = nullptr;  // null if the database has no hourly summaries
+  bool names = true;                   // whether tables of readings have a `name` column
   std::uint64_t segments_decoded = 0;
   std::optional<Error> failure;   // the error of a failed statement
   std::function<bool()> expired;  // whether the statement has used up its time

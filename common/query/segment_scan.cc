@@ -4,7 +4,6 @@
 
 #include "common/codec/cbor.h"
 #include "common/log/limits.h"
-#include "common/storage/shard_files.h"
 
 namespace dunlin::query {
 
@@ -30,8 +29,7 @@ Result<bool> has_stream(ByteView streams, const StreamIds& ids, const LogId& log
 }
 
 void SegmentScan::start(const Catalog& catalog, ScanFilter filter) {
-  if (here_ != nullptr) here_->segments.reset();
-  here_ = nullptr;
+  if (segments_.prepared()) segments_.reset();
   catalog_ = &catalog;
   // Invalidate the cached segment if the new scan needs different fields.
   if (filter.wanted != filter_.wanted) segment_id_ = -1;
@@ -41,27 +39,18 @@ void SegmentScan::start(const Catalog& catalog, ScanFilter filter) {
   next_part_ = rows_.parts().size();
 }
 
-Result<SegmentScan::Statements*> SegmentScan::statements_of(std::size_t shard) {
-  const auto [at, fresh] = statements_.try_emplace(shard);
-  Statements& both = at->second;
-  if (!fresh) return &both;
-  const std::string schema = storage::schema_of(shard) + ".";
+Result<void> SegmentScan::prepare() {
   // This query selects a log's segments that overlap both a range of entries and a range of time.
   // For readings timed since boot, it takes the UTC range from the view `anchored_spans`.
-  DUNLIN_ASSIGN(both.segments,
-                db_->prepare("SELECT id, first, last, streams FROM " + schema +
-                             "segments s"
-                             " WHERE log = ?1 AND first BETWEEN ?2 AND ?3 AND last >= ?4 AND"
-                             " (NOT ?5 OR (time_min <= time_max AND time_max >= ?6 AND time_min"
-                             " <= ?7) OR EXISTS (SELECT 1 FROM " +
-                             schema +
-                             "anchored_spans a WHERE a.segment = s.id AND a.time_max >= ?6"
-                             " AND a.time_min <= ?7)) AND (NOT ?8 OR EXISTS (SELECT 1 FROM " +
-                             schema +
-                             "boot_spans b WHERE b.segment = s.id))"
-                             " ORDER BY log, first, last"));
-  DUNLIN_ASSIGN(both.body, db_->prepare("SELECT body FROM " + schema + "segments WHERE id = ?1"));
-  return &both;
+  DUNLIN_ASSIGN(segments_, db_->prepare(R"sql(
+SELECT id, first, last, streams FROM segments s
+WHERE log = ?1 AND first BETWEEN ?2 AND ?3 AND last >= ?4
+  AND (NOT ?5 OR (time_min <= time_max AND time_max >= ?6 AND time_min <= ?7) OR EXISTS
+    (SELECT 1 FROM anchored_spans a WHERE a.segment = s.id AND a.time_max >= ?6 AND a.time_min <= ?7))
+  AND (NOT ?8 OR EXISTS (SELECT 1 FROM boot_spans b WHERE b.segment = s.id))
+ORDER BY log, first, last)sql"));
+  DUNLIN_ASSIGN(body_, db_->prepare("SELECT body FROM segments WHERE id = ?1"));
+  return {};
 }
 
 Result<bool> SegmentScan::next() {
@@ -126,11 +115,11 @@ Result<bool> SegmentScan::next_log() {
             : std::max(filter_.seq_min, static_cast<std::int64_t>(taken_->first_absent(1)));
     const auto longest = static_cast<std::int64_t>(kSegmentEntriesMax);
     const std::int64_t from = std::max<std::int64_t>(seq_min, longest) - longest;
-    DUNLIN_ASSIGN(here_, statements_of(storage::shard_of_id(log.id)));
-    here_->segments.bind(1, log.id).bind(2, from).bind(3, filter_.seq_max);
-    here_->segments.bind(4, seq_min).bind(5, std::int64_t{filter_.timed});
-    here_->segments.bind(6, filter_.time_min).bind(7, filter_.time_max);
-    here_->segments.bind(8, std::int64_t{filter_.untimed});
+    if (!body_.prepared()) DUNLIN_TRY(prepare());
+    segments_.bind(1, log.id).bind(2, from).bind(3, filter_.seq_max);
+    segments_.bind(4, seq_min).bind(5, std::int64_t{filter_.timed});
+    segments_.bind(6, filter_.time_min).bind(7, filter_.time_max);
+    segments_.bind(8, std::int64_t{filter_.untimed});
     return true;
   }
   return false;
@@ -138,18 +127,18 @@ Result<bool> SegmentScan::next_log() {
 
 Result<bool> SegmentScan::next_segment() {
   while (true) {
-    DUNLIN_ASSIGN(const bool more, here_->segments.step());
+    DUNLIN_ASSIGN(const bool more, segments_.step());
     if (!more) return false;
-    const auto first = static_cast<Seq>(here_->segments.integer(1));
-    const auto last = static_cast<Seq>(here_->segments.integer(2));
+    const auto first = static_cast<Seq>(segments_.integer(1));
+    const auto last = static_cast<Seq>(segments_.integer(2));
     if (last <= seen_ || first > log_->last ||
         (taken_ != nullptr && taken_->contains({first, last})))
       continue;
     if (filter_.wanted.stream) {
-      DUNLIN_ASSIGN(const bool wanted, has_stream(here_->segments.blob(3), wanted_ids_, log_->log));
+      DUNLIN_ASSIGN(const bool wanted, has_stream(segments_.blob(3), wanted_ids_, log_->log));
       if (!wanted) continue;
     }
-    DUNLIN_TRY(load(here_->segments.integer(0), first, last));
+    DUNLIN_TRY(load(segments_.integer(0), first, last));
     take_from_ = std::max(first, seen_ + 1);
     seen_ = last;
     next_part_ = 0;
@@ -161,7 +150,7 @@ Result<bool> SegmentScan::next_segment() {
 Result<void> SegmentScan::load(std::int64_t segment, Seq first, Seq last) {
   if (segment == segment_id_) return {};
   segment_id_ = -1;
-  DUNLIN_TRY(read_segment(here_->body, segment, *log_, first, last, filter_.wanted, rows_));
+  DUNLIN_TRY(read_segment(body_, segment, *log_, first, last, filter_.wanted, rows_));
   *decoded_ += 1;
   segment_id_ = segment;
   return {};

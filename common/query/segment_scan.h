@@ -73,20 +73,14 @@ class SegmentScan {
  private:
   bool matches(const SegmentRows::Part& part) const;
   bool next_part();
+  Result<void> prepare();
   Result<bool> next_log();
   Result<bool> next_segment();
   Result<void> load(std::int64_t segment, Seq first, Seq last);
 
-  // The prepared statements for one database file.
-  struct Statements {
-    storage::Statement segments, body;
-  };
-  Result<Statements*> statements_of(std::size_t shard);
-
   storage::Connection* db_;
   std::uint64_t* decoded_;
-  std::map<std::size_t, Statements> statements_;
-  Statements* here_ = nullptr;  // statements for the current log's database file
+  storage::Statement segments_, body_;
 
   const Catalog* catalog_ = nullptr;
   ScanFilter filter_;

@@ -6,7 +6,7 @@
 #include "common/query/series_table.h"
 #include "common/query/summary_reader.h"
 #include "common/query/table_function.h"
-#include "common/storage/feed.h"
+#include "common/storage/rollbacks.h"
 
 namespace dunlin::query {
 
@@ -111,7 +111,7 @@ class Series {
   // Adds the precomputed hourly summaries to the buckets. Notes which log entries they cover, so
   // that the scan of the segments does not count those entries again.
   Result<void> add_summaries() {
-    DUNLIN_ASSIGN(const auto rollbacks, storage::read_rollbacks(*c_.db, c_.schemas));
+    DUNLIN_ASSIGN(const auto rollbacks, storage::read_rollbacks(*c_.db));
     for (const Catalog::Log& log : c_.catalog->logs()) {
       if (query_.node && *query_.node != log.node) continue;
       if (query_.name && *query_.name != log.name) continue;

@@ -8,7 +8,7 @@
 #include "common/log/interval_set.h"
 #include "common/query/catalog.h"
 #include "common/query/day_totals.h"
-#include "common/storage/feed.h"
+#include "common/storage/rollbacks.h"
 
 namespace dunlin::query {
 

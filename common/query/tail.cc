@@ -3,9 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
-#include "common/codec/log_state_codec.h"
 #include "common/log/internal_stream.h"
-#include "common/storage/row_values.h"
 
 namespace dunlin::query {
 
@@ -29,10 +27,11 @@ Value utc_of_row(const Catalog::Log& log, const Samples& samples, std::size_t ro
 }  // namespace
 
 Result<std::shared_ptr<Tail>> Tail::open(const std::string& path, std::string stream) {
-  DUNLIN_ASSIGN(storage::LogFiles files, storage::open_log_files(path));
-  std::shared_ptr<Tail> tail(new Tail(std::move(files), std::move(stream)));
-  DUNLIN_TRY(tail->feed_.changed());
-  DUNLIN_TRY(tail->skip_logs([](const LogId&) { return true; }));
+  DUNLIN_ASSIGN(Follower follower, Follower::open(path));
+  DUNLIN_ASSIGN(const std::vector<FollowedLog> logs, follower.poll());
+  std::shared_ptr<Tail> tail(new Tail(std::move(follower)));
+  tail->stream_ = std::move(stream);
+  for (const FollowedLog& log : logs) tail->taken_[log.log] = log.held;
   if (auto replaced = Replacements::beside(path); replaced.ok()) tail->replaced_ = *replaced;
   return tail;
 }
@@ -44,8 +43,8 @@ Result<std::shared_ptr<Tail>> Tail::open_by_author(const std::string& path) {
 }
 
 Result<std::shared_ptr<Tail>> Tail::open_track(const std::string& path, Track track) {
-  DUNLIN_ASSIGN(storage::LogFiles files, storage::open_log_files(path));
-  std::shared_ptr<Tail> tail(new Tail(std::move(files), ""));
+  DUNLIN_ASSIGN(Follower follower, Follower::open(path));
+  std::shared_ptr<Tail> tail(new Tail(std::move(follower)));
   tail->track_ = track;
   return tail;
 }
@@ -54,50 +53,34 @@ void Tail::select(std::set<NodeId> nodes) {
   selected_ = std::move(nodes);
   std::erase_if(unselected_, [&](const auto& each) {
     if (!selected_->contains(each.first.node)) return false;
-    catalog_.reset();
     waited_.erase(each.first);
     changed_.push_back(each.second);
     return true;
   });
 }
 
-Result<void> Tail::skip_waiting() {
-  if (!waited_.empty()) {
-    DUNLIN_TRY(skip_logs([this](const LogId& log) { return waited_.contains(log); }));
-    catalog_.reset();  // it may lack a skipped log, which find_changes() no longer takes for new
+void Tail::skip_waiting() {
+  for (const LogId& log : std::exchange(waited_, {})) {
+    taken_[log].insert(unselected_.at(log).held);
+    unselected_.erase(log);
   }
-  for (const LogId& log : std::exchange(waited_, {})) unselected_.erase(log);
   for (const auto& [id, log] : unselected_) waited_.insert(id);
-  return {};
 }
 
-Result<void> Tail::skip_logs(const std::function<bool(const LogId&)>& skips) {
-  DUNLIN_ASSIGN(auto select, files_.db.prepare("SELECT node, epoch, track, state FROM logs"));
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select.step());
-    if (!more) return {};
-    DUNLIN_ASSIGN(const LogId log, storage::read_log_id(select, 0));
-    if (!skips(log)) continue;
-    DUNLIN_ASSIGN(const LogState state, decode_log_state(log, select.blob(3)));
-    for (const auto& run : state.runs()) taken_[log].insert(Interval{run.first, run.last});
-  }
-}
-
-// Finds the logs that have new entries. Reloads the stream definitions if a log is new, or if a
-// node's log of metadata (its control track) has changed.
+// Finds the logs that have new entries, or whose stream definitions may have arrived.
 Result<void> Tail::find_changes() {
-  DUNLIN_ASSIGN(const std::vector<storage::FeedLog> logs, feed_.changed());
-  for (const storage::FeedLog& log : logs) {
-    const bool control = log.log.track == kControlTrack;
-    if (!control && log.log.track != track_.value_or(log.log.track)) continue;
-    if (!control && selected_ && !selected_->contains(log.log.node)) {
+  DUNLIN_ASSIGN(const std::vector<FollowedLog> logs, follower_.poll());
+  for (const FollowedLog& log : logs) {
+    if (log.log.track != track_.value_or(log.log.track)) continue;
+    undefined_.erase(log.log);
+    if (selected_ && !selected_->contains(log.log.node)) {
       unselected_[log.log] = log;
-      continue;
+    } else {
+      changed_.push_back(log);
     }
-    if (control || taken_[log.log].empty()) catalog_.reset();
-    if (!control) changed_.push_back(log);
   }
-  if (catalog_ != nullptr) return {};
+  if (std::exchange(catalog_version_, follower_.catalog_version()) == follower_.catalog_version())
+    return {};
   for (const auto& [id, log] : std::exchange(undefined_, {})) changed_.push_back(log);
   return {};
 }
@@ -109,15 +92,13 @@ Result<std::vector<Reading>> Tail::next() {
       looked = true;
       continue;
     }
-    const storage::FeedLog log = changed_.front();
+    const FollowedLog log = changed_.front();
     changed_.pop_front();
-    DUNLIN_ASSIGN(const auto segment, feed_.next(log, taken_[log.log]));
+    DUNLIN_ASSIGN(const auto segment, follower_.next(log, taken_[log.log]));
     if (!segment) continue;
     DUNLIN_ASSIGN(const std::vector<Entry> entries, segment->entries());
-    if (catalog_ == nullptr) {
-      DUNLIN_ASSIGN(catalog_, Catalog::load(files_.db, replaced_));
-    }
-    if (auto readings = readings_of(log.log, entries)) {
+    DUNLIN_ASSIGN(const auto catalog, follower_.catalog(replaced_));
+    if (auto readings = readings_of(catalog->find(log.log), entries)) {
       taken_[log.log].insert(segment->fresh);
       changed_.push_back(log);
       return *std::move(readings);
@@ -127,15 +108,14 @@ Result<std::vector<Reading>> Tail::next() {
   return std::vector<Reading>();
 }
 
-std::optional<std::vector<Reading>> Tail::readings_of(const LogId& id,
+std::optional<std::vector<Reading>> Tail::readings_of(const Catalog::Log* log,
                                                       const std::vector<Entry>& entries) const {
-  const auto log = std::ranges::find(catalog_->logs(), id, &Catalog::Log::log);
   std::vector<Reading> readings;
   for (const Entry& entry : entries) {
     for (const Op& op : entry.ops) {
       const auto* const samples = std::get_if<Samples>(&op);
       if (samples == nullptr) continue;
-      if (log == catalog_->logs().end()) return std::nullopt;
+      if (log == nullptr) return std::nullopt;
       if (entry.seq > log->last) continue;
       if (!log->definitions->contains(samples->stream)) {
         if (log->over_quota) continue;

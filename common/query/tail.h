@@ -1,12 +1,11 @@
 #pragma once
 
 #include <deque>
-#include <functional>
 #include <set>
 
 #include "common/query/catalog.h"
+#include "common/query/follower.h"
 #include "common/query/reading.h"
-#include "common/storage/feed.h"
 
 namespace dunlin::query {
 
@@ -26,7 +25,7 @@ class Tail {
   void select(std::set<NodeId> nodes);
   // Skips the stored readings of each log that select() has kept waiting since before the previous
   // call. Call it at intervals, to limit how long readings wait.
-  Result<void> skip_waiting();
+  void skip_waiting();
 
   // Returns the new readings of at most one segment, and never waits.
   Result<std::vector<Reading>> next();
@@ -35,25 +34,22 @@ class Tail {
   bool has_more() const { return !changed_.empty(); }
 
  private:
-  Tail(storage::LogFiles files, std::string stream)
-      : files_(std::move(files)), stream_(std::move(stream)) {}
-  Result<void> skip_logs(const std::function<bool(const LogId&)>& skips);
+  explicit Tail(Follower follower) : follower_(std::move(follower)) {}
   Result<void> find_changes();
   // Returns nothing if the definition of a stream has not arrived yet.
-  std::optional<std::vector<Reading>> readings_of(const LogId& id,
+  std::optional<std::vector<Reading>> readings_of(const Catalog::Log* log,
                                                   const std::vector<Entry>& entries) const;
 
-  storage::LogFiles files_;
-  const std::string stream_;
+  Follower follower_;
+  std::string stream_;
   std::optional<Track> track_;
   std::optional<std::set<NodeId>> selected_;  // nothing selects all nodes
   Replacements replaced_;                     // as they were at open()
-  storage::Feed feed_{files_};
-  std::unique_ptr<const Catalog> catalog_;
+  std::uint64_t catalog_version_ = 0;
   std::map<LogId, IntervalSet> taken_;
-  std::deque<storage::FeedLog> changed_;
-  std::map<LogId, storage::FeedLog> undefined_;   // logs that wait for a stream's definition
-  std::map<LogId, storage::FeedLog> unselected_;  // changed logs of nodes that are not selected
+  std::deque<FollowedLog> changed_;
+  std::map<LogId, FollowedLog> undefined_;   // logs that wait for a stream's definition
+  std::map<LogId, FollowedLog> unselected_;  // changed logs of nodes that are not selected
   std::set<LogId> waited_;  // the logs of `unselected_` that skip_waiting() has seen before
 };
 

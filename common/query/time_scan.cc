@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "common/log/limits.h"
-#include "common/storage/shard_files.h"
 
 namespace dunlin::query {
 
@@ -19,15 +18,13 @@ Result<void> TimeScan::start(const Catalog& catalog, ScanFilter filter, Order or
   repeats_ = repeats;
   opened_.clear();
   sources_.clear();
-  shards_.clear();
   seen_.clear();
   logs_.clear();
   place_ = {};
   first_phase_ = true;
   in_part_ = false;
-  // Collect the database files to scan. For each file, note whether we know the UTC time of any
-  // boot in its selected logs, because only then can we order readings that are timed since boot.
-  std::map<std::size_t, bool> shards;
+  // Only if we know the UTC time of some boot can we order readings that are timed since boot.
+  bool anchored = false;
   for (const Catalog::Log& log : catalog.logs()) {
     if (filter_.node && *filter_.node != log.node) continue;
     if (filter_.name && *filter_.name != log.name) continue;
@@ -38,32 +35,29 @@ Result<void> TimeScan::start(const Catalog& catalog, ScanFilter filter, Order or
       if (ids.empty()) continue;
     }
     logs_.emplace(log.id, WantedLog{&log, std::move(ids)});
-    bool& anchored = shards[storage::shard_of_id(log.id)];
     anchored = anchored || !log.boots->empty();
   }
-  for (const auto& [shard, anchored] : shards) DUNLIN_TRY(add_sources(shard, anchored));
+  if (!logs_.empty()) DUNLIN_TRY(add_sources(anchored));
   ScanFilter untimed = filter_;
   untimed.untimed = true;
   untimed_.start(catalog, std::move(untimed));
   return {};
 }
 
-// Prepares the two queries that list the segments of a database file by time. One lists segments
+// Prepares the two queries that list the segments by time. One lists segments
 // with UTC timestamps, and the other lists those whose timestamps count from the device's boot.
-Result<void> TimeScan::add_sources(std::size_t shard, bool anchored) {
-  const std::string schema = storage::schema_of(shard) + ".";
+Result<void> TimeScan::add_sources(bool anchored) {
   const bool newest = order_ == Order::newest_first;
   const std::string order = newest ? " ORDER BY 6 DESC" : " ORDER BY 6";
   const std::string in_range = " WHERE time_max >= ?1 AND time_min <= ?2";
   const std::string columns = "SELECT s.id, s.log, s.first, s.last, s.streams, ";
   for (const std::string& sql :
-       {columns + (newest ? "s.time_max" : "s.time_min") + " FROM " + schema + "segments s" +
-            in_range + " AND time_min <= time_max" + order,
-        columns + (newest ? "max(a.time_max)" : "min(a.time_min)") + " FROM (SELECT * FROM " +
-            schema + "anchored_spans" + in_range + ") a CROSS JOIN " + schema +
-            "segments s ON s.id = a.segment GROUP BY s.id" + order}) {
+       {columns + (newest ? "s.time_max" : "s.time_min") + " FROM segments s" + in_range +
+            " AND time_min <= time_max" + order,
+        columns + (newest ? "max(a.time_max)" : "min(a.time_min)") +
+            " FROM (SELECT * FROM anchored_spans" + in_range +
+            ") a CROSS JOIN segments s ON s.id = a.segment GROUP BY s.id" + order}) {
     Source& source = sources_.emplace_back();
-    source.shard = shard;
     DUNLIN_ASSIGN(source.segments, db_->prepare(sql));
     source.segments.bind(1, filter_.time_min).bind(2, filter_.time_max);
   }
@@ -72,13 +66,14 @@ Result<void> TimeScan::add_sources(std::size_t shard, bool anchored) {
   sources_.back().passed_max = ScanFilter::kHighest;
   // Times since boot cannot be converted unless the UTC time of some boot is known.
   if (!anchored) sources_.pop_back();
-  Shard& both = shards_[shard];
-  DUNLIN_ASSIGN(both.body, db_->prepare("SELECT body FROM " + schema + "segments WHERE id = ?1"));
+  DUNLIN_ASSIGN(body_, db_->prepare("SELECT body FROM segments WHERE id = ?1"));
   // Finds how far earlier segments overlap a given one. An entry that is in several segments is
   // read only from the first, as in SegmentScan.
-  DUNLIN_ASSIGN(both.earlier, db_->prepare("SELECT ifnull(max(last), 0) FROM " + schema +
-                                           "segments WHERE log = ?1 AND first BETWEEN ?2 AND ?3"
-                                           " AND (first < ?3 OR last < ?4)"));
+  DUNLIN_ASSIGN(
+      earlier_,
+      db_->prepare(
+          "SELECT ifnull(max(last), 0) FROM segments WHERE log = ?1 AND first BETWEEN ?2 AND ?3"
+          " AND (first < ?3 OR last < ?4)"));
   return {};
 }
 
@@ -86,25 +81,20 @@ Result<void> TimeScan::add_sources(std::size_t shard, bool anchored) {
 // least as many unwanted segments as those logs have. The scan ignores segments that it gets twice.
 Result<void> TimeScan::list_logs(Source& source) {
   constexpr std::size_t kLogsMax = 10'000;  // limits the length of the SQL statement
-  const std::string schema = storage::schema_of(source.shard) + ".";
   // Start the SQL list with 0, which is no log's id, so that a comma can precede every real id.
   std::string ids = "0";
-  std::size_t count = 0;
-  for (const auto& [id, log] : logs_) {
-    if (storage::shard_of_id(id) == source.shard && ++count <= kLogsMax)
-      ids += "," + std::to_string(id);
-  }
   source.passed_max *= 2;
-  if (count > kLogsMax) return {};
-  DUNLIN_ASSIGN(const std::int64_t segments,
-                db_->query_integer("SELECT ifnull(sum(segments), 0) FROM " + schema +
-                                   "logs WHERE id IN (" + ids + ")"));
+  if (logs_.size() > kLogsMax) return {};
+  for (const auto& [id, log] : logs_) ids += "," + std::to_string(id);
+  DUNLIN_ASSIGN(
+      const std::int64_t segments,
+      db_->query_integer("SELECT ifnull(sum(segments), 0) FROM logs WHERE id IN (" + ids + ")"));
   if (static_cast<std::uint64_t>(segments) > source.passed) return {};
   const bool newest = order_ == Order::newest_first;
   DUNLIN_ASSIGN(source.segments,
                 db_->prepare(std::string("SELECT id, log, first, last, streams, ") +
-                             (newest ? "time_max" : "time_min") + " FROM " + schema +
-                             "segments INDEXED BY segments_by_log WHERE log IN (" + ids +
+                             (newest ? "time_max" : "time_min") +
+                             " FROM segments INDEXED BY segments_by_log WHERE log IN (" + ids +
                              ") AND time_max >= ?1 AND time_min <= ?2 AND time_min <= time_max"
                              " ORDER BY 6" +
                              (newest ? " DESC" : "")));
@@ -143,15 +133,15 @@ TimeScan::Source* TimeScan::best_source() {
 }
 
 // Returns the first entry of the current segment that no earlier segment has.
-Result<Seq> TimeScan::first_fresh(Shard& shard, const Source& source) const {
+Result<Seq> TimeScan::first_fresh(const Source& source) {
   const std::int64_t first = source.segments.integer(2);
   if (repeats_) return static_cast<Seq>(first);
   constexpr auto kLongest = static_cast<std::int64_t>(kSegmentEntriesMax);
-  shard.earlier.bind(1, source.segments.integer(1)).bind(2, first - kLongest);
-  shard.earlier.bind(3, first).bind(4, source.segments.integer(3));
-  DUNLIN_TRY(shard.earlier.step());
-  const std::int64_t last = shard.earlier.integer(0);
-  shard.earlier.reset();
+  earlier_.bind(1, source.segments.integer(1)).bind(2, first - kLongest);
+  earlier_.bind(3, first).bind(4, source.segments.integer(3));
+  DUNLIN_TRY(earlier_.step());
+  const std::int64_t last = earlier_.integer(0);
+  earlier_.reset();
   return static_cast<Seq>(std::max(first, last + 1));
 }
 
@@ -163,13 +153,12 @@ Result<void> TimeScan::open(Source& source) {
   const Catalog::Log& log = *wanted->second.log;
   const auto first = static_cast<Seq>(source.segments.integer(2));
   const auto last = static_cast<Seq>(source.segments.integer(3));
-  Shard& shard = shards_.at(source.shard);
-  DUNLIN_ASSIGN(const Seq take_from, first_fresh(shard, source));
+  DUNLIN_ASSIGN(const Seq take_from, first_fresh(source));
   if (take_from > last) return {};
   auto opened = std::make_unique<Opened>();
   opened->log = &log;
   opened->segment = id;
-  DUNLIN_TRY(read_segment(shard.body, id, log, first, last, filter_.wanted, opened->rows));
+  DUNLIN_TRY(read_segment(body_, id, log, first, last, filter_.wanted, opened->rows));
   *decoded_ += 1;
   list_readings(*opened, take_from);
   if (opened->readings.empty()) return {};

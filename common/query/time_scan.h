@@ -40,10 +40,9 @@ class TimeScan {
     const Catalog::Log* log;
     StreamIds ids;
   };
-  // Lists the segments of one shard in the order in which the scan needs them.
+  // Lists segments in the order in which the scan needs them.
   struct Source {
     storage::Statement segments;
-    std::size_t shard = 0;
     bool more = true;
     bool waiting = false;  // the query has returned a segment that is not decoded yet
     // An upper bound for the sort keys of all readings in the segments that are not decoded yet.
@@ -51,9 +50,6 @@ class TimeScan {
     // `passed` counts the segments skipped because the filter excludes their log. When it reaches
     // `passed_max`, the scan tries to switch to a query over the wanted logs only (list_logs()).
     std::uint64_t passed = 0, passed_max = 256;
-  };
-  struct Shard {
-    storage::Statement body, earlier;
   };
   // A reading's position in its segment and its sort key. The greatest key is returned first, so
   // the key is the timestamp, negated for Order::oldest_first.
@@ -69,11 +65,11 @@ class TimeScan {
     std::vector<Reading> readings = {};  // the unread readings, sorted so that back() is next
   };
 
-  Result<void> add_sources(std::size_t shard, bool anchored);
+  Result<void> add_sources(bool anchored);
   Result<void> list_logs(Source& source);
   Result<void> step(Source& source);
   Source* best_source();
-  Result<Seq> first_fresh(Shard& shard, const Source& source) const;
+  Result<Seq> first_fresh(const Source& source);
   Result<void> open(Source& source);
   void list_readings(Opened& opened, Seq take_from) const;
   Result<bool> next_timed();
@@ -90,7 +86,7 @@ class TimeScan {
   Order order_ = Order::newest_first;
   bool repeats_ = false;
   std::map<std::int64_t, WantedLog> logs_;  // the logs to scan, keyed by row id
-  std::map<std::size_t, Shard> shards_;
+  storage::Statement body_, earlier_;
   std::deque<Source> sources_;
   std::set<std::int64_t> seen_;                  // prevents opening a segment twice
   std::vector<std::unique_ptr<Opened>> opened_;  // a heap, ordered by each segment's next reading

@@ -52,7 +52,7 @@ Result<std::vector<std::int64_t>> find(
 Result<std::string> noted_interest(const std::string& path) {
   if (!std::filesystem::exists(path)) return std::string();
   DUNLIN_ASSIGN(Connection db, Connection::open(path, SQLITE_OPEN_READWRITE));
-  DUNLIN_TRY(check_schema(db, path, "main"));
+  DUNLIN_TRY(check_schema(db, path));
   return read_meta(db, "interest");
 }
 
@@ -83,7 +83,7 @@ Result<std::size_t> forget_logs(const std::string& path, const NodeId& self,
                                 std::function<void()> on_progress) {
   if (!std::filesystem::exists(path)) return std::size_t{0};
   DUNLIN_ASSIGN(Connection db, Connection::open(path, SQLITE_OPEN_READWRITE));
-  DUNLIN_TRY(check_schema(db, path, "main"));
+  DUNLIN_TRY(check_schema(db, path));
   DUNLIN_ASSIGN(const std::string own, read_meta(db, "own_nodes"));
   DUNLIN_ASSIGN(const std::string former, read_meta(db, "interest"));
   // Delete nothing if this node has not used the file before. The device's key may have changed:

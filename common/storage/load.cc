@@ -6,7 +6,6 @@
 #include "common/storage/log_store.h"
 #include "common/storage/meta.h"
 #include "common/storage/row_values.h"
-#include "common/storage/shard_files.h"
 
 namespace dunlin::storage {
 
@@ -14,7 +13,7 @@ Result<void> LogStore::load_rows() {
   DUNLIN_ASSIGN(arrivals_, Arrivals::load(db_));
   DUNLIN_ASSIGN(const std::int64_t newest,
                 db_.query_integer("SELECT ifnull(max(id), 0) FROM segments"));
-  last_segment_ = std::max({newest, arrivals_.newest(), ids_begin(options_.shard)});
+  last_segment_ = std::max(newest, arrivals_.newest());
   DUNLIN_ASSIGN(Statement select,
                 db_.prepare("SELECT id, node, epoch, track, bytes, segments, state FROM logs"));
   while (true) {
@@ -25,8 +24,6 @@ Result<void> LogStore::load_rows() {
     if (!state.ok()) return as_corrupt(state.error());
     LogRow row{select.integer(0), *std::move(state), loaded(select.integer(4)),
                loaded(select.integer(5))};
-    if (shard_of_id(row.id) != options_.shard)
-      return {Errc::invalid_argument, options_.path + " belongs to another shard"};
     compactor_.opened(log, row.segments, row.bytes);
     adopt(std::move(row));
   }

@@ -11,11 +11,10 @@
 #include "common/codec/log_state_codec.h"
 #include "common/codec/segment_codec.h"
 #include "common/log/limits.h"
-#include "common/storage/feed.h"
 #include "common/storage/last_seen.h"
+#include "common/storage/rollbacks.h"
 #include "common/storage/row_values.h"
 #include "common/storage/schema.h"
-#include "common/storage/shard_files.h"
 #include "common/storage/sources.h"
 #include "common/storage/table_snapshots.h"
 
@@ -70,9 +69,8 @@ Result<void> LogStore::prepare() {
       "INSERT INTO segments(log, first, last, time_min, time_max, readings, streams, body, id)"
       " VALUES(?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)"));
   DUNLIN_TRY(prepare_into(insert_log_,
-                          "INSERT INTO logs(node, epoch, track, bytes, segments, state, id)"
-                          " VALUES(?1, ?2, ?3, 0, 0, ?4, (SELECT ifnull(max(id), " +
-                              std::to_string(ids_begin(options_.shard)) + ") + 1 FROM logs))"));
+                          "INSERT INTO logs(node, epoch, track, bytes, segments, state)"
+                          " VALUES(?1, ?2, ?3, 0, 0, ?4)"));
   DUNLIN_TRY(prepare_into(update_log_,
                           "UPDATE logs SET bytes = ?2, segments = ?3, state = ?4 WHERE id = ?1"));
   DUNLIN_TRY(prepare_into(insert_node_,

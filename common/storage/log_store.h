@@ -25,8 +25,7 @@ class LogStore {
  public:
   struct Options {
     std::string path;
-    std::size_t shard = 0;  // the number of this file (shard_files.h)
-    Epoch fresh_epoch;      // a random id for this node's logs, used if the file is new
+    Epoch fresh_epoch;  // a random id for this node's logs, used if the file is new
     std::uint64_t page_bytes = 4096, cache_bytes = 512 * 1024;  // page size affects only a new file
     std::uint64_t wal_bytes_max = 4 * 1024 * 1024;
     bool wal_in_place = false;  // preallocate the WAL, so that commits need not grow the file

@@ -155,7 +155,6 @@ Result<void> LogStore::take_epoch(Epoch fresh_epoch) {
   DUNLIN_ASSIGN(const bool known, select.step());
   if (known) epoch_.value = static_cast<std::uint64_t>(select.integer(0));
   select.reset();
-  if (known && options_.shard > 0) return {};  // only the first shard stores this node's logs
   const bool used = known && std::any_of(rows_.begin(), rows_.end(), [&](const auto& row) {
                       return is_own(row.first) && row.second.state.head() > 0;
                     });

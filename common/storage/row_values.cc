@@ -37,4 +37,15 @@ Result<Revoke> revocation_of(ByteView operation) {
   return std::move(*revoke);
 }
 
+Result<std::map<NodeId, Revoke>> read_revocations(Connection& db) {
+  DUNLIN_ASSIGN(Statement select, db.prepare("SELECT operation FROM revocations"));
+  std::map<NodeId, Revoke> revocations;
+  while (true) {
+    DUNLIN_ASSIGN(const bool more, select.step());
+    if (!more) return revocations;
+    DUNLIN_ASSIGN(const Revoke revoke, revocation_of(select.blob(0)));
+    revocations[revoke.node] = revoke;
+  }
+}
+
 }  // namespace dunlin::storage

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <map>
 #include "common/log/entry.h"
 #include "common/log/log_id.h"
 #include "common/storage/sqlite.h"
@@ -22,5 +23,7 @@ Result<LogId> read_log_id(const Statement& statement, int column);
 Error as_corrupt(const Error& error);
 Result<std::vector<Entry>> entries_of(ByteView body);
 Result<Revoke> revocation_of(ByteView operation);
+// Returns the latest revocation of each revoked node.
+Result<std::map<NodeId, Revoke>> read_revocations(Connection& db);
 
 }  // namespace dunlin::storage

@@ -16,7 +16,6 @@ std::span<const char* const> schema_steps();
 // Checks that a file is a Dunlin database with the current schema version. Safe while another
 // process writes the file. Errors: `not_found` for an empty file, `invalid_argument` for another
 // program's, `unsupported` for another version.
-Result<void> check_schema(Connection& db, const std::string& path,
-                          const std::string& attached_as = "main");
+Result<void> check_schema(Connection& db, const std::string& path);
 
 }  // namespace dunlin::storage

@@ -1,25 +1,23 @@
 #pragma once
 
+#include <string>
 #include <vector>
 
 #include "common/storage/log_store.h"
-#include "common/storage/placement.h"
-#include "common/storage/shard_files.h"
 
 namespace dunlin::storage {
 
-// A database of one or several files. Each LogStore may have its own thread.
-struct Shards {
-  std::vector<LogStore> stores;  // one store for each database file
-  Placement placement;
-  LogStore::Contents contents;  // the combined contents of all shards
+// Gateways up to version 0.1 could spread their logs over several files, the shards `log-1.db` to
+// `log-7.db` beside `log.db`.
 
-  // Opens or creates `spread` files, and opens any other existing shards. `options` describes shard
-  // 0. The cache size is divided among the shards; the WAL limit applies to each. Errors as for
-  // LogStore::open and Placement::make.
-  static Result<Shards> open(const LogStore::Options& options, const NodeId& node,
-                             std::size_t spread, Verifier& verifier,
-                             std::vector<LogStore::Salvage>& salvages);
-};
+// Returns the paths of the shards that lie beside the database.
+std::vector<std::string> shards_beside(const std::string& database);
+
+// Opens a database like LogStore::open(), after it has moved all rows of the shards into it and
+// deleted their files. Each shard moves in one transaction, so the next call continues after a
+// crash. The disk needs room for two more copies of the largest shard; `storage_full` says if not.
+Result<LogStore> open_merged(const LogStore::Options& options, const NodeId& node,
+                             Verifier& verifier, std::vector<Salvage>& salvages,
+                             const std::function<void()>& on_progress);
 
 }  // namespace dunlin::storage

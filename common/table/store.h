@@ -4,7 +4,7 @@
 #include <map>
 #include <memory>
 
-#include "common/storage/feed.h"
+#include "common/storage/rollbacks.h"
 #include "common/table/access.h"
 #include "common/table/change_list.h"
 #include "common/table/schema.h"
@@ -13,7 +13,7 @@
 namespace dunlin::table {
 
 // Records which entries of a log have been applied to the tables.
-struct LogCursor : storage::FeedCursor {
+struct LogCursor : storage::Cursor {
   std::uint64_t bytes = 0;  // bytes of changes logged since the log's last snapshot
   Role role = Role::agent;  // the author's role when its entries were applied
 };

@@ -6,23 +6,25 @@ namespace dunlin::gateway {
 
 void ConsensusHealth::available(std::uint64_t revision) {
   const std::lock_guard lock(mutex_);
-  if (!state_.available) log::info("consensus_available", {{"revision", revision}});
-  state_ = {.available = true, .revision = revision};
+  if (!available_) log::info("consensus_available", {{"revision", revision}});
+  available_ = true;
+  halted_ = false;
+  revision_ = revision;
   reachable_ = {};
 }
 
 void ConsensusHealth::unavailable(const Error& why) {
   const std::lock_guard lock(mutex_);
   if (reachable_.ok()) log::warn("consensus_unavailable", {{"reason", why.message()}});
-  state_.available = false;
+  available_ = false;
   reachable_ = why;
 }
 
 void ConsensusHealth::halted(const Error& why) {
   const std::lock_guard lock(mutex_);
-  if (!state_.halted) log::error("consensus_halted", {{"reason", why.context}});
-  state_.available = false;
-  state_.halted = true;
+  if (!halted_) log::error("consensus_halted", {{"reason", why.context}});
+  available_ = false;
+  halted_ = true;
   reachable_ = {};
 }
 
@@ -40,12 +42,32 @@ void ConsensusHealth::count(const Error* error) {
                                                                 : "refused"];
 }
 
-telemetry::Snapshot::Consensus ConsensusHealth::snapshot() const {
+void ConsensusHealth::add_metrics(telemetry::MetricsPage& page) const {
   const std::lock_guard lock(mutex_);
-  telemetry::Snapshot::Consensus out = state_;
-  if (!reachable_.ok()) out.error = reachable_.error().context;
-  for (const auto& [outcome, total] : writes_) out.writes.push_back({outcome, total});
-  return out;
+  page.gauge("dunlin_consensus_available", "1 while this gateway can write agreed tables.")
+      .add(available_);
+  page.gauge("dunlin_consensus_halted",
+             "1 while agreed tables wait for CONSENSUS RECOVER, because etcd has lost writes.")
+      .add(halted_);
+  page.gauge("dunlin_consensus_revision", "The last agreed write that this gateway has.")
+      .add(revision_);
+  page.counter("dunlin_consensus_writes_total", "Writes to agreed tables, by outcome.")
+      .add_all("outcome", writes_);
+}
+
+void ConsensusHealth::add_problems(feature::Status& status) const {
+  using enum Problem::Severity;
+  const std::lock_guard lock(mutex_);
+  if (halted_) {
+    status.problems.push_back(
+        {critical, "consensus_halted",
+         "Writes to agreed tables are halted, because etcd has lost some.",
+         "Start all gateways, and then run `dunlin sql \"CONSENSUS RECOVER\"` on one."});
+  } else if (!reachable_.ok()) {
+    status.problems.push_back({warning, "consensus_unavailable",
+                               "Writes to agreed tables fail: " + reachable_.error().context,
+                               "Check that most nodes of etcd run, and the url in [consensus]."});
+  }
 }
 
 }  // namespace dunlin::gateway

@@ -3,7 +3,7 @@
 #include <map>
 #include <mutex>
 
-#include "common/telemetry/snapshot.h"
+#include "common/feature/context.h"
 #include "dunlin/result.h"
 
 namespace dunlin::gateway {
@@ -23,11 +23,14 @@ class ConsensusHealth {
 
   // Counts a write. `error` is null if the write succeeded.
   void count(const Error* error);
-  telemetry::Snapshot::Consensus snapshot() const;
+
+  void add_metrics(telemetry::MetricsPage& page) const;
+  void add_problems(feature::Status& status) const;
 
  private:
   mutable std::mutex mutex_;
-  telemetry::Snapshot::Consensus state_;
+  bool available_ = false, halted_ = false;
+  std::uint64_t revision_ = 0;
   Result<void> reachable_;
   std::map<std::string, std::uint64_t> writes_{
       {"done", 0}, {"refused", 0}, {"unavailable", 0}, {"unknown", 0}};

@@ -132,7 +132,8 @@ Result<std::unique_ptr<Controller>> Controller::start(Database& database, Shared
 
 void Controller::on_event(const Event& event) {
   const bool of_plan = event.subject.starts_with("fleet_") && event.subject != "fleet_alerts";
-  if (event.kind == Event::Kind::change && of_plan) reread_plan();
+  if (event.kind == Event::Kind::schema || (event.kind == Event::Kind::change && of_plan))
+    reread_plan();
   if (event.kind != Event::Kind::peer_up && event.kind != Event::Kind::peer_down) return;
   const std::lock_guard lock(mutex_);
   peers_changed_ = true;

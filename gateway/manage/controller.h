@@ -53,7 +53,6 @@ class Controller {
 
   // Takes the node's events, to learn of changed tables and of peers. Any thread may call it.
   void on_event(const Event& event);
-  void reread_plan();
   // Calls `read` with the present view, while the controller waits. Any thread may call it. With
   // `fresh`, reads the tables first, so that a client sees the rows that it has just written. The
   // view lists no devices until the controller has seen a report, or a plan that is not empty.
@@ -68,6 +67,7 @@ class Controller {
   };
   Controller(Database& database, SharedTables& tables, const daemon::NodeConfig& config);
 
+  void reread_plan();
   void run(const std::stop_token& stop);
   // Brings the view up to date. Returns whether it has changed.
   Result<bool> refresh(const Moment& now, bool fresh = false);

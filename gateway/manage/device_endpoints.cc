@@ -157,10 +157,10 @@ SqlResult rollout_report(const FleetView& view, const manage::Plan::Rollout& rol
   return out;
 }
 
-void add_device_endpoints(http::Server& server, Controller& controller) {
+void add_device_endpoints(Context& context, Controller& controller) {
   const auto add = [&](const char* path,
                        Answer (*make)(const FleetView&, const http::Request&, const Moment&)) {
-    server.route("GET", path, [&controller, make](const http::Request& request) {
+    context.route("GET", path, Permission::read, [&controller, make](const http::Request& request) {
       Answer answer = SqlResult();
       const auto read = [&](const FleetView& view) {
         answer = make(view, request, node::Node::now());
@@ -170,9 +170,7 @@ void add_device_endpoints(http::Server& server, Controller& controller) {
       const bool polls =
           make == results_of && controller.read_view(read).ok() && !answer->rows.empty();
       const Result<void> seen = polls ? Result<void>() : controller.read_view(read, true);
-      if (!seen.ok()) return http::problem(seen.error());
-      if (!answer.ok()) return http::problem(answer.error());
-      return http::Response{.body = query::format_json(*answer) + "\n"};
+      return respond(seen.ok() ? answer : seen.error());
     });
   };
   add("/v1/settings", settings_of);

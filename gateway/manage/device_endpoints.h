@@ -1,6 +1,6 @@
 #pragma once
 
-#include "common/http/server.h"
+#include "gateway/feature.h"
 #include "gateway/manage/controller.h"
 
 namespace dunlin::gateway {
@@ -10,7 +10,7 @@ SqlResult rollout_report(const FleetView& view, const manage::Plan::Rollout& rol
                          const Moment& now);
 
 // Adds /v1/settings, /v1/results and /v1/rollouts (docs/internals/management.md, "HTTP"). The
-// controller must outlive the server.
-void add_device_endpoints(http::Server& server, Controller& controller);
+// controller must outlive the routes.
+void add_device_endpoints(Context& context, Controller& controller);
 
 }  // namespace dunlin::gateway

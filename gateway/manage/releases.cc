@@ -198,13 +198,15 @@ Result<std::string> Releases::upload(const http::Request& request) {
          ",\"received\":" + std::to_string(size.value_or(blobs_.received(blob.hash))) + "}\n";
 }
 
-void Releases::add_endpoints(http::Server& server, api::Guard& guard) {
-  server.route("POST", "/v1/release", [this, &guard](const http::Request& request) {
-    if (std::optional<http::Response> refused = guard.write_refusal(request)) return *refused;
+void Releases::attach(Context& context) {
+  context.on_event([this](const Event& event) {
+    if (event.kind == Event::Kind::schema || event.subject == "fleet_rollouts") reread_rollouts();
+  });
+  context.route("POST", "/v1/release", Permission::write, [this](const http::Request& request) {
     const Result<std::string> body = upload(request);
     return body.ok() ? http::Response{.body = *body} : http::problem(body.error());
   });
-  server.route("GET", "/v1/release", [this](const http::Request& request) {
+  context.route("GET", "/v1/release", Permission::read, [this](const http::Request& request) {
     const Result<Bytes> part = [&]() -> Result<Bytes> {
       DUNLIN_ASSIGN(const Hash hash, update::hash_from(request.parameter("blob").value_or("")));
       DUNLIN_ASSIGN(const std::uint64_t offset, number_parameter(request, "offset"));

@@ -4,11 +4,9 @@
 #include <mutex>
 #include <thread>
 
-#include "common/api/guard.h"
-#include "common/daemon/node_config.h"
 #include "common/node/node.h"
 #include "common/update/transfer.h"
-#include "dunlin/tables.h"
+#include "gateway/feature.h"
 
 namespace dunlin::gateway {
 
@@ -24,14 +22,13 @@ class Releases {
                                                  const daemon::NodeConfig& config);
   ~Releases();
 
-  // Makes the thread read the table of rollouts again. Any thread may call it.
-  void reread_rollouts();
-  // Adds /v1/release. This object and the guard must outlive the server.
-  void add_endpoints(http::Server& server, api::Guard& guard);
+  // Subscribes to changes of the rollouts, and adds /v1/release.
+  void attach(Context& context);
 
  private:
   Releases(Database& database, const daemon::NodeConfig& config);
 
+  void reread_rollouts();
   void run(const std::stop_token& stop);
   // Finds the files of releases (blobs) that this gateway lacks, and deletes those that no rollout
   // needs.

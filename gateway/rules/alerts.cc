@@ -82,18 +82,13 @@ Alerts::Alerts(Database& database, SharedTables& tables, Controller& controller,
 }
 
 void Alerts::on_event(const Event& event) {
-  if (event.kind != Event::Kind::change || !event.subject.starts_with("fleet_")) return;
+  const bool any = event.kind == Event::Kind::schema;
+  if (!any && event.kind != Event::Kind::change) return;
   const std::lock_guard lock(mutex_);
-  if (event.subject == "fleet_alerts") notified_changed_ = true;
-  if (event.subject == "fleet_rules" || event.subject == "fleet_replacements")
+  if (any || event.subject == "fleet_alerts") notified_changed_ = true;
+  if (any || event.subject == "fleet_rules" || event.subject == "fleet_replacements")
     rules_changed_ = true;
   if (notified_changed_ || rules_changed_) wake_.notify_all();
-}
-
-void Alerts::reread_tables() {
-  const std::lock_guard lock(mutex_);
-  rules_changed_ = notified_changed_ = true;
-  wake_.notify_all();
 }
 
 void Alerts::run(const std::stop_token& stop) {

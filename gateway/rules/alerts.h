@@ -17,7 +17,6 @@ class Alerts {
 
   // Takes the node's events, to learn of changed tables. Any thread may call it.
   void on_event(const Event& event);
-  void reread_tables();
   // Returns one row for each rule: where it fires, and what is wrong. Any thread may call it.
   Result<SqlResult> list();
 

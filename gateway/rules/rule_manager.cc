@@ -3,6 +3,7 @@
 #include <sstream>
 
 #include "common/base/wall_clock.h"
+#include "common/storage/log_file.h"
 #include "common/telemetry/log.h"
 
 namespace dunlin::gateway {
@@ -83,7 +84,8 @@ Result<void> RuleManager::follow_evaluated(Instant now) {
   readings_->select(std::move(evaluated));
   if (now < skip_at_) return {};
   skip_at_ = now + kSkipEvery;
-  return readings_->skip_waiting();
+  readings_->skip_waiting();
+  return {};
 }
 
 std::string RuleManager::name_of(const replication::NodeStatus& board) const {
@@ -160,9 +162,9 @@ Result<bool> RuleManager::read_readings() {
 // Tells the evaluators which streams their devices have had. A board inherits the streams of the
 // boards that it replaces.
 Result<void> RuleManager::read_streams() {
-  DUNLIN_ASSIGN(storage::LogFiles files, storage::open_log_files(database_.path()));
+  DUNLIN_ASSIGN(storage::Connection db, storage::open_log_file(database_.path()));
   DUNLIN_ASSIGN(storage::Statement select,
-                files.db.prepare("SELECT DISTINCT lower(hex(node)), name FROM streams"));
+                db.prepare("SELECT DISTINCT lower(hex(node)), name FROM streams"));
   while (true) {
     DUNLIN_ASSIGN(const bool more, select.step());
     if (!more) break;

@@ -11,8 +11,9 @@ dunlin_library(outputs
   SOURCES batch.cc journal.cc output.cc ${drivers}
   DEPS dunlin::gateway PostgreSQL::PostgreSQL
   PRIVATE_DEPS dunlin::export_format nlohmann_json::nlohmann_json dunlin_snappy)
-dunlin_library(sinks
+dunlin_library(gateway_sinks
   SOURCES
-    backlog.cc progress.cc quota.cc sink.cc sink_check.cc sink_config.cc sinks.cc stored_logs.cc
+    backlog.cc feature.cc progress.cc quota.cc sink.cc sink_check.cc sink_config.cc stored_logs.cc
     table_copies.cc
-  DEPS dunlin::outputs)
+  DEPS dunlin::outputs
+  PRIVATE_DEPS nlohmann_json::nlohmann_json)

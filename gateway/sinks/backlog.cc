@@ -53,17 +53,17 @@ const Output::Writer* Backlog::owner_of(std::string_view name,
 }
 
 void Backlog::stored(const StoredLog& stored, bool live, Instant now) {
-  Log& log = log_of(stored.feed.log);
+  Log& log = log_of(stored.log);
   Progress& progress = log.progress;
   const IntervalSet gained = without(stored.held, log.stored.held);
   log.stored = stored;
   if (log.highest == 0) log.highest = progress.taken.last().value_or(0);
-  const std::uint64_t rollbacks = stored.feed.rollbacks.times;
+  const std::uint64_t rollbacks = stored.rollbacks.times;
   if (std::exchange(progress.rollbacks, rollbacks) != rollbacks) {
     // The log was rolled back, so the entries after the point of the rollback may now have other
     // contents. The output must erase them, and then get them again.
     const IntervalSet replaced =
-        without(entries_after(stored.feed.rollbacks.kept), entries_after(log.highest));
+        without(entries_after(stored.rollbacks.kept), entries_after(log.highest));
     progress.replaced.insert(replaced);
     progress.to_erase.insert(replaced);
     progress.skipped.erase(without(replaced, stored.released));
@@ -76,7 +76,7 @@ void Backlog::stored(const StoredLog& stored, bool live, Instant now) {
   forget_refusals(progress, stored.released);
   if (gained.empty() || !log.ours()) return;
   if (live) log.live.insert(gained);
-  queue(live ? Lane::live : Lane::backlog).logs.insert(stored.feed.log);
+  queue(live ? Lane::live : Lane::backlog).logs.insert(stored.log);
   if (!log.waits_since) log.waits_since = now;
 }
 
@@ -219,7 +219,7 @@ std::optional<StoredLogs::Request> Backlog::next(Lane lane) {
     Log& log = log_of(waiting.last);
     IntervalSet entries = wanted(log, lane);
     if (lane == Lane::live) log.live = {};
-    if (!entries.empty()) return {{log.stored.feed, std::move(entries), log.overdue}};
+    if (!entries.empty()) return {{log.stored, std::move(entries), log.overdue}};
   }
   return std::nullopt;
 }

@@ -52,8 +52,8 @@ Sink::Sink(SinkConfig config, const DatabaseOptions& gateway)
   const auto stored = logs.ok() ? (*logs)->changed(true) : logs.error();
   if (!stored.ok()) return;
   for (const StoredLog& log : *stored) {
-    Progress& progress = at_start_[log.feed.log];
-    progress = {.skipped = log.held, .rollbacks = log.feed.rollbacks.times};
+    Progress& progress = at_start_[log.log];
+    progress = {.skipped = log.held, .rollbacks = log.rollbacks.times};
     progress.skipped.insert(log.released);
   }
 }
@@ -439,9 +439,9 @@ void Sink::readings_stored() {
   if (!std::exchange(stored_, true)) wake_.notify_one();
 }
 
-telemetry::Snapshot::Sink Sink::state() const {
+SinkState Sink::state() const {
   const std::lock_guard lock(mutex_);
-  telemetry::Snapshot::Sink state = state_;
+  SinkState state = state_;
   const Instant now = steady_now();
   state.lag = now - waits_since_.value_or(now);
   if (config_.output.takes_tables)

@@ -4,12 +4,22 @@
 #include <mutex>
 
 #include "common/telemetry/rate_limit.h"
-#include "common/telemetry/snapshot.h"
 #include "dunlin/database.h"
 #include "gateway/sinks/backlog.h"
 #include "gateway/sinks/table_copies.h"
 
 namespace dunlin::gateway {
+
+struct SinkState {
+  std::string name, type;
+  bool up = false;
+  std::string error = {};      // why the sink is down; "" until its first attempt has ended
+  std::string problem = {};    // why the sink recently failed to deliver readings or a table
+  std::uint64_t gateways = 0;  // number of gateways that write to the output, including this one
+  Duration lag{0};
+  std::uint64_t waiting_entries = 0, replay_entries = 0, skipped_entries = 0, lost_entries = 0;
+  std::uint64_t readings = 0, refused_readings = 0, failures = 0;
+};
 
 // Feeds one output from the gateway's logs (docs/internals/sinks.md). One thread calls run(); any
 // thread may call the other functions, and none of them waits for the output.
@@ -26,7 +36,7 @@ class Sink {
   void table_changed(const std::string& table) { tables_.changed(table); }
 
   const SinkConfig& config() const { return config_; }
-  telemetry::Snapshot::Sink state() const;
+  SinkState state() const;
   // Returns whether the sink no longer needs these entries, so that retention may delete them.
   bool is_settled(const LogId& log, const Interval& entries) const;
 
@@ -104,7 +114,7 @@ class Sink {
   bool stored_ = false;  // there are new readings, or a new replay, since the last look
   std::string writer_;
   std::optional<Backlog> backlog_;
-  telemetry::Snapshot::Sink state_;
+  SinkState state_;
   std::optional<Instant> waits_since_;
   Instant complained_at_{};
   std::string lasting_problem_;  // shown while there is no recent complaint

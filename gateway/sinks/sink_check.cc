@@ -13,7 +13,7 @@ struct DeviceCounts {
 
 // Counts the readings of some entries that pass the filter. Removes those from `entries` that
 // cannot be read, or that retention has deleted meanwhile.
-Result<std::int64_t> count_readings_of(StoredLogs& logs, const storage::FeedLog& log,
+Result<std::int64_t> count_readings_of(StoredLogs& logs, const query::FollowedLog& log,
                                        IntervalSet& entries, const std::stop_token& stop) {
   StoredLogs::Request request{log, entries, entries, 1'000'000, false};
   entries = {};
@@ -58,15 +58,15 @@ Result<SqlResult> check_sink(const Sink& sink, const std::string& log_path, UtcM
   Entries delivered;
   std::map<LogId, std::int64_t> expected;
   for (const StoredLog& log : stored) {
-    const LogId& id = log.feed.log;
+    const LogId& id = log.log;
     if (!sink.config().filter.devices.matches(logs->name_of(id.node))) continue;
     const Progress& progress = all[id];
     const IntervalSet held = both(log.held, recent[id]);
     IntervalSet waiting = progress.undelivered(held), skipped = both(held, progress.skipped);
     IntervalSet taken = without(without(held, waiting), skipped);
-    DUNLIN_ASSIGN(const std::int64_t waits, count_readings_of(*logs, log.feed, waiting, stop));
-    DUNLIN_ASSIGN(const std::int64_t skips, count_readings_of(*logs, log.feed, skipped, stop));
-    DUNLIN_ASSIGN(expected[id], count_readings_of(*logs, log.feed, taken, stop));
+    DUNLIN_ASSIGN(const std::int64_t waits, count_readings_of(*logs, log, waiting, stop));
+    DUNLIN_ASSIGN(const std::int64_t skips, count_readings_of(*logs, log, skipped, stop));
+    DUNLIN_ASSIGN(expected[id], count_readings_of(*logs, log, taken, stop));
     if (!taken.empty()) delivered[id] = std::move(taken);
     DeviceCounts& counts = devices[id.node];
     counts.waiting += waits;

@@ -2,22 +2,18 @@
 
 #include <limits>
 
-#include "common/storage/feed.h"
+#include "common/query/follower.h"
 #include "gateway/sinks/sink_config.h"
 
 namespace dunlin::gateway {
 
 // What the gateway stores of one log of readings.
-struct StoredLog {
-  storage::FeedLog feed;
-  IntervalSet held;
-  IntervalSet released;   // retention has deleted these entries
-  Seq last = kSeqMax;     // later entries are invalid, because the fleet has revoked the device
+struct StoredLog : query::FollowedLog {
   bool excluded = false;  // the sink's filter leaves the device out
 };
 
 // Reads the gateway's logs of readings for a sink, with a read-only connection of its own. Not
-// thread-safe. Errors are those of storage::open_log_files() and of SQLite.
+// thread-safe. Errors are those of storage::open_log_file() and of SQLite.
 class StoredLogs {
  public:
   static Result<std::unique_ptr<StoredLogs>> open(const std::string& path, SinkFilter filter);
@@ -31,7 +27,7 @@ class StoredLogs {
   std::string name_of(const NodeId& node) const;
 
   struct Request {
-    storage::FeedLog log;
+    query::FollowedLog log;
     IntervalSet wanted;
     // collect() adds these entries even if their readings have no time.
     IntervalSet overdue = {};
@@ -53,24 +49,17 @@ class StoredLogs {
   Result<Entries> entries_since(UtcMicros time);
 
  private:
-  StoredLogs(storage::LogFiles files, SinkFilter filter)
-      : files_(std::move(files)), filter_(std::move(filter)) {}
-  const query::Catalog::Log* find(const LogId& log) const;
-  Result<StoredLog> read(const storage::FeedLog& log);
+  StoredLogs(query::Follower follower, SinkFilter filter)
+      : follower_(std::move(follower)), filter_(std::move(filter)) {}
   // Adds a segment's readings to the batch, and returns their weight. Returns nothing if the
   // segment is damaged, or if a time or a stream definition is still unknown.
-  std::optional<std::size_t> add(const storage::FeedSegment& segment, const Request& request,
+  std::optional<std::size_t> add(const query::FollowedSegment& segment, const Request& request,
                                  Batch& batch, Collected& out);
 
-  storage::LogFiles files_;
+  query::Follower follower_;
   const SinkFilter filter_;
-  storage::Feed feed_{files_};
-  storage::Statement select_state_;
-  std::string branches_;
-  std::map<LogId, Seq> control_entries_;  // how many entries of each control log the catalog has
   std::shared_ptr<const query::Catalog> catalog_;
   std::uint64_t catalog_version_ = 0;
-  bool stale_ = true;  // the catalog must be loaded again
   Instant next_load_{};
 };
 

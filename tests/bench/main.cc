@@ -17,7 +17,6 @@
 #include "tests/bench/query.h"
 #include "tests/bench/replicate.h"
 #include "tests/bench/security.h"
-#include "tests/bench/shards.h"
 #include "tests/bench/sinks.h"
 #include "tests/bench/tables.h"
 
@@ -151,16 +150,6 @@ int main(int argc, char** argv) {
   const CLI::App* security = app.add_subcommand(
       "security", "measure signature checks, TLS handshakes and the overhead of TLS");
 
-  ShardsOptions shards;
-  CLI::App* run_shards_command =
-      app.add_subcommand("shards", "measure how fast a gateway stores segments in several files");
-  run_shards_command->add_option("--shards", shards.shards, "numbers of files, comma-separated")
-      ->delimiter(',')
-      ->check(CLI::Range(1, 8));
-  run_shards_command->add_option("--origins", shards.origins)->check(CLI::PositiveNumber);
-  run_shards_command->add_option("--segments", shards.segments, "segments of each origin")
-      ->check(CLI::PositiveNumber);
-
   TablesOptions tables;
   CLI::App* run_tables_command = app.add_subcommand("tables", "measure the replicated tables");
   run_tables_command
@@ -246,7 +235,6 @@ int main(int argc, char** argv) {
     return flood_main(flood);
   }
   if (feed->parsed()) return print_all(run_sinks(sinks));
-  if (run_shards_command->parsed()) return print_all(run_shards(shards));
   if (run_tables_command->parsed()) return print_all(run_tables(tables));
   if (run_real_fleet->parsed()) return print_all(run_fleet(fleet));
   if (run_images->parsed()) {

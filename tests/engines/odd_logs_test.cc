@@ -134,7 +134,7 @@ TEST_F(OddLogs, PostgresRefusesABatchWithEntriesThatItHas) {
     const auto engine = config_.output.connect({.writer = writer}).value();
     const gateway::StoredLog log = logs->changed(true).value().at(0);
     gateway::Batch batch;
-    EXPECT_TRUE(engine->heartbeat(false).ok() && logs->collect({log.feed, log.held}, batch).ok());
+    EXPECT_TRUE(engine->heartbeat(false).ok() && logs->collect({log, log.held}, batch).ok());
     const auto written = engine->write(batch);
     return written.ok() ? "stored" : to_string(written.error().code);
   };

@@ -18,14 +18,17 @@ class FakeNode final : public node::NodeView {
   bool keeps_other_cells() override { return others; }
   node::BrokerState broker() const override { return {.connected = true}; }
   node::DiskState disk_state() const override { return {}; }
+  ProblemList& problems() override { return listed; }
   void on_replicated(OnReplicated) override {}
-  void on_readings(OnReadings) override {}
+  void on_readings(OnReadings callback) override { readings = std::move(callback); }
 
   // Lock this mutex to change the fake report while another thread may read it.
   std::mutex mutex;
   node::NodeReport told;
   std::set<NodeId> out;  // revoked members
   bool others = false;
+  ProblemList listed;
+  OnReadings readings;
 };
 
 }  // namespace dunlin::test

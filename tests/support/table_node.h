@@ -15,15 +15,14 @@ namespace dunlin::test {
 class TableNode {
  protected:
   void start() {
-    std::vector<storage::LogStore::Salvage> salvages;
-    auto shards = storage::Shards::open({.path = folder_.file("log.db"), .fresh_epoch = Epoch{7}},
-                                        key_->node(), 1, *verifier_, salvages);
-    ASSERT_TRUE(shards.ok()) << shards.error().message();
+    auto opened = storage::LogStore::open({.path = folder_.file("log.db"), .fresh_epoch = Epoch{7}},
+                                          key_->node(), *verifier_, nullptr);
+    ASSERT_TRUE(opened.ok()) << opened.error().message();
     node::NodeOptions options;
     options.replica.role = role_;
     options.replica.seed = ++starts_;  // a new seed gives each start different log ids
     options.replica.uplink.pushes = role_ == Role::agent;
-    auto node = node::Node::start(options, *std::move(shards), {}, *key_, *verifier_);
+    auto node = node::Node::start(options, *std::move(opened), {}, *key_, *verifier_);
     ASSERT_TRUE(node.ok()) << node.error().message();
     node_ = *std::move(node);
     tables_ = table::TableService::start(*node_, folder_.path());

@@ -62,7 +62,6 @@ struct DatabaseOptions {
   // How many bytes of the shared tables one device may fill. Gateways, the operator, and the nodes
   // of a fleet without certificates may fill 128 times as much. Use one value on all nodes.
   std::uint64_t table_quota = 2 * 1024 * 1024;
-  std::size_t shards = 1;  // for gateways: number of database files, at most 8
   std::vector<TrackOptions> tracks{TrackOptions{}};
   // Maps a stream's name to the track (log) that stores it. Other streams go to the first track.
   std::map<std::string, std::string> stream_tracks{};
@@ -128,8 +127,7 @@ class Database {
 
   // Returns this node's id as 32 hex digits.
   std::string node_id() const;
-  // Returns the path of the SQLite file, or of the first if there are several. You may read the
-  // file at any time.
+  // Returns the path of the SQLite file. You may read the file at any time.
   std::string path() const;
   // Flushes the buffered readings and stops the node. A second call does nothing.
   void close();

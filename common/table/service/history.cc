@@ -4,7 +4,6 @@
 
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
-#include "common/codec/log_state_codec.h"
 #include "common/security/bundle.h"
 #include "common/security/keys.h"
 #include "common/security/private_file.h"
@@ -20,35 +19,26 @@ namespace {
 class History {
  public:
   struct Log {
-    storage::FeedLog feed;
+    query::FollowedLog feed;
     Author author;
-    LogState state;
   };
   using Take = std::function<Result<void>(std::vector<Entry>)>;
 
   Result<void> open(const std::string& data_dir) {
     DUNLIN_ASSIGN(stored_, TableLogs::open(data_dir));
-    storage::Connection& db = stored_->files.db;
-    DUNLIN_TRY(db.execute("BEGIN"));
-    DUNLIN_ASSIGN(const std::vector<storage::FeedLog> all, storage::Feed(stored_->files).changed());
-    for (const storage::FeedLog& log : all) {
-      if (!holds_tables(log.log.track)) continue;
+    DUNLIN_TRY(stored_->follower.db().execute("BEGIN"));
+    DUNLIN_ASSIGN(const std::vector<query::FollowedLog> all, stored_->follower.poll());
+    for (const query::FollowedLog& log : all) {
       DUNLIN_ASSIGN(const std::optional<Author> author, stored_->author_of(log.log));
-      DUNLIN_ASSIGN(storage::Statement select, db.prepare("SELECT state FROM logs WHERE id = ?1"));
-      DUNLIN_TRY(select.bind(1, log.id).step());
-      DUNLIN_ASSIGN(LogState state, decode_log_state(log.log, select.blob(0)));
-      if (author) logs.push_back({log, *author, std::move(state)});
+      if (author) logs.push_back({log, *author});
     }
     return {};
   }
 
   // Calls `take` with each segment's entries, except those in `skipped`.
   Result<void> read(const Log& log, IntervalSet skipped, const Take& take) {
-    DUNLIN_ASSIGN(const Seq last, stored_->last_of(log.feed));
-    skipped.insert({last + 1, kSeqMax});
-    storage::Feed feed(stored_->files);
     while (true) {
-      DUNLIN_ASSIGN(const auto segment, feed.next(log.feed, skipped));
+      DUNLIN_ASSIGN(const auto segment, stored_->follower.next(log.feed, skipped));
       if (!segment) return {};
       skipped.insert(segment->fresh);
       DUNLIN_ASSIGN(std::vector<Entry> entries, segment->entries());
@@ -59,7 +49,7 @@ class History {
   std::vector<Log> logs;
 
  private:
-  std::unique_ptr<TableLogs> stored_;
+  std::optional<TableLogs> stored_;
 };
 
 // Decodes the table change in a log entry. Returns an empty Change if it is missing or invalid.
@@ -135,7 +125,7 @@ Result<void> build_tables_as_of(const std::string& data_dir, UtcMicros time,
   }
   for (const History::Log& log : history.logs) {
     DUNLIN_ASSIGN(const LogCursor cursor, tables->cursor(log.feed.log));
-    if (cursor.taken.prefix() >= log.state.released().prefix()) continue;
+    if (cursor.taken.prefix() >= log.feed.released.prefix()) continue;
     return {Errc::compacted, "the history does not reach back to " + utc_text(time) + ": node " +
                                  log.feed.log.node.to_string() +
                                  " has compacted its changes since then"};
@@ -184,8 +174,8 @@ Result<SqlResult> outbox(const std::string& data_dir) {
   SqlResult result{{"time", "table", "key", "change"}, {}};
   for (const History::Log& log : history.logs) {
     if (log.feed.log.node != key->node()) continue;
-    DUNLIN_TRY(history.read(
-        log, log.state.acked(), [&](const std::vector<Entry>& entries) -> Result<void> {
+    DUNLIN_TRY(
+        history.read(log, log.feed.acked, [&](const std::vector<Entry>& entries) -> Result<void> {
           for (const Entry& entry : entries) {
             // Ask the running node too, because the acknowledgements on disk lag by some seconds.
             DUNLIN_ASSIGN(const std::size_t holding,

@@ -39,15 +39,15 @@ std::vector<Problem> name_problems(const Schema& schema) {
 }  // namespace
 
 Result<TableFeed> TableFeed::open(Options options) {
-  TableFeed feed(std::move(options));
-  DUNLIN_ASSIGN(feed.stored_, TableLogs::open(feed.options_.data_dir, feed.options_.limits,
-                                              feed.options_.role_of));
+  DUNLIN_ASSIGN(TableLogs stored,
+                TableLogs::open(options.data_dir, options.limits, options.role_of));
+  TableFeed feed(std::move(options), std::move(stored));
   DUNLIN_TRY(feed.open_tables());
   return feed;
 }
 
 Result<void> TableFeed::open_tables() {
-  DUNLIN_ASSIGN(const std::optional<Author> author, stored_->author_of(self()));
+  DUNLIN_ASSIGN(const std::optional<Author> author, stored_.author_of(self()));
   if (!author) return {Errc::untrusted, "this node has no certificate"};
   TablesOptions options{.add_functions = query::register_time_functions};
   options.seed = options_.random();
@@ -70,22 +70,18 @@ Result<void> TableFeed::begin_anew(const Error& why) {
   due_.clear();
   delays_.clear();
   batch_ = {};
-  look_at_all();
+  rescan();
   return open_tables();
 }
 
-Result<void> TableFeed::look() {
-  DUNLIN_ASSIGN(std::string branches, storage::read_branches(stored_->files));
-  if (std::exchange(all_, false) || branches != branches_) feed_.emplace(stored_->files);
-  branches_ = std::move(branches);
-  DUNLIN_ASSIGN(const std::vector<storage::FeedLog> changed, feed_->changed());
-  for (const storage::FeedLog& log : changed) {
-    if (!holds_tables(log.log.track)) continue;
+Result<void> TableFeed::poll() {
+  DUNLIN_ASSIGN(const std::vector<query::FollowedLog> changed, stored_.follower.poll());
+  for (const query::FollowedLog& log : changed) {
     const Result<void> added = add(log);
     if (added.ok()) continue;
     if (added.error().code != Errc::revoked) return added;
     DUNLIN_TRY(on_replaced(log.log, added.error()));
-    if (!delays_.contains(log.log)) return look();
+    if (!delays_.contains(log.log)) return poll();
   }
   for (const Track track : {kTablesTrack, kManagementTrack}) {
     const LogId own{self().node, self().epoch, track};
@@ -93,13 +89,13 @@ Result<void> TableFeed::look() {
     DUNLIN_ASSIGN(const LogCursor cursor, tables_->cursor(own));
     if (cursor.taken.empty()) continue;
     DUNLIN_TRY(begin_anew({Errc::revoked, "log.db has lost " + own.to_string()}));
-    return look();
+    return poll();
   }
   return {};
 }
 
 // Rebuilds the tables, because they have entries that a log has lost. If there were too many
-// rebuilds, only sets another node's log aside until the next look_at_all().
+// rebuilds, only sets another node's log aside until the next rescan().
 Result<void> TableFeed::on_replaced(const LogId& log, const Error& why) {
   const Result<void> begun = begin_anew(why);
   if (begun.ok() || begun.error().code != Errc::revoked || log.node == self().node) return begun;
@@ -151,26 +147,30 @@ Result<std::vector<Problem>> TableFeed::problems() {
 // Queues a log's new entries for applying to the tables. Returns `revoked` if the tables contain
 // entries that the log no longer has, for example after a rollback or a certificate revocation.
 // Also does so if a new certificate has changed which of the entries count.
-Result<void> TableFeed::add(const storage::FeedLog& log) {
-  DUNLIN_ASSIGN(const std::optional<Author> author, stored_->author_of(log.log));
+Result<void> TableFeed::add(const query::FollowedLog& log) {
+  DUNLIN_ASSIGN(const std::optional<Author> author, stored_.author_of(log.log));
   // The author's certificate may not have arrived yet. In that case, try this log again later.
   if (!author) {
     delays_.try_emplace(log.log, Delay{Delay::Cause::certificate, options_.now()});
-    look_at_all();
+    rescan();
     return {};
   }
   DUNLIN_ASSIGN(const LogCursor cursor, tables_->cursor(log.log));
-  DUNLIN_ASSIGN(const Seq last, stored_->last_of(log));
+  const Seq last = log.held.last().value_or(0);
   const bool replaced = !cursor.taken.empty() && cursor.rollbacks != log.rollbacks.times;
   if (replaced || cursor.taken.last().value_or(0) > last)
     return {Errc::revoked, "the tables have entries that " + log.log.to_string() + " has lost"};
   if (!cursor.taken.empty() && cursor.role != author->role)
     return {Errc::revoked, "the author of " + log.log.to_string() + " has other rights now"};
-  Log& known = logs_[log.log];
-  known = {log, *author, cursor.taken};
-  known.seen.insert({last + 1, kSeqMax});
-  due_.insert(log.log);
+  queue(logs_[log.log] = {log, *author, {}}, cursor.taken);
   return note_usage(*author);
+}
+
+// Marks the entries as due that the log had at the last poll, and that are not in `taken`.
+void TableFeed::queue(Log& log, IntervalSet taken) {
+  log.seen = std::move(taken);
+  log.seen.insert({log.feed.held.last().value_or(0) + 1, kSeqMax});
+  due_.insert(log.feed.log);
 }
 
 bool TableFeed::own_is_due() const {
@@ -185,8 +185,8 @@ Result<bool> TableFeed::next_batch() {
     const auto own = due_.lower_bound({self().node, {}, {}});
     const LogId id = own != due_.end() && own->node == self().node ? *own : *due_.begin();
     Log& log = logs_.at(id);
-    DUNLIN_ASSIGN(const std::optional<storage::FeedSegment> segment,
-                  feed_->next(log.feed, log.seen));
+    DUNLIN_ASSIGN(const std::optional<query::FollowedSegment> segment,
+                  stored_.follower.next(log.feed, log.seen));
     if (segment) {
       log.seen.insert(segment->fresh);
       DUNLIN_ASSIGN(std::vector<Entry> entries, segment->entries());
@@ -224,20 +224,21 @@ Result<bool> TableFeed::step() {
     if (code != Errc::revoked && code != Errc::corrupt) return applied.error();
     DUNLIN_TRY(code == Errc::revoked ? on_replaced(LogId(batch_.log), applied.error())
                                      : begin_anew(applied.error()));
-    DUNLIN_TRY(look());
+    DUNLIN_TRY(poll());
     return true;
   }
   DUNLIN_TRY(note_usage(log.author));
   batch_.next += applied->next;
   if (applied->over_quota) {
-    due_.erase(batch_.log);  // the next look_at_all() tries the log again
+    due_.erase(batch_.log);  // the next rescan() tries the log again
     batch_ = {};
   }
   log.waits = log.waits || applied->waiting > 0;
   if (!applied->defined) return true;
   for (auto& [id, each] : logs_) {
     if (!std::exchange(each.waits, false)) continue;
-    DUNLIN_TRY(add(storage::FeedLog(each.feed)));
+    DUNLIN_ASSIGN(const LogCursor cursor, tables_->cursor(id));
+    queue(each, cursor.taken);
   }
   return true;
 }

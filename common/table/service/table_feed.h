@@ -36,7 +36,7 @@ class TableFeed {
   static Result<TableFeed> open(Options options);
 
   // Finds logs with new changes. After an error, open the feed again.
-  Result<void> look();
+  Result<void> poll();
   // Applies about 1,000 changed rows to the tables. Returns false when nothing is left. After an
   // error, open the feed again.
   Result<bool> step();
@@ -44,10 +44,10 @@ class TableFeed {
   // them. During a rebuild it applies all logs, or else an UPDATE would miss rows.
   Result<void> complete_own(const std::stop_token& stop);
   // Builds the tables again from all logs. Renames the old file if `why` is `corrupt`, and deletes
-  // it otherwise. Call look() next. Returns `why` if Options::may_rebuild forbids it.
+  // it otherwise. Call poll() next. Returns `why` if Options::may_rebuild forbids it.
   Result<void> begin_anew(const Error& why);
-  // Makes the next look() rescan all logs. Call it when a change may have been missed.
-  void look_at_all() { all_ = true; }
+  // Makes the next poll() rescan all logs. Call it when a change may have been missed.
+  void rescan() { stored_.follower.rescan(); }
 
   // Returns what keeps the tables from being complete, or needs a person for another reason.
   Result<std::vector<Problem>> problems();
@@ -57,7 +57,7 @@ class TableFeed {
 
  private:
   struct Log {
-    storage::FeedLog feed;
+    query::FollowedLog feed;
     Author author;
     IntervalSet seen;    // entries that need not be read again
     bool waits = false;  // some entries need a table definition that has not arrived
@@ -68,10 +68,12 @@ class TableFeed {
     std::vector<Entry> entries;
     std::size_t next = 0;
   };
-  explicit TableFeed(Options options) : options_(std::move(options)) {}
+  TableFeed(Options options, TableLogs stored)
+      : options_(std::move(options)), stored_(std::move(stored)) {}
   std::string path() const { return options_.data_dir + "/tables.db"; }
   Result<void> open_tables();
-  Result<void> add(const storage::FeedLog& log);
+  Result<void> add(const query::FollowedLog& log);
+  void queue(Log& log, IntervalSet taken);
   Result<bool> next_batch();
   bool own_is_due() const;
   bool own_waits() const;
@@ -79,12 +81,8 @@ class TableFeed {
   Result<void> note_usage(const Author& author);
 
   Options options_;
-  std::unique_ptr<TableLogs> stored_;
-  std::optional<storage::Feed> feed_;
-  bool all_ = true;        // the next look() checks all logs, not only the changed ones
+  TableLogs stored_;
   bool building_ = false;  // tables.db is new, and not all logs are applied yet
-  // A fingerprint that changes whenever a log is rolled back or a node is revoked.
-  std::string branches_;
   std::unique_ptr<Tables> tables_;
   std::map<LogId, Log> logs_;
   std::set<LogId> due_;

@@ -14,7 +14,7 @@ constexpr std::size_t kJobsMax = 64;
 constexpr auto kTimeout = seconds(10);  // how long a caller waits for its write
 // How often we check all logs for table changes. We must poll because some changes raise no event,
 // for example those that become usable when their author's certificate arrives.
-constexpr auto kLookAgain = seconds(60);
+constexpr auto kRescanEvery = seconds(60);
 
 Value value_of(const SqlValue& value) {
   if (const auto* integer = std::get_if<std::int64_t>(&value)) return *integer;
@@ -145,7 +145,7 @@ void TableService::warn(std::string_view name, const Error& error) {
 // ---- the thread ----
 
 void TableService::run(const std::stop_token& stop) {
-  next_look_ = steady_now() + kLookAgain;
+  next_rescan_ = steady_now() + kRescanEvery;
   while (!stop.stop_requested()) {
     const Result<bool> more = apply();
     if (!more.ok() || !*more) note_problems(more);
@@ -178,7 +178,7 @@ Result<bool> TableService::apply() {
   }
   if (!feed_) DUNLIN_TRY(open_feed());
   if (damage_) DUNLIN_TRY(feed_->begin_anew(*damage_));
-  if (std::exchange(damage_, {}) || changed) DUNLIN_TRY(feed_->look());
+  if (std::exchange(damage_, {}) || changed) DUNLIN_TRY(feed_->poll());
   DUNLIN_ASSIGN(const bool more, feed_->step());
   const std::lock_guard lock(mutex_);
   if (!more && !changed_ && caught_up_) publish(*std::exchange(caught_up_, std::nullopt));
@@ -204,18 +204,18 @@ Result<void> TableService::open_feed() {
                                         .on_event = on_event,
                                         .limits = log_.table_limits(),
                                         .may_rebuild = may_rebuild}));
-  return feed_->look();
+  return feed_->poll();
 }
 
 // Dequeues the next write request, or returns null. Unless `busy`, first waits for new work.
 std::shared_ptr<TableService::Job> TableService::next_job(const std::stop_token& stop, bool busy) {
   std::unique_lock lock(mutex_);
   const auto has_work = [this] { return changed_ || !jobs_.empty(); };
-  if (!busy) wake_.wait_for(lock, stop, next_look_ - steady_now(), has_work);
-  if (steady_now() >= next_look_) {
-    next_look_ = steady_now() + kLookAgain;
+  if (!busy) wake_.wait_for(lock, stop, next_rescan_ - steady_now(), has_work);
+  if (steady_now() >= next_rescan_) {
+    next_rescan_ = steady_now() + kRescanEvery;
     changed_ = true;
-    if (feed_) feed_->look_at_all();
+    if (feed_) feed_->rescan();
   }
   if (jobs_.empty()) return nullptr;
   std::shared_ptr<Job> job = std::move(jobs_.front());
@@ -236,7 +236,7 @@ Result<TableService::Outcome> TableService::run_job(const Job& job, const std::s
       // tables.db is damaged. Rebuild it now, because the background work may never read the
       // damaged page and so would never start a rebuild.
       Result<void> begun = feed_->begin_anew(written.error());
-      if (begun.ok()) begun = feed_->look();
+      if (begun.ok()) begun = feed_->poll();
       if (!begun.ok()) {
         damage_ = begun.error();
         feed_.reset();
@@ -253,7 +253,7 @@ Result<TableService::Outcome> TableService::run_job(const Job& job, const std::s
     if (!written->op) return Outcome{{.returned = written->returned}};
     const Result<Seq> entry = append(*written, stop);
     if (entry.ok()) {
-      if (written->rows == 0) look_again();  // changes of others may wait for these definitions
+      if (written->rows == 0) rescan();  // changes of others may wait for these definitions
       return Outcome{{written->rows, *entry, feed_->self().epoch.value, written->track.value,
                       written->returned}};
     }
@@ -290,13 +290,13 @@ Result<Seq> TableService::append(const table::Written& written, const std::stop_
     // The write is durable in the log, but committing it to tables.db failed. It will be applied
     // from the log later.
     warn("tables_behind", done.error());
-    look_again();
+    rescan();
   }
   return entry;
 }
 
-void TableService::look_again() {
-  feed_->look_at_all();
+void TableService::rescan() {
+  feed_->rescan();
   const std::lock_guard lock(mutex_);
   changed_ = true;
 }

@@ -64,7 +64,7 @@ class TableService final : public SharedTables {
   std::shared_ptr<Job> next_job(const std::stop_token& stop, bool busy);
   Result<Outcome> run_job(const Job& job, const std::stop_token& stop);
   bool compact(const std::stop_token& stop);
-  void look_again();
+  void rescan();
   void note_problems(const Result<bool>& applied);
   Result<Seq> append(const table::Written& written, const std::stop_token& stop);
 
@@ -73,7 +73,7 @@ class TableService final : public SharedTables {
   bool wrote_ = false;           // worker thread only: our log has grown, so it may need compacting
   std::optional<Error> damage_;  // worker thread only: why tables.db must still be rebuilt
   RateLimit warnings_;           // worker thread only
-  Instant next_look_;            // time of the next periodic check of all logs; worker thread only
+  Instant next_rescan_;          // time of the next periodic check of all logs; worker thread only
   // Counts seconds. It allows 10 rebuilds of tables.db at once, and then one in 5 minutes.
   static constexpr std::int64_t kRebuildCost = 300;
   TokenBucket rebuilds_{1, 10 * kRebuildCost};  // worker thread only

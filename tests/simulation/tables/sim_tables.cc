@@ -96,7 +96,7 @@ Result<void> SimTables::step() {
                 node().store()->obsolete_segments(node().options().replica.role));
   if (!obsolete.empty())
     node().step(replication::Retire{obsolete, replication::Retire::Reason::compacted});
-  if (std::exchange(behind_, false)) DUNLIN_TRY(feed_->look());
+  if (std::exchange(behind_, false)) DUNLIN_TRY(feed_->poll());
   for (bool more = true; more;) {
     DUNLIN_ASSIGN(more, feed_->step());
   }

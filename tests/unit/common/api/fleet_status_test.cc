@@ -88,16 +88,6 @@ TEST_F(FleetStatusTest, QuotesWhatADeviceReportsAndHidesItsInternalStream) {
             "The node reports: \"The input door fails: no port\"");
 }
 
-TEST_F(FleetStatusTest, NamesTroubleWithEtcd) {
-  const auto status_with = [&](const telemetry::Snapshot::Consensus& etcd) {
-    return FleetStatus(report_, {}, [&](telemetry::Snapshot& out) { out.consensus = etcd; })
-        .to_json();
-  };
-  EXPECT_EQ(status_with({.available = true}).find("consensus_"), std::string::npos);
-  EXPECT_NE(status_with({.halted = true}).find("consensus_halted"), std::string::npos);
-  EXPECT_NE(status_with({.error = "no quorum"}).find("consensus_unavailable"), std::string::npos);
-}
-
 TEST_F(FleetStatusTest, BlamesTheBrokerAndNotEveryDevice) {
   for (int i = 0; i < 150; ++i) add(PeerState::down);
   EXPECT_EQ(codes().size(), FleetStatus::kProblemsMax);
@@ -137,7 +127,9 @@ class EventStreamTest : public FleetStatusTest {
     EXPECT_TRUE(test::eventually([&] { return !(text = client.more(false).value()).empty(); }));
     return text;
   }
-  EventStream events_{node_, "", [] {}};
+  daemon::NodeConfig config_;
+  feature::Context context_{{node_, config_, ""}};
+  EventStream events_{context_, [] {}};
 };
 
 TEST_F(EventStreamTest, SendsTheStatusAndThenChanges) {

@@ -24,7 +24,8 @@ class GuardTest : public testing::Test {
   }
   // Returns "200" on success, otherwise the HTTP status and the error code.
   std::string ask(const std::string& path, Bytes der) {
-    const auto refused = guard_.https_refusal({.path = path, .client_certificate = std::move(der)});
+    const auto refused =
+        guard_.https_refusal({.method = "GET", .path = path, .client_certificate = std::move(der)});
     if (!refused) return "200";
     const auto problem = nlohmann::json::parse(refused->body);
     return std::to_string(refused->status) + " " + problem.at("code").get<std::string>();
@@ -102,9 +103,15 @@ TEST_F(GuardTest, CountsClientsThatTlsRefuses) {
             (std::map<std::string, std::uint64_t>{{"expired", 2}, {"untrusted", 1}}));
 }
 
-TEST_F(GuardTest, OnlyPathsWithoutDataAreOpen) {
-  for (const std::string path :
-       {"/healthz", "/v1/authority", "/v1/enrol", "/v1/sign-in", "/console.js"})
+TEST_F(GuardTest, OnlyRoutesForAnybodyAreOpen) {
+  using enum feature::Permission;
+  http::Server server;
+  guard_.serve(server, guard_.routes());
+  guard_.serve(server, {{"GET", "/healthz", anybody, {}},
+                        {"GET", "/v1/enrol", anybody, {}},
+                        {"POST", "/v1/nodes", anybody, {}},
+                        {"GET", "/metrics", read, {}}});
+  for (const std::string path : {"/healthz", "/v1/enrol", "/console.js"})
     EXPECT_EQ(ask(path, {}), "200") << path;
   for (const std::string path :
        {"/", "", "/readyz", "/metrics", "/v1/sql", "/v1/nodes", "/healthz/", "//healthz",

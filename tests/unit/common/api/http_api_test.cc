@@ -14,6 +14,7 @@
 #include "tests/support/eventually.h"
 #include "tests/support/fake_node.h"
 #include "tests/support/http_client.h"
+#include "tests/support/served.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::api {
@@ -61,14 +62,15 @@ class HttpApiTest : public testing::Test {
     const auto verifier = security::make_mbedtls_verifier();
     const storage::LogStore::Options log{.path = path_, .fresh_epoch = Epoch{7}};
     ASSERT_TRUE(storage::LogStore::open(log, key->node(), *verifier, nullptr).ok());
-    HttpApiOptions options;
-    options.listen = "127.0.0.1:0";
-    options.database = path_;
-    options.readings = {{"air", {"temperature"}}};
-    options.anonymous_writes = true;
-    api_ = HttpApi::start(node_, options).value();
+    serve({.http_anonymous_writes = true, .http_readings = {{"air", {"temperature"}}}});
   }
-  std::uint16_t port() const { return static_cast<std::uint16_t>(api_->port()); }
+  void serve(daemon::NodeConfig config, SharedTables* tables = nullptr) {
+    served_.context.reset();
+    served_.config = std::move(config);
+    served_.prepare(node_, path_, tables);
+    served_.start();
+  }
+  std::uint16_t port() const { return served_.port; }
   // Returns "200" on success, otherwise the HTTP status and the error code.
   std::string post(const std::string& body) const {
     const auto answer = test::http_post(port(), "/v1/sql", body);
@@ -86,7 +88,7 @@ class HttpApiTest : public testing::Test {
   test::TempDir folder_;
   std::string path_ = folder_.file("log.db");
   test::FakeNode node_;
-  std::unique_ptr<HttpApi> api_;
+  test::Served served_;
 };
 
 TEST_F(HttpApiTest, SaysWhenItIsExposed) {
@@ -95,26 +97,16 @@ TEST_F(HttpApiTest, SaysWhenItIsExposed) {
     return page.find("dunlin_http_exposed " + value) != std::string::npos;
   };
   EXPECT_TRUE(says("0"));
-  HttpApiOptions options;
-  options.listen = "0.0.0.0:0";
-  options.database = path_;
-  options.http_exposed = true;
-  api_ = HttpApi::start(node_, options).value();
+  serve({.http_exposed = true});
   EXPECT_TRUE(says("1"));
 }
 
 TEST_F(HttpApiTest, WritesToTheTables) {
   EXPECT_EQ(ask("DELETE FROM stock"), "404 no_tables");
   NotingTables tables;
-  HttpApiOptions options;
-  options.listen = "127.0.0.1:0";
-  options.database = path_;
-  options.tables = &tables;
-  api_ = HttpApi::start(node_, options).value();
+  serve({}, &tables);
   EXPECT_EQ(ask("DELETE FROM stock"), "403 not_allowed");
-  api_.reset();
-  options.anonymous_writes = true;
-  api_ = HttpApi::start(node_, options).value();
+  serve({.http_anonymous_writes = true}, &tables);
   const std::string body = R"({"sql": "/* a */ update stock SET n = ?", "params": [1]})";
   EXPECT_EQ(test::http_post(port(), "/v1/sql", body)->body, "{\"changed\":2,\"entry\":7}\n");
   EXPECT_EQ(ask("INSERT INTO no VALUES(1)"), "409 exists");
@@ -126,17 +118,13 @@ TEST_F(HttpApiTest, WritesToTheTables) {
   EXPECT_EQ(from("null"), 403);
   EXPECT_EQ(from("http://127.0.0.1:" + std::to_string(port())), 200);
   EXPECT_EQ(tables.seen, std::vector<std::string>(2, "/* a */ update stock SET n = ? 1"));
-  api_.reset();
+  served_.context.reset();
 }
 
 TEST_F(HttpApiTest, StreamsChanges) {
   EXPECT_EQ(test::http_get(port(), "/v1/changes?table=stock")->status, 404);
   NotingTables tables;
-  HttpApiOptions options;
-  options.listen = "127.0.0.1:0";
-  options.database = path_;
-  options.tables = &tables;
-  api_ = HttpApi::start(node_, options).value();
+  serve({}, &tables);
   const auto follow = [&](const std::string& id, const std::string& until) {
     const auto reply = test::http_follow(port(), "/v1/changes?table=stock", id, until);
     return reply.ok() ? reply->body : reply.error().message();
@@ -151,17 +139,13 @@ TEST_F(HttpApiTest, StreamsChanges) {
   tables.last = 8;
   tables.changed({});
   EXPECT_EQ(later.get(), "id: 8\ndata: {\"n\":8}\n\n");
-  api_.reset();
+  served_.context.reset();
   EXPECT_FALSE(tables.changed);
 }
 
 TEST_F(HttpApiTest, BoundsTheStreams) {
   NotingTables tables;
-  HttpApiOptions options;
-  options.listen = "127.0.0.1:0";
-  options.database = path_;
-  options.tables = &tables;
-  api_ = HttpApi::start(node_, options).value();
+  serve({}, &tables);
   std::vector<std::future<int>> streams;
   for (int i = 0; i < 32; ++i) {
     streams.push_back(std::async(std::launch::async, [&] {
@@ -183,16 +167,12 @@ TEST_F(HttpApiTest, BoundsTheStreams) {
   tables.changed({});
   for (std::future<int>& stream : streams) EXPECT_EQ(stream.get(), 200);
   EXPECT_TRUE(test::eventually([&] { return status() == 200; }));
-  api_.reset();
+  served_.context.reset();
 }
 
 // DNS rebinding: a web page whose host name resolves to this machine must not reach the API.
 TEST_F(HttpApiTest, AnswersUnderItsOwnNamesAlone) {
-  HttpApiOptions options;
-  options.listen = "127.0.0.1:0";
-  options.database = path_;
-  options.http_hosts = {"gate.example.org"};
-  api_ = HttpApi::start(node_, options).value();
+  serve({.http_hosts = {"gate.example.org"}});
   httplib::Client client("127.0.0.1", port());
   const auto status = [&](const std::string& path, const std::string& host) {
     const httplib::Headers headers{{"Host", host}};

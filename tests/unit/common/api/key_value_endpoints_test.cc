@@ -2,6 +2,7 @@
 #include <httplib.h>
 
 #include "common/api/http_api.h"
+#include "tests/support/served.h"
 #include "tests/support/table_node.h"
 
 namespace dunlin::api {
@@ -14,15 +15,12 @@ class KeyValueEndpointsTest : public testing::Test, protected test::TableNode {
     ASSERT_TRUE(tables_->write("DELETE FROM kv", {}).ok());  // waits until the tables are open
     serve(tables_.get());
   }
-  void TearDown() override { api_.reset(); }
+  void TearDown() override { served_.context.reset(); }
   void serve(SharedTables* tables) {
-    HttpApiOptions options;
-    options.listen = "127.0.0.1:0";
-    options.database = folder_.file("log.db");
-    options.tables = tables;
-    options.anonymous_writes = true;
-    api_ = HttpApi::start(*node_, options).value();
-    client_ = std::make_unique<httplib::Client>("127.0.0.1", api_->port());
+    served_.config.http_anonymous_writes = true;
+    served_.prepare(*node_, folder_.file("log.db"), tables);
+    served_.start();
+    client_ = std::make_unique<httplib::Client>("127.0.0.1", served_.port);
   }
   httplib::Result get(const std::string& key) { return client_->Get("/v1/kv/" + key); }
   // Returns the HTTP status code.
@@ -33,7 +31,7 @@ class KeyValueEndpointsTest : public testing::Test, protected test::TableNode {
     return client_->Delete("/v1/kv/" + key, headers)->status;
   }
 
-  std::unique_ptr<HttpApi> api_;
+  test::Served served_;
   std::unique_ptr<httplib::Client> client_;
 };
 

@@ -4,7 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "common/api/quota_watch.h"
-#include "common/query/summary_writer.h"
+#include "gateway/summaries/summary_writer.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::api {

@@ -32,14 +32,16 @@ class ReadingsTest : public storage::fleet::FleetTest {
   }
   // Returns the readings that the /metrics page would show at the time kStart.
   std::vector<std::string> shown(const Readings::Fields& fields) {
-    telemetry::Snapshot snapshot;
-    Readings(path_, fields).add_to(snapshot, kStart);
+    telemetry::MetricsPage page;
+    Readings(path_, fields).add_to(page, kStart);
     std::vector<std::string> out;
-    for (const auto& reading : snapshot.newest)
-      out.push_back(reading.stream + "." + reading.field + " " + std::to_string(reading.value));
     left_out_.clear();
-    for (const auto& [reason, values] : snapshot.newest_unlisted) {
-      if (values > 0) left_out_ += reason + " " + std::to_string(values) + " ";
+    if (page.families.empty()) return out;
+    for (const auto& [value, labels] : page.families.front().samples)
+      out.push_back(labels[0].second + "." + labels[1].second + " " + std::to_string(value));
+    for (const auto& [values, labels] : page.families.back().samples) {
+      if (values > 0)
+        left_out_ += labels[0].second + " " + std::to_string(static_cast<int>(values)) + " ";
     }
     return out;
   }

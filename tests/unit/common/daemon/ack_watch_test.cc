@@ -21,7 +21,7 @@ class AckWatchTest : public testing::Test {
       report_.now.mono += minutes(1);
       report_.nodes[0].logs[0].acked_entries = acked;
       report_.nodes[0].logs[0].unacked_entries = unacked;
-      watch_.look(report_);
+      watch_.check(report_);
     }
   }
   node::NodeReport report_;

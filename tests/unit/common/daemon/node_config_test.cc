@@ -63,14 +63,8 @@ TEST(NodeConfig, GatewaysLeaveMoreOfTheDiskFreeThanAgents) {
   EXPECT_EQ(ReadConfig(lines, Role::gateway).options.disk_free_min, 1u << 20);
 }
 
-TEST(NodeConfig, AGatewayMaySpreadItsStorage) {
-  EXPECT_EQ(ReadConfig("", Role::gateway).options.shards, 1u);
-  const ReadConfig two("[storage]\nshards = 2\n", Role::gateway);
-  EXPECT_THAT(two.errors, IsEmpty());
-  EXPECT_EQ(two.options.shards, 2u);
-  EXPECT_EQ(ReadConfig("[storage]\nshards = 9\n", Role::gateway).errors.size(), 1u);
-  EXPECT_EQ(ReadConfig("[storage]\nshards = 0\n", Role::gateway).errors.size(), 1u);
-  // An agent has one database file.
+TEST(NodeConfig, AGatewayThatHadShardsStillStarts) {
+  EXPECT_THAT(ReadConfig("[storage]\nshards = 2\n", Role::gateway).errors, IsEmpty());
   EXPECT_EQ(ReadConfig("[storage]\nshards = 2\n").errors.size(), 1u);
 }
 

@@ -276,7 +276,7 @@ TEST_F(DiskTest, RetiresTheEarliestArrivalsOnANearlyFullDisk) {
   for (int i = 0; i < 60; ++i) segments.push_back(other.samples(4, 1000));
   ASSERT_TRUE(finished(write(segments)).ok());
   disk_.reset();
-  const DiskOptions options{.free_min = kNeverEnough, .retires_for_room = true, .look_bytes = 1};
+  const DiskOptions options{.free_min = kNeverEnough, .retires_for_room = true, .check_bytes = 1};
   start(options);
   ASSERT_TRUE(eventually([&] { return !replies_.of<StorageUsed>().empty(); }));
   disk_.reset();
@@ -368,7 +368,7 @@ TEST_F(DiskTest, StopFinishesSubmittedRequests) {
 }
 
 TEST_F(DiskTest, ReportsTotalUsageAndTheSizeOfOwnLogs) {
-  start({.look_bytes = 1});
+  start({.check_bytes = 1});
   test::SegmentMaker other(Epoch{9});
   const SegmentRecord own = maker_.samples(4);
   ASSERT_TRUE(finished(write({own, other.samples(4, 1000)})).ok());
@@ -381,7 +381,7 @@ TEST_F(DiskTest, ReportsTotalUsageAndTheSizeOfOwnLogs) {
 }
 
 TEST_F(DiskTest, RetiresSegmentsByTimeSinceArrival) {
-  start({.retain_age = {{kSamplesTrack, std::chrono::seconds(1)}}, .look_bytes = 1});
+  start({.retain_age = {{kSamplesTrack, std::chrono::seconds(1)}}, .check_bytes = 1});
   test::SegmentMaker other(Epoch{9});
   const SegmentRecord old = other.samples(4);
   // Retention does not delete this node's readings until a gateway has acknowledged them.
@@ -467,7 +467,7 @@ TEST(CompactionRest, KeepsUpWithManyLogsOnASlowDisk) {
 }
 
 TEST_F(DiskTest, RetiresTheEarliestArrivalsAboveTheByteLimit) {
-  start({.retain_bytes = 256 * 1024, .look_bytes = 1});
+  start({.retain_bytes = 256 * 1024, .check_bytes = 1});
   test::SegmentMaker other(Epoch{9});
   ASSERT_TRUE(finished(write({other.samples(10, 3000)})).ok());
   EXPECT_TRUE(replies_.of<Retire>().empty());
@@ -481,7 +481,7 @@ TEST_F(DiskTest, RetiresTheEarliestArrivalsAboveTheByteLimit) {
 }
 
 TEST_F(DiskTest, RetiresByBytesOfATrack) {
-  start({.retain_track_bytes = {{kSamplesTrack, 100'000}}, .look_bytes = 1});
+  start({.retain_track_bytes = {{kSamplesTrack, 100'000}}, .check_bytes = 1});
   ASSERT_TRUE(finished(write({maker_.samples(10, 3000)})).ok());
   EXPECT_TRUE(replies_.of<Retire>().empty());
   for (int i = 0; i < 10; ++i) ASSERT_TRUE(finished(write({maker_.samples(10, 3000)})).ok());
@@ -491,7 +491,7 @@ TEST_F(DiskTest, RetiresByBytesOfATrack) {
 
 // The size limit must hold while a backlog of old segments arrives together with new ones.
 TEST_F(DiskTest, BytesAreBoundWhileABacklogArrives) {
-  start({.retain_bytes = 512 * 1024, .look_bytes = 1});
+  start({.retain_bytes = 512 * 1024, .check_bytes = 1});
   const auto release = [&](std::vector<Release> releases) {
     const Token token = ++last_token_;
     disk_->submit(Write{{.segments = {}, .releases = std::move(releases)}, token});

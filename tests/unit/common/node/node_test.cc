@@ -127,13 +127,12 @@ class NodeTest : public testing::Test {
   }
 
   void start(std::unique_ptr<Verifier> ahead = {}, Signer* signer = nullptr) {
-    std::vector<storage::LogStore::Salvage> salvages;
-    auto shards = storage::Shards::open({.path = path_, .fresh_epoch = Epoch{7}}, key_->node(), 1,
-                                        *verifier_, salvages);
-    ASSERT_TRUE(shards.ok()) << shards.error().message();
+    auto opened = storage::LogStore::open({.path = path_, .fresh_epoch = Epoch{7}}, key_->node(),
+                                          *verifier_, nullptr);
+    ASSERT_TRUE(opened.ok()) << opened.error().message();
     auto wire = std::make_unique<Wire>();
     wire_ = wire.get();
-    auto node = Node::start(options_, *std::move(shards), std::move(wire),
+    auto node = Node::start(options_, *std::move(opened), std::move(wire),
                             signer != nullptr ? *signer : *key_, *verifier_, std::move(ahead));
     ASSERT_TRUE(node.ok()) << node.error().message();
     node_ = *std::move(node);

@@ -5,7 +5,7 @@
 
 #include "common/base/random.h"
 #include "common/query/query.h"
-#include "common/query/summary_writer.h"
+#include "gateway/summaries/summary_writer.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 // Compares the answers of our tables with those of a plain SQLite table that holds the same

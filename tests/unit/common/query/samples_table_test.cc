@@ -6,7 +6,7 @@
 #include "common/log/stream_quota.h"
 #include "common/query/catalog.h"
 #include "common/query/query.h"
-#include "common/storage/log_files.h"
+#include "common/storage/log_file.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::query {
@@ -172,14 +172,14 @@ TEST_F(SamplesTableTest, NoNodeChangesWhatTheNamesOfAnotherMean) {
   EXPECT_EQ(lines("SELECT t FROM stream_air_2"), Lines{"1"});
   EXPECT_EQ(lines("SELECT field, value FROM latest('air', 't,name')"), (Lines{"t,2", "name,3"}));
   EXPECT_EQ(lines("SELECT field, sum FROM series('air', 't', '1h')"), Lines{"t,2.0"});
-  storage::LogFiles files = storage::open_log_files(path_).value();
-  EXPECT_EQ(Catalog::load(files.db).value()->over_quota(), std::set{evil.log().node});
+  storage::Connection db = storage::open_log_file(path_).value();
+  EXPECT_EQ(Catalog::load(db).value()->over_quota(), std::set{evil.log().node});
 
   ASSERT_TRUE(store_->commit({.revocations = {{Hlc::of(1, 0), Revoke{evil.log().node, {}}}}}).ok());
   EXPECT_EQ(lines("SELECT count(*) FROM pragma_table_info('stream_air')"), Lines{"10"});
   EXPECT_EQ(lines("SELECT count(*) FROM streams WHERE present_definition(node, epoch, id)"),
             Lines{"2"});
-  EXPECT_TRUE(Catalog::load(files.db).value()->over_quota().empty());
+  EXPECT_TRUE(Catalog::load(db).value()->over_quota().empty());
 }
 
 TEST_F(SamplesTableTest, DefinitionsBeyondTheQuotaOfANodeAreIgnored) {
@@ -194,8 +194,8 @@ TEST_F(SamplesTableTest, DefinitionsBeyondTheQuotaOfANodeAreIgnored) {
     evil.append(kControlTrack, {Define{id, 1, wide}});
   }
   evil.flush(kControlTrack);
-  storage::LogFiles files = storage::open_log_files(path_).value();
-  const auto catalog = Catalog::load(files.db).value();
+  storage::Connection db = storage::open_log_file(path_).value();
+  const auto catalog = Catalog::load(db).value();
   EXPECT_EQ(catalog->over_quota(), std::set{evil.log().node});
   EXPECT_LE(catalog->streams().size(), fitting + 1);
   EXPECT_EQ(lines("SELECT t FROM stream_air"), Lines{"1"});

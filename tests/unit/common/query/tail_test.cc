@@ -47,7 +47,7 @@ TEST_F(TailTest, KeepsTheReadingsOfANodeUntilItIsSelectedOrSkipped) {
     add(1, skips);
     origin_.flush();
     EXPECT_EQ(news(*tail), "");
-    for (int i = 0; i < skips; ++i) EXPECT_TRUE(tail->skip_waiting().ok());
+    for (int i = 0; i < skips; ++i) tail->skip_waiting();
     tail->select(node);
     return news(*tail);
   };
@@ -68,7 +68,8 @@ TEST_F(TailTest, ReadsALogThatBeganWhileItsNodeWasNotSelected) {
   add(1, 2);
   origin_.flush();
   EXPECT_EQ(news(*tail), "");
-  ASSERT_TRUE(tail->skip_waiting().ok() && tail->skip_waiting().ok());
+  tail->skip_waiting();
+  tail->skip_waiting();
   tail->select({origin_.log().node});
   add(1, 3);
   origin_.flush();

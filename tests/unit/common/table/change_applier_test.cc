@@ -10,8 +10,8 @@
 namespace dunlin::table {
 namespace {
 
-using test::kNow;
-using test::Replica;
+using fixture::kNow;
+using fixture::Replica;
 
 // Returns the part of a change that describes the table and columns that `sql` creates, but no
 // rows.
@@ -127,7 +127,7 @@ TEST_F(ChangeApplierTest, DefinitionsOfOneNameKeepApart) {
   a_.define("CREATE TABLE t(k TEXT PRIMARY KEY, size TEXT)", kNow + 10);
   b_.define("CREATE TABLE t(k TEXT PRIMARY KEY, size INTEGER DEFAULT 143871)", kNow + 20);
   c.define("CREATE TABLE t(k TEXT PRIMARY KEY, size INTEGER DEFAULT 176377)", kNow + 30);
-  test::exchange({&a_, &b_, &c});
+  fixture::exchange({&a_, &b_, &c});
   for (Replica* each : {&a_, &b_, &c}) {
     each->open();
     EXPECT_EQ(each->query("SELECT name, type FROM pragma_table_info('t') WHERE cid > 0"
@@ -144,7 +144,7 @@ TEST_F(ChangeApplierTest, NodesMayAddMoreColumnsTogetherThanOneAlone) {
   };
   define(a_, "a", 260);
   define(b_, "b", 250);
-  test::exchange({&a_, &b_});
+  fixture::exchange({&a_, &b_});
   for (Replica* each : {&a_, &b_}) {
     EXPECT_EQ(each->query("SELECT count(*) FROM pragma_table_info('wide')"), "511\n");
   }
@@ -251,7 +251,7 @@ TEST(AgreedTable, KeepsItsNameAgainstAnEarlierOrdinaryTable) {
   gateway.keep(gateway.tables().adopt(spares_defined()));
   gateway.keep(gateway.tables().adopt(fuses_at(2, 3)));
   apart.define("CREATE TABLE spares(item TEXT PRIMARY KEY, n INTEGER)", kNow - 1);
-  test::exchange({&gateway, &apart});
+  fixture::exchange({&gateway, &apart});
   for (Replica* node : {&gateway, &apart}) {
     node->open();
     EXPECT_EQ(node->query("SELECT item, n FROM spares"), "fuse|3\n");

@@ -14,8 +14,8 @@
 namespace dunlin::table {
 namespace {
 
-using test::kNow;
-using test::Replica;
+using fixture::kNow;
+using fixture::Replica;
 
 struct ModelStamp {
   std::int64_t time = 0;
@@ -230,7 +230,7 @@ void run_row_rules(std::uint64_t seed) {
   a.clock = static_cast<std::int64_t>(random() % 3) * 1000;
   gateway.define("CREATE TABLE v(id INTEGER PRIMARY KEY, a, b DEFAULT 7) MERGE versions");
   gateway.define("CREATE TABLE g(id INTEGER PRIMARY KEY, a, b, n INTEGER COUNTER) MERGE gateways");
-  test::exchange(writers);
+  fixture::exchange(writers);
   const char* statements[] = {"INSERT OR IGNORE INTO v(id, a) VALUES(?1, ?2)",
                               "INSERT OR IGNORE INTO g(id, a, n) VALUES(?1, ?2, ?2)",
                               "UPDATE v SET a = ?2 WHERE id = ?1",
@@ -253,7 +253,7 @@ void run_row_rules(std::uint64_t seed) {
       writer.compact();
     }
   }
-  test::exchange({&a, &b, &gateway, &late});
+  fixture::exchange({&a, &b, &gateway, &late});
   for (const char* sql : {"SELECT * FROM v ORDER BY id", "SELECT * FROM g ORDER BY id"}) {
     const std::string rows = a.query(sql);
     for (const Replica* other : {&b, &gateway, &late}) EXPECT_EQ(other->query(sql), rows) << sql;

@@ -8,7 +8,7 @@
 #include "common/table/tables.h"
 #include "tests/support/temp_dir.h"
 
-namespace dunlin::table::test {
+namespace dunlin::table::fixture {
 
 inline constexpr UtcMicros kNow = 1'700'000'000'000'000;
 
@@ -113,4 +113,4 @@ inline void exchange(const std::vector<Replica*>& replicas) {
   }
 }
 
-}  // namespace dunlin::table::test
+}  // namespace dunlin::table::fixture

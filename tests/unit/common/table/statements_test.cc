@@ -47,7 +47,7 @@ std::optional<std::vector<std::string>> rows_of(Connection& db, const std::strin
 class Comparison {
  public:
   Comparison() : plain_(open(":memory:", SQLITE_OPEN_READWRITE)) {
-    for (const test::Replica* node : {&writer_, &reader_})
+    for (const fixture::Replica* node : {&writer_, &reader_})
       files_.push_back(open(node->path(), SQLITE_OPEN_READONLY));
   }
 
@@ -126,8 +126,8 @@ class Comparison {
     if (words[0] == "DROP" && words[1] == "TABLE") return drop(words[2]);
     if (is_left_out(sql)) return;
     const bool defines = words[0] == "CREATE" || words[0] == "DROP" || words[0] == "ALTER";
-    const Result<Written> written = defines ? writer_.tables().define(sql, test::kNow)
-                                            : writer_.tables().write(Sql{sql}, test::kNow);
+    const Result<Written> written = defines ? writer_.tables().define(sql, fixture::kNow)
+                                            : writer_.tables().write(Sql{sql}, fixture::kNow);
     if (defines && !written.ok()) {
       ++left_out_[written.error().message()];
       refused_.insert(words[2]);
@@ -144,7 +144,7 @@ class Comparison {
   void drop(const std::string& table) {
     if (refused_.erase(table) > 0) return;
     EXPECT_TRUE(plain_.execute(("DROP TABLE " + table).c_str()).ok());
-    keep(writer_.tables().write(Sql{"DELETE FROM " + table}, test::kNow));
+    keep(writer_.tables().write(Sql{"DELETE FROM " + table}, fixture::kNow));
   }
 
   void keep(const Result<Written>& written) {
@@ -153,7 +153,7 @@ class Comparison {
   }
 
   Connection plain_;
-  test::Replica writer_{1}, reader_{2};
+  fixture::Replica writer_{1}, reader_{2};
   std::vector<Connection> files_;
   std::set<std::string> refused_;  // names of the tables and other objects that Dunlin refused
   std::size_t compared_ = 0;

@@ -11,9 +11,9 @@
 namespace dunlin::table {
 namespace {
 
-using test::exchange;
-using test::kNow;
-using test::Replica;
+using fixture::exchange;
+using fixture::kNow;
+using fixture::Replica;
 
 constexpr const char* kStock =
     "CREATE TABLE stock(item TEXT PRIMARY KEY, amount INTEGER COUNTER, checked INTEGER MAX,"
@@ -30,7 +30,7 @@ class TablesTest : public testing::Test {
     a_.define(kStock);
     exchange();
   }
-  void exchange() { test::exchange({&a_, &b_, &gateway_}); }
+  void exchange() { fixture::exchange({&a_, &b_, &gateway_}); }
   void expect_all(const std::string& sql, const std::string& rows) {
     for (const Replica* each : {&a_, &b_, &gateway_}) EXPECT_EQ(each->query(sql), rows) << sql;
   }

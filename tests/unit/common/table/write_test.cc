@@ -7,13 +7,13 @@
 namespace dunlin::table {
 namespace {
 
-using test::kNow;
-using test::Replica;
+using fixture::kNow;
+using fixture::Replica;
 using testing::HasSubstr;
 
 class WriteTest : public testing::Test {
  protected:
-  void exchange() { test::exchange({&a_, &b_}); }
+  void exchange() { fixture::exchange({&a_, &b_}); }
   void expect_both(const std::string& sql, const std::string& rows) {
     exchange();
     EXPECT_EQ(a_.query(sql), rows) << sql;

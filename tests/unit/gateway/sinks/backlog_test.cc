@@ -14,9 +14,12 @@ class BacklogTest : public testing::Test {
   static IntervalSet entries(Seq first, Seq last) { return test::set_of({{first, last}}); }
 
   void store(Seq last, bool is_live, Seq released = 0) {
-    backlog_.stored(
-        {{1, log_}, entries(released + 1, last), released ? entries(1, released) : IntervalSet()},
-        is_live, now_);
+    backlog_.stored({{1,
+                      log_,
+                      {},
+                      entries(released + 1, last),
+                      released ? entries(1, released) : IntervalSet()}},
+                    is_live, now_);
   }
   IntervalSet next(Backlog::Lane lane) {
     const auto request = backlog_.next(lane);
@@ -111,13 +114,13 @@ TEST_F(BacklogTest, EntriesThatWereSetAsideReturnAsOverdue) {
 TEST_F(BacklogTest, ErasesOnlyItsOwnLosingBranchAndAgainAfterARestore) {
   store(20, false);
   backlog_.set_cursors({{log_, entries(11, 900)}}, {});  // another gateway is far ahead
-  backlog_.stored({{1, log_, {1, 15}}, entries(1, 18)}, true, now_);
+  backlog_.stored({{1, log_, {1, 15}, entries(1, 18)}}, true, now_);
   const Entries replaced{{log_, entries(16, 20)}};
   EXPECT_EQ(backlog_.to_erase(9), replaced);
   backlog_.erased(replaced);
   backlog_.delivered(replaced);
   EXPECT_EQ(backlog_.to_erase(9), Entries());
-  backlog_.stored({{1, log_, {1, 15}}, entries(1, 900)}, true, now_);
+  backlog_.stored({{1, log_, {1, 15}, entries(1, 900)}}, true, now_);
   backlog_.set_cursors({{log_, entries(11, 500)}}, {});
   EXPECT_EQ(backlog_.to_erase(9), replaced);
 }

@@ -10,9 +10,9 @@
 namespace dunlin::table {
 namespace {
 
+using fixture::kNow;
+using fixture::Replica;
 using nlohmann::json;
-using test::kNow;
-using test::Replica;
 
 // Tests a program that watches the changes of a node's table.
 class ChangeReaderTest : public testing::Test {

@@ -24,11 +24,10 @@ class TableServiceTest : public testing::Test, protected test::TableNode {
   void SetUp() override { start(); }
   // Stores segments of another node while this one is stopped.
   void store(const std::vector<SegmentRecord>& segments) {
-    std::vector<storage::LogStore::Salvage> salvages;
-    auto shards = storage::Shards::open({.path = folder_.file("log.db"), .fresh_epoch = Epoch{7}},
-                                        key_->node(), 1, *verifier_, salvages);
-    ASSERT_TRUE(shards.ok()) << shards.error().message();
-    ASSERT_TRUE(shards->stores[0].commit({.segments = segments}).ok());
+    auto opened = storage::LogStore::open({.path = folder_.file("log.db"), .fresh_epoch = Epoch{7}},
+                                          key_->node(), *verifier_, nullptr);
+    ASSERT_TRUE(opened.ok()) << opened.error().message();
+    ASSERT_TRUE(opened->commit({.segments = segments}).ok());
   }
   void remove_tables() {
     for (const char* const end : {"", "-wal", "-shm"})
@@ -294,7 +293,7 @@ TEST_F(TableServiceTest, AppliesAnOwnEntryBeforeTheFirstWrite) {
 // tables must forget the changes of those entries.
 TEST_F(TableServiceTest, ForgetsChangesThatTheLogHasLost) {
   const auto create = "CREATE TABLE stock(item TEXT PRIMARY KEY, n INTEGER COUNTER)";
-  role_ = Role::agent;
+  role_ = dunlin::Role::agent;
   for (const auto* const copy : {"without a log for tables", "with a shorter one"}) {
     stop();
     std::filesystem::copy_file(folder_.file("log.db"), folder_.file("backup.db"));

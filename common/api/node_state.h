@@ -1,0 +1,28 @@
+#pragma once
+
+#include <string_view>
+
+#include "common/node/node_view.h"
+
+namespace dunlin::api {
+
+std::string_view name_of(Role role);
+std::string_view name_of(replication::PeerState state);
+
+// Returns whether to monitor a node's lag and silence. Returns false for this node, the authority
+// and revoked nodes.
+bool is_awaited(const replication::NodeStatus& node, const node::NodeReport& report);
+
+// The log entries that are known to exist but have not reached this node.
+struct Lag {
+  std::uint64_t entries = 0;
+  Duration age{};  // age of the oldest missing entry; 0 = none
+};
+Duration lag_of(const replication::LogStatus& log, const Moment& now);
+Lag lag_of(const replication::NodeStatus& node, const Moment& now);
+
+inline double to_seconds(Duration duration) {
+  return std::chrono::duration<double>(duration).count();
+}
+
+}  // namespace dunlin::api

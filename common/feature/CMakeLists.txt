@@ -1,0 +1,3 @@
+dunlin_library(feature COLD
+  SOURCES context.cc
+  DEPS dunlin::base)

@@ -1,0 +1,131 @@
+#include "common/query/follower.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/codec/log_state_codec.h"
+#include "common/query/catalog.h"
+#include "common/storage/log_file.h"
+#include "common/storage/meta.h"
+#include "common/storage/row_values.h"
+
+namespace dunlin::query {
+
+Result<std::vector<Entry>> FollowedSegment::entries() const {
+  DUNLIN_ASSIGN(std::vector<Entry> all, storage::entries_of(body));
+  std::erase_if(all, [this](const Entry& entry) { return !fresh.contains(entry.seq); });
+  return all;
+}
+
+Result<Follower> Follower::open(const std::string& path, Logs wanted) {
+  DUNLIN_ASSIGN(storage::Connection db, storage::open_log_file(path));
+  Follower follower(std::move(db), wanted);
+  DUNLIN_ASSIGN(follower.select_segment_,
+                follower.db_.prepare("SELECT first, last, readings, body FROM segments"
+                                     " WHERE log = ?1 AND first >= ?2 AND last >= ?3"
+                                     " ORDER BY first, last LIMIT 1"));
+  return follower;
+}
+
+void Follower::catalog_changed() {
+  catalog_.reset();
+  catalog_version_ += 1;
+}
+
+// Rollbacks and revocations remove entries without adding a segment, so they cause a full scan.
+Result<void> Follower::read_branches() {
+  DUNLIN_ASSIGN(auto rollbacks, storage::read_rollbacks(db_));
+  DUNLIN_ASSIGN(const std::uint64_t redefined, storage::read_meta_number(db_, "redefined"));
+  if (rollbacks == rollbacks_ && redefined == redefined_) return {};
+  rescan();
+  catalog_changed();
+  DUNLIN_ASSIGN(revocations_, storage::read_revocations(db_));
+  rollbacks_ = std::move(rollbacks);
+  redefined_ = redefined;
+  return {};
+}
+
+Result<void> Follower::add(const storage::Statement& row, std::vector<FollowedLog>& logs) {
+  DUNLIN_ASSIGN(const LogId id, storage::read_log_id(row, 1));
+  if (holds_tables(id.track) != (wanted_ == Logs::tables)) return {};
+  const Result<LogState> state = decode_log_state(id, row.blob(4));
+  if (!state.ok()) return storage::as_corrupt(state.error());
+  FollowedLog log{.id = row.integer(0), .log = id, .held = state->held()};
+  const Seq definitions = id.track == kControlTrack ? log.held.count() : 0;
+  const auto [seen, added] = seen_.try_emplace(id, definitions);
+  if (std::exchange(seen->second, definitions) != definitions || added) catalog_changed();
+  if (id.track == kControlTrack) return {};
+
+  log.released = state->released();
+  log.acked = state->acked();
+  if (const auto found = rollbacks_.find(log.id); found != rollbacks_.end())
+    log.rollbacks = found->second;
+  if (const auto revoked = revocations_.find(id.node); revoked != revocations_.end()) {
+    const Revoke::End* const end = revoked->second.end_of(id);
+    log.last = end == nullptr ? 0 : std::min(end->last, kSeqMax);
+  }
+  if (log.last < kSeqMax) {
+    for (IntervalSet* set : {&log.held, &log.released, &log.acked})
+      set->erase(Interval{log.last + 1, kSeqMax});
+  }
+  logs.push_back(std::move(log));
+  return {};
+}
+
+Result<std::vector<FollowedLog>> Follower::poll() {
+  DUNLIN_TRY(read_branches());
+  DUNLIN_ASSIGN(const std::int64_t newest,
+                db_.query_integer("SELECT ifnull(max(id), 0) FROM segments"));
+  std::vector<FollowedLog> logs;
+  if (newest == newest_) return logs;
+  const std::int64_t known = std::exchange(newest_, -1);
+  DUNLIN_ASSIGN(storage::Statement select,
+                db_.prepare("SELECT id, node, epoch, track, state FROM logs WHERE ?1 < 0"
+                            " OR id IN (SELECT log FROM segments WHERE id > ?1)"));
+  select.bind(1, known);
+  while (true) {
+    DUNLIN_ASSIGN(const bool more, select.step());
+    if (!more) break;
+    DUNLIN_TRY(add(select, logs));
+  }
+  newest_ = newest;
+  return logs;
+}
+
+Result<std::optional<FollowedSegment>> Follower::next(const FollowedLog& log,
+                                                      const IntervalSet& taken) {
+  using storage::loaded;
+  using storage::stored;
+  storage::Statement& select = select_segment_;
+  for (Seq seq = taken.first_absent(1); seq <= log.last;) {
+    // A segment that contains `seq` starts at most kSegmentEntriesMax entries earlier.
+    select.bind(1, log.id).bind(2, stored(seq > kSegmentEntriesMax ? seq - kSegmentEntriesMax : 0));
+    DUNLIN_ASSIGN(const bool found, select.bind(3, stored(seq)).step());
+    if (!found) break;
+    FollowedSegment segment;
+    segment.interval = {loaded(select.integer(0)), loaded(select.integer(1))};
+    segment.readings = loaded(select.integer(2));
+    const Interval valid{std::max(seq, segment.interval.first),
+                         std::min(segment.interval.last, log.last)};
+    if (valid.first <= valid.last) segment.fresh = taken.complement(valid);
+    if (!segment.fresh.empty()) {
+      const ByteView body = select.blob(3);
+      // Copy the body so that the statement can be reset. An open statement blocks WAL checkpoints.
+      body_.assign(body.begin(), body.end());
+      segment.body = body_;
+    }
+    select.reset();
+    if (!segment.fresh.empty()) return {std::move(segment)};
+    seq = taken.first_absent(segment.interval.last + 1);
+  }
+  return {std::nullopt};
+}
+
+Result<std::shared_ptr<const Catalog>> Follower::catalog(const Replacements& replaced) {
+  if (catalog_ == nullptr) {
+    DUNLIN_ASSIGN(catalog_, Catalog::load(db_, replaced));
+  }
+  return catalog_;
+}
+
+}  // namespace dunlin::query

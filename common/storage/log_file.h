@@ -1,0 +1,16 @@
+#pragma once
+
+#include <string>
+
+#include "common/storage/sqlite.h"
+
+namespace dunlin::storage {
+
+// Opens a node's log for reading, while the daemon may write it. Errors and read-only media: see
+// Reader (query.h). Returns `unsupported` while shards wait to be merged (shards.h).
+Result<Connection> open_log_file(const std::string& path);
+
+// Attaches another SQLite file to the connection, read-only, under the name `schema`.
+Result<void> attach(Connection& db, const std::string& path, const std::string& schema);
+
+}  // namespace dunlin::storage

@@ -1,0 +1,23 @@
+#include "gateway/feature.h"
+
+#include "gateway/consensus/consensus.h"
+
+namespace dunlin::gateway {
+
+Feature consensus_feature(config::Table& root) {
+  const std::optional<Etcd> etcd = Etcd::read(root);
+  const auto health = std::make_shared<ConsensusHealth>();
+  return {.prepare =
+              [=](Setup& setup) {
+                setup.agreement = consensus_through(etcd, setup.database.fleet, *health);
+              },
+          .start = [=](Context& context) -> Result<void> {
+            if (!etcd) return {};
+            context.agreed_writes_max = table::Agreement::kWaitingMax;
+            context.on_metrics(std::bind_front(&ConsensusHealth::add_metrics, health));
+            context.on_status(std::bind_front(&ConsensusHealth::add_problems, health));
+            return {};
+          }};
+}
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,34 @@
+#pragma once
+
+#include <functional>
+
+#include "common/config/table.h"
+#include "common/feature/context.h"
+#include "common/table/service/agreement.h"
+
+namespace dunlin::gateway {
+
+using feature::Context;
+using feature::Permission;
+
+// What a feature may change before the gateway opens its database.
+struct Setup {
+  DatabaseOptions& database;
+  table::StartAgreement agreement = {};  // writes the agreed tables; may be empty
+};
+
+// A part of the gateway that attaches to the running node (CONTRIBUTING.md, "Add an endpoint").
+//
+// The folder gateway/NAME defines `Feature NAME_feature(config::Table& root)`. That function reads
+// the feature's sections of the configuration, and does nothing else, because `dunlin-gateway
+// check` calls it, too. The features start in the order of their list in gateway/CMakeLists.txt.
+struct Feature {
+  std::function<void(Setup&)> prepare = {};  // may be empty
+  // An error ends the gateway. Give threads to Context::keep(), so that they stop in time.
+  std::function<Result<void>(Context&)> start;
+};
+
+// Returns the rows as JSON, or the error as a problem.
+http::Response respond(const Result<SqlResult>& table);
+
+}  // namespace dunlin::gateway

@@ -1,0 +1,25 @@
+#include "gateway/feature.h"
+
+#include "gateway/rules/alerts.h"
+
+namespace dunlin::gateway {
+
+Feature rules_feature(config::Table& root) {
+  const Channels channels = read_channels(root);
+  return {.prepare =
+              [=](Setup& setup) {
+                if (!channels.empty())
+                  setup.database.capabilities.push_back(capability_of(channels));
+              },
+          .start = [=](Context& context) -> Result<void> {
+            Alerts& alerts = context.keep(
+                std::make_unique<Alerts>(context.database(), *context.tables(),
+                                         *context.find<Controller>(), context.config(), channels));
+            context.on_event(std::bind_front(&Alerts::on_event, &alerts));
+            context.route("GET", "/v1/rules", Permission::read,
+                          [&alerts](const http::Request&) { return respond(alerts.list()); });
+            return {};
+          }};
+}
+
+}  // namespace dunlin::gateway
