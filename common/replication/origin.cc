@@ -153,6 +153,8 @@ Result<void> Origin::take(const Moment& now, const Append& append) {
       defines_.push_back(fresh->latest);
       defines_cost_ += cost;
       cut_entry(now, control_, {fresh->latest});
+      // Without rows, only the definition makes a flush wait for this append.
+      if (rows.empty() && control_.cut_ticket == 0) control_.cut_ticket = append.ticket;
     }
     known = streams_.insert_or_assign(append.schema.name, *std::move(fresh)).first;
   }
@@ -449,6 +451,7 @@ void Origin::report_durable() {
     wait_for(track.cut_ticket);
     wait_for(track.pending_ticket);
   }
+  wait_for(control_.cut_ticket);
   if (write_) wait_for(write_->first_ticket);
   if (durable <= durable_ticket_) return;
   durable_ticket_ = durable;

@@ -531,9 +531,14 @@ TEST_F(OriginTest, SeveralTracksShareTheBuffer) {
   EXPECT_TRUE(waited);
 }
 
-TEST_F(OriginTest, AnEmptyAppendIsDurableAtOnce) {
+TEST_F(OriginTest, AnEmptyAppendIsDurableAsSoonAsItsStreamIs) {
   start_linked();
   (void)take<Durable>();
+  ASSERT_TRUE(append(0).ok());
+  pass(1s);
+  EXPECT_TRUE(take<Durable>().empty());
+  for (const Write& write : take<Write>()) finish(write);
+  EXPECT_EQ(take<Durable>().size(), 1u);
   ASSERT_TRUE(append(0).ok());
   const auto durable = take<Durable>();
   ASSERT_EQ(durable.size(), 1u);
