@@ -38,8 +38,8 @@ Result<Connection> open(const std::string& path) {
 
 // Lists the segments that the node refused, and the entries that it set aside because a log had two
 // conflicting histories.
-Result<int> list(const QuarantineOptions& asked) {
-  DUNLIN_ASSIGN(Connection db, open(database_of(asked)));
+Result<int> list(const QuarantineOptions& args) {
+  DUNLIN_ASSIGN(Connection db, open(database_of(args)));
   DUNLIN_ASSIGN(const std::vector<Quarantine::Item> items, Quarantine(db).list());
   nlohmann::json out = nlohmann::json::array();
   if (!args.json)
