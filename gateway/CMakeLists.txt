@@ -6,6 +6,7 @@ set(features
   manage
   rules
   enrolment
+  segment_import
   sinks
 )
 

@@ -63,7 +63,7 @@ Result<std::vector<Revoke::End>> ends_of(const Target& gateway, const NodeId& no
   const bool loopback = HostPort::parse_url(url, "http://").value_or(HostPort()).is_loopback();
   if (!url.empty() && !url.starts_with("https://") && !loopback)
     return {Errc::invalid_argument, url + ": use HTTPS, or a gateway on this machine"};
-  DUNLIN_ASSIGN(const auto client, NodeClient::open(gateway));
+  DUNLIN_ASSIGN(const auto client, open_node(gateway));
   DUNLIN_ASSIGN(const json report, client->ask("/v1/nodes"));
   std::vector<Revoke::End> ends;
   try {

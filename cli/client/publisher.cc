@@ -51,7 +51,7 @@ Result<Publisher> Publisher::open(const Target& gateway, const std::string& flee
   DUNLIN_ASSIGN(self.key_, security::NodeKey::from_pem(*pem));
   DUNLIN_ASSIGN(self.certificate_, certificate_in(fleet_folder + "/operator.crt"));
   DUNLIN_ASSIGN(self.authority_, certificate_in(fleet_folder + "/authority.crt"));
-  DUNLIN_ASSIGN(self.gateway_, NodeClient::open(gateway));
+  DUNLIN_ASSIGN(self.gateway_, open_node(gateway));
   return self;
 }
 
@@ -145,7 +145,7 @@ Result<void> Publisher::add_patch(Release::File& file, ByteView content, ByteVie
 }
 
 Result<bool> Publisher::holds(const Blob& blob) {
-  DUNLIN_ASSIGN(const auto answer, gateway_->send(path_of(blob, blob.size), ""));
+  DUNLIN_ASSIGN(const auto answer, gateway_->send({"POST", path_of(blob, blob.size)}));
   return nlohmann::json::parse(answer.body).at("complete").get<bool>();
 }
 
@@ -154,7 +154,7 @@ Result<Blob> Publisher::upload(ByteView bytes) {
   const Blob blob{sha256(bytes), bytes.size()};
   for (std::size_t at = 0;;) {
     const std::string part(as_text(bytes).substr(at, kUploadPartBytes));
-    DUNLIN_ASSIGN(const auto answer, gateway_->send(path_of(blob, at), part));
+    DUNLIN_ASSIGN(const auto answer, gateway_->send({"POST", path_of(blob, at), part}));
     const nlohmann::json state = nlohmann::json::parse(answer.body);
     if (state.at("complete") == true) return blob;
     const auto received = state.at("received").get<std::size_t>();
@@ -167,7 +167,7 @@ Result<Blob> Publisher::upload(ByteView bytes) {
 Result<Bytes> Publisher::download(const Blob& blob) {
   Bytes bytes;
   while (bytes.size() < blob.size) {
-    DUNLIN_ASSIGN(const auto answer, gateway_->send(path_of(blob, bytes.size())));
+    DUNLIN_ASSIGN(const auto answer, gateway_->send({"GET", path_of(blob, bytes.size())}));
     if (answer.body.empty()) break;
     bytes.insert(bytes.end(), answer.body.begin(), answer.body.end());
   }

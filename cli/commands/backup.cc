@@ -11,9 +11,9 @@
 #include "cli/commands/node_command.h"
 #include "common/base/files.h"
 #include "common/base/text.h"
+#include "common/node/local_socket.h"
 #include "common/security/bundle.h"
 #include "common/storage/log_file.h"
-#include "common/table/service/table_request.h"
 
 namespace dunlin::cli {
 
@@ -191,7 +191,7 @@ Result<storage::Connection> open_export(const std::string& path) {
   DUNLIN_ASSIGN(auto db, storage::Connection::open(path, SQLITE_OPEN_READONLY));
   sqlite3_db_config(db.raw(), SQLITE_DBCONFIG_TRUSTED_SCHEMA, 0, nullptr);
   sqlite3_db_config(db.raw(), SQLITE_DBCONFIG_ENABLE_VIEW, 0, nullptr);
-  sqlite3_limit(db.raw(), SQLITE_LIMIT_LENGTH, table::kTableMessageBytesMax);
+  sqlite3_limit(db.raw(), SQLITE_LIMIT_LENGTH, 128 << 10);
   const Result<std::int64_t> id = db.query_integer("PRAGMA application_id");
   if (!id.ok() || *id != kExportId)
     return {Errc::malformed, path + " is damaged, or `dunlin log export` did not make it"};
@@ -202,20 +202,21 @@ Result<storage::Connection> open_export(const std::string& path) {
 
 // Uploads segments from an exported file to the gateway, and tallies the results.
 struct SegmentImport {
-  const std::string& data_dir;
+  const NodeClient& gateway;
   std::size_t stored = 0, known = 0;
   // Why the gateway refused each segment, by the segment's id.
   std::map<std::int64_t, std::string, std::greater<>> refused = {};
 
   Result<void> send(storage::Statement& rows) {
-    const auto bytes = [&](int i) { return Bytes(rows.blob(i).begin(), rows.blob(i).end()); };
     while (true) {
       DUNLIN_ASSIGN(const bool more, rows.step());
       if (!more) return {};
-      const Result<SqlValues> answer = table::ask_tables(data_dir, {"import", bytes(1), bytes(2)});
+      const Result<nlohmann::json> answer =
+          gateway.ask("/v1/segments",
+                      {{"segment", to_hex(rows.blob(1))}, {"certificate", to_hex(rows.blob(2))}});
       if (answer.ok()) {
-        ++(table::item_of<std::int64_t>(*answer, 0) != 0 ? stored : known);
-      } else if (answer.error().code == Errc::closed || answer.error().code == Errc::storage_full) {
+        ++(answer->at("stored") == true ? stored : known);
+      } else if (answer.error().reason != node::kSegmentRefused) {
         return answer.error();
       } else {
         refused[rows.integer(0)] = answer.error().context;
@@ -228,7 +229,8 @@ Result<int> import_segments(const NodeArguments& args) {
   DUNLIN_ASSIGN(storage::Connection db, open_export(args.file));
   DUNLIN_ASSIGN(auto all, db.prepare("SELECT id, body, certificate FROM segments ORDER BY id"));
   DUNLIN_ASSIGN(auto one, db.prepare("SELECT id, body, certificate FROM segments WHERE id = ?1"));
-  SegmentImport job{args.node.data_dir};
+  DUNLIN_ASSIGN(const auto gateway, open_node(args.node));
+  SegmentImport job{*gateway};
   DUNLIN_TRY(job.send(all));
   // The gateway accepts a revoked node's segments only newest first, but the file has them oldest
   // first. Resend the refused segments until a round stores nothing new.

@@ -28,7 +28,7 @@ Result<std::string> local_url(NodeClient& node, const Target& target) {
 Result<int> print_link(const ConsoleOptions& args) {
   DUNLIN_ASSIGN(Target target, find_node(args.node, Needs::node));
   if (!args.credentials.empty()) target.credentials = args.credentials;
-  DUNLIN_ASSIGN(const auto node, NodeClient::open(target));
+  DUNLIN_ASSIGN(const auto node, open_node(target));
   std::string url = target.url;
   if (url.empty()) {
     DUNLIN_ASSIGN(url, local_url(*node, target));
@@ -41,7 +41,7 @@ Result<int> print_link(const ConsoleOptions& args) {
     std::printf("%s/\n", url.c_str());
     return kOk;
   }
-  DUNLIN_ASSIGN(const NodeClient::Answer ticket, node->send("/v1/ticket", ""));
+  DUNLIN_ASSIGN(const client::Answer ticket, node->send({"POST", "/v1/ticket"}));
   DUNLIN_TRY(from_hex(ticket.body));
   std::fprintf(stderr, "Open this link within five minutes. It works once.\n");
   // Put the sign-in ticket after '#'. Browsers do not send that part of a URL, so no proxy logs it.

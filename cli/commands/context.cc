@@ -35,7 +35,7 @@ Result<int> add_context(const ContextOptions& args) {
     DUNLIN_ASSIGN(const std::string credentials, find_fleet_folder(gateway.credentials));
     gateway.credentials = std::filesystem::absolute(credentials);
   }
-  DUNLIN_ASSIGN(const auto node, NodeClient::open(gateway));
+  DUNLIN_ASSIGN(const auto node, open_node(gateway));
   DUNLIN_TRY(node->ask("/v1/lag"));  // fails now if the address or the credentials are wrong
   DUNLIN_ASSIGN(Contexts contexts, Contexts::load());
   contexts.all[args.name] = gateway;

@@ -103,7 +103,7 @@ class Examination {
   }
 
   Result<void> ask_node() {
-    DUNLIN_ASSIGN(const auto client, NodeClient::open(node_));
+    DUNLIN_ASSIGN(const auto client, open_node(node_));
     DUNLIN_ASSIGN(const json fleet, client->ask("/v1/status"));
     const std::string only = "?node=" + fleet.at("self").get<std::string>();
     DUNLIN_ASSIGN(const json status, client->ask("/v1/status" + only));

@@ -182,7 +182,7 @@ Result<int> import_readings(const NodeArguments& args, std::vector<std::string> 
                          const std::vector<std::uint32_t>& copies) -> Result<std::size_t> {
     if (!agent) {
       DUNLIN_ASSIGN(const Target node, find_node(args.named, Needs::agent));
-      DUNLIN_ASSIGN(agent, NodeClient::open(node));
+      DUNLIN_ASSIGN(agent, open_node(node));
     }
     report_progress(count_of(sent += rows.size(), "reading"));
     return post_new(*agent, schema, rows, copies);

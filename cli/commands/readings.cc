@@ -18,9 +18,9 @@ using nlohmann::json;
 
 Result<SqlResult> fields_of(const Target& target) {
   if (target.has_files()) return query::inspect_streams(target.data_dir + "/log.db");
-  DUNLIN_ASSIGN(const auto node, NodeClient::open(target));
+  DUNLIN_ASSIGN(const auto node, open_node(target));
   DUNLIN_ASSIGN(const json fields, node->ask("/v1/fields"));
-  return rows_from(fields);
+  return rows_in(fields);
 }
 
 Result<int> print_streams(const NodeArguments& args) {
@@ -85,8 +85,9 @@ Result<int> tail_readings(TailOptions options, const NodeArguments& args) {
     if (!line.empty() && shown->erase(line) == 0) print(line);
     return !output_ended(0) && options.count > 0;
   };
-  DUNLIN_ASSIGN(const auto node, NodeClient::open(args.node));
-  DUNLIN_TRY(node->follow("/v1/readings", {{"stream", args.text.value_or("")}}, {}, take));
+  DUNLIN_ASSIGN(const auto node, open_node(args.node));
+  DUNLIN_TRY(node->follow({"GET", "/v1/readings?stream=" + client::escaped(args.text.value_or(""))},
+                          take));
   return kOk;
 }
 
@@ -118,7 +119,7 @@ Result<int> append_reading(const AppendOptions& options, const NodeArguments& ar
                    text.c_str());
   }
   const auto post = [&]() -> Result<json> {
-    DUNLIN_ASSIGN(const auto agent, NodeClient::open(args.node));
+    DUNLIN_ASSIGN(const auto agent, open_node(args.node));
     json body{{"stream", args.stream}, {"columns", columns}, {"rows", json::array({row})}};
     if (!options.time.empty()) body["time_unit"] = "us";
     return agent->ask("/v1/readings", body);

@@ -2,7 +2,6 @@
 #include <cstdio>
 
 #include "cli/commands/scope.h"
-#include "common/base/wall_clock.h"
 #include "common/config/nearest.h"
 #include "common/formats/format_table.h"
 
@@ -21,14 +20,8 @@ struct Board {
 };
 
 Result<std::vector<Board>> boards_of(const NodeArguments& args) {
-  DUNLIN_ASSIGN(const auto node, NodeClient::open(args.node));
-  DUNLIN_ASSIGN(const nlohmann::json report, node->ask("/v1/nodes"));
-  // An agent knows no other devices. Only a gateway has this list.
-  if (const auto rollouts = ask_gateway(args, "/v1/rollouts");
-      !rollouts.ok() && rollouts.error().code == Errc::not_found)
-    return {Errc::invalid_argument,
-            args.node.describe() +
-                " is not a gateway; run this command on a gateway, or name one with --context"};
+  DUNLIN_TRY(call_gateway(args, "GET", "/v1/commands"));  // an agent knows no other devices
+  DUNLIN_ASSIGN(const nlohmann::json report, call_gateway(args, "GET", "/v1/nodes"));
   std::vector<Board> boards;
   for (const nlohmann::json& each : report.at("nodes")) {
     if (each.at("role") != "agent") continue;
@@ -85,12 +78,8 @@ Result<int> replace_board(const NodeArguments& args, const ReplaceArguments& giv
   DUNLIN_ASSIGN(const Board old, find_board(boards, given.old_board, false));
   DUNLIN_ASSIGN(const Board next, find_board(boards, given.new_board, true));
   DUNLIN_TRY(check_boards(boards, old, next));
-  // The time grows even if this machine's clock is behind, because the newest row counts.
-  DUNLIN_TRY(write_plan(args,
-                        "REPLACE INTO fleet_replacements(old_node, new_node, name, time)"
-                        " SELECT ?1, ?2, ?3, max(?4, ifnull(max(time), 0) + 1)"
-                        " FROM fleet_replacements",
-                        {old.node, next.node, old.name, utc_now()}));
+  DUNLIN_TRY(call_gateway(args, "PUT", "/v1/replacements/" + old.node,
+                          {{"new_node", next.node}, {"name", old.name}}));
   std::printf("The board %s now continues %s, with its readings, settings and rules.\n",
               next.node.c_str(), query::printable(old.name).c_str());
   if (old.up) std::puts("The old board is still connected. Its readings join the same series.");
@@ -108,15 +97,10 @@ Result<int> undo_replacement(const NodeArguments& args, const ReplaceArguments& 
   if (!given.new_board.empty()) return {Errc::invalid_argument, "--undo takes one device"};
   DUNLIN_ASSIGN(const std::vector<Board> boards, boards_of(args));
   DUNLIN_ASSIGN(const Board board, find_board(boards, given.old_board, true));
-  DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
-  DUNLIN_ASSIGN(const SqlResult last,
-                tables->query("SELECT old_node FROM fleet_replacements"
-                              " WHERE ? IN (old_node, new_node) ORDER BY time DESC LIMIT 1",
-                              {board.node}));
-  if (last.rows.empty()) return {Errc::not_found, given.old_board + " has no replacement to undo"};
-  DUNLIN_TRY(write_plan(args, "DELETE FROM fleet_replacements WHERE old_node = ?", last.rows[0]));
+  DUNLIN_ASSIGN(const nlohmann::json undone,
+                call_gateway(args, "DELETE", "/v1/replacements/" + board.node));
   std::printf("Took back the replacement of the board %s.\n",
-              query::printable(query::plain_text(last.rows[0].at(0))).c_str());
+              query::printable(undone.at("old_node")).c_str());
   return kOk;
 }
 

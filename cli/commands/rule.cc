@@ -2,11 +2,9 @@
 #include <cstdio>
 
 #include "cli/commands/scope.h"
-#include "common/base/wall_clock.h"
 #include "common/config/nearest.h"
 #include "common/formats/format_table.h"
 #include "common/manage/condition.h"
-#include "common/node/topics.h"
 
 namespace dunlin::cli {
 
@@ -35,24 +33,20 @@ void check_subject(const NodeArguments& args, const manage::Condition& condition
   std::puts(coloured(Colour::yellow, query::printable(note + (hint.empty() ? "." : hint))).c_str());
 }
 
-// Says what a rule has lost because it was added again. `before` is its earlier row.
-void explain_change(const SqlValues& before, const std::string& condition) {
-  const auto text = [&](std::size_t i) {
-    return query::printable(query::plain_text(before.at(i)));
-  };
-  std::string options = "the scope " + text(1);
-  if (!text(2).empty()) options += ", --notify " + text(2);
-  if (!text(3).empty()) options += ", --switch " + text(3);
+// Says what a rule has lost because it was added again.
+void explain_change(const nlohmann::json& before, const std::string& condition) {
+  const auto text = [&](const char* key) { return query::printable(before.at(key)); };
+  std::string options = "the scope " + text("scope");
+  if (!text("notify").empty()) options += ", --notify " + text("notify");
+  if (!text("switch").empty()) options += ", --switch " + text("switch");
   std::printf("This replaces the whole earlier rule, which had %s.\n", options.c_str());
-  if (text(0) != condition)
+  if (before.at("condition") != condition)
     std::puts("The condition is new, so a firing alert is withdrawn until new readings meet it.");
 }
 
 Result<int> add_rule(const NodeArguments& args, const RuleArguments& given) {
   std::string notify;
   for (const std::string& channel : given.channels) notify += (notify.empty() ? "" : ",") + channel;
-  if (!node::is_topic_level(given.name))
-    return {Errc::invalid_argument, "a rule's name has 1 to 64 letters, digits, '_', '.' or '-'"};
   DUNLIN_ASSIGN(const manage::Condition condition, manage::Condition::parse(given.condition));
   std::string scope = given.scope.of_options();
   if (given.device.find(',') != std::string::npos)
@@ -65,18 +59,14 @@ Result<int> add_rule(const NodeArguments& args, const RuleArguments& given) {
       return {Errc::invalid_argument, "name one device, or use one of --cell, --class and --fleet"};
     scope = "device:" + devices[0].name;
   }
-  DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
-  DUNLIN_ASSIGN(
-      const SqlResult before,
-      tables->query("SELECT condition, scope, notify, switch FROM fleet_rules WHERE name = ?",
-                    {given.name}));
-  DUNLIN_TRY(write_plan(args,
-                        "REPLACE INTO fleet_rules(name, condition, scope, notify, switch, time)"
-                        " VALUES(?, ?, ?, ?, ?, ?)",
-                        {given.name, given.condition, scope.empty() ? "fleet" : scope, notify,
-                         given.output, utc_now()}));
+  const nlohmann::json rule{{"condition", given.condition},
+                            {"scope", scope.empty() ? "fleet" : scope},
+                            {"notify", notify},
+                            {"switch", given.output}};
+  DUNLIN_ASSIGN(const nlohmann::json answer,
+                call_gateway(args, "PUT", "/v1/rules/" + client::escaped(given.name), rule));
   std::puts("Saved. `dunlin rule list` shows where it runs, and what is wrong.");
-  if (!before.rows.empty()) explain_change(before.rows[0], given.condition);
+  if (!answer.at("replaced").is_null()) explain_change(answer["replaced"], given.condition);
   if (notify.empty() && given.output.empty())
     std::puts(
         "Without --notify or --switch, only that list and the status show when the rule fires.");
@@ -85,15 +75,9 @@ Result<int> add_rule(const NodeArguments& args, const RuleArguments& given) {
 }
 
 Result<int> remove_rule(const NodeArguments& args, const std::string& name) {
-  DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
-  DUNLIN_ASSIGN(const SqlResult rules, tables->query("SELECT name, switch FROM fleet_rules"));
-  std::vector<std::string> names;
-  for (const SqlValues& row : rules.rows) names.push_back(query::plain_text(row.at(0)));
-  const auto index = static_cast<std::size_t>(std::ranges::find(names, name) - names.begin());
-  if (index == names.size())
-    return {Errc::not_found, "no rule is called " + name + config::did_you_mean(name, names)};
-  DUNLIN_TRY(write_plan(args, "DELETE FROM fleet_rules WHERE name = ?", {name}));
-  const bool switches = !query::plain_text(rules.rows[index].at(1)).empty();
+  DUNLIN_ASSIGN(const nlohmann::json answer,
+                call_gateway(args, "DELETE", "/v1/rules/" + client::escaped(name)));
+  const bool switches = answer.at("removed").at("switch") != "";
   std::puts(switches ? "Removed. Devices switch its output off when they learn of it."
                      : "Removed.");
   return kOk;

@@ -67,13 +67,12 @@ Result<int> run_on_devices(const NodeArguments& args, RunArguments given) {
             "name one command: restart-input INPUT, restart, reboot, flush, diagnose, or a "
             "[[program]] of the device's configuration"};
   given.words.resize(2);
-  const std::string id = new_id();
-  const UtcMicros now = utc_now();
-  DUNLIN_TRY(write_plan(args,
-                        "INSERT INTO fleet_commands(id, scope, name, argument, expires, time)"
-                        " SELECT DISTINCT ?1, value, ?3, ?4, ?5, ?6 FROM json_each(?2)",
-                        {id, nlohmann::json(scopes).dump(), given.words[0], given.words[1],
-                         now + expires.count(), now}));
+  const nlohmann::json command{{"scopes", scopes},
+                               {"name", given.words[0]},
+                               {"argument", given.words[1]},
+                               {"expires_seconds", std::chrono::duration<double>(expires).count()}};
+  DUNLIN_ASSIGN(const nlohmann::json answer, call_gateway(args, "POST", "/v1/commands", command));
+  const std::string id = answer.at("id");
   note_empty_scope(args, given.scope);
   std::fprintf(args.format == "text" ? stdout : stderr, "command %s\n", id.c_str());
   std::fflush(stdout);
@@ -82,13 +81,8 @@ Result<int> run_on_devices(const NodeArguments& args, RunArguments given) {
 }
 
 // Prints what the devices' programs wrote, or their diagnoses.
-Result<int> print_output(SharedTables& tables, const std::string& id) {
-  DUNLIN_ASSIGN(
-      const SqlResult outputs,
-      tables.query(
-          "SELECT name, data, max(length(data)) FROM \"stream_@reports\" WHERE kind = 'command'"
-          " AND subject = ?1 AND state <> 'running' GROUP BY node ORDER BY name",
-          {id}));
+Result<int> print_output(const NodeArguments& args, const std::string& id) {
+  DUNLIN_ASSIGN(const SqlResult outputs, ask_gateway(args, "/v1/outputs?id=" + id));
   for (const SqlValues& row : outputs.rows) {
     std::istringstream lines("== " + query::plain_text(row.at(0)) + ": " +
                              query::plain_text(row.at(1)));
@@ -104,17 +98,10 @@ Result<int> print_output(SharedTables& tables, const std::string& id) {
 Result<int> print_results(const NodeArguments& args, const RunArguments& given) {
   if (given.output && !args.text)
     return {Errc::invalid_argument, "--output needs the id of a command"};
-  DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
-  DUNLIN_ASSIGN(
-      SqlResult commands,
-      tables->query("SELECT id, time, trim(name || ' ' || ifnull(argument, '')) AS command,"
-                    " iif(count(*) > 1 OR scope GLOB 'device:*', count(*) || ' named',"
-                    " scope) AS devices, requested_by FROM fleet_commands"
-                    " WHERE ?1 IN (id, '') GROUP BY id ORDER BY id DESC LIMIT 51",
-                    {args.text.value_or("")}));
+  const std::string id = client::escaped(args.text.value_or(""));
+  DUNLIN_ASSIGN(SqlResult commands, ask_gateway(args, "/v1/commands?id=" + id));
   if (!args.text) {
-    const bool more = commands.rows.size() > 50;
-    if (more) commands.rows.pop_back();
+    const bool more = commands.truncated;
     commands.truncated = more && args.format == "json";
     DUNLIN_TRY(daemon::print_result(commands, args.format));
     if (more)
@@ -123,9 +110,8 @@ Result<int> print_results(const NodeArguments& args, const RunArguments& given) 
   }
   if (commands.rows.empty())
     return {Errc::not_found, "no command has the id " + *args.text + "; see `dunlin results`"};
-  DUNLIN_ASSIGN(const SqlResult results, ask_gateway(args, "/v1/results?id=" + *args.text));
-  if (given.output && std::ranges::any_of(results.rows, has_ended))
-    return print_output(*tables, *args.text);
+  DUNLIN_ASSIGN(const SqlResult results, ask_gateway(args, "/v1/results?id=" + id));
+  if (given.output && std::ranges::any_of(results.rows, has_ended)) return print_output(args, id);
   DUNLIN_TRY(print_devices(results, args.format));
   return code_of(results);
 }
@@ -133,11 +119,11 @@ Result<int> print_results(const NodeArguments& args, const RunArguments& given) 
 Result<int> print_rollout(const NodeArguments& args, const RunArguments& given) {
   if (given.stop) {
     if (!args.text) return {Errc::invalid_argument, "name the rollout to stop by its id"};
-    DUNLIN_TRY(write_plan(args, "UPDATE fleet_rollouts SET stopped = 'stopped' WHERE id = ?1",
-                          {*args.text}));
+    DUNLIN_TRY(call_gateway(args, "POST", "/v1/rollouts/stop", {{"id", *args.text}}));
   }
-  DUNLIN_ASSIGN(const SqlResult table,
-                ask_gateway(args, "/v1/rollouts" + (args.text ? "?id=" + *args.text : "")));
+  DUNLIN_ASSIGN(
+      const SqlResult table,
+      ask_gateway(args, "/v1/rollouts" + (args.text ? "?id=" + client::escaped(*args.text) : "")));
   DUNLIN_TRY(print_devices(table, args.format));
   return kOk;
 }

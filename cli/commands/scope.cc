@@ -1,11 +1,10 @@
 #include "cli/commands/scope.h"
 
-#include "common/base/wall_clock.h"
 #include "common/config/nearest.h"
 #include "common/daemon/print_sql.h"
 #include "common/formats/format_table.h"
+#include "common/http/message.h"
 #include "common/manage/desired_state.h"
-#include "common/security/keys.h"
 
 namespace dunlin::cli {
 
@@ -26,7 +25,7 @@ std::string ScopeArguments::of_options() const {
 
 void note_empty_scope(const NodeArguments& args, const ScopeArguments& scope) {
   if (scope.cell.empty() && scope.device_class.empty()) return;
-  const auto node = NodeClient::open(args.node);
+  const auto node = open_node(args.node);
   const Result<nlohmann::json> report = node.ok() ? (*node)->ask("/v1/nodes") : node.error();
   if (!report.ok()) return;  // skip the check if the node does not answer
   std::vector<std::string> known;
@@ -46,7 +45,7 @@ void note_empty_scope(const NodeArguments& args, const ScopeArguments& scope) {
 }
 
 Result<std::vector<NamedDevice>> find_devices(const NodeArguments& args, const std::string& names) {
-  DUNLIN_ASSIGN(const auto node, NodeClient::open(args.node));
+  DUNLIN_ASSIGN(const auto node, open_node(args.node));
   DUNLIN_ASSIGN(const nlohmann::json report, node->ask("/v1/nodes"));
   std::vector<NamedDevice> found;
   std::istringstream list(names);
@@ -72,45 +71,28 @@ Result<std::vector<NamedDevice>> find_devices(const NodeArguments& args, const s
   return found;
 }
 
-Result<void> write_plan(const NodeArguments& args, const std::string& sql,
-                        const SqlValues& values) {
-  DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
-  const Result<SharedTables::Written> written = tables->write(sql, values);
-  if (written.ok()) return {};
-  if (written.error().context.find("or an agent with [tables]") != std::string::npos)
-    return {written.error().code,
-            "run this command on a gateway that is running, or name one with --url or --context"};
-  if (written.error().context.find("only the operator writes") == std::string::npos)
-    return written.error();
-  return {Errc::untrusted,
-          args.node.describe() +
-              " has no right to manage devices; give it to a gateway with `dunlin device renew "
-              "BUNDLE --manage`, install the new bundle there, and restart it"};
+Result<nlohmann::json> call_gateway(const NodeArguments& args, const std::string& method,
+                                    const std::string& path, const nlohmann::json& body) {
+  DUNLIN_ASSIGN(const auto node, open_node(args.node));
+  Result<nlohmann::json> answer = node->call(method, path, body);
+  if (answer.ok() || answer.error().reason != http::kNoRoute) return answer;
+  return {
+      Errc::not_found,
+      args.node.describe() +
+          " is not a gateway; run this command on a gateway, or name one with --url or --context"};
 }
 
 Result<SqlResult> ask_gateway(const NodeArguments& args, const std::string& path) {
-  DUNLIN_ASSIGN(const auto node, NodeClient::open(args.node));
-  const Result<nlohmann::json> answer = node->ask(path);
-  if (answer.ok()) return rows_from(*answer);
-  if (answer.error().context.find("not found: /v1/") == std::string::npos) return answer.error();
-  return {Errc::not_found, "only a gateway of version 0.2 or later can show this, and " +
-                               args.node.describe() +
-                               " is not one; name one with --url or --context"};
+  DUNLIN_ASSIGN(const nlohmann::json answer, call_gateway(args, "GET", path));
+  return rows_in(answer);
 }
 
 Result<void> print_devices(SqlResult table, const std::string& format) {
-  if (format == "text" && table.columns.back() == "node") {
+  if (format == "text" && (table.columns.back() == "node" || table.columns.back() == "manifest")) {
     table.columns.pop_back();
     for (SqlValues& row : table.rows) row.pop_back();
   }
   return daemon::print_result(table, format);
-}
-
-std::string new_id() {
-  char id[32];
-  std::snprintf(id, sizeof id, "%011llx%03x", static_cast<unsigned long long>(utc_now() / 1000),
-                static_cast<unsigned>(security::random_u64() & 0xfff));
-  return id;
 }
 
 }  // namespace dunlin::cli

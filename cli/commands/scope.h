@@ -26,14 +26,12 @@ struct NamedDevice {
 // node has never seen, and `invalid_argument` for a name that several devices have.
 Result<std::vector<NamedDevice>> find_devices(const NodeArguments& args, const std::string& names);
 
-// Writes rows of the tables whose names begin with fleet_, and explains a missing right.
-Result<void> write_plan(const NodeArguments& args, const std::string& sql, const SqlValues& values);
+// Sends a request that only a gateway answers, and explains it if the node is no gateway.
+Result<nlohmann::json> call_gateway(const NodeArguments& args, const std::string& method,
+                                    const std::string& path, const nlohmann::json& body = {});
 // Asks a gateway for a table about its devices, such as "/v1/settings".
 Result<SqlResult> ask_gateway(const NodeArguments& args, const std::string& path);
-// Prints such a table. Leaves the column `node` out of the text format.
+// Prints such a table. The text format leaves out a last column `node` or `manifest`.
 Result<void> print_devices(SqlResult table, const std::string& format);
-
-// Returns a new id for a command or rollout. Later ids sort after earlier ones.
-std::string new_id();
 
 }  // namespace dunlin::cli

@@ -2,8 +2,6 @@
 #include <cstdio>
 
 #include "cli/commands/scope.h"
-#include "common/base/wall_clock.h"
-#include "common/manage/desired_state.h"
 
 namespace dunlin::cli {
 
@@ -16,7 +14,7 @@ struct SettingsArguments {
 };
 
 // Returns the settings as a JSON object. An empty value becomes null, which removes the setting.
-Result<std::string> settings_in(const std::vector<std::string>& words) {
+Result<nlohmann::json> settings_in(const std::vector<std::string>& words) {
   nlohmann::json settings = nlohmann::json::object();
   for (const std::string& word : words) {
     const std::size_t equals = word.find('=');
@@ -25,12 +23,11 @@ Result<std::string> settings_in(const std::vector<std::string>& words) {
           Errc::invalid_argument,
           "write \"" + word + "\" as KEY=VALUE on one line, and join names of devices with commas"};
     const std::string key = word.substr(0, equals), value = word.substr(equals + 1);
-    if (!value.empty()) DUNLIN_TRY(manage::check_setting_key(key));
     settings[key] = value.empty() ? nlohmann::json() : nlohmann::json(value);
   }
   if (settings.empty())
     return {Errc::invalid_argument, "name a setting, such as input.host.interval=10s"};
-  return settings.dump();
+  return settings;
 }
 
 Result<int> set_settings(const NodeArguments& args, SettingsArguments given) {
@@ -43,14 +40,9 @@ Result<int> set_settings(const NodeArguments& args, SettingsArguments given) {
     scopes.clear();
     for (const NamedDevice& device : devices) scopes.push_back("device:" + device.name);
   }
-  DUNLIN_ASSIGN(const std::string settings, settings_in(given.words));
-  // The time grows even if this machine's clock is behind, so that devices try the settings again.
-  DUNLIN_TRY(write_plan(args,
-                        "REPLACE INTO fleet_settings(scope, key, value, time)"
-                        " SELECT scope.value, setting.key, setting.value,"
-                        " max(?3, (SELECT ifnull(max(time), 0) + 1 FROM fleet_settings))"
-                        " FROM json_each(?1) scope, json_each(?2) setting",
-                        {nlohmann::json(scopes).dump(), settings, utc_now()}));
+  DUNLIN_ASSIGN(const nlohmann::json settings, settings_in(given.words));
+  DUNLIN_TRY(
+      call_gateway(args, "POST", "/v1/settings", {{"scopes", scopes}, {"settings", settings}}));
   note_empty_scope(args, given.scope);
   std::puts("Saved. `dunlin diff` shows whether the devices have it.");
   return kOk;

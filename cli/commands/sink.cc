@@ -113,11 +113,11 @@ Result<int> check_one_sink(const NodeArguments& args, SinkArguments given) {
 
 Result<int> replay_sink(const NodeArguments& args, SinkArguments given) {
   DUNLIN_ASSIGN(const std::string parameters, sink_parameters(args, given));
-  DUNLIN_ASSIGN(const auto node, NodeClient::open(args.node));
+  DUNLIN_ASSIGN(const auto node, open_node(args.node));
   DUNLIN_ASSIGN(const nlohmann::json answer,
                 node->ask("/v1/sinks/replay" + parameters + (given.again ? "&again=true" : ""),
                           nlohmann::json::object()));
-  const std::string entries = query::plain_text(rows_from(answer).rows.at(0).at(0));
+  const std::string entries = answer.at("rows").at(0).at(0).dump();
   if (entries == "0") {
     std::puts(given.again ? "The gateway has no delivered or skipped readings from that time on."
                           : "The sink has skipped nothing from that time on. --again sends "

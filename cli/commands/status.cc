@@ -12,10 +12,15 @@ namespace dunlin::cli {
 
 namespace {
 
+SqlValue value_from(const nlohmann::json& value) {
+  const Result<SqlValue> cell = table::value_in(value);
+  return cell.ok() ? *cell : SqlValue();
+}
+
 using nlohmann::json;
 
 Result<json> report_of(const NodeArguments& args, const std::string& name) {
-  DUNLIN_ASSIGN(const auto node, NodeClient::open(args.node));
+  DUNLIN_ASSIGN(const auto node, open_node(args.node));
   return node->ask("/v1/" + name);
 }
 

@@ -88,13 +88,16 @@ Result<int> print_outbox(const NodeArguments& args) {
 }
 
 Result<int> follow_changes(const NodeArguments& args) {
-  DUNLIN_ASSIGN(const auto node, NodeClient::open(args.node));
+  DUNLIN_ASSIGN(const auto node, open_node(args.node));
   const auto print = [](const std::string& line) {
     constexpr std::string_view kData = "data: ";
     if (line.starts_with(kData)) daemon::print_line(line.substr(kData.size()));
     return !output_ended(0);
   };
-  DUNLIN_TRY(node->follow("/v1/changes", {{"table", args.table}}, {{"Last-Event-ID", args.cursor}},
+  DUNLIN_TRY(node->follow({"GET",
+                           "/v1/changes?table=" + client::escaped(args.table),
+                           "",
+                           {{"Last-Event-ID", args.cursor}}},
                           print));
   return kOk;
 }
@@ -156,7 +159,7 @@ void add_table_commands(CLI::App& app, Command& chosen) {
       .with("table", &NodeArguments::table, "Name of the table")
       .with("--after", &NodeArguments::cursor, "Begin after the event with this id");
   NodeCommand(app, chosen, "events", "Print events of peers and tables as lines of JSON",
-              print_events, Needs::files);
+              print_events);
 }
 
 }  // namespace dunlin::cli

@@ -5,7 +5,6 @@
 #include "cli/client/publisher.h"
 #include "cli/commands/scope.h"
 #include "common/base/units.h"
-#include "common/base/wall_clock.h"
 #include "common/formats/format_table.h"
 
 namespace dunlin::cli {
@@ -43,7 +42,6 @@ Result<std::string> scope_of_update(const NodeArguments& args, const UpdateArgum
 Result<void> add_earlier_releases(const NodeArguments& args, const std::string& device_class,
                                   Publisher& publisher) {
   DUNLIN_ASSIGN(const SqlResult rollouts, ask_gateway(args, "/v1/rollouts"));
-  DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
   int found = 0;
   for (const SqlValues& row : rollouts.rows) {
     const auto cell = [&](const char* column) {
@@ -51,11 +49,7 @@ Result<void> add_earlier_releases(const NodeArguments& args, const std::string& 
       return query::plain_text(row.at(static_cast<std::size_t>(at)));
     };
     if (cell("class") != device_class || (cell("kept") == "0" && cell("busy") == "0")) continue;
-    DUNLIN_ASSIGN(
-        const SqlResult manifests,
-        tables->query("SELECT manifest FROM fleet_rollouts WHERE id = ?1", {cell("rollout")}));
-    for (const SqlValues& each : manifests.rows)
-      DUNLIN_TRY(publisher.add_earlier(query::plain_text(each.at(0))));
+    DUNLIN_TRY(publisher.add_earlier(cell("manifest")));
     if (++found == kEarlierReleases) break;
   }
   return {};
@@ -70,8 +64,15 @@ Result<int> roll_out(const NodeArguments& args, const UpdateArguments& given) {
     return {Errc::invalid_argument,
             "--rollback-after must exceed --healthy-for by the time of a boot, and be at most 7d"};
   DUNLIN_ASSIGN(const std::string scope, scope_of_update(args, given));
-  // A write that changes nothing shows a missing right before the long upload.
-  DUNLIN_TRY(write_plan(args, "DELETE FROM fleet_rollouts WHERE id = ''", {}));
+  using Seconds = std::chrono::duration<double>;
+  nlohmann::json rollout{{"scope", scope},
+                         {"first_percent", first},
+                         {"failures_percent", failures},
+                         {"healthy_for_seconds", Seconds(healthy_for).count()},
+                         {"rollback_after_seconds", Seconds(rollback_after).count()},
+                         {"dry_run", true}};
+  // The dry run shows a missing right before the long upload.
+  DUNLIN_TRY(call_gateway(args, "POST", "/v1/rollouts", rollout));
   DUNLIN_ASSIGN(const std::string folder,
                 find_fleet_folder(given.folder.empty() ? args.node.credentials : given.folder));
   DUNLIN_ASSIGN(Publisher publisher, Publisher::open(args.node, folder));
@@ -89,14 +90,12 @@ Result<int> roll_out(const NodeArguments& args, const UpdateArguments& given) {
   DUNLIN_TRY(add_earlier_releases(args, device_class, publisher));
   report_progress("making patches and uploading them");
   DUNLIN_ASSIGN(const auto published, publisher.publish(files, given.downgrade));
-  const std::string id = new_id();
-  DUNLIN_TRY(write_plan(
-      args,
-      "INSERT INTO fleet_rollouts(id, scope, class, version, manifest, first_percent,"
-      " failures_percent, healthy_for, rollback_after, time)"
-      " VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10)",
-      {id, scope, device_class, files.version, published.manifest, first, failures,
-       std::int64_t{healthy_for.count()}, std::int64_t{rollback_after.count()}, utc_now()}));
+  rollout.update({{"class", device_class},
+                  {"version", files.version},
+                  {"manifest", published.manifest},
+                  {"dry_run", false}});
+  DUNLIN_ASSIGN(const nlohmann::json answer, call_gateway(args, "POST", "/v1/rollouts", rollout));
+  const std::string id = answer.at("id");
   const auto megabytes = [](std::uint64_t bytes) { return static_cast<double>(bytes) / 1e6; };
   std::printf("rollout %s\nVersion %s for %s. A device downloads ", id.c_str(),
               query::printable(files.version).c_str(), query::printable(files.target).c_str());

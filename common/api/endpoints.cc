@@ -11,6 +11,7 @@
 #include "common/api/replaced_nodes.h"
 #include "common/log/internal_stream.h"
 #include "common/storage/quarantine.h"
+#include "common/table/service/table_endpoints.h"
 
 namespace dunlin::api {
 
@@ -166,19 +167,6 @@ Result<void> settle(const std::string& database, const http::Request& request) {
   return {Errc::not_found, "this segment is not in the quarantine"};
 }
 
-http::Response holders(SharedTables* tables, const http::Request& request) {
-  if (tables == nullptr) return Queries::no_tables();
-  const auto number = [&](const char* name) -> std::uint64_t {
-    return std::strtoull(request.parameter(name).value_or("").c_str(), nullptr, 10);
-  };
-  const SharedTables::Written written{
-      .entry = number("entry"), .epoch = number("epoch"), .track = number("track")};
-  if (written.entry == 0 || written.epoch == 0)
-    return http::problem({Errc::invalid_argument, "name a write: /v1/holders?epoch=N&entry=N"});
-  const Result<std::size_t> gateways = tables->gateways_holding(written);
-  return gateways.ok() ? answer({{"gateways", *gateways}}) : http::problem(gateways.error());
-}
-
 constexpr const char* kOverview = R"text(This is a node of Dunlin.
 Open this address in a browser to see its console. Programs use these endpoints:
 
@@ -249,7 +237,9 @@ std::vector<feature::Route> node_routes(const feature::Context& context, Guard& 
            return done.ok() ? http::Response{.status = 204} : http::problem(done.error());
          });
        }});
-  get("/v1/holders", std::bind_front(holders, tables));
+  get("/v1/holders", [tables](const Request& request) {
+    return tables == nullptr ? Queries::no_tables() : table::answer_holders(*tables, request);
+  });
   add_key_values(routes, queries, tables);
   get("/v1/changes",
       std::bind_front(&ChangeStreams::open, std::make_shared<ChangeStreams>(tables)));

@@ -4,9 +4,11 @@
 
 #include "common/api/endpoints.h"
 #include "common/api/metrics.h"
+#include "common/api/queries.h"
 #include "common/api/reading_endpoints.h"
 #include "common/api/readings.h"
 #include "common/api/replaced_nodes.h"
+#include "common/table/service/table_endpoints.h"
 #include "common/telemetry/log.h"
 
 namespace dunlin::api {
@@ -59,6 +61,12 @@ class Serving final : public HttpApi {
     guard_.serve(server, readings_.routes());
     guard_.serve(server, {{"GET", "/metrics", feature::Permission::read,
                            [this](const http::Request&) { return scrape(); }}});
+    // An event may quote a refused write, so readers do not get events.
+    guard_.serve(server,
+                 {{"GET", "/v1/events", feature::Permission::write, [this](const http::Request&) {
+                     return context_.tables() == nullptr ? Queries::no_tables()
+                                                         : table_events_.open();
+                   }}});
     guard_.serve(server, context_.routes());
   }
 
@@ -84,6 +92,7 @@ class Serving final : public HttpApi {
   }
 
   void on_event(const Event& event) {
+    table_events_.push(event);
     if (event.kind == Event::Kind::change) events_.table_changed(event.subject);
     if (event.kind == Event::Kind::conflict) events_.table_changed("conflicts");
     if (event.kind == Event::Kind::schema) events_.table_changed("sqlite_schema");
@@ -109,6 +118,7 @@ class Serving final : public HttpApi {
   Guard guard_{context_.node(), config_.database.cells, config_.http_hosts,
                config_.http_anonymous_writes};
   Metrics metrics_;
+  table::EventBuffer table_events_;
   Readings newest_{context_.log_path(), config_.http_readings};
   EventStream events_{context_, [this] { wake_streams(); }};
   // Set once the servers have started. Only then may other threads use the HTTPS server.

@@ -16,7 +16,8 @@
 #include "common/query/day_totals.h"
 #include "common/query/inspect.h"
 #include "common/query/series_table.h"
-#include "common/query/statement.h"
+#include "common/table/service/sql_json.h"
+#include "common/table/service/table_endpoints.h"
 
 namespace dunlin::api {
 
@@ -26,27 +27,10 @@ using nlohmann::json;
 using query::Value;
 
 constexpr auto kWaitForQuery = std::chrono::seconds(1);
-constexpr auto kWaitForGateways = std::chrono::seconds(4);
 constexpr std::size_t kLargeAnswerBytes = 128 << 10;
 constexpr std::size_t kWritesMax = 2;
 constexpr std::size_t kCurrentReadsMax = 2;
 constexpr std::size_t kSeriesRowsMax = 100'000;
-
-Result<Value> parameter_of(const json& value) {
-  if (value.is_null()) return Value{};
-  if (value.is_boolean()) return Value{std::int64_t{value.get<bool>()}};
-  if (value.is_number_unsigned() && value.get<std::uint64_t>() >= std::uint64_t{1} << 63)
-    return {Errc::invalid_argument, "an integer parameter must be below 2^63"};
-  if (value.is_number_integer()) return Value{value.get<std::int64_t>()};
-  if (value.is_number()) return Value{value.get<double>()};
-  if (value.is_string()) return Value{value.get<std::string>()};
-  if (value.size() == 1 && value.contains("blob") && value["blob"].is_string()) {
-    DUNLIN_ASSIGN(Bytes bytes, from_hex(value["blob"].get<std::string>()));
-    return Value{std::move(bytes)};
-  }
-  return {Errc::invalid_argument,
-          R"(a parameter is null, a bool, a number, a text or {"blob": HEX})"};
-}
 
 std::string in_list(const char* column, const std::vector<std::string>& texts,
                     std::vector<Value>& values) {
@@ -138,36 +122,6 @@ void select_values(query::Table& table, const std::string& wanted) {
   for (SqlValues& row : table.rows) select(row);
 }
 
-// Executes an SQL write. `body` may have the keys dry_run and wait_gateways.
-http::Response change_tables(SharedTables& tables, const std::string& user, const json& body,
-                             const std::string& sql, const SqlValues& parameters) {
-  const auto dry = body.find("dry_run"), wait = body.find("wait_gateways");
-  const bool has_dry = dry != body.end(), has_wait = wait != body.end();
-  // A mistyped "dry_run" must not become a real write.
-  const std::size_t known = 1 + body.count("params") + has_dry + has_wait;
-  if (body.size() > known || (has_dry && !dry->is_boolean()) ||
-      (has_wait && !wait->is_number_unsigned()))
-    return http::problem(
-        {Errc::invalid_argument,
-         "a write has the keys sql, params, dry_run (true or false) and wait_gateways (a number)"});
-  if (has_dry && dry->get<bool>()) {
-    const Result<SqlResult> changes = tables.dry_run_as(user, sql, parameters);
-    if (!changes.ok()) return http::problem(changes.error());
-    return {.body = query::format_json(*changes) + "\n"};
-  }
-  const Result<SharedTables::Written> written = tables.write_as(user, sql, parameters);
-  if (!written.ok()) return http::problem(written.error());
-  const bool held =
-      !has_wait ||
-      tables.wait_for_gateways(*written, wait->get<std::size_t>(), kWaitForGateways).ok();
-  // The write is stored locally even if the gateways did not confirm it in time. Answer 202 then:
-  // an error status would make the client retry and write twice.
-  return {.status = held ? 200 : 202,
-          .body = query::format_json(*written) + "\n",
-          .headers = {{"Dunlin-Epoch", std::to_string(written->epoch)},
-                      {"Dunlin-Track", std::to_string(written->track)}}};
-}
-
 }  // namespace
 
 // A lock that lets one query run at a time. (ThreadSanitizer does not support std::timed_mutex.)
@@ -226,7 +180,7 @@ http::Response Queries::run(const Ask& ask, bool csv) {
 }
 
 http::Response Queries::no_tables() {
-  return http::problem(404, "no_tables", "Not Found",
+  return http::problem(404, table::kNoTables, "Not Found",
                        "this node keeps no tables; add [tables] to its configuration");
 }
 
@@ -234,7 +188,8 @@ http::Response Queries::write(const std::function<http::Response()>& handler) {
   {
     const std::lock_guard lock(mutex_);
     if (writes_ == kWritesMax + agreed_writes_max_)
-      return http::problem({Errc::backpressure, "other writes are under way; try again"});
+      return http::problem(
+          {Errc::backpressure, "other writes are under way; try again", http::kBusy});
     writes_ += 1;
   }
   http::Response response = handler();
@@ -260,37 +215,21 @@ Result<void> Queries::refresh(SharedTables& tables) {
 }
 
 http::Response Queries::sql(const http::Request& request, Guard& guard, SharedTables* tables) {
-  const json body = json::parse(request.body, nullptr, false);
-  if (!body.is_object() || !body.contains("sql") || !body["sql"].is_string()) {
-    return http::problem(400, "invalid_argument", "Bad Request",
-                         "the body must be {\"sql\": text, \"params\": [...]}");
-  }
-  // Read the values in place. Copying JSON recurses, so a deeply nested value could overflow the
-  // stack.
-  std::vector<Value> parameters;
-  if (const auto given = body.find("params"); given != body.end()) {
-    if (!given->is_array())
-      return http::problem(400, "invalid_argument", "Bad Request", "params must be an array");
-    for (const json& value : *given) {
-      Result<Value> parameter = parameter_of(value);
-      if (!parameter.ok()) return http::problem(parameter.error());
-      parameters.push_back(*std::move(parameter));
-    }
-  }
-  const std::string sql = body["sql"].get<std::string>();
-  if (query::kind_of_statement(sql) != query::StatementKind::reads) {
+  const Result<table::SqlRequest> sql = table::read_sql_request(request);
+  if (!sql.ok()) return http::problem(sql.error());
+  if (sql->writes) {
     // Ask for the name first: a session that has expired by then is also refused below.
     const std::string user = guard.writer_of(request).value_or("anonymous");
     if (std::optional<http::Response> refused = guard.write_refusal(request)) return *refused;
     if (tables == nullptr) return no_tables();
-    return write([&] { return change_tables(*tables, user, body, sql, parameters); });
+    return write([&] { return table::answer_write(*tables, user, *sql); });
   }
-  if (const auto current = body.find("current"); current != body.end() && *current != false) {
+  if (sql->current) {
     if (tables == nullptr) return no_tables();
     const Result<void> refreshed = refresh(*tables);
     if (!refreshed.ok()) return http::problem(refreshed.error());
   }
-  return answer([&](query::Reader& reader) { return reader.query(sql, parameters); });
+  return answer([&](query::Reader& reader) { return reader.query(sql->sql, sql->values); });
 }
 
 http::Response Queries::fields(const http::Request& request) {

@@ -2,4 +2,4 @@ dunlin_library(daemon COLD
   SOURCES
     ack_watch.cc broker_access.cc health.cc node_config.cc print_sql.cc program.cc
     service_manager.cc
-  DEPS dunlin::node dunlin::config dunlin::format_table)
+  DEPS dunlin::client dunlin::node dunlin::config dunlin::format_table)

@@ -24,8 +24,8 @@
 #include "common/node/node.h"
 #include "common/query/inspect.h"
 #include "common/query/statement.h"
-#include "common/table/service/table_request.h"
 #include "common/telemetry/log.h"
+#include "dunlin/tables.h"
 
 namespace dunlin::daemon {
 
@@ -197,8 +197,8 @@ Result<void> run_sql(const std::string& data_dir, const std::string& sql,
                      const std::string& format) {
   if (query::kind_of_statement(sql) == query::StatementKind::reads)
     return print_query(data_dir + kDatabase, sql, format);
-  DUNLIN_ASSIGN(const SqlValues answer, table::ask_tables(data_dir, {"write", sql}));
-  print_written(table::written_of(answer), format);
+  DUNLIN_ASSIGN(const auto written, SharedTables::connect(data_dir)->write(sql));
+  print_written(written, format);
   return {};
 }
 

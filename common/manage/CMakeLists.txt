@@ -1,4 +1,5 @@
 dunlin_library(manage COLD
   SOURCES
-    alert_state.cc condition.cc desired_state.cc plan.cc problems.cc report.cc rollout.cc
-  DEPS dunlin::codec dunlin::config dunlin::security)
+    alert_state.cc condition.cc desired_state.cc fleet_tables.cc plan.cc problems.cc report.cc rollout.cc
+  DEPS dunlin::codec dunlin::config dunlin::security dunlin::storage
+  PRIVATE_DEPS nlohmann_json::nlohmann_json)

@@ -2,7 +2,6 @@ dunlin_library(node COLD
   SOURCES
     broker_link.cc database.cc disk.cc disk_queue.cc control_channel.cc interest.cc
     local_socket.cc mailbox.cc muted.cc new_rows.cc node.cc read_ahead.cc topics.cc
-    ../table/service/table_request.cc
   DEPS dunlin::replication dunlin::query dunlin::transport dunlin::security dunlin::telemetry
        Threads::Threads)
 target_include_directories(dunlin_node PUBLIC ${CMAKE_BINARY_DIR}/generated)

@@ -87,9 +87,10 @@ FileDescriptor LocalSocket::accept() const {
   return FileDescriptor(::accept4(fd(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
 }
 
-Result<FileDescriptor> LocalSocket::connect(const std::string& data_dir, const std::string& name) {
+Result<FileDescriptor> LocalSocket::connect(const std::string& data_dir, const std::string& name,
+                                            int type) {
   const FileDescriptor folder = open_folder(data_dir);
-  FileDescriptor socket(::socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0));
+  FileDescriptor socket(::socket(AF_UNIX, type | SOCK_CLOEXEC, 0));
   for (const int option : {SO_SNDTIMEO, SO_RCVTIMEO})
     ::setsockopt(socket.get(), SOL_SOCKET, option, &kMessageTimeout, sizeof kMessageTimeout);
   const sockaddr_un address = address_in(folder, name);

@@ -18,7 +18,8 @@ class LocalSocket {
                                     int type = SOCK_SEQPACKET);
   // Connects to a running node, and sets send and receive timeouts of 5 s. Returns `closed` if
   // nothing is listening, or `timeout` if the listen backlog is full.
-  static Result<FileDescriptor> connect(const std::string& data_dir, const std::string& name);
+  static Result<FileDescriptor> connect(const std::string& data_dir, const std::string& name,
+                                        int type = SOCK_SEQPACKET);
   // Converts errno to an Error after a failed call on a client socket.
   static Error no_answer(const std::string& data_dir);
   LocalSocket(LocalSocket&&) = default;
@@ -38,8 +39,10 @@ class LocalSocket {
 };
 
 inline constexpr const char* kCommandSocket = "dunlin.sock";
+// The reason with which POST /v1/segments refuses one segment, while others may still be stored.
+inline constexpr const char* kSegmentRefused = "segment_refused";
 
-// Creates the stream socket on which a node answers the program `dunlin` with HTTP. The node's
+// Creates the stream socket on which a node answers local programs with HTTP. The node's
 // user, root and the group `dunlin` may connect. That group cannot enter the data directory, so
 // under systemd the socket is in /run, and the data directory has a link to it. Returns `io` on
 // failure.

@@ -2,7 +2,7 @@
 # the static libraries. exports.map hides all but the public API, and the linker drops unused code.
 add_library(libdunlin SHARED)
 add_library(dunlin::dunlin ALIAS libdunlin)
-foreach(part base node replication shared_tables table_reading transport)
+foreach(part base client node replication shared_tables table_reading transport)
   target_sources(libdunlin PRIVATE $<TARGET_OBJECTS:dunlin_${part}>)
 endforeach()
 target_link_libraries(libdunlin PRIVATE dunlin::shared_tables)

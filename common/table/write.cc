@@ -13,7 +13,6 @@ namespace {
 
 constexpr std::size_t kStatementsMax = 100;  // maximum number of prepared statements to cache
 
-// The returned rows must fit into one message on the local socket.
 constexpr std::size_t kReturnedBytesMax = 96 << 10;
 
 // Translates an SQLite constraint violation into `exists` or `invalid_argument`.

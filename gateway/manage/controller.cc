@@ -1,10 +1,10 @@
 #include "gateway/manage/controller.h"
 
 #include "common/base/backoff.h"
+#include "common/manage/fleet_tables.h"
 #include "common/manage/problems.h"
 #include "common/node/topics.h"
 #include "common/telemetry/log.h"
-#include "gateway/manage/plan_reader.h"
 
 namespace dunlin::gateway {
 
@@ -202,7 +202,7 @@ Result<bool> Controller::refresh(const Moment& now, bool fresh) {
   const bool peers = std::exchange(peers_changed_, false);
   lock.unlock();
   if (plan) {
-    Result<manage::Plan> read = read_plan(options_.data_dir, now.utc - kResultsFor);
+    Result<manage::Plan> read = manage::read_plan(options_.data_dir, now.utc - kResultsFor);
     if (!read.ok()) {
       lock.lock();
       plan_changed_ = true;
@@ -272,11 +272,8 @@ bool Controller::read_reports(const Moment& now) {
 Result<void> Controller::stop_rollouts() {
   for (const auto& [id, step] : view_.rollouts) {
     if (step.stop.empty()) continue;
-    DUNLIN_ASSIGN(const SharedTables::Written written,
-                  tables_.write("UPDATE fleet_rollouts SET stopped = ?2"
-                                " WHERE id = ?1 AND ifnull(stopped, '') = ''",
-                                {id, step.stop}));
-    if (written.rows > 0) log::warn("rollout_stopped", {{"rollout", id}, {"reason", step.stop}});
+    DUNLIN_ASSIGN(const bool was_running, manage::halt_rollout(tables_, id, step.stop));
+    if (was_running) log::warn("rollout_stopped", {{"rollout", id}, {"reason", step.stop}});
   }
   return {};
 }

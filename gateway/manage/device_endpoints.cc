@@ -112,7 +112,7 @@ Answer results_of(const FleetView& view, const http::Request& request, const Mom
 Answer rollouts_of(const FleetView& view, const http::Request& request, const Moment& now) {
   using manage::Phase;
   SqlResult out{{"rollout", "time", "version", "class", "scope", "state", "kept", "failed", "busy",
-                 "waiting", "why", "requested_by"},
+                 "waiting", "why", "requested_by", "manifest"},
                 {}};
   const std::optional<std::string> id = request.parameter("id");
   for (const manage::Plan::Rollout& rollout : view.plan.rollouts) {
@@ -127,7 +127,8 @@ Answer rollouts_of(const FleetView& view, const http::Request& request, const Mo
                                                                               : "no devices";
     out.rows.push_back({rollout.update.rollout, rollout.time, rollout.version, rollout.device_class,
                         rollout.scope, state, count(Phase::kept), count(Phase::failed), busy,
-                        count(Phase::waiting), rollout.stopped, rollout.requested_by});
+                        count(Phase::waiting), rollout.stopped, rollout.requested_by,
+                        rollout.update.manifest});
   }
   if (id) return {Errc::not_found, "no rollout has the id " + *id};
   return out;

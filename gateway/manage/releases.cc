@@ -4,10 +4,10 @@
 
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
+#include "common/manage/fleet_tables.h"
 #include "common/node/topics.h"
 #include "common/security/bundle.h"
 #include "common/telemetry/log.h"
-#include "gateway/manage/plan_reader.h"
 
 namespace dunlin::gateway {
 
@@ -93,7 +93,7 @@ void Releases::run(const std::stop_token& stop) {
 }
 
 Result<void> Releases::take_stock() {
-  DUNLIN_ASSIGN(const manage::Plan plan, read_plan(options_.data_dir, utc_now()));
+  DUNLIN_ASSIGN(const manage::Plan plan, manage::read_plan(options_.data_dir, utc_now()));
   if (filters_.empty() && !plan.rollouts.empty()) {
     const std::string backbone = node::topic_root(options_.fleet, kBackboneName);
     filters_ = {backbone + update::kPieceTopic + self_.to_string(),

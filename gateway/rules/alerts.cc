@@ -147,7 +147,7 @@ Result<void> Alerts::pass(bool rules_changed, bool notified_changed) {
 }
 
 Result<void> Alerts::reread_notified(Instant now) {
-  DUNLIN_ASSIGN(NotifiedAlerts fresh, read_notified_alerts(options_.data_dir));
+  DUNLIN_ASSIGN(manage::NotifiedAlerts fresh, manage::read_notified_alerts(options_.data_dir));
   for (const auto& [key, alert] : unrecorded_) fresh[key] = alert;
   for (const auto& [key, alert] : fresh) {
     const auto known = notified_.find(key);
@@ -161,7 +161,7 @@ Result<void> Alerts::reread_notified(Instant now) {
 Result<void> Alerts::record(Instant now) {
   for (auto& [channel, notifier] : notifiers_) {
     for (const auto& [key, notification] : notifier.collect(now)) {
-      const AlertKey row{channel, key.first, key.second};
+      const manage::AlertKey row{channel, key.first, key.second};
       manage::Alert alert = notification.alert;
       alert.recorded = utc_now();
       notified_[row] = unrecorded_[row] = alert;
@@ -169,13 +169,7 @@ Result<void> Alerts::record(Instant now) {
   }
   for (; !unrecorded_.empty(); unrecorded_.erase(unrecorded_.begin())) {
     const auto& [key, alert] = *unrecorded_.begin();
-    const manage::Episode& episode = alert.episode;
-    DUNLIN_TRY(tables_.write(
-        "REPLACE INTO fleet_alerts(channel, rule, node, state, condition, evaluator, episode, "
-        "count,"
-        " began, ended, value, gateway, time) VALUES(?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
-        {key.channel, key.rule, key.node, alert.state, alert.condition, alert.evaluator, episode.id,
-         episode.count, episode.began, episode.ended, alert.value, self_, alert.recorded}));
+    DUNLIN_TRY(manage::record_alert(tables_, key, alert, self_));
   }
   return {};
 }

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "gateway/manage/plan_reader.h"
+#include "common/manage/fleet_tables.h"
 #include "gateway/rules/notifier.h"
 #include "gateway/rules/rule_manager.h"
 
@@ -39,8 +39,8 @@ class Alerts {
   std::mutex work_mutex_;  // guards the members up to `mutex_`
   RuleManager manager_;
   std::map<std::string, Notifier> notifiers_;  // by channel
-  NotifiedAlerts notified_;                    // the last delivered alerts, including `unrecorded_`
-  NotifiedAlerts unrecorded_;                  // delivered alerts that are not in the table yet
+  manage::NotifiedAlerts notified_;            // the last delivered alerts, including `unrecorded_`
+  manage::NotifiedAlerts unrecorded_;          // delivered alerts that are not in the table yet
   std::uint64_t connects_ = 0;
   Instant connected_at_{};
   TableWait table_wait_{true};  // only gateways write the table fleet_alerts

@@ -6,7 +6,7 @@
 
 #include "common/node/node.h"
 #include "common/security/keys.h"
-#include "common/table/service/table_service.h"
+#include "common/table/service/local_server.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::test {
@@ -26,6 +26,7 @@ class TableNode {
     ASSERT_TRUE(node.ok()) << node.error().message();
     node_ = *std::move(node);
     tables_ = table::TableService::start(*node_, folder_.path());
+    ASSERT_TRUE(table::serve_locally(*tables_, folder_.path()).ok());
   }
   void stop() {
     tables_.reset();

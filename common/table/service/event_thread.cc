@@ -4,10 +4,6 @@
 
 namespace dunlin::table {
 
-Event events_dropped() {
-  return {Event::Kind::error, "", "events were dropped, because their receiver is too slow"};
-}
-
 void EventThread::set(OnEvent callback) {
   const std::lock_guard one_at_a_time(setting_);
   thread_ = {};

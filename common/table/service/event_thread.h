@@ -10,7 +10,9 @@
 namespace dunlin::table {
 
 // Returns the `error` event that tells a slow receiver that events were dropped.
-Event events_dropped();
+inline Event events_dropped() {
+  return {Event::Kind::error, "", "events were dropped, because their receiver is too slow"};
+}
 
 // Delivers events to a user callback on a dedicated thread. Thread-safe.
 class EventThread {

@@ -37,16 +37,13 @@ std::unique_ptr<TableService> TableService::start(node::ChangeLog& log, const st
   log.on_event([s = service.get()](const Event& event) { s->on_node_event(event); });
   service->thread_ =
       std::jthread([s = service.get()](const std::stop_token& stop) { s->run(stop); });
-  const Result<void> socket =
-      service->socket_.listen(data_dir, 1 + (agreement ? Agreement::kWaitingMax : 0));
-  if (!socket.ok()) log::warn("no_table_socket", {{"error", socket.error().message()}});
   return service;
 }
 
 TableService::~TableService() {
   log_.on_event({});
   events_.set({});
-  socket_.stop();
+  observe({});
   agreement_.reset();
   thread_.request_stop();
   thread_.join();
@@ -119,6 +116,12 @@ Result<void> TableService::on_event(OnEvent callback) {
   return {};
 }
 
+void TableService::observe(OnEvent observer) {
+  // The former observer ends after the unlock, because its server's handlers may publish events.
+  const std::lock_guard lock(observer_mutex_);
+  observer_.swap(observer);
+}
+
 void TableService::on_node_event(const Event& event) {
   if (event.kind != Event::Kind::change && event.kind != Event::Kind::caught_up)
     return publish(event);
@@ -132,7 +135,8 @@ void TableService::on_node_event(const Event& event) {
 
 void TableService::publish(const Event& event) {
   events_.push(event);
-  socket_.publish(event);
+  const std::lock_guard lock(observer_mutex_);
+  if (observer_) observer_(event);
 }
 
 void TableService::warn(std::string_view name, const Error& error) {

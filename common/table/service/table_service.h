@@ -13,12 +13,11 @@
 #include "common/table/service/agreement.h"
 #include "common/table/service/event_thread.h"
 #include "common/table/service/table_feed.h"
-#include "common/table/service/table_socket.h"
 #include "common/telemetry/rate_limit.h"
 
 namespace dunlin::table {
 
-// Maintains the shared tables of a running node and serves its TableSocket. A worker thread
+// Maintains the shared tables of a running node. A worker thread
 // alternates between applying logged changes to tables.db and executing local writes. A backlog
 // delays a write by only one batch, about 10 ms.
 class TableService final : public SharedTables {
@@ -39,6 +38,9 @@ class TableService final : public SharedTables {
                                const SqlValues& values) override;
   Result<std::size_t> gateways_holding(const Written& written) override;
   Result<void> on_event(OnEvent callback) override;
+  // Sets a second callback for events, which must not block. The destructor destroys it first, so
+  // it may own a server that uses this service.
+  void observe(OnEvent observer);
 
  private:
   using Outcome = WriteOutcome;
@@ -48,7 +50,7 @@ class TableService final : public SharedTables {
     std::promise<Result<Outcome>> done = {};
   };
   TableService(node::ChangeLog& log, const std::string& data_dir)
-      : SharedTables(data_dir), log_(log), socket_(*this, log) {}
+      : SharedTables(data_dir), log_(log) {}
 
   Result<Outcome> execute(const std::string& user, const std::string& text, const SqlValues& values,
                           bool dry);
@@ -87,7 +89,8 @@ class TableService final : public SharedTables {
   std::optional<Event> caught_up_;
   EventThread events_;
   std::unique_ptr<Agreement> agreement_;  // may be null
-  TableSocket socket_;
+  std::mutex observer_mutex_;
+  OnEvent observer_;  // guarded by observer_mutex_
   std::jthread thread_;
 };
 

@@ -2,12 +2,12 @@
 
 #include <gtest/gtest.h>
 
+#include <cmath>
 #include <filesystem>
 #include <fstream>
 
 #include "common/query/query.h"
 #include "common/table/service/history.h"
-#include "common/table/service/table_request.h"
 #include "tests/support/event_list.h"
 #include "tests/support/eventually.h"
 #include "tests/support/segment_maker.h"
@@ -112,7 +112,7 @@ TEST_F(TableServiceTest, AnotherProcessWritesThroughTheSocket) {
                   .ok());
   EXPECT_EQ(text("SELECT max(item) FROM stock"), "nut");
   EXPECT_EQ(text("SELECT min(item) FROM stock"), "'screw'integer-10.5X'0001'NULL");
-  const std::string long_sql(200'000, ' ');
+  const std::string long_sql(2'000'000, ' ');
   EXPECT_EQ(client_->write(long_sql).error().code, Errc::too_large);
   stop();
   EXPECT_EQ(client_->write("DELETE FROM stock").error().code, Errc::closed);
@@ -422,11 +422,21 @@ TEST_F(TableServiceTest, AnotherProcessGetsEventsAcrossARestart) {
   EXPECT_TRUE(events.gets(Event::Kind::change, "kv"));
 }
 
-TEST_F(TableServiceTest, TheSocketRefusesWrongRequests) {
-  for (const SqlValues& request : std::vector<SqlValues>{
-           {}, {"write"}, {0.5, 0.5}, {"import", Bytes{1, 2}}, {"write", "\xff"}})
-    EXPECT_FALSE(ask_tables(folder_.path(), request).ok());
-  EXPECT_TRUE(client_->put("a", "1").ok());
+TEST_F(TableServiceTest, EveryValueCrossesTheSocketUnchanged) {
+  const SqlValues values{Bytes{0, 255}, Bytes{},   "00ff", std::string("a\0b", 3), 1.0, 0.1,
+                         -HUGE_VAL,     INT64_MIN, {}};
+  const auto written = client_->write("SELECT ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9", values);
+  ASSERT_TRUE(written.ok()) << written.error().message();
+  EXPECT_EQ(written->returned.rows, std::vector<SqlValues>{values});
+  EXPECT_EQ(client_->write("SELECT ?", {"\xff"}).error().code, Errc::invalid_argument);
+}
+
+TEST_F(TableServiceTest, AnotherProcessGetsTheReasonOfAnError) {
+  write("INSERT INTO kv VALUES('a', 1)");
+  EXPECT_EQ(client_->write("INSERT INTO kv VALUES('a', 2)").error().reason, kDuplicateKey);
+  EXPECT_EQ(client_->write("CONSENSUS REFRESH").error().reason, kNeedsConsensus);
+  stop();
+  EXPECT_EQ(client_->on_event([](const Event&) {}).error().code, Errc::closed);
 }
 
 TEST(EventThread, TellsASlowReceiverOfDroppedEvents) {

@@ -1,0 +1,81 @@
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <nlohmann/json.hpp>
+#include <optional>
+#include <stop_token>
+#include <string>
+
+#include "dunlin/tables.h"
+
+namespace dunlin::client {
+
+struct Request {
+  std::string method;
+  std::string target;  // the path and the query
+  std::string body = {};
+  std::map<std::string, std::string> headers = {};
+  std::stop_token stop = {};  // ends a request on a Unix socket
+};
+struct Answer {
+  int status = 0;
+  std::map<std::string, std::string> headers = {};  // with names in lower case
+  std::string body = {};
+};
+
+// The reasons of errors without an answer: the node did not get the request (`not_connected`), or
+// it got the request and then ended the connection (`closed`).
+inline constexpr const char* kNotRunning = "not_running";
+inline constexpr const char* kNoAnswer = "no_answer";
+Error not_running(const std::string& name);
+Error no_answer(const std::string& name);
+
+// Carries one request to a node, and fills `answer`. Calls `on_body` whenever the body has grown,
+// and ends early if that returns false. `on_body` may remove text from the body.
+using Transport = std::function<Result<void>(const Request& request, Answer& answer,
+                                             const std::function<bool()>& on_body)>;
+// Returns the transport to a node's Unix socket, which is thread-safe. `name` describes the node in
+// errors. This is not cpp-httplib, because programs with our library and the agent would load it,
+// and because it may raise SIGPIPE.
+Transport socket_transport(const std::string& path, const std::string& name);
+
+// Encodes a text as one part of a path, or as the value of a parameter.
+std::string escaped(std::string_view text);
+
+// Sends requests to a running node (docs/reference/http.md). An error of the node arrives with its
+// code, reason and payload. As thread-safe as its transport.
+class NodeClient {
+ public:
+  // `name` describes the node in errors, such as "the node in /var/lib/dunlin-agent".
+  NodeClient(Transport transport, std::string name)
+      : transport_(std::move(transport)), name_(std::move(name)) {}
+
+  // Says which errors `backpressure` make the client repeat a request, for up to 30 s: all of them,
+  // or only those with which the server asks to wait for a free thread.
+  enum class Retry { backpressure, busy };
+  Result<Answer> send(const Request& request, Retry retry = Retry::backpressure) const;
+  // Like send(), with a JSON object as the answer. A null `body` sends none.
+  Result<nlohmann::json> call(const std::string& method, const std::string& target,
+                              const nlohmann::json& body = {}) const;
+  // Calls GET, or POST if there is a body.
+  Result<nlohmann::json> ask(const std::string& target, const nlohmann::json& body = {}) const {
+    return call(body.is_null() ? "GET" : "POST", target, body);
+  }
+  // Passes each line of an endless answer to `take`, until that function returns false or an error.
+  using TakeLine = std::function<Result<bool>(const std::string& line)>;
+  Result<void> follow(const Request& request, const TakeLine& take) const;
+
+ private:
+  Error refusal_in(const Answer& answer) const;
+
+  const Transport transport_;
+  const std::string name_;
+};
+
+// Returns the tables of a node. Queries and watch() read the files in `data_dir`. If that is empty,
+// the node answers the queries, and blobs arrive as hex text.
+std::unique_ptr<SharedTables> remote_tables(NodeClient node, const std::string& data_dir);
+
+}  // namespace dunlin::client

@@ -1,0 +1,21 @@
+#pragma once
+
+#include <nlohmann/json_fwd.hpp>
+
+#include "dunlin/result.h"
+#include "dunlin/sql.h"
+
+// The JSON of POST /v1/sql, for the server and the client (docs/reference/http.md, "SQL").
+
+namespace dunlin::table {
+
+// The reason with which a node without tables refuses requests for them.
+inline constexpr const char* kNoTables = "no_tables";
+
+// Converts a value without loss. A blob becomes {"blob": HEX}, and infinity {"real": "inf"}.
+nlohmann::json exact_json(const SqlValue& value);
+// These functions read untrusted JSON, and return an error if it has another form.
+Result<SqlValue> value_in(const nlohmann::json& value);
+Result<SqlResult> rows_in(const nlohmann::json& answer);
+
+}  // namespace dunlin::table

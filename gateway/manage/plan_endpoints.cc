@@ -1,0 +1,247 @@
+#include "gateway/manage/plan_endpoints.h"
+
+#include <cmath>
+#include <nlohmann/json.hpp>
+
+#include "common/base/wall_clock.h"
+#include "common/manage/condition.h"
+#include "common/manage/fleet_tables.h"
+#include "common/node/topics.h"
+#include "common/security/keys.h"
+#include "common/table/access.h"
+#include "common/update/release.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+using manage::PlanWriter;
+using nlohmann::json;
+
+// Reads the members of a request's JSON object. Remembers the first error, so a handler reads all
+// members and then calls check().
+class Body {
+ public:
+  explicit Body(const http::Request& request) : unread_(json::parse(request.body, nullptr, false)) {
+    require(unread_.is_object(), "the body must be a JSON object");
+  }
+
+  void require(bool holds, const std::string& otherwise) {
+    if (!holds && error_.empty()) error_ = otherwise;
+  }
+  // Takes a member out of the body. Returns null if it is absent.
+  json take(const std::string& name) {
+    if (!unread_.contains(name)) return {};
+    json value = std::move(unread_[name]);
+    unread_.erase(name);
+    return value;
+  }
+  // A member without a `fallback` is required.
+  template <typename T>
+  T get(const std::string& name, const std::optional<T>& fallback = {}) {
+    const json value = take(name);
+    if (value.is_null() && fallback) return *fallback;
+    try {
+      return value.get<T>();
+    } catch (const json::exception&) {
+      require(false, "\"" + name + "\" is missing, or has the wrong type");
+      return {};
+    }
+  }
+  double number(const std::string& name, double fallback, int max) {
+    const double value = get<double>(name, fallback);
+    require(value >= 0 && value <= max, name + " must be from 0 to " + std::to_string(max));
+    return std::clamp<double>(value, 0, max);
+  }
+  Duration seconds(const std::string& name, double fallback, int max) {
+    return Duration(std::llround(number(name, fallback, max) * 1e6));
+  }
+  std::string scope() { return checked_scope(get<std::string>("scope")); }
+  std::vector<std::string> scopes() {
+    const auto all = get<std::vector<std::string>>("scopes");
+    require(!all.empty(), "name a scope");
+    for (const std::string& each : all) checked_scope(each);
+    return all;
+  }
+
+  // Also refuses unknown members, because they may be misspelt ones.
+  Result<void> check() const {
+    if (!error_.empty()) return {Errc::invalid_argument, error_};
+    if (unread_.empty()) return {};
+    return {Errc::invalid_argument, "unknown member \"" + unread_.begin().key() + "\""};
+  }
+
+ private:
+  std::string checked_scope(const std::string& scope) {
+    const bool narrow =
+        scope.starts_with("class:") || scope.starts_with("cell:") || scope.starts_with("device:");
+    require(scope == "fleet" || (narrow && scope.find(':') + 1 < scope.size()),
+            "a scope is fleet, class:NAME, cell:NAME, device:NAME or device:ID");
+    return scope;
+  }
+
+  json unread_;
+  std::string error_;
+};
+
+constexpr int kDaySeconds = 24 * 3600;
+
+// Returns a new id for a command or rollout. Later ids sort after earlier ones.
+std::string new_id(UtcMicros now) {
+  char id[32];
+  std::snprintf(id, sizeof id, "%011llx%03x", static_cast<unsigned long long>(now / 1000),
+                static_cast<unsigned>(security::random_u64() & 0xfff));
+  return id;
+}
+
+// Returns NAME of a path such as /v1/rules/NAME.
+std::string name_in(const http::Request& request) {
+  return request.path.substr(request.path.find('/', std::string_view("/v1/").size()) + 1);
+}
+
+json describe_rule(const manage::Plan::ScopedRule& row) {
+  return {{"condition", row.rule.condition},
+          {"scope", row.scope},
+          {"notify", row.notify},
+          {"switch", row.rule.output}};
+}
+
+Result<json> post_settings(const PlanWriter& plan, const http::Request& request) {
+  Body body(request);
+  const std::vector<std::string> scopes = body.scopes();
+  const json settings = body.take("settings");
+  body.require(settings.is_object() && !settings.empty(),
+               "name a setting, such as input.host.interval");
+  DUNLIN_TRY(body.check());
+  PlanWriter::Changes changes;
+  for (const auto& [key, value] : settings.items()) {
+    changes[key] = std::nullopt;
+    if (value.is_null()) continue;
+    DUNLIN_TRY(manage::check_setting_key(key));
+    if (!value.is_string() || (key + value.get<std::string>()).find('\n') != std::string::npos)
+      return {Errc::invalid_argument, "the value of " + key + " must be one line of text, or null"};
+    changes[key] = value.get<std::string>();
+  }
+  DUNLIN_TRY(plan.set(scopes, changes));
+  return json::object();
+}
+
+Result<json> put_rule(const PlanWriter& plan, const http::Request& request) {
+  Body body(request);
+  const manage::Plan::ScopedRule row{
+      {name_in(request), body.get<std::string>("condition"), body.get<std::string>("switch", "")},
+      body.scope(),
+      body.get<std::string>("notify", "")};
+  body.require(node::is_topic_level(row.rule.name),
+               "a rule's name has 1 to 64 letters, digits, '_', '.' or '-'");
+  DUNLIN_TRY(body.check());
+  DUNLIN_TRY(manage::Condition::parse(row.rule.condition));
+  DUNLIN_ASSIGN(const auto before, plan.put_rule(row));
+  return json{{"replaced", before ? describe_rule(*before) : json()}};
+}
+
+Result<json> delete_rule(const PlanWriter& plan, const http::Request& request) {
+  DUNLIN_ASSIGN(const manage::Plan::ScopedRule before, plan.remove_rule(name_in(request)));
+  return json{{"removed", describe_rule(before)}};
+}
+
+Result<json> post_command(const PlanWriter& plan, const http::Request& request) {
+  Body body(request);
+  const std::vector<std::string> scopes = body.scopes();
+  const manage::Command command{
+      new_id(plan.now), body.get<std::string>("name"), body.get<std::string>("argument", ""),
+      plan.user, plan.now + body.seconds("expires_seconds", 3600, 3650 * kDaySeconds).count()};
+  body.require(
+      !command.name.empty() && (command.name == "restart-input") != command.argument.empty(),
+      "name a command; restart-input needs an argument, and no other command takes one");
+  DUNLIN_TRY(body.check());
+  DUNLIN_TRY(plan.add_command(scopes, command));
+  return json{{"id", command.id}};
+}
+
+Result<json> post_rollout(const PlanWriter& plan, const http::Request& request) {
+  Body body(request);
+  const bool dry_run = body.get<bool>("dry_run", false);
+  const manage::Plan::Rollout rollout{
+      {new_id(plan.now), body.get<std::string>("manifest", ""),
+       body.seconds("healthy_for_seconds", 120, 7 * kDaySeconds),
+       body.seconds("rollback_after_seconds", 600, 7 * kDaySeconds)},
+      body.scope(),
+      body.get<std::string>("class", ""),
+      body.get<std::string>("version", ""),
+      body.number("first_percent", 5, 100),
+      body.number("failures_percent", 10, 100)};
+  body.require(rollout.update.rollback_after > rollout.update.healthy_for,
+               "rollback_after_seconds must exceed healthy_for_seconds by the time of a boot");
+  body.require(dry_run || update::hash_from(rollout.update.manifest).ok(),
+               "manifest must be the SHA-256 of a release's manifest, in hex");
+  DUNLIN_TRY(body.check());
+  DUNLIN_TRY(plan.add_rollout(rollout, dry_run));
+  return dry_run ? json::object() : json{{"id", rollout.update.rollout}};
+}
+
+Result<json> stop_rollout(const PlanWriter& plan, const http::Request& request) {
+  Body body(request);
+  const auto id = body.get<std::string>("id");
+  DUNLIN_TRY(body.check());
+  DUNLIN_TRY(plan.stop_rollout(id));
+  return json::object();
+}
+
+Result<json> put_replacement(const PlanWriter& plan, const http::Request& request) {
+  Body body(request);
+  const auto successor = body.get<std::string>("new_node");
+  const auto name = body.get<std::string>("name");
+  DUNLIN_TRY(body.check());
+  DUNLIN_ASSIGN(const NodeId old_node, NodeId::from_string(name_in(request)));
+  DUNLIN_ASSIGN(const NodeId new_node, NodeId::from_string(successor));
+  if (old_node == new_node) return {Errc::invalid_argument, "a board cannot replace itself"};
+  DUNLIN_TRY(plan.replace_board(old_node, new_node, name));
+  return json::object();
+}
+
+Result<json> delete_replacement(const PlanWriter& plan, const http::Request& request) {
+  DUNLIN_ASSIGN(const NodeId board, NodeId::from_string(name_in(request)));
+  DUNLIN_ASSIGN(const std::string old_node, plan.undo_replacement(board));
+  return json{{"old_node", old_node}};
+}
+
+http::Response respond_to_write(const Result<json>& answer) {
+  if (answer.ok())
+    return {.body = answer->dump(-1, ' ', false, json::error_handler_t::replace) + "\n"};
+  Error error = answer.error();
+  if (error.reason == table::kOperatorOnly) {
+    error.context =
+        "this gateway has no right to manage devices; give it with `dunlin device renew "
+        "BUNDLE --manage`, install the new bundle there, and restart it";
+  }
+  return http::problem(error);
+}
+
+}  // namespace
+
+void add_plan_endpoints(Context& context) {
+  SharedTables& tables = *context.tables();
+  const auto writes = [&](const char* method, const char* path, auto handle) {
+    context.route(method, path, Permission::write, [&tables, handle](const http::Request& request) {
+      return respond_to_write(handle({tables, request.user, utc_now()}, request));
+    });
+  };
+  writes("POST", "/v1/settings", post_settings);
+  writes("PUT", "/v1/rules/*", put_rule);
+  writes("DELETE", "/v1/rules/*", delete_rule);
+  writes("POST", "/v1/commands", post_command);
+  writes("POST", "/v1/rollouts", post_rollout);
+  writes("POST", "/v1/rollouts/stop", stop_rollout);
+  writes("PUT", "/v1/replacements/*", put_replacement);
+  writes("DELETE", "/v1/replacements/*", delete_replacement);
+  const auto reads = [&](const char* path, auto list) {
+    context.route("GET", path, Permission::read, [&tables, list](const http::Request& request) {
+      return respond(list(tables, request.parameter("id").value_or("")));
+    });
+  };
+  reads("/v1/commands", manage::list_commands);
+  reads("/v1/outputs", manage::list_outputs);
+}
+
+}  // namespace dunlin::gateway
