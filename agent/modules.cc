@@ -5,6 +5,7 @@
 #include <filesystem>
 
 #include "common/base/version.h"
+#include "common/telemetry/log_modules.h"
 
 namespace dunlin::agent {
 
@@ -21,9 +22,11 @@ Result<void*> load(const std::string& module, const char* name) {
   void* const function = ::dlsym(loaded, name);
   // An upgrade may have replaced the module since this program started.
   const auto* const build = static_cast<const char* const*>(::dlsym(loaded, "dunlin_build"));
-  if (function == nullptr || build == nullptr || std::string_view(build[0]) != kVersion ||
-      std::string_view(build[1]) != kRevision)
+  void* const configure_log = ::dlsym(loaded, "dunlin_configure_log");
+  if (function == nullptr || configure_log == nullptr || build == nullptr ||
+      std::string_view(build[0]) != kVersion || std::string_view(build[1]) != kRevision)
     return {Errc::io, path + " does not match the version of this program; restart the agent"};
+  log::keep_configured(reinterpret_cast<log::ConfigureModule>(configure_log));
   return function;
 }
 

@@ -90,7 +90,7 @@ void Device::apply_inputs() {
 
 void Device::configure(AgentConfig next, const manage::Settings& settings) {
   for (const std::string& key : changed_keys(std::exchange(settings_, settings), settings)) {
-    if (!key.starts_with("input.")) session_.request_stop();
+    if (!key.starts_with("input.") && !key.starts_with("log.")) session_.request_stop();
   }
   next.node.database.on_progress = config_.node.database.on_progress;
   next.node.reloading = config_.node.reloading;

@@ -57,8 +57,8 @@ class Device {
   void close();
 
   // Switches to the configuration `next`, which was loaded from the device's files plus the remote
-  // `settings`. Restarts only the inputs whose settings have changed. If any other setting has
-  // changed, the database must reopen, and reopening() becomes true.
+  // `settings`. Restarts only the inputs whose settings have changed. A setting of neither an
+  // input nor the log makes the database reopen, and reopening() becomes true.
   void configure(AgentConfig next, const manage::Settings& settings);
   // Stops an input and starts it anew. Returns `not_found` for an unknown id.
   Result<void> restart_input(const std::string& id);

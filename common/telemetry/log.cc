@@ -12,8 +12,10 @@
 #include <cmath>
 #include <cstdio>
 #include <mutex>
+#include <vector>
 
 #include "common/base/wall_clock.h"
+#include "common/telemetry/log_modules.h"
 
 namespace dunlin::log {
 
@@ -26,6 +28,8 @@ constexpr std::chrono::milliseconds kTimeout(100);  // how long to wait for a sl
 
 std::atomic<Format> current_format{Format::logfmt};
 std::atomic<int> output{STDERR_FILENO};
+std::mutex configuring;
+std::vector<ConfigureModule> modules;  // guarded by `configuring`
 
 // The lock keeps long lines from interleaving. A pipe guarantees that only up to 4 KiB.
 std::mutex writing;
@@ -192,11 +196,21 @@ std::optional<Format> format_from(std::string_view name) {
   return std::nullopt;
 }
 
+void keep_configured(ConfigureModule configure) {
+  const std::lock_guard lock(configuring);
+  if (std::ranges::count(modules, configure) == 0) modules.push_back(configure);
+  configure(detail::level, current_format);
+}
+
 void set_level(Level level) {
+  const std::lock_guard lock(configuring);
   detail::level = level;
+  for (const ConfigureModule configure : modules) configure(level, current_format);
 }
 void set_format(Format format) {
+  const std::lock_guard lock(configuring);
   current_format = format;
+  for (const ConfigureModule configure : modules) configure(detail::level, format);
 }
 void set_output(int fd) {
   output = fd;

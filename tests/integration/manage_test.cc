@@ -9,6 +9,8 @@
 #include <thread>
 
 #include "common/base/files.h"
+#include "common/base/local_user.h"
+#include "common/client/node_client.h"
 #include "tests/integration/desk.h"
 #include "tests/support/eventually.h"
 #include "tests/support/faketime.h"
@@ -39,6 +41,14 @@ std::string marking(const std::string& name, const std::string& file,
                     const std::string& more = "") {
   return "[[program]]\nname = '" + name + "'\ncommand = ['sh', '-c', 'echo ran >>" + file + "; " +
          more + "']\n";
+}
+
+// Posts to a member's Unix socket, and returns the text of the error, if any.
+std::string over_socket(const Member& member, const std::string& path, const std::string& body) {
+  const client::NodeClient node(client::socket_transport(member.data_dir() + "/dunlin.sock", ""),
+                                "");
+  const Result<client::Answer> answer = node.send({"POST", path, body});
+  return answer.ok() ? "" : answer.error().context;
 }
 
 TEST(Settings, ReachTheirScopeAndTheNarrowestWins) {
@@ -162,6 +172,41 @@ TEST(Settings, LoseNoReadingWhileTheDatabaseReopens) {
   EXPECT_EQ(pump.events("started").size(), 4U);
   const auto stored = [&] { return desk.gateway.sql_integer("SELECT count(*) FROM stream_air"); };
   EXPECT_TRUE(eventually([&] { return stored() == said; })) << stored() << " of " << said;
+}
+
+TEST(Settings, TheLogChangesWithoutAReconnectAlsoInModules) {
+  DUNLIN_OPEN_FLEET(fleet);
+  const Desk desk(fleet);
+  const Member& pump = fleet.add_agent("pump");
+  DUNLIN_ASSERT_OK(fleet.start());
+  ASSERT_EQ(pump.dunlin({"nodes"}).code, 0);  // loads the HTTP module
+  ASSERT_TRUE(desk.does({"set", "pump", "log.format=logfmt"}));
+  ASSERT_TRUE(desk.sees({"diff", "pump"}, "logfmt,logfmt,device:pump,applied"));
+  EXPECT_NE(over_socket(pump, "/v1/sign-in", "wrong"), "");
+  EXPECT_THAT(pump.log(), HasSubstr("event=http_refused"));
+  EXPECT_THAT(pump.log(), testing::Not(HasSubstr("event=started")));
+}
+
+TEST(Plan, ItsEndpointsCheckTheirInputAndRecordTheUser) {
+  DUNLIN_OPEN_FLEET(fleet);
+  const Desk desk(fleet);
+  DUNLIN_ASSERT_OK(fleet.start());
+  const std::string deep = std::string(100'000, '[') + std::string(100'000, ']');
+  for (const auto& [path, body, said] : std::vector<std::array<std::string, 3>>{
+           {"settings", "[]", "JSON object"},
+           {"settings", R"({"scopes":["north"],"settings":{"log.level":"warn"}})", "a scope is"},
+           {"settings", R"({"scopes":["fleet"],"settings":{"node.name":"x"}})", "cannot set"},
+           {"settings", R"({"scopes":["fleet"],"settings":{"log.level":)" + deep + "}}",
+            "one line"},
+           {"commands", R"({"scopes":)" + deep + "}", "wrong type"},
+           {"commands", R"({"scopes":["fleet"],"name":"flush","expires":1})", "unknown member"},
+           {"commands", R"({"scopes":["fleet"],"name":"flush","expires_seconds":1e99})", "from 0"},
+           {"rollouts", R"({"scope":"fleet","manifest":"x"})", "SHA-256"},
+           {"rollouts/stop", R"({"id":"x"})", "no rollout"}})
+    EXPECT_THAT(over_socket(desk.gateway, "/v1/" + path, body), HasSubstr(said)) << said;
+  EXPECT_EQ(over_socket(desk.gateway, "/v1/commands", R"({"scopes":["fleet"],"name":"flush"})"),
+            "");
+  EXPECT_TRUE(desk.sees({"results"}, "flush,fleet," + user_at_host(::getuid())));
 }
 
 TEST(Settings, ADeviceRevertsASettingThatCutsItOff) {

@@ -1,0 +1,12 @@
+// The symbols that every module of the agent exports; modules.cc uses them.
+#include "common/base/version.h"
+#include "common/telemetry/log.h"
+
+extern "C" __attribute__((visibility("default")))
+const char* const dunlin_build[] = {dunlin::kVersion, dunlin::kRevision};
+
+extern "C" __attribute__((visibility("default"))) void dunlin_configure_log(
+    dunlin::log::Level level, dunlin::log::Format format) {
+  dunlin::log::set_level(level);
+  dunlin::log::set_format(format);
+}
