@@ -531,14 +531,19 @@ TEST_F(OriginTest, SeveralTracksShareTheBuffer) {
   EXPECT_TRUE(waited);
 }
 
-TEST_F(OriginTest, AnEmptyAppendIsDurableAsSoonAsItsStreamIs) {
+TEST_F(OriginTest, AnEmptyAppendThatDefinesAStreamWaitsForTheDisk) {
   start_linked();
   (void)take<Durable>();
-  ASSERT_TRUE(append(0).ok());
+  ASSERT_TRUE(step(Append{{"other", kNoise.fields}, Rows(2), false, next_ticket()}).ok());
   pass(1s);
   EXPECT_TRUE(take<Durable>().empty());
   for (const Write& write : take<Write>()) finish(write);
   EXPECT_EQ(take<Durable>().size(), 1u);
+}
+
+TEST_F(OriginTest, AnEmptyAppendIsDurableAtOnce) {
+  start_linked();
+  (void)take<Durable>();
   ASSERT_TRUE(append(0).ok());
   const auto durable = take<Durable>();
   ASSERT_EQ(durable.size(), 1u);
