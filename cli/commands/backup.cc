@@ -11,6 +11,7 @@
 #include "cli/commands/node_command.h"
 #include "common/base/files.h"
 #include "common/base/text.h"
+#include "common/http/message.h"
 #include "common/node/local_socket.h"
 #include "common/security/bundle.h"
 #include "common/storage/log_file.h"
@@ -216,6 +217,8 @@ struct SegmentImport {
                       {{"segment", to_hex(rows.blob(1))}, {"certificate", to_hex(rows.blob(2))}});
       if (answer.ok()) {
         ++(answer->at("stored") == true ? stored : known);
+      } else if (answer.error().reason == http::kNoRoute) {
+        return {Errc::invalid_argument, "only a gateway can import segments"};
       } else if (answer.error().reason != node::kSegmentRefused) {
         return answer.error();
       } else {

@@ -20,7 +20,7 @@ struct Board {
 };
 
 Result<std::vector<Board>> boards_of(const NodeArguments& args) {
-  DUNLIN_TRY(call_gateway(args, "GET", "/v1/commands"));  // an agent knows no other devices
+  DUNLIN_TRY(call_gateway(args, "GET", "/v1/rollouts"));  // an agent knows no other devices
   DUNLIN_ASSIGN(const nlohmann::json report, call_gateway(args, "GET", "/v1/nodes"));
   std::vector<Board> boards;
   for (const nlohmann::json& each : report.at("nodes")) {

@@ -75,7 +75,9 @@ Result<nlohmann::json> call_gateway(const NodeArguments& args, const std::string
                                     const std::string& path, const nlohmann::json& body) {
   DUNLIN_ASSIGN(const auto node, open_node(args.node));
   Result<nlohmann::json> answer = node->call(method, path, body);
-  if (answer.ok() || answer.error().reason != http::kNoRoute) return answer;
+  // An agent with tables takes POST on some paths that only a gateway answers with GET.
+  const std::string reason = answer.ok() ? "" : answer.error().reason;
+  if (reason != http::kNoRoute && reason != "method_not_allowed") return answer;
   return {
       Errc::not_found,
       args.node.describe() +

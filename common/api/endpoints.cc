@@ -7,6 +7,7 @@
 #include "common/api/console.h"
 #include "common/api/key_value_endpoints.h"
 #include "common/api/node_state.h"
+#include "common/api/plan_endpoints.h"
 #include "common/api/queries.h"
 #include "common/api/replaced_nodes.h"
 #include "common/log/internal_stream.h"
@@ -241,6 +242,7 @@ std::vector<feature::Route> node_routes(const feature::Context& context, Guard& 
     return tables == nullptr ? Queries::no_tables() : table::answer_holders(*tables, request);
   });
   add_key_values(routes, queries, tables);
+  if (tables != nullptr) add_plan_endpoints(routes, queries, *tables);
   get("/v1/changes",
       std::bind_front(&ChangeStreams::open, std::make_shared<ChangeStreams>(tables)));
   get("/readyz", [&node](const Request&) { return ready(node); });

@@ -1,7 +1,6 @@
 #include "gateway/feature.h"
 
 #include "gateway/manage/device_endpoints.h"
-#include "gateway/manage/plan_endpoints.h"
 #include "gateway/manage/releases.h"
 
 namespace dunlin::gateway {
@@ -13,7 +12,6 @@ Feature manage_feature(config::Table&) {
     Controller& controller = context.keep(std::move(started));
     context.on_event(std::bind_front(&Controller::on_event, &controller));
     add_device_endpoints(context, controller);
-    add_plan_endpoints(context);
     DUNLIN_ASSIGN(auto releases, Releases::start(context.database(), context.config()));
     context.keep(std::move(releases)).attach(context);
     return {};

@@ -1,17 +1,16 @@
-#include "gateway/manage/plan_endpoints.h"
+#include "common/api/plan_endpoints.h"
 
 #include <cmath>
 #include <nlohmann/json.hpp>
 
 #include "common/base/wall_clock.h"
+#include "common/formats/format_table.h"
 #include "common/manage/condition.h"
 #include "common/manage/fleet_tables.h"
-#include "common/node/topics.h"
 #include "common/security/keys.h"
 #include "common/table/access.h"
-#include "common/update/release.h"
 
-namespace dunlin::gateway {
+namespace dunlin::api {
 
 namespace {
 
@@ -99,6 +98,13 @@ std::string name_in(const http::Request& request) {
   return request.path.substr(request.path.find('/', std::string_view("/v1/").size()) + 1);
 }
 
+bool is_rule_name(const std::string& name) {
+  const auto fits = [](unsigned char c) {
+    return std::isalnum(c) != 0 || c == '_' || c == '.' || c == '-';
+  };
+  return !name.empty() && name.size() <= 64 && std::ranges::all_of(name, fits);
+}
+
 json describe_rule(const manage::Plan::ScopedRule& row) {
   return {{"condition", row.rule.condition},
           {"scope", row.scope},
@@ -132,7 +138,7 @@ Result<json> put_rule(const PlanWriter& plan, const http::Request& request) {
       {name_in(request), body.get<std::string>("condition"), body.get<std::string>("switch", "")},
       body.scope(),
       body.get<std::string>("notify", "")};
-  body.require(node::is_topic_level(row.rule.name),
+  body.require(is_rule_name(row.rule.name),
                "a rule's name has 1 to 64 letters, digits, '_', '.' or '-'");
   DUNLIN_TRY(body.check());
   DUNLIN_TRY(manage::Condition::parse(row.rule.condition));
@@ -173,7 +179,8 @@ Result<json> post_rollout(const PlanWriter& plan, const http::Request& request) 
       body.number("failures_percent", 10, 100)};
   body.require(rollout.update.rollback_after > rollout.update.healthy_for,
                "rollback_after_seconds must exceed healthy_for_seconds by the time of a boot");
-  body.require(dry_run || update::hash_from(rollout.update.manifest).ok(),
+  const Result<Bytes> hash = from_hex(rollout.update.manifest);
+  body.require(dry_run || (hash.ok() && hash->size() == sizeof(Hash)),
                "manifest must be the SHA-256 of a release's manifest, in hex");
   DUNLIN_TRY(body.check());
   DUNLIN_TRY(plan.add_rollout(rollout, dry_run));
@@ -212,7 +219,7 @@ http::Response respond_to_write(const Result<json>& answer) {
   Error error = answer.error();
   if (error.reason == table::kOperatorOnly) {
     error.context =
-        "this gateway has no right to manage devices; give it with `dunlin device renew "
+        "this node has no right to manage devices; give it to a gateway with `dunlin device renew "
         "BUNDLE --manage`, install the new bundle there, and restart it";
   }
   return http::problem(error);
@@ -220,12 +227,15 @@ http::Response respond_to_write(const Result<json>& answer) {
 
 }  // namespace
 
-void add_plan_endpoints(Context& context) {
-  SharedTables& tables = *context.tables();
+void add_plan_endpoints(std::vector<feature::Route>& routes,
+                        const std::shared_ptr<Queries>& queries, SharedTables& tables) {
   const auto writes = [&](const char* method, const char* path, auto handle) {
-    context.route(method, path, Permission::write, [&tables, handle](const http::Request& request) {
-      return respond_to_write(handle({tables, request.user, utc_now()}, request));
-    });
+    const auto handler = [&tables, queries, handle](const http::Request& request) {
+      return queries->write([&] {
+        return respond_to_write(handle({tables, request.user, utc_now()}, request));
+      });
+    };
+    routes.push_back({method, path, feature::Permission::write, handler});
   };
   writes("POST", "/v1/settings", post_settings);
   writes("PUT", "/v1/rules/*", put_rule);
@@ -236,12 +246,15 @@ void add_plan_endpoints(Context& context) {
   writes("PUT", "/v1/replacements/*", put_replacement);
   writes("DELETE", "/v1/replacements/*", delete_replacement);
   const auto reads = [&](const char* path, auto list) {
-    context.route("GET", path, Permission::read, [&tables, list](const http::Request& request) {
-      return respond(list(tables, request.parameter("id").value_or("")));
-    });
+    const auto handler = [&tables, list](const http::Request& request) {
+      const Result<SqlResult> rows = list(tables, request.parameter("id").value_or(""));
+      if (!rows.ok()) return http::problem(rows.error());
+      return http::Response{.body = query::format_json(*rows) + "\n"};
+    };
+    routes.push_back({"GET", path, feature::Permission::read, handler});
   };
   reads("/v1/commands", manage::list_commands);
   reads("/v1/outputs", manage::list_outputs);
 }
 
-}  // namespace dunlin::gateway
+}  // namespace dunlin::api

@@ -1,0 +1,14 @@
+#pragma once
+
+#include "common/api/queries.h"
+#include "common/feature/context.h"
+
+namespace dunlin::api {
+
+// Adds the endpoints that change settings, rules, commands, rollouts and replacements, and those
+// that list commands (docs/reference/http.md, "Management"). They are not a feature of the gateway,
+// because the operator's agent writes the plan, too. `tables` must outlive the routes.
+void add_plan_endpoints(std::vector<feature::Route>& routes,
+                        const std::shared_ptr<Queries>& queries, SharedTables& tables);
+
+}  // namespace dunlin::api
