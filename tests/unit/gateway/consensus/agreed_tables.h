@@ -7,7 +7,7 @@
 namespace dunlin::gateway {
 
 // A gateway's tables with the agreed table `locks`. The test takes the place of etcd.
-class AgreedTables : public table::test::Replica {
+class AgreedTables : public table::fixture::Replica {
  public:
   explicit AgreedTables(std::uint8_t number) : Replica(number, table::Role::gateway) {
     decide(
