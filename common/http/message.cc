@@ -101,6 +101,7 @@ std::optional<Error> error_in(int status, const std::string& body) {
   if (code.empty()) return std::nullopt;
   // A code that names no kind of errors, such as "busy", becomes the reason.
   Error error{status == 401 || status == 403 ? Errc::untrusted
+              : status == 413                ? Errc::too_large
               : code == kBusy                ? Errc::backpressure
                                              : Errc::io,
               text_of(members, "detail"), code};

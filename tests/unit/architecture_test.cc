@@ -80,7 +80,7 @@ const std::map<std::string, std::set<std::string>> kMayInclude = {
     {"common/table/service",
      {"common/formats", "common/base", "common/log", "common/codec", "common/table",
       "common/replication", "common/storage", "common/query", "common/telemetry", "common/node",
-      "common/http"}},
+      "common/http", "common/security"}},
     {"common/client", {"common/base", "common/http", "common/node", "common/table/service"}},
     {"common/daemon",
      {"common/formats", "common/base", "common/log", "common/replication", "common/security",
