@@ -28,11 +28,10 @@ struct PlanRow {
 Result<void> for_each_row(storage::Connection& db, const std::string& sql,
                           const std::function<void(const PlanRow&)>& take) {
   DUNLIN_ASSIGN(storage::Statement select, db.prepare(sql));
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select.step());
-    if (!more) return {};
+  DUNLIN_FOR_EACH_ROW(select) {
     take({select});
   }
+  return {};
 }
 
 std::string text_in(const SqlValue& cell) {

@@ -80,17 +80,16 @@ Result<void> read_by_node(
     const std::function<Result<bool>(const storage::Statement&, const NodeId&)>& take) {
   DUNLIN_ASSIGN(storage::Statement select, db.prepare(sql));
   Bytes after{0};
-  select.bind(1, ByteView(after));
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select.step());
-    if (!more) return {};
+  select.with(after);
+  DUNLIN_FOR_EACH_ROW(select) {
     DUNLIN_ASSIGN(const NodeId node, read_node(select, 0));
     DUNLIN_ASSIGN(const bool has_room, take(select, node));
     if (has_room) continue;
     select.reset();
     after.assign(node.bytes.begin(), node.bytes.end());
-    select.bind(1, ByteView(after));
+    select.with(after);
   }
+  return {};
 }
 
 // Makes the columns of one stream or table from the schemas that nodes have declared for it.
@@ -227,20 +226,17 @@ class Catalog::Builder {
 
   Result<void> read_names(storage::Connection& db) {
     DUNLIN_ASSIGN(storage::Statement select, db.prepare("SELECT node, name FROM nodes"));
-    while (true) {
-      DUNLIN_ASSIGN(const bool more, select.step());
-      if (!more) return {};
+    DUNLIN_FOR_EACH_ROW(select) {
       names_of_nodes_[std::string(select.text(0))] = select.text(1);
     }
+    return {};
   }
 
   Result<void> read_logs(storage::Connection& db, const Replacements& replaced) {
     DUNLIN_ASSIGN(storage::Statement select,
                   db.prepare("SELECT id, node, epoch, track FROM logs"
                              " WHERE track <> 0 ORDER BY node, epoch, track"));
-    while (true) {
-      DUNLIN_ASSIGN(const bool more, select.step());
-      if (!more) return {};
+    DUNLIN_FOR_EACH_ROW(select) {
       Log log{.id = select.integer(0), .log = {}, .node = {}, .epoch = {}};
       DUNLIN_ASSIGN(log.log.node, read_node(select, 1));
       log.log.epoch = read_epoch(select, 2);
@@ -253,6 +249,7 @@ class Catalog::Builder {
         counting_.insert({log.log.node, log.log.epoch});
       catalog_.logs_.push_back(std::move(log));
     }
+    return {};
   }
 
   // Gives the logs their definitions and boots, and removes the logs that have no definitions yet.

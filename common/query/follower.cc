@@ -81,11 +81,9 @@ Result<std::vector<FollowedLog>> Follower::poll() {
   const std::int64_t known = std::exchange(newest_, -1);
   DUNLIN_ASSIGN(storage::Statement select,
                 db_.prepare("SELECT id, node, epoch, track, state FROM logs WHERE ?1 < 0"
-                            " OR id IN (SELECT log FROM segments WHERE id > ?1)"));
-  select.bind(1, known);
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select.step());
-    if (!more) break;
+                            " OR id IN (SELECT log FROM segments WHERE id > ?1)",
+                            known));
+  DUNLIN_FOR_EACH_ROW(select) {
     DUNLIN_TRY(add(select, logs));
   }
   newest_ = newest;
@@ -99,8 +97,9 @@ Result<std::optional<FollowedSegment>> Follower::next(const FollowedLog& log,
   storage::Statement& select = select_segment_;
   for (Seq seq = taken.first_absent(1); seq <= log.last;) {
     // A segment that contains `seq` starts at most kSegmentEntriesMax entries earlier.
-    select.bind(1, log.id).bind(2, stored(seq > kSegmentEntriesMax ? seq - kSegmentEntriesMax : 0));
-    DUNLIN_ASSIGN(const bool found, select.bind(3, stored(seq)).step());
+    DUNLIN_ASSIGN(
+        const bool found,
+        select.with(log.id, seq > kSegmentEntriesMax ? seq - kSegmentEntriesMax : 0, seq).step());
     if (!found) break;
     FollowedSegment segment;
     segment.interval = {loaded(select.integer(0)), loaded(select.integer(1))};

@@ -325,9 +325,7 @@ Result<Reader::Impl::Counts> Reader::Impl::count() {
   for (int i = 0; i < 4; ++i) now[static_cast<std::size_t>(i)] = select_counts.integer(i);
   select_counts.reset();
   std::size_t names = 0;
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select_names.step());
-    if (!more) break;
+  DUNLIN_FOR_EACH_ROW(select_names) {
     names = names * 31 + std::hash<std::string_view>{}(select_names.text(0));
   }
   now.back() = static_cast<std::int64_t>(names);

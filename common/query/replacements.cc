@@ -44,9 +44,7 @@ Result<Replacements> Replacements::read(storage::Connection& db, const std::stri
     while (next.contains(node)) node = next.at(node);
     return node;
   };
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select.step());
-    if (!more) break;
+  DUNLIN_FOR_EACH_ROW(select) {
     const std::string old_node(select.text(0)), new_node(select.text(1));
     if (end_of(new_node) == old_node) next.erase(new_node);
     next[old_node] = new_node;

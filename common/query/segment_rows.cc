@@ -111,8 +111,7 @@ Result<void> SegmentRows::read_fields(ColumnReader& in, const WantedFields& want
 
 Result<void> read_segment(storage::Statement& select_body, std::int64_t id, const Catalog::Log& log,
                           Seq first, Seq last, const WantedFields& wanted, SegmentRows& out) {
-  select_body.bind(1, id);
-  DUNLIN_ASSIGN(const bool found, select_body.step());
+  DUNLIN_ASSIGN(const bool found, select_body.with(id).step());
   if (!found) return {Errc::corrupt, "segment " + std::to_string(id) + " has no body"};
   const Result<void> decoded = out.decode(select_body.blob(0), log, first, last, wanted);
   select_body.reset();

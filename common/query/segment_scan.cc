@@ -116,19 +116,15 @@ Result<bool> SegmentScan::next_log() {
     const auto longest = static_cast<std::int64_t>(kSegmentEntriesMax);
     const std::int64_t from = std::max<std::int64_t>(seq_min, longest) - longest;
     if (!body_.prepared()) DUNLIN_TRY(prepare());
-    segments_.bind(1, log.id).bind(2, from).bind(3, filter_.seq_max);
-    segments_.bind(4, seq_min).bind(5, std::int64_t{filter_.timed});
-    segments_.bind(6, filter_.time_min).bind(7, filter_.time_max);
-    segments_.bind(8, std::int64_t{filter_.untimed});
+    segments_.with(log.id, from, filter_.seq_max, seq_min, filter_.timed, filter_.time_min,
+                   filter_.time_max, filter_.untimed);
     return true;
   }
   return false;
 }
 
 Result<bool> SegmentScan::next_segment() {
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, segments_.step());
-    if (!more) return false;
+  DUNLIN_FOR_EACH_ROW(segments_) {
     const auto first = static_cast<Seq>(segments_.integer(1));
     const auto last = static_cast<Seq>(segments_.integer(2));
     if (last <= seen_ || first > log_->last ||
@@ -144,6 +140,7 @@ Result<bool> SegmentScan::next_segment() {
     next_part_ = 0;
     return true;
   }
+  return false;
 }
 
 // Decodes a segment unless it is already cached. Joins request the same segment repeatedly.

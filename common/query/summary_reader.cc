@@ -51,8 +51,7 @@ void SummaryReader::end() {
 
 Result<const SummaryReader::Log*> SummaryReader::find(
     const Catalog::Log& log, const std::map<std::int64_t, storage::Rollbacks>& rollbacks) {
-  select_log_.bind(1, ByteView(log.log.node.bytes)).bind(2, storage::stored(log.log.epoch.value));
-  DUNLIN_ASSIGN(const bool found, select_log_.bind(3, storage::stored(log.log.track.value)).step());
+  DUNLIN_ASSIGN(const bool found, select_log_.with(log.log).step());
   if (!found) return nullptr;
   Log out{.id = select_log_.integer(0)};
   CborReader reader(select_log_.blob(1));
@@ -75,23 +74,19 @@ Result<std::optional<SummaryReader::Days>> SummaryReader::days_of(const std::str
       db_.prepare("SELECT min((SELECT min(day) FROM days WHERE log = l.id AND field = f.id)),"
                   " max((SELECT max(day) FROM days WHERE log = l.id AND field = f.id))"
                   " FROM fields f, logs l WHERE f.stream = ?1"));
-  DUNLIN_TRY(select.bind(1, stream).step());
+  DUNLIN_TRY(select.with(stream).step());
   if (sqlite3_column_type(select.raw(), 0) == SQLITE_NULL) return {std::nullopt};
   return std::optional(Days{select.integer(0), select.integer(1)});
 }
 
 Result<void> SummaryReader::read(const Log& log, const SummaryField& field, Range range,
                                  const TakeHour& take) {
-  select_field_.bind(1, field.stream).bind(2, field.name);
-  DUNLIN_ASSIGN(const bool known, select_field_.step());
+  DUNLIN_ASSIGN(const bool known, select_field_.with(field.stream, field.name).step());
   if (!known) return {};
   const std::int64_t id = select_field_.integer(0);
   select_field_.reset();
-  select_days_.bind(1, log.id).bind(2, id);
-  select_days_.bind(3, day_of(range.first)).bind(4, day_of(range.last));
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select_days_.step());
-    if (!more) return {};
+  select_days_.with(log.id, id, day_of(range.first), day_of(range.last));
+  DUNLIN_FOR_EACH_ROW(select_days_) {
     const UtcMicros begin = select_days_.integer(0) * kDayMicros;
     const Result<DayTotals> day = decode_day(select_days_.blob(1));
     if (!day.ok()) {
@@ -108,6 +103,7 @@ Result<void> SummaryReader::read(const Log& log, const SummaryField& field, Rang
       }
     }
   }
+  return {};
 }
 
 }  // namespace dunlin::query

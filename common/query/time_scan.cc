@@ -59,7 +59,7 @@ Result<void> TimeScan::add_sources(bool anchored) {
             ") a CROSS JOIN segments s ON s.id = a.segment GROUP BY s.id" + order}) {
     Source& source = sources_.emplace_back();
     DUNLIN_ASSIGN(source.segments, db_->prepare(sql));
-    source.segments.bind(1, filter_.time_min).bind(2, filter_.time_max);
+    source.segments.with(filter_.time_min, filter_.time_max);
   }
   // Never switch the query for segments timed since boot to a more selective one. SQLite computes
   // that query's whole result before it returns the first row, so a switch would save nothing.
@@ -98,7 +98,7 @@ Result<void> TimeScan::list_logs(Source& source) {
                              ") AND time_max >= ?1 AND time_min <= ?2 AND time_min <= time_max"
                              " ORDER BY 6" +
                              (newest ? " DESC" : "")));
-  source.segments.bind(1, filter_.time_min).bind(2, filter_.time_max);
+  source.segments.with(filter_.time_min, filter_.time_max);
   source.passed_max = ScanFilter::kHighest;
   return {};
 }
@@ -137,9 +137,9 @@ Result<Seq> TimeScan::first_fresh(const Source& source) {
   const std::int64_t first = source.segments.integer(2);
   if (repeats_) return static_cast<Seq>(first);
   constexpr auto kLongest = static_cast<std::int64_t>(kSegmentEntriesMax);
-  earlier_.bind(1, source.segments.integer(1)).bind(2, first - kLongest);
-  earlier_.bind(3, first).bind(4, source.segments.integer(3));
-  DUNLIN_TRY(earlier_.step());
+  DUNLIN_TRY(
+      earlier_.with(source.segments.integer(1), first - kLongest, first, source.segments.integer(3))
+          .step());
   const std::int64_t last = earlier_.integer(0);
   earlier_.reset();
   return static_cast<Seq>(std::max(first, last + 1));

@@ -76,17 +76,15 @@ void Compactor::committed(const Changes& changes, std::span<const WriteOutcome> 
 
 Result<std::vector<StoredSpan>> Compactor::window(std::int64_t row, Seq from) {
   std::vector<StoredSpan> spans;
-  select_window_.bind(1, row).bind(2, static_cast<std::int64_t>(from));
-  select_window_.bind(3, std::int64_t{kWindow});
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select_window_.step());
-    if (!more) return spans;
+  select_window_.with(row, from, kWindow);
+  DUNLIN_FOR_EACH_ROW(select_window_) {
     const auto number = [&](int column) {
       return static_cast<std::uint64_t>(select_window_.integer(column));
     };
     spans.push_back({select_window_.integer(0), number(1), number(2), number(3), number(4),
                      select_window_.integer(5), select_window_.integer(6)});
   }
+  return spans;
 }
 
 Result<std::optional<Compactor::Replacement>> Compactor::next(const LogId& log, std::int64_t row,
@@ -127,8 +125,7 @@ Result<std::optional<Compactor::Replacement>> Compactor::next(const LogId& log, 
 }
 
 Result<Bytes> Compactor::body(const StoredSpan& span) {
-  select_body_.bind(1, span.id);
-  DUNLIN_ASSIGN(const bool found, select_body_.step());
+  DUNLIN_ASSIGN(const bool found, select_body_.with(span.id).step());
   const ByteView bytes = found ? select_body_.blob(0) : ByteView();
   Bytes copy(bytes.begin(), bytes.end());
   select_body_.reset();

@@ -36,15 +36,14 @@ Result<std::vector<std::int64_t>> find(
     const std::function<bool(const LogId&, const KnownNode&)>& unwanted) {
   std::vector<std::int64_t> found;
   DUNLIN_ASSIGN(Statement logs, db.prepare(kLogs));
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, logs.step());
-    if (!more) return found;
+  DUNLIN_FOR_EACH_ROW(logs) {
     DUNLIN_ASSIGN(const LogId log, read_log_id(logs, 1));
     const KnownNode node{log.node, copied(logs.blob(4)), std::string(logs.text(5)),
                          copied(logs.blob(6))};
     const bool ours = own.find(log.node.to_string()) != std::string::npos;
     if (!ours && unwanted(log, node)) found.push_back(logs.integer(0));
   }
+  return found;
 }
 
 }  // namespace
@@ -66,9 +65,7 @@ Result<void> note_interest(const std::string& path, const NodeId& self,
   if (!known) own += (own.empty() ? "" : " ") + self.to_string();
   if (former.empty()) {
     DUNLIN_ASSIGN(Statement nodes, db.prepare("SELECT DISTINCT lower(hex(node)) FROM logs"));
-    while (true) {
-      DUNLIN_ASSIGN(const bool more, nodes.step());
-      if (!more) break;
+    DUNLIN_FOR_EACH_ROW(nodes) {
       if (own.find(nodes.text(0)) == std::string::npos) own += " " + std::string(nodes.text(0));
     }
   }
@@ -98,8 +95,7 @@ Result<std::size_t> forget_logs(const std::string& path, const NodeId& self,
   for (const std::int64_t log : logs) {
     DUNLIN_ASSIGN(Transaction transaction, Transaction::begin(db));
     for (const char* sql : kDeletions) {
-      DUNLIN_ASSIGN(Statement statement, db.prepare(sql));
-      DUNLIN_TRY(statement.bind(1, log).run());
+      DUNLIN_TRY(db.run(sql, log));
     }
     DUNLIN_TRY(transaction.commit());
   }

@@ -14,17 +14,16 @@ constexpr std::int64_t kForkRow = 2048;  // storage overhead of a row in `forks`
 Result<std::int64_t> Forks::room(const NodeId& node) {
   DUNLIN_ASSIGN(Statement sum, db_.prepare("SELECT total(length(body) + ?2) FROM forks"
                                            " JOIN logs ON logs.id = log WHERE node = ?1"));
-  DUNLIN_TRY(sum.bind(1, ByteView(node.bytes)).bind(2, kForkRow).step());
+  DUNLIN_TRY(sum.with(node.bytes, kForkRow).step());
   return kBytesMax - sum.integer(0);
 }
 
 Result<bool> Forks::keep(std::int64_t log, const Branch& branch, std::int64_t& room) {
-  DUNLIN_ASSIGN(Statement insert,
-                db_.prepare("INSERT OR IGNORE INTO forks(log, seq, hash, body)"
-                            " SELECT ?1, ?2, ?3, ?4 WHERE ?5"
-                            " OR NOT EXISTS(SELECT 1 FROM forks WHERE log = ?1)"));
-  insert.bind(1, log).bind(2, stored(branch.seq)).bind(3, ByteView(branch.after));
-  DUNLIN_TRY(insert.bind(4, branch.body).bind(5, std::int64_t{room > 0}).run());
+  DUNLIN_TRY(
+      db_.run("INSERT OR IGNORE INTO forks(log, seq, hash, body)"
+              " SELECT ?1, ?2, ?3, ?4 WHERE ?5"
+              " OR NOT EXISTS(SELECT 1 FROM forks WHERE log = ?1)",
+              log, branch.seq, branch.after, branch.body, room > 0));
   const bool kept = sqlite3_changes(db_.raw()) != 0;
   if (kept) room -= kForkRow + static_cast<std::int64_t>(branch.body.size());
   return kept;
@@ -37,7 +36,7 @@ Result<std::uint64_t> Forks::count() {
 
 Result<std::uint64_t> Forks::count_of(std::int64_t log) {
   DUNLIN_ASSIGN(Statement select, db_.prepare("SELECT count(*) FROM forks WHERE log = ?1"));
-  DUNLIN_TRY(select.bind(1, log).step());
+  DUNLIN_TRY(select.with(log).step());
   return loaded(select.integer(0));
 }
 

@@ -6,8 +6,7 @@ Result<void> store_last_seen(Connection& db, const std::vector<LastSeen>& last_s
   if (last_seen.empty()) return {};
   DUNLIN_ASSIGN(Statement upsert, db.prepare("INSERT INTO sightings(node, at) VALUES(?1, ?2)"
                                              " ON CONFLICT(node) DO UPDATE SET at = excluded.at"));
-  for (const LastSeen& seen : last_seen)
-    DUNLIN_TRY(upsert.bind(1, ByteView(seen.node.bytes)).bind(2, seen.at).run());
+  for (const LastSeen& seen : last_seen) DUNLIN_TRY(upsert.run(seen.node.bytes, seen.at));
   return {};
 }
 

@@ -16,9 +16,7 @@ Result<void> LogStore::load_rows() {
   last_segment_ = std::max(newest, arrivals_.newest());
   DUNLIN_ASSIGN(Statement select,
                 db_.prepare("SELECT id, node, epoch, track, bytes, segments, state FROM logs"));
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select.step());
-    if (!more) return {};
+  DUNLIN_FOR_EACH_ROW(select) {
     DUNLIN_ASSIGN(const LogId log, read_log_id(select, 1));
     Result<LogState> state = decode_log_state(log, select.blob(6));
     if (!state.ok()) return as_corrupt(state.error());
@@ -27,6 +25,7 @@ Result<void> LogStore::load_rows() {
     compactor_.opened(log, row.segments, row.bytes);
     adopt(std::move(row));
   }
+  return {};
 }
 
 Result<LogStore::Contents> LogStore::load() {
@@ -37,9 +36,7 @@ Result<LogStore::Contents> LogStore::load() {
   DUNLIN_ASSIGN(Statement nodes,
                 db_.prepare("SELECT node, public_key, name, certificate, ifnull(at, 0)"
                             " FROM nodes LEFT JOIN sightings USING(node)"));
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, nodes.step());
-    if (!more) break;
+  DUNLIN_FOR_EACH_ROW(nodes) {
     KnownNode known;
     const ByteView id = nodes.blob(0);
     if (id.size() != known.node.bytes.size())
@@ -75,16 +72,12 @@ Result<LogStore::Contents> LogStore::load() {
   DUNLIN_ASSIGN(contents.own_timeless_boot, read_meta_number(db_, "timeless_boot"));
   DUNLIN_ASSIGN(Statement forks, db_.prepare("SELECT DISTINCT node, epoch, track FROM logs"
                                              " JOIN forks ON log = logs.id"));
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, forks.step());
-    if (!more) break;
+  DUNLIN_FOR_EACH_ROW(forks) {
     DUNLIN_ASSIGN(const LogId log, read_log_id(forks, 0));
     contents.forked.push_back(log);
   }
   DUNLIN_ASSIGN(Statement revocations, db_.prepare("SELECT operation, hlc FROM revocations"));
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, revocations.step());
-    if (!more) break;
+  DUNLIN_FOR_EACH_ROW(revocations) {
     DUNLIN_ASSIGN(const Revoke revoke, revocation_of(revocations.blob(0)));
     contents.revocations.emplace_back(Hlc{loaded(revocations.integer(1))}, revoke);
   }
@@ -98,10 +91,8 @@ Result<void> LogStore::load_own_control(const LogRow& row, Contents& contents) {
     return sum;
   };
   const bool present = row.state.id().epoch == epoch_;
-  select_oldest_.bind(1, row.id).bind(2, 1).bind(3, 1);
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select_oldest_.step());
-    if (!more) return {};
+  select_oldest_.with(row.id, 1, 1);
+  DUNLIN_FOR_EACH_ROW(select_oldest_) {
     DUNLIN_ASSIGN(const std::vector<Entry> entries, entries_of(select_oldest_.blob(4)));
     for (const Entry& entry : entries) {
       for (const Op& op : entry.ops) {
@@ -125,6 +116,7 @@ Result<void> LogStore::load_own_control(const LogRow& row, Contents& contents) {
       }
     }
   }
+  return {};
 }
 
 }  // namespace dunlin::storage

@@ -56,8 +56,7 @@ Result<Connection> open_connection(const std::string& path) {
 
 Result<void> attach(Connection& db, const std::string& path, const std::string& schema) {
   return open_readable(path, [&](const std::string& uri) -> Result<void> {
-    DUNLIN_ASSIGN(Statement attach, db.prepare("ATTACH ?1 AS " + schema));
-    DUNLIN_TRY(attach.bind(1, std::string_view(uri)).run());
+    DUNLIN_TRY(db.run("ATTACH ?1 AS " + schema, uri));
     const Result<std::int64_t> read =
         db.query_integer("SELECT count(*) FROM " + schema + ".sqlite_schema");
     if (!read.ok()) (void)db.execute(("DETACH " + schema).c_str());

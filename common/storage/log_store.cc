@@ -40,8 +40,7 @@ Seq earliest_with(Seq seq) {
 Result<std::optional<Difference>> first_parting(Statement& farthest, std::int64_t row,
                                                 Interval shared, const EntryHashes& coming) {
   for (Seq next = shared.first; next <= shared.last;) {
-    farthest.bind(1, row).bind(2, stored(earliest_with(next))).bind(3, stored(next));
-    DUNLIN_ASSIGN(const bool held, farthest.step());
+    DUNLIN_ASSIGN(const bool held, farthest.with(row, earliest_with(next), next).step());
     if (!held) break;
     const auto found = first_difference(farthest.blob(0), coming);
     next = loaded(farthest.integer(1)) + 1;
@@ -133,18 +132,14 @@ Result<LogStore::LogRow> LogStore::row_of(const LogId& log, std::map<LogId, LogR
   if (const auto it = rows_.find(log); it != rows_.end()) return it->second;
   LogRow row{.id = 0, .state = LogState(log)};
   const Bytes state = encode_log_state(row.state);
-  insert_log_.bind(1, ByteView(log.node.bytes)).bind(2, stored(log.epoch.value));
-  insert_log_.bind(3, stored(log.track.value)).bind(4, ByteView(state));
-  DUNLIN_TRY(insert_log_.run());
+  DUNLIN_TRY(insert_log_.run(log, state));
   row.id = sqlite3_last_insert_rowid(db_.raw());
   return row;
 }
 
 Result<void> LogStore::write_row(const LogRow& row) {
   const Bytes state = encode_log_state(row.state);
-  update_log_.bind(1, row.id).bind(2, stored(row.bytes)).bind(3, stored(row.segments));
-  update_log_.bind(4, ByteView(state));
-  return update_log_.run();
+  return update_log_.run(row.id, row.bytes, row.segments, state);
 }
 
 // Replaces the committed state of a log.
@@ -193,9 +188,8 @@ Result<std::vector<WriteOutcome>> LogStore::write(const Changes& changes,
     changed[ack.log] = std::move(row);
   }
   for (const KnownNode& member : changes.members) {
-    insert_member_.bind(1, ByteView(member.node.bytes)).bind(2, ByteView(member.public_key));
-    insert_member_.bind(3, std::string_view(member.name)).bind(4, ByteView(member.certificate));
-    DUNLIN_TRY(insert_member_.run());
+    DUNLIN_TRY(
+        insert_member_.run(member.node.bytes, member.public_key, member.name, member.certificate));
   }
   for (const auto& [hlc, revoke] : changes.revocations) DUNLIN_TRY(keep_revocation(hlc, revoke));
   for (const Quarantined& refused : changes.refused) DUNLIN_TRY(quarantine().keep(refused));
@@ -224,16 +218,15 @@ Result<void> LogStore::allocate() {
 Result<void> LogStore::begin_epoch(Epoch epoch) {
   DUNLIN_TRY(keep_own_hlc());
   epoch_ = epoch;
-  DUNLIN_ASSIGN(Statement upsert,
-                db_.prepare("INSERT INTO meta(key, value) VALUES('epoch', ?1)"
-                            " ON CONFLICT(key) DO UPDATE SET value = excluded.value"));
-  return upsert.bind(1, stored(epoch.value)).run();
+  return db_.run(
+      "INSERT INTO meta(key, value) VALUES('epoch', ?1)"
+      " ON CONFLICT(key) DO UPDATE SET value = excluded.value",
+      epoch.value);
 }
 
 Result<void> LogStore::insert_boot_spans(std::int64_t segment, const SegmentInfo& info) {
   for (const BootSpan& span : info.boots) {
-    insert_boot_span_.bind(1, segment).bind(2, stored(span.boot));
-    DUNLIN_TRY(insert_boot_span_.bind(3, span.low).bind(4, span.high).run());
+    DUNLIN_TRY(insert_boot_span_.run(segment, span.boot, span.low, span.high));
   }
   return {};
 }
@@ -292,9 +285,8 @@ Result<WriteOutcome> LogStore::store_segment(const SegmentRecord& segment,
 Result<void> LogStore::insert(LogRow& row, const SegmentRecord& segment) {
   const SegmentInfo& info = segment.info;
   const Bytes streams = encode_stream_ids(info.streams);
-  insert_segment_.bind(1, row.id).bind(2, stored(info.first)).bind(3, stored(info.last));
-  insert_segment_.bind(4, info.time_min).bind(5, info.time_max).bind(6, stored(info.readings));
-  insert_segment_.bind(7, ByteView(streams)).bind(8, ByteView(*segment.bytes));
+  insert_segment_.with(row.id, info.first, info.last, info.time_min, info.time_max, info.readings,
+                       streams, *segment.bytes);
   // Never reuse a segment id, because we derive a segment's age from its id.
   DUNLIN_TRY(insert_segment_.bind(9, ++last_segment_).run());
   row.state.admit(info);
@@ -333,7 +325,7 @@ Result<std::optional<Difference>> LogStore::difference(const LogRow& row,
 Result<std::optional<LogState::Sealed>> LogStore::end_of(const LogRow& row) {
   const LogId& log = row.state.id();
   DUNLIN_ASSIGN(Statement select, db_.prepare("SELECT operation FROM revocations WHERE node = ?1"));
-  DUNLIN_ASSIGN(const bool revoked, select.bind(1, ByteView(log.node.bytes)).step());
+  DUNLIN_ASSIGN(const bool revoked, select.with(log.node.bytes).step());
   if (!revoked) return row.state.sealed();
   DUNLIN_ASSIGN(const Revoke revoke, revocation_of(select.blob(0)));
   const Revoke::End* end = revoke.end_of(log);
@@ -369,8 +361,8 @@ Result<std::optional<SegmentRecord>> LogStore::winner(const LogRow& row,
   DUNLIN_ASSIGN(const bool wins_here, wins(row, segment, parting));
   if (!wins_here) return won;
   // If a stored segment contains the winning segment's first entry, splice the two together.
-  select_earliest_.bind(1, row.id).bind(2, stored(earliest_with(info.first)));
-  DUNLIN_ASSIGN(const bool around, select_earliest_.bind(3, stored(info.first)).step());
+  DUNLIN_ASSIGN(const bool around,
+                select_earliest_.with(row.id, earliest_with(info.first), info.first).step());
   if (!around) return std::optional(segment);
   Result<std::optional<SegmentRecord>> record = joined(select_earliest_.blob(0), segment);
   select_earliest_.reset();
@@ -388,8 +380,8 @@ Result<std::optional<Hash>> LogStore::hash_at(const LogRow& row, Seq seq) {
 // versions differ. Keeps as many segments as the quota allows, because they may be the only copies.
 Result<void> LogStore::set_aside(LogRow& row, Seq from, const SegmentInfo& winner, Seq parting) {
   DUNLIN_ASSIGN(Statement select, db_.prepare("SELECT first, last, body FROM segments"
-                                              " WHERE log = ?1 AND first >= ?2 AND last >= ?3"));
-  select.bind(1, row.id).bind(2, stored(from)).bind(3, stored(parting));
+                                              " WHERE log = ?1 AND first >= ?2 AND last >= ?3",
+                                              row.id, from, parting));
   Forks forks(db_);
   DUNLIN_ASSIGN(std::int64_t room, forks.room(row.state.id().node));
   for (bool first = true; first || room > 0; first = false) {
@@ -412,9 +404,7 @@ Result<void> LogStore::apply_control(const SegmentRecord& segment,
   for (const Entry& entry : segment.control) {
     for (const Op& op : entry.ops) {
       if (const auto* open = std::get_if<Open>(&op)) {
-        insert_node_.bind(1, ByteView(log.node.bytes)).bind(2, ByteView(open->public_key));
-        insert_node_.bind(3, std::string_view(open->name));
-        DUNLIN_TRY(insert_node_.run());
+        DUNLIN_TRY(insert_node_.run(log.node.bytes, open->public_key, open->name));
       } else if (const auto* seal = std::get_if<Seal>(&op)) {
         const LogId target{log.node, seal->epoch, seal->track};
         DUNLIN_ASSIGN(LogRow row, row_of(target, changed));
@@ -439,8 +429,7 @@ Result<void> LogStore::keep_revocation(Hlc hlc, const Op& op) {
   Bytes operation;
   CborWriter writer(operation);
   encode_op(writer, op);
-  insert_revocation_.bind(1, ByteView(std::get<Revoke>(op).node.bytes)).bind(2, stored(hlc.value));
-  DUNLIN_TRY(insert_revocation_.bind(3, ByteView(operation)).run());
+  DUNLIN_TRY(insert_revocation_.run(std::get<Revoke>(op).node.bytes, hlc.value, operation));
   return note_redefined();
 }
 
@@ -451,19 +440,14 @@ Result<void> LogStore::apply_definition(const LogId& log, Seq seq, const Op& op)
     Bytes definition;
     CborWriter writer(definition);
     encode_op(writer, op);
-    insert_stream_.bind(1, ByteView(log.node.bytes)).bind(2, stored(log.epoch.value));
-    insert_stream_.bind(3, stored(define->id)).bind(4, stored(define->version));
-    insert_stream_.bind(5, std::string_view(define->schema.name)).bind(6, ByteView(definition));
-    return insert_stream_.run();
+    return insert_stream_.run(log.node.bytes, log.epoch.value, define->id, define->version,
+                              define->schema.name, definition);
   }
   const auto* anchor = std::get_if<TimeAnchor>(&op);
   if (anchor == nullptr || anchor->monotonic_us < 0 || anchor->utc_us < 0)
     return {};  // ignore an impossible time
-  insert_anchor_.bind(1, ByteView(log.node.bytes)).bind(2, stored(log.epoch.value));
-  insert_anchor_.bind(3, stored(anchor->boot)).bind(4, stored(seq));
-  insert_anchor_.bind(5, std::string_view(anchor->boot_id)).bind(6, anchor->monotonic_us);
-  insert_anchor_.bind(7, anchor->utc_us).bind(8, stored(anchor->uncertainty_us));
-  return insert_anchor_.run();
+  return insert_anchor_.run(log.node.bytes, log.epoch.value, anchor->boot, seq, anchor->boot_id,
+                            anchor->monotonic_us, anchor->utc_us, anchor->uncertainty_us);
 }
 
 // Increments a counter in `meta` that makes open readers reload their cached schemas.
@@ -479,9 +463,7 @@ Result<void> LogStore::apply_definitions_again(const LogRow& row) {
   DUNLIN_TRY(note_redefined());
   for (const char* sql : {"DELETE FROM streams WHERE node = ?1 AND epoch = ?2",
                           "DELETE FROM anchors WHERE node = ?1 AND epoch = ?2"}) {
-    DUNLIN_ASSIGN(Statement clear, db_.prepare(sql));
-    clear.bind(1, ByteView(log.node.bytes)).bind(2, stored(log.epoch.value));
-    DUNLIN_TRY(clear.run());
+    DUNLIN_TRY(db_.run(sql, log.node.bytes, log.epoch.value));
   }
   DUNLIN_ASSIGN(const std::vector<StoredSegment> newest_first,
                 read_row(row.id, {1, kSeqMax}, std::numeric_limits<std::uint64_t>::max()));
@@ -521,13 +503,12 @@ Result<void> LogStore::cut(LogRow& row, Seq last, const Hash& hash) {
 }
 
 Result<void> LogStore::delete_range(LogRow& row, Interval interval) {
-  delete_range_.bind(1, row.id).bind(2, stored(interval.first)).bind(3, stored(interval.last));
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, delete_range_.step());
-    if (!more) return {};
+  delete_range_.with(row.id, interval.first, interval.last);
+  DUNLIN_FOR_EACH_ROW(delete_range_) {
     row.bytes -= loaded(delete_range_.integer(0));
     row.segments -= 1;
   }
+  return {};
 }
 
 Result<void> LogStore::delete_segments(const Release& release, std::map<LogId, LogRow>& changed) {
@@ -535,8 +516,10 @@ Result<void> LogStore::delete_segments(const Release& release, std::map<LogId, L
   DUNLIN_TRY(delete_range(row, release.interval));
   // Compaction may have merged the entries to delete into a larger segment. In that case they stay
   // stored until a later request deletes that whole segment.
-  select_farthest_.bind(1, row.id).bind(2, stored(earliest_with(release.interval.first)));
-  DUNLIN_ASSIGN(const bool found, select_farthest_.bind(3, stored(release.interval.first)).step());
+  DUNLIN_ASSIGN(
+      const bool found,
+      select_farthest_.with(row.id, earliest_with(release.interval.first), release.interval.first)
+          .step());
   const bool merged = found && loaded(select_farthest_.integer(1)) >= release.interval.last;
   select_farthest_.reset();
   if (!merged) row.state.release(release.interval, release.before, release.after);
@@ -570,19 +553,17 @@ Result<std::uint64_t> LogStore::compact_step() {
 Result<void> LogStore::replace(const Compactor::Replacement& replacement, LogRow& row) {
   DUNLIN_ASSIGN(Transaction transaction, Transaction::begin(db_));
   for (const StoredSpan& span : replacement.gone) {
-    DUNLIN_TRY(delete_one_.bind(1, span.id).run());
+    DUNLIN_TRY(delete_one_.run(span.id));
     row.bytes -= span.bytes;
     row.segments -= 1;
   }
   if (replacement.merged) {
     const SegmentInfo& info = replacement.merged->info;
     const Bytes streams = encode_stream_ids(info.streams);
-    update_segment_.bind(1, replacement.into.id).bind(2, stored(info.first));
-    update_segment_.bind(3, stored(info.last)).bind(4, info.time_min).bind(5, info.time_max);
-    update_segment_.bind(6, stored(info.readings)).bind(7, ByteView(streams));
-    update_segment_.bind(8, ByteView(*replacement.merged->bytes));
-    DUNLIN_TRY(update_segment_.run());
-    DUNLIN_TRY(delete_boot_spans_.bind(1, replacement.into.id).run());
+    DUNLIN_TRY(update_segment_.run(replacement.into.id, info.first, info.last, info.time_min,
+                                   info.time_max, info.readings, streams,
+                                   *replacement.merged->bytes));
+    DUNLIN_TRY(delete_boot_spans_.run(replacement.into.id));
     DUNLIN_TRY(insert_boot_spans(replacement.into.id, info));
     row.bytes += replacement.merged->bytes->size();
     row.bytes -= replacement.into.bytes;
@@ -601,13 +582,9 @@ Result<std::vector<StoredSegment>> LogStore::read(const LogId& log, Interval wan
 Result<std::vector<StoredSegment>> LogStore::read_row(std::int64_t row, Interval wanted,
                                                       std::uint64_t bytes_max) {
   std::vector<StoredSegment> found;
-  select_newest_.bind(1, row).bind(2, stored(earliest_with(wanted.first)));
-  select_newest_.bind(3, stored(wanted.last));
-  select_newest_.bind(4, stored(wanted.first));
+  select_newest_.with(row, earliest_with(wanted.first), wanted.last, wanted.first);
   std::uint64_t total = 0;
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select_newest_.step());
-    if (!more) return found;
+  DUNLIN_FOR_EACH_ROW(select_newest_) {
     const ByteView body = select_newest_.blob(2);
     total += body.size();
     if (!found.empty() && total > bytes_max) {
@@ -617,6 +594,7 @@ Result<std::vector<StoredSegment>> LogStore::read_row(std::int64_t row, Interval
     found.push_back({{loaded(select_newest_.integer(0)), loaded(select_newest_.integer(1))},
                      Bytes(body.begin(), body.end())});
   }
+  return found;
 }
 
 Result<std::vector<OldSegment>> LogStore::oldest(const LogId& log, std::uint64_t bytes_min,
@@ -644,11 +622,8 @@ Result<std::vector<OldSegment>> LogStore::collect_oldest(const LogRow& row, cons
   std::vector<OldSegment> found;
   std::size_t young = 0;
   std::uint64_t total = 0;
-  select_oldest_.bind(1, row.id).bind(2, stored(earliest_with(what.from)));
-  select_oldest_.bind(3, stored(what.from));
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select_oldest_.step());
-    if (!more) break;
+  select_oldest_.with(row.id, earliest_with(what.from), what.from);
+  DUNLIN_FOR_EACH_ROW(select_oldest_) {
     const Interval interval{loaded(select_oldest_.integer(0)), loaded(select_oldest_.integer(1))};
     const bool keep = what.arrived_by &&
                       (select_oldest_.integer(3) > *what.arrived_by ||
@@ -689,7 +664,7 @@ Result<std::vector<OldSegment>> LogStore::first_arrived(std::uint64_t bytes_min,
   // First work out how many bytes to delete from each log, by counting the segments that arrived
   // earliest. Then take that many bytes from the start of each log, where its oldest entries are.
   std::map<std::int64_t, std::uint64_t> shares;
-  select_first_arrived_.bind(1, track ? stored(track->value) : -1);
+  select_first_arrived_.with(track ? stored(track->value) : -1);
   std::uint64_t total = 0;
   std::optional<std::int64_t> newest;
   if (age.count() > 0) newest = arrivals_.held_for(age);

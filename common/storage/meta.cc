@@ -6,7 +6,7 @@ namespace dunlin::storage {
 
 Result<std::string> read_meta(Connection& db, std::string_view key) {
   DUNLIN_ASSIGN(Statement select, db.prepare("SELECT value FROM meta WHERE key = ?1"));
-  DUNLIN_ASSIGN(const bool known, select.bind(1, key).step());
+  DUNLIN_ASSIGN(const bool known, select.with(key).step());
   return known ? std::string(select.text(0)) : "";
 }
 
@@ -18,10 +18,10 @@ Result<std::uint64_t> read_meta_number(Connection& db, std::string_view key) {
 }
 
 Result<void> write_meta(Connection& db, std::string_view key, std::string_view value) {
-  DUNLIN_ASSIGN(Statement upsert,
-                db.prepare("INSERT INTO meta(key, value) VALUES(?1, ?2)"
-                           " ON CONFLICT(key) DO UPDATE SET value = excluded.value"));
-  return upsert.bind(1, key).bind(2, value).run();
+  return db.run(
+      "INSERT INTO meta(key, value) VALUES(?1, ?2)"
+      " ON CONFLICT(key) DO UPDATE SET value = excluded.value",
+      key, value);
 }
 
 }  // namespace dunlin::storage

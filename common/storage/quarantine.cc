@@ -28,9 +28,8 @@ Result<void> Quarantine::keep(const Quarantined& refused) {
                             " times = times + 1, released = 0"));
   const Hash hash = sha256(*refused.bytes);
   const std::string_view reason = to_string(refused.reason);
-  insert.bind(1, ByteView(refused.peer.bytes)).bind(2, reason);
-  insert.bind(3, std::string_view(refused.detail)).bind(4, refused.at);
-  DUNLIN_TRY(insert.bind(5, ByteView(hash)).bind(6, ByteView(*refused.bytes)).run());
+  DUNLIN_TRY(
+      insert.run(refused.peer.bytes, reason, refused.detail, refused.at, hash, *refused.bytes));
   while (true) {
     DUNLIN_ASSIGN(Statement sum,
                   db_.prepare("SELECT count(*), total(length(body)) FROM quarantine"));
@@ -38,12 +37,12 @@ Result<void> Quarantine::keep(const Quarantined& refused) {
     const bool fits = sum.integer(0) <= kItemsMax && sum.integer(1) <= kQuarantineBytesMax;
     sum.reset();
     if (fits) return {};
-    DUNLIN_ASSIGN(Statement remove,
-                  db_.prepare("DELETE FROM quarantine WHERE id = (SELECT id FROM quarantine"
-                              " WHERE peer = (SELECT peer FROM quarantine GROUP BY peer"
-                              " ORDER BY sum(length(body) + ?1) DESC LIMIT 1)"
-                              " ORDER BY at, id LIMIT 1)"));
-    DUNLIN_TRY(remove.bind(1, kItemRow).run());
+    DUNLIN_TRY(
+        db_.run("DELETE FROM quarantine WHERE id = (SELECT id FROM quarantine"
+                " WHERE peer = (SELECT peer FROM quarantine GROUP BY peer"
+                " ORDER BY sum(length(body) + ?1) DESC LIMIT 1)"
+                " ORDER BY at, id LIMIT 1)",
+                kItemRow));
   }
 }
 
@@ -56,13 +55,12 @@ Result<std::vector<Quarantine::Item>> Quarantine::list() {
                             " length(body), 0 FROM forks JOIN logs ON logs.id = log)"
                             " ORDER BY id = 0, id"));
   std::vector<Item> items;
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select.step());
-    if (!more) return items;
+  DUNLIN_FOR_EACH_ROW(select) {
     items.push_back({select.integer(0), node_of(select.blob(1)), std::string(select.text(2)),
                      std::string(select.text(3)), select.integer(4), loaded(select.integer(5)),
                      loaded(select.integer(6)), select.integer(7) != 0});
   }
+  return items;
 }
 
 Result<std::uint64_t> Quarantine::count() {
@@ -71,14 +69,12 @@ Result<std::uint64_t> Quarantine::count() {
 }
 
 Result<bool> Quarantine::release(std::int64_t id) {
-  DUNLIN_ASSIGN(Statement update, db_.prepare("UPDATE quarantine SET released = 1 WHERE id = ?1"));
-  DUNLIN_TRY(update.bind(1, id).run());
+  DUNLIN_TRY(db_.run("UPDATE quarantine SET released = 1 WHERE id = ?1", id));
   return sqlite3_changes(db_.raw()) != 0;
 }
 
 Result<bool> Quarantine::discard(std::int64_t id) {
-  DUNLIN_ASSIGN(Statement remove, db_.prepare("DELETE FROM quarantine WHERE id = ?1"));
-  DUNLIN_TRY(remove.bind(1, id).run());
+  DUNLIN_TRY(db_.run("DELETE FROM quarantine WHERE id = ?1", id));
   return sqlite3_changes(db_.raw()) != 0;
 }
 
@@ -87,13 +83,12 @@ Result<std::vector<Quarantined>> Quarantine::released() {
   DUNLIN_ASSIGN(
       Statement select,
       db_.prepare("SELECT peer, body, id FROM quarantine WHERE released = 1 ORDER BY id"));
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select.step());
-    if (!more) return found;
+  DUNLIN_FOR_EACH_ROW(select) {
     const ByteView body = select.blob(1);
     found.push_back({node_of(select.blob(0)), Errc::untrusted, "", 0,
                      std::make_shared<const Bytes>(body.begin(), body.end()), select.integer(2)});
   }
+  return found;
 }
 
 }  // namespace dunlin::storage

@@ -36,11 +36,10 @@ Result<std::map<std::int64_t, Rollbacks>> read_rollbacks(Connection& db) {
   DUNLIN_ASSIGN(Statement select, db.prepare("SELECT substr(key, 11), value FROM meta"
                                              " WHERE key > 'rollbacks ' AND key < 'rollbacks!'"));
   std::map<std::int64_t, Rollbacks> rollbacks;
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select.step());
-    if (!more) return rollbacks;
+  DUNLIN_FOR_EACH_ROW(select) {
     rollbacks[select.integer(0)] = parse_rollbacks(std::string(select.text(1)));
   }
+  return rollbacks;
 }
 
 }  // namespace dunlin::storage

@@ -40,12 +40,11 @@ Result<Revoke> revocation_of(ByteView operation) {
 Result<std::map<NodeId, Revoke>> read_revocations(Connection& db) {
   DUNLIN_ASSIGN(Statement select, db.prepare("SELECT operation FROM revocations"));
   std::map<NodeId, Revoke> revocations;
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select.step());
-    if (!more) return revocations;
+  DUNLIN_FOR_EACH_ROW(select) {
     DUNLIN_ASSIGN(const Revoke revoke, revocation_of(select.blob(0)));
     revocations[revoke.node] = revoke;
   }
+  return revocations;
 }
 
 }  // namespace dunlin::storage

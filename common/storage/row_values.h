@@ -1,6 +1,7 @@
 #pragma once
 
 #include <map>
+
 #include "common/log/entry.h"
 #include "common/log/log_id.h"
 #include "common/storage/sqlite.h"

@@ -14,15 +14,14 @@ Result<void> LogStore::scrub(std::uint64_t bytes_max) {
                               Seq last) -> Result<std::optional<Hash>> {
     if (const Hash* head = state.hash_after(last)) return std::optional(*head);
     if (!state.held().contains(Interval{last, last + 1})) return std::optional<Hash>();
-    select_next.bind(1, row).bind(2, static_cast<std::int64_t>(last + 1));
-    DUNLIN_ASSIGN(const bool found, select_next.step());
+    DUNLIN_ASSIGN(const bool found, select_next.with(row, last + 1).step());
     if (!found) return std::optional<Hash>();
     const Result<SegmentHeader> next = parse_segment(select_next.blob(0));
     const std::optional<Hash> before = next.ok() ? std::optional(next->before) : std::nullopt;
     select_next.reset();
     return before;
   };
-  select.bind(1, scrubbed_);
+  select.with(scrubbed_);
   for (std::uint64_t bytes = 0; bytes < bytes_max;) {
     DUNLIN_ASSIGN(const bool more, select.step());
     if (!more) {

@@ -36,8 +36,7 @@ Result<void> merge_shard(const std::string& database, const std::string& shard,
   DUNLIN_ASSIGN(Connection db, Connection::open(database, SQLITE_OPEN_READWRITE));
   db.on_progress(on_progress);
   DUNLIN_TRY(db.execute("PRAGMA synchronous = FULL"));
-  DUNLIN_ASSIGN(Statement attach, db.prepare("ATTACH ?1 AS shard"));
-  DUNLIN_TRY(attach.bind(1, std::string_view(shard)).run());
+  DUNLIN_TRY(db.run("ATTACH ?1 AS shard", shard));
   DUNLIN_ASSIGN(Transaction transaction, Transaction::begin(db));
   // A crash may have come after the commit and before the shard was deleted.
   const std::string mark = "merged " + std::filesystem::path(shard).filename().string();

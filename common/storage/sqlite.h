@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "common/log/log_id.h"
 #include "dunlin/bytes.h"
 #include "dunlin/result.h"
 
@@ -31,11 +32,24 @@ class Statement {
   Statement& bind(int index, std::string_view text);
   Statement& bind(int index, ByteView blob);
 
+  // Binds the parameters ?1, ?2 and so on. A value is an integer, a text, bytes, or a LogId, which
+  // fills three parameters: node, epoch and track. Unsigned integers keep their bits.
+  template <typename... Values>
+  Statement& with(const Values&... values) {
+    [[maybe_unused]] int index = 1;
+    (bind_next(index, values), ...);
+    return *this;
+  }
+
   // Moves to the next row; returns false after the last one. After false or an error the statement
   // is reset.
   Result<bool> step();
   // Runs a statement that returns no rows.
   Result<void> run();
+  template <typename... Values>
+  Result<void> run(const Values&... values) {
+    return with(values...).run();
+  }
   void reset();
 
   std::int64_t integer(int column) const { return sqlite3_column_int64(stmt_.get(), column); }
@@ -45,6 +59,20 @@ class Statement {
 
  private:
   friend class Connection;
+  template <typename Value>
+  void bind_next(int& index, const Value& value) {
+    if constexpr (std::is_same_v<Value, LogId>) {
+      bind(index++, ByteView(value.node.bytes));
+      bind_next(index, value.epoch.value);
+      bind_next(index, value.track.value);
+    } else if constexpr (std::is_integral_v<Value> || std::is_enum_v<Value>) {
+      bind(index++, static_cast<std::int64_t>(value));
+    } else if constexpr (std::is_convertible_v<Value, std::string_view>) {
+      bind(index++, std::string_view(value));
+    } else {
+      bind(index++, ByteView(value));
+    }
+  }
   struct Finalize {
     void operator()(sqlite3_stmt* stmt) const { sqlite3_finalize(stmt); }
   };
@@ -61,6 +89,17 @@ class Connection {
 
   Result<void> execute(const char* sql);
   Result<Statement> prepare(std::string_view sql);
+  // These functions bind the values as Statement::with() does.
+  template <typename... Values>
+  Result<Statement> prepare(std::string_view sql, const Values&... values) {
+    DUNLIN_ASSIGN(Statement statement, prepare(sql));
+    return std::move(statement.with(values...));
+  }
+  template <typename... Values>
+  Result<void> run(std::string_view sql, const Values&... values) {
+    DUNLIN_ASSIGN(Statement statement, prepare(sql));
+    return statement.run(values...);
+  }
   // Return the first column of the first row.
   Result<std::int64_t> query_integer(std::string_view sql);
   Result<std::string> query_text(std::string_view sql);
@@ -91,3 +130,15 @@ class Transaction {
 };
 
 }  // namespace dunlin::storage
+
+// Runs the block after it for each row of a Statement. After an error, the enclosing function
+// returns that error.
+#define DUNLIN_FOR_EACH_ROW(statement) \
+  DUNLIN_FOR_EACH_ROW_(DUNLIN_CONCAT(dunlin_row_, __LINE__), statement)
+#define DUNLIN_FOR_EACH_ROW_(row, statement)                    \
+  while (true)                                                  \
+    if (const Result<bool> row = (statement).step(); !row.ok()) \
+      return row.error();                                       \
+    else if (!*row)                                             \
+      break;                                                    \
+    else

@@ -30,17 +30,15 @@ Result<std::map<std::string, Interval>> read_snapshots(Connection& db) {
   DUNLIN_ASSIGN(
       Statement select,
       db.prepare("SELECT key, value FROM meta WHERE key > 'restated ' AND key < 'restated!'"));
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select.step());
-    if (!more) return all;
+  DUNLIN_FOR_EACH_ROW(select) {
     all.emplace(select.text(0), parse_snapshot_range(std::string(select.text(1))));
   }
+  return all;
 }
 
 Result<void> forget_snapshot(Connection& db, const LogId& log) {
   const std::string key = snapshot_key(log);
-  DUNLIN_ASSIGN(Statement erase, db.prepare("DELETE FROM meta WHERE key = ?1"));
-  return erase.bind(1, std::string_view(key)).run();
+  return db.run("DELETE FROM meta WHERE key = ?1", key);
 }
 
 // Returns a request to delete the entries before `keep`, rounded down to a segment boundary.
@@ -78,8 +76,7 @@ Result<void> roll_back_snapshot(Connection& db, const LogState& before, std::int
   if (before.released().empty() && parse_snapshot_range(known).last <= kept) return {};
   DUNLIN_TRY(forget_snapshot(db, before.id()));
   DUNLIN_ASSIGN(Statement select,
-                db.prepare("SELECT body FROM segments WHERE log = ?1 ORDER BY first DESC"));
-  select.bind(1, row);
+                db.prepare("SELECT body FROM segments WHERE log = ?1 ORDER BY first DESC", row));
   SegmentInfo found{.log = before.id()};
   while (!found.snapshot) {
     DUNLIN_ASSIGN(const bool more, select.step());

@@ -35,10 +35,10 @@ Result<void> ChangeList::begin(std::uint32_t mark, UtcMicros now) {
   mark_ = mark;
   // Record 0 of dunlin_changes holds the creation time of tables.db. If the clock has since been
   // set back before that time, use `now` instead.
-  DUNLIN_ASSIGN(storage::Statement created,
-                db_->prepare("INSERT INTO dunlin_changes(number, time) VALUES(0, ?1)"
-                             " ON CONFLICT DO UPDATE SET time = min(time, ?1)"));
-  DUNLIN_TRY(created.bind(1, now).run());
+  DUNLIN_TRY(
+      db_->run("INSERT INTO dunlin_changes(number, time) VALUES(0, ?1)"
+               " ON CONFLICT DO UPDATE SET time = min(time, ?1)",
+               now));
   DUNLIN_ASSIGN(since_, db_->query_integer("SELECT time FROM dunlin_changes WHERE number = 0"));
   DUNLIN_ASSIGN(newest_, db_->query_integer("SELECT max(number) FROM dunlin_changes"));
   DUNLIN_ASSIGN(insert_,
@@ -62,8 +62,7 @@ Result<void> ChangeList::insert(std::string_view table, ByteView before, ByteVie
   if (!insert_.prepared()) return {};
   const std::int64_t last = newest_;
   newest_ += kLineBytes + static_cast<std::int64_t>(before.size() + after.size());
-  insert_.bind(1, newest_).bind(2, std::int64_t{mark_}).bind(3, table).bind(4, before);
-  DUNLIN_TRY(insert_.bind(5, after).bind(6, std::int64_t{log}).bind(7, time).run());
+  DUNLIN_TRY(insert_.run(newest_, mark_, table, before, after, log, time));
   if (last / kTrimEach == newest_ / kTrimEach) return {};
   const std::string trim = "DELETE FROM dunlin_changes WHERE number BETWEEN 1 AND " +
                            std::to_string(newest_ - kListBytesMax);

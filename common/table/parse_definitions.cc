@@ -172,11 +172,9 @@ Result<TableInfo> read_table_info(Connection& db, const std::string& table,
   TableInfo info;
   DUNLIN_ASSIGN(Statement select,
                 db.prepare("SELECT name, type, \"notnull\", ifnull(dflt_value, ''), pk, hidden, cid"
-                           " FROM pragma_table_xinfo(?1)"));
-  select.bind(1, std::string_view(table));
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select.step());
-    if (!more) break;
+                           " FROM pragma_table_xinfo(?1)",
+                           table));
+  DUNLIN_FOR_EACH_ROW(select) {
     const std::string name = lower(select.text(0));
     if (std::find(known.begin(), known.end(), name) != known.end()) continue;
     if (select.integer(5) != 0) {
@@ -210,17 +208,15 @@ Result<void> read_indexes(Connection& db, const std::string& table, DefinitionId
                                            " ORDER BY seq DESC"));
   DUNLIN_ASSIGN(Statement info,
                 db.prepare("SELECT name, \"desc\" FROM pragma_index_xinfo(?1) WHERE key"));
-  list.bind(1, std::string_view(table));
+  list.with(table);
   while (true) {
     DUNLIN_ASSIGN(const bool more, list.step());
     if (!more) return {};
     if (list.integer(2) != 0) return cannot_merge("an index with WHERE is not supported");
     IndexDefinition index{.table = id, .unique = list.integer(1) != 0};
     const std::string name(list.text(0));
-    info.bind(1, std::string_view(name));
-    while (true) {
-      DUNLIN_ASSIGN(const bool column, info.step());
-      if (!column) break;
+    info.with(name);
+    DUNLIN_FOR_EACH_ROW(info) {
       if (info.text(0).empty()) return cannot_merge("an index of an expression is not supported");
       index.columns.push_back(lower(info.text(0)));
     }

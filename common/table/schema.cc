@@ -174,15 +174,14 @@ Result<void> Schema::load() {
   tables_.clear();
   DUNLIN_ASSIGN(Statement select, db_->prepare("SELECT number, id, time, definition"
                                                " FROM dunlin_definitions ORDER BY number"));
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select.step());
-    if (!more) return {};
+  DUNLIN_FOR_EACH_ROW(select) {
     CborReader reader(select.blob(3));
     const Result<Definition> definition = decode_definition(reader);
     if (!definition.ok()) return storage::as_corrupt(definition.error());
     DUNLIN_TRY(place(*definition, static_cast<std::uint32_t>(select.integer(0)),
                      loaded(select.integer(1)), select.integer(2), Ddl::skip));
   }
+  return {};
 }
 
 // Checks a column or index definition against its table.
@@ -226,7 +225,7 @@ Result<void> Schema::check(const Definition& definition, UtcMicros time) {
 Result<std::optional<UtcMicros>> Schema::time_of(DefinitionId id) {
   DUNLIN_ASSIGN(Statement select,
                 db_->prepare("SELECT time FROM dunlin_definitions WHERE id = ?1"));
-  DUNLIN_ASSIGN(const bool found, select.bind(1, stored(id)).step());
+  DUNLIN_ASSIGN(const bool found, select.with(id).step());
   return found ? std::optional<UtcMicros>(select.integer(0)) : std::nullopt;
 }
 
@@ -254,18 +253,16 @@ Result<void> Schema::make(const Definition& definition, DefinitionId id, UtcMicr
   Bytes canonical;
   CborWriter writer(canonical);
   encode_definition(writer, definition);
-  DUNLIN_ASSIGN(Statement insert,
-                db_->prepare("INSERT INTO dunlin_definitions(id, time, definition)"
-                             " VALUES(?1, ?2, ?3)"));
-  DUNLIN_TRY(insert.bind(1, stored(id)).bind(2, time).bind(3, ByteView(canonical)).run());
+  DUNLIN_TRY(
+      db_->run("INSERT INTO dunlin_definitions(id, time, definition)"
+               " VALUES(?1, ?2, ?3)",
+               id, time, canonical));
   const auto number = static_cast<std::uint32_t>(sqlite3_last_insert_rowid(db_->raw()));
   return place(definition, number, id, time, Ddl::run);
 }
 
 Result<void> Schema::set_time(DefinitionId id, UtcMicros time) {
-  DUNLIN_ASSIGN(Statement update,
-                db_->prepare("UPDATE dunlin_definitions SET time = ?2 WHERE id = ?1"));
-  DUNLIN_TRY(update.bind(1, stored(id)).bind(2, time).run());
+  DUNLIN_TRY(db_->run("UPDATE dunlin_definitions SET time = ?2 WHERE id = ?1", id, time));
   for (const auto& table : tables_) {
     if (table->id == id) {
       table->time = time;

@@ -134,17 +134,16 @@ Result<void> SnapshotWriter::add_definitions(bool agreed) {
   DUNLIN_ASSIGN(storage::Statement select,
                 store_.db().prepare("SELECT d.definition, time FROM dunlin_definitions d"
                                     " JOIN dunlin_authors a ON a.definition = id"
-                                    " WHERE log = ?1 AND time > 0 ORDER BY number"));
-  select.bind(1, std::int64_t{log});
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select.step());
-    if (!more) return {};
+                                    " WHERE log = ?1 AND time > 0 ORDER BY number",
+                                    log));
+  DUNLIN_FOR_EACH_ROW(select) {
     CborReader reader(select.blob(0));
     Result<Definition> definition = decode_definition(reader);
     if (!definition.ok()) return storage::as_corrupt(definition.error());
     if (store_.schema().is_agreed(*definition) != agreed) continue;
     builder_of(self_.log).add(*std::move(definition), select.integer(1));
   }
+  return {};
 }
 
 Result<void> SnapshotWriter::read_rows() {
@@ -152,8 +151,8 @@ Result<void> SnapshotWriter::read_rows() {
   const Bytes after = key_;
   DUNLIN_ASSIGN(storage::Statement rows,
                 store_.db().prepare("SELECT \"table\", key, state FROM dunlin_rows"
-                                    " WHERE (\"table\", key) > (?1, ?2) ORDER BY \"table\", key"));
-  rows.bind(1, std::int64_t{table_}).bind(2, ByteView(after));
+                                    " WHERE (\"table\", key) > (?1, ?2) ORDER BY \"table\", key",
+                                    table_, after));
   for (int n = 0; n < kRowsEachStep && ready_.empty(); ++n) {
     DUNLIN_ASSIGN(const bool more, rows.step());
     if (!more) {

@@ -116,9 +116,7 @@ Result<void> Store::reload() {
   numbers_.clear();
   DUNLIN_ASSIGN(Statement select, db_.prepare("SELECT number, node, epoch, track FROM dunlin_logs"
                                               " ORDER BY number"));
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select.step());
-    if (!more) break;
+  DUNLIN_FOR_EACH_ROW(select) {
     if (loaded(select.integer(0)) != logs_.size()) return {Errc::corrupt, "a log is missing"};
     DUNLIN_ASSIGN(logs_.emplace_back(), storage::read_log_id(select, 1));
     numbers_[logs_.back()] = static_cast<std::uint32_t>(logs_.size() - 1);
@@ -143,7 +141,7 @@ Result<LogCursor> Store::cursor(const LogId& log) {
   const auto known = numbers_.find(log);
   if (known == numbers_.end()) return LogCursor();
   Statement& select = select_cursor_;
-  DUNLIN_ASSIGN(const bool found, select.bind(1, std::int64_t{known->second}).step());
+  DUNLIN_ASSIGN(const bool found, select.with(known->second).step());
   if (!found) return {Errc::corrupt, "a log is missing"};
   CborReader reader(select.blob(0));
   Result<IntervalSet> taken = decode_intervals(reader);
@@ -157,7 +155,7 @@ Result<LogCursor> Store::cursor(const LogId& log) {
 Result<void> Store::set_cursor(const LogId& log, const LogCursor& cursor) {
   DUNLIN_ASSIGN(const std::uint32_t number, number_of(log));
   for (const auto& [charged, bytes] : std::exchange(charges_, {})) {
-    if (bytes != 0) DUNLIN_TRY(update_used_.bind(1, std::int64_t{charged}).bind(2, bytes).run());
+    if (bytes != 0) DUNLIN_TRY(update_used_.run(charged, bytes));
   }
   Bytes taken;
   CborWriter writer(taken);
@@ -171,9 +169,8 @@ Result<bool> Store::define(const Definition& definition, UtcMicros time, std::ui
   DUNLIN_ASSIGN(const std::optional<UtcMicros> known, schema_.time_of(id_of(definition)));
   DUNLIN_ASSIGN(const bool added, schema_.add(definition, time));
   if (known && time < *known) charges_[log] += kTableCharge;  // this may have moved a column
-  DUNLIN_ASSIGN(Statement insert,
-                db_.prepare("INSERT OR IGNORE INTO dunlin_authors VALUES(?1, ?2)"));
-  DUNLIN_TRY(insert.bind(1, std::int64_t{log}).bind(2, stored(id_of(definition))).run());
+  DUNLIN_TRY(
+      db_.run("INSERT OR IGNORE INTO dunlin_authors VALUES(?1, ?2)", log, id_of(definition)));
   if (added)
     charges_[log] +=
         std::holds_alternative<TableDefinition>(definition) ? kTableCharge : kColumnCharge;
@@ -194,7 +191,7 @@ void Store::charge(const Table& table, ByteView key, const RowState& state,
 }
 
 Result<std::int64_t> Store::used_by(const NodeId& node) {
-  DUNLIN_TRY(select_used_.bind(1, ByteView(node.bytes)).step());
+  DUNLIN_TRY(select_used_.with(node.bytes).step());
   std::int64_t used = select_used_.integer(0);
   select_used_.reset();
   for (const auto& [log, bytes] : charges_) used += logs_[log].node == node ? bytes : 0;
@@ -202,8 +199,7 @@ Result<std::int64_t> Store::used_by(const NodeId& node) {
 }
 
 Result<RowState> Store::read_state(const Table& table, ByteView key) {
-  DUNLIN_ASSIGN(const bool found,
-                select_state_.bind(1, std::int64_t{table.number}).bind(2, key).step());
+  DUNLIN_ASSIGN(const bool found, select_state_.with(table.number, key).step());
   if (!found) return RowState();
   Result<RowState> state = decode_row_state(select_state_.blob(0));
   select_state_.reset();
@@ -213,8 +209,7 @@ Result<RowState> Store::read_state(const Table& table, ByteView key) {
 
 Result<void> Store::write_state(const Table& table, ByteView key, const RowState& state) {
   const Bytes bytes = encode_row_state(state);
-  upsert_state_.bind(1, std::int64_t{table.number}).bind(2, key).bind(3, ByteView(bytes));
-  return upsert_state_.run();
+  return upsert_state_.run(table.number, key, bytes);
 }
 
 Result<std::vector<Value>> Store::read_values(Table& table, const std::vector<Value>& key) {
@@ -281,15 +276,14 @@ Result<std::vector<std::vector<Value>>> Store::twins(Table& table, std::size_t u
     bind_value(select.raw(), static_cast<int>(i + 1), key[i]);
   }
   std::vector<std::vector<Value>> twins;
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select.step());
-    if (!more) return twins;
+  DUNLIN_FOR_EACH_ROW(select) {
     std::vector<Value> twin;
     for (std::size_t i = 0; i < key.size(); ++i) {
       twin.push_back(read_value(sqlite3_column_value(select.raw(), static_cast<int>(i))));
     }
     if (twin != key) twins.push_back(std::move(twin));
   }
+  return twins;
 }
 
 void Store::note(Event::Kind kind, const std::string& subject, const std::string& detail) {
@@ -307,8 +301,7 @@ Result<void> Store::add_conflict(const Conflict& conflict) {
   const Value lost = shortened(conflict.lost, kConflictValueBytesMax);
   const Value kept = shortened(conflict.kept, kConflictValueBytesMax);
   Statement& insert = insert_conflict_;
-  insert.bind(1, std::string_view(conflict.table)).bind(2, std::string_view(conflict.row));
-  insert.bind(3, std::string_view(conflict.column));
+  insert.with(conflict.table, conflict.row, conflict.column);
   bind_value(insert.raw(), 4, lost);
   insert.bind(5, std::string_view(lost_node)).bind(6, plain_time(conflict.lost_stamp.time));
   bind_value(insert.raw(), 7, kept);

@@ -137,12 +137,10 @@ Result<void> LocalCopy::begin_check(bool all) {
   arrived_.clear();
   for (const auto& table : store_.schema().tables()) {
     if (!all || !table->definition.agreed()) continue;
-    DUNLIN_ASSIGN(storage::Statement keys,
-                  store_.db().prepare("SELECT key FROM dunlin_rows WHERE \"table\" = ?1"));
-    keys.bind(1, std::int64_t{table->number});
-    while (true) {
-      DUNLIN_ASSIGN(const bool more, keys.step());
-      if (!more) break;
+    DUNLIN_ASSIGN(
+        storage::Statement keys,
+        store_.db().prepare("SELECT key FROM dunlin_rows WHERE \"table\" = ?1", table->number));
+    DUNLIN_FOR_EACH_ROW(keys) {
       missing_.insert({table->id, Bytes(keys.blob(0).begin(), keys.blob(0).end())});
     }
   }

@@ -165,9 +165,7 @@ Result<void> RuleManager::read_streams() {
   DUNLIN_ASSIGN(storage::Connection db, storage::open_log_file(database_.path()));
   DUNLIN_ASSIGN(storage::Statement select,
                 db.prepare("SELECT DISTINCT lower(hex(node)), name FROM streams"));
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select.step());
-    if (!more) break;
+  DUNLIN_FOR_EACH_ROW(select) {
     const auto node = NodeId::from_string(replacements_.present(std::string(select.text(0))));
     if (node.ok() && evaluators_.contains(*node)) evaluators_.at(*node).expect(select.text(1));
   }

@@ -128,16 +128,15 @@ Result<Entries> StoredLogs::entries_since(UtcMicros time) {
 SELECT node, epoch, track, first, last FROM segments s JOIN logs l ON l.id = s.log
 WHERE track NOT IN (0, 2) AND (time_max >= ?1 AND time_max >= time_min OR readings = 0 OR s.id IN
   (SELECT segment FROM boot_spans LEFT JOIN anchored_spans a USING (segment)
-   WHERE ifnull(a.time_max >= ?1, true))))sql"));
-  select.bind(1, time);
+   WHERE ifnull(a.time_max >= ?1, true))))sql",
+                                                                  time));
   Entries entries;
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, select.step());
-    if (!more) return entries;
+  DUNLIN_FOR_EACH_ROW(select) {
     DUNLIN_ASSIGN(const LogId log, storage::read_log_id(select, 0));
     entries[log].insert(
         Interval{storage::loaded(select.integer(3)), storage::loaded(select.integer(4))});
   }
+  return entries;
 }
 
 }  // namespace dunlin::gateway

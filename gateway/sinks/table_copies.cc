@@ -63,11 +63,10 @@ Result<std::pair<std::string, Instant>> TableCopies::next_table() {
       DUNLIN_ASSIGN(auto select,
                     db.prepare("SELECT name FROM sqlite_schema WHERE type = 'table' AND"
                                " name NOT GLOB 'dunlin_*' AND name NOT GLOB 'sqlite_*'"));
-      while (true) {
-        DUNLIN_ASSIGN(const bool more, select.step());
-        if (!more) return {};
+      DUNLIN_FOR_EACH_ROW(select) {
         changed(std::string(select.text(0)));
       }
+      return {};
     };
     if (const Result<void> listed = list(); !listed.ok()) {
       changed("");
@@ -90,11 +89,8 @@ Result<TableCopy> TableCopies::read(const std::string& table) const {
   TableCopy copy{.name = table};
   DUNLIN_ASSIGN(const auto building, db.query_integer("SELECT count(*) FROM dunlin_building"));
   if (building > 0) return {Errc::backpressure, "the gateway is building its tables"};
-  DUNLIN_ASSIGN(auto columns, db.prepare("SELECT name, type, pk FROM pragma_table_info(?)"));
-  columns.bind(1, std::string_view(table));
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, columns.step());
-    if (!more) break;
+  DUNLIN_ASSIGN(auto columns, db.prepare("SELECT name, type, pk FROM pragma_table_info(?)", table));
+  DUNLIN_FOR_EACH_ROW(columns) {
     copy.columns.push_back(
         {std::string(columns.text(0)), type_of_declared(columns.text(1)), columns.integer(2) > 0});
   }

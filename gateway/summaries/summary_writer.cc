@@ -145,8 +145,7 @@ Result<void> SummaryWriter::add_new_entries(const FollowedLog& log, const Catalo
 Result<SummaryWriter::Cursor> SummaryWriter::cursor_of(const LogId& log) {
   Cursor cursor;
   for (const bool again : {false, true}) {
-    select_log_.bind(1, ByteView(log.node.bytes)).bind(2, storage::stored(log.epoch.value));
-    DUNLIN_ASSIGN(const bool found, select_log_.bind(3, storage::stored(log.track.value)).step());
+    DUNLIN_ASSIGN(const bool found, select_log_.with(log).step());
     if (found) break;
     if (again) return Error{Errc::corrupt, "the summaries lost a log"};
     DUNLIN_TRY(write_cursor(log, cursor));
@@ -168,9 +167,7 @@ Result<void> SummaryWriter::write_cursor(const LogId& log, const Cursor& cursor)
   Bytes taken;
   CborWriter writer(taken);
   encode_intervals(writer, cursor.feed.taken);
-  upsert_log_.bind(1, ByteView(log.node.bytes)).bind(2, storage::stored(log.epoch.value));
-  upsert_log_.bind(3, storage::stored(log.track.value)).bind(4, ByteView(taken));
-  return upsert_log_.bind(5, storage::stored(cursor.feed.rollbacks)).run();
+  return upsert_log_.run(log, taken, cursor.feed.rollbacks);
 }
 
 // Removes the log entries after `last` from the summaries by deleting every day that they
@@ -179,13 +176,12 @@ Result<void> SummaryWriter::roll_back(Cursor& cursor, Seq last) {
   cursor.feed.taken.erase({last + 1, kSeqMax});
   cursor.before = cursor.feed.taken;
   DUNLIN_ASSIGN(storage::Statement clear,
-                db_.prepare("DELETE FROM days WHERE log = ?1 AND last > ?2 RETURNING field, day"));
-  clear.bind(1, cursor.id).bind(2, storage::stored(last));
-  while (true) {
-    DUNLIN_ASSIGN(const bool more, clear.step());
-    if (!more) return {};
+                db_.prepare("DELETE FROM days WHERE log = ?1 AND last > ?2 RETURNING field, day",
+                            cursor.id, last));
+  DUNLIN_FOR_EACH_ROW(clear) {
     cursor.redone.insert({clear.integer(0), clear.integer(1)});
   }
+  return {};
 }
 
 // Summarises a segment's new entries and returns their sequence numbers. Skips entries without a
@@ -246,14 +242,14 @@ Result<void> SummaryWriter::add_part(const SegmentRows::Part& part, const Cursor
 Result<std::int64_t> SummaryWriter::field_id(const std::string& stream, const std::string& name) {
   const auto [known, added] = fields_.try_emplace({stream, name}, 0);
   if (!added) return known->second;
-  select_field_.bind(1, std::string_view(stream)).bind(2, std::string_view(name));
+  select_field_.with(stream, name);
   const Result<bool> found = select_field_.step();
   if (found.ok() && *found) {
     known->second = select_field_.integer(0);
     select_field_.reset();
     return known->second;
   }
-  insert_field_.bind(1, std::string_view(stream)).bind(2, std::string_view(name));
+  insert_field_.with(stream, name);
   const Result<void> inserted = found.ok() ? insert_field_.run() : found.error();
   if (!inserted.ok()) {
     fields_.erase(known);
@@ -264,8 +260,7 @@ Result<std::int64_t> SummaryWriter::field_id(const std::string& stream, const st
 
 Result<void> SummaryWriter::write_days(const Cursor& cursor) {
   for (auto& [key, addition] : days_) {
-    select_day_.bind(1, cursor.id).bind(2, key.field).bind(3, key.day);
-    DUNLIN_ASSIGN(const bool found, select_day_.step());
+    DUNLIN_ASSIGN(const bool found, select_day_.with(cursor.id, key.field, key.day).step());
     if (found) {
       const Result<DayTotals> known = decode_day(select_day_.blob(1));
       addition.last = std::max(addition.last, storage::loaded(select_day_.integer(0)));
@@ -278,8 +273,7 @@ Result<void> SummaryWriter::write_days(const Cursor& cursor) {
         addition.hours[hour].add((*known)[hour]);
     }
     const Bytes hours = encode_day(addition.hours);
-    upsert_day_.bind(1, cursor.id).bind(2, key.field).bind(3, key.day);
-    DUNLIN_TRY(upsert_day_.bind(4, storage::stored(addition.last)).bind(5, ByteView(hours)).run());
+    DUNLIN_TRY(upsert_day_.run(cursor.id, key.field, key.day, addition.last, hours));
   }
   days_.clear();
   return {};
@@ -310,11 +304,9 @@ Result<void> SummaryWriter::trim(std::int64_t bytes_min) {
   }
   select.reset();
   DUNLIN_ASSIGN(storage::Transaction transaction, storage::Transaction::begin(db_));
-  DUNLIN_ASSIGN(storage::Statement clear, db_.prepare("DELETE FROM days WHERE day < ?1"));
-  DUNLIN_TRY(clear.bind(1, begins).run());
+  DUNLIN_TRY(db_.run("DELETE FROM days WHERE day < ?1", begins));
   DUNLIN_TRY(db_.execute("DELETE FROM begins"));
-  DUNLIN_ASSIGN(storage::Statement note, db_.prepare("INSERT INTO begins VALUES(?1)"));
-  DUNLIN_TRY(note.bind(1, begins).run());
+  DUNLIN_TRY(db_.run("INSERT INTO begins VALUES(?1)", begins));
   DUNLIN_TRY(transaction.commit());
   begins_ = begins;
   return db_.execute("VACUUM");

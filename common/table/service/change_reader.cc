@@ -109,7 +109,7 @@ Result<RowEvents> ChangeReader::read_lines(const std::string& table, const std::
                 db_->prepare("SELECT name FROM sqlite_schema WHERE type = 'table' AND name = ?1"
                              " COLLATE NOCASE AND name <> 'conflicts'"
                              " AND substr(name, 1, 7) <> 'dunlin_'"));
-  DUNLIN_ASSIGN(const bool exists, known.bind(1, std::string_view(table)).step());
+  DUNLIN_ASSIGN(const bool exists, known.with(table).step());
   if (!exists) return {Errc::not_found, "no replicated table has the name " + table};
   const std::string name(known.text(0));
   DUNLIN_ASSIGN(storage::Statement newest,
@@ -126,8 +126,7 @@ Result<RowEvents> ChangeReader::read_lines(const std::string& table, const std::
   DUNLIN_ASSIGN(
       storage::Statement last,
       db_->prepare("SELECT number, mark FROM dunlin_changes WHERE number = ?1 AND number > 0"));
-  last.bind(1, std::int64_t{std::strtoll(cursor.c_str(), nullptr, 10)});
-  DUNLIN_ASSIGN(const bool listed, last.step());
+  DUNLIN_ASSIGN(const bool listed, last.with(std::strtoll(cursor.c_str(), nullptr, 10)).step());
   if (!listed || cursor_of(last) != cursor)
     return {Errc::compacted,
             "the changes after " + cursor +
@@ -136,8 +135,8 @@ Result<RowEvents> ChangeReader::read_lines(const std::string& table, const std::
       storage::Statement line,
       db_->prepare("SELECT c.number, mark, before, after, time, node FROM dunlin_changes c"
                    " LEFT JOIN dunlin_logs l ON l.number = log"
-                   " WHERE c.number > ?1 AND \"table\" = ?2 ORDER BY c.number"));
-  line.bind(1, last.integer(0)).bind(2, std::string_view(name));
+                   " WHERE c.number > ?1 AND \"table\" = ?2 ORDER BY c.number",
+                   last.integer(0), name));
   for (std::size_t bytes = 0; bytes < kBytesMax; bytes += read.events.back().json.size()) {
     DUNLIN_ASSIGN(const bool more, line.step());
     if (!more) return read;

@@ -37,7 +37,7 @@ Result<TableLogs> TableLogs::open(const std::string& data_dir,
 Result<std::optional<Author>> TableLogs::author_of(const LogId& log) {
   DUNLIN_ASSIGN(storage::Statement select,
                 follower.db().prepare("SELECT certificate FROM main.nodes WHERE node = ?1"));
-  DUNLIN_ASSIGN(const bool found, select.bind(1, ByteView(log.node.bytes)).step());
+  DUNLIN_ASSIGN(const bool found, select.with(log.node.bytes).step());
   const std::optional<Role> role = role_of_(log.node, found ? select.blob(0) : ByteView());
   if (!role) return std::optional<Author>();
   const bool privileged = role != Role::agent;
