@@ -2,6 +2,7 @@
 dunlin_drivers(INPUT drivers
   csv
   exec
+  file
   gpio
   host
   hwmon
@@ -11,6 +12,7 @@ dunlin_drivers(INPUT drivers
   model
   mqtt
   serial
+  socket
   stdin
   thermal
   w1
@@ -18,7 +20,7 @@ dunlin_drivers(INPUT drivers
 
 dunlin_library(inputs COLD
   SOURCES
-    line_intake.cc line_stream.cc registry.cc schedule.cc sensors.cc serial_port.cc
+    intake.cc registry.cc schedule.cc sensors.cc serial_port.cc
     streams.cc sysfs.cc ${drivers}
   DEPS dunlin::formats dunlin::daemon Threads::Threads
   PRIVATE_DEPS dunlin_modbus)

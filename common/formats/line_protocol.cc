@@ -12,9 +12,9 @@ namespace dunlin {
 
 namespace {
 
-class Parser {
+class LineScanner {
  public:
-  Parser(std::string_view line, Reading& out) : line_(line), out_(out) {}
+  LineScanner(std::string_view line, Reading& out) : line_(line), out_(out) {}
 
   Result<void> run(TimeUnit precision) {
     DUNLIN_TRY(measurement());
@@ -159,7 +159,7 @@ Result<bool> parse_line(std::string_view line, TimeUnit precision, Reading& out)
   if (start > 0) {
     return Error{Errc::malformed, "column 1: a line must not start with a space"};
   }
-  DUNLIN_TRY(Parser(line, out).run(precision));
+  DUNLIN_TRY(LineScanner(line, out).run(precision));
   return true;
 }
 

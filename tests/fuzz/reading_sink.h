@@ -1,6 +1,6 @@
 #pragma once
 
-#include "agent/inputs/input.h"
+#include "agent/inputs/intake.h"
 #include "common/codec/entry_codec.h"
 #include "common/log/limits.h"
 #include "common/replication/stream_mapping.h"
@@ -38,5 +38,24 @@ class ReadingSink final : public agent::InputSink {
     DUNLIN_CHECK(again.ok() ? *again == entry : bytes.size() > kEntryBytesMax);
   }
 };
+
+inline agent::InputFormat input_format(std::string_view keys) {
+  auto document = config::Document::parse(keys, "fuzz.toml", {});
+  DUNLIN_CHECK(document.ok());
+  config::Table& table = document->root();
+  const auto format = agent::InputFormat::from(table, agent::format_key(table), "stream");
+  DUNLIN_CHECK(document->errors().empty());
+  return format;
+}
+
+// Parses a text in two chunks, as if it came from a connection.
+inline void take_lines(const agent::InputFormat& format, std::string_view text) {
+  ReadingSink sink;
+  agent::SelfDefiningStreams streams;
+  agent::Intake intake(format, "fuzz", streams, sink);
+  DUNLIN_CHECK(intake.feed(text.substr(0, text.size() / 2)).ok());
+  DUNLIN_CHECK(intake.feed(text.substr(text.size() / 2)).ok());
+  DUNLIN_CHECK(intake.finish().ok() && streams.flush(sink).ok());
+}
 
 }  // namespace dunlin::fuzz

@@ -3,10 +3,8 @@
 #include <cmath>
 
 #include "agent/inputs/iio/iio.h"
-#include "agent/inputs/line_intake.h"
 #include "agent/inputs/modbus/modbus_register.h"
 #include "agent/inputs/w1/w1.h"
-#include "common/formats/lines.h"
 #include "tests/fuzz/reading_sink.h"
 
 namespace dunlin::fuzz {
@@ -65,16 +63,9 @@ void decode(ByteView bytes) {
 }
 
 void take_numbers(std::string_view text) {
-  ReadingSink sink;
-  agent::LineIntake intake(agent::NumberLinesFormat{{"x", FieldType::decimal, "V", 3}, "numbers"},
-                           sink);
-  LineSplitter lines(4096);
-  const auto on_line = [&](std::uint64_t number, Result<std::string_view> line) {
-    DUNLIN_CHECK(intake.take("fuzz", number, std::move(line)).ok());
-  };
-  lines.feed(text, on_line);
-  lines.finish(on_line);
-  DUNLIN_CHECK(intake.flush().ok());
+  static const agent::InputFormat kFormat =
+      input_format("format = 'number'\nfield = 'x:decimal(3):V'");
+  take_lines(kFormat, text);
 }
 
 }  // namespace

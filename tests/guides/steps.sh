@@ -131,7 +131,7 @@ example_keys() {
 sections_of() {
   local link
   section "$1"
-  for link in formats-of-lines json layout-of-csv times; do
+  for link in formats json layout-of-csv times csv line_protocol; do
     [[ $(section "$1") != *"(#$link)"* ]] || sections_of $link
   done
 }

@@ -8,7 +8,7 @@
 #include <functional>
 
 #include "agent/inputs/input.h"
-#include "agent/inputs/line_stream.h"
+#include "agent/inputs/intake.h"
 #include "agent/inputs/schedule.h"
 #include "common/base/child_program.h"
 #include "common/base/files.h"
@@ -40,7 +40,7 @@ class ExecInput final : public Input {
     std::vector<std::string> command;
     std::optional<std::chrono::microseconds> interval;  // empty: the program runs continuously
     std::optional<std::chrono::microseconds> timeout;
-    LineFormat format;
+    InputFormat format;
   };
   explicit ExecInput(Options options) : options_(std::move(options)) {}
 
@@ -80,7 +80,8 @@ class ExecInput final : public Input {
   }
 
   Result<void> listen(ChildProgram& program, InputSink& sink, const std::stop_token& stop) {
-    LineStream lines(options_.format, place(), sink);
+    SelfDefiningStreams streams;
+    Intake lines(options_.format, place(), streams, sink);
     LineSplitter errors(kErrorLineBytesMax);
     const LineSplitter::OnLine on_error = [&](std::uint64_t, Result<std::string_view> line) {
       sink.report(place() + " stderr",
@@ -155,7 +156,7 @@ Result<std::unique_ptr<Input>> make_exec_input(config::Table& table) {
   if (timeout && (*timeout < 10ms || *timeout > 24h)) {
     table.add_error("timeout", "should be within 10ms to 1d");
   }
-  LineFormat format = line_format(table, "exec");
+  InputFormat format = InputFormat::from(table, format_key(table), "exec");
   if (nothing) return Error{Errc::config, table.where("command") + ": missing"};
   return std::unique_ptr<Input>(std::make_unique<ExecInput>(
       ExecInput::Options{std::move(command), interval, timeout, std::move(format)}));

@@ -7,15 +7,13 @@
 #include <random>
 #include <set>
 
+#include "agent/inputs/intake.h"
 #include "agent/inputs/mqtt/last_payloads.h"
 #include "agent/inputs/schedule.h"
-#include "agent/inputs/streams.h"
 #include "common/base/sha256.h"
 #include "common/base/text.h"
 #include "common/daemon/broker_access.h"
-#include "common/formats/json_reader.h"
 #include "common/formats/number.h"
-#include "common/formats/senml.h"
 #include "common/formats/text.h"
 #include "dunlin/transport.h"
 
@@ -129,8 +127,7 @@ class MqttInput final : public Input {
     TransportOptions transport;
     std::vector<std::string> topics;
     StreamTemplate stream;
-    JsonReader reader;
-    bool senml = false;
+    DataFormat format;
     bool retained = false;
     std::string stream_text = {};
   };
@@ -232,28 +229,15 @@ class MqttInput final : public Input {
     if (message.payload.size() > kPayloadBytesMax) {
       return {Errc::too_large, "the payload is longer than 64 KiB"};
     }
-    readings_.clear();
     DUNLIN_ASSIGN(const std::string stream, options_.stream.name(message.topic));
-    DUNLIN_TRY(options_.senml
-                   ? read_senml(message.payload, stream, message.stamp.time_us, readings_)
-                   : options_.reader.read(message.payload, stream, false, readings_));
-    for (Reading& reading : readings_) {
-      const Result<void> taken = streams_.add(reading, message.stamp, sink);
-      if (!taken.ok() && taken.error().code == Errc::closed) return taken;
-      if (!taken.ok()) reading.complain(taken.error());
-      if (!reading.complaint) continue;
-      std::string where = "topic " + excerpt(message.topic);
-      if (readings_.size() > 1) where += ", stream " + excerpt(reading.stream);
-      sink.report(where, *reading.complaint);
-    }
-    return {};
+    Intake intake({options_.format, stream}, "topic " + excerpt(message.topic), streams_, sink);
+    return intake.take_message(message.payload, message.stamp);
   }
 
   Options options_;
   SelfDefiningStreams streams_;
   LastPayloads last_payloads_;
   bool repeated_ = false;
-  std::vector<Reading> readings_;  // readings parsed from the current message
 };
 
 }  // namespace
@@ -309,16 +293,15 @@ Result<std::string> StreamTemplate::name(std::string_view topic) const {
 }
 
 Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table) {
-  const bool senml = table.choice("format", "json", {"json", "senml"}) == "senml";
-  MqttInput::Options options{.transport = {},
-                             .topics = daemon::read_topic_filters(table, "topics"),
-                             .stream = {},
-                             .reader = senml ? JsonReader() : JsonReader::from(table, ""),
-                             .senml = senml,
-                             .retained = table.boolean("retained", false)};
+  MqttInput::Options options{
+      .transport = {},
+      .topics = daemon::read_topic_filters(table, "topics"),
+      .stream = {},
+      .format = DataFormat::from(table, format_key(table), DataFormat::Source::messages),
+      .retained = table.boolean("retained", false)};
   options.transport.url = table.required_text("url");
   options.transport.client_id = table.text("client_id");
-  options.stream_text = table.text("stream", "{topic}");
+  options.stream_text = options.format.names_streams ? "{topic}" : table.text("stream", "{topic}");
   if (table.boolean("persistent_session", true)) options.transport.session_expiry = kSessionExpiry;
   options.transport.plain = true;  // allow unencrypted MQTT: many sensors cannot use TLS
   daemon::read_broker_access(table, options.transport);

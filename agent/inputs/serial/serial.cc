@@ -2,7 +2,7 @@
 // print their values. The first line after opening may be incomplete and is skipped.
 // docs/guides/inputs.md describes the keys.
 #include "agent/inputs/input.h"
-#include "agent/inputs/line_stream.h"
+#include "agent/inputs/intake.h"
 #include "agent/inputs/schedule.h"
 #include "agent/inputs/serial_port.h"
 
@@ -12,12 +12,13 @@ namespace {
 
 class SerialInput final : public Input {
  public:
-  SerialInput(SerialPort port, LineFormat format)
+  SerialInput(SerialPort port, InputFormat format)
       : port_(std::move(port)), format_(std::move(format)) {}
 
   Result<void> run(InputSink& sink, std::stop_token stop) override {
     DUNLIN_ASSIGN(const FileDescriptor line, port_.open());
-    LineStream lines(format_, port_.path, sink);
+    SelfDefiningStreams streams;
+    Intake lines(format_, port_.path, streams, sink);
     lines.begin_in_the_middle();
     DUNLIN_TRY(unless_closed(lines.read_all(line.get(), stop)));
     if (stop.stop_requested()) return {};
@@ -26,15 +27,15 @@ class SerialInput final : public Input {
 
  private:
   const SerialPort port_;
-  const LineFormat format_;
+  const InputFormat format_;
 };
 
 }  // namespace
 
 Result<std::unique_ptr<Input>> make_serial_input(config::Table& table) {
   SerialPort port = SerialPort::from(table);
-  return std::unique_ptr<Input>(
-      std::make_unique<SerialInput>(std::move(port), line_format(table, "serial")));
+  return std::unique_ptr<Input>(std::make_unique<SerialInput>(
+      std::move(port), InputFormat::from(table, format_key(table), "serial")));
 }
 
 }  // namespace dunlin::agent

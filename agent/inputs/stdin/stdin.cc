@@ -2,7 +2,7 @@
 
 #include <unistd.h>
 
-#include "agent/inputs/line_stream.h"
+#include "agent/inputs/intake.h"
 #include "agent/inputs/schedule.h"
 
 namespace dunlin::agent {
@@ -11,28 +11,30 @@ namespace {
 
 class LinesInput final : public Input {
  public:
-  LinesInput(LineFormat format, int fd, std::string place)
+  LinesInput(InputFormat format, int fd, std::string place)
       : format_(std::move(format)), fd_(fd), place_(std::move(place)) {}
 
   Result<void> run(InputSink& sink, std::stop_token stop) override {
-    LineStream lines(format_, place_, sink);
+    SelfDefiningStreams streams;
+    Intake lines(format_, place_, streams, sink);
     return unless_closed(lines.read_all(fd_, stop));
   }
 
  private:
-  const LineFormat format_;
+  const InputFormat format_;
   const int fd_;
   const std::string place_;
 };
 
 }  // namespace
 
-std::unique_ptr<Input> make_lines_input(LineFormat format, int fd, std::string place) {
+std::unique_ptr<Input> make_lines_input(InputFormat format, int fd, std::string place) {
   return std::make_unique<LinesInput>(std::move(format), fd, std::move(place));
 }
 
 Result<std::unique_ptr<Input>> make_stdin_input(config::Table& table) {
-  return make_lines_input(line_format(table, "stdin"), STDIN_FILENO, "stdin");
+  return make_lines_input(InputFormat::from(table, format_key(table), "stdin"), STDIN_FILENO,
+                          "stdin");
 }
 
 }  // namespace dunlin::agent

@@ -3,7 +3,7 @@
 #include <memory>
 
 #include "agent/inputs/input.h"
-#include "agent/inputs/line_intake.h"
+#include "agent/inputs/intake.h"
 
 namespace dunlin::agent {
 
@@ -13,6 +13,6 @@ Result<std::unique_ptr<Input>> make_stdin_input(config::Table& table);
 
 // Reads lines from any descriptor. The caller keeps ownership of `fd`; `place` identifies it in
 // error messages.
-std::unique_ptr<Input> make_lines_input(LineFormat format, int fd, std::string place);
+std::unique_ptr<Input> make_lines_input(InputFormat format, int fd, std::string place);
 
 }  // namespace dunlin::agent

@@ -162,5 +162,31 @@ TEST(StreamTemplate, BuildsStreamNamesFromTopicLevels) {
   }
 }
 
+TEST_F(MqttInputTest, EachMessageOfCsvHasItsOwnHeader) {
+  test::FakeSink sink;
+  test::InputRun run(sink, input("format = 'csv'\nheader = true\ntime = 'at'\nstream = '{1}'\n"));
+  connected();
+  bus_.publish("zigbee2mqtt/hall", "at,t\n1600000000,21\n1600000001,22");
+  bus_.publish("zigbee2mqtt/shed", "when,t\n1600000002,5\n");
+  bus_.publish("zigbee2mqtt/pond", "level;at\r\n3;1600000003\r\n");
+  ASSERT_TRUE(test::eventually([&] { return sink.rows() == 3; }));
+  EXPECT_THAT(sink.lines(), ElementsAre("hall 1600000000000000 t=21", "hall 1600000001000000 t=22",
+                                        "pond 1600000003000000 level=3"));
+  ASSERT_EQ(sink.reports().size(), 1U);
+  EXPECT_EQ(sink.reports()[0].where, "topic \"zigbee2mqtt/shed\"");
+}
+
+TEST_F(MqttInputTest, AMessageOfLineProtocolMayHaveSeveralLines) {
+  test::FakeSink sink;
+  test::InputRun run(sink, input("format = 'line_protocol'\n"));
+  connected();
+  bus_.publish("zigbee2mqtt/hall", "air t=21i 1600000000\nbroken\nsoil wet=true");
+  ASSERT_TRUE(test::eventually([&] { return sink.rows() == 2; }));
+  EXPECT_THAT(sink.lines(), ElementsAre("air 1600000000000000 t=21",
+                                        ::testing::StartsWith("soil 1700000000000000 wet=")));
+  ASSERT_EQ(sink.reports().size(), 1U);
+  EXPECT_EQ(sink.reports()[0].where, "topic \"zigbee2mqtt/hall\":2");
+}
+
 }  // namespace
 }  // namespace dunlin::agent

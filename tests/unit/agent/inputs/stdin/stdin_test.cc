@@ -29,13 +29,16 @@ class LinesInputTest : public ::testing::Test {
   test::FakeSink sink_;
 };
 
-LineFormat json_format() {
-  auto document = config::Document::parse("", "test.toml", {});
-  return JsonLinesFormat{JsonReader::from(document->root(), "time"), "stdin"};
+InputFormat format_with(const std::string& keys, const std::string& stream = "stdin") {
+  auto document = config::Document::parse(keys, "test.toml", {});
+  const InputFormat format =
+      InputFormat::from(document->root(), format_key(document->root()), stream);
+  EXPECT_THAT(document->errors(), IsEmpty());
+  return format;
 }
 
 TEST_F(LinesInputTest, ReadsJsonLinesUntilTheInputEnds) {
-  test::InputRun run(sink_, make_lines_input(json_format(), out_.get(), "stdin"));
+  test::InputRun run(sink_, make_lines_input(format_with(""), out_.get(), "stdin"));
   send(
       "{\"stream\":\"x\",\"time\":1600000000,\"fields\":{\"a\":1}}\n\n{\"a\":2}\nnot "
       "json\n{\"a\":3}");
@@ -48,8 +51,9 @@ TEST_F(LinesInputTest, ReadsJsonLinesUntilTheInputEnds) {
 }
 
 TEST_F(LinesInputTest, ReadsLineProtocol) {
-  test::InputRun run(sink_,
-                     make_lines_input(LineProtocolFormat{TimeUnit::seconds}, out_.get(), "in"));
+  test::InputRun run(
+      sink_,
+      make_lines_input(format_with("format = 'line_protocol'\nprecision = 's'"), out_.get(), "in"));
   send("m,t=a f=1 1600000001\nm,t=b f=2 1600000002\n");
   // Readings arrive before the input ends.
   ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 2; }));
@@ -61,7 +65,7 @@ TEST_F(LinesInputTest, ReadsLineProtocol) {
 }
 
 TEST_F(LinesInputTest, ReadsPlainNumbersIntoOneField) {
-  const NumberLinesFormat format{{"level", FieldType::decimal, "m", 2}, "well"};
+  const InputFormat format = format_with("format = 'number'\nfield = 'level:decimal(2):m'", "well");
   test::InputRun run(sink_, make_lines_input(format, out_.get(), "in"));
   send("1.5\n\n \t-0.25 \r\nNaN\n1.5m\n2e1");
   in_.reset();
@@ -75,7 +79,7 @@ TEST_F(LinesInputTest, ReadsPlainNumbersIntoOneField) {
 }
 
 TEST_F(LinesInputTest, ADocumentMaySpanLines) {
-  test::InputRun run(sink_, make_lines_input(json_format(), out_.get(), "in"));
+  test::InputRun run(sink_, make_lines_input(format_with(""), out_.get(), "in"));
   // The second document is cut off. The driver must still read the third.
   send(
       "{\n  \"disk\": { \"name\": \"sda\" },\n\n  \"warm\": [\n 31,\n 32 ]\n}\n"
@@ -93,7 +97,7 @@ TEST_F(LinesInputTest, ADocumentMaySpanLines) {
 }
 
 TEST_F(LinesInputTest, RowsNeedNoFormat) {
-  test::InputRun run(sink_, make_lines_input(json_format(), out_.get(), "in"));
+  test::InputRun run(sink_, make_lines_input(format_with(""), out_.get(), "in"));
   send("23.5,45.2,1013\nets Jan  8,rst cause:2\nnan, 45.3,1013.2\nON\n21.5\n");
   in_.reset();
   ASSERT_TRUE(run.wait().ok());
@@ -106,12 +110,10 @@ TEST_F(LinesInputTest, RowsNeedNoFormat) {
 }
 
 TEST_F(LinesInputTest, ReadsCsvRows) {
-  auto document = config::Document::parse(
+  const InputFormat format = format_with(
       "format = \"csv\"\ntime = \"column_1\"\n[columns]\ncolumn_2 = \"t:decimal(1):Cel\"\n"
       "column_3 = \"h\"\n",
-      "test.toml", {});
-  const LineFormat format = line_format(document->root(), "board");
-  EXPECT_THAT(document->errors(), IsEmpty());
+      "board");
   test::InputRun run(sink_, make_lines_input(format, out_.get(), "in"));
   send("1600000000;21,5;40\n1600000001;warm;41\n1600000002;21,7\nx;1;2\n");
   in_.reset();
@@ -123,8 +125,7 @@ TEST_F(LinesInputTest, ReadsCsvRows) {
 }
 
 TEST_F(LinesInputTest, AQuotedCellMayHaveLineBreaksButAStrayQuoteLosesOneRow) {
-  CsvLinesFormat format{{}, "board"};
-  format.csv.header = false;
+  const InputFormat format = format_with("format = 'csv'");
   test::InputRun run(sink_, make_lines_input(format, out_.get(), "in"));
   send("1,\"a\n2,b\nc\"\n3,\"stray\n4,d\n");
   ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 2; }));
@@ -134,14 +135,14 @@ TEST_F(LinesInputTest, AQuotedCellMayHaveLineBreaksButAStrayQuoteLosesOneRow) {
 }
 
 TEST_F(LinesInputTest, StopsWhileWaitingForInput) {
-  test::InputRun run(sink_, make_lines_input(json_format(), out_.get(), "stdin"));
+  test::InputRun run(sink_, make_lines_input(format_with(""), out_.get(), "stdin"));
   EXPECT_TRUE(run.stop().ok());
   EXPECT_EQ(sink_.rows(), 0u);
 }
 
 TEST_F(LinesInputTest, EndsQuietlyWhenTheLogCloses) {
   sink_.set_refuse([](const StreamSchema&) -> Result<void> { return {Errc::closed, "stopping"}; });
-  test::InputRun run(sink_, make_lines_input(json_format(), out_.get(), "stdin"));
+  test::InputRun run(sink_, make_lines_input(format_with(""), out_.get(), "stdin"));
   send("{\"a\":2}\n");
   EXPECT_TRUE(run.wait().ok());
   EXPECT_THAT(sink_.reports(), IsEmpty());

@@ -1,4 +1,4 @@
-#include "agent/inputs/line_protocol/line_socket.h"
+#include "agent/inputs/socket/socket.h"
 
 #include <poll.h>
 #include <sys/socket.h>
@@ -9,11 +9,9 @@
 #include <cerrno>
 #include <cstring>
 
-#include "agent/inputs/line_intake.h"
 #include "agent/inputs/schedule.h"
 #include "common/base/files.h"
 #include "common/base/stop_event.h"
-#include "common/formats/lines.h"
 
 namespace dunlin::agent {
 
@@ -61,35 +59,40 @@ Result<FileDescriptor> listen_at(const std::string& path) {
   return listener;
 }
 
-class LineSocketInput final : public Input {
+class UnixSocketInput final : public Input {
  public:
   struct Options {
     std::string path;
     std::size_t clients_max = 64;
-    LineProtocolFormat format;
+    InputFormat format;
   };
-  explicit LineSocketInput(Options options) : options_(std::move(options)) {}
+  explicit UnixSocketInput(Options options) : options_(std::move(options)) {}
 
   Result<void> run(InputSink& sink, std::stop_token stop) override {
     DUNLIN_ASSIGN(const FileDescriptor listener, listen_at(options_.path));
     clients_.clear();
-    LineIntake intake(options_.format, sink);
+    streams_ = std::make_unique<SelfDefiningStreams>();
     const StopEvent event(stop);
     Result<void> state;
     while (state.ok() && !stop.stop_requested()) {
       std::vector<pollfd> waits = {{event.fd(), POLLIN, 0}, {listener.get(), POLLIN, 0}};
-      for (const Client& client : clients_) waits.push_back({client.socket.get(), POLLIN, 0});
-      if (poll(waits.data(), waits.size(), event.timeout_ms()) < 0) {
+      int wait_ms = event.timeout_ms();
+      for (const Client& client : clients_) {
+        waits.push_back({client.socket.get(), POLLIN, 0});
+        wait_ms = client.intake->limit_wait(wait_ms);
+      }
+      if (poll(waits.data(), waits.size(), wait_ms) < 0) {
         if (errno == EINTR) continue;
         state = Error{Errc::io, options_.path + ": " + last_os_error()};
         break;
       }
       if (stop.stop_requested()) break;
       for (std::size_t i = 0; i < clients_.size() && state.ok(); ++i) {
-        if (waits[i + 2].revents != 0) state = serve(clients_[i], intake);
+        state = clients_[i].intake->release_overdue();
+        if (state.ok() && waits[i + 2].revents != 0) state = serve(clients_[i]);
       }
       std::erase_if(clients_, [](const Client& client) { return client.socket.get() < 0; });
-      if (state.ok()) state = intake.flush();
+      if (state.ok()) state = streams_->flush(sink);
       if (waits[1].revents != 0) accept_client(listener.get(), sink, stop);
     }
     clients_.clear();
@@ -100,8 +103,7 @@ class LineSocketInput final : public Input {
  private:
   struct Client {
     FileDescriptor socket;
-    std::string place;
-    LineSplitter lines{kLineBytesMax};
+    std::unique_ptr<Intake> intake;
   };
 
   void accept_client(int listener, InputSink& sink, const std::stop_token& stop) {
@@ -118,27 +120,22 @@ class LineSocketInput final : public Input {
                   {Errc::backpressure, "refused a client, because the limit `clients` is reached"});
       return;
     }
-    const std::string name = "client " + std::to_string(++clients_seen_);
-    clients_.push_back({std::move(socket), options_.path + " " + name});
+    const std::string place = options_.path + " client " + std::to_string(++clients_seen_);
+    clients_.push_back(
+        {std::move(socket), std::make_unique<Intake>(options_.format, place, *streams_, sink)});
   }
 
   // Reads once from a client, so that no client starves the others.
-  Result<void> serve(Client& client, LineIntake& intake) {
-    Result<void> state;
-    const LineSplitter::OnLine on_line = [&](std::uint64_t number, Result<std::string_view> line) {
-      if (state.ok()) state = intake.take(client.place, number, std::move(line));
-    };
+  Result<void> serve(Client& client) {
     const ssize_t n = read(client.socket.get(), buffer_.data(), buffer_.size());
-    if (n > 0) {
-      client.lines.feed(std::string_view(buffer_).substr(0, static_cast<std::size_t>(n)), on_line);
-    } else if (n == 0 || (errno != EAGAIN && errno != EINTR)) {
-      client.lines.finish(on_line);
-      client.socket.reset();
-    }
-    return state;
+    if (n > 0) return client.intake->feed({buffer_.data(), static_cast<std::size_t>(n)});
+    if (n < 0 && (errno == EAGAIN || errno == EINTR)) return {};
+    client.socket.reset();
+    return client.intake->finish();
   }
 
   Options options_;
+  std::unique_ptr<SelfDefiningStreams> streams_;  // all clients share them
   std::vector<Client> clients_;
   std::uint64_t clients_seen_ = 0;
   std::string buffer_ = std::string(kLineBytesMax, '\0');
@@ -146,8 +143,8 @@ class LineSocketInput final : public Input {
 
 }  // namespace
 
-Result<std::unique_ptr<Input>> make_line_socket_input(config::Table& table) {
-  LineSocketInput::Options options;
+Result<std::unique_ptr<Input>> make_unix_socket_input(config::Table& table, InputFormat format) {
+  UnixSocketInput::Options options;
   if (!table.required_text("socket").empty()) options.path = table.path("socket");
   if (options.path.empty()) return Error{Errc::config, table.where("socket") + ": missing"};
   if (options.path.size() >= sizeof(sockaddr_un::sun_path)) {
@@ -155,8 +152,8 @@ Result<std::unique_ptr<Input>> make_line_socket_input(config::Table& table) {
     return Error{Errc::config, table.where("socket") + ": too long"};
   }
   options.clients_max = static_cast<std::size_t>(table.integer("clients", 64, 1, 1000));
-  options.format = line_protocol_format(table);
-  return std::unique_ptr<Input>(std::make_unique<LineSocketInput>(std::move(options)));
+  options.format = std::move(format);
+  return std::unique_ptr<Input>(std::make_unique<UnixSocketInput>(std::move(options)));
 }
 
 }  // namespace dunlin::agent

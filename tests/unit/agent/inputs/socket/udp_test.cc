@@ -1,4 +1,4 @@
-#include "agent/inputs/line_protocol/line_udp.h"
+#include "agent/inputs/socket/socket.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

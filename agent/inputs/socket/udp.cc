@@ -1,4 +1,4 @@
-#include "agent/inputs/line_protocol/line_udp.h"
+#include "agent/inputs/socket/socket.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>
@@ -10,12 +10,10 @@
 #include <cstring>
 #include <optional>
 
-#include "agent/inputs/line_intake.h"
 #include "agent/inputs/schedule.h"
 #include "common/base/files.h"
 #include "common/base/host_port.h"
 #include "common/base/stop_event.h"
-#include "common/formats/lines.h"
 
 namespace dunlin::agent {
 
@@ -57,19 +55,19 @@ std::optional<Address> parse_address(std::string_view url) {
   return address;
 }
 
-class LineUdpInput final : public Input {
+class UdpInput final : public Input {
  public:
   struct Options {
     std::string url;
     Address listen;
     int buffer_bytes = 0;
-    LineProtocolFormat format;
+    InputFormat format;
   };
-  explicit LineUdpInput(Options options) : options_(std::move(options)) {}
+  explicit UdpInput(Options options) : options_(std::move(options)) {}
 
   Result<void> run(InputSink& sink, std::stop_token stop) override {
     DUNLIN_ASSIGN(const FileDescriptor socket, open());
-    LineIntake intake(options_.format, sink);
+    SelfDefiningStreams streams;
     drops_seen_ = 0;
     const StopEvent event(stop);
     Result<void> state;
@@ -80,7 +78,7 @@ class LineUdpInput final : public Input {
       }
       bool more = waits[0].revents != 0;
       while (more && state.ok() && !stop.stop_requested()) {
-        const Result<bool> received = receive(socket.get(), intake, sink);
+        const Result<bool> received = receive(socket.get(), streams, sink);
         more = received.ok() && received.value();
         if (!received.ok()) state = received.error();
       }
@@ -105,7 +103,7 @@ class LineUdpInput final : public Input {
   }
 
   // Receives one datagram. Returns false if none is waiting.
-  Result<bool> receive(int socket, LineIntake& intake, InputSink& sink) {
+  Result<bool> receive(int socket, SelfDefiningStreams& streams, InputSink& sink) {
     Address sender{};
     iovec into{buffer_.data(), buffer_.size()};
     alignas(cmsghdr) char control[CMSG_SPACE(sizeof(std::uint32_t))];
@@ -124,15 +122,9 @@ class LineUdpInput final : public Input {
     report_drops(message, sink);
 
     const std::string place = sender.text() + " datagram " + std::to_string(++datagrams_);
-    Result<void> state;
-    const LineSplitter::OnLine on_line = [&](std::uint64_t number, Result<std::string_view> line) {
-      if (state.ok()) state = intake.take(place, number, std::move(line));
-    };
-    LineSplitter lines(kLineBytesMax);
-    lines.feed(std::string_view(buffer_).substr(0, static_cast<std::size_t>(size)), on_line);
-    lines.finish(on_line);
-    DUNLIN_TRY(state);
-    DUNLIN_TRY(intake.flush());
+    Intake intake(options_.format, place, streams, sink);
+    DUNLIN_TRY(intake.take_message({buffer_.data(), static_cast<std::size_t>(size)}, sink.now()));
+    DUNLIN_TRY(streams.flush(sink));
     return true;
   }
 
@@ -161,8 +153,8 @@ class LineUdpInput final : public Input {
 
 }  // namespace
 
-Result<std::unique_ptr<Input>> make_line_udp_input(config::Table& table) {
-  LineUdpInput::Options options;
+Result<std::unique_ptr<Input>> make_udp_input(config::Table& table, InputFormat format) {
+  UdpInput::Options options;
   options.url = table.required_text("listen");
   const std::optional<Address> listen = parse_address(options.url);
   if (!listen && !options.url.empty()) {
@@ -173,11 +165,11 @@ Result<std::unique_ptr<Input>> make_line_udp_input(config::Table& table) {
   if (bytes < kBufferMin || bytes > kBufferMax) {
     table.add_error("buffer_bytes", "should be within 4KiB to 64MiB");
   }
-  options.format = line_protocol_format(table);
+  options.format = std::move(format);
   if (!listen) return Error{Errc::config, table.where("listen") + ": no address"};
   options.listen = *listen;
   options.buffer_bytes = static_cast<int>(std::clamp(bytes, kBufferMin, kBufferMax));
-  return std::unique_ptr<Input>(std::make_unique<LineUdpInput>(std::move(options)));
+  return std::unique_ptr<Input>(std::make_unique<UdpInput>(std::move(options)));
 }
 
 }  // namespace dunlin::agent
