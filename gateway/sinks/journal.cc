@@ -35,7 +35,7 @@ Result<Journal> Journal::read(const std::string& path) {
   return journal;
 }
 
-Result<void> Journal::write(const std::string& path) const {
+std::string Journal::text() const {
   std::ostringstream lines;
   lines << mark << '\n';
   for (const auto& [key, entries] : records) {
@@ -44,7 +44,7 @@ Result<void> Journal::write(const std::string& path) const {
         lines << key << ' ' << log.to_string() << ' ' << range.first << ' ' << range.last << '\n';
     }
   }
-  return update::replace_file(path, lines.str());
+  return lines.str();
 }
 
 Entries Journal::all() const {

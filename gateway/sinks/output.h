@@ -85,8 +85,12 @@ struct OutputUser {
   std::string sink;    // the sink's name
   std::string writer;  // identifies this sink of this gateway, also across restarts
   std::string filter;  // a hash of the sink's filter, in hex
-  std::string folder;  // exists, and belongs to this sink; outputs may keep files there
+  std::string folder;  // exists, and belongs to this sink
   std::stop_token stop;
+  // An output whose system cannot keep cursors saves its own progress with these two. The text is
+  // in the sink's progress.db, and is empty at first. Saving is durable.
+  std::function<Result<std::string>()> load_state = {};
+  std::function<Result<void>(std::string_view)> save_state = {};
 };
 
 // A configured output, and how it wants to be fed.

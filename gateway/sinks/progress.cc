@@ -104,6 +104,14 @@ Result<void> ProgressFile::set_time(std::string_view name, UtcMicros time) {
   return storage::write_meta(db_, name, std::to_string(time));
 }
 
+Result<std::string> ProgressFile::output_state() {
+  return storage::read_meta(db_, "output");
+}
+
+Result<void> ProgressFile::set_output_state(std::string_view state) {
+  return storage::write_meta(db_, "output", state);
+}
+
 Result<void> ProgressFile::write_rows(const ProgressByLog& changed) {
   DUNLIN_ASSIGN(auto replace, db_.prepare("REPLACE INTO logs VALUES(?, ?, ?, ?, ?)"));
   for (const auto& [log, progress] : changed) {

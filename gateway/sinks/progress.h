@@ -43,6 +43,9 @@ class ProgressFile {
   // Returns a named timestamp, or 0 if it was never set. "added" is when the file was created.
   Result<UtcMicros> time(std::string_view name);
   Result<void> set_time(std::string_view name, UtcMicros time);
+  // These two read and replace the state of the output; see OutputUser.
+  Result<std::string> output_state();
+  Result<void> set_output_state(std::string_view state);
 
  private:
   explicit ProgressFile(storage::Connection db) : db_(std::move(db)) {}

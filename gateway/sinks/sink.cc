@@ -477,8 +477,16 @@ Result<std::uint64_t> Sink::replay(const Entries& entries, bool again) {
 Result<std::unique_ptr<Output>> Sink::connect(const std::stop_token& stop) const {
   std::unique_lock lock(mutex_);
   if (!backlog_) return kSinkStarts;
-  const OutputUser user{config_.name, writer_, filter_hash_, folder_, stop};
+  OutputUser user{config_.name, writer_, filter_hash_, folder_, stop};
   lock.unlock();
+  user.load_state = [this] {
+    const std::lock_guard saving(save_mutex_);
+    return file_->output_state();
+  };
+  user.save_state = [this](std::string_view state) {
+    const std::lock_guard saving(save_mutex_);
+    return file_->set_output_state(state);
+  };
   return config_.output.connect(user);
 }
 

@@ -104,10 +104,10 @@ class Sink {
   Instant next_gateways_{};
   std::optional<Instant> absent_since_, copy_all_at_;
 
-  std::mutex save_mutex_;  // lock it before mutex_
+  mutable std::mutex save_mutex_;  // lock it before mutex_
   // Since when entries have been waiting, as last saved in the file. Guarded by save_mutex_.
   UtcMicros saved_behind_ = 0;
-  std::optional<ProgressFile> file_;  // guarded by save_mutex_
+  mutable std::optional<ProgressFile> file_;  // guarded by save_mutex_
 
   mutable std::mutex mutex_;  // guards the members below
   std::condition_variable_any wake_;

@@ -184,7 +184,7 @@ class Files final : public Output {
     DUNLIN_ASSIGN(const FileDescriptor locked, lock());
     DUNLIN_ASSIGN(Journal journal, recover());
     journal.erase(entries);
-    return journal.write(own_ + "cursors");
+    return update::replace_file(own_ + "cursors", journal.text());
   }
 
   Result<void> write_table(const TableCopy& table) override {
@@ -335,7 +335,7 @@ class Files final : public Output {
       if (user_.stop.stop_requested()) return {Errc::closed, "the sink was stopped"};
       DUNLIN_TRY(append_to_file(folder_ + addition.name, addition.bytes));
     }
-    DUNLIN_TRY(journal.write(own_ + "cursors"));
+    DUNLIN_TRY(update::replace_file(own_ + "cursors", journal.text()));
     ::unlink((own_ + "pending").c_str());  // if this fails, recover() removes the file
     return {};
   }

@@ -1,6 +1,7 @@
 #include "gateway/sinks/prometheus/markers.h"
 
 #include <bit>
+#include <cstdio>
 
 #include "common/telemetry/log.h"
 #include "gateway/sinks/prometheus/query.h"
@@ -8,22 +9,21 @@
 namespace dunlin::gateway::remote_write {
 
 Markers::Markers(const RemoteServer& query, const OutputUser& user, Duration settle, int& blind)
-    : query_(query),
-      user_(user),
-      path_(user.folder + "/journal"),
-      settle_(settle / std::chrono::seconds(1)),
-      blind_(blind) {}
+    : query_(query), user_(user), settle_(settle / std::chrono::seconds(1)), blind_(blind) {}
 
 Result<std::set<std::int64_t>> Markers::ask(const std::string& function, std::int64_t seconds,
                                             std::int64_t until) {
+  // Also select the markers without a label `writer`, because earlier builds called it `feeder`.
   const std::string range =
-      kMarkerName + ("{writer=\"" + user_.writer) + "\"}[" + std::to_string(seconds) + "s]";
-  DUNLIN_ASSIGN(const auto all,
-                run_query(query_, function.empty() ? range : function + "(" + range + ")", until,
-                          user_.stop));
+      kMarkerName + ("{writer=~\"|" + user_.writer) + "\"}[" + std::to_string(seconds) + "s]";
+  DUNLIN_ASSIGN(auto all, run_query(query_, function.empty() ? range : function + "(" + range + ")",
+                                    until, user_.stop));
   std::set<std::int64_t> markers;
-  for (const NotedSeries& series : all)
+  for (NotedSeries& series : all) {
+    if (series.labels["writer"] != user_.writer && series.labels["feeder"] != user_.writer)
+      continue;
     for (const auto& [time, value] : series.values) markers.insert(value);
+  }
   return markers;
 }
 
@@ -42,9 +42,24 @@ Result<void> Markers::rewind() {
   return {};
 }
 
+Result<void> Markers::load() {
+  DUNLIN_ASSIGN(const std::string state, user_.load_state());
+  if (!state.empty()) {
+    Result<Journal> saved = Journal::parse(state);
+    if (!saved.ok()) return {Errc::corrupt, user_.folder + "/progress.db " + saved.error().context};
+    journal_ = *std::move(saved);
+    return {};
+  }
+  // Earlier builds kept the journal in a file of its own.
+  const std::string file = user_.folder + "/journal";
+  DUNLIN_ASSIGN(journal_, Journal::read(file));
+  if (user_.save_state(journal_->text()).ok()) std::remove(file.c_str());
+  return {};
+}
+
 Result<bool> Markers::check(std::int64_t now) {
   if (!journal_) {
-    DUNLIN_ASSIGN(journal_, Journal::read(path_));
+    DUNLIN_TRY(load());
     DUNLIN_TRY(rewind());
   }
   std::int64_t& mark = journal_->mark;
@@ -89,13 +104,14 @@ void Markers::thin_out(std::int64_t now) {
 // Only logs a warning if saving fails, so that a full disk does not stop the sink. An outdated
 // journal merely makes the sink send some entries again.
 void Markers::save() const {
-  if (const Result<void> saved = journal_ ? journal_->write(path_) : Result<void>(); !saved.ok())
+  if (const Result<void> saved = journal_ ? user_.save_state(journal_->text()) : Result<void>();
+      !saved.ok())
     log::warn("sink_problem", {{"sink", user_.sink}, {"error", saved.error().message()}});
 }
 
 Result<void> Markers::erase(const Entries& entries) {
   journal_->erase(entries);
-  return journal_->write(path_);
+  return user_.save_state(journal_->text());
 }
 
 }  // namespace dunlin::gateway::remote_write

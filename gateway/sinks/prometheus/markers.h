@@ -36,13 +36,13 @@ class Markers {
  private:
   Result<std::set<std::int64_t>> ask(const std::string& function, std::int64_t seconds,
                                      std::int64_t until);
+  Result<void> load();
   Result<void> rewind();
   void thin_out(std::int64_t now);
   void save() const;
 
   RemoteServer query_;
   const OutputUser user_;
-  const std::string path_;
   const std::int64_t settle_;
   int& blind_;
   // The journal's keys are the times of writes. Up to its `mark`, we have read back all markers.

@@ -18,8 +18,8 @@ constexpr Seq kAnnouncedSeqMax = 99'999'999'999;  // VictoriaMetrics rounds grea
 }  // namespace
 
 std::string Sharing::of_others(const char* series, std::int64_t seconds) const {
-  return series + ("{filter=\"" + user_.filter) + "\",writer!=\"" + user_.writer + "\"}[" +
-         std::to_string(seconds) + "s]";
+  return series + ("{filter=\"" + user_.filter) + "\",writer!=\"\",writer!=\"" + user_.writer +
+         "\"}[" + std::to_string(seconds) + "s]";
 }
 
 Result<std::vector<Output::Writer>> Sharing::others(std::int64_t now) {
