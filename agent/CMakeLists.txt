@@ -2,8 +2,8 @@ add_subdirectory(inputs)
 add_subdirectory(updater)
 dunlin_library(agent COLD
   SOURCES
-    agent.cc agent_config.cc database_gate.cc footprint.cc import.cc import_time.cc modules.cc
-    posted.cc sampler.cc stream_types.cc
+    agent.cc agent_config.cc database_gate.cc footprint.cc modules.cc
+    posted.cc sampler.cc
     manage/commands.cc manage/device.cc manage/diagnosis.cc manage/reconciler.cc manage/settings.cc
     manage/outputs.cc manage/rules.cc manage/updates.cc
   DEPS dunlin::feature dunlin::inputs dunlin::manage dunlin::daemon dunlin::update

@@ -5,7 +5,6 @@
 #include <vector>
 
 #include "agent/footprint.h"
-#include "agent/import.h"
 #include "agent/manage/commands.h"
 #include "agent/manage/reconciler.h"
 #include "agent/manage/rules.h"
@@ -14,7 +13,6 @@
 #include "agent/modules.h"
 #include "agent/posted.h"
 #include "agent/sampler.h"
-#include "agent/stream_types.h"
 #include "common/base/version.h"
 #include "common/node/node.h"
 #include "common/telemetry/log.h"
@@ -138,7 +136,7 @@ daemon::Program program() {
           return run(std::move(*own), *inputs, stop);
         };
       },
-      {{"import", kImportHelp, import_file}, {"stream", kStreamTypesHelp, stream_types}}};
+      {{"import", "dunlin import"}, {"stream", "dunlin streams` or `dunlin widen"}}};
 }
 
 }  // namespace dunlin::agent

@@ -1,4 +1,5 @@
 add_subdirectory(image)
+add_subdirectory(import)
 add_subdirectory(broker)
 add_subdirectory(authority)
 add_subdirectory(client)

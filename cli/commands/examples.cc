@@ -17,6 +17,7 @@ dunlin doctor --config agent.toml
 dunlin console
 dunlin console https://gate.example.org:7443 --bundle ada.bundle
 dunlin streams
+dunlin widen air temperature 'decimal(2):Cel'
 dunlin tail air
 dunlin tail --json -n 0
 dunlin append air temperature=21.5 door=open

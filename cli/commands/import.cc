@@ -6,9 +6,9 @@
 #include <fstream>
 #include <span>
 
-#include "agent/import.h"
 #include "cli/client/stream_reader.h"
 #include "cli/commands/node_command.h"
+#include "cli/import/import_readings.h"
 #include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/base/utf8.h"
@@ -174,8 +174,7 @@ Result<std::size_t> post_new(NodeClient& agent, const StreamSchema& schema, cons
   return answer.at("stored").get<std::size_t>();
 }
 
-// `options` are the arguments of `dunlin-agent import`, which reads the file.
-Result<int> import_readings(const NodeArguments& args, std::vector<std::string> options) {
+Result<int> import_to_agent(const NodeArguments& args, ImportOptions options) {
   std::shared_ptr<NodeClient> agent;
   std::size_t sent = 0;
   const auto store = [&](const StreamSchema& schema, const Rows& rows,
@@ -187,9 +186,9 @@ Result<int> import_readings(const NodeArguments& args, std::vector<std::string> 
     report_progress(count_of(sent += rows.size(), "reading"));
     return post_new(*agent, schema, rows, copies);
   };
-  options.push_back(args.file);
+  options.file = args.file;
   pause_progress();
-  DUNLIN_TRY(agent::import_through(store, options));
+  DUNLIN_TRY(import_readings(std::move(options), store));
   return kOk;
 }
 
@@ -207,9 +206,9 @@ constexpr std::pair<const char*, const char*> kReadingOptions[] = {
 }  // namespace
 
 void add_import_command(CLI::App& app, Command& chosen) {
-  const auto options = std::make_shared<std::vector<std::string>>();
+  const auto options = std::make_shared<ImportOptions>();
   const auto run = [options](const NodeArguments& args) {
-    return args.table.empty() ? import_readings(args, *options) : import_rows(args);
+    return args.table.empty() ? import_to_agent(args, *options) : import_rows(args);
   };
   NodeCommand command(app, chosen, "import",
                       "Import a CSV file as readings, or as rows of a table. Readings go to the "
@@ -221,21 +220,21 @@ void add_import_command(CLI::App& app, Command& chosen) {
   CLI::Option* const table = command.app->get_option("--table");
   command.app->get_option("--wait")->needs(table);
   for (const auto& [name, help] : kReadingOptions) {
-    const auto add = [options, option = name](const std::string& value) {
-      options->insert(options->end(), {option, value});
+    std::string key = name + 2;
+    std::ranges::replace(key, '-', '_');
+    const auto add = [options, key](const std::string& value) {
+      if (key == "column") options->columns.push_back(value);
+      if (key != "column") options->keys[key] = value;
     };
     command.app->add_option(name)->description(help)->each(add)->take_all()->excludes(table)->group(
         "Readings");
   }
-  for (const auto& [name, help] :
-       {std::pair{"--dry-run", "Show what the file has, and store nothing"},
-        {"--yes", "Do not ask for confirmation"}}) {
-    command.app
-        ->add_flag_callback(
-            name, [options, flag = name] { options->push_back(flag); }, help)
-        ->excludes(table)
-        ->group("Readings");
-  }
+  command.app->add_flag("--dry-run", options->dry_run, "Show what the file has, and store nothing")
+      ->excludes(table)
+      ->group("Readings");
+  command.app->add_flag("--yes", options->yes, "Do not ask for confirmation")
+      ->excludes(table)
+      ->group("Readings");
 }
 
 }  // namespace dunlin::cli

@@ -79,9 +79,9 @@ Result<UtcMicros> posted_time(const json& value, const std::string& unit) {
 Result<PostedReadings> posted_in(const json& body) {
   static const json::array_t kNoCopies;
   if (body.size() > 3 + body.count("units") + body.count("skip_known") + body.count("copies") +
-                        body.count("time_unit"))
+                        body.count("time_unit") + body.count("types"))
     return {Errc::invalid_argument,
-            "the keys are stream, columns, rows, units, time_unit, skip_known and copies"};
+            "the keys are stream, columns, rows, units, types, time_unit, skip_known and copies"};
   const std::string unit = body.value("time_unit", "");
   if (!unit.empty() && unit != "s" && unit != "ms" && unit != "us" && unit != "ns")
     return {Errc::invalid_argument, "time_unit is s, ms, us or ns"};
@@ -107,6 +107,10 @@ Result<PostedReadings> posted_in(const json& body) {
   const auto& rows = body.at("rows").get_ref<const json::array_t&>();
   if (fields.empty() || rows.size() > kPostedRowsMax)
     return {Errc::invalid_argument, "send at least one field, and at most 1000 rows"};
+  posted.types = body.value("types", std::vector<std::string>());
+  if (body.contains("types") &&
+      (posted.types.size() != fields.size() || !rows.empty() || body.contains("units")))
+    return {Errc::invalid_argument, "types needs one type for each field, no rows and no units"};
   posted.rows = Rows(fields.size());
   for (const json& row : rows) {
     if (!row.is_array() || row.size() != columns.size())

@@ -202,7 +202,7 @@ Result<void> run_sql(const std::string& data_dir, const std::string& sql,
   return {};
 }
 
-int print_status(const std::string& data_dir, const std::string& format) {
+int print_logs(const std::string& data_dir, const std::string& format) {
   const Result<Health> health = ask_health(data_dir);
   if (health.ok() && (!health->broker_reason.empty() || health->readings_refused > 0))
     std::fprintf(stderr, "%s\n", describe(*health).c_str());
@@ -234,21 +234,6 @@ bool hand_over(const node::LocalSocket& socket, const Hooks& hooks) {
 }
 
 }  // namespace
-
-Result<std::string> describe_field(const std::string& data_dir, const std::string& stream,
-                                   const std::string& field) {
-  DUNLIN_ASSIGN(const query::Table streams, query::inspect_streams(data_dir + kDatabase));
-  for (const std::vector<query::Value>& row : streams.rows) {
-    const auto text = [&](std::size_t column) { return std::get<std::string>(row[column]); };
-    if (text(0) == stream && text(1) == field) return text(2) + ":" + text(3);
-  }
-  return Error{Errc::not_found, "stream " + stream + " has no field " + field};
-}
-
-Result<std::string> describe_streams(const std::string& data_dir) {
-  DUNLIN_ASSIGN(const query::Table streams, query::inspect_streams(data_dir + "/log.db"));
-  return query::format_text(streams);
-}
 
 void serve_until(const std::stop_token& stop, Database& database, const NodeConfig& config,
                  const Hooks& hooks) {
@@ -317,6 +302,11 @@ int fail_to_start(const Error& error) {
 }
 
 int run_program(const Program& program, int argc, char** argv) {
+  if (argc > 1 && program.replaced_commands.contains(argv[1]))
+    return fail({Errc::invalid_argument, "this command has moved; use `" +
+                                             program.replaced_commands.at(argv[1]) +
+                                             "` while the agent runs"},
+                kUsage);
   CLI::App app(program.name);
   app.require_subcommand(1);
   const std::string version = program.name + " " + kVersion + " (" + kRevision + ")";
@@ -336,20 +326,18 @@ int run_program(const Program& program, int argc, char** argv) {
   CLI::App* check_command = with_config("check", "Report all errors of the configuration");
   CLI::App* health_command =
       with_config("healthcheck", "Check that the running program answers and can store readings");
-  CLI::App* status_command = with_config("status", "Show the logs in the database");
+  CLI::App* inspect_command = with_config("inspect", "Show the logs in the database");
+  inspect_command->alias("status");  // its name in release 0.1.0
   CLI::App* sql_command = with_config(
       "sql", "Run an SQL statement: read the database, or let the running program change tables");
   std::string sql;
   sql_command->add_option("query", sql, "SQL statement")->required();
   std::string format = "text";
   bool json = false;
-  for (CLI::App* command : {status_command, sql_command}) {
+  for (CLI::App* command : {inspect_command, sql_command}) {
     command->add_option("--format", format, "text, csv or json (default: text)")
         ->check(CLI::IsMember({"text", "csv", "json"}));
     command->add_flag("--json", json, "The same as --format json");
-  }
-  for (const Program::Command& command : program.commands) {
-    with_config(command.name.c_str(), command.help.c_str())->allow_extras();
   }
   CLI::App* version_command = app.add_subcommand("version", "Print the version");
   try {
@@ -371,17 +359,11 @@ int run_program(const Program& program, int argc, char** argv) {
     const int code = run(program, path);
     return code == Program::kRestart ? restart(argv) : code;
   }
-  for (const Program::Command& command : program.commands) {
-    const CLI::App* parsed = app.get_subcommand(command.name);
-    if (!parsed->parsed()) continue;
-    const std::optional<Loaded> loaded = load(program, path);
-    return loaded ? command.run(loaded->config, parsed->remaining()) : kUsage;
-  }
   const Result<std::string> data_dir = data_dir_of(path);
   if (!data_dir.ok()) return fail(data_dir.error(), unusable);
   if (health_command->parsed()) return healthcheck(*data_dir);
   if (json) format = "json";
-  if (status_command->parsed()) return print_status(*data_dir, format);
+  if (inspect_command->parsed()) return print_logs(*data_dir, format);
   const Result<void> done = run_sql(*data_dir, sql, format);
   return done.ok() ? kOk : fail(done.error());
 }

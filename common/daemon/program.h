@@ -1,9 +1,9 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <stop_token>
 #include <string>
-#include <vector>
 
 #include "common/base/file_descriptor.h"
 #include "common/config/table.h"
@@ -12,15 +12,9 @@
 
 namespace dunlin::daemon {
 
-// The command line that dunlin-agent and dunlin-gateway share: run, check, healthcheck, status,
-// sql and version. Exit codes: 0 ok, 1 failure, 2 wrong usage or
-// configuration.
+// The command line that dunlin-agent and dunlin-gateway share: run, check, healthcheck, inspect,
+// sql and version. Exit codes: 0 ok, 1 failure, 2 wrong usage or configuration.
 struct Program {
-  // An extra subcommand, invoked as `NAME --config FILE ARGUMENTS...`. `run` returns the exit code.
-  struct Command {
-    std::string name, help;
-    std::function<int(const NodeConfig& config, const std::vector<std::string>& arguments)> run;
-  };
   std::string name;
   Role role = Role::agent;
   // configure() parses the program-specific configuration sections and returns the main function.
@@ -30,15 +24,9 @@ struct Program {
   // With this code, the main function asks to replace the process with a new one of this program.
   static constexpr int kRestart = -1;
   std::function<Run(config::Table& root)> configure;
-  std::vector<Command> commands = {};
+  // Commands of earlier releases, each with the command that has replaced it.
+  std::map<std::string, std::string> replaced_commands = {};
 };
-
-// Returns the type of a field in the form that configurations use, such as "decimal(2):Cel".
-// `not_found` when the stream has no such field.
-Result<std::string> describe_field(const std::string& data_dir, const std::string& stream,
-                                   const std::string& field);
-// Returns a text table of all streams, with the fields and types of each stream's latest schema.
-Result<std::string> describe_streams(const std::string& data_dir);
 
 // What a program does while its node runs.
 struct Hooks {

@@ -28,7 +28,7 @@ constexpr int kRounds = 14;
 // entries or the acknowledged ones.
 std::int64_t entries(const Member& member, const std::string& node, const std::string& what) {
   std::int64_t sum = 0;
-  const auto printed = member.command({"status", "--json"});
+  const auto printed = member.command({"inspect", "--json"});
   const auto table = nlohmann::json::parse(printed.text, nullptr, false);
   if (!table.is_object()) return -1;
   const auto& names = table["columns"];

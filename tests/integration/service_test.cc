@@ -229,7 +229,7 @@ TEST(Service, AnswersAtTheShellWhetherTheDaemonRunsOrNot) {
   Member& a = fleet.add_agent("a");
   EXPECT_EQ(a.command({"check"}).code, 0);
   EXPECT_EQ(a.command({"check"}).text, "");
-  EXPECT_EQ(a.command({"status"}).code, 1);  // there is no database yet
+  EXPECT_EQ(a.command({"inspect"}).code, 1);  // there is no database yet
   EXPECT_EQ(
       test::run_program({.program = test::built_program("dunlin-agent"), .args = {"version"}}), 0);
   DUNLIN_ASSERT_OK(fleet.start());
@@ -255,12 +255,12 @@ TEST(Service, AnswersAtTheShellWhetherTheDaemonRunsOrNot) {
       EXPECT_NE(wrong.text.find("SELEKT"), std::string::npos) << wrong.text;
       EXPECT_EQ(member->command({"sql", "DELETE FROM segments"}).code, 1);
       EXPECT_EQ(member->command({"sql", "SELECT 1", "--format", "xml"}).code, 2);
-      const auto status = member->command({"status", "--json"});
+      const auto status = member->command({"inspect", "--json"});
       EXPECT_EQ(status.code, 0);
       const json table = json::parse(status.text);
       EXPECT_GE(table["rows"].size(), 2u);
       EXPECT_EQ(table["columns"][0], "node");
-      EXPECT_NE(member->command({"status"}).text.find(a.node()), std::string::npos);
+      EXPECT_NE(member->command({"inspect"}).text.find(a.node()), std::string::npos);
     }
   }
 }

@@ -1,20 +1,29 @@
-#include "agent/import.h"
+#include "cli/import/import_readings.h"
 
 #include <gtest/gtest.h>
 
-#include "agent/import_time.h"
-#include "agent/stream_types.h"
+#include "cli/import/time_column.h"
 #include "common/query/inspect.h"
+#include "dunlin/database.h"
 #include "tests/support/temp_dir.h"
 
-namespace dunlin::agent {
+namespace dunlin::cli {
 namespace {
 
 class ImportTest : public ::testing::Test {
  protected:
   ImportTest() {
-    config_.database.name = "test";
-    config_.database.data_dir = folder_.file("data");
+    DatabaseOptions options;
+    options.name = "test";
+    options.data_dir = folder_.file("data");
+    database_ = Database::open(options).value();
+  }
+  bool imports(ImportOptions options) {
+    const auto store = [&](const StreamSchema& schema, Rows rows, const auto& copies) {
+      return database_->append_new(schema, std::move(rows), {}, copies);
+    };
+    return import_readings(std::move(options), store).ok() &&
+           database_->flush(std::chrono::minutes(1)).ok();
   }
   std::string count(const std::string& stream) {
     auto reader = query::Reader::open(folder_.file("data") + "/log.db");
@@ -24,7 +33,7 @@ class ImportTest : public ::testing::Test {
     return table.ok() ? std::get<std::string>(table->rows[0][0]) : table.error().message();
   }
   test::TempDir folder_;
-  daemon::NodeConfig config_;
+  std::unique_ptr<Database> database_;
 };
 
 TEST_F(ImportTest, AFileMayBeImportedAgain) {
@@ -32,29 +41,29 @@ TEST_F(ImportTest, AFileMayBeImportedAgain) {
   for (int i = 10; i < 30; ++i)
     text += std::to_string(i) + ".01.2024;9:00;" + std::to_string(i) + ",5\n";
   const std::string file = folder_.write("attic.csv", text);
-  EXPECT_EQ(import_file(config_, {file, "--dry-run"}), 0);
-  EXPECT_EQ(count("attic").substr(0, 9), "not_found");
+  EXPECT_TRUE(imports({.file = file, .dry_run = true}));
+  EXPECT_NE(count("attic").find("no such table"), std::string::npos);
   ASSERT_NE(std::freopen("/dev/null", "r", stdin), nullptr);
-  EXPECT_EQ(import_file(config_, {file}), 1) << "nobody can answer";
-  EXPECT_EQ(count("attic").substr(0, 9), "not_found");
-  ASSERT_EQ(import_file(config_, {file, "--yes"}), 0);
+  EXPECT_FALSE(imports({file})) << "nobody can answer";
+  EXPECT_NE(count("attic").find("no such table"), std::string::npos);
+  ASSERT_TRUE(imports({.file = file, .yes = true}));
   EXPECT_EQ(count("attic"), "20 29.5");
   const std::string copy = folder_.write("copy.csv", text + "30.01.2024;9:00;30,5\n");
-  ASSERT_EQ(import_file(config_, {copy, "--stream", "attic", "--yes"}), 0);
+  ASSERT_TRUE(imports({.file = copy, .yes = true, .keys = {{"stream", "attic"}}}));
   EXPECT_EQ(count("attic"), "21 30.5");
   // Importing a corrected row adds one reading and duplicates no others.
   text.replace(text.find("29,5"), 4, "99,5");
-  ASSERT_EQ(import_file(config_, {folder_.write("attic.csv", text), "--yes"}), 0);
+  ASSERT_TRUE(imports({.file = folder_.write("attic.csv", text), .yes = true}));
   EXPECT_EQ(count("attic"), "22 99.5");
   // In another time zone the same rows have different times, so they count as new readings.
-  ASSERT_EQ(import_file(config_, {file, "--yes", "--timezone", "+01:00"}), 0);
+  ASSERT_TRUE(imports({.file = file, .yes = true, .keys = {{"timezone", "+01:00"}}}));
   EXPECT_EQ(count("attic"), "42 99.5");
 }
 
 TEST_F(ImportTest, ALineOfAQuotedTextIsNoRow) {
   const std::string text = "x\n2026-01-01,forged\n1.2.2026,y\n1.2.2026,z";
   const std::string file = folder_.write("notes.csv", "time,v\n2024-01-01,\"" + text + "\"\n");
-  ASSERT_EQ(import_file(config_, {file, "--yes"}), 0);
+  ASSERT_TRUE(imports({.file = file, .yes = true}));
   EXPECT_EQ(count("notes"), "1 " + text);
 }
 
@@ -63,21 +72,17 @@ TEST_F(ImportTest, AGrownFileMayRepeatItsEarlierRows) {
   for (const char* const wanted : {"2 1", "4 1", "6 1"}) {
     text += "2024-01-01,1\n2024-01-01,1\n";
     for (int again = 0; again < 2; ++again)
-      ASSERT_EQ(import_file(config_, {folder_.write("pulses.csv", text), "--yes"}), 0);
+      ASSERT_TRUE(imports({.file = folder_.write("pulses.csv", text), .yes = true}));
     EXPECT_EQ(count("pulses").substr(0, 3), wanted);
   }
 }
 
 TEST_F(ImportTest, ReportsBadArgumentsAndFiles) {
-  EXPECT_EQ(import_file(config_, {}), 2);
-  EXPECT_EQ(import_file(config_, {"none.csv", "--yes"}), 1);
+  EXPECT_FALSE(imports({.file = "none.csv", .yes = true}));
   const std::string file = folder_.write("a.csv", "time,v\n2024-01-01,1\n");
-  EXPECT_EQ(import_file(config_, {file, "--yes", "--no-such-key", "1"}), 1);
-  EXPECT_EQ(import_file(config_, {file, "--time"}), 2);
-  const auto database = open_offline(config_.database);
-  ASSERT_TRUE(database.ok());
-  // The import fails while another process has the database open.
-  EXPECT_EQ(import_file(config_, {file, "--yes"}), 1);
+  EXPECT_FALSE(imports({.file = file, .yes = true, .keys = {{"header", "perhaps"}}}));
+  EXPECT_FALSE(imports({.file = file, .yes = true, .columns = {"w=w:int64"}}));
+  EXPECT_TRUE(imports({.file = file, .yes = true, .columns = {"v=v:int64"}}));
 }
 
 TEST_F(ImportTest, DetectsTimes) {
@@ -95,27 +100,5 @@ TEST_F(ImportTest, DetectsTimes) {
   EXPECT_NE(found("a,b\n1,2\n").find("name it with --time"), std::string::npos);
 }
 
-TEST_F(ImportTest, TypesOfStreamsAreShownAndWidened) {
-  const std::string file = folder_.write("air.csv", "time,v\n2024-01-01,1\n");
-  ASSERT_EQ(import_file(config_, {file, "--yes"}), 0);
-  const auto type = [&] {
-    const auto table = query::inspect_streams(folder_.file("data") + "/log.db");
-    return std::get<std::string>(table->rows.at(0).at(2)) +
-           std::get<std::string>(table->rows[0][3]);
-  };
-  EXPECT_EQ(type(), "int64");
-  EXPECT_EQ(stream_types(config_, {"air", "v", "decimal(2):Cel"}), 0);
-  EXPECT_EQ(type(), "decimal(2)Cel");
-  EXPECT_EQ(stream_types(config_, {"air", "v"}), 1);
-  EXPECT_EQ(stream_types(config_, {"air", "v", "float"}), 1);
-  // Setting the type that a field already has succeeds.
-  EXPECT_EQ(stream_types(config_, {"air", "v", "decimal(2):Cel"}), 0);
-  // A field cannot go back to a narrower type.
-  EXPECT_EQ(stream_types(config_, {"air", "v", "int64"}), 1);
-  EXPECT_EQ(stream_types(config_, {"air", "w", "int64"}), 1);  // the field does not exist
-  EXPECT_EQ(type(), "decimal(2)Cel");
-  EXPECT_EQ(stream_types(config_, {}), 0);
-}
-
 }  // namespace
-}  // namespace dunlin::agent
+}  // namespace dunlin::cli

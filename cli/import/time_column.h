@@ -4,7 +4,7 @@
 
 #include "dunlin/result.h"
 
-namespace dunlin::agent {
+namespace dunlin::cli {
 
 // The settings `time` and `time_format` of a csv input, guessed from the file's column names and
 // the times in its first rows.
@@ -17,4 +17,4 @@ struct TimeColumn {
 // the user what to do.
 Result<TimeColumn> find_time_column(const std::string& path);
 
-}  // namespace dunlin::agent
+}  // namespace dunlin::cli

@@ -1,4 +1,4 @@
-#include "agent/import_time.h"
+#include "cli/import/time_column.h"
 
 #include <algorithm>
 #include <fstream>
@@ -9,7 +9,7 @@
 #include "common/formats/lines.h"
 #include "common/formats/text.h"
 
-namespace dunlin::agent {
+namespace dunlin::cli {
 
 namespace {
 
@@ -150,4 +150,4 @@ Result<TimeColumn> find_time_column(const std::string& path) {
   return find_column(path, true);
 }
 
-}  // namespace dunlin::agent
+}  // namespace dunlin::cli

@@ -1,4 +1,4 @@
-#include "agent/import.h"
+#include "cli/import/import_readings.h"
 
 #include <unistd.h>
 
@@ -9,25 +9,18 @@
 #include <memory>
 #include <optional>
 
-#include "agent/import_time.h"
 #include "agent/inputs/input.h"
-#include "agent/stream_types.h"
+#include "cli/import/time_column.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/formats/text.h"
 #include "common/node/new_rows.h"
 
-namespace dunlin::agent {
+namespace dunlin::cli {
 
 namespace {
 
-struct Wanted {
-  std::string file, stream;
-  bool dry_run = false, yes = false;
-  // The settings of the csv input that reads the file. Each value is already formatted as TOML.
-  std::map<std::string, std::string> keys;
-  std::string columns;  // TOML lines that map the file's columns to fields
-};
+using agent::Input;
 
 std::string toml_text(std::string_view text) {
   std::string out = "\"";
@@ -38,45 +31,16 @@ std::string toml_text(std::string_view text) {
   return out + '"';
 }
 
-Result<Wanted> parse(const std::vector<std::string>& arguments) {
-  Wanted out;
-  for (std::size_t i = 0; i < arguments.size(); ++i) {
-    const std::string& argument = arguments[i];
-    if (!argument.starts_with("--")) {
-      if (!out.file.empty()) return Error{Errc::invalid_argument, "import only one file at a time"};
-      out.file = argument;
-      continue;
-    }
-    std::string key = argument.substr(2);
-    std::replace(key.begin(), key.end(), '-', '_');
-    if (key == "dry_run" || key == "yes") {
-      (key == "yes" ? out.yes : out.dry_run) = true;
-      continue;
-    }
-    if (++i == arguments.size()) return Error{Errc::invalid_argument, argument + " needs a value"};
-    const std::string& value = arguments[i];
-    if (key == "stream") {
-      out.stream = value;
-    } else if (key == "column") {
-      const std::size_t cut = std::min(value.find('='), value.size());
-      out.columns += toml_text(value.substr(0, cut)) + " = " +
-                     toml_text(value.substr(std::min(cut + 1, value.size()))) + "\n";
-    } else {
-      out.keys[key] = key == "header" || key == "skip_rows" ? value : toml_text(value);
-    }
+Result<std::unique_ptr<Input>> make_input(const ImportOptions& wanted) {
+  std::string toml = "type = 'csv'\nfile = " + toml_text(wanted.file) + "\n";
+  for (const auto& [key, value] : wanted.keys)
+    toml += key + " = " + (key == "header" || key == "skip_rows" ? value : toml_text(value)) + "\n";
+  toml += "[columns]\n";
+  for (const std::string& column : wanted.columns) {
+    const std::size_t cut = std::min(column.find('='), column.size());
+    toml += toml_text(column.substr(0, cut)) + " = " +
+            toml_text(column.substr(std::min(cut + 1, column.size()))) + "\n";
   }
-  if (out.file.empty()) return Error{Errc::invalid_argument, "name the file to import"};
-  if (out.stream.empty()) {
-    out.stream = stream_name_from(std::filesystem::path(out.file).stem().string());
-  }
-  return out;
-}
-
-Result<std::unique_ptr<Input>> make_input(const Wanted& wanted) {
-  std::string toml = "type = 'csv'\nfile = " + toml_text(wanted.file) +
-                     "\nstream = " + toml_text(wanted.stream) + "\n";
-  for (const auto& [key, value] : wanted.keys) toml += key + " = " + value + "\n";
-  toml += "[columns]\n" + wanted.columns;
   DUNLIN_ASSIGN(config::Document document, config::Document::parse(toml, "options", {}));
   Result<std::unique_ptr<Input>> input = agent::make_input(document.root());
   const std::vector<std::string> errors = document.errors();
@@ -84,14 +48,11 @@ Result<std::unique_ptr<Input>> make_input(const Wanted& wanted) {
   return Error{Errc::invalid_argument, errors.front()};
 }
 
-// Counts the readings, and passes them to `store` if that is set. If `database` is set, the import
-// resumes at the file position that an earlier import saved in it.
-class Counter final : public InputSink {
+// Counts the readings, and passes them to `store` if that is set.
+class Counter final : public agent::InputSink {
  public:
-  explicit Counter(StoreNew store = {}, Database* database = nullptr)
-      : store_(std::move(store)), database_(database) {}
-
-  Stamp now() override { return {utc_now(), false}; }
+  explicit Counter(StoreNew store = {}) : store_(std::move(store)) {}
+  agent::Stamp now() override { return {utc_now(), false}; }
   Result<void> append(const StreamSchema& schema, Rows rows, bool) override {
     for (std::size_t row = 0; row < rows.size(); ++row) {
       first_us = std::min(first_us, rows.time(row));
@@ -108,23 +69,13 @@ class Counter final : public InputSink {
     Rows part(rows.fields());
     for (std::size_t row = 0; row < rows.size(); ++row) {
       part.add_row(rows, row);
-      if (!rows.source().empty()) part.reached(rows.source(), rows.reached(row));
-      const bool skipped = skip > 0;
-      if (!skipped && part.size() < part_rows && row + 1 < rows.size()) continue;
+      if (part.size() < part_rows && row + 1 < rows.size()) continue;
       const std::vector<std::uint32_t> copies = count_copies(schema, part);
-      if (skipped) {
-        part.clear();
-        --skip;
-        continue;
-      }
       DUNLIN_ASSIGN(const std::size_t fresh,
                     store_(schema, std::exchange(part, Rows(rows.fields())), copies));
       stored += fresh;
     }
     return {};
-  }
-  Result<SourcePosition> position(const std::string& source) override {
-    return database_ != nullptr ? database_->position(source) : SourcePosition();
   }
   void report(const std::string& where, const Error& error, std::uint64_t number) override {
     if (problems == 0) first_problem = where + ": " + error.context;
@@ -132,9 +83,9 @@ class Counter final : public InputSink {
   }
   void waiting(std::optional<std::chrono::microseconds>) override {}
 
-  void print(const Wanted& wanted) const {
+  void print(const ImportOptions& wanted) const {
     std::printf("%s: %s for the stream %s", wanted.file.c_str(),
-                count_of(readings, "reading").c_str(), wanted.stream.c_str());
+                count_of(readings, "reading").c_str(), wanted.keys.at("stream").c_str());
     if (readings > 0) {
       std::printf(", from %s to %s", utc_text(first_us).c_str(), utc_text(last_us).c_str());
     }
@@ -157,7 +108,6 @@ class Counter final : public InputSink {
 
   std::uint64_t readings = 0, problems = 0;
   std::uint64_t stored = 0;  // readings that were not in the database yet
-  std::uint64_t skip = 0;    // rows at the start of the file that an earlier import has stored
   std::string first_problem;
   // The timestamps of all rows of the file. The preview collects them. They must be sorted before
   // the import stores any row.
@@ -209,7 +159,6 @@ class Counter final : public InputSink {
   }
 
   const StoreNew store_;
-  Database* const database_;
   std::map<std::string, Seen> fields_;
   std::vector<std::string> order_;
   std::map<std::pair<std::int64_t, std::size_t>, std::uint32_t> copies_;
@@ -226,29 +175,23 @@ Result<bool> agrees() {
   return std::fgets(answer, sizeof answer, stdin) != nullptr && (answer[0] | 0x20) == 'y';
 }
 
-// Returns options under which a full database refuses imported readings. Otherwise an import could
-// push out older readings that no gateway has received yet.
-DatabaseOptions careful(DatabaseOptions options) {
-  for (TrackOptions& track : options.tracks) track.overflow = Overflow::refuse_new;
-  return options;
-}
-
 // Shows a preview of the file and asks the user whether to import it. Returns the sorted timestamps
 // of its readings, or an empty list if nothing is to be imported.
-Result<std::vector<std::int64_t>> preview(Wanted& wanted) {
+Result<std::vector<std::int64_t>> preview(ImportOptions& wanted) {
   const std::vector<std::int64_t> nothing;
   if (std::error_code missing; std::filesystem::is_other(wanted.file, missing))
     return {Errc::invalid_argument,
             "an import reads its file twice; save the data in a file first"};
   if (!wanted.keys.contains("time")) {
     DUNLIN_ASSIGN(const TimeColumn found, find_time_column(wanted.file));
-    wanted.keys["time"] = toml_text(found.time);
-    wanted.keys.try_emplace("time_format", toml_text(found.format));
-    std::printf("time: %s, read as %s\n", found.time.c_str(), wanted.keys["time_format"].c_str());
+    wanted.keys["time"] = found.time;
+    wanted.keys.try_emplace("time_format", found.format);
+    std::printf("time: %s, read as \"%s\"\n", found.time.c_str(),
+                wanted.keys["time_format"].c_str());
   }
-  DUNLIN_ASSIGN(const std::unique_ptr<Input> look, make_input(wanted));
+  DUNLIN_ASSIGN(const std::unique_ptr<Input> input, make_input(wanted));
   Counter understood;
-  DUNLIN_TRY(look->run(understood, {}));
+  DUNLIN_TRY(input->run(understood, {}));
   understood.print(wanted);
   if (understood.readings == 0 && understood.problems > 0)
     return {Errc::malformed,
@@ -265,22 +208,17 @@ Result<std::vector<std::int64_t>> preview(Wanted& wanted) {
   return std::move(understood.times);
 }
 
-Result<void> store_file(const Wanted& wanted, std::vector<std::int64_t> times,
-                        const StoreNew& store, Database* database) {
-  DUNLIN_ASSIGN(const std::unique_ptr<Input> input, make_input(wanted));
-  const std::uint64_t readings = times.size();
+}  // namespace
+
+Result<void> import_readings(ImportOptions options, const StoreNew& store) {
+  options.keys.try_emplace("stream",
+                           stream_name_from(std::filesystem::path(options.file).stem().string()));
   Counter taken(store);
-  // Count the rows that an earlier import has stored. We read them again without storing them,
-  // because duplicate detection must know whether later rows repeat them.
-  if (database != nullptr) {
-    Counter rest({}, database);
-    DUNLIN_ASSIGN(const std::unique_ptr<Input> resumed, make_input(wanted));
-    DUNLIN_TRY(resumed->run(rest, {}));
-    taken.skip = readings - std::min(readings, rest.readings);
-  }
-  taken.times = std::move(times);
-  Result<void> done = input->run(taken, {});
-  if (done.ok() && database != nullptr) done = database->flush(std::chrono::minutes(1));
+  DUNLIN_ASSIGN(taken.times, preview(options));
+  const std::uint64_t readings = taken.times.size();
+  if (readings == 0) return {};
+  DUNLIN_ASSIGN(const std::unique_ptr<Input> input, make_input(options));
+  const Result<void> done = input->run(taken, {});
   const std::uint64_t before = readings - std::min(readings, taken.stored);
   std::printf("%s stored, and %s already there\n",
               count_of(taken.stored, "reading was", "readings were").c_str(),
@@ -292,34 +230,4 @@ Result<void> store_file(const Wanted& wanted, std::vector<std::int64_t> times,
           ". Wait until gateways have the stored readings, and import again: it continues there"};
 }
 
-Result<void> run_import(const daemon::NodeConfig& config, Wanted wanted) {
-  DUNLIN_ASSIGN(auto times, preview(wanted));
-  if (times.empty()) return {};
-  DUNLIN_ASSIGN(const std::unique_ptr<Database> database, open_offline(careful(config.database)));
-  const auto store = [&](const StreamSchema& schema, Rows rows, const auto& copies) {
-    return database->append_new(schema, std::move(rows), {}, copies);
-  };
-  const Result<void> done = store_file(wanted, std::move(times), store, database.get());
-  database->close();
-  return done;
-}
-
-}  // namespace
-
-Result<void> import_through(const StoreNew& store, const std::vector<std::string>& arguments) {
-  DUNLIN_ASSIGN(Wanted wanted, parse(arguments));
-  DUNLIN_ASSIGN(auto times, preview(wanted));
-  return times.empty() ? Result<void>() : store_file(wanted, std::move(times), store, nullptr);
-}
-
-int import_file(const daemon::NodeConfig& config, const std::vector<std::string>& arguments) {
-  Result<Wanted> wanted = parse(arguments);
-  const Result<void> done =
-      wanted.ok() ? run_import(config, *std::move(wanted)) : Result<void>(wanted.error());
-  if (done.ok()) return 0;
-  std::fflush(stdout);
-  std::fprintf(stderr, "%s\n", done.error().context.c_str());
-  return wanted.ok() ? 1 : 2;
-}
-
-}  // namespace dunlin::agent
+}  // namespace dunlin::cli

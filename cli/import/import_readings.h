@@ -1,0 +1,27 @@
+#pragma once
+
+#include <functional>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "dunlin/result.h"
+#include "dunlin/stream.h"
+
+namespace dunlin::cli {
+
+struct ImportOptions {
+  std::string file;
+  bool dry_run = false, yes = false;
+  std::map<std::string, std::string> keys = {};  // settings of the input `csv`, such as "timezone"
+  std::vector<std::string> columns = {};         // NAME=FIELD:TYPE:UNIT
+};
+
+// Stores the readings of a batch that the database lacks, and returns their number. `copies` gives,
+// for each row, the number of identical rows in earlier batches.
+using StoreNew = std::function<Result<std::size_t>(const StreamSchema& schema, Rows rows,
+                                                   const std::vector<std::uint32_t>& copies)>;
+// Shows what a CSV file has, asks for confirmation, and passes the file's readings to `store`.
+Result<void> import_readings(ImportOptions options, const StoreNew& store);
+
+}  // namespace dunlin::cli
