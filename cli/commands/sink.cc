@@ -83,31 +83,31 @@ Result<int> check_one_sink(const NodeArguments& args, SinkArguments given) {
   const auto readings = [&](const char* column) { return count_of(sums[column], "reading"); };
   std::puts("");
   if (counted && sums["missing"] + sums["surplus"] == 0)
-    std::printf("The engine has as many rows as the %s that this gateway still stores.\n",
+    std::printf("The output has as many rows as the %s that this gateway still stores.\n",
                 count_of(sums["delivered"], "delivered reading").c_str());
   if (sums["delivered"] + sums["waiting"] + sums["skipped"] == 0)
     std::puts("No stored reading passes the sink's filter.");
   if (!counted)
     std::puts(
-        "This engine cannot count its readings, so the table shows only what the gateway sent.");
+        "This output cannot count its readings, so the table shows only what the gateway sent.");
   say("waiting", Colour::yellow, "The gateway has yet to send " + readings("waiting") + ".");
   say("skipped", Colour::yellow,
       "The sink skipped " + readings("skipped") +
           " from before its start. To send older readings, run " + replay + "`.");
   say("missing", Colour::red,
-      "The engine lacks " + count_of(sums["missing"], "delivered reading") +
+      "The output lacks " + count_of(sums["missing"], "delivered reading") +
           ". To send readings anew, run " + replay + " --again`.");
   say("surplus", Colour::red,
-      "The engine has " + count_of(sums["surplus"], "row") +
+      "The output has " + count_of(sums["surplus"], "row") +
           " too many. To replace its rows, run " + replay + " --again`.");
   say("refused", Colour::red,
-      "The engine refused " + readings("refused") +
+      "The output refused " + readings("refused") +
           ", or some of their values. The gateway's log "
           "says why. When you have removed the cause, run " +
           replay + " --again`.");
   say("lost_entries", Colour::red,
       "The gateway had to delete " + count_of(sums["lost_entries"], "log entry", "log entries") +
-          " that the engine had not taken.");
+          " that the output had not taken.");
   return faulty ? kFailure : kOk;
 }
 
@@ -134,14 +134,14 @@ Result<int> replay_sink(const NodeArguments& args, SinkArguments given) {
 void add_sink_commands(CLI::App& app, Command& chosen) {
   const auto given = std::make_shared<SinkArguments>();
   const char* const name = "Name of the [[sink]]; not needed if the gateway has only one";
-  CLI::App& sink = *app.add_subcommand("sink", "Look after the engines that a gateway feeds")
-                        ->require_subcommand(1);
+  CLI::App& sink =
+      *app.add_subcommand("sink", "Show and check the sinks of a gateway")->require_subcommand(1);
   NodeCommand(sink, chosen, "list", "List the sinks, and how many log entries each has to send",
               list_sinks, Needs::gateway)
       .with_format();
 
   NodeCommand check(
-      sink, chosen, "check", "Compare the gateway's readings with the rows of an engine",
+      sink, chosen, "check", "Compare the gateway's readings with the rows of an output",
       [given](const NodeArguments& args) { return check_one_sink(args, *given); }, Needs::gateway);
   check.with_format().app->add_option("name", given->name, name);
   check.app->add_option("--from", given->from, "Begin at this time, or this long ago, such as 7d");
@@ -154,7 +154,7 @@ void add_sink_commands(CLI::App& app, Command& chosen) {
       ->required();
   replay.app->add_flag("--yes", given->yes, "Allow --again for a sink of the type files");
   replay.app->add_flag("--again", given->again,
-                       "Also replace the readings that the engine has from this gateway's logs");
+                       "Also replace the readings that the output has from this gateway's logs");
 }
 
 }  // namespace dunlin::cli

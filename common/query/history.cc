@@ -16,7 +16,7 @@ bool is_listed(const std::vector<std::string>& list, const std::string& text) {
   return list.empty() || std::ranges::find(list, text) != list.end();
 }
 
-// Returns the nodes that wrote the readings of the selected devices. An engine knows only these,
+// Returns the nodes that wrote the readings of the selected devices. An output knows only these,
 // and not which board has replaced which.
 Result<std::vector<std::string>> authors_of(Reader& reader, const Replacements& replaced,
                                             const std::vector<std::string>& nodes,

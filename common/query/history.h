@@ -8,7 +8,7 @@
 
 namespace dunlin::query {
 
-// Asks an engine that keeps old readings for the totals of some fields in time buckets.
+// Asks an output that keeps old readings for the totals of some fields in time buckets.
 struct HistoryQuestion {
   std::string stream;
   std::vector<std::string> fields;
@@ -25,11 +25,11 @@ struct HistoryLine {
 };
 struct HistoryAnswer {
   std::vector<HistoryLine> lines;
-  std::string failure;  // why lines may be missing; "" if all engines have answered
+  std::string failure;  // why lines may be missing; "" if all outputs have answered
 };
 using History = std::function<HistoryAnswer(const HistoryQuestion&)>;
 
-// Adds what an engine knows to `table`, a result of series() with the columns time, node, name,
+// Adds what an output knows to `table`, a result of series() with the columns time, node, name,
 // field, count, mean, min, max and sum. Asks only about times of which the database may lack
 // readings. Where both have a bucket, the one with more readings counts.
 //

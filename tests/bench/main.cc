@@ -170,7 +170,7 @@ int main(int argc, char** argv) {
 
   SinksOptions sinks;
   CLI::App* feed = app.add_subcommand("sinks", "measure how fast a gateway feeds an engine");
-  feed->add_option("--engine", sinks.engine)->check(CLI::IsMember({"postgresql", "clickhouse"}));
+  feed->add_option("--output", sinks.output)->check(CLI::IsMember({"postgresql", "clickhouse"}));
   feed->add_option("--parts", sinks.parts, "parts to measure, comma-separated (default: all)")
       ->delimiter(',')
       ->check(CLI::IsMember({"rate", "latency", "fleet"}));

@@ -353,7 +353,7 @@ Figures rate_figures(const std::string& engine, const std::string& rival,
 
 Result<Figures> run_sinks(const SinksOptions& options) {
   log::set_level(log::Level::warn);
-  if (options.engine == "clickhouse") return clickhouse_rate(options.readings);
+  if (options.output == "clickhouse") return clickhouse_rate(options.readings);
   Figures all;
   for (const std::string& part : options.parts) {
     DUNLIN_ASSIGN(const Figures figures, part == "rate"    ? postgres_rate(options.readings)

@@ -6,14 +6,14 @@
 namespace dunlin::bench {
 
 struct SinksOptions {
-  std::string engine = "postgresql";  // "clickhouse" runs only the benchmark part `rate`
+  std::string output = "postgresql";  // "clickhouse" runs only the benchmark part `rate`
   std::vector<std::string> parts = {"rate", "latency", "fleet"};
   std::size_t devices = 10'000;       // number of devices in the part `fleet`
   std::int64_t readings = 5'000'000;  // number of readings in the part `rate`
   std::int64_t replay = 10'000'000;   // readings that are replayed beside live ones
 };
 
-// Measures how fast a gateway feeds a real engine.
+// Measures how fast a gateway feeds a real output.
 Result<Figures> run_sinks(const SinksOptions& options);
 
 // A gateway that stores readings of ten devices, for a sink to replay. Their stream is `air`.
@@ -42,7 +42,7 @@ class FilledGateway {
 };
 
 // Returns the rates of a sink and of its rival, and their ratio. Each is the median of its rounds.
-Figures rate_figures(const std::string& engine, const std::string& rival,
+Figures rate_figures(const std::string& output, const std::string& rival,
                      const std::vector<std::pair<double, double>>& rounds);
 
 }  // namespace dunlin::bench

@@ -319,7 +319,7 @@ TEST_F(PostgresSink, ReportsEntriesLostToTheDiskBoundAndDeliversTheRest) {
   ASSERT_TRUE(
       eventually([&] { return gateway_->sql_integer("SELECT max(n) FROM stream_air") == 99'999; }));
   DUNLIN_ASSERT_OK(server_.start());
-  // Each entry is in the engine or counted as lost.
+  // Each entry is in the output or counted as lost.
   const std::int64_t entries = gateway_->sql_integer("SELECT max(seq) FROM stream_air");
   EXPECT_TRUE(eventually([&] {
     const std::string delivered = server_.sql("SELECT count(DISTINCT seq) FROM dunlin.stream_air");
@@ -328,7 +328,7 @@ TEST_F(PostgresSink, ReportsEntriesLostToTheDiskBoundAndDeliversTheRest) {
   }));
   const auto check = gateway_->dunlin({"sink", "check"});
   EXPECT_EQ(check.code, 1);
-  EXPECT_THAT(check.text, HasSubstr("that the engine had not taken"));
+  EXPECT_THAT(check.text, HasSubstr("that the output had not taken"));
   EXPECT_FALSE(gateway_->events("sink_lost_entries").empty());
 }
 

@@ -40,7 +40,7 @@ groups:
         annotations:
           summary: "The sink {{ $labels.sink }} of {{ $labels.instance }} is down or behind"
           description: >-
-            `dunlin sink list` gives the reason. Check that the engine runs, and its load. The gateway keeps the
+            `dunlin sink list` gives the reason. Check that the output runs, and its load. The gateway keeps the
             readings until its disk bound is reached.
       - alert: DunlinSinkLosing
         expr: >
@@ -48,10 +48,10 @@ groups:
           or increase(dunlin_sink_refused_readings_total[1h]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "Readings do not reach the engine of the sink {{ $labels.sink }} of {{ $labels.instance }}"
+          summary: "Readings do not reach the output of the sink {{ $labels.sink }} of {{ $labels.instance }}"
           description: >-
-            The gateway deleted them before the engine took them, or the engine refused them. `dunlin sink list`
-            says which. Bring the engine back, or give the gateway more room.
+            The gateway deleted them before the output took them, or the output refused them. `dunlin sink list`
+            says which. Bring the output back, or give the gateway more room.
       - alert: DunlinConsensusAway
         expr: dunlin_consensus_available == 0 unless dunlin_consensus_halted == 1
         for: 2m

@@ -15,7 +15,7 @@ tests:
           - {labels: 'ALERTS{alertname="DunlinSinkBehind", alertstate="firing", severity="warning", sink="down"}', value: 1}
           - {labels: 'ALERTS{alertname="DunlinSinkBehind", alertstate="firing", severity="warning", sink="slow"}', value: 1}
 
-  - name: an engine that restarts for three minutes, and a loss of long ago
+  - name: an output that restarts for three minutes, and a loss of long ago
     interval: 1m
     input_series:
       - {series: 'dunlin_sink_up{sink="back"}', values: '1x82 0x3 1x10'}
@@ -28,7 +28,7 @@ tests:
         eval_time: 85m
         exp_samples: []
 
-  - name: one sink loses entries, and the engine of another refuses readings
+  - name: one sink loses entries, and the output of another refuses readings
     interval: 1m
     input_series:
       - {series: 'dunlin_sink_lost_entries{sink="losing"}', values: '0x10 7x10'}
