@@ -106,7 +106,7 @@ Result<int> widen_field(const WidenOptions& options, const NodeArguments& args) 
     return {Errc::not_found, "the stream " + args.stream + " has no field " + options.field};
   };
   DUNLIN_ASSIGN(const std::string before, present_type());
-  DUNLIN_ASSIGN(const auto agent, NodeClient::open(args.node));
+  DUNLIN_ASSIGN(const auto agent, open_node(args.node));
   DUNLIN_TRY(agent->ask("/v1/readings", {{"stream", args.stream},
                                          {"columns", json::array({options.field})},
                                          {"types", json::array({options.type})},
