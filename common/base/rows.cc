@@ -23,10 +23,7 @@ Result<FieldType> field_type_from(std::string_view name) {
 }
 
 void Rows::add_integer(std::int64_t value) {
-  Cell cell;
-  cell.kind = Cell::Kind::integer;
-  cell.integer = value;
-  cells_.push_back(cell);
+  cells_.push_back({.kind = Cell::Kind::integer, .integer = value});
 }
 
 void Rows::add_decimal(std::int64_t mantissa, int decimals) {
@@ -35,10 +32,7 @@ void Rows::add_decimal(std::int64_t mantissa, int decimals) {
 }
 
 void Rows::add_real(double value) {
-  Cell cell;
-  cell.kind = Cell::Kind::real;
-  cell.real = value;
-  cells_.push_back(cell);
+  cells_.push_back({.kind = Cell::Kind::real, .real = value});
 }
 
 void Rows::add_boolean(bool value) {
@@ -49,12 +43,10 @@ void Rows::add_boolean(bool value) {
 }
 
 void Rows::add_text(std::string_view value) {
-  Cell cell;
-  cell.kind = Cell::Kind::text;
-  cell.text_offset = text_.size();
-  cell.text_size = static_cast<std::uint32_t>(value.size());
+  cells_.push_back({.kind = Cell::Kind::text,
+                    .text_size = static_cast<std::uint32_t>(value.size()),
+                    .text_offset = text_.size()});
   text_.append(value);
-  cells_.push_back(cell);
 }
 
 void Rows::set_text(std::size_t row, std::size_t field, std::string_view value) {

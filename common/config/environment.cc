@@ -1,6 +1,5 @@
 #include <algorithm>
 #include <cctype>
-#include <charconv>
 
 #include "common/base/text.h"
 #include "common/config/nearest.h"
@@ -31,10 +30,8 @@ std::vector<std::string> path_of(std::string_view name) {
 // missing tables.
 Tree* step(Tree& tree, const std::string& key, const std::string& variable) {
   if (tree.kind == Tree::Kind::array) {
-    std::size_t index = 0;
-    const auto [end, error] = std::from_chars(key.data(), key.data() + key.size(), index);
-    const bool number = error == std::errc() && end == key.data() + key.size();
-    return number && index < tree.items.size() ? &tree.items[index] : nullptr;
+    const auto index = number_from<std::size_t>(key);
+    return index && *index < tree.items.size() ? &tree.items[*index] : nullptr;
   }
   if (tree.kind != Tree::Kind::table) return nullptr;
   if (Tree* member = tree.find(key)) return member;

@@ -3,7 +3,12 @@
 #include <algorithm>
 #include <charconv>
 #include <cmath>
+#include <filesystem>
+#include <fstream>
+#include <iterator>
+#include <system_error>
 
+#include "common/base/text.h"
 #include "common/base/units.h"
 #include "common/config/nearest.h"
 #include "common/config/tree.h"
@@ -17,14 +22,6 @@ constexpr std::string_view kKindNames[] = {
 
 std::string_view name_of(Tree::Kind kind) {
   return kKindNames[static_cast<std::size_t>(kind)];
-}
-
-// Returns whether the whole `text` is a number, and stores it in `value`.
-template <typename T>
-bool spells(const std::string& text, T& value) {
-  const char* end = text.data() + text.size();
-  const auto [rest, error] = std::from_chars(text.data(), end, value);
-  return error == std::errc() && rest == end;
 }
 
 std::vector<std::string> split_commas(std::string_view text) {
@@ -57,6 +54,58 @@ std::string contents_of(const Tree& tree) {
     out += counted(member.key) + contents_of(member.value);
   for (const Tree& item : tree.items) out += contents_of(item);
   return out + ")";
+}
+
+Result<Tree> parse_file(const std::string& path) {
+  std::error_code ignored;
+  if (!std::filesystem::exists(path, ignored)) {
+    return Error{Errc::not_found, path + ": there is no such file"};
+  }
+  std::ifstream file(path, std::ios::binary);
+  const std::string text((std::istreambuf_iterator<char>(file)), std::istreambuf_iterator<char>());
+  if (!file.good() && !file.eof()) return Error{Errc::io, path + ": cannot be read"};
+  return parse_toml(text, path);
+}
+
+// Returns the extra configuration files beside NAME.toml: first conf.d/*.toml, then NAME.d/*.toml.
+// The files of each folder are sorted by name.
+std::vector<std::string> drop_ins(const std::filesystem::path& path) {
+  std::vector<std::string> out;
+  for (const std::string& folder : {std::string("conf.d"), path.stem().string() + ".d"}) {
+    const auto first = std::ssize(out);
+    std::error_code error;
+    std::filesystem::directory_iterator entry(path.parent_path() / folder, error);
+    while (!error && entry != std::filesystem::directory_iterator()) {
+      if (entry->path().extension() == ".toml") out.push_back(entry->path().string());
+      entry.increment(error);
+    }
+    std::sort(out.begin() + first, out.end());
+    if (path.stem() == "conf") break;  // do not read conf.d twice for a file named conf.toml
+  }
+  return out;
+}
+
+// Reports unknown keys, also in nested tables. A table that the program never opened counts as one
+// unknown key.
+void find_unknown(const Tree& table, const std::string& path, bool in_array,
+                  std::vector<std::string>& errors) {
+  for (const auto& [key, member] : table.members) {
+    const std::string member_path = path.empty() ? key : path + "." + key;
+    const bool known = std::find(table.known.begin(), table.known.end(), key) != table.known.end();
+    if (!known) {
+      if (member.optional) continue;
+      std::string section = path;
+      if (!path.empty()) section = in_array ? "[[" + path + "]] " : "[" + path + "] ";
+      errors.push_back(member.place() + ": " + section + key + ": unknown key" +
+                       did_you_mean(key, table.known));
+    } else if (member.opened) {
+      find_unknown(member, member_path, false, errors);
+    } else {
+      for (const Tree& item : member.items) {
+        if (item.opened) find_unknown(item, member_path, true, errors);
+      }
+    }
+  }
 }
 
 }  // namespace
@@ -133,13 +182,13 @@ std::int64_t Table::integer(std::string_view key, std::int64_t fallback, std::in
                             std::int64_t max) {
   const Tree* value = ask(key);
   if (value == nullptr) return fallback;
-  std::int64_t number = value->integer;
-  const bool fits = value->kind == Tree::Kind::integer ||
-                    (value->from_environment && spells(value->text, number));
-  if (fits && number >= min && number <= max) return number;
+  std::optional<std::int64_t> number;
+  if (value->kind == Tree::Kind::integer) number = value->integer;
+  if (value->from_environment) number = number_from<std::int64_t>(value->text);
+  if (number && *number >= min && *number <= max) return *number;
   const std::string range = std::to_string(min) + " to " + std::to_string(max);
-  if (fits) {
-    add_error(key, "should be within " + range + ", not " + std::to_string(number));
+  if (number) {
+    add_error(key, "should be within " + range + ", not " + std::to_string(*number));
   } else {
     wrong(key, "an integer within " + range, *value);
   }
@@ -149,14 +198,14 @@ std::int64_t Table::integer(std::string_view key, std::int64_t fallback, std::in
 double Table::real(std::string_view key, double fallback, double min, double max) {
   const Tree* value = ask(key);
   if (value == nullptr) return fallback;
-  double number =
-      value->kind == Tree::Kind::integer ? static_cast<double>(value->integer) : value->real;
-  const bool fits = value->kind == Tree::Kind::integer || value->kind == Tree::Kind::real ||
-                    (value->from_environment && spells(value->text, number));
-  if (fits && number >= min && number <= max) return number;
+  std::optional<double> number;
+  if (value->kind == Tree::Kind::integer) number = static_cast<double>(value->integer);
+  if (value->kind == Tree::Kind::real) number = value->real;
+  if (value->from_environment) number = number_from<double>(value->text);
+  if (number && *number >= min && *number <= max) return *number;
   const std::string range = shown(min) + " to " + shown(max);
-  if (fits) {
-    add_error(key, "should be within " + range + ", not " + shown(number));
+  if (number) {
+    add_error(key, "should be within " + range + ", not " + shown(*number));
   } else {
     wrong(key, "a number within " + range, *value);
   }
@@ -295,6 +344,36 @@ void Table::add_error(const Error& error) {
     return each.compare(0, place, text, 0, place) == 0;
   });
   if (!known) state_->errors.push_back(text);
+}
+
+Document::Document(Tree tree, const Environment& environment)
+    : state_(std::make_shared<State>(State{std::move(tree), {}})),
+      root_(state_, &state_->root, "", false) {
+  substitute(state_->root, environment, state_->errors);
+  apply_overrides(state_->root, environment, state_->errors);
+}
+
+Result<Document> Document::load(const Source& source) {
+  DUNLIN_ASSIGN(Tree tree, parse_file(source.path));
+  for (const std::string& path : drop_ins(source.path)) {
+    DUNLIN_ASSIGN(Tree later, parse_file(path));
+    merge(tree, std::move(later));
+  }
+  Document document(std::move(tree), source.environment);
+  apply_settings(document.state_->root, source.settings, document.state_->errors);
+  return document;
+}
+
+Result<Document> Document::parse(std::string_view toml, const std::string& name,
+                                 const Environment& environment) {
+  DUNLIN_ASSIGN(Tree tree, parse_toml(toml, name));
+  return Document(std::move(tree), environment);
+}
+
+std::vector<std::string> Document::errors() {
+  std::vector<std::string> all = state_->errors;
+  find_unknown(state_->root, "", false, all);
+  return all;
 }
 
 }  // namespace dunlin::config

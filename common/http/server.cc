@@ -1,5 +1,7 @@
 #include "common/http/server.h"
 
+#include <netdb.h>
+#include <netinet/in.h>
 #include <poll.h>
 #include <signal.h>
 #include <sys/eventfd.h>
@@ -17,9 +19,10 @@
 #include <vector>
 
 #include "common/base/check.h"
+#include "common/base/host_port.h"
+#include "common/base/owned.h"
 #include "common/base/wall_clock.h"
 #include "common/http/exchange.h"
-#include "common/http/listener.h"
 #include "common/http/waiting.h"
 #include "common/telemetry/log.h"
 #include "common/telemetry/rate_limit.h"
@@ -43,6 +46,45 @@ void block_sigpipe() {
   ::pthread_sigmask(SIG_BLOCK, &broken_pipe, nullptr);
 }
 
+constexpr int kBacklog = 256;  // connections that wait in the kernel
+
+// Returns a listening socket, or none with errno set.
+FileDescriptor bind_to(const addrinfo& address) {
+  FileDescriptor socket(::socket(address.ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  const int yes = 1;
+  ::setsockopt(socket.get(), SOL_SOCKET, SO_REUSEADDR, &yes, sizeof yes);
+  const bool listens = ::bind(socket.get(), address.ai_addr, address.ai_addrlen) == 0 &&
+                       ::listen(socket.get(), kBacklog) == 0;
+  return listens ? std::move(socket) : FileDescriptor();
+}
+
+// Returns a non-blocking socket that listens on HOST:PORT.
+Result<FileDescriptor> listen_on(const std::string& text) {
+  const std::optional<HostPort> address = HostPort::parse(text);
+  if (!address || address->host.empty() || !address->port)
+    return {Errc::invalid_argument, "the address to listen on must be HOST:PORT, not " + text};
+  addrinfo hints{};
+  hints.ai_flags = AI_PASSIVE | AI_NUMERICSERV;
+  hints.ai_socktype = SOCK_STREAM;
+  addrinfo* found = nullptr;
+  const int failed =
+      ::getaddrinfo(address->host.c_str(), std::to_string(*address->port).c_str(), &hints, &found);
+  if (failed != 0) return {Errc::io, "cannot listen on " + text + ": " + ::gai_strerror(failed)};
+  const Owned<addrinfo, ::freeaddrinfo> addresses(found);
+  for (const addrinfo* each = found; each != nullptr; each = each->ai_next) {
+    if (FileDescriptor socket = bind_to(*each); socket.get() >= 0) return socket;
+  }
+  return {Errc::io, "cannot listen on " + text + ": " + std::strerror(errno)};
+}
+
+int bound_port(int socket) {
+  sockaddr_storage bound{};
+  socklen_t size = sizeof bound;
+  ::getsockname(socket, reinterpret_cast<sockaddr*>(&bound), &size);
+  return ntohs(bound.ss_family == AF_INET6 ? reinterpret_cast<const sockaddr_in6&>(bound).sin6_port
+                                           : reinterpret_cast<const sockaddr_in&>(bound).sin_port);
+}
+
 }  // namespace
 
 // One thread polls all sockets and does their I/O. A thread pool runs the handlers.
@@ -59,22 +101,6 @@ struct Server::Impl {
     options.threads = std::clamp<std::size_t>(options.threads, 1, 8);
     wake.reset(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK));
     DUNLIN_CHECK(wake.get() >= 0);
-  }
-
-  void start(FileDescriptor listening) {
-    listener = std::move(listening);
-    for (std::size_t n = 0; n < options.threads; ++n) threads.emplace_back([this] { work(); });
-    threads.emplace_back([this] { serve(); });
-  }
-
-  void stop() {
-    stopping = true;
-    waiting.close();
-    ::eventfd_write(wake.get(), 1);
-    for (std::thread& each : threads) each.join();
-    threads.clear();
-    clients.clear();
-    listener.reset();
   }
 
   void work() {
@@ -233,14 +259,18 @@ void Server::route(const std::string& method, const std::string& path, Handler h
 }
 
 Result<int> Server::start(const std::string& address) {
-  DUNLIN_ASSIGN(Listener listener, listen_on(address));
-  start(std::move(listener.fd));
-  return listener.port;
+  DUNLIN_ASSIGN(FileDescriptor listener, listen_on(address));
+  const int port = bound_port(listener.get());
+  start(std::move(listener));
+  return port;
 }
 
 void Server::start(FileDescriptor listener) {
   DUNLIN_CHECK(impl_->threads.empty());
-  impl_->start(std::move(listener));
+  impl_->listener = std::move(listener);
+  for (std::size_t n = 0; n < impl_->options.threads; ++n)
+    impl_->threads.emplace_back([this] { impl_->work(); });
+  impl_->threads.emplace_back([this] { impl_->serve(); });
 }
 
 void Server::wake_streams() {
@@ -249,7 +279,14 @@ void Server::wake_streams() {
 }
 
 void Server::stop() {
-  if (!impl_->threads.empty()) impl_->stop();
+  if (impl_->threads.empty()) return;
+  impl_->stopping = true;
+  impl_->waiting.close();
+  ::eventfd_write(impl_->wake.get(), 1);
+  for (std::thread& each : impl_->threads) each.join();
+  impl_->threads.clear();
+  impl_->clients.clear();
+  impl_->listener.reset();
 }
 
 }  // namespace dunlin::http

@@ -10,12 +10,13 @@
 #include <chrono>
 #include <climits>
 #include <cmath>
-#include <cstdio>
 #include <mutex>
 #include <vector>
 
+#include "common/base/utf8.h"
 #include "common/base/wall_clock.h"
 #include "common/telemetry/log_modules.h"
+#include "dunlin/bytes.h"
 
 namespace dunlin::log {
 
@@ -44,25 +45,12 @@ void keep_warning(std::string_view line) {
   warnings_size = (std::string(kept) += line).copy(warnings.data(), warnings.size());
 }
 
-// Returns the length of the well-formed UTF-8 sequence at the start of `text` (Unicode 15, table
-// 3-7), or 0.
+// Returns the length of the well-formed UTF-8 character at the start of `text`, or 0.
 std::size_t utf8_length(std::string_view text) {
-  const auto byte = [&](std::size_t i) { return static_cast<unsigned char>(text[i]); };
-  const unsigned lead = byte(0);
-  if (lead < 0x80) return 1;
-  const std::size_t length = lead >= 0xf0 ? 4 : lead >= 0xe0 ? 3 : 2;
-  if (lead < 0xc2 || lead > 0xf4 || text.size() < length) return 0;
-  unsigned low = 0x80;
-  unsigned high = 0xbf;
-  if (lead == 0xe0) low = 0xa0;   // reject overlong encodings
-  if (lead == 0xed) high = 0x9f;  // reject UTF-16 surrogates
-  if (lead == 0xf0) low = 0x90;
-  if (lead == 0xf4) high = 0x8f;  // reject code points above U+10FFFF
-  if (byte(1) < low || byte(1) > high) return 0;
-  for (std::size_t i = 2; i < length; ++i) {
-    if ((byte(i) & 0xc0U) != 0x80) return 0;
+  for (std::size_t length = 1; length <= 4; ++length) {
+    if (is_utf8(text.substr(0, length))) return length;
   }
-  return length;
+  return 0;
 }
 
 // Appends text with the escapes of JSON, which logfmt readers also understand.
@@ -88,14 +76,10 @@ void append_quoted(std::string& out, std::string_view text) {
       out += "\\t";
     } else if (c == '\r') {
       out += "\\r";
-    } else if (static_cast<unsigned char>(c) < 0x20 || c == 0x7f) {
-      std::array<char, 8> escape;
-      std::snprintf(escape.data(), escape.size(), "\\u%04x", static_cast<unsigned>(c));
-      out += escape.data();
-    } else if (length == 2 && c == '\xc2' && static_cast<unsigned char>(text[1]) < 0xa0) {
-      std::array<char, 8> escape;  // escape C1 control characters, which terminals also obey
-      std::snprintf(escape.data(), escape.size(), "\\u%04x", static_cast<unsigned char>(text[1]));
-      out += escape.data();
+    } else if (const auto last = static_cast<unsigned char>(text[length - 1]);
+               last < 0x20 || last == 0x7f || (c == '\xc2' && last < 0xa0)) {
+      // This includes the C1 control characters U+0080 to U+009F, which terminals also obey.
+      out += "\\u00" + to_hex({&last, 1});
     } else {
       out += text.substr(0, length);
     }
@@ -106,11 +90,10 @@ void append_quoted(std::string& out, std::string_view text) {
 }
 
 bool is_bare(std::string_view text) {
-  if (text.empty() || text.size() > kTextMax) return false;
-  for (const char c : text) {
-    if (c <= ' ' || c >= 0x7f || c == '"' || c == '=' || c == '\\') return false;
-  }
-  return true;
+  const auto plain = [](char c) {
+    return c > ' ' && c < 0x7f && c != '"' && c != '=' && c != '\\';
+  };
+  return !text.empty() && text.size() <= kTextMax && std::ranges::all_of(text, plain);
 }
 
 // Replaces special characters, so that an untrusted key cannot break the log line.

@@ -12,40 +12,26 @@ bool is_plausible(std::string_view text) {
          text.find('\0') == std::string_view::npos;
 }
 
-// Walks the levels of a topic; levels may be empty ("a//b" has three).
-class Levels {
- public:
-  explicit Levels(std::string_view text) : rest_(text) {}
-
-  std::optional<std::string_view> next() {
-    if (!rest_) return std::nullopt;
-    const std::size_t slash = rest_->find('/');
-    const std::string_view level = rest_->substr(0, slash);
-    if (slash == std::string_view::npos) {
-      rest_.reset();
-    } else {
-      rest_->remove_prefix(slash + 1);
-    }
-    return level;
-  }
-  bool at_end() const { return !rest_; }
-
- private:
-  std::optional<std::string_view> rest_;
-};
+// Removes the first level from `rest`, and returns it. After the last level, `rest` has no value.
+// Levels may be empty ("a//b" has three).
+std::string_view take_level(std::optional<std::string_view>& rest) {
+  const std::string_view text = *rest;
+  const std::size_t slash = text.find('/');
+  rest = slash == text.npos ? std::nullopt : std::optional(text.substr(slash + 1));
+  return text.substr(0, slash);
+}
 
 }  // namespace
 
 bool topic_matches(std::string_view filter, std::string_view topic) {
   if (topic.starts_with('$') && (filter.starts_with('+') || filter.starts_with('#'))) return false;
-  Levels patterns(filter);
-  Levels levels(topic);
-  while (const auto pattern = patterns.next()) {
-    if (*pattern == "#") return true;  // "#" also matches zero levels: "a/#" matches "a"
-    const auto level = levels.next();
-    if (!level || (*pattern != "+" && *pattern != *level)) return false;
+  std::optional<std::string_view> patterns = filter, levels = topic;
+  while (patterns) {
+    const std::string_view pattern = take_level(patterns);
+    if (pattern == "#") return true;  // "#" also matches zero levels: "a/#" matches "a"
+    if (!levels || (take_level(levels) != pattern && pattern != "+")) return false;
   }
-  return levels.at_end();
+  return !levels;
 }
 
 bool is_valid_topic(std::string_view topic) {
@@ -54,10 +40,10 @@ bool is_valid_topic(std::string_view topic) {
 
 bool is_valid_filter(std::string_view filter) {
   if (!is_plausible(filter)) return false;
-  Levels levels(filter);
-  while (const auto level = levels.next()) {
-    if (*level == "#") return levels.at_end();
-    if (*level != "+" && level->find_first_of("+#") != std::string_view::npos) return false;
+  for (std::optional<std::string_view> levels = filter; levels;) {
+    const std::string_view level = take_level(levels);
+    if (level == "#") return !levels;
+    if (level != "+" && level.find_first_of("+#") != std::string_view::npos) return false;
   }
   return true;
 }

@@ -65,20 +65,10 @@ std::string describe(const mqtt::token& token) {
   if (reason >= kReasonRefused && reason != mqtt::MQTTPP_V3_CODE) {
     return mqtt::exception::reason_code_str(reason);
   }
-  switch (code) {
-    case 1:
-      return "unacceptable protocol version";
-    case 2:
-      return "client id rejected";
-    case 3:
-      return "server unavailable";
-    case 4:
-      return "bad user name or password";
-    case 5:
-      return "not authorised";
-    default:
-      break;
-  }
+  constexpr const char* kRefusals[] = {"unacceptable protocol version", "client id rejected",
+                                       "server unavailable", "bad user name or password",
+                                       "not authorised"};
+  if (code >= 1 && code <= 5) return kRefusals[code - 1];
   return code >= kReasonRefused ? mqtt::exception::reason_code_str(code) : failure_text(token);
 }
 

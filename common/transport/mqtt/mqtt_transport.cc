@@ -10,17 +10,6 @@
 #include "common/transport/topic_filter.h"
 
 namespace dunlin {
-namespace {
-
-// Returns the FNV-1a hash of `text`. The client id's hash is mixed into the back-off's random seed,
-// so that nodes reconnect at different times even if they were given the same seed.
-std::uint64_t hash(const std::string& text) {
-  std::uint64_t value = 0xcbf29ce484222325ULL;
-  for (const char c : text) value = (value ^ static_cast<std::uint8_t>(c)) * 0x100000001b3ULL;
-  return value;
-}
-
-}  // namespace
 
 Result<std::unique_ptr<Transport>> MqttTransport::make(TransportOptions options) {
   std::vector<std::string> texts = options.more_urls;
@@ -121,7 +110,8 @@ bool MqttTransport::stopping() {
 }
 
 void MqttTransport::run() {
-  ReconnectDelay backoff(options_.seed ^ hash(options_.client_id));
+  // Mix in the client id, so that nodes with the same seed reconnect at different times.
+  ReconnectDelay backoff(options_.seed ^ std::hash<std::string>()(options_.client_id));
   for (std::size_t turn = 0; !stopping(); ++turn) {
     Duration held{0};
     const Error reason = hold_one_connection(urls_[turn % urls_.size()], held);
