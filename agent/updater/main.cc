@@ -1,21 +1,138 @@
 // dunlin-updater installs a release that the agent has downloaded, and decides which slot starts.
 // Scripts of the images and of the archives call it (docs/internals/updates.md).
 #include <linux/reboot.h>
+#include <signal.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cstdio>
 
-#include "agent/updater/guard.h"
+#include "agent/updater/folder_slots.h"
 #include "agent/updater/image_slots.h"
+#include "agent/updater/installer.h"
+#include "common/base/child_program.h"
 #include "common/base/files.h"
 #include "common/base/version.h"
+#include "common/base/wall_clock.h"
 
 namespace {
 
 using namespace dunlin;
 using namespace dunlin::updater;
+
+constexpr Duration kStopTakesMax = std::chrono::seconds(10);
+
+// Replaces this process with the agent of a slot. Returns only after a failure.
+void become_agent(const std::string& folder, std::vector<std::string> arguments) {
+  const std::string program = folder + "/bin/dunlin-agent";
+  arguments.insert(arguments.begin(), program);
+  sigset_t none;
+  sigemptyset(&none);
+  sigprocmask(SIG_SETMASK, &none, nullptr);
+  ::execv(program.c_str(), c_strings(arguments).data());
+  std::fprintf(stderr, "updater: %s: %s\n", program.c_str(), last_os_error().c_str());
+}
+
+// Runs the newly installed agent as a child process, so that the guard can watch and stop it.
+class Child {
+ public:
+  Child(const std::string& folder, const std::vector<std::string>& arguments) {
+    sigemptyset(&signals_);
+    for (const int each : {SIGCHLD, SIGTERM, SIGINT, SIGHUP, SIGUSR1, SIGUSR2})
+      sigaddset(&signals_, each);
+    ::signal(SIGCHLD, SIG_DFL);
+    sigprocmask(SIG_BLOCK, &signals_, nullptr);
+    pid_ = ::fork();
+    if (pid_ < 0) end_ = "could not start: " + last_os_error();
+    if (pid_ != 0) return;
+    (void)::prctl(PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0);  // an orphan would lock the database
+    ::setenv("DUNLIN_LAUNCHER", (folder + "/bin/dunlin-agent").c_str(), 1);
+    become_agent(folder, arguments);
+    ::_exit(127);
+  }
+
+  // Says how the agent has ended; empty while it runs.
+  const std::string& end() const { return end_; }
+  bool must_stop() const { return must_stop_; }
+
+  // Waits for a moment, and passes signals on to the agent.
+  void wait() {
+    const timespec moment{0, 200'000'000};
+    const int received = ::sigtimedwait(&signals_, nullptr, &moment);
+    if (received == SIGTERM || received == SIGINT) must_stop_ = true;
+    if (received > 0 && received != SIGCHLD) ::kill(pid_, received);
+    int status = 0;
+    if (::waitpid(pid_, &status, WNOHANG) != pid_) return;
+    end_ = WIFSIGNALED(status) ? "ended by signal " + std::to_string(WTERMSIG(status))
+                               : "ended with code " + std::to_string(WEXITSTATUS(status));
+  }
+
+  void stop() {
+    const Instant deadline = steady_now() + kStopTakesMax;
+    if (end_.empty()) {
+      ::kill(pid_, SIGTERM);
+      ::kill(pid_, SIGCONT);
+    }
+    for (; end_.empty(); wait()) {
+      if (steady_now() >= deadline) ::kill(pid_, SIGKILL);
+    }
+  }
+
+ private:
+  sigset_t signals_;
+  pid_t pid_ = -1;
+  std::string end_;
+  bool must_stop_ = false;
+};
+
+// Gives a newly installed version its trial run, if there is such a version. Sets `stopped` if a
+// signal asks this process to end.
+Result<void> run_trial(FolderSlots& slots, Installer& installer,
+                       const std::vector<std::string>& arguments, bool& stopped) {
+  DUNLIN_ASSIGN(FileDescriptor lock, slots.lock());
+  const update::Status before = slots.status();
+  // If we already run from the new slot, the update was accepted. The power failed after the link
+  // `current` was switched and before the state "kept" was recorded, so record that state now.
+  if (before.state == "trying" && before.slot == slots.running()) {
+    update::Status kept = before;
+    kept.state = "kept";
+    return slots.record(kept);
+  }
+  DUNLIN_TRY(installer.start(before.state == "installed" ? slots.other() : slots.running()));
+  if (slots.status().state != "trying") return slots.record(slots.status());
+  lock.reset();
+  const Instant deadline = steady_now() + before.rollback_after;
+  Child agent(slots.top() + "/" + slots.other(), arguments);
+  while (agent.end().empty() && !agent.must_stop() && steady_now() < deadline &&
+         slots.status().state == "trying")
+    agent.wait();
+  const std::string end = agent.end();
+  agent.stop();
+  stopped = agent.must_stop();
+  DUNLIN_ASSIGN(lock, slots.lock());
+  if (stopped) return installer.give_up("the agent was stopped during the trial");
+  return end.empty() ? installer.expire() : installer.give_up("the new agent " + end);
+}
+
+// Starts the agent of an unpacked archive while an update is unfinished.
+//
+// The guard is a program of the old version. It runs the new agent as a child process until the
+// update is accepted, the child exits, or the trial times out. Then the guard replaces itself with
+// the agent of the chosen slot, so a service manager sees one process throughout. Returns an exit
+// code after a signal to stop, or if it cannot start any agent. `arguments` are those of the agent.
+int guard(FolderSlots& slots, Installer& installer, std::vector<std::string> arguments) {
+  bool stopped = false;
+  if (const Result<void> done = run_trial(slots, installer, arguments, stopped); !done.ok()) {
+    std::fprintf(stderr, "updater: %s\n", done.error().context.c_str());
+    ::unsetenv("DUNLIN_UPDATE_STATUS");  // otherwise the agent would act on an outdated state
+  }
+  if (stopped) return 0;
+  become_agent(slots.top() + "/current", std::move(arguments));
+  return 1;
+}
 
 const Error kUsage{Errc::invalid_argument,
                    "usage: dunlin-updater image start|step|expire|authority|tryboot\n"
