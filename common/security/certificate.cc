@@ -9,7 +9,6 @@
 #include <mbedtls/pem.h>
 #include <mbedtls/x509_crt.h>
 #include <mbedtls/x509_csr.h>
-
 #include <algorithm>
 #include <array>
 #include <chrono>
@@ -17,6 +16,8 @@
 
 #include "common/base/check.h"
 #include "common/base/sha256.h"
+#include "common/base/text.h"
+#include "common/base/wall_clock.h"
 #include "common/security/mbedtls.h"
 #include "common/security/public_key.h"
 
@@ -27,18 +28,6 @@ namespace {
 constexpr std::size_t kDerBytesMax = 4096;
 constexpr unsigned char kUri = 6, kDns = 2, kAddress = 7;  // tags of X.509 GeneralName
 
-// Owns a C structure that needs init and free.
-template <typename T, void (*init)(T*), void (*free)(T*)>
-struct MbedObject {
-  T value;
-  MbedObject() { init(&value); }
-  ~MbedObject() { free(&value); }
-  MbedObject(const MbedObject&) = delete;
-  MbedObject& operator=(const MbedObject&) = delete;
-  T* operator->() { return &value; }
-  T* get() { return &value; }
-};
-using KeyContext = MbedObject<mbedtls_pk_context, mbedtls_pk_init, mbedtls_pk_free>;
 using ParsedCertificate =
     MbedObject<mbedtls_x509_crt, mbedtls_x509_crt_init, mbedtls_x509_crt_free>;
 using CertificateWriter =
@@ -66,10 +55,6 @@ Result<void> load_public(ByteView der, KeyContext& out) {
   return {};
 }
 
-std::string oid(const char* text, std::size_t size) {
-  return {text, size};
-}
-
 // ---- names ----
 
 bool is_plain(unsigned char c) {
@@ -80,20 +65,16 @@ bool is_plain(unsigned char c) {
 std::string escaped(std::string_view text) {
   constexpr char kHex[] = "0123456789ABCDEF";
   std::string out;
-  for (const char c : text) {
-    const auto byte = static_cast<unsigned char>(c);
-    if (is_plain(byte)) {
-      out += c;
-    } else {
-      out += '%';
-      out += kHex[byte >> 4];
-      out += kHex[byte & 15];
-    }
+  for (const std::uint8_t byte : as_bytes(text)) {
+    if (is_plain(byte))
+      out += static_cast<char>(byte);
+    else
+      out += {'%', kHex[byte >> 4], kHex[byte & 15]};
   }
   return out;
 }
 
-// Unescapes a string. Returns nullopt for an invalid escape sequence.
+// Unescapes a string. Returns nullopt unless escaped() writes exactly this text.
 std::optional<std::string> unescaped(std::string_view text) {
   std::string out;
   for (std::size_t i = 0; i < text.size(); ++i) {
@@ -101,14 +82,9 @@ std::optional<std::string> unescaped(std::string_view text) {
       out += text[i];
       continue;
     }
-    if (i + 2 >= text.size()) return {};
-    const auto digit = [&](char c) -> int {
-      if (c >= '0' && c <= '9') return c - '0';
-      return c >= 'A' && c <= 'F' ? c - 'A' + 10 : -1;
-    };
-    const int high = digit(text[i + 1]), low = digit(text[i + 2]);
-    if (high < 0 || low < 0) return {};
-    out += static_cast<char>(high * 16 + low);
+    const auto byte = number_from<std::uint8_t>(text.substr(i + 1, 2), 16);
+    if (!byte) return {};
+    out += static_cast<char>(*byte);
     i += 2;
   }
   return escaped(out) == text ? std::optional(out) : std::nullopt;
@@ -162,9 +138,9 @@ std::string text_of_address(ByteView bytes) {
 
 class DerWriter {
  public:
-  void name(unsigned char kind, const unsigned char* bytes, std::size_t size) {
-    note(mbedtls_asn1_write_raw_buffer(&at_, buffer_.data(), bytes, size));
-    note(mbedtls_asn1_write_len(&at_, buffer_.data(), size));
+  void name(unsigned char kind, ByteView bytes) {
+    note(mbedtls_asn1_write_raw_buffer(&at_, buffer_.data(), bytes.data(), bytes.size()));
+    note(mbedtls_asn1_write_len(&at_, buffer_.data(), bytes.size()));
     note(mbedtls_asn1_write_tag(&at_, buffer_.data(),
                                 static_cast<unsigned char>(MBEDTLS_ASN1_CONTEXT_SPECIFIC | kind)));
   }
@@ -193,36 +169,30 @@ Result<Bytes> subject_names(const Member& member, const std::vector<std::string>
   DerWriter der;
   for (auto host = hosts.rbegin(); host != hosts.rend(); ++host) {
     if (const auto address = address_of(*host)) {
-      der.name(kAddress, address->data(), address->size());
+      der.name(kAddress, *address);
     } else {
-      der.name(kDns, reinterpret_cast<const unsigned char*>(host->data()), host->size());
+      der.name(kDns, as_bytes(*host));
     }
   }
-  if (member.manages) der.name(kUri, as_bytes(kManages).data(), kManages.size());
-  const std::string uri = uri_of(member);
-  der.name(kUri, reinterpret_cast<const unsigned char*>(uri.data()), uri.size());
+  if (member.manages) der.name(kUri, as_bytes(kManages));
+  der.name(kUri, as_bytes(uri_of(member)));
   return der.sequence();
 }
 
 Result<Bytes> key_purposes(bool serves) {
   DerWriter der;
-  der.object(oid(MBEDTLS_OID_CLIENT_AUTH, sizeof MBEDTLS_OID_CLIENT_AUTH - 1));
-  if (serves) der.object(oid(MBEDTLS_OID_SERVER_AUTH, sizeof MBEDTLS_OID_SERVER_AUTH - 1));
+  der.object(MBEDTLS_OID_CLIENT_AUTH);
+  if (serves) der.object(MBEDTLS_OID_SERVER_AUTH);
   return der.sequence();
 }
 
 // ---- times ----
 
+// Returns YYYYMMDDhhmmss.
 std::string x509_time(UtcMicros time) {
-  const std::chrono::sys_seconds at(std::chrono::seconds(time / 1'000'000));
-  const auto day = std::chrono::floor<std::chrono::days>(at);
-  const std::chrono::year_month_day date(day);
-  const std::chrono::hh_mm_ss clock(at - day);
-  std::array<char, 32> text{};
-  std::snprintf(text.data(), text.size(), "%04d%02u%02u%02d%02d%02d", int(date.year()),
-                unsigned(date.month()), unsigned(date.day()), int(clock.hours().count()),
-                int(clock.minutes().count()), int(clock.seconds().count()));
-  return text.data();
+  std::string text = utc_second_text(time);
+  std::erase_if(text, [](char c) { return c < '0' || c > '9'; });
+  return text;
 }
 
 Result<UtcMicros> utc_of(const mbedtls_x509_time& time) {
@@ -546,9 +516,8 @@ Result<Certificate> Authority::issue(ByteView public_key, const Member& member, 
             code = mbedtls_x509write_crt_set_extension(writer, id.data(), id.size(), 0,
                                                        value.data(), value.size());
         };
-        add(oid(MBEDTLS_OID_SUBJECT_ALT_NAME, sizeof MBEDTLS_OID_SUBJECT_ALT_NAME - 1), names);
-        add(oid(MBEDTLS_OID_EXTENDED_KEY_USAGE, sizeof MBEDTLS_OID_EXTENDED_KEY_USAGE - 1),
-            purposes);
+        add(MBEDTLS_OID_SUBJECT_ALT_NAME, names);
+        add(MBEDTLS_OID_EXTENDED_KEY_USAGE, purposes);
         return code != 0
                    ? code
                    : mbedtls_x509write_crt_set_key_usage(writer, MBEDTLS_X509_KU_DIGITAL_SIGNATURE);

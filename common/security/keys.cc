@@ -23,41 +23,21 @@ constexpr std::size_t kPemBytesMax = 4096;
 // An encoded public key ends with its uncompressed curve point, which has this size.
 constexpr std::size_t kPointBytes = 65;
 
-struct Mpi {
-  mbedtls_mpi n;
-  Mpi() { mbedtls_mpi_init(&n); }
-  ~Mpi() { mbedtls_mpi_free(&n); }
-  Mpi(const Mpi&) = delete;
-  Mpi& operator=(const Mpi&) = delete;
-};
+using Mpi = MbedObject<mbedtls_mpi, mbedtls_mpi_init, mbedtls_mpi_free>;
+using Point = MbedObject<mbedtls_ecp_point, mbedtls_ecp_point_init, mbedtls_ecp_point_free>;
 
 // The curve P-256.
-struct Curve {
-  mbedtls_ecp_group group;
-  Curve() {
-    mbedtls_ecp_group_init(&group);
-    DUNLIN_CHECK(mbedtls_ecp_group_load(&group, MBEDTLS_ECP_DP_SECP256R1) == 0);
-  }
-  ~Curve() { mbedtls_ecp_group_free(&group); }
-  Curve(const Curve&) = delete;
-  Curve& operator=(const Curve&) = delete;
-};
-
-struct Point {
-  mbedtls_ecp_point q;
-  Point() { mbedtls_ecp_point_init(&q); }
-  ~Point() { mbedtls_ecp_point_free(&q); }
-  Point(const Point&) = delete;
-  Point& operator=(const Point&) = delete;
+struct Curve : MbedObject<mbedtls_ecp_group, mbedtls_ecp_group_init, mbedtls_ecp_group_free> {
+  Curve() { DUNLIN_CHECK(mbedtls_ecp_group_load(get(), MBEDTLS_ECP_DP_SECP256R1) == 0); }
 };
 
 // Returns whether the number s of an ECDSA signature (r, s) exceeds half the curve's order. Dunlin
 // rejects such signatures, and accepts only the equivalent form with the smaller s ("low-s").
 bool is_high(const mbedtls_mpi& s, const Curve& curve) {
   Mpi half;
-  DUNLIN_CHECK(mbedtls_mpi_copy(&half.n, &curve.group.N) == 0);
-  DUNLIN_CHECK(mbedtls_mpi_shift_r(&half.n, 1) == 0);
-  return mbedtls_mpi_cmp_mpi(&s, &half.n) > 0;
+  DUNLIN_CHECK(mbedtls_mpi_copy(half.get(), &curve.value.N) == 0);
+  DUNLIN_CHECK(mbedtls_mpi_shift_r(half.get(), 1) == 0);
+  return mbedtls_mpi_cmp_mpi(&s, half.get()) > 0;
 }
 
 }  // namespace
@@ -78,23 +58,19 @@ std::uint64_t random_u64() {
 }
 
 struct NodeKey::Impl {
-  mbedtls_pk_context pk;
+  KeyContext pk;
   Curve curve;
   Mpi secret;
-  Impl() { mbedtls_pk_init(&pk); }
-  ~Impl() { mbedtls_pk_free(&pk); }
-  Impl(const Impl&) = delete;
-  Impl& operator=(const Impl&) = delete;
   // Extracts the private key's secret number from its DER encoding (RFC 5915), where the 32 bytes
   // follow a fixed prefix.
   Result<void> read_secret() {
     constexpr std::array<unsigned char, 7> kPrefix{0x30, 0x77, 0x02, 0x01, 0x01, 0x04, 0x20};
     std::array<unsigned char, 256> der{};
     // Mbed TLS writes the key at the end of the buffer, not at its start.
-    const int size = mbedtls_pk_write_key_der(&pk, der.data(), der.size());
+    const int size = mbedtls_pk_write_key_der(pk.get(), der.data(), der.size());
     const auto* begin = der.data() + der.size() - std::max(size, 0);
     const bool known = size >= 39 && std::equal(kPrefix.begin(), kPrefix.end(), begin);
-    const int failed = known ? mbedtls_mpi_read_binary(&secret.n, begin + kPrefix.size(), 32)
+    const int failed = known ? mbedtls_mpi_read_binary(secret.get(), begin + kPrefix.size(), 32)
                              : MBEDTLS_ERR_PK_KEY_INVALID_FORMAT;
     der.fill(0);
     if (failed != 0) return {Errc::malformed, "not a P-256 private key"};
@@ -108,7 +84,7 @@ NodeKey::~NodeKey() = default;
 Result<void> NodeKey::derive() {
   unsigned char der[256];
   // Mbed TLS writes the key at the end of the buffer, not at its start.
-  const int n = mbedtls_pk_write_pubkey_der(&impl_->pk, der, sizeof der);
+  const int n = mbedtls_pk_write_pubkey_der(impl_->pk.get(), der, sizeof der);
   if (n <= 0) return {Errc::io, "cannot encode the public key"};
   public_key_.assign(der + sizeof der - n, der + sizeof der);
   if (!is_public_key_form(public_key_)) return {Errc::malformed, "not a P-256 private key"};
@@ -119,8 +95,8 @@ Result<void> NodeKey::derive() {
 
 Result<std::unique_ptr<NodeKey>> NodeKey::generate() {
   auto impl = std::make_unique<Impl>();
-  if (mbedtls_pk_setup(&impl->pk, mbedtls_pk_info_from_type(MBEDTLS_PK_ECKEY)) != 0 ||
-      mbedtls_ecp_gen_key(MBEDTLS_ECP_DP_SECP256R1, mbedtls_pk_ec(impl->pk), fill_random,
+  if (mbedtls_pk_setup(impl->pk.get(), mbedtls_pk_info_from_type(MBEDTLS_PK_ECKEY)) != 0 ||
+      mbedtls_ecp_gen_key(MBEDTLS_ECP_DP_SECP256R1, mbedtls_pk_ec(impl->pk.value), fill_random,
                           nullptr) != 0) {
     return {Errc::io, "cannot generate a P-256 key"};
   }
@@ -131,7 +107,7 @@ Result<std::unique_ptr<NodeKey>> NodeKey::generate() {
 
 Result<std::unique_ptr<NodeKey>> NodeKey::from_pem(std::string_view pem) {
   auto impl = std::make_unique<Impl>();
-  if (parse_private_key(&impl->pk, std::string(pem)) != 0)
+  if (parse_private_key(impl->pk.get(), std::string(pem)) != 0)
     return {Errc::malformed, "not a P-256 private key in PEM form"};
   std::unique_ptr<NodeKey> key(new NodeKey(std::move(impl)));
   DUNLIN_TRY(key->derive());
@@ -157,7 +133,7 @@ Result<std::unique_ptr<NodeKey>> NodeKey::load_or_create(const std::string& path
 
 Result<std::string> NodeKey::to_pem() const {
   std::string pem(kPemBytesMax, '\0');
-  if (mbedtls_pk_write_key_pem(&impl_->pk, reinterpret_cast<unsigned char*>(pem.data()),
+  if (mbedtls_pk_write_key_pem(impl_->pk.get(), reinterpret_cast<unsigned char*>(pem.data()),
                                pem.size()) != 0) {
     return {Errc::io, "cannot encode the private key"};
   }
@@ -167,17 +143,18 @@ Result<std::string> NodeKey::to_pem() const {
 
 Result<Signature> NodeKey::sign(ByteView message) {
   const Hash digest = sha256(message);
-  mbedtls_ecp_group& group = impl_->curve.group;
+  mbedtls_ecp_group& group = impl_->curve.value;
   Mpi r;
   Mpi s;
-  if (mbedtls_ecdsa_sign_det_ext(&group, &r.n, &s.n, &impl_->secret.n, digest.data(), digest.size(),
-                                 MBEDTLS_MD_SHA256, fill_random, nullptr) != 0) {
+  if (mbedtls_ecdsa_sign_det_ext(&group, r.get(), s.get(), impl_->secret.get(), digest.data(),
+                                 digest.size(), MBEDTLS_MD_SHA256, fill_random, nullptr) != 0) {
     return {Errc::io, "signing failed"};
   }
-  if (is_high(s.n, impl_->curve)) DUNLIN_CHECK(mbedtls_mpi_sub_mpi(&s.n, &group.N, &s.n) == 0);
+  if (is_high(s.value, impl_->curve))
+    DUNLIN_CHECK(mbedtls_mpi_sub_mpi(s.get(), &group.N, s.get()) == 0);
   Signature signature;
-  DUNLIN_CHECK(mbedtls_mpi_write_binary(&r.n, signature.data(), 32) == 0);
-  DUNLIN_CHECK(mbedtls_mpi_write_binary(&s.n, signature.data() + 32, 32) == 0);
+  DUNLIN_CHECK(mbedtls_mpi_write_binary(r.get(), signature.data(), 32) == 0);
+  DUNLIN_CHECK(mbedtls_mpi_write_binary(s.get(), signature.data() + 32, 32) == 0);
   return signature;
 }
 
@@ -189,18 +166,18 @@ class MbedtlsVerifier final : public Verifier {
     Curve curve;
     Point key;
     if (!is_public_key_form(public_key) ||
-        mbedtls_ecp_point_read_binary(&curve.group, &key.q, public_key.last(kPointBytes).data(),
+        mbedtls_ecp_point_read_binary(curve.get(), key.get(), public_key.last(kPointBytes).data(),
                                       kPointBytes) != 0 ||
-        mbedtls_ecp_check_pubkey(&curve.group, &key.q) != 0) {
+        mbedtls_ecp_check_pubkey(curve.get(), key.get()) != 0) {
       return {Errc::malformed, "not a P-256 public key"};
     }
     const Hash digest = sha256(message);
     Mpi r;
     Mpi s;
-    DUNLIN_CHECK(mbedtls_mpi_read_binary(&r.n, signature.data(), 32) == 0);
-    DUNLIN_CHECK(mbedtls_mpi_read_binary(&s.n, signature.data() + 32, 32) == 0);
-    if (is_high(s.n, curve) ||
-        mbedtls_ecdsa_verify(&curve.group, digest.data(), digest.size(), &key.q, &r.n, &s.n) != 0) {
+    DUNLIN_CHECK(mbedtls_mpi_read_binary(r.get(), signature.data(), 32) == 0);
+    DUNLIN_CHECK(mbedtls_mpi_read_binary(s.get(), signature.data() + 32, 32) == 0);
+    if (is_high(s.value, curve) || mbedtls_ecdsa_verify(curve.get(), digest.data(), digest.size(),
+                                                        key.get(), r.get(), s.get()) != 0) {
       return {Errc::bad_signature, "the key did not make this signature"};
     }
     return {};

@@ -11,6 +11,19 @@
 
 namespace dunlin::security {
 
+// Owns a C structure that needs init and free.
+template <typename T, void (*init)(T*), void (*free)(T*)>
+struct MbedObject {
+  T value;
+  MbedObject() { init(&value); }
+  ~MbedObject() { free(&value); }
+  MbedObject(const MbedObject&) = delete;
+  MbedObject& operator=(const MbedObject&) = delete;
+  T* operator->() { return &value; }
+  T* get() { return &value; }
+};
+using KeyContext = MbedObject<mbedtls_pk_context, mbedtls_pk_init, mbedtls_pk_free>;
+
 // Random source for Mbed TLS, which expects 0 as success.
 inline int fill_random(void*, unsigned char* out, std::size_t size) {
   random_bytes({out, size});
