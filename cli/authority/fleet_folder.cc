@@ -12,14 +12,13 @@
 #include <fstream>
 #include <tuple>
 
-#include "cli/authority/enrolment_answer.h"
-#include "cli/broker/broker_client.h"
-#include "cli/broker/broker_files.h"
+#include "cli/authority/enrolment.h"
+#include "cli/broker/broker.h"
 #include "common/base/files.h"
 #include "common/base/utf8.h"
 #include "common/log/limits.h"
 #include "common/node/topics.h"
-#include "common/security/locked_key.h"
+#include "common/security/passphrase.h"
 #include "common/security/private_file.h"
 #include "common/security/token.h"
 #include "common/telemetry/log.h"
@@ -74,6 +73,7 @@ std::string member_path(const std::string& folder, const NodeId& node) {
   return folder + "/members/" + node.to_string() + ".crt";
 }
 
+// The validity begins in 1970, because a device must trust its broker before it knows the time.
 security::Validity long_validity(UtcMicros now) {
   return {0, now + Fleet::kYears * 365 * kUtcDay};
 }
@@ -96,12 +96,12 @@ Result<void> check_cells(const Member& member) {
   return {};
 }
 
-std::set<std::string> each_cell(const Certificate& member) {
-  const std::vector<std::string> cells = security::cells_of(member.member()->cell);
-  return {cells.begin(), cells.end()};
-}
-
 }  // namespace
+
+Result<Certificate> read_certificate(const std::string& path) {
+  DUNLIN_ASSIGN(const std::string pem, security::read_private_file(path));
+  return Certificate::from_pem(pem);
+}
 
 Result<Fleet> Fleet::create(const std::string& folder, const Plan& plan, UtcMicros now) {
   const std::string& name = plan.name;
@@ -144,12 +144,12 @@ Result<Fleet> Fleet::create(const std::string& folder, const Plan& plan, UtcMicr
   DUNLIN_ASSIGN(Authority authority, Authority::create(std::move(key), name, validity));
   Fleet fleet(std::move(lock), root, authority.certificate(), addresses, {});
   fleet.unlocked_ = std::move(authority);
-  DUNLIN_TRY(fleet.make_broker(validity, plan.broker_hosts));
+  DUNLIN_TRY(fleet.make_login("broker", validity, plan.broker_hosts));
   DUNLIN_TRY(security::write_private_file(
       root + "/broker/mosquitto.conf",
       broker_configuration(root + "/broker", plan.broker_hosts, plan.broker_port, user_name())));
   DUNLIN_TRY(fleet.write_authority());
-  DUNLIN_TRY(fleet.make_operator(validity));
+  DUNLIN_TRY(fleet.make_login("operator", validity));
   DUNLIN_TRY(AuthorityLog::create(log_path(root), fleet.unlocked_->key(), now, name));
   DUNLIN_TRY(fleet.write_rights());
   DUNLIN_TRY(security::write_private_file(key_path(root), key_pem));
@@ -159,9 +159,7 @@ Result<Fleet> Fleet::create(const std::string& folder, const Plan& plan, UtcMicr
 Result<Fleet> Fleet::open(const std::string& folder, Passphrase passphrase) {
   DUNLIN_ASSIGN(FileDescriptor lock, lock_folder(folder));
   DUNLIN_ASSIGN(const std::string text, read_file(certificate_path(folder)));
-  const std::size_t armour = std::min(text.find("-----BEGIN"), text.size());
-  DUNLIN_ASSIGN(Certificate authority,
-                Certificate::from_pem(std::string_view(text).substr(armour)));
+  DUNLIN_ASSIGN(Certificate authority, Certificate::from_pem(text));
   return Fleet(std::move(lock), fs::absolute(folder).lexically_normal().string(),
                std::move(authority), security::read_addresses(text), std::move(passphrase));
 }
@@ -186,50 +184,35 @@ Result<void> Fleet::write_authority() const {
   return security::write_private_file(certificate_path(folder_), write_addresses(addresses_) + pem);
 }
 
-Result<void> Fleet::make_operator(security::Validity validity) {
+Result<void> Fleet::make_login(const std::string& role, security::Validity validity,
+                               const std::vector<std::string>& hosts) {
   DUNLIN_ASSIGN(const std::unique_ptr<NodeKey> key, NodeKey::generate());
   DUNLIN_ASSIGN(const std::string pem, key->to_pem());
-  DUNLIN_ASSIGN(
-      const Certificate certificate,
-      unlocked_->issue(key->public_key(), {name(), "", "operator", "operator"}, validity));
-  DUNLIN_TRY(security::write_private_file(operator_path(folder_, "key"), pem));
-  return security::write_private_file(operator_path(folder_, "crt"), certificate.to_pem());
-}
-
-// The broker's certificate is valid from 1970, because a device must trust its broker before it
-// knows the time.
-Result<void> Fleet::make_broker(security::Validity validity,
-                                const std::vector<std::string>& hosts) {
-  DUNLIN_ASSIGN(const std::unique_ptr<NodeKey> key, NodeKey::generate());
-  DUNLIN_ASSIGN(const std::string pem, key->to_pem());
-  DUNLIN_ASSIGN(
-      const Certificate certificate,
-      unlocked_->issue(key->public_key(), {name(), "", "broker", "broker"}, validity, hosts));
-  DUNLIN_TRY(security::write_private_file(folder_ + "/broker/broker.key", pem));
-  return security::write_private_file(broker_path(folder_), certificate.to_pem());
+  DUNLIN_ASSIGN(const Certificate certificate,
+                unlocked_->issue(key->public_key(), {name(), "", role, role}, validity, hosts));
+  const std::string stem = folder_ + (role == "broker" ? "/broker/" : "/") + role;
+  DUNLIN_TRY(security::write_private_file(stem + ".key", pem));
+  return security::write_private_file(stem + ".crt", certificate.to_pem());
 }
 
 Result<void> Fleet::rotate(UtcMicros now) {
   DUNLIN_TRY(unlock());
-  DUNLIN_ASSIGN(const std::string broker_pem, security::read_private_file(broker_path(folder_)));
-  DUNLIN_ASSIGN(const Certificate broker, Certificate::from_pem(broker_pem));
+  DUNLIN_ASSIGN(const Certificate broker, read_certificate(broker_path(folder_)));
   // The broker's user can write this file, so its host names count only if we have signed them.
   if (!verify(broker, authority(), std::nullopt).ok() || broker.member()->role != "broker")
     return {Errc::untrusted,
             broker_path(folder_) +
                 " is not the broker's certificate of this fleet; restore it from a backup"};
-  DUNLIN_ASSIGN(const std::string operator_pem,
-                security::read_private_file(operator_path(folder_, "crt")));
-  DUNLIN_ASSIGN(const Certificate former, Certificate::from_pem(operator_pem));
+  DUNLIN_ASSIGN(const Certificate former, read_certificate(operator_path(folder_, "crt")));
   const security::Validity validity = long_validity(now);
   DUNLIN_TRY(unlocked_->renew(validity));
   authority_ = unlocked_->certificate();
   DUNLIN_TRY(write_authority());
-  DUNLIN_TRY(make_broker(validity, broker.hosts()));
+  DUNLIN_TRY(make_login("broker", validity, broker.hosts()));
   // Revoke the operator's old key before overwriting its certificate. In the other order, a crash
   // in between would leave the old key valid, and a retry would not know it.
   DUNLIN_TRY(append(now, {former.node(), {}}));
-  DUNLIN_TRY(make_operator(validity));
+  DUNLIN_TRY(make_login("operator", validity));
   return write_rights();
 }
 
@@ -300,8 +283,7 @@ Result<security::Bundle> Fleet::add(const Member& member, UtcMicros now, int day
 
 Result<Certificate> Fleet::member(const NodeId& node) const {
   const std::string path = member_path(folder_, node);
-  DUNLIN_ASSIGN(const std::string pem, security::read_private_file(path));
-  DUNLIN_ASSIGN(Certificate certificate, Certificate::from_pem(pem));
+  DUNLIN_ASSIGN(Certificate certificate, read_certificate(path));
   DUNLIN_TRY(verify(certificate, authority(), std::nullopt));
   if (certificate.node() != node) return {Errc::untrusted, path + " belongs to another node"};
   return certificate;
@@ -370,7 +352,9 @@ Result<void> Fleet::publish() && {
   DUNLIN_TRY(write_rights());
   DUNLIN_ASSIGN(const std::vector<Certificate> known, members());
   std::set<std::string> cells;
-  for (const Certificate& member : known) cells.merge(each_cell(member));
+  for (const Certificate& member : known) {
+    for (const std::string& cell : security::cells_of(member.member()->cell)) cells.insert(cell);
+  }
   if (cells.empty()) return {};
   DUNLIN_ASSIGN(AuthorityLog written, log());
   DUNLIN_ASSIGN(const Bytes message, written.message());
@@ -390,8 +374,7 @@ Result<void> Fleet::write_rights() {
   DUNLIN_ASSIGN(const auto gone, revocations());
   std::erase_if(known, [&](const Certificate& each) { return gone.contains(each.node()); });
   const std::string at = folder_ + "/broker/";
-  DUNLIN_ASSIGN(const std::string pem, security::read_private_file(operator_path(folder_, "crt")));
-  DUNLIN_ASSIGN(const Certificate me, Certificate::from_pem(pem));
+  DUNLIN_ASSIGN(const Certificate me, read_certificate(operator_path(folder_, "crt")));
   DUNLIN_TRY(security::write_private_file(
       at + "acl", broker_rights(name(), authority().node(), me.node(), known)));
   const Result<void> told = reload_broker(at + "mosquitto.pid");

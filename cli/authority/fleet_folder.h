@@ -13,13 +13,16 @@
 
 namespace dunlin::cli {
 
+// Reads a certificate from a file that only its owner may read.
+Result<security::Certificate> read_certificate(const std::string& path);
+
 // The operator's folder, which defines a fleet. It contains:
 //
 //   authority.key, authority.crt   the authority's key (0600, perhaps with a passphrase)
 //   log.db                         the authority's log
 //   operator.key, operator.crt     the operator's login for broker and gateways
 //   members/NODE.crt               the certificate of every member
-//   tokens/                        see tokens.h
+//   tokens/                        see Invitation in issuer.h
 //   broker/                        files for the broker
 //
 // Anybody with the authority's key can make members, so never put it on a device. Only functions
@@ -71,7 +74,7 @@ class Fleet {
   // Returns a member's certificate; `not_found` when the node never had one.
   Result<security::Certificate> member(const NodeId& node) const;
   // Returns the signed enrolment answer that delivers a certificate; see
-  // cli/authority/enrolment_answer.h.
+  // cli/authority/enrolment.h.
   Result<std::string> answer(const security::Certificate& certificate);
   // Returns all issued certificates by cell and name, including revoked ones.
   Result<std::vector<security::Certificate>> members() const;
@@ -86,7 +89,7 @@ class Fleet {
   Result<void> revoke(const NodeId& node, std::vector<Revoke::End> ends, UtcMicros now);
   Result<std::map<NodeId, Revoke>> revocations();
   // Writes the broker's files, and publishes the log of revocations to all groups of nodes (cells);
-  // see cli/broker/broker_client.h. Releases the folder's lock before waiting for the broker.
+  // see cli/broker/broker.h. Releases the folder's lock before waiting for the broker.
   Result<void> publish() &&;
   // Writes broker/acl again and makes a broker on this machine reload it. Only logs a failed
   // reload; until the next one the broker uses the old rights.
@@ -109,8 +112,9 @@ class Fleet {
                                       UtcMicros now, int days,
                                       const std::vector<std::string>& hosts);
   Result<void> write_authority() const;
-  Result<void> make_operator(security::Validity validity);
-  Result<void> make_broker(security::Validity validity, const std::vector<std::string>& hosts);
+  // Makes the key and the certificate of the "operator" or the "broker".
+  Result<void> make_login(const std::string& role, security::Validity validity,
+                          const std::vector<std::string>& hosts = {});
 
   FileDescriptor lock_;
   std::string folder_;

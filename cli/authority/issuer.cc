@@ -8,11 +8,11 @@
 #include <optional>
 
 #include "cli/authority/fleet_folder.h"
-#include "cli/authority/tokens.h"
 #include "common/base/wall_clock.h"
 #include "common/http/host.h"
 #include "common/http/json_text.h"
 #include "common/http/server.h"
+#include "common/security/private_file.h"
 #include "common/telemetry/log.h"
 #include "common/transport/mqtt/broker_url.h"
 
@@ -21,6 +21,16 @@ namespace dunlin::cli {
 namespace {
 
 using nlohmann::json;
+
+std::string path_of(const std::string& folder, const std::string& id) {
+  return folder + "/tokens/" + id + ".json";
+}
+
+bool is_id(const std::string& text) {
+  const auto digit = [](char c) { return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f'); };
+  return text.size() == 16 && std::all_of(text.begin(), text.end(), digit);
+}
+
 using security::Certificate;
 
 struct Request {
@@ -89,7 +99,9 @@ struct Issued {
   std::string answer;
 };
 
-Result<Issued> issue(Fleet fleet, const Request& asked, UtcMicros now, int days) {
+Result<Issued> issue(const std::string& folder, const Fleet::Passphrase& passphrase,
+                     const Request& asked, UtcMicros now, int days) {
+  DUNLIN_ASSIGN(Fleet fleet, Fleet::open(folder, passphrase));
   DUNLIN_ASSIGN(const security::Request request, security::read_request(asked.request));
   DUNLIN_ASSIGN(Certificate certificate, asked.token.empty()
                                              ? renew(fleet, request, now, days)
@@ -100,13 +112,42 @@ Result<Issued> issue(Fleet fleet, const Request& asked, UtcMicros now, int days)
 
 }  // namespace
 
+Result<void> write_invitation(const std::string& folder, const std::string& id,
+                              const Invitation& invitation) {
+  const security::Member& member = invitation.member;
+  json out{{"secret", to_hex(invitation.secret)},
+           {"fleet", member.fleet},
+           {"cell", member.cell},
+           {"role", member.role},
+           {"name", member.name},
+           {"until_us", invitation.until}};
+  if (invitation.used_by) out["used_by"] = invitation.used_by->to_string();
+  return security::write_private_file(path_of(folder, id), out.dump(2) + "\n");
+}
+
+Result<Invitation> read_invitation(const std::string& folder, const std::string& id) {
+  if (!is_id(id)) return {Errc::not_found, "invalid token id"};
+  DUNLIN_ASSIGN(const std::string text, security::read_private_file(path_of(folder, id)));
+  try {
+    const json read = json::parse(text);
+    Invitation out;
+    DUNLIN_ASSIGN(out.secret, from_hex(read.at("secret").get<std::string>()));
+    out.member = {read.at("fleet"), read.at("cell"), read.at("role"), read.at("name")};
+    out.until = read.at("until_us");
+    if (read.contains("used_by")) {
+      DUNLIN_ASSIGN(out.used_by, NodeId::from_string(read.at("used_by").get<std::string>()));
+    }
+    return out;
+  } catch (const json::exception& error) {
+    return {Errc::corrupt, path_of(folder, id) + ": " + error.what()};
+  }
+}
+
 http::Response Issuer::answer(const std::string& body, UtcMicros now) {
   const Result<Request> asked = read(body);
   if (!asked.ok()) return http::problem(asked.error());
   const char* what = asked->token.empty() ? "renewal" : "enrolment";
-  Result<Fleet> fleet = Fleet::open(folder_, passphrase_);
-  const Result<Issued> issued =
-      fleet.ok() ? issue(*std::move(fleet), *asked, now, days_) : Result<Issued>(fleet.error());
+  const Result<Issued> issued = issue(folder_, passphrase_, *asked, now, days_);
   if (!issued.ok()) {
     const Error& error = issued.error();
     if (const auto silent = logged_.pass(to_string(error.code), steady_now()))

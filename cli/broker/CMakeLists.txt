@@ -1,3 +1,3 @@
 dunlin_library(broker COLD
-  SOURCES broker_client.cc broker_files.cc
+  SOURCES broker.cc
   DEPS dunlin::manage dunlin::daemon dunlin::security)

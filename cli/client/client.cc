@@ -70,9 +70,8 @@ Error unanswered(const Target& target, httplib::Error why) {
 }
 
 Result<security::Certificate> authority_in(const std::string& path, bool folder) {
-  DUNLIN_ASSIGN(const std::string text,
-                security::read_private_file(folder ? path + "/authority.crt" : path));
-  if (folder) return security::Certificate::from_pem(text);
+  if (folder) return read_certificate(path + "/authority.crt");
+  DUNLIN_ASSIGN(const std::string text, security::read_private_file(path));
   DUNLIN_ASSIGN(const security::Bundle bundle, security::read_bundle(text));
   return bundle.membership.authority;
 }

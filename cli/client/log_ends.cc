@@ -1,14 +1,15 @@
 #include "cli/client/log_ends.h"
 
 #include <algorithm>
-#include <charconv>
 #include <map>
 #include <nlohmann/json.hpp>
 #include <set>
 
 #include "cli/client/client.h"
 #include "common/base/host_port.h"
+#include "common/base/text.h"
 #include "common/log/limits.h"
+#include "common/update/release.h"
 
 namespace dunlin::cli {
 
@@ -20,17 +21,14 @@ using nlohmann::json;
 Result<Revoke::End> end_of(const json& log, const json& place) {
   Revoke::End end;
   const std::string epoch = log.at("epoch").get<std::string>();
-  const auto read = std::from_chars(epoch.data(), epoch.data() + epoch.size(), end.epoch.value, 16);
-  if (read.ec != std::errc() || read.ptr != epoch.data() + epoch.size())
-    return {Errc::malformed, "the gateway reports the invalid epoch " + epoch};
+  const auto number = number_from<std::uint64_t>(epoch, 16);
+  if (!number) return {Errc::malformed, "the gateway reports the invalid epoch " + epoch};
+  end.epoch.value = *number;
   end.track.value = log.at("track").get<std::uint64_t>();
   end.last = place.at("proven").get<std::uint64_t>();
   if (end.last > kSeqMax)
     return {Errc::malformed, "the gateway reports a log that ends beyond 2^62"};
-  DUNLIN_ASSIGN(const Bytes hash, from_hex(place.at("proven_hash").get<std::string>()));
-  if (hash.size() != end.hash.size())
-    return {Errc::malformed, "the gateway reports a hash of the wrong size"};
-  std::copy(hash.begin(), hash.end(), end.hash.begin());
+  DUNLIN_ASSIGN(end.hash, update::hash_from(place.at("proven_hash").get<std::string>()));
   return end;
 }
 

@@ -1,5 +1,6 @@
 #include "cli/client/publisher.h"
 
+#include "cli/authority/fleet_folder.h"
 #include "common/base/wall_clock.h"
 #include "common/security/private_file.h"
 #include "common/update/patch.h"
@@ -16,11 +17,6 @@ constexpr std::size_t kUploadPartBytes = 128 * 1024;
 std::string path_of(const Blob& blob, std::uint64_t offset) {
   return "/v1/release?blob=" + to_hex(blob.hash) + "&size=" + std::to_string(blob.size) +
          "&offset=" + std::to_string(offset);
-}
-
-Result<security::Certificate> certificate_in(const std::string& path) {
-  DUNLIN_ASSIGN(const std::string text, security::read_private_file(path));
-  return security::Certificate::from_pem(text);
 }
 
 const Release::File* file_in(const Release& release, const std::string& name) {
@@ -49,8 +45,8 @@ Result<Publisher> Publisher::open(const Target& gateway, const std::string& flee
     return {pem.error().code,
             pem.error().context + "; the operator signs updates, so name the fleet's --dir"};
   DUNLIN_ASSIGN(self.key_, security::NodeKey::from_pem(*pem));
-  DUNLIN_ASSIGN(self.certificate_, certificate_in(fleet_folder + "/operator.crt"));
-  DUNLIN_ASSIGN(self.authority_, certificate_in(fleet_folder + "/authority.crt"));
+  DUNLIN_ASSIGN(self.certificate_, read_certificate(fleet_folder + "/operator.crt"));
+  DUNLIN_ASSIGN(self.authority_, read_certificate(fleet_folder + "/authority.crt"));
   DUNLIN_ASSIGN(self.gateway_, open_node(gateway));
   return self;
 }

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "cli/client/client.h"
-#include "cli/image/release_files.h"
+#include "cli/image/inspect.h"
 #include "common/update/release.h"
 
 namespace dunlin::cli {

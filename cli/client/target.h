@@ -1,5 +1,6 @@
 #pragma once
 
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -40,5 +41,20 @@ Result<std::string> find_fleet_folder(const std::string& named);
 
 // Returns `url` without a slash at its end, or `invalid_argument` if it is no address of a node.
 Result<std::string> checked_url(std::string url);
+
+// The gateways that the user has stored under a name, in ~/.config/dunlin/contexts.json. The file
+// has the paths of credentials, but no secrets.
+struct Contexts {
+  static constexpr const char* kLocal = "local";  // the built-in context for this machine
+
+  // Returns no contexts if the file is missing, and the error `config` if it is damaged.
+  static Result<Contexts> load();
+  Result<void> save() const;
+  // Returns `invalid_argument` for an unknown name.
+  Result<Target> find(const std::string& name) const;
+
+  std::string current = kLocal;
+  std::map<std::string, Target> all;
+};
 
 }  // namespace dunlin::cli

@@ -1,7 +1,7 @@
 dunlin_library(commands COLD
   SOURCES
     backup.cc commands.cc console.cc context.cc device.cc doctor.cc enrol.cc
-    examples.cc export.cc fleet.cc help.cc image.cc image_write.cc import.cc key_value.cc
-    node_command.cc passphrase.cc quarantine.cc readings.cc run.cc scope.cc settings.cc shell.cc
-    replace.cc rule.cc sink.cc sql_advice.cc status.cc table.cc terminal.cc update.cc
+    examples.cc export.cc fleet.cc help.cc image.cc import.cc key_value.cc
+    node_command.cc quarantine.cc readings.cc run.cc scope.cc settings.cc
+    rule.cc sink.cc sql_advice.cc status.cc table.cc terminal.cc update.cc
   DEPS dunlin::agent dunlin::export_format dunlin::image dunlin::import dunlin::node_client)

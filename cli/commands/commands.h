@@ -42,7 +42,6 @@ void add_run_commands(CLI::App& app, Command& chosen);
 void add_rule_commands(CLI::App& app, Command& chosen);
 void add_sink_commands(CLI::App& app, Command& chosen);
 void add_update_command(CLI::App& app, Command& chosen);
-void add_replace_command(CLI::App& app, Command& chosen);  // call add_device_commands() first
 void add_backup_commands(CLI::App& app, Command& chosen);
 
 // Helpers for all commands.

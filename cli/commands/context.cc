@@ -2,7 +2,7 @@
 #include <cstdio>
 #include <filesystem>
 
-#include "cli/client/contexts.h"
+#include "cli/client/target.h"
 #include "cli/commands/node_command.h"
 #include "common/daemon/print_sql.h"
 

@@ -8,12 +8,14 @@
 #include "cli/authority/fleet_folder.h"
 #include "cli/client/log_ends.h"
 #include "cli/commands/commands.h"
-#include "cli/commands/passphrase.h"
-#include "cli/image/wifi.h"
+#include "cli/commands/scope.h"
+#include "cli/commands/terminal.h"
 #include "common/base/wall_clock.h"
 #include "common/config/nearest.h"
+#include "common/formats/format_table.h"
 #include "common/log/admission.h"
 #include "common/log/limits.h"
+#include "common/security/passphrase.h"
 #include "common/security/private_file.h"
 
 namespace dunlin::cli {
@@ -159,7 +161,7 @@ Result<std::set<std::string>> cells_of_gateways(Fleet& fleet) {
 Result<int> add(const DeviceOptions& args) {
   std::optional<security::Wifi> wifi;
   if (!args.wifi_network.empty()) {
-    DUNLIN_ASSIGN(wifi, read_wifi(args.wifi_network, args.wifi_passphrase_file));
+    DUNLIN_ASSIGN(wifi, security::read_wifi(args.wifi_network, args.wifi_passphrase_file));
   }
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder, passphrase_from(args.passphrase_file)));
   security::Member member{fleet.name(), args.cell, args.role, args.name, args.manages};
@@ -198,7 +200,7 @@ Result<security::Certificate> lasting(const DeviceOptions& args,
     return {Errc::revoked, shown.node().to_string() + " was revoked"};
   DUNLIN_ASSIGN(security::Certificate latest, fleet.member(shown.node()));
   const UtcMicros now = utc_now();
-  const UtcMicros third = args.days * UtcMicros{86'400'000'000} / 3;
+  const UtcMicros third = args.days * kUtcDay / 3;
   security::Member member = *latest.member();
   member.manages = member.manages || args.manages;
   if (member.manages && member.role != "gateway")
@@ -248,21 +250,133 @@ void add_roles(CLI::App& command, std::string& chosen) {
   }
 }
 
+struct ReplaceArguments {
+  std::string old_board, new_board;
+  bool undo = false;
+};
+
+struct Board {
+  std::string node, name, cell, replaced_by;
+  bool up = false, revoked = false;
+};
+
+Result<std::vector<Board>> boards_of(const NodeArguments& args) {
+  DUNLIN_TRY(call_gateway(args, "GET", "/v1/rollouts"));  // an agent knows no other devices
+  DUNLIN_ASSIGN(const nlohmann::json report, call_gateway(args, "GET", "/v1/nodes"));
+  std::vector<Board> boards;
+  for (const nlohmann::json& each : report.at("nodes")) {
+    if (each.at("role") != "agent") continue;
+    const nlohmann::json successor = each.value("replaced_by", nlohmann::json());
+    boards.push_back({each.at("node"), each.at("name"), each.at("cell"),
+                      successor.is_null() ? "" : successor, each.at("state") == "up",
+                      each.at("revoked")});
+  }
+  return boards;
+}
+
+// Finds a board by its id or name. Of several with one name, the new one is the connected one.
+Result<Board> find_board(const std::vector<Board>& boards, const std::string& word, bool is_new) {
+  std::vector<Board> found;
+  std::vector<std::string> names;
+  std::string ids;
+  for (const Board& board : boards) {
+    names.push_back(board.name);
+    if (board.node != word && board.name != word) continue;
+    found.push_back(board);
+    ids += "\n  " + board.node + (board.revoked ? " revoked" : board.up ? " up" : " down");
+  }
+  if (found.empty())
+    return {Errc::not_found, "no device is called \"" + word + "\"" +
+                                 (is_new ? "; start the new board first, so that a gateway sees it"
+                                         : config::did_you_mean(word, names))};
+  if (found.size() > 1)
+    std::erase_if(found,
+                  [&](const Board& board) { return (board.up && !board.revoked) != is_new; });
+  if (found.size() == 1) return found[0];
+  return {Errc::invalid_argument, "several devices are called " + word + "; use an id:" + ids};
+}
+
+Result<void> check_boards(const std::vector<Board>& boards, const Board& old, const Board& next) {
+  const auto refuse = [](const std::string& why) { return Error{Errc::invalid_argument, why}; };
+  if (old.node == next.node) return refuse("a device cannot replace itself; name the new board");
+  if (next.revoked) return refuse("the new board " + next.node + " is revoked");
+  if (!old.replaced_by.empty())
+    return refuse(old.node + " was replaced already; replace its successor " + old.replaced_by);
+  if (old.up && !next.up)
+    return refuse(old.name + " is connected and " + next.name +
+                  " is not; name the broken board first, or start the new one");
+  // A repaired board may return to its own device, but one board cannot continue two devices.
+  if (next.replaced_by == old.node) return {};
+  if (!next.replaced_by.empty() || std::ranges::count(boards, next.node, &Board::replaced_by) > 0)
+    return refuse("the board " + next.node + " belongs to the history of another device; add it " +
+                  "with a new bundle, or take that replacement back with --undo");
+  return {};
+}
+
+Result<int> replace_board(const NodeArguments& args, const ReplaceArguments& given) {
+  if (given.new_board.empty()) return {Errc::invalid_argument, "name the old and the new board"};
+  DUNLIN_ASSIGN(const std::vector<Board> boards, boards_of(args));
+  DUNLIN_ASSIGN(const Board old, find_board(boards, given.old_board, false));
+  DUNLIN_ASSIGN(const Board next, find_board(boards, given.new_board, true));
+  DUNLIN_TRY(check_boards(boards, old, next));
+  DUNLIN_TRY(call_gateway(args, "PUT", "/v1/replacements/" + old.node,
+                          {{"new_node", next.node}, {"name", old.name}}));
+  std::printf("The board %s now continues %s, with its readings, settings and rules.\n",
+              next.node.c_str(), query::printable(old.name).c_str());
+  if (old.up) std::puts("The old board is still connected. Its readings join the same series.");
+  if (!old.cell.empty() && !next.cell.empty() && old.cell != next.cell)
+    std::printf("The new board stays in the cell %s, so settings and rules for %s do not apply.\n",
+                query::printable(next.cell).c_str(), query::printable(old.cell).c_str());
+  std::printf("`dunlin device replace %s --undo` takes this back.\n", next.node.c_str());
+  if (!old.revoked)
+    std::printf("The old board's key stays valid until you run `dunlin device revoke %s`.\n",
+                old.node.c_str());
+  return kOk;
+}
+
+Result<int> undo_replacement(const NodeArguments& args, const ReplaceArguments& given) {
+  if (!given.new_board.empty()) return {Errc::invalid_argument, "--undo takes one device"};
+  DUNLIN_ASSIGN(const std::vector<Board> boards, boards_of(args));
+  DUNLIN_ASSIGN(const Board board, find_board(boards, given.old_board, true));
+  DUNLIN_ASSIGN(const nlohmann::json undone,
+                call_gateway(args, "DELETE", "/v1/replacements/" + board.node));
+  std::printf("Took back the replacement of the board %s.\n",
+              query::printable(undone.at("old_node")).c_str());
+  return kOk;
+}
+
+// Adds `device replace` (docs/guides/manage.md, "Replace a broken board").
+void add_replace_command(CLI::App& device, Command& chosen) {
+  const auto given = std::make_shared<ReplaceArguments>();
+  const NodeCommand replace(
+      device, chosen, "replace",
+      "Let a new board continue the name, readings, settings and rules of a broken one",
+      [given](const NodeArguments& args) {
+        return given->undo ? undo_replacement(args, *given) : replace_board(args, *given);
+      },
+      Needs::gateway);
+  replace.app->add_option("old", given->old_board, "Name or id of the broken device")->required();
+  replace.app->add_option("new", given->new_board, "Name or id of the new board");
+  replace.app->add_flag("--undo", given->undo, "Take back the last replacement of this device");
+}
+
 }  // namespace
 
 void add_device_commands(CLI::App& app, Command& chosen) {
   const auto args = std::make_shared<DeviceOptions>();
-  const auto choose = [&](Result<int> (*run)(const DeviceOptions&)) {
-    return [&chosen, args, run] { chosen = in_fleet_folder(args, run); };
-  };
   CLI::App* device =
       app.add_subcommand("device",
                          "Manage the members of the fleet. `dunlin fleet show` lists them")
           ->require_subcommand(1);
-  CLI::App* command = device->add_subcommand(
-      "add", "Make a member and write its bundle, which belongs on the device");
-  add_folder(command, args->folder);
-  add_passphrase(command, args->passphrase_file);
+  const auto subcommand = [&](const char* name, const char* help,
+                              Result<int> (*run)(const DeviceOptions&)) {
+    CLI::App* const made = device->add_subcommand(name, help);
+    add_folder(made, args->folder);
+    add_passphrase(made, args->passphrase_file);
+    return made->callback([&chosen, args, run] { chosen = in_fleet_folder(args, run); });
+  };
+  CLI::App* command =
+      subcommand("add", "Make a member and write its bundle, which belongs on the device", add);
   command->add_option("name", args->name, "Name of the device")->required();
   command->add_option(
       "--cell", args->cell,
@@ -286,23 +400,18 @@ void add_device_commands(CLI::App& app, Command& chosen) {
   network->needs(passphrase);
   passphrase->needs(network);
   command->add_option("--out", args->out, "File for the bundle (default: NAME.bundle)");
-  command->callback(choose(cli::add));
 
-  command = device->add_subcommand(
-      "renew", "Renew the certificate in a member's bundle or node.crt on this machine");
-  add_folder(command, args->folder);
-  add_passphrase(command, args->passphrase_file);
+  command =
+      subcommand("renew", "Renew the certificate in a member's bundle or node.crt on this machine",
+                 renew_device);
   command->add_option("file", args->file, "Bundle or certificate; only its owner may have access")
       ->required();
   command->add_option("--days", args->days, "Days until the new certificate expires (default: 825)")
       ->check(CLI::Range(1, 7300));
   command->add_flag("--manage", args->manages, kManage);
-  command->callback(choose(renew_device));
 
-  command = device->add_subcommand(
-      "revoke", "End a membership. Readings that a gateway already has stay valid");
-  add_folder(command, args->folder);
-  add_passphrase(command, args->passphrase_file);
+  command = subcommand("revoke", "End a membership. Readings that a gateway already has stay valid",
+                       revoke);
   command->add_option("name", args->name, "Name or node id of the device")->required();
   command->add_flag("--invalidate-all,--nothing-counts", args->invalidate_all,
                     "Also hide all readings of the device that gateways already have");
@@ -315,7 +424,8 @@ void add_device_commands(CLI::App& app, Command& chosen) {
   command->add_option(
       "--gateway", args->gateway_url,
       "Address of a gateway that has the node's readings (default: that of `dunlin status`)");
-  command->callback(choose(revoke));
+
+  add_replace_command(*device, chosen);
 }
 
 }  // namespace dunlin::cli

@@ -7,7 +7,7 @@
 #include <filesystem>
 
 #include "agent/agent_config.h"
-#include "cli/broker/broker_client.h"
+#include "cli/broker/broker.h"
 #include "cli/commands/node_command.h"
 #include "common/base/files.h"
 #include "common/base/wall_clock.h"

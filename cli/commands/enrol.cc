@@ -2,7 +2,7 @@
 #include <fstream>
 #include <memory>
 
-#include "cli/authority/enrolment_client.h"
+#include "cli/authority/enrolment.h"
 #include "cli/commands/commands.h"
 #include "common/base/wall_clock.h"
 

@@ -23,26 +23,11 @@ struct ExportOptions {
   std::vector<std::string> devices;
 };
 
-// Writes text to standard output. It collects the text first if it has to compress it.
-class ExportOutput {
- public:
-  explicit ExportOutput(std::string compression) : compression_(std::move(compression)) {}
-
-  Result<void> add(const std::string& text) {
-    text_ += text;
-    return compression_ == "none" || text_.size() >= 1 << 20 ? flush() : Result<void>();
-  }
-  Result<void> flush() {
-    const std::string bytes = query::compressed(std::exchange(text_, {}), compression_);
-    daemon::print_text(bytes);
-    if (std::ferror(stdout) == 0) return {};
-    return {Errc::io, "cannot write to standard output: " + last_os_error()};
-  }
-
- private:
-  const std::string compression_;
-  std::string text_;
-};
+Result<void> print_compressed(const std::string& text, const std::string& compression) {
+  daemon::print_text(query::compressed(text, compression));
+  if (std::ferror(stdout) == 0) return {};
+  return {Errc::io, "cannot write to standard output: " + last_os_error()};
+}
 
 Result<StreamReader::Selection> selection_of(const ExportOptions& options, const TimeZone& zone) {
   StreamReader::Selection selection{.devices = options.devices};
@@ -90,7 +75,7 @@ Result<int> export_readings(const ExportOptions& options, const NodeArguments& a
     std::fputs("The periods begin at the full hours and days of UTC, not of your zone.\n", stderr);
   const query::ExportFormat format(args.format == "json" ? "jsonl" : options.format,
                                    reader.fields(), zone);
-  ExportOutput output(options.compression);
+  std::string text = format.header();  // not printed yet; compression works better on large parts
   std::int64_t rows = 0;
   DUNLIN_TRY(reader.read(selection, [&](const query::Reading& reading) -> Result<void> {
     for (const auto& field : reading.fields) {
@@ -98,10 +83,11 @@ Result<int> export_readings(const ExportOptions& options, const NodeArguments& a
         return {Errc::closed, "the stream got a new field during the export; export it again"};
     }
     if (++rows % 1000 == 0) report_progress(count_of(rows, "row"));
-    return output.add((rows == 1 ? format.header() : "") + format.line(reading));
+    text += format.line(reading);
+    if (options.compression != "none" && text.size() < 1 << 20) return {};
+    return print_compressed(std::exchange(text, {}), options.compression);
   }));
-  if (rows == 0) DUNLIN_TRY(output.add(format.header()));
-  DUNLIN_TRY(output.flush());
+  DUNLIN_TRY(print_compressed(text, options.compression));
   if (rows == 0) std::fputs("The stream has no readings in this time.\n", stderr);
   DUNLIN_TRY(warn_of_unknown_times(*node));
   return kOk;

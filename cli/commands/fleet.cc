@@ -4,10 +4,9 @@
 
 #include "cli/authority/fleet_folder.h"
 #include "cli/authority/issuer.h"
-#include "cli/authority/tokens.h"
 #include "cli/client/target.h"
 #include "cli/commands/commands.h"
-#include "cli/commands/passphrase.h"
+#include "cli/commands/terminal.h"
 #include "common/base/wall_clock.h"
 #include "common/log/admission.h"
 
@@ -119,6 +118,12 @@ Result<int> publish(const FleetOptions& args) {
   return kOk;
 }
 
+Result<int> serve(const FleetOptions& args) {
+  pause_progress();
+  return serve_enrolments(args.folder, args.listen, args.days,
+                          passphrase_from(args.passphrase_file));
+}
+
 Result<int> token(const FleetOptions& args) {
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(args.folder));
   const std::string& gateway = args.gateway.empty() ? fleet.addresses().gateway : args.gateway;
@@ -181,22 +186,13 @@ void add_fleet_commands(CLI::App& app, Command& chosen) {
       ->needs("--mirror");
   command->add_option("--hours", args->hours, "Hours until the token expires (default: 24)")
       ->check(CLI::Range(1, 24 * 366));
-  command = fleet->add_subcommand(
-      "serve", "Issue certificates to devices that enrol or renew through a gateway");
-  add_folder(command, args->folder);
+  command =
+      add("serve", "Issue certificates to devices that enrol or renew through a gateway", serve);
   add_passphrase(command, args->passphrase_file);
   command->add_option("--listen", args->listen,
                       "Address on this machine (default: 127.0.0.1:7390)");
   command->add_option("--days", args->days, "Days until certificates expire (default: 825)")
       ->check(CLI::Range(1, 7300));
-  command->callback([&chosen, args] {
-    chosen = [args]() -> Result<int> {
-      DUNLIN_ASSIGN(args->folder, find_fleet_folder(args->folder));
-      pause_progress();
-      return serve_enrolments(args->folder, args->listen, args->days,
-                              passphrase_from(args->passphrase_file));
-    };
-  });
 }
 
 }  // namespace dunlin::cli

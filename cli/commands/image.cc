@@ -1,11 +1,16 @@
+#include <unistd.h>
+
+#include <cinttypes>
 #include <cstdio>
+#include <iostream>
 #include <memory>
 
 #include "cli/commands/commands.h"
-#include "cli/commands/image_write.h"
+#include "cli/commands/terminal.h"
 #include "cli/image/build.h"
 #include "cli/image/emulator.h"
 #include "cli/image/inspect.h"
+#include "cli/image/write.h"
 
 namespace dunlin::cli {
 
@@ -15,8 +20,9 @@ struct ImageOptions {
   image::BuildOptions build;
   std::string image;
   image::RunOptions run;
-  ImageWrite write;
-  bool no_clock = false;
+  std::string device;
+  bool expand = false;  // extend the data partition to the end of the disk
+  bool yes = false;     // do not ask for confirmation
 };
 
 void print(const image::Manifest& manifest) {
@@ -67,13 +73,67 @@ Result<int> build(const image::BuildOptions& options) {
   return kOk;
 }
 
-Result<int> run(const std::string& file, const image::RunOptions& options) {
-  DUNLIN_ASSIGN(const bool older, image::provide_disk(file, options.disk));
+Result<int> run(const ImageOptions& args) {
+  image::RunOptions options = args.run;
+  if (options.disk.empty()) options.disk = args.image + ".disk";
+  pause_progress();
+  DUNLIN_ASSIGN(const bool older, image::provide_disk(args.image, options.disk));
   if (older)
     std::fprintf(stderr,
                  "starting the disk %s, which is older than %s; delete it to use the new image\n",
-                 options.disk.c_str(), file.c_str());
+                 options.disk.c_str(), args.image.c_str());
   return image::become_machine(options);
+}
+
+// Formats a size in decimal units, as disk vendors do.
+std::string gigabytes(std::uint64_t bytes) {
+  char text[32];
+  std::snprintf(text, sizeof text, "%.1f GB", static_cast<double>(bytes) / 1e9);
+  return text;
+}
+
+// Asks the user to type the device's name, because a "y" is typed too easily.
+Result<void> confirm(const image::BlockDevice& device) {
+  if (::isatty(STDIN_FILENO) == 0)
+    return {Errc::invalid_argument, "cannot ask for confirmation without a terminal; use --yes"};
+  const std::string name = device.path.substr(device.path.rfind('/') + 1);
+  std::printf("All data on this disk will be lost. Type %s to continue: ", name.c_str());
+  std::fflush(stdout);
+  std::string answer;
+  pause_progress();
+  std::getline(std::cin, answer);
+  report_progress();
+  if (answer != name) return {Errc::closed, device.path + " was not changed"};
+  return {};
+}
+
+// Shows the progress: a bar on a terminal, else a line for each finished step.
+void print_bar(const std::string& step, std::uint64_t done, std::uint64_t size) {
+  const int percent = static_cast<int>(done * 100 / size);
+  const std::string bar(static_cast<std::size_t>(percent / 2), '#');
+  if (::isatty(STDOUT_FILENO) != 0)
+    std::printf("\r%-10s [%-50s] %3d %%%s", step.c_str(), bar.c_str(), percent,
+                done == size ? "\n" : "");
+  else if (done == size)
+    std::printf("%s: %" PRIu64 " bytes\n", step.c_str(), size);
+  std::fflush(stdout);
+}
+
+// Shows the device, asks for confirmation, writes the image and reads it back.
+Result<int> write_image(const ImageOptions& args) {
+  DUNLIN_ASSIGN(const image::Writing writing, image::Writing::prepare(args.image, args.device));
+  const image::BlockDevice& device = writing.device();
+  std::printf("%s: %s, %s\n", device.path.c_str(),
+              device.model.empty() ? "unknown model" : device.model.c_str(),
+              gigabytes(device.size).c_str());
+  if (!args.yes) DUNLIN_TRY(confirm(device));
+  DUNLIN_TRY(writing.write([&](std::string_view step, std::uint64_t done) {
+    print_bar(std::string(step), done, writing.size());
+  }));
+  if (args.expand) DUNLIN_TRY(writing.expand());
+  std::printf("wrote the image to %s and verified it%s\n", device.path.c_str(),
+              args.expand ? "; the data partition extends to the end of the disk" : "");
+  return kOk;
 }
 
 }  // namespace
@@ -117,13 +177,12 @@ void add_image_commands(CLI::App& app, Command& chosen) {
   command->callback([&chosen, args] { chosen = [args] { return cli::inspect(args->image); }; });
 
   command = image->add_subcommand("write", "Write an image to a card or disk and check it");
-  command->add_option("image", args->write.image, "Image from `dunlin image build`")->required();
-  command->add_option("device", args->write.device, "The whole card or disk, such as /dev/sdX")
+  command->add_option("image", args->image, "Image from `dunlin image build`")->required();
+  command->add_option("device", args->device, "The whole card or disk, such as /dev/sdX")
       ->required();
-  command->add_flag("--expand", args->write.expand,
-                    "Extend the data partition to the end of the disk");
-  command->add_flag("--yes", args->write.yes, "Do not ask for confirmation");
-  command->callback([&chosen, args] { chosen = [args] { return write_image(args->write); }; });
+  command->add_flag("--expand", args->expand, "Extend the data partition to the end of the disk");
+  command->add_flag("--yes", args->yes, "Do not ask for confirmation");
+  command->callback([&chosen, args] { chosen = [args] { return write_image(*args); }; });
 
   command =
       image->add_subcommand("run", "Boot an image in QEMU, which reaches this machine as 10.0.2.2");
@@ -132,18 +191,10 @@ void add_image_commands(CLI::App& app, Command& chosen) {
                       "File that keeps the machine's disk (default: IMAGE.disk)");
   command->add_option("--profiles", args->run.profiles,
                       "Folder of all device classes (default: firmware-profiles)");
-  command->add_flag("--no-clock", args->no_clock,
+  command->add_flag("--no-clock{false}", args->run.clock,
                     "Start the machine in 1970, like one without a clock battery");
   command->add_option("qemu", args->run.qemu, "More options for QEMU, after --");
-  command->callback([&chosen, args] {
-    image::RunOptions& run = args->run;
-    if (run.disk.empty()) run.disk = args->image + ".disk";
-    run.clock = !args->no_clock;
-    chosen = [args] {
-      pause_progress();
-      return cli::run(args->image, args->run);
-    };
-  });
+  command->callback([&chosen, args] { chosen = [args] { return cli::run(*args); }; });
 }
 
 }  // namespace dunlin::cli

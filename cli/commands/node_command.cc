@@ -3,10 +3,10 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <charconv>
 #include <cstdio>
 
 #include "common/base/files.h"
+#include "common/base/text.h"
 #include "common/base/units.h"
 
 namespace dunlin::cli {
@@ -17,9 +17,7 @@ namespace {
 std::size_t gateways_in(std::string_view wait) {
   constexpr std::string_view kWord = "gateways=";
   if (!wait.starts_with(kWord)) return 0;
-  std::size_t gateways = 0;
-  const char* const end = wait.data() + wait.size();
-  return std::from_chars(wait.data() + kWord.size(), end, gateways).ptr == end ? gateways : 0;
+  return number_from<std::size_t>(wait.substr(kWord.size())).value_or(0);
 }
 
 }  // namespace

@@ -24,12 +24,9 @@ struct QuarantineOptions {
   bool json = false;
 };
 
-std::string database_of(const QuarantineOptions& args) {
-  return args.data_dir + "/log.db";
-}
-
 // Opens a node's database, which a running agent or gateway may be using at the same time.
-Result<Connection> open(const std::string& path) {
+Result<Connection> open(const QuarantineOptions& args) {
+  const std::string path = args.data_dir + "/log.db";
   DUNLIN_ASSIGN(Connection db, Connection::open(path, SQLITE_OPEN_READWRITE));
   sqlite3_busy_timeout(db.raw(), 10'000);
   DUNLIN_TRY(storage::check_schema(db, path));
@@ -39,7 +36,7 @@ Result<Connection> open(const std::string& path) {
 // Lists the segments that the node refused, and the entries that it set aside because a log had two
 // conflicting histories.
 Result<int> list(const QuarantineOptions& args) {
-  DUNLIN_ASSIGN(Connection db, open(database_of(args)));
+  DUNLIN_ASSIGN(Connection db, open(args));
   DUNLIN_ASSIGN(const std::vector<Quarantine::Item> items, Quarantine(db).list());
   nlohmann::json out = nlohmann::json::array();
   if (!args.json)
@@ -72,7 +69,7 @@ Result<int> list(const QuarantineOptions& args) {
 
 Result<int> change(const QuarantineOptions& args, Result<bool> (Quarantine::*what)(std::int64_t),
                    const char* done) {
-  DUNLIN_ASSIGN(Connection db, open(database_of(args)));
+  DUNLIN_ASSIGN(Connection db, open(args));
   Quarantine quarantine(db);
   std::vector<std::int64_t> ids = args.ids;
   if (args.all) {

@@ -1,7 +1,10 @@
 #pragma once
 
+#include <functional>
 #include <string>
 #include <thread>
+
+#include "dunlin/result.h"
 
 namespace dunlin::cli {
 
@@ -22,5 +25,11 @@ std::jthread show_progress();
 void report_progress(std::string text = {});
 // Pauses the progress lines while the command waits for the user, or runs until Ctrl-C.
 void pause_progress();
+
+// Returns the first line of a file, whose mode must be 0600 or stricter. Without a file, asks at
+// the terminal and hides the input. Returns `invalid_argument` if there is neither.
+std::function<Result<std::string>()> passphrase_from(const std::string& file);
+// Reads a new passphrase. At a terminal, prompts twice for confirmation.
+Result<std::string> new_passphrase(const std::string& file);
 
 }  // namespace dunlin::cli

@@ -24,37 +24,9 @@ std::string uefi_loader(const std::string& architecture) {
   return architecture == "amd64" ? "x64" : architecture == "arm64" ? "aa64" : "arm";
 }
 
-}  // namespace
-
-Result<void> BootSlot::write(Stage& stage) const {
-  using updater::Loader;
-  DUNLIN_TRY(stage.add_file("boot/vmlinuz-" + release, "a/kernel"));
-  std::string arguments = "console=" + profile.console;
-  for (const std::string& each : recipe.arguments) arguments += " " + each;
-  const Loader loader = recipe.boot == Boot::u_boot ? Loader::u_boot
-                        : recipe.boot == Boot::uefi ? Loader::uefi
-                                                    : Loader::raspberrypi;
-  const updater::BootFiles files{loader, "a", arguments, serial};
-  updater::BootFiles::Texts texts = files.chosen();
-  texts.merge(files.of_slot());
-  if (loader == Loader::raspberrypi) texts.merge(updater::BootFiles{loader, "b", {}, {}}.tried());
-  texts[std::string("a/") + updater::kArgumentsFile] = arguments + "\n";
-  texts[updater::kRecordFile] = std::string(updater::kRecordBytes, '\n');
-  for (const auto& [name, text] : texts) DUNLIN_TRY(write_file(stage.path(name), text));
-  switch (recipe.boot) {
-    case Boot::u_boot:
-      return write_u_boot(stage);
-    case Boot::uefi:
-      return write_uefi(stage);
-    case Boot::raspberrypi:
-      return write_raspberrypi(stage);
-  }
-  return {};
-}
-
-Result<void> BootSlot::write_u_boot(Stage& stage) const {
-  const bool is_64_bit = profile.architecture == "arm64";
-  DUNLIN_ASSIGN(std::string script, read_file(profiles + "/base/boot.cmd"));
+Result<void> write_u_boot(const BootSlot& slot, Stage& stage) {
+  const bool is_64_bit = slot.profile.architecture == "arm64";
+  DUNLIN_ASSIGN(std::string script, read_file(slot.profiles + "/base/boot.cmd"));
   replace(script, "@BOOT@", is_64_bit ? "booti" : "bootz");
   const std::string source = stage.folder() + ".cmd";
   DUNLIN_TRY(write_file(source, script));
@@ -64,8 +36,8 @@ Result<void> BootSlot::write_u_boot(Stage& stage) const {
   return {};
 }
 
-Result<void> BootSlot::write_uefi(Stage& stage) const {
-  const std::string name = uefi_loader(profile.architecture);
+Result<void> write_uefi(const BootSlot& slot, Stage& stage) {
+  const std::string name = uefi_loader(slot.profile.architecture);
   std::string upper = name;
   for (char& each : upper) each = static_cast<char>(std::toupper(each));
   DUNLIN_TRY(stage.add_file("usr/lib/systemd/boot/efi/systemd-boot" + name + ".efi",
@@ -73,17 +45,38 @@ Result<void> BootSlot::write_uefi(Stage& stage) const {
   return write_file(stage.path("loader/loader.conf"), "default dunlin-*\ntimeout 0\neditor no\n");
 }
 
-Result<void> BootSlot::write_raspberrypi(Stage& stage) const {
+Result<void> write_raspberrypi(const BootSlot& slot, Stage& stage) {
   // Copy only the standard Raspberry Pi firmware, not its debug, camera or low-memory variants.
   for (const char* each : {"bootcode.bin", "start.elf", "fixup.dat", "start4.elf", "fixup4.dat"})
     DUNLIN_TRY(stage.add_file(std::string("usr/lib/raspi-firmware/") + each, each));
-  const std::string trees = "usr/lib/linux-image-" + release + "/broadcom/";
+  const std::string trees = "usr/lib/linux-image-" + slot.release + "/broadcom/";
   DUNLIN_ASSIGN(const std::string folder, stage.packages().find(trees));
   for (const auto& each : fs::directory_iterator(folder)) {
     const std::string name = each.path().filename().string();
     DUNLIN_TRY(stage.add_file(trees + name, "a/" + name));
   }
   return {};
+}
+
+}  // namespace
+
+Result<void> BootSlot::write(Stage& stage) const {
+  using updater::Loader;
+  DUNLIN_TRY(stage.add_file("boot/vmlinuz-" + release, "a/kernel"));
+  std::string arguments = "console=" + profile.console;
+  for (const std::string& each : recipe.arguments) arguments += " " + each;
+  const Loader loader = recipe.boot == "u-boot" ? Loader::u_boot
+                        : recipe.boot == "uefi" ? Loader::uefi
+                                                : Loader::raspberrypi;
+  const updater::BootFiles files{loader, "a", arguments, serial};
+  updater::BootFiles::Texts texts = files.chosen();
+  texts.merge(files.of_slot());
+  if (loader == Loader::raspberrypi) texts.merge(updater::BootFiles{loader, "b", {}, {}}.tried());
+  texts[std::string("a/") + updater::kArgumentsFile] = arguments + "\n";
+  texts[updater::kRecordFile] = std::string(updater::kRecordBytes, '\n');
+  for (const auto& [name, text] : texts) DUNLIN_TRY(write_file(stage.path(name), text));
+  if (loader == Loader::u_boot) return write_u_boot(*this, stage);
+  return loader == Loader::uefi ? write_uefi(*this, stage) : write_raspberrypi(*this, stage);
 }
 
 Result<void> make_fat(const std::string& file, const std::string& folder, const Fat& fat) {

@@ -3,7 +3,6 @@
 #include <string>
 
 #include "cli/image/profile.h"
-#include "cli/image/recipe.h"
 #include "cli/image/stage.h"
 
 namespace dunlin::image {
@@ -21,11 +20,6 @@ struct BootSlot {
   // Writes the boot partition's files, except the initrd. Fills only slot a of the A/B update
   // scheme; a later update fills slot b.
   Result<void> write(Stage& stage) const;
-
- private:
-  Result<void> write_u_boot(Stage& stage) const;
-  Result<void> write_uefi(Stage& stage) const;
-  Result<void> write_raspberrypi(Stage& stage) const;
 };
 
 // Makes a FAT file system with the content of a folder. Its bytes do not depend on the folder's

@@ -1,23 +1,24 @@
 #include "cli/image/build.h"
 
 #include <algorithm>
+#include <array>
 #include <cctype>
 #include <cstdlib>
 #include <filesystem>
 #include <map>
 #include <optional>
+#include <set>
 
 #include "agent/updater/boot_files.h"
-#include "cli/image/agent_settings.h"
 #include "cli/image/boot_slot.h"
 #include "cli/image/command.h"
-#include "cli/image/compress.h"
-#include "cli/image/cpio.h"
 #include "cli/image/disk.h"
 #include "cli/image/files.h"
-#include "cli/image/modules.h"
+#include "cli/image/packages.h"
 #include "cli/image/stage.h"
+#include "common/base/text.h"
 #include "common/base/version.h"
+#include "common/config/tree.h"
 #include "common/security/bundle.h"
 #include "common/security/private_file.h"
 #include "common/security/token.h"
@@ -40,6 +41,13 @@ Result<std::string> release_in(const Packages& packages) {
   if (releases.size() != 1)
     return {Errc::not_found, folder + " holds " + std::to_string(releases.size()) + " kernels"};
   return releases[0];
+}
+
+// Copies a file into a partition of a disk. Skips zeros, so that the disk stays sparse.
+Result<void> copy_into(const std::string& disk, const Extent& partition, const std::string& file) {
+  DUNLIN_TRY(run({{"dd", "if=" + file, "of=" + disk, "bs=1M", "conv=sparse,notrunc",
+                   "oflag=seek_bytes", "seek=" + std::to_string(partition.offset)}}));
+  return {};
 }
 
 // Builds one image step by step. Each step leaves its files in `work`.
@@ -67,10 +75,8 @@ class Build {
     DUNLIN_TRY(write_manifest_file());
     DUNLIN_TRY(add_settings());
     DUNLIN_TRY(make_image());
-    BuiltImage built;
-    DUNLIN_ASSIGN(built.size, size_of(options_.out));
-    built.manifest = std::move(manifest_);
-    return built;
+    DUNLIN_ASSIGN(const std::uint64_t size, size_of(options_.out));
+    return BuiltImage{std::move(manifest_), size};
   }
 
  private:
@@ -95,14 +101,11 @@ class Build {
 
   Result<void> load_modules() {
     DUNLIN_TRY(run({{"depmod", "-b", packages_.root(), release_}}));
-    std::string text[3];
-    const char* names[] = {"modules.dep", "modules.softdep", "modules.builtin"};
-    for (int i = 0; i < 3; ++i) {
-      DUNLIN_ASSIGN(const std::string file,
-                    packages_.find("lib/modules/" + release_ + "/" + names[i]));
-      DUNLIN_ASSIGN(text[i], read_file(file));
-    }
-    modules_.emplace(text[0], text[1], text[2]);
+    DUNLIN_ASSIGN(const std::string folder, packages_.find("lib/modules/" + release_));
+    DUNLIN_ASSIGN(const std::string dependencies, read_file(folder + "/modules.dep"));
+    DUNLIN_ASSIGN(const std::string soft, read_file(folder + "/modules.softdep"));
+    DUNLIN_ASSIGN(const std::string builtin, read_file(folder + "/modules.builtin"));
+    modules_.emplace(dependencies, soft, builtin);
     return {};
   }
 
@@ -244,7 +247,7 @@ class Build {
   Result<void> write_manifest_file() {
     manifest_.profile = profile_.name;
     manifest_.architecture = profile_.architecture;
-    manifest_.boot = to_string(recipe_.boot);
+    manifest_.boot = recipe_.boot;
     manifest_.version = kVersion;
     manifest_.revision = kRevision;
     manifest_.kernel = release_;
@@ -292,9 +295,9 @@ class Build {
     DUNLIN_TRY(make_data(parts[2], layout.partitions[Layout::data].size));
     const std::string disk = work_.file("disk.img");
     DUNLIN_TRY(make_disk(disk, layout, {recipe_.mbr, seed_}));
-    const Layout::Partition places[] = {Layout::boot, Layout::root_a, Layout::data};
-    for (int i = 0; i < 3; ++i)
-      DUNLIN_TRY(write_into(disk, layout.partitions[places[i]].offset, parts[i]));
+    DUNLIN_TRY(copy_into(disk, layout.partitions[Layout::boot], parts[0]));
+    DUNLIN_TRY(copy_into(disk, layout.partitions[Layout::root_a], parts[1]));
+    DUNLIN_TRY(copy_into(disk, layout.partitions[Layout::data], parts[2]));
     return compress(disk, options_.out);
   }
 
@@ -322,6 +325,9 @@ class Build {
   Manifest manifest_;
 };
 
+// Inputs that find their sensors without settings.
+constexpr std::array kNeedNoSettings = {"hwmon", "iio", "thermal", "w1"};
+
 }  // namespace
 
 Result<BuiltImage> build(const BuildOptions& options) {
@@ -336,6 +342,42 @@ Result<BuiltImage> build(const BuildOptions& options) {
   DUNLIN_ASSIGN(WorkFolder work, WorkFolder::make());
   return Build(options, std::move(profile), std::move(recipe), std::move(packages), std::move(work))
       .run_all();
+}
+
+std::string agent_settings(const Profile& profile) {
+  std::string text = "[node]\ndata_dir = \"/data/agent\"\n\n[storage]\nmax_bytes = " +
+                     std::to_string(profile.agent.max_bytes) +
+                     "\nmin_free_bytes = " + std::to_string(profile.agent.min_free_bytes) +
+                     "\n\n[[track]]\nname = \"samples\"\nflush_interval = \"" +
+                     std::to_string(profile.agent.flush_interval.count()) + "us\"\n";
+  text += "\n[manage]\nclass = \"" + profile.name + "\"\n";
+  text += "\n[[input]]\ntype = \"host\"\ninterval = \"10s\"\ndisk_path = \"/data\"\n";
+  const auto& sensors = profile.sensors;
+  const auto has = [&](const char* type) {
+    return std::find(sensors.begin(), sensors.end(), type) != sensors.end();
+  };
+  for (const char* type : kNeedNoSettings) {
+    if (!has(type)) continue;
+    text += "\n[[input]]\ntype = \"" + std::string(type) + "\"\n";
+    // By default the thermal input also reads hwmon sensors. Avoid recording them twice.
+    if (std::string_view(type) == "thermal" && has("hwmon")) text += "hwmon = false\n";
+  }
+  return text;
+}
+
+Result<void> check_settings(const std::vector<std::string>& files) {
+  std::set<std::string> names;
+  for (const std::string& file : files) {
+    std::string name = std::filesystem::path(file).filename().string();
+    if (name.starts_with('.') || !name.ends_with(".toml"))
+      return {Errc::invalid_argument,
+              file + ": rename this file to NAME.toml, because the agent ignores others"};
+    if (!names.insert(lower(name)).second)
+      return {Errc::invalid_argument, file + ": another settings file has the same name"};
+    DUNLIN_ASSIGN(const std::string text, read_file(file));
+    DUNLIN_TRY(config::parse_toml(text, file));
+  }
+  return {};
 }
 
 }  // namespace dunlin::image

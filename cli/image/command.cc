@@ -10,8 +10,10 @@
 #include <cstring>
 #include <map>
 #include <memory>
+#include <sstream>
 
 #include "common/base/child_program.h"
+#include "common/base/files.h"
 
 namespace dunlin::image {
 
@@ -41,14 +43,10 @@ const std::map<std::string, std::string> kPackages = {
 };
 
 Result<std::string> find_program(const std::string& name) {
-  const char* path = std::getenv("PATH");
-  const std::string folders =
-      std::string(path == nullptr ? "" : path) + ":/usr/bin:/usr/sbin:/bin:/sbin";
-  for (std::size_t at = 0; at <= folders.size();) {
-    const std::size_t end = std::min(folders.find(':', at), folders.size());
-    const std::string file = folders.substr(at, end - at) + "/" + name;
+  std::istringstream folders(environment_variable("PATH") + ":/usr/bin:/usr/sbin:/bin:/sbin");
+  for (std::string folder; std::getline(folders, folder, ':');) {
+    const std::string file = folder + "/" + name;
     if (::access(file.c_str(), X_OK) == 0) return file;
-    at = end + 1;
   }
   const auto package = kPackages.find(name);
   return {Errc::not_found,

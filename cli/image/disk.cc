@@ -1,12 +1,13 @@
 #include "cli/image/disk.h"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
-#include <cerrno>
-#include <cstring>
 #include <nlohmann/json.hpp>
 
 #include "cli/image/command.h"
+#include "cli/image/files.h"
+#include "common/base/files.h"
 #include "common/base/sha256.h"
 #include "dunlin/bytes.h"
 
@@ -41,6 +42,13 @@ std::string script(const Layout& layout, const PartitionTable& table) {
   return text;
 }
 
+// Sets mode 0600, because a disk may contain a device's key or token. The compression tools keep
+// the mode.
+Result<void> keep_private(const std::string& path) {
+  if (::chmod(path.c_str(), 0600) != 0) return os_error(path);
+  return {};
+}
+
 }  // namespace
 
 std::string uuid_of(const std::string& seed) {
@@ -65,8 +73,7 @@ Layout layout_of(const Sizes& sizes) {
 
 Result<void> make_disk(const std::string& file, const Layout& layout, const PartitionTable& table) {
   DUNLIN_TRY(write_file(file, ""));
-  if (::truncate(file.c_str(), static_cast<off_t>(layout.size)) != 0)
-    return {Errc::io, file + ": " + std::strerror(errno)};
+  if (::truncate(file.c_str(), static_cast<off_t>(layout.size)) != 0) return os_error(file);
   DUNLIN_TRY(run({.argv = {"sfdisk", "--quiet", file}, .stdin_text = script(layout, table)}));
   return {};
 }
@@ -88,6 +95,40 @@ Result<Layout> read_layout(const std::string& file) {
     return {Errc::malformed, file + ": " + error.what()};
   }
   return layout;
+}
+
+Result<void> check_name(const std::string& path) {
+  if (path.ends_with(".img") || path.ends_with(".img.zst") || path.ends_with(".img.xz")) return {};
+  return {Errc::invalid_argument,
+          path + ": an image must be named NAME.img, NAME.img.zst or NAME.img.xz"};
+}
+
+Result<void> compress(const std::string& disk, const std::string& out) {
+  DUNLIN_TRY(check_name(out));
+  DUNLIN_TRY(keep_private(disk));
+  if (out.ends_with(".img")) {
+    DUNLIN_TRY(run({{"cp", "--sparse=always", "--remove-destination", disk, out}}));
+  } else if (out.ends_with(".zst")) {
+    DUNLIN_TRY(run({{"zstd", "-q", "-f", "-12", "-T0", disk, "-o", out}}));
+  } else {
+    // Use one thread, so that the bytes do not depend on the machine.
+    DUNLIN_TRY(run({{"xz", "-q", "-f", "-k", "-6", "-T1", disk}}));
+    DUNLIN_TRY(run({{"mv", "-f", disk + ".xz", out}}));
+  }
+  return keep_private(out);
+}
+
+Result<void> decompress(const std::string& image, const std::string& disk) {
+  DUNLIN_TRY(check_name(image));
+  if (image.ends_with(".img")) {
+    DUNLIN_TRY(run({{"cp", "--sparse=always", image, disk}}));
+  } else if (image.ends_with(".zst")) {
+    DUNLIN_TRY(run({{"zstd", "-q", "-f", "-d", "--sparse", image, "-o", disk}}));
+  } else {
+    DUNLIN_TRY(run({{"cp", image, disk + ".xz"}}));
+    DUNLIN_TRY(run({{"xz", "-q", "-f", "-d", disk + ".xz"}}));
+  }
+  return keep_private(disk);
 }
 
 }  // namespace dunlin::image

@@ -3,11 +3,10 @@
 #include <filesystem>
 
 #include "cli/image/command.h"
-#include "cli/image/compress.h"
+#include "cli/image/disk.h"
 #include "cli/image/files.h"
 #include "cli/image/inspect.h"
 #include "cli/image/profile.h"
-#include "cli/image/recipe.h"
 
 namespace dunlin::image {
 
@@ -72,15 +71,13 @@ Result<Command> machine(const RunOptions& options) {
                    "virtio-rng-pci",
                    "-device",
                    "i6300esb"}};
-  const auto add = [&](const char* option, const std::string& value) {
-    command.argv.insert(command.argv.end(), {option, value});
-  };
   if (!recipe.variables.empty()) {
     const std::string flash = options.disk + ".flash";
     DUNLIN_TRY(write_flash(flash, recipe.variables));
-    add("-drive", "if=pflash,unit=1,format=raw,file=" + flash);
+    command.argv.insert(command.argv.end(),
+                        {"-drive", "if=pflash,unit=1,format=raw,file=" + flash});
   }
-  if (!options.clock) add("-rtc", "base=1970-01-01");
+  if (!options.clock) command.argv.insert(command.argv.end(), {"-rtc", "base=1970-01-01"});
   command.argv.insert(command.argv.end(), options.qemu.begin(), options.qemu.end());
   return command;
 }

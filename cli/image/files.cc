@@ -4,13 +4,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
 #include <fstream>
 #include <iterator>
-#include <vector>
 
 #include "common/base/files.h"
 #include "common/base/sha256.h"
@@ -18,13 +16,7 @@
 
 namespace dunlin::image {
 
-namespace {
-
 namespace fs = std::filesystem;
-
-constexpr std::size_t kBlock = 1 << 20;
-
-}  // namespace
 
 Result<std::string> read_file(const std::string& path) {
   errno = 0;
@@ -82,24 +74,6 @@ Result<std::string> hash_of(const std::string& path, Extent extent) {
 Result<std::string> hash_of(const std::string& path) {
   DUNLIN_ASSIGN(const std::uint64_t size, size_of(path));
   return hash_of(path, {0, size});
-}
-
-Result<void> write_into(const std::string& path, std::uint64_t offset, const std::string& from) {
-  std::ifstream in(from, std::ios::binary);
-  std::fstream out(path, std::ios::binary | std::ios::in | std::ios::out);
-  if (!in) return os_error(from);
-  if (!out) return os_error(path);
-  std::vector<char> block(kBlock);
-  for (std::uint64_t at = offset; in; at += block.size()) {
-    in.read(block.data(), static_cast<std::streamsize>(block.size()));
-    const auto end = block.begin() + in.gcount();
-    if (std::all_of(block.begin(), end, [](char each) { return each == 0; })) continue;
-    out.seekp(static_cast<std::streamoff>(at));
-    out.write(block.data(), in.gcount());
-  }
-  out.close();
-  if (!out) return os_error(path);
-  return {};
 }
 
 Result<WorkFolder> WorkFolder::make() {

@@ -25,10 +25,6 @@ Result<std::string> hash_of(const std::string& path, Extent extent);
 Result<std::string> hash_of(const std::string& path);
 Result<std::uint64_t> size_of(const std::string& path);
 
-// Copies a file into another one, starting at `offset`. Skips zeros, so that the target stays
-// sparse.
-Result<void> write_into(const std::string& path, std::uint64_t offset, const std::string& from);
-
 // A temporary folder, which is removed with its content.
 class WorkFolder {
  public:

@@ -25,9 +25,12 @@ constexpr std::uint64_t kTables = 2 * kMiB;
 constexpr std::uint64_t kBytesPerFlush = 11 << 10;
 constexpr std::chrono::microseconds kDay = std::chrono::hours(24);
 
-const std::vector<std::string>& architectures() {
-  static const std::vector<std::string> kAll = {"amd64", "arm64", "armhf"};
-  return kAll;
+// Returns `config` with all errors of a document that has been read.
+Result<void> errors_of(config::Document& document) {
+  std::string all;
+  for (const std::string& error : document.errors()) all += (all.empty() ? "" : "\n") + error;
+  if (all.empty()) return {};
+  return {Errc::config, all};
 }
 
 std::string shown(std::uint64_t bytes) {
@@ -122,7 +125,7 @@ Profile read(Table& root) {
   Profile out;
   out.description = root.required_text("description");
   if (!missing(root, "architecture")) {
-    out.architecture = root.choice("architecture", "", architectures());
+    out.architecture = root.choice("architecture", "", {"amd64", "arm64", "armhf"});
   }
   out.cpu = word(root, "cpu");
   out.ram = size(root, "ram", kRamMin);
@@ -137,6 +140,39 @@ Profile read(Table& root) {
     out.qemu = Profile::Qemu{word(qemu, "machine"), word(qemu, "cpu")};
   }
   return out;
+}
+
+using Texts = std::vector<std::string>;
+
+void add(Texts& to, const Texts& more) {
+  to.insert(to.end(), more.begin(), more.end());
+}
+
+// Reads the keys that are allowed both in base/image.toml and in a profile's own image.toml.
+void read_shared(config::Table& table, Recipe& recipe) {
+  add(recipe.components, table.texts("components"));
+  add(recipe.packages, table.texts("packages"));
+  add(recipe.programs, table.texts("programs"));
+  add(recipe.files, table.texts("files"));
+  add(recipe.applets, table.texts("applets"));
+  add(recipe.early_modules, table.texts("early_modules"));
+  add(recipe.modules, table.texts("modules"));
+  add(recipe.arguments, table.texts("arguments"));
+}
+
+Result<void> read_recipe(const std::string& path, Recipe& recipe, bool of_class) {
+  DUNLIN_ASSIGN(config::Document document, config::Document::load({path, {}}));
+  config::Table& root = document.root();
+  read_shared(root, recipe);
+  if (of_class) {
+    recipe.kernel = root.required_text("kernel");
+    recipe.boot = root.choice("boot", "u-boot", {"u-boot", "uefi", "raspberrypi"});
+    recipe.mbr = root.choice("partition_table", "gpt", {"gpt", "mbr"}) == "mbr";
+    config::Table qemu = root.table("qemu");
+    recipe.firmware = qemu.text("firmware");
+    recipe.variables = qemu.texts("variables");
+  }
+  return errors_of(document);
 }
 
 }  // namespace
@@ -167,10 +203,16 @@ Result<Profile> load_profile(const std::string& profiles, const std::string& nam
                 config::Document::load({profiles + "/" + name + "/profile.toml", {}}));
   Profile profile = read(document.root());
   profile.name = name;
-  std::string wrong;
-  for (const std::string& each : document.errors()) wrong += (wrong.empty() ? "" : "\n") + each;
-  if (!wrong.empty()) return {Errc::config, wrong};
+  DUNLIN_TRY(errors_of(document));
   return profile;
+}
+
+Result<Recipe> load_recipe(const std::string& profiles, const std::string& name) {
+  Recipe recipe;
+  DUNLIN_TRY(read_recipe(profiles + "/base/image.toml", recipe, false));
+  DUNLIN_TRY(read_recipe(profiles + "/" + name + "/image.toml", recipe, true));
+  recipe.packages.push_back(recipe.kernel);
+  return recipe;
 }
 
 }  // namespace dunlin::image

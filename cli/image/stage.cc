@@ -6,9 +6,11 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <cstdio>
 #include <cstring>
 #include <ctime>
 #include <filesystem>
+#include <map>
 #include <sstream>
 
 #include "cli/image/command.h"
@@ -35,6 +37,27 @@ std::vector<std::string> bracketed(const std::string& text, const std::string& w
 
 bool runs_alone(const std::string& path) {
   return (fs::status(path).permissions() & fs::perms::owner_exec) != fs::perms::none;
+}
+
+struct Entry {
+  std::uint32_t number = 0, mode = 0, time = 0;
+};
+
+void pad(std::string& archive) {
+  archive.append((4 - archive.size() % 4) % 4, '\0');
+}
+
+void append(std::string& archive, Entry entry, const std::string& name,
+            const std::string& content) {
+  char head[120];
+  std::snprintf(head, sizeof head, "070701%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x%08x",
+                entry.number, entry.mode, 0U, 0U, 1U, entry.time, unsigned(content.size()), 0U, 0U,
+                0U, 0U, unsigned(name.size() + 1), 0U);
+  archive += head + name;
+  archive += '\0';
+  pad(archive);
+  archive += content;
+  pad(archive);
 }
 
 }  // namespace
@@ -105,8 +128,7 @@ Result<void> Stage::add_files(const std::string& name) {
   for (const auto& each : fs::recursive_directory_iterator(found)) {
     if (each.is_directory()) continue;
     const std::string below = each.path().lexically_relative(found).string();
-    DUNLIN_ASSIGN(const std::string file, packages_.find(name + "/" + below));
-    DUNLIN_TRY(take(file, name + "/" + below, 0644));
+    DUNLIN_TRY(add_file(name + "/" + below, name + "/" + below));
   }
   return {};
 }
@@ -121,10 +143,8 @@ Result<void> Stage::add_modules(const std::string& release, const std::vector<st
   std::vector<std::string> all = files;
   for (const char* each : {"modules.order", "modules.builtin", "modules.builtin.modinfo"})
     all.push_back(each);
-  for (const std::string& each : all) {
-    DUNLIN_ASSIGN(const std::string file, packages_.find(folder + "/" + each));
-    DUNLIN_TRY(take(file, "usr/" + folder + "/" + each, 0644));
-  }
+  for (const std::string& each : all)
+    DUNLIN_TRY(add_file(folder + "/" + each, "usr/" + folder + "/" + each));
   DUNLIN_TRY(run({{"depmod", "-b", folder_, release}}));
   return {};
 }
@@ -153,6 +173,29 @@ Result<void> Stage::set_times(std::int64_t time) const {
     if (::utimensat(AT_FDCWD, each.path().c_str(), both, AT_SYMLINK_NOFOLLOW) != 0)
       return {Errc::io, each.path().string() + ": " + std::strerror(errno)};
   return {};
+}
+
+Result<std::string> write_cpio(const std::string& folder, std::uint32_t time) {
+  std::map<std::string, fs::directory_entry> entries;
+  for (const auto& each : fs::recursive_directory_iterator(folder))
+    entries[each.path().lexically_relative(folder).string()] = each;
+  std::string archive;
+  Entry entry{.time = time};
+  for (const auto& [name, each] : entries) {
+    struct stat status {};
+    if (::lstat(each.path().c_str(), &status) != 0) return {Errc::io, each.path().string()};
+    entry.number += 1;
+    entry.mode = status.st_mode;
+    std::string content;
+    if (each.is_symlink()) {
+      content = fs::read_symlink(each.path()).string();
+    } else if (each.is_regular_file()) {
+      DUNLIN_ASSIGN(content, read_file(each.path().string()));
+    }
+    append(archive, entry, name, content);
+  }
+  append(archive, {}, "TRAILER!!!", "");
+  return archive;
 }
 
 }  // namespace dunlin::image

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "cli/image/packages.h"
+#include "dunlin/result.h"
 
 namespace dunlin::image {
 
@@ -54,5 +55,11 @@ class Stage {
   std::map<std::string, std::string> taken_;
   std::int64_t newest_ = 0;
 };
+
+// Returns a folder as an initial RAM disk for the kernel ("newc",
+// Documentation/driver-api/early-userspace/buffer-format.rst). Contains folders, files and links in
+// the order of their names, owned by root and with the same timestamp, so that the archive is
+// reproducible.
+Result<std::string> write_cpio(const std::string& folder, std::uint32_t time);
 
 }  // namespace dunlin::image

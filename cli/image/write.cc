@@ -3,84 +3,147 @@
 #include <fcntl.h>
 #include <linux/fs.h>
 #include <sys/ioctl.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
+#include <cstdlib>
 #include <cstring>
+#include <filesystem>
+#include <fstream>
+#include <map>
+#include <sstream>
 #include <vector>
 
 #include "cli/image/command.h"
-#include "cli/image/compress.h"
 #include "cli/image/disk.h"
 #include "common/base/file_descriptor.h"
+#include "common/base/files.h"
 
 namespace dunlin::image {
 
 namespace {
 
-constexpr std::size_t kChunk = 4 << 20;
+namespace fs = std::filesystem;
+
+constexpr std::uint64_t kSysfsSector = 512;  // unit of sizes in sysfs, for every disk
+
+// Returns the first line without surrounding spaces; "" if there is none.
+std::string line_of(const fs::path& path) {
+  std::ifstream file(path);
+  std::string line;
+  std::getline(file, line);
+  const std::size_t first = line.find_first_not_of(' ');
+  if (first == std::string::npos) return "";
+  return line.substr(first, line.find_last_not_of(' ') - first + 1);
+}
+
+std::string text_of(DeviceNumber number) {
+  return std::to_string(number.major) + ":" + std::to_string(number.minor);
+}
+
+// The disk and its partitions: device number -> name.
+using Names = std::map<std::string, std::string>;
+Names names_of(const fs::path& disk) {
+  Names names{{line_of(disk / "dev"), disk.filename().string()}};
+  std::error_code none;
+  for (fs::directory_iterator entry(disk, none), end; entry != end; entry.increment(none)) {
+    if (fs::exists(entry->path() / "partition", none))
+      names[line_of(entry->path() / "dev")] = entry->path().filename().string();
+  }
+  return names;
+}
+
+// Returns the device number of a block device such as /dev/sda1, or "". For file systems that span
+// several devices, the number in mountinfo is not that of a device.
+std::string number_behind(const std::string& path) {
+  struct stat status {};
+  if (::stat(path.c_str(), &status) != 0 || !S_ISBLK(status.st_mode)) return "";
+  return text_of({major(status.st_rdev), minor(status.st_rdev)});
+}
+
+// Appends the disk's mount points to `uses`. Lines of proc_pid_mountinfo(5) are: ID, parent,
+// major:minor, root, mount point, options, optional fields, "-", type, source, options.
+void add_mounts(const std::string& proc, const Names& names, std::vector<std::string>& uses) {
+  std::ifstream mounts(proc + "/self/mountinfo");
+  for (std::string line; std::getline(mounts, line);) {
+    std::istringstream fields(line);
+    std::string id, parent, number, root, point, each, type, source;
+    fields >> id >> parent >> number >> root >> point;
+    while (fields >> each && each != "-") continue;
+    fields >> type >> source;
+    auto name = names.find(number);
+    if (name == names.end()) name = names.find(number_behind(source));
+    if (name != names.end()) uses.push_back(name->second + " is mounted on " + point);
+  }
+}
+
+void add_swaps(const std::string& proc, const Names& names, std::vector<std::string>& uses) {
+  std::ifstream swaps(proc + "/swaps");
+  std::string line;
+  std::getline(swaps, line);  // skip the header
+  while (std::getline(swaps, line)) {
+    const auto name = names.find(number_behind(line.substr(0, line.find_first_of(" \t"))));
+    if (name != names.end()) uses.push_back(name->second + " is swap space");
+  }
+}
+
+// Records whether RAID, encryption or logical volumes use the disk.
+void add_holders(const fs::path& disk, const Names& names, std::vector<std::string>& uses) {
+  for (const auto& [number, name] : names) {
+    const fs::path of = name == disk.filename() ? disk : disk / name;
+    std::error_code none;
+    for (fs::directory_iterator entry(of / "holders", none), end; entry != end;
+         entry.increment(none)) {
+      uses.push_back(name + " is a part of " + entry->path().filename().string());
+    }
+  }
+}
+
+std::string model_of(const fs::path& disk) {
+  // PCI devices give a numeric vendor id here.
+  const std::string vendor = line_of(disk / "device/vendor");
+  const std::string model = line_of(disk / "device/model");
+  // Memory cards have a name instead of a model.
+  if (model.empty()) return line_of(disk / "device/name");
+  return vendor.empty() || vendor.starts_with("0x") ? model : vendor + " " + model;
+}
+
+constexpr std::uint64_t kChunk = 4 << 20;
 // Flush after this many bytes, so that the progress bar shows data on the disk, not in the cache.
 constexpr std::uint64_t kSyncEvery = 32 << 20;
 
-// An open file or device, read and written in whole chunks.
-class Opened {
- public:
-  static Result<Opened> open(const std::string& path, int flags) {
-    FileDescriptor fd(::open(path.c_str(), flags | O_CLOEXEC));
-    if (fd.get() < 0 && errno == EBUSY) return {Errc::invalid_argument, path + " is in use"};
-    if (fd.get() < 0) return {Errc::io, path + ": " + std::strerror(errno)};
-    return Opened(std::move(fd), path);
-  }
-  Result<void> read(char* to, std::size_t size) const {
-    for (std::size_t done = 0; done < size;) {
-      const ssize_t got = ::read(fd_.get(), to + done, size - done);
-      if (got < 0 && errno != EINTR) return failure();
-      if (got == 0) return {Errc::truncated, path_ + " ends early"};
-      done += static_cast<std::size_t>(std::max<ssize_t>(got, 0));
-    }
-    return {};
-  }
-  Result<void> write(const char* from, std::size_t size) const {
-    for (std::size_t done = 0; done < size;) {
-      const ssize_t put = ::write(fd_.get(), from + done, size - done);
-      if (put < 0 && errno != EINTR) return failure();
-      done += static_cast<std::size_t>(std::max<ssize_t>(put, 0));
-    }
-    return {};
-  }
-  Result<void> sync() const { return checked(::fsync(fd_.get())); }
-  // Drops the kernel's cache, so that later reads come from the disk.
-  Result<void> forget() const { return checked(::ioctl(fd_.get(), BLKFLSBUF, 0)); }
-  Result<void> rewind() const { return checked(::lseek(fd_.get(), 0, SEEK_SET) == 0 ? 0 : -1); }
+}  // namespace
 
- private:
-  Opened(FileDescriptor fd, std::string path) : fd_(std::move(fd)), path_(std::move(path)) {}
-  Error failure() const { return {Errc::io, path_ + ": " + std::strerror(errno)}; }
-  Result<void> checked(int result) const {
-    if (result != 0) return failure();
-    return {};
-  }
-
-  FileDescriptor fd_;
-  std::string path_;
-};
-
-// Calls `step` with every chunk of the source and its offset.
-Result<void> for_chunks(
-    const Opened& source, std::uint64_t size,
-    const std::function<Result<void>(const std::vector<char>&, std::uint64_t)>& step) {
-  DUNLIN_TRY(source.rewind());
-  std::vector<char> chunk;
-  for (std::uint64_t at = 0; at < size; at += chunk.size()) {
-    chunk.resize(static_cast<std::size_t>(std::min<std::uint64_t>(kChunk, size - at)));
-    DUNLIN_TRY(source.read(chunk.data(), chunk.size()));
-    DUNLIN_TRY(step(chunk, at));
-  }
-  return {};
+Result<BlockDevice> look_at_device(DeviceNumber number, const std::string& sys,
+                                   const std::string& proc) {
+  std::error_code failed;
+  const fs::path disk = fs::canonical(sys + "/dev/block/" + text_of(number), failed);
+  if (failed) return {Errc::not_found, "no block device " + text_of(number)};
+  BlockDevice device;
+  device.path = "/dev/" + disk.filename().string();
+  if (fs::exists(disk / "partition"))
+    return {Errc::invalid_argument, device.path + " is a partition of the disk /dev/" +
+                                        disk.parent_path().filename().string()};
+  device.size = std::strtoull(line_of(disk / "size").c_str(), nullptr, 10) * kSysfsSector;
+  device.model = model_of(disk);
+  device.read_only = line_of(disk / "ro") == "1";
+  const Names names = names_of(disk);
+  add_mounts(proc, names, device.uses);
+  add_swaps(proc, names, device.uses);
+  add_holders(disk, names, device.uses);
+  return device;
 }
 
-}  // namespace
+Result<BlockDevice> look_at_device(const std::string& path) {
+  struct stat status {};
+  if (::stat(path.c_str(), &status) != 0)
+    return {Errc::not_found, path + ": " + std::strerror(errno)};
+  if (!S_ISBLK(status.st_mode)) return {Errc::invalid_argument, path + " is not a disk"};
+  return look_at_device({major(status.st_rdev), minor(status.st_rdev)}, "/sys", "/proc");
+}
 
 Result<Writing> Writing::prepare(const std::string& image, const std::string& path) {
   DUNLIN_ASSIGN(BlockDevice device, look_at_device(path));
@@ -99,33 +162,41 @@ Result<Writing> Writing::prepare(const std::string& image, const std::string& pa
 }
 
 Result<void> Writing::write(const Progress& progress) const {
-  DUNLIN_ASSIGN(const Opened from, Opened::open(disk(), O_RDONLY));
+  const std::string& path = device_.path;
+  const auto failure = [&] { return Error{Errc::io, path + ": " + last_os_error()}; };
+  const auto chunk_at = [&](std::uint64_t at) {
+    return read_file(disk(), {at, std::min(kChunk, size_ - at)});
+  };
   // With O_EXCL, opening a disk fails if it is in use. While the disk is open, nobody can mount it.
-  DUNLIN_ASSIGN(const Opened to, Opened::open(device_.path, O_RDWR | O_EXCL));
-  const auto put = [&](const std::vector<char>& chunk, std::uint64_t at) -> Result<void> {
-    DUNLIN_TRY(to.write(chunk.data(), chunk.size()));
-    const std::uint64_t done = at + chunk.size();
-    if (done % kSyncEvery == 0 || done == size_) DUNLIN_TRY(to.sync());
+  const FileDescriptor device(::open(path.c_str(), O_RDWR | O_EXCL | O_CLOEXEC));
+  const int fd = device.get();
+  if (fd < 0)
+    return errno == EBUSY ? Error{Errc::invalid_argument, path + " is in use"} : failure();
+  for (std::uint64_t done = 0; done < size_;) {
+    DUNLIN_ASSIGN(const std::string chunk, chunk_at(done));
+    const ssize_t put = ::write(fd, chunk.data(), chunk.size());
+    if (put <= 0) return failure();
+    done += static_cast<std::uint64_t>(put);
+    if ((done % kSyncEvery == 0 || done == size_) && ::fsync(fd) != 0) return failure();
     progress("writing", done);
-    return Result<void>{};
-  };
-  std::vector<char> found;
-  const auto compare = [&](const std::vector<char>& chunk, std::uint64_t at) -> Result<void> {
-    found.resize(chunk.size());
-    DUNLIN_TRY(to.read(found.data(), found.size()));
-    const auto differs = std::mismatch(chunk.begin(), chunk.end(), found.begin()).first;
-    if (differs == chunk.end()) {
-      progress("verifying", at + chunk.size());
-      return Result<void>{};
-    }
-    const auto byte = at + static_cast<std::uint64_t>(differs - chunk.begin());
-    return {Errc::corrupt,
-            "byte " + std::to_string(byte) + " of " + device_.path + " differs from the image"};
-  };
-  DUNLIN_TRY(for_chunks(from, size_, put));
-  DUNLIN_TRY(to.forget());
-  DUNLIN_TRY(to.rewind());
-  return for_chunks(from, size_, compare);
+  }
+  // Drop the kernel's cache, so that the bytes come from the disk.
+  if (::ioctl(fd, BLKFLSBUF, 0) != 0 || ::lseek(fd, 0, SEEK_SET) != 0) return failure();
+  for (std::uint64_t done = 0; done < size_;) {
+    DUNLIN_ASSIGN(const std::string chunk, chunk_at(done));
+    std::string found(chunk.size(), '\0');
+    const ssize_t got = ::read(fd, found.data(), found.size());
+    if (got < 0) return failure();
+    if (got == 0) return {Errc::truncated, path + " ends early"};
+    found.resize(static_cast<std::size_t>(got));
+    const auto differs = std::ranges::mismatch(found, chunk).in1;
+    done += static_cast<std::uint64_t>(differs - found.begin());
+    if (differs != found.end())
+      return {Errc::corrupt,
+              "byte " + std::to_string(done) + " of " + path + " differs from the image"};
+    progress("verifying", done);
+  }
+  return {};
 }
 
 Result<void> Writing::expand() const {

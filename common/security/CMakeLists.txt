@@ -1,4 +1,4 @@
 dunlin_library(security
-  SOURCES bundle.cc certificate.cc keys.cc locked_key.cc openssl_signer.cc openssl_verifier.cc private_file.cc token.cc
+  SOURCES bundle.cc certificate.cc keys.cc openssl_keys.cc passphrase.cc private_file.cc token.cc
   DEPS dunlin::log
   PRIVATE_DEPS dunlin_mbedx509 dunlin_mbedcrypto OpenSSL::Crypto)

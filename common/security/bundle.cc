@@ -155,9 +155,7 @@ Result<std::optional<Membership>> load_membership(const std::string& data_dir) {
   DUNLIN_ASSIGN(const std::string fleet, read_private_file(paths[1]));
   Result<Certificate> certificate = Certificate::from_pem(*own);
   if (!certificate.ok()) return at(paths[0], certificate.error());
-  const std::size_t pem = fleet.find("-----BEGIN");
-  Result<Certificate> authority =
-      Certificate::from_pem(std::string_view(fleet).substr(std::min(pem, fleet.size())));
+  Result<Certificate> authority = Certificate::from_pem(fleet);
   if (!authority.ok()) return at(paths[1], authority.error());
   Membership membership{*std::move(certificate), *std::move(authority), read_addresses(fleet)};
   const Result<void> together = belong_together(membership);

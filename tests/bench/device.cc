@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "cli/image/command.h"
-#include "cli/image/compress.h"
 #include "cli/image/disk.h"
 #include "cli/image/files.h"
 

@@ -1,7 +1,7 @@
 // Fuzzes enrolment responses: a device must accept only those that the fleet's authority signed.
 // Each input is parsed as a response. An input of three bytes is also used to corrupt one byte of a
 // valid response.
-#include "cli/authority/enrolment_answer.h"
+#include "cli/authority/enrolment.h"
 
 #include "tests/fuzz/fuzz.h"
 

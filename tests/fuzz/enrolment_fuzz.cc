@@ -3,10 +3,9 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
-#include "cli/authority/enrolment_answer.h"
+#include "cli/authority/enrolment.h"
 #include "cli/authority/fleet_folder.h"
 #include "cli/authority/issuer.h"
-#include "cli/authority/tokens.h"
 #include "common/telemetry/log.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/open_token.h"

@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
-#include "cli/authority/enrolment_answer.h"
+#include "cli/authority/enrolment.h"
 #include "common/base/check.h"
 #include "common/base/random.h"
 #include "common/codec/segment_codec.h"

@@ -7,7 +7,6 @@
 #include <fstream>
 
 #include "cli/image/command.h"
-#include "cli/image/compress.h"
 #include "cli/image/disk.h"
 #include "cli/image/write.h"
 #include "common/base/random.h"

@@ -8,12 +8,12 @@
 #include <future>
 #include <sstream>
 
-#include "cli/broker/broker_files.h"
+#include "cli/broker/broker.h"
 #include "common/codec/segment_codec.h"
 #include "common/log/chain.h"
 #include "common/log/limits.h"
 #include "common/replication/envelope.h"
-#include "common/security/locked_key.h"
+#include "common/security/passphrase.h"
 #include "tests/support/temp_dir.h"
 
 namespace dunlin::cli {

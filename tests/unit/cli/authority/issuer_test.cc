@@ -6,7 +6,6 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/authority/fleet_folder.h"
-#include "cli/authority/tokens.h"
 #include "common/security/private_file.h"
 #include "tests/support/temp_dir.h"
 

@@ -1,12 +1,12 @@
-#include "cli/authority/enrolment_client.h"
+#include "cli/authority/enrolment.h"
 
 #include <httplib.h>
-#include <openssl/ssl.h>
 
+#include <openssl/ssl.h>
+#include <algorithm>
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
-#include "cli/authority/enrolment_answer.h"
 #include "cli/authority/trust.h"
 #include "common/base/check.h"
 #include "common/http/json_text.h"
@@ -20,6 +20,25 @@ namespace {
 using nlohmann::json;
 using security::Certificate;
 using security::Membership;
+
+// Returns the bytes that the authority signs. A fixed label prevents reuse of the signature for
+// another kind of message.
+Bytes statement(std::string_view text) {
+  constexpr std::string_view kLabel = "dunlin/1 answer";
+  Bytes bytes(kLabel.begin(), kLabel.end());
+  bytes.insert(bytes.end(), text.begin(), text.end());
+  return bytes;
+}
+
+Result<Signature> read_signature(const std::string& hex) {
+  DUNLIN_ASSIGN(const Bytes bytes, from_hex(hex));
+  Signature signature{};
+  if (bytes.size() != signature.size())
+    return {Errc::malformed, "the answer has a signature of the wrong size"};
+  std::copy(bytes.begin(), bytes.end(), signature.begin());
+  return signature;
+}
+
 using security::NodeKey;
 
 // Makes an HTTPS client that presents the certificate in the data directory `member`, if given.
@@ -61,16 +80,10 @@ Error refused(const httplib::Response& response) {
               text_of(problem, "detail")};
 }
 
-struct GatewayRequest {
-  std::string gateway;
-  std::string data_dir;
-  bool shows_certificate = false;
-};
-
 // Requests a certificate and installs it.
-Result<Membership> ask(const GatewayRequest& asking, const Certificate& authority,
-                       const NodeKey& key, const json& body) {
-  const auto& [gateway, data_dir, shows_certificate] = asking;
+Result<Membership> ask(const std::string& gateway, const std::string& data_dir,
+                       bool shows_certificate, const Certificate& authority, const NodeKey& key,
+                       const json& body) {
   DUNLIN_ASSIGN(const Trust trust, Trust::make(authority));
   httplib::Client client = client_of(gateway, shows_certificate ? data_dir : "");
   trust.give(client);
@@ -89,6 +102,37 @@ Result<Membership> ask(const GatewayRequest& asking, const Certificate& authorit
 
 }  // namespace
 
+Result<std::string> write_answer(const Membership& membership, Signer& authority) {
+  const std::string text = json{{"certificate", membership.certificate.to_pem()},
+                                {"authority", membership.authority.to_pem()},
+                                {"broker", membership.addresses.broker},
+                                {"gateway", membership.addresses.gateway}}
+                               .dump();
+  DUNLIN_ASSIGN(const Signature signature, authority.sign(statement(text)));
+  return json{{"answer", text}, {"signature", to_hex(signature)}}.dump() + "\n";
+}
+
+Result<Membership> read_answer(std::string_view body, const Certificate& authority,
+                               ByteView public_key) {
+  const json read = json::parse(body, nullptr, false);
+  const std::string text = text_of(read, "answer");
+  DUNLIN_ASSIGN(const Signature signature, read_signature(text_of(read, "signature")));
+  DUNLIN_TRY(security::make_mbedtls_verifier()->verify(authority.public_key(), statement(text),
+                                                       signature));
+  const json signed_by_it = json::parse(text, nullptr, false);
+  DUNLIN_ASSIGN(Certificate certificate,
+                Certificate::from_pem(text_of(signed_by_it, "certificate")));
+  DUNLIN_TRY(verify(certificate, authority, std::nullopt));
+  if (!std::ranges::equal(certificate.public_key(), public_key))
+    return {Errc::untrusted, "the answer has a certificate for another key"};
+  // The answer may carry a newer certificate of the authority, with a longer validity.
+  const Result<Certificate> newer = Certificate::from_pem(text_of(signed_by_it, "authority"));
+  const bool takes = newer.ok() && succeeds(*newer, authority);
+  return Membership{std::move(certificate),
+                    takes ? *newer : authority,
+                    {text_of(signed_by_it, "broker"), text_of(signed_by_it, "gateway")}};
+}
+
 Result<Membership> enrol(const security::Token& token, const std::string& data_dir, UtcMicros now) {
   const Result<std::optional<Membership>> there = security::load_membership(data_dir);
   // `not_found` means that some membership files are missing, perhaps after an interrupted
@@ -106,7 +150,7 @@ Result<Membership> enrol(const security::Token& token, const std::string& data_d
                 NodeKey::load_or_create(security::key_file(data_dir)));
   DUNLIN_ASSIGN(const std::string request, make_request(*key, key->node().to_string()));
   DUNLIN_ASSIGN(const Certificate authority, fetch_authority(token.gateway, token.authority));
-  return ask({token.gateway, data_dir}, authority, *key,
+  return ask(token.gateway, data_dir, /*shows_certificate=*/false, authority, *key,
              {{"request", request},
               {"token", token.id},
               {"proof", to_hex(security::prove(token.secret, request))}});
@@ -125,7 +169,7 @@ Result<Membership> renew(const std::string& data_dir, const std::string& gateway
   DUNLIN_ASSIGN(const std::string request, make_request(*key, key->node().to_string()));
   // Do not present an expired certificate: TLS would refuse the connection without a useful error.
   const bool shows = there->certificate.validity().until >= now;
-  return ask({asked, data_dir, shows}, there->authority, *key, {{"request", request}});
+  return ask(asked, data_dir, shows, there->authority, *key, {{"request", request}});
 }
 
 }  // namespace dunlin::cli

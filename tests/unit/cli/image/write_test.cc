@@ -1,4 +1,4 @@
-#include "cli/image/block_device.h"
+#include "cli/image/write.h"
 
 #include <gtest/gtest.h>
 

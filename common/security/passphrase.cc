@@ -1,12 +1,15 @@
-#include "common/security/locked_key.h"
+#include "common/security/passphrase.h"
 
 #include <openssl/err.h>
 #include <openssl/evp.h>
 #include <openssl/pem.h>
 #include <openssl/pkcs12.h>
 #include <openssl/x509.h>
+#include <algorithm>
+#include <fstream>
 
 #include "common/base/owned.h"
+#include "dunlin/bytes.h"
 
 namespace dunlin::security {
 
@@ -39,6 +42,9 @@ Error failed(Errc code, const std::string& what) {
 int no_passphrase(char*, int, int, void*) {
   return -1;  // do not prompt on a terminal
 }
+
+constexpr int kWifiRounds = 4096;
+constexpr std::size_t kNetworkMax = 32, kPassphraseMin = 8, kPassphraseMax = 63, kKey = 32;
 
 }  // namespace
 
@@ -84,6 +90,29 @@ Result<std::string> unlock_key(std::string_view locked_pem, std::string_view pas
       PEM_write_bio_PrivateKey(out.get(), key.get(), nullptr, nullptr, 0, nullptr, nullptr) != 1)
     return failed(Errc::io, "cannot encode the key");
   return text_of(out);
+}
+
+Result<Wifi> make_wifi(const std::string& network, const std::string& passphrase) {
+  if (network.empty() || network.size() > kNetworkMax)
+    return {Errc::invalid_argument, "the name of a wireless network must have 1 to 32 bytes"};
+  const auto printable = [](char each) { return each >= ' ' && each <= '~'; };
+  if (passphrase.size() < kPassphraseMin || passphrase.size() > kPassphraseMax ||
+      !std::all_of(passphrase.begin(), passphrase.end(), printable))
+    return {Errc::invalid_argument,
+            "the wireless passphrase must have 8 to 63 printable ASCII characters"};
+  Bytes key(kKey);
+  if (PKCS5_PBKDF2_HMAC_SHA1(passphrase.data(), int(passphrase.size()),
+                             reinterpret_cast<const unsigned char*>(network.data()),
+                             int(network.size()), kWifiRounds, int(key.size()), key.data()) != 1)
+    return {Errc::unsupported, "OpenSSL cannot derive a key from the passphrase"};
+  return Wifi{to_hex(as_bytes(network)), to_hex(key)};
+}
+
+Result<Wifi> read_wifi(const std::string& network, const std::string& passphrase_file) {
+  std::string passphrase;
+  if (!std::getline(std::ifstream(passphrase_file), passphrase))
+    return {Errc::not_found, "cannot read a passphrase from " + passphrase_file};
+  return make_wifi(network, passphrase);
 }
 
 }  // namespace dunlin::security

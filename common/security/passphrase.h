@@ -3,6 +3,7 @@
 #include <string>
 #include <string_view>
 
+#include "common/security/bundle.h"
 #include "dunlin/result.h"
 
 namespace dunlin::security {
@@ -15,5 +16,11 @@ bool is_locked(std::string_view pem);
 // Returns the key in the form that NodeKey::from_pem() reads. Returns `untrusted` for a wrong
 // passphrase, `malformed` when the text is not a locked key.
 Result<std::string> unlock_key(std::string_view locked_pem, std::string_view passphrase);
+
+// Returns a wireless network with its WPA2 key, which is derived from the passphrase (IEEE 802.11,
+// annex J.4). The file has the passphrase in its first line. Returns `invalid_argument` for an
+// invalid name or passphrase.
+Result<Wifi> read_wifi(const std::string& network, const std::string& passphrase_file);
+Result<Wifi> make_wifi(const std::string& network, const std::string& passphrase);
 
 }  // namespace dunlin::security

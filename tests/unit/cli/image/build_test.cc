@@ -1,4 +1,3 @@
-#include "cli/image/agent_settings.h"
 
 #include <gmock/gmock.h>
 
