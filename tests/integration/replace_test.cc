@@ -46,6 +46,8 @@ TEST(Replace, ANewBoardContinuesSeriesSettingsAndRules) {
   ASSERT_EQ(gateway.stop(), 0);
   DUNLIN_ASSERT_OK(gateway.start());
   ASSERT_TRUE(eventually([&] { return has_summaries_of_two_logs(gateway); }));
+  // The spare gets its setting first. A gateway waits a minute before it sends older settings.
+  ASSERT_TRUE(desk.does({"set", "spare", "log.format=json"}));
   ASSERT_TRUE(desk.does({"set", "pond", "log.level=debug"}));
   ASSERT_TRUE(desk.does({"sql",
                          "INSERT INTO fleet_rules(name, condition, scope, notify) VALUES"
@@ -61,7 +63,6 @@ TEST(Replace, ANewBoardContinuesSeriesSettingsAndRules) {
               HasSubstr("name the broken board first"));
   EXPECT_THAT(spare.dunlin({"device", "replace", "pond", "spare"}).text,
               HasSubstr("not a gateway"));
-  ASSERT_TRUE(desk.does({"set", "spare", "log.format=json"}));
   EXPECT_THAT(gateway.dunlin({"device", "replace", "pond", "spare"}).text,
               HasSubstr("dunlin device revoke " + old.node()));
   const std::string device = spare.node() + ",pond,";
@@ -72,9 +73,6 @@ TEST(Replace, ANewBoardContinuesSeriesSettingsAndRules) {
       desk.sees({"sql", "SELECT node, name, count(*), value FROM latest('air')"}, device + "1,2"));
   EXPECT_THAT(gateway.dunlin({"export", "air", "--device", "pond"}).text,
               testing::ContainsRegex("pond,1.*pond,2"));
-  EXPECT_TRUE(eventually([&] {
-    return gateway.dunlin({"status"}).text.starts_with("1 device reports; nothing needs attention");
-  }));
   EXPECT_TRUE(desk.sees({"diff", "pond"}, "pond,log.level,debug,debug,device:pond,applied"));
   EXPECT_THAT(gateway.dunlin({"diff", "pond"}).text, testing::Not(HasSubstr("device:spare")));
   // The rule now watches the new board, and no longer the broken one.
@@ -86,6 +84,9 @@ TEST(Replace, ANewBoardContinuesSeriesSettingsAndRules) {
   ASSERT_TRUE(desk.does({"rule", "remove", "silent"}));
   ASSERT_TRUE(eventually([&] { return webhook.alerts().size() == 4; })) << webhook.heard();
   EXPECT_THAT(webhook.heard(), testing::EndsWith("silent withdrawn on pond; "));
+  EXPECT_TRUE(eventually([&] {
+    return gateway.dunlin({"status"}).text.starts_with("1 device reports; nothing needs attention");
+  }));
 
   EXPECT_THAT(gateway.dunlin({"device", "replace", old.node(), "pond"}).text,
               HasSubstr("replaced already"));
