@@ -59,7 +59,7 @@ Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before) {
   DUNLIN_ASSIGN(auto db, storage::Connection::open(data_dir + "/tables.db", SQLITE_OPEN_READONLY));
   DUNLIN_TRY(db.execute("BEGIN"));
   const Result<std::int64_t> unfinished = db.query_integer(
-      "SELECT count(*) FROM dunlin_building, (SELECT count(*) FROM fleet_rollouts)");
+      "SELECT count(*) FROM dunlin_building, (SELECT count(rollback_after) FROM fleet_rollouts)");
   if (!unfinished.ok() || *unfinished > 0) return building;
   Plan plan;
   DUNLIN_TRY(for_each_row(
