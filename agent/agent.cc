@@ -87,7 +87,7 @@ Result<void> serve(Device& device, Reconciler& reconciler, const std::stop_token
     return pause;
   };
   const auto tick = [&] {
-    device.sampler().look_after();
+    device.sampler().supervise();
     reconciler.tick();
     start_http();
   };

@@ -63,7 +63,7 @@ class Sampler::Runner final : public InputSink {
   const std::string& type() const { return type_; }
   const std::string& id() const { return id_; }
   const std::string& settings() const { return settings_; }
-  void look();
+  void check_for_hang();
   bool runs();
   bool down();
   // Returns what a person should know about this input, for the node's status.
@@ -248,7 +248,7 @@ void Sampler::Runner::waiting(std::optional<std::chrono::microseconds> timeout) 
   since_ = Clock::now();
 }
 
-void Sampler::Runner::look() {
+void Sampler::Runner::check_for_hang() {
   {
     const std::lock_guard lock(mutex_);
     if (told_ || !hangs()) return;
@@ -382,7 +382,7 @@ void Sampler::start(const std::string& type, std::unique_ptr<Input> input, const
   Runner::start(runner);
 }
 
-void Sampler::look_after() {
+void Sampler::supervise() {
   std::vector<std::string> failing;
   for (const auto& [type, inputs] : counts().down) {
     if (inputs > 0) failing.push_back(type);
@@ -391,7 +391,7 @@ void Sampler::look_after() {
   {
     const std::lock_guard lock(mutex_);
     for (const auto& runner : runners_) {
-      runner->look();
+      runner->check_for_hang();
       if (std::optional<Problem> problem = runner->problem())
         problems.push_back(*std::move(problem));
     }

@@ -47,7 +47,7 @@ class Sampler {
   const OnReadings& on_readings() const;
 
   // Logs inputs that hang, and reports failing inputs to the node. Call it every few seconds.
-  void look_after();
+  void supervise();
 
   // Stops all inputs. Waits up to `timeout` for them and then abandons the threads of hanging
   // inputs, which can no longer touch the database or this object. Idempotent.

@@ -14,6 +14,7 @@
 
 #include "cli/authority/enrolment.h"
 #include "cli/broker/broker.h"
+#include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/utf8.h"
 #include "common/log/limits.h"
@@ -61,7 +62,7 @@ std::string certificate_path(const std::string& folder) {
 }
 
 std::string log_path(const std::string& folder) {
-  return folder + "/log.db";
+  return log_file_in(folder);
 }
 std::string operator_path(const std::string& folder, const std::string& kind) {
   return folder + "/operator." + kind;

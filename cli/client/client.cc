@@ -6,6 +6,7 @@
 
 #include "cli/authority/fleet_folder.h"
 #include "cli/authority/trust.h"
+#include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/security/bundle.h"
@@ -79,7 +80,7 @@ Result<security::Certificate> authority_in(const std::string& path, bool folder)
 // Returns the revoked members if `credentials` is the fleet's folder. A bundle knows of none.
 Result<std::set<NodeId>> revoked_in(const std::string& credentials) {
   std::set<NodeId> revoked;
-  if (::access((credentials + "/log.db").c_str(), W_OK) != 0) return revoked;
+  if (::access(log_file_in(credentials).c_str(), W_OK) != 0) return revoked;
   DUNLIN_ASSIGN(Fleet fleet, Fleet::open(credentials));
   DUNLIN_ASSIGN(const auto revocations, fleet.revocations());
   for (const auto& [node, revoke] : revocations) revoked.insert(node);

@@ -7,6 +7,7 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
+#include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/host_port.h"
 #include "common/config/nearest.h"
@@ -82,7 +83,7 @@ bool Target::has_files() const {
 std::string Target::socket() const {
   const bool service = !has_files() && data_dir.starts_with(kStateFolder);
   return (service ? "/run/" + data_dir.substr(kStateFolder.size()) : data_dir) + "/" +
-         node::kCommandSocket;
+         kCommandSocket;
 }
 
 std::string Target::describe() const {

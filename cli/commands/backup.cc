@@ -9,6 +9,7 @@
 #include <map>
 
 #include "cli/commands/node_command.h"
+#include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/text.h"
 #include "common/http/message.h"
@@ -54,7 +55,7 @@ Result<std::vector<fs::path>> files_of_sinks(const fs::path& data_dir) {
   std::error_code error, absent;
   if (!fs::exists(data_dir / "sinks", absent)) return names;
   for (const fs::directory_entry& sink : fs::directory_iterator(data_dir / "sinks", error)) {
-    for (const char* const name : {"progress.db", "journal", "beat"}) {
+    for (const char* const name : {kSinkProgressFile, "journal", "beat"}) {
       if (fs::is_regular_file(sink.path() / name, absent))
         names.push_back("sinks" / sink.path().filename() / name);
     }
@@ -66,7 +67,7 @@ Result<std::vector<fs::path>> files_of_sinks(const fs::path& data_dir) {
 // Copies key, certificates and databases into a new or empty folder. The folder's owner owns the
 // copies. Renames log.db into place last, so that an interrupted copy does not look complete.
 Result<void> copy_node(const fs::path& from, const fs::path& to) {
-  if (!storage::database_exists(from / "log.db"))
+  if (!storage::database_exists(from / kLogFile))
     return {Errc::not_found,
             from.string() + " is neither a data directory nor a complete snapshot"};
   struct stat owner {};
@@ -84,7 +85,7 @@ Result<void> copy_node(const fs::path& from, const fs::path& to) {
     // Do not copy tables.db, because the node rebuilds it from its log. Also skip files with a
     // suffix after ".db", such as SQLite's write-ahead logs and damaged databases.
     const bool wanted =
-        name.ends_with(".db") ? name != "tables.db" : name.find(".db") == std::string::npos;
+        name.ends_with(".db") ? name != kTablesFile : name.find(".db") == std::string::npos;
     if (std::error_code gone; wanted && entry.is_regular_file(gone)) names.emplace_back(name);
   }
   if (error) return {Errc::io, "cannot read " + from.string() + ": " + error.message()};
@@ -101,7 +102,7 @@ Result<void> copy_node(const fs::path& from, const fs::path& to) {
           (::chown(folder.c_str(), owner.st_uid, owner.st_gid) != 0 && errno != EPERM))
         return cannot_make(folder);
     }
-    const fs::path copy = to / (name == "log.db" ? "log.db.unfinished" : name);
+    const fs::path copy = to / (name == kLogFile ? "log.db.unfinished" : name);
     if (name.extension() == ".db") {
       DUNLIN_TRY(copy_database(from / name, copy));
     } else if (!fs::copy_file(from / name, copy, error)) {
@@ -113,7 +114,7 @@ Result<void> copy_node(const fs::path& from, const fs::path& to) {
         errno != EPERM)
       return cannot_make(copy);
   }
-  return put_in_place(to / "log.db.unfinished", to / "log.db");
+  return put_in_place(to / "log.db.unfinished", to / kLogFile);
 }
 
 Result<int> save_snapshot(const NodeArguments& args) {
@@ -133,7 +134,7 @@ Result<int> restore_snapshot(const NodeArguments& args) {
 constexpr std::int64_t kExportId = 0x444e4c58;  // "DNLX" in ASCII
 
 Result<std::size_t> write_segments(const std::string& data_dir, const std::string& path) {
-  DUNLIN_ASSIGN(storage::Connection db, storage::open_log_file(data_dir + "/log.db"));
+  DUNLIN_ASSIGN(storage::Connection db, storage::open_log_file(log_file_in(data_dir)));
   DUNLIN_ASSIGN(const auto membership, security::load_membership(data_dir));
   DUNLIN_ASSIGN(auto out,
                 storage::Connection::open(path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE));

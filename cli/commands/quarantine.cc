@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/commands/node_command.h"
+#include "common/base/data_files.h"
 #include "common/base/wall_clock.h"
 #include "common/daemon/print_sql.h"
 #include "common/formats/format_table.h"
@@ -26,7 +27,7 @@ struct QuarantineOptions {
 
 // Opens a node's database, which a running agent or gateway may be using at the same time.
 Result<Connection> open(const QuarantineOptions& args) {
-  const std::string path = args.data_dir + "/log.db";
+  const std::string path = log_file_in(args.data_dir);
   DUNLIN_ASSIGN(Connection db, Connection::open(path, SQLITE_OPEN_READWRITE));
   sqlite3_busy_timeout(db.raw(), 10'000);
   DUNLIN_TRY(storage::check_schema(db, path));

@@ -6,6 +6,7 @@
 
 #include "cli/client/stream_reader.h"
 #include "cli/commands/node_command.h"
+#include "common/base/data_files.h"
 #include "common/base/wall_clock.h"
 #include "common/daemon/print_sql.h"
 #include "common/query/inspect.h"
@@ -17,7 +18,7 @@ namespace {
 using nlohmann::json;
 
 Result<SqlResult> fields_of(const Target& target) {
-  if (target.has_files()) return query::inspect_streams(target.data_dir + "/log.db");
+  if (target.has_files()) return query::inspect_streams(log_file_in(target.data_dir));
   DUNLIN_ASSIGN(const auto node, open_node(target));
   DUNLIN_ASSIGN(const json fields, node->ask("/v1/fields"));
   return rows_in(fields);

@@ -8,6 +8,7 @@
 #include "cli/client/stream_reader.h"
 #include "cli/commands/node_command.h"
 #include "cli/commands/sql_advice.h"
+#include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/daemon/print_sql.h"
 #include "common/query/statement.h"
@@ -35,16 +36,17 @@ Result<void> query_as_of(const NodeArguments& args, const std::string& sql) {
   std::string folder = std::filesystem::temp_directory_path(ignored) / "dunlin-XXXXXX";
   if (::mkdtemp(folder.data()) == nullptr)
     return {Errc::io, "cannot make a folder in TMPDIR: " + last_os_error()};
-  const std::string file = folder + "/tables.db";
+  const std::string file = tables_file_in(folder);
   Result<void> done = table::build_tables_as_of(args.node.data_dir, until, file);
-  if (done.ok()) done = daemon::print_query(args.node.data_dir + "/log.db", sql, args.format, file);
+  if (done.ok())
+    done = daemon::print_query(log_file_in(args.node.data_dir), sql, args.format, file);
   std::filesystem::remove_all(folder, ignored);
   return done;
 }
 
 Result<void> query_now(const NodeArguments& args, SharedTables& tables, const std::string& sql) {
   if (args.node.has_files())
-    return daemon::print_query(args.node.data_dir + "/log.db", sql, args.format);
+    return daemon::print_query(log_file_in(args.node.data_dir), sql, args.format);
   DUNLIN_ASSIGN(SqlResult rows, tables.query(sql));
   const bool truncated = rows.truncated;
   // Only JSON output has a field that says that the result was truncated. For all formats, we also

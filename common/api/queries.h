@@ -44,7 +44,7 @@ class Queries {
   http::Response run(const Ask& ask, bool csv);
   // Applies all that etcd has decided. Returns `backpressure` if too many requests wait.
   Result<void> refresh(SharedTables& tables);
-  // Sets `incomplete` to the reason if the result may lack readings that only an engine has.
+  // Sets `incomplete` to the reason if the result may lack readings that only a sink has.
   Result<query::Table> read_series(query::Reader& reader, const http::Request& request,
                                    std::string& incomplete) const;
 

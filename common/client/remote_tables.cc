@@ -4,6 +4,7 @@
 #include <future>
 #include <thread>
 
+#include "common/base/data_files.h"
 #include "common/base/utf8.h"
 #include "common/client/node_client.h"
 #include "common/http/json_text.h"
@@ -143,6 +144,6 @@ std::unique_ptr<SharedTables> remote_tables(NodeClient node, const std::string& 
 
 std::unique_ptr<dunlin::SharedTables> dunlin::SharedTables::connect(const std::string& data_dir) {
   const std::string name = "the node in " + data_dir;
-  const std::string socket = data_dir + "/" + node::kCommandSocket;
+  const std::string socket = data_dir + "/" + kCommandSocket;
   return client::remote_tables({client::socket_transport(socket, name), name}, data_dir);
 }

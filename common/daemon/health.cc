@@ -5,17 +5,18 @@
 #include <cerrno>
 #include <cstring>
 
+#include "common/base/data_files.h"
+
 namespace dunlin::daemon {
 
 namespace {
 
-constexpr const char* kName = "health.sock";
 constexpr std::size_t kReasonBytesMax = 1024;
 
 }  // namespace
 
 Result<HealthSocket> HealthSocket::listen(const std::string& data_dir) {
-  DUNLIN_ASSIGN(node::LocalSocket socket, node::LocalSocket::listen(data_dir, kName));
+  DUNLIN_ASSIGN(node::LocalSocket socket, node::LocalSocket::listen(data_dir, kHealthSocket));
   return HealthSocket(std::move(socket));
 }
 
@@ -34,7 +35,7 @@ void HealthSocket::answer(node::NodeView& node, const std::string& warning) cons
 }
 
 Result<Health> ask_health(const std::string& data_dir) {
-  DUNLIN_ASSIGN(const FileDescriptor socket, node::LocalSocket::connect(data_dir, kName));
+  DUNLIN_ASSIGN(const FileDescriptor socket, node::LocalSocket::connect(data_dir, kHealthSocket));
   std::string answer(32 + kReasonBytesMax, '\0');
   const ssize_t size = ::recv(socket.get(), answer.data(), answer.size(), 0);
   if (size < 0) return node::LocalSocket::no_answer(data_dir);

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <set>
 
+#include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/host_port.h"
 #include "common/daemon/broker_access.h"
@@ -119,7 +120,7 @@ std::string read_data_dir(config::Table& node) {
   if (written.empty()) return written;
   const std::string data_dir = node.path("data_dir");
   const auto has_log = [](const std::string& at) {
-    return ::access((at + "/log.db").c_str(), F_OK) == 0;
+    return ::access(log_file_in(at).c_str(), F_OK) == 0;
   };
   if (has_log(written) && !has_log(data_dir))
     node.add_error("data_dir", "counts from the configuration file and means " + data_dir +

@@ -12,6 +12,7 @@
 #include <filesystem>
 #include <thread>
 
+#include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/stop_event.h"
 #include "common/base/text.h"
@@ -34,8 +35,6 @@ namespace {
 constexpr auto kTick = std::chrono::seconds(10);
 
 constexpr Duration kAcksEvery = std::chrono::minutes(1);
-
-constexpr const char* kDatabase = "/log.db";
 
 constexpr int kOk = 0;
 constexpr int kFailure = 1;
@@ -196,7 +195,7 @@ int healthcheck(const std::string& data_dir) {
 Result<void> run_sql(const std::string& data_dir, const std::string& sql,
                      const std::string& format) {
   if (query::kind_of_statement(sql) == query::StatementKind::reads)
-    return print_query(data_dir + kDatabase, sql, format);
+    return print_query(log_file_in(data_dir), sql, format);
   DUNLIN_ASSIGN(const auto written, SharedTables::connect(data_dir)->write(sql));
   print_written(written, format);
   return {};
@@ -206,7 +205,7 @@ int print_logs(const std::string& data_dir, const std::string& format) {
   const Result<Health> health = ask_health(data_dir);
   if (health.ok() && (!health->broker_reason.empty() || health->readings_refused > 0))
     std::fprintf(stderr, "%s\n", describe(*health).c_str());
-  const Result<void> done = print_result(query::inspect(data_dir + kDatabase), format);
+  const Result<void> done = print_result(query::inspect(log_file_in(data_dir)), format);
   return done.ok() ? kOk : fail(done.error());
 }
 

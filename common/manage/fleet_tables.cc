@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "common/base/data_files.h"
 #include "common/config/nearest.h"
 #include "common/storage/sqlite.h"
 
@@ -55,8 +56,8 @@ Result<std::optional<Plan::ScopedRule>> find_rule(SharedTables& tables, const st
 
 Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before) {
   const Error building{Errc::backpressure, "the gateway is still building its tables"};
-  if (!storage::database_exists(data_dir + "/tables.db")) return building;
-  DUNLIN_ASSIGN(auto db, storage::Connection::open(data_dir + "/tables.db", SQLITE_OPEN_READONLY));
+  if (!storage::database_exists(tables_file_in(data_dir))) return building;
+  DUNLIN_ASSIGN(auto db, storage::Connection::open(tables_file_in(data_dir), SQLITE_OPEN_READONLY));
   DUNLIN_TRY(db.execute("BEGIN"));
   const Result<std::int64_t> unfinished = db.query_integer(
       "SELECT count(*) FROM dunlin_building, (SELECT count(rollback_after) FROM fleet_rollouts)");
@@ -103,7 +104,7 @@ Result<Plan> read_plan(const std::string& data_dir, UtcMicros expired_before) {
 }
 
 Result<NotifiedAlerts> read_notified_alerts(const std::string& data_dir) {
-  DUNLIN_ASSIGN(auto db, storage::Connection::open(data_dir + "/tables.db", SQLITE_OPEN_READONLY));
+  DUNLIN_ASSIGN(auto db, storage::Connection::open(tables_file_in(data_dir), SQLITE_OPEN_READONLY));
   NotifiedAlerts notified;
   DUNLIN_TRY(for_each_row(
       db,

@@ -12,6 +12,7 @@
 #include <map>
 #include <thread>
 
+#include "common/base/data_files.h"
 #include "common/base/file_descriptor.h"
 #include "common/base/version.h"
 #include "common/log/limits.h"
@@ -330,7 +331,7 @@ Result<std::unique_ptr<Database>> Database::open(DatabaseOptions options) {
     impl->key = std::move(key);
     impl->verifier = security::make_mbedtls_verifier();
   }
-  impl->path = options.data_dir + "/log.db";
+  impl->path = log_file_in(options.data_dir);
   const NodeId self = impl->key->node();
 
   storage::LogStore::Options file = file_options(options, impl->path);

@@ -11,6 +11,7 @@
 #include <cstdio>
 #include <cstring>
 
+#include "common/base/data_files.h"
 #include "common/base/files.h"
 
 namespace dunlin::node {

@@ -38,7 +38,6 @@ class LocalSocket {
   FileDescriptor listener_;
 };
 
-inline constexpr const char* kCommandSocket = "dunlin.sock";
 // The reason with which POST /v1/segments refuses one segment, while others may still be stored.
 inline constexpr const char* kSegmentRefused = "segment_refused";
 

@@ -10,6 +10,7 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
+#include "common/base/data_files.h"
 #include "common/query/day_totals.h"
 #include "common/query/latest_table.h"
 #include "common/query/samples_table.h"
@@ -473,7 +474,7 @@ Result<Reader> Reader::open(const std::string& path, const std::string& tables) 
   DUNLIN_ASSIGN(impl->db, storage::open_log_file(path));
   impl->path = path;
   impl->tables_path =
-      tables.empty() ? std::filesystem::path(path).replace_filename("tables.db").string() : tables;
+      tables.empty() ? std::filesystem::path(path).replace_filename(kTablesFile).string() : tables;
   DUNLIN_TRY(impl->configure());
   DUNLIN_TRY(impl->reload_catalog());
   return Reader(std::move(impl));

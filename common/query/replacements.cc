@@ -2,6 +2,8 @@
 
 #include <filesystem>
 
+#include "common/base/data_files.h"
+
 namespace dunlin::query {
 
 namespace {
@@ -58,7 +60,7 @@ Result<Replacements> Replacements::read(storage::Connection& db, const std::stri
 }
 
 Result<Replacements> Replacements::beside(const std::string& log_path) {
-  const std::string path = std::filesystem::path(log_path).replace_filename("tables.db");
+  const std::string path = std::filesystem::path(log_path).replace_filename(kTablesFile);
   if (!storage::database_exists(path)) return Replacements();
   DUNLIN_ASSIGN(storage::Connection db, storage::Connection::open(path, SQLITE_OPEN_READONLY));
   return read(db, "main");

@@ -142,10 +142,11 @@ struct SeriesFunction {
 Result<std::int64_t> bucket_length(std::string_view text) {
   // Limit the length, so that adding it to a timestamp does not overflow.
   const Result<Duration> length = parse_duration(text, Duration(1LL << 61));
-  if (length.ok() && length->count() > 0 && length->count() % 1000 == 0) return length->count();
-  return {
-      Errc::invalid_argument,
-      "'" + std::string(text) + "' is not a duration such as '15m' or '1h', in whole milliseconds"};
+  if (length.ok() && length->count() % 1000 != 0)
+    return {Errc::invalid_argument, "a bucket is a whole number of milliseconds"};
+  if (length.ok() && length->count() > 0) return length->count();
+  return {Errc::invalid_argument,
+          "'" + std::string(text) + "' is not a duration such as '15m' or '1h'"};
 }
 
 Result<void> register_series(SamplesContext& context) {

@@ -1,8 +1,9 @@
 #include "common/replication/seal_schedule.h"
-#include "common/base/backoff.h"
 
 #include <algorithm>
 #include <chrono>
+
+#include "common/base/backoff.h"
 
 namespace dunlin::replication {
 

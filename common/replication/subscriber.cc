@@ -1,4 +1,5 @@
 #include "common/replication/subscriber.h"
+
 #include "common/base/backoff.h"
 
 namespace dunlin::replication {

@@ -1,7 +1,8 @@
 #include "common/replication/time_sync.h"
-#include "common/base/backoff.h"
 
 #include <algorithm>
+
+#include "common/base/backoff.h"
 
 namespace dunlin::replication {
 

@@ -4,6 +4,7 @@
 #include <future>
 
 #include <thread>
+
 #include "gateway/rules/channel.h"
 
 namespace dunlin::gateway {

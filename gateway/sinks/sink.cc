@@ -3,6 +3,7 @@
 #include <filesystem>
 
 #include "common/base/backoff.h"
+#include "common/base/data_files.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/formats/format_table.h"
@@ -41,12 +42,12 @@ const Error kSinkStarts{Errc::backpressure, "the sink is starting; try again"};
 
 Sink::Sink(SinkConfig config, const DatabaseOptions& gateway)
     : config_(std::move(config)),
-      log_path_(gateway.data_dir + "/log.db"),
+      log_path_(log_file_in(gateway.data_dir)),
       folder_(gateway.data_dir + "/sinks/" + config_.name),
       filter_hash_(config_.filter.hash(gateway.fleet)),
-      tables_(gateway.data_dir + "/tables.db", config_.filter.tables),
+      tables_(tables_file_in(gateway.data_dir), config_.filter.tables),
       state_{.name = config_.name, .type = config_.type} {
-  if (storage::database_exists(folder_ + "/progress.db")) return;
+  if (storage::database_exists(folder_ + "/" + kSinkProgressFile)) return;
   // If the logs cannot be read now, the sink skips nothing.
   const auto logs = StoredLogs::open(log_path_, {});
   const auto stored = logs.ok() ? (*logs)->changed(true) : logs.error();
@@ -93,7 +94,7 @@ void Sink::run(const std::string& gateway, const std::stop_token& stop, node::No
 
 Result<void> Sink::step(const std::stop_token& stop) {
   if (!file_) DUNLIN_TRY(open());
-  DUNLIN_TRY(look(steady_now() >= next_scan_));
+  DUNLIN_TRY(poll_logs(steady_now() >= next_scan_));
   if (output_ == nullptr) {
     review();
     DUNLIN_ASSIGN(output_, connect(stop));
@@ -128,7 +129,8 @@ Result<void> Sink::open() {
   std::error_code failed;
   std::filesystem::create_directories(folder_, failed);
   if (failed) return {Errc::io, "cannot create " + folder_ + ": " + failed.message()};
-  DUNLIN_ASSIGN(ProgressFile file, ProgressFile::open(folder_ + "/progress.db", at_start_));
+  DUNLIN_ASSIGN(ProgressFile file,
+                ProgressFile::open(folder_ + "/" + kSinkProgressFile, at_start_));
   DUNLIN_ASSIGN(const UtcMicros added, file.time("added"));
   DUNLIN_ASSIGN(const UtcMicros behind, file.time("behind"));
   DUNLIN_ASSIGN(const std::vector<Quota::Charge> charges, file.charges());
@@ -143,7 +145,7 @@ Result<void> Sink::open() {
 }
 
 // Tells the backlog what the gateway stores.
-Result<void> Sink::look(bool all) {
+Result<void> Sink::poll_logs(bool all) {
   const bool first = logs_ == nullptr;
   if (first) {
     DUNLIN_ASSIGN(logs_, StoredLogs::open(log_path_, config_.filter));
@@ -202,7 +204,7 @@ Result<void> Sink::heartbeat() {
     tables_.changed("");
     next_cursors_ = now;
   }
-  if (regrouped || now >= next_gateways_) look_at_gateways(heartbeat.others);
+  if (regrouped || now >= next_gateways_) refresh_gateways(heartbeat.others);
   if (now >= next_cursors_) {
     DUNLIN_TRY(read_cursors({}));
     cursors_read_ = true;
@@ -233,7 +235,7 @@ Result<void> Sink::heartbeat() {
 
 // A gateway that reaches the output but not the other gateways misses changes of tables. So it must
 // not own a table, and the others must not leave one to it.
-void Sink::look_at_gateways(const std::vector<Output::Writer>& others) {
+void Sink::refresh_gateways(const std::vector<Output::Writer>& others) {
   const Instant now = steady_now();
   next_gateways_ = now + kScanEvery;
   if (node_ == nullptr || !config_.output.takes_tables) return;

@@ -52,7 +52,7 @@ class Sink {
   using Lane = Backlog::Lane;
   Result<void> step(const std::stop_token& stop);
   Result<void> open();
-  Result<void> look(bool all);
+  Result<void> poll_logs(bool all);
   Result<void> heartbeat();
   Result<void> erase();
   Result<void> read_cursors(const std::vector<LogId>& logs);
@@ -62,7 +62,7 @@ class Sink {
   Result<void> write(const Batch& batch, Lane lane);
   // Takes the entries out of a batch whose devices have reached their quota.
   void hold_back(Batch& batch);
-  void look_at_gateways(const std::vector<Output::Writer>& others);
+  void refresh_gateways(const std::vector<Output::Writer>& others);
   void list_problems();
   Result<void> copy_tables();
   void wait(const std::stop_token& stop);

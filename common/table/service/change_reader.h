@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 
+#include "common/base/data_files.h"
 #include "common/storage/sqlite.h"
 #include "dunlin/tables.h"
 
@@ -14,7 +15,7 @@ namespace dunlin::table {
 // concurrently. Not thread-safe.
 class ChangeReader {
  public:
-  explicit ChangeReader(const std::string& data_dir) : path_(data_dir + "/tables.db") {}
+  explicit ChangeReader(const std::string& data_dir) : path_(tables_file_in(data_dir)) {}
 
   // See SharedTables::watch().
   Result<RowEvents> read(const std::string& table, const std::string& cursor);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "common/base/data_files.h"
 #include "common/base/text.h"
 #include "common/base/wall_clock.h"
 #include "common/security/bundle.h"
@@ -71,7 +72,7 @@ struct Names {
   Schema schema{db};
 
   Result<void> load(const std::string& data_dir) {
-    DUNLIN_ASSIGN(db, storage::Connection::open(data_dir + "/tables.db", SQLITE_OPEN_READONLY));
+    DUNLIN_ASSIGN(db, storage::Connection::open(tables_file_in(data_dir), SQLITE_OPEN_READONLY));
     return schema.load();
   }
 };

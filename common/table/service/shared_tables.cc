@@ -4,6 +4,7 @@
 #include <mutex>
 #include <thread>
 
+#include "common/base/data_files.h"
 #include "common/base/utf8.h"
 #include "common/query/query.h"
 #include "common/table/service/change_reader.h"
@@ -61,7 +62,7 @@ Result<SqlResult> SharedTables::dry_run_as(const std::string&, const std::string
 Result<SqlResult> SharedTables::query(const std::string& sql, const SqlValues& values) {
   const std::lock_guard lock(readers_->rows_mutex);
   if (!readers_->rows) {
-    DUNLIN_ASSIGN(readers_->rows, query::Reader::open(data_dir_ + "/log.db"));
+    DUNLIN_ASSIGN(readers_->rows, query::Reader::open(log_file_in(data_dir_)));
   }
   return readers_->rows->query(sql, values);
 }

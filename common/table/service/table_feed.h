@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/data_files.h"
 #include "common/base/problem.h"
 #include "common/base/wall_clock.h"
 #include "common/security/keys.h"
@@ -70,7 +71,7 @@ class TableFeed {
   };
   TableFeed(Options options, TableLogs stored)
       : options_(std::move(options)), stored_(std::move(stored)) {}
-  std::string path() const { return options_.data_dir + "/tables.db"; }
+  std::string path() const { return tables_file_in(options_.data_dir); }
   Result<void> open_tables();
   Result<void> add(const query::FollowedLog& log);
   void queue(Log& log, IntervalSet taken);

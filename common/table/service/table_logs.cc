@@ -1,5 +1,6 @@
 #include "common/table/service/table_logs.h"
 
+#include "common/base/data_files.h"
 #include "common/security/bundle.h"
 
 namespace dunlin::table {
@@ -23,7 +24,7 @@ Result<TableLogs> TableLogs::open(const std::string& data_dir,
                                   std::optional<replication::TableLogLimits> limits,
                                   RoleOf role_of) {
   DUNLIN_ASSIGN(query::Follower follower,
-                query::Follower::open(data_dir + "/log.db", query::Follower::Logs::tables));
+                query::Follower::open(log_file_in(data_dir), query::Follower::Logs::tables));
   TableLogs logs(std::move(follower));
   if (!role_of) {
     DUNLIN_ASSIGN(std::optional<security::Membership> own, security::load_membership(data_dir));

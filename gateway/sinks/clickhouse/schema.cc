@@ -180,7 +180,7 @@ bool Schema::server_returned() {
   return std::erase_if(skipped_, answers) > 0;
 }
 
-Result<Schema::Found> Schema::look(Client& server, const std::string& only) {
+Result<Schema::Found> Schema::read_tables(Client& server, const std::string& only) {
   const std::string tables =
       joined({literal(only), literal(only + std::string(kLocal)), literal(all(only))});
   DUNLIN_ASSIGN(const std::vector<Row> rows,
@@ -205,7 +205,7 @@ Result<Schema::Found> Schema::look(Client& server, const std::string& only) {
 }
 
 Result<void> Schema::read(Client& server) {
-  DUNLIN_TRY(look(server, ""));
+  DUNLIN_TRY(read_tables(server, ""));
   return {};
 }
 
@@ -241,7 +241,7 @@ Result<void> Schema::build(Client& server, const std::string& name, const Layout
       DUNLIN_ASSIGN(const std::vector<std::string> agreed, agreed_columns(server, path));
       if (!agreed.empty()) {
         DUNLIN_TRY(create(local, agreed, engine));
-        DUNLIN_ASSIGN(Found made, look(server, name));
+        DUNLIN_ASSIGN(Found made, read_tables(server, name));
         found.merge(made);
       }
     }
@@ -274,13 +274,13 @@ Result<void> Schema::repair() {
 
 Result<void> Schema::update(const std::string& only) {
   const auto learn = [&](Client& server) -> Result<void> {
-    DUNLIN_TRY(look(server, only));
+    DUNLIN_TRY(read_tables(server, only));
     return {};
   };
   DUNLIN_TRY(on_each_server(learn));
   return on_each_server([&](Client& server) -> Result<void> {
     // Look again, because replication may have brought the columns that we just added elsewhere.
-    DUNLIN_ASSIGN(Found found, look(server, only));
+    DUNLIN_ASSIGN(Found found, read_tables(server, only));
     if (!only.empty()) return build(server, only, readings_layout(streams_[only]), found);
     if (found.empty()) {
       DUNLIN_ASSIGN(

@@ -63,7 +63,7 @@ class Schema {
   using Found = std::map<std::string, std::set<std::string>>;  // the columns of each object
   Client client_of(std::size_t server) const;
   // `only` restricts these two functions to the objects of one table of readings. "" means all.
-  Result<Found> look(Client& server, const std::string& only);
+  Result<Found> read_tables(Client& server, const std::string& only);
   Result<void> update(const std::string& only);
   Result<bool> reaches_each_shard() const;
   Result<void> build(Client& server, const std::string& name, const Layout& layout, Found& found);

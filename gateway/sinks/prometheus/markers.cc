@@ -3,6 +3,7 @@
 #include <bit>
 #include <cstdio>
 
+#include "common/base/data_files.h"
 #include "common/telemetry/log.h"
 #include "gateway/sinks/prometheus/query.h"
 
@@ -46,7 +47,8 @@ Result<void> Markers::load() {
   DUNLIN_ASSIGN(const std::string state, user_.load_state());
   if (!state.empty()) {
     Result<Journal> saved = Journal::parse(state);
-    if (!saved.ok()) return {Errc::corrupt, user_.folder + "/progress.db " + saved.error().context};
+    if (!saved.ok())
+      return {Errc::corrupt, user_.folder + "/" + kSinkProgressFile + " " + saved.error().context};
     journal_ = *std::move(saved);
     return {};
   }

@@ -116,11 +116,11 @@ TEST_F(SamplerTest, ReportsHangingAndFailedInputsWhileOthersContinue) {
   sampler.start("serial", std::make_unique<Failing>(failing_));
   sampler.start("host", std::make_unique<Good>(good_));
   ASSERT_TRUE(test::eventually([&] {
-    sampler.look_after();
+    sampler.supervise();
     return sampler.counts().down ==
            std::map<std::string, std::uint64_t>{{"host", 0}, {"serial", 1}, {"w1", 1}};
   }));
-  sampler.look_after();  // the hang is reported only once
+  sampler.supervise();  // the hang is reported only once
   EXPECT_THAT(sampler.counts().errors, ElementsAre(Pair("serial", Ge(1U)), Pair("w1", 1U)));
   const int before = good_->appended;
   EXPECT_TRUE(test::eventually([&] { return good_->appended > before + 3; }));
@@ -129,7 +129,7 @@ TEST_F(SamplerTest, ReportsHangingAndFailedInputsWhileOthersContinue) {
   EXPECT_TRUE(test::eventually([&] { return hanging_->answers == 1; }));
   EXPECT_EQ(hanging_->last, Errc::exists);
   EXPECT_TRUE(test::eventually([&] {
-    sampler.look_after();
+    sampler.supervise();
     return sampler.counts().errors.at("w1") == 2;
   }));
   // The failed driver runs again.
@@ -179,7 +179,7 @@ TEST_F(SamplerTest, AFinishedInputIsNotDown) {
   };
   Sampler sampler(gate_);
   sampler.start("csv", std::make_unique<Short>());
-  sampler.look_after();
+  sampler.supervise();
   EXPECT_THAT(sampler.counts().down, ElementsAre(Pair("csv", 0)));
   sampler.stop();
   sampler.stop();

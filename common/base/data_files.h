@@ -1,0 +1,21 @@
+#pragma once
+
+#include <string>
+
+// Names the files in a node's data directory (docs/reference/log_format.md).
+namespace dunlin {
+
+inline constexpr char kLogFile[] = "log.db";
+inline constexpr char kTablesFile[] = "tables.db";
+inline constexpr char kCommandSocket[] = "dunlin.sock";
+inline constexpr char kHealthSocket[] = "health.sock";
+inline constexpr char kSinkProgressFile[] = "progress.db";  // in the folder of each sink
+
+inline std::string log_file_in(const std::string& data_dir) {
+  return data_dir + "/" + kLogFile;
+}
+inline std::string tables_file_in(const std::string& data_dir) {
+  return data_dir + "/" + kTablesFile;
+}
+
+}  // namespace dunlin
