@@ -17,7 +17,7 @@ function(dunlin_tests name)
   cmake_parse_arguments(arg "" "PROCESSES" "DEPS;LABELS" ${ARGN})
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*_test.cc)
   if(DUNLIN_SANITIZE STREQUAL "thread")  # the other folders have no threads
-    list(FILTER sources INCLUDE REGEX "/(agent|api|daemon|http|node|service|telemetry|transport)/")
+    list(FILTER sources INCLUDE REGEX "/(agent|api|daemon|feature|http|node|service|telemetry|transport)/")
   endif()
   if(NOT sources)
     return()

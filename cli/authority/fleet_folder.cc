@@ -378,8 +378,8 @@ Result<void> Fleet::write_rights() {
   DUNLIN_ASSIGN(const Certificate me, read_certificate(operator_path(folder_, "crt")));
   DUNLIN_TRY(security::write_private_file(
       at + "acl", broker_rights(name(), authority().node(), me.node(), known)));
-  const Result<void> told = reload_broker(at + "mosquitto.pid");
-  if (!told.ok()) log::warn("broker_not_reloaded", {{"reason", told.error().message()}});
+  const Result<void> reloaded = reload_broker(at + "mosquitto.pid");
+  if (!reloaded.ok()) log::warn("broker_not_reloaded", {{"reason", reloaded.error().message()}});
   return {};
 }
 

@@ -21,7 +21,7 @@ struct EnrolOptions {
   bool now = false;
 };
 
-Result<int> tell(const Result<security::Membership>& membership) {
+Result<int> report(const Result<security::Membership>& membership) {
   if (!membership.ok()) return membership.error();
   const security::Certificate& certificate = membership->certificate;
   std::printf("node %s of the fleet %s, named %s, is valid until %s\n",
@@ -36,7 +36,7 @@ Result<int> run_enrol(const EnrolOptions& args) {
   if (!std::getline(file, text))
     return {Errc::not_found, "cannot read a token from " + args.token_file};
   DUNLIN_ASSIGN(const security::Token token, security::read_token(text));
-  return tell(enrol(token, args.data_dir, utc_now()));
+  return report(enrol(token, args.data_dir, utc_now()));
 }
 
 Result<int> run_renew(const EnrolOptions& args) {
@@ -50,7 +50,7 @@ Result<int> run_renew(const EnrolOptions& args) {
       return kOk;
     }
   }
-  return tell(renew(args.data_dir, args.gateway, utc_now()));
+  return report(renew(args.data_dir, args.gateway, utc_now()));
 }
 
 }  // namespace

@@ -117,7 +117,7 @@ constexpr std::uint64_t kSyncEvery = 32 << 20;
 
 }  // namespace
 
-Result<BlockDevice> look_at_device(DeviceNumber number, const std::string& sys,
+Result<BlockDevice> inspect_device(DeviceNumber number, const std::string& sys,
                                    const std::string& proc) {
   std::error_code failed;
   const fs::path disk = fs::canonical(sys + "/dev/block/" + text_of(number), failed);
@@ -137,16 +137,16 @@ Result<BlockDevice> look_at_device(DeviceNumber number, const std::string& sys,
   return device;
 }
 
-Result<BlockDevice> look_at_device(const std::string& path) {
+Result<BlockDevice> inspect_device(const std::string& path) {
   struct stat status {};
   if (::stat(path.c_str(), &status) != 0)
     return {Errc::not_found, path + ": " + std::strerror(errno)};
   if (!S_ISBLK(status.st_mode)) return {Errc::invalid_argument, path + " is not a disk"};
-  return look_at_device({major(status.st_rdev), minor(status.st_rdev)}, "/sys", "/proc");
+  return inspect_device({major(status.st_rdev), minor(status.st_rdev)}, "/sys", "/proc");
 }
 
 Result<Writing> Writing::prepare(const std::string& image, const std::string& path) {
-  DUNLIN_ASSIGN(BlockDevice device, look_at_device(path));
+  DUNLIN_ASSIGN(BlockDevice device, inspect_device(path));
   if (!device.uses.empty())
     return {Errc::invalid_argument, device.path + " is in use: " + device.uses.front()};
   if (device.read_only) return {Errc::invalid_argument, device.path + " is read-only"};

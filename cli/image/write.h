@@ -23,13 +23,13 @@ struct BlockDevice {
 
 // Returns `not_found`, or `invalid_argument` for anything but a whole disk, such as a file or
 // partition.
-Result<BlockDevice> look_at_device(const std::string& path);
+Result<BlockDevice> inspect_device(const std::string& path);
 
 // Describes a disk by its device number. `sys` and `proc` are the mount points of sysfs and procfs.
 struct DeviceNumber {
   unsigned major = 0, minor = 0;
 };
-Result<BlockDevice> look_at_device(DeviceNumber number, const std::string& sys,
+Result<BlockDevice> inspect_device(DeviceNumber number, const std::string& sys,
                                    const std::string& proc);
 
 // Writes an image to a disk.

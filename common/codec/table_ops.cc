@@ -24,8 +24,8 @@ Result<ChangeBytes> decode_moved(ByteView cbor) {
 
 }  // namespace
 
-UnknownOp snapshot_end_op(Seq first) {
-  UnknownOp op{.code = kSnapshotEndCode};
+TableOp snapshot_end_op(Seq first) {
+  TableOp op{.code = kSnapshotEndCode};
   CborWriter w(op.cbor);
   w.array(2);
   w.uint(kSnapshotEndCode);
@@ -34,15 +34,15 @@ UnknownOp snapshot_end_op(Seq first) {
 }
 
 std::optional<Interval> snapshot_ended_by(const Entry& entry) {
-  const auto* op = entry.ops.size() == 1 ? std::get_if<UnknownOp>(&entry.ops[0]) : nullptr;
+  const auto* op = entry.ops.size() == 1 ? std::get_if<TableOp>(&entry.ops[0]) : nullptr;
   if (op == nullptr || op->code != kSnapshotEndCode) return std::nullopt;
   const Result<Seq> first = decode_snapshot_end(op->cbor);
   if (!first.ok() || *first == 0 || *first > entry.seq) return std::nullopt;
   return Interval{*first, entry.seq};
 }
 
-UnknownOp moved_op(Epoch from, const UnknownOp& change) {
-  UnknownOp op{.code = kMovedCode};
+TableOp moved_op(Epoch from, const TableOp& change) {
+  TableOp op{.code = kMovedCode};
   CborWriter w(op.cbor);
   w.array(3);
   w.uint(kMovedCode);
@@ -52,7 +52,7 @@ UnknownOp moved_op(Epoch from, const UnknownOp& change) {
 }
 
 std::optional<ChangeBytes> change_in(const Op& op) {
-  const auto* unknown = std::get_if<UnknownOp>(&op);
+  const auto* unknown = std::get_if<TableOp>(&op);
   if (unknown == nullptr) return std::nullopt;
   if (unknown->code == kChangeCode) return ChangeBytes{unknown->cbor};
   if (unknown->code != kMovedCode) return std::nullopt;

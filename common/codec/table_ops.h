@@ -14,14 +14,14 @@ inline constexpr std::uint64_t kChangeCode = 4, kSnapshotEndCode = 5, kMovedCode
 
 // Builds the log operation that marks the end of a snapshot of table changes. The
 // snapshot starts at entry `first` and makes all earlier entries of the log obsolete.
-UnknownOp snapshot_end_op(Seq first);
+TableOp snapshot_end_op(Seq first);
 // A snapshot of table changes spans several entries. If `entry` is the end marker of such a
 // snapshot, returns the snapshot's range of entries.
 std::optional<Interval> snapshot_ended_by(const Entry& entry);
 
 // Wraps a table change that a node copies to a new log because its old log has two conflicting
 // versions (a fork). `from` identifies the old log.
-UnknownOp moved_op(Epoch from, const UnknownOp& change);
+TableOp moved_op(Epoch from, const TableOp& change);
 
 struct ChangeBytes {
   // The encoded change, as a view into the operation. Empty if the operation is malformed.

@@ -47,7 +47,7 @@ struct Loaded {
 };
 
 // Returns a function that reports progress to the service manager, at most once a second.
-std::function<void()> tell_of_progress() {
+std::function<void()> progress_reporter() {
   using Clock = std::chrono::steady_clock;
   return [manager = ServiceManager::from_environment(), next = Clock::time_point()]() mutable {
     if (Clock::now() < next) return;
@@ -65,7 +65,7 @@ std::optional<Loaded> load(const Program& program, const std::string& path) {
   Loaded loaded;
   loaded.config = read_node_config(document->root(), program.role);
   loaded.config.file = path;
-  loaded.config.database.on_progress = tell_of_progress();
+  loaded.config.database.on_progress = progress_reporter();
   loaded.run = program.configure(document->root());
   const std::vector<std::string> errors = document->errors();
   for (const std::string& error : errors) std::fprintf(stderr, "%s\n", error.c_str());
@@ -217,8 +217,8 @@ void announce(Database& database, const NodeConfig& config, int http_port, int h
                         {"database", database.path()},
                         {"http_port", http_port},
                         {"https_port", https_port}});
-  const Result<void> told = ServiceManager::from_environment().ready();
-  if (!told.ok()) log::warn("service_manager", {{"error", told.error().message()}});
+  const Result<void> notified = ServiceManager::from_environment().ready();
+  if (!notified.ok()) log::warn("service_manager", {{"error", notified.error().message()}});
 }
 
 // Starts serving the local socket to which the `dunlin` command connects. If that fails,

@@ -116,13 +116,14 @@ struct Revoke {
 };
 
 // An operation from a newer protocol version, with a new code or with new fields. Replicas store,
-// hash and forward it without interpreting it. The operations on shared tables (codes 4 to 6, see
-// common/codec/table_ops.h) also use this type.
+// hash and forward it without interpreting it.
 struct UnknownOp {
   std::uint64_t code = 0;
   Bytes cbor;  // the whole operation in canonical CBOR
   bool operator==(const UnknownOp&) const = default;
 };
+// An operation on shared tables (common/codec/table_ops.h). The log does not interpret it either.
+using TableOp = UnknownOp;
 
 using Op = std::variant<Open, Seal, Define, Samples, Lost, TimeAnchor, Revoke, UnknownOp>;
 

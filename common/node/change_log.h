@@ -21,7 +21,7 @@ class ChangeLog {
   // overlap. Nothing was appended if the error is `revoked` (`log` is no longer current),
   // `storage_full` or `too_large`. After `closed` (shutdown or cancellation) the outcome is
   // unknown.
-  virtual Result<Seq> change(const LogId& log, UnknownOp op, const std::stop_token& stop) = 0;
+  virtual Result<Seq> change(const LogId& log, TableOp op, const std::stop_token& stop) = 0;
   // Returns how many gateways are known to store an entry that this node wrote. Includes this node
   // if it is a gateway.
   virtual std::size_t gateways_holding(const SharedTables::Written& written) = 0;

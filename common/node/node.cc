@@ -277,7 +277,7 @@ LogId Node::tables_log() {
       .value_or(LogId{});
 }
 
-Result<Seq> Node::change(const LogId& log, UnknownOp op, const std::stop_token& stop) {
+Result<Seq> Node::change(const LogId& log, TableOp op, const std::stop_token& stop) {
   // Check for a full disk before appending the table change. Once the change is in the log, we can
   // no longer withdraw it and report a failure.
   if (!disk_->state().writable)

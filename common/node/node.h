@@ -69,7 +69,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   ControlChannel& control_channel() { return control_channel_; }
 
   LogId tables_log() override;
-  Result<Seq> change(const LogId& log, UnknownOp op, const std::stop_token& stop) override;
+  Result<Seq> change(const LogId& log, TableOp op, const std::stop_token& stop) override;
   std::size_t gateways_holding(const SharedTables::Written& written) override;
   replication::TableLogLimits table_limits() const override;
   Result<bool> import_segment(Bytes segment, Bytes certificate) override;

@@ -306,7 +306,7 @@ void AntiEntropy::compare(const Moment& now, const Scope& scope, const NodeId& p
 
 // ---- timers ----
 
-void AntiEntropy::look(const Moment& now) {
+void AntiEntropy::tick(const Moment& now) {
   for (const NodeId& peer : fetcher_.take_fetched()) {
     for (auto& [cell, scope] : scopes_) {
       if (!c_.peers.replicas(cell).contains(peer) || state_of(peer).walked.erase(cell) == 0)

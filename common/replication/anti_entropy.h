@@ -32,7 +32,7 @@ class AntiEntropy {
   Result<void> on_digest(const Moment& now, const Received& received, const Digest& digest,
                          std::uint64_t counter);
   // Compares logs again with peers that have just sent new entries, because they may have more.
-  void look(const Moment& now);
+  void tick(const Moment& now);
   void on_deadline(const Moment& now);
   std::optional<Instant> next_deadline() const;
   // Describes a log for comparison with a peer: its newest entry, its gaps and its first retained

@@ -241,7 +241,7 @@ void BranchRepair::found(const Moment& now, Seq last, const Hash& hash) {
     control_ = std::exchange(job_, std::nullopt);
     return begin_data();
   }
-  look(now);
+  tick(now);
 }
 
 // Decides whether all nodes keep our version of a forked log rather than the gateway's.
@@ -261,7 +261,7 @@ bool BranchRepair::ours_stays(const Job::Difference& first, Seq shared) const {
   return uplink_.public_beyond(job_->said.log, shared) && first.own < first.theirs;
 }
 
-void BranchRepair::look(const Moment& now) {
+void BranchRepair::tick(const Moment& now) {
   if (!job_ || !job_->found || job_->reading) return;
   if (!origin_.begin_move(job_->said.log)) return;
   const Seq head = c_.table.log(job_->said.log).state.head();
@@ -303,7 +303,7 @@ void BranchRepair::next(const Moment& now) {
   }
   if (!control_->data.empty()) return begin_data();
   job_ = std::exchange(control_, std::nullopt);
-  look(now);
+  tick(now);
 }
 
 void BranchRepair::ignore(Instant until) {

@@ -34,7 +34,7 @@ class BranchRepair {
   bool on_read_finished(const Moment& now, const ReadFinished& finished);
   // Continues a repair by moving the next segment to the new log, once the previous move is
   // durable. Call it after each step.
-  void look(const Moment& now);
+  void tick(const Moment& now);
   void on_link_down();
   void on_deadline(const Moment& now);
   std::optional<Instant> next_deadline() const;

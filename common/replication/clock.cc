@@ -17,16 +17,16 @@ Hlc stamp_of(UtcMicros utc) {
 
 std::optional<UtcMicros> Clock::utc(const Moment& now) const {
   if (now.synchronised) return now.utc;
-  if (!told_) return std::nullopt;
-  return (now.mono.time_since_epoch() + told_->ahead).count();
+  if (!reported_) return std::nullopt;
+  return (now.mono.time_since_epoch() + reported_->ahead).count();
 }
 
 Duration Clock::uncertainty(const Moment& now) const {
-  return now.synchronised || !told_ ? kOwnUncertainty : told_->uncertainty;
+  return now.synchronised || !reported_ ? kOwnUncertainty : reported_->uncertainty;
 }
 
 void Clock::learn(Instant mono, UtcMicros utc, Duration uncertainty) {
-  told_ = Told{Duration(utc) - mono.time_since_epoch(), uncertainty};
+  reported_ = Reported{Duration(utc) - mono.time_since_epoch(), uncertainty};
 }
 
 Hlc Clock::next(const Moment& now) {

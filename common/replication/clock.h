@@ -35,11 +35,11 @@ class Clock {
   void heard(const Moment& now, Hlc stamp);
 
  private:
-  struct Told {
+  struct Reported {
     Duration ahead{};  // UTC minus monotonic time
     Duration uncertainty{};
   };
-  std::optional<Told> told_;
+  std::optional<Reported> reported_;
   Hlc hlc_;
 };
 

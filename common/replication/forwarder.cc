@@ -21,7 +21,7 @@ std::vector<std::pair<CellIndex, CellIndex>> Forwarder::goals(const LogId& log,
 void Forwarder::stored(const Moment& now, const std::vector<SegmentRecord>& segments,
                        CellIndex cell, Lane lane) {
   if (c_.role != Role::gateway) return;
-  look_at_time(now);
+  check_suspension(now);
   send_to_table_agents(segments, lane);
   std::vector<Waiting> due;
   for (const SegmentRecord& segment : segments) {
@@ -93,7 +93,7 @@ void Forwarder::send_to_table_agents(const std::vector<SegmentRecord>& segments,
   }
 }
 
-void Forwarder::look_at_time(const Moment& now) {
+void Forwarder::check_suspension(const Moment& now) {
   std::optional<Instant>& look_at = c_.timers[Timer::stall];
   if (!look_at) return;
   const Duration passed = now.mono - *look_at + kLook;
@@ -173,7 +173,7 @@ void Forwarder::on_gateway_down(const Moment& now) {
     const auto rank = static_cast<Duration::rep>(c_.peers.rank(item.origin, item.served));
     item.until = std::min(item.until, now.mono + kTakeOver * rank);
   }
-  look_at_time(now);
+  check_suspension(now);
   on_deadline(now);
 }
 

@@ -34,7 +34,7 @@ class Forwarder {
   void on_link_down();
   void on_deadline(const Moment& now);
   // Detects that this gateway was suspended. Call it at every deadline.
-  void look_at_time(const Moment& now);
+  void check_suspension(const Moment& now);
 
  private:
   static constexpr std::size_t kWaitingBytesMax = 4 * 1024 * 1024;

@@ -49,7 +49,7 @@ struct Append {
 // stores a counter column as the running total of all increments made in that log.
 struct Change {
   LogId log;
-  UnknownOp op;
+  TableOp op;
 };
 struct Flush {};  // turns all buffered readings into log entries now
 struct LinkUp {};

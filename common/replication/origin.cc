@@ -378,7 +378,7 @@ bool Origin::on_write_finished(const Moment& now, const WriteFinished& finished)
   if (!finished.outcomes.ok()) {
     on_write_failed(now, finished.outcomes.error());
     disk_full_ = finished.outcomes.error().code == Errc::storage_full;
-    if (disk_full_) look_after_room();
+    if (disk_full_) enforce_bounds();
     return true;
   }
   write_failed_ = false;
@@ -589,7 +589,7 @@ void Origin::end_logs(const Moment& now, const std::vector<Vector::Item>& logs) 
 
 // ---- time ----
 
-void Origin::look_at_clock(const Moment& now) {
+void Origin::check_clock(const Moment& now) {
   const std::optional<UtcMicros> utc = c_.clock.utc(now);
   if (!boot_.timeless || boot_.anchored || !utc) return;
   boot_.anchored = true;

@@ -69,7 +69,7 @@ class Origin {
 
   // Once UTC is known, writes an entry that maps time since boot to UTC, if readings need that.
   // Call it after each step.
-  void look_at_clock(const Moment& now);
+  void check_clock(const Moment& now);
   void on_deadline(const Moment& now);
   std::optional<Instant> next_deadline() const;
 
@@ -140,7 +140,7 @@ class Origin {
   std::uint64_t excess_of(const OwnTrack& track) const;
   std::uint64_t held_by(const OwnTrack& track) const;
   std::optional<Seq> first_acked(const LogId& log);
-  void look_after_room();
+  void enforce_bounds();
   void make_room(OwnTrack& track, std::uint64_t bytes, Listing::Kind kind);
   void list(OwnTrack& track, const Listing& listing, Seq from);
   void thin(OwnTrack& track, const LogId& log, std::uint64_t bytes);

@@ -43,7 +43,7 @@ void Origin::on_storage_used(StorageUsed used) {
     return;
   used_ = std::move(used);
   stuck_.clear();
-  look_after_room();
+  enforce_bounds();
 }
 
 // Returns how many bytes of entries to delete so that new entries fit while `left_free` bytes of
@@ -74,7 +74,7 @@ std::uint64_t Origin::held_by(const OwnTrack& track) const {
   return held;
 }
 
-void Origin::look_after_room() {
+void Origin::enforce_bounds() {
   const std::uint64_t needed = excess();
   std::vector<const OwnTrack*> crowded;
   // Chooses which of this node's tracks (parallel logs) loses entries when the database is too
@@ -260,7 +260,7 @@ bool Origin::on_oldest_listed(const Moment& now, const OldestListed& listed) {
     thin(track, log, bytes);
   } else if (needed) {
     stuck_.insert(log);
-    look_after_room();  // another log may have entries to delete
+    enforce_bounds();  // another log may have entries to delete
   }
   if (!dropped.empty()) declare_lost(now, log, dropped);
   start_write(now);

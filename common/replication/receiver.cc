@@ -544,11 +544,11 @@ void Receiver::acknowledge(const Moment& now, const NodeId& from, const NodeId& 
   }
   // The signed acknowledgement comes with a delay. So that the author learns of the arrival sooner,
   // the gateway that is responsible for it also sends an unsigned report now.
-  if (c_.peers.rank(origin, c_.peers.inbox_cell(origin)) == 0) tell(origin, &durable.logs);
+  if (c_.peers.rank(origin, c_.peers.inbox_cell(origin)) == 0) send_vector(origin, &durable.logs);
   sign_soon(now, origin, durable.bytes);
 }
 
-void Receiver::tell(const NodeId& origin, const std::set<LogId>* changed) {
+void Receiver::send_vector(const NodeId& origin, const std::set<LogId>* changed) {
   c_.send(TopicClass::inbox, origin, Lane::live, c_.vector_of(origin, changed));
 }
 

@@ -42,7 +42,7 @@ class Receiver {
 
   // Tells the node `origin` which of its entries we store. If `changed` is given, the report covers
   // only those logs.
-  void tell(const NodeId& origin, const std::set<LogId>* changed = nullptr);
+  void send_vector(const NodeId& origin, const std::set<LogId>* changed = nullptr);
   // Schedules a signed acknowledgement to the node `origin`. `more_bytes` is the size of its newly
   // stored segments; many bytes bring the acknowledgement forward.
   void sign_soon(const Moment& now, const NodeId& origin, std::size_t more_bytes = 0);

@@ -149,15 +149,15 @@ void Replica::after_step(const Moment& now) {
 
   // Let these components continue their pending work; their order does not matter. Any results that
   // they produce are passed on after the replica's next input.
-  branch_repair_.look(now);
-  anti_entropy_.look(now);
-  subscriber_.look(now);
-  origin_.look_at_clock(now);
+  branch_repair_.tick(now);
+  anti_entropy_.tick(now);
+  subscriber_.tick(now);
+  origin_.check_clock(now);
 
   // Announce this node again if peers need its time, or if it may now list its logs because they
   // were checked for forks. Do this last, so that the list includes a log that was just repaired.
   const bool names_heads = news.confirmed && context_.link_up;
-  if (time_sync_.look(now) || names_heads) publish_hello(now);
+  if (time_sync_.tick(now) || names_heads) publish_hello(now);
 
   set_timers();
 }
@@ -168,7 +168,7 @@ void Replica::after_step(const Moment& now) {
 // handled in after_step() instead.
 void Replica::on_deadline(const Moment& now) {
   const auto due = [&](Timer timer) { return context_.timers.due(timer, now.mono); };
-  forwarder_.look_at_time(now);  // check for a process suspension whenever any timer fires
+  forwarder_.check_suspension(now);  // check for a process suspension whenever any timer fires
   if (due(Timer::own_log)) origin_.on_deadline(now);
   if (due(Timer::push_timeout)) uplink_.on_push_timeout(now);
   if (due(Timer::probe)) uplink_.on_probe(now);

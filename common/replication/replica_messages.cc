@@ -132,9 +132,9 @@ Result<void> Replica::on_vector(const Moment& now, const Received& received, con
 // each of the N agents that store the node's logs does so with probability 2/N, so that about two
 // reply.
 void Replica::answer_origin(const NodeId& node) {
-  if (options_.role == Role::gateway) return receiver_.tell(node);
+  if (options_.role == Role::gateway) return receiver_.send_vector(node);
   if (!options_.interest.keeps_cell() || !context_.peers.gateways().empty()) return;
-  if (context_.random.below(1 + context_.peers.replicas(0).size()) < 2) receiver_.tell(node);
+  if (context_.random.below(1 + context_.peers.replicas(0).size()) < 2) receiver_.send_vector(node);
 }
 
 Result<void> Replica::on_digest(const Moment& now, const Received& received, const Digest& digest,

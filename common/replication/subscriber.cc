@@ -115,7 +115,7 @@ std::vector<LogId> Subscriber::lacking_at(const NodeId& gateway) {
   return logs;
 }
 
-void Subscriber::look(const Moment& now) {
+void Subscriber::tick(const Moment& now) {
   if (unsettled_ && c_.receives(*unsettled_)) {
     unsettled_.reset();
     follow_soon(now);

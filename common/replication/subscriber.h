@@ -35,7 +35,7 @@ class Subscriber {
   std::vector<LogId> on_answer(const Moment& now, const NodeId& gateway, const Digest& answer);
   // Renews the subscription if needed, and reports `caught_up` once all offered table changes have
   // arrived. Call it after each step.
-  void look(const Moment& now);
+  void tick(const Moment& now);
   void on_deadline(const Moment& now);
 
  private:

@@ -132,7 +132,7 @@ Result<void> TimeSync::on_clock_reply(const Moment& now, const NodeId& peer, con
 
 // ---- the state of the clock ----
 
-bool TimeSync::look(const Moment& now) {
+bool TimeSync::tick(const Moment& now) {
   const std::optional<UtcMicros> utc = c_.clock.utc(now);
   std::optional<Instant>& ask_at = c_.timers[Timer::ask_time];
   if (utc) {

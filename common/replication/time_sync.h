@@ -36,7 +36,7 @@ class TimeSync {
 
   // Asks a gateway for the time if that is due. Returns whether the caller should announce this
   // node's time again (in a Hello message). Call it after each step.
-  bool look(const Moment& now);
+  bool tick(const Moment& now);
   // Records that this node has just announced its time to its peers.
   void announced(const Moment& now);
 

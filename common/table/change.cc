@@ -139,8 +139,8 @@ Result<std::optional<LogId>> decode_snapshot_of(CborReader& r) {
 
 }  // namespace
 
-UnknownOp encode_change(const Change& change) {
-  UnknownOp op{.code = kChangeCode};
+TableOp encode_change(const Change& change) {
+  TableOp op{.code = kChangeCode};
   CborWriter w(op.cbor);
   w.array(kItems);
   w.uint(kChangeCode);

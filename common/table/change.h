@@ -57,7 +57,7 @@ inline constexpr UtcMicros kGatewayStamps = UtcMicros{1} << 60;
 
 inline constexpr std::size_t kChangeRowsMax = 1000;
 
-UnknownOp encode_change(const Change& change);
+TableOp encode_change(const Change& change);
 // Decodes and validates a change. Returns `unsupported` if it uses a newer format.
 Result<Change> decode_change(ByteView cbor);
 

@@ -12,7 +12,7 @@ namespace dunlin::table {
 // full.
 class SnapshotWriter::Builder {
  public:
-  Builder(const LogId& log, std::deque<UnknownOp>& ready) : ready_(ready) {
+  Builder(const LogId& log, std::deque<TableOp>& ready) : ready_(ready) {
     change_.snapshot_of = log;
   }
 
@@ -96,7 +96,7 @@ class SnapshotWriter::Builder {
     open_ = true;
   }
 
-  std::deque<UnknownOp>& ready_;
+  std::deque<TableOp>& ready_;
   Change change_;
   const Table* table_ = nullptr;
   Change::Row row_;
@@ -113,15 +113,15 @@ SnapshotWriter::Builder& SnapshotWriter::builder_of(const LogId& log) {
   return *builder;
 }
 
-Result<std::optional<UnknownOp>> SnapshotWriter::step() {
+Result<std::optional<TableOp>> SnapshotWriter::step() {
   if (!std::exchange(begun_, true) && self_.may_define) {
     // An older node cannot read an operation that defines an agreed table. So these definitions get
     // operations of their own.
     for (const bool agreed : {false, true}) DUNLIN_TRY(add_definitions(agreed));
   }
   if (!read_all_) DUNLIN_TRY(read_rows());
-  if (ready_.empty()) return std::optional<UnknownOp>();
-  std::optional<UnknownOp> op = std::move(ready_.front());
+  if (ready_.empty()) return std::optional<TableOp>();
+  std::optional<TableOp> op = std::move(ready_.front());
   ready_.pop_front();
   return op;
 }

@@ -21,7 +21,7 @@ class SnapshotWriter {
   ~SnapshotWriter();
 
   // Scans up to 2,000 rows. Returns the snapshot's next log operation, if one is complete.
-  Result<std::optional<UnknownOp>> step();
+  Result<std::optional<TableOp>> step();
   bool done() const { return read_all_ && ready_.empty(); }
 
  private:
@@ -36,7 +36,7 @@ class SnapshotWriter {
   // Holds one snapshot builder for each log id. Besides this node's own log, there may be
   // artificial ids that hold counter totals (see MovedTotals).
   std::map<LogId, std::unique_ptr<Builder>> builders_;
-  std::deque<UnknownOp> ready_;
+  std::deque<TableOp> ready_;
   // The table and key of the row that was read last. The scan continues after that row.
   std::uint32_t table_ = 0;
   Bytes key_;

@@ -278,7 +278,7 @@ Result<Written> Tables::adopt(const Change& change) {
   DUNLIN_TRY(check_complete());
   DUNLIN_TRY(begin(change.definitions.empty() ? Scope::rows : Scope::structure));
   if (!change.definitions.empty()) statements_.clear();
-  const UnknownOp op = encode_change(change);
+  const TableOp op = encode_change(change);
   const Result<ChangeApplier::Outcome> outcome =
       ChangeApplier(*store_, self_).apply({.cbor = op.cbor});
   if (!outcome.ok()) return finish(outcome.error());
@@ -299,7 +299,7 @@ Result<Written> Tables::compact(const CompactionPolicy& policy) {
   if (!compacting()) return Written{};
   DUNLIN_TRY(begin(Scope::snapshot));
   self_.log.track = compaction_.track;
-  Result<std::optional<UnknownOp>> op = compact_step(policy);
+  Result<std::optional<TableOp>> op = compact_step(policy);
   if (!op.ok()) {
     roll_back();
     return op.error();
@@ -308,13 +308,13 @@ Result<Written> Tables::compact(const CompactionPolicy& policy) {
   return Written{.op = *std::move(op), .track = self_.log.track};
 }
 
-Result<std::optional<UnknownOp>> Tables::compact_step(const CompactionPolicy& policy) {
+Result<std::optional<TableOp>> Tables::compact_step(const CompactionPolicy& policy) {
   const Track track = compaction_.track;
   if (compaction_.first > 0 && compaction_.pass->done()) {
     op_bytes_.reset();
     return std::optional(snapshot_end_op(std::exchange(compaction_, {}).first));
   }
-  DUNLIN_ASSIGN(std::optional<UnknownOp> op, compaction_.pass->step());
+  DUNLIN_ASSIGN(std::optional<TableOp> op, compaction_.pass->step());
   op_bytes_ = op ? op->cbor.size() : 0;
   if (compaction_.first > 0) return op;
   compaction_.bytes += *op_bytes_;
@@ -332,7 +332,7 @@ Result<std::optional<UnknownOp>> Tables::compact_step(const CompactionPolicy& po
                      own.taken.first_absent(1)};
     }
   }
-  return std::optional<UnknownOp>();
+  return std::optional<TableOp>();
 }
 
 Result<Applied> Tables::apply(const Author& author, std::uint64_t rollbacks,

@@ -134,7 +134,7 @@ class Tables {
   Result<Written> finish(const Result<Change>& change);
   Result<void> apply_entries(const Author& author, std::span<const Entry> entries,
                              LogCursor& cursor, Applied& applied);
-  Result<std::optional<UnknownOp>> compact_step(const CompactionPolicy& policy);
+  Result<std::optional<TableOp>> compact_step(const CompactionPolicy& policy);
 
   Author self_;  // its log has the track that the open transaction writes
   OnEvent on_event_;

@@ -26,7 +26,7 @@ inline constexpr const char* kDuplicateKey = "duplicate_key";
 
 // The result of a local write, which the caller appends to the log.
 struct Written {
-  std::optional<UnknownOp> op;  // the operation to append to our log; empty if no row changed
+  std::optional<TableOp> op;  // the operation to append to our log; empty if no row changed
   std::size_t rows = 0;
   Track track = kTablesTrack;  // the track of that log; see Table::track()
   SqlResult returned = {};     // the rows of the last statement with RETURNING, or a SELECT

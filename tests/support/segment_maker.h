@@ -42,7 +42,7 @@ class SegmentMaker {
   SegmentRecord control(std::vector<Op> ops) { return make(control_, {std::move(ops)}); }
 
   // Makes the next entry of the log of table changes. The default operation is a placeholder.
-  SegmentRecord change(UnknownOp op = {4, {0x82, 0x04, 0x00}}) {
+  SegmentRecord change(TableOp op = {4, {0x82, 0x04, 0x00}}) {
     return make(changes_, {{std::move(op)}}, 1);
   }
 

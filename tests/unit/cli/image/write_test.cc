@@ -49,7 +49,7 @@ class BlockDeviceTest : public testing::Test {
     link(number, path);
   }
   Result<BlockDevice> look(DeviceNumber number) const {
-    return look_at_device(number, folder_.file("sys"), folder_.file("proc"));
+    return inspect_device(number, folder_.file("sys"), folder_.file("proc"));
   }
 
   test::TempDir folder_;
@@ -91,9 +91,9 @@ TEST_F(BlockDeviceTest, ADiskUnderAMappedDeviceIsInUse) {
 
 TEST_F(BlockDeviceTest, RefusesAPathThatIsNotADevice) {
   put("file.img", "x");
-  EXPECT_EQ(look_at_device(folder_.file("file.img")).error().code, Errc::invalid_argument);
-  EXPECT_EQ(look_at_device(folder_.file("none")).error().code, Errc::not_found);
-  EXPECT_EQ(look_at_device("/dev/null").error().code, Errc::invalid_argument);
+  EXPECT_EQ(inspect_device(folder_.file("file.img")).error().code, Errc::invalid_argument);
+  EXPECT_EQ(inspect_device(folder_.file("none")).error().code, Errc::not_found);
+  EXPECT_EQ(inspect_device("/dev/null").error().code, Errc::invalid_argument);
 }
 
 }  // namespace

@@ -45,7 +45,7 @@ class Replica {
     const Result<void> done = tables_->commit(log_.back().seq);
     ASSERT_TRUE(done.ok()) << done.error().message();
   }
-  void append(UnknownOp op) { log_.push_back({++last_, Hlc{}, {std::move(op)}}); }
+  void append(TableOp op) { log_.push_back({++last_, Hlc{}, {std::move(op)}}); }
   void define(const std::string& sql, UtcMicros now = kNow) {
     keep(tables_->define(sql, now + clock));
   }

@@ -480,7 +480,7 @@ TEST_F(TablesTest, ASnapshotRepeatsALongKeyWithinTheLimit) {
   }
   a_.compact();
   for (const Entry& entry : a_.log()) {
-    EXPECT_LE(std::get<UnknownOp>(entry.ops[0]).cbor.size(), kEntryOpsBytesMax);
+    EXPECT_LE(std::get<TableOp>(entry.ops[0]).cbor.size(), kEntryOpsBytesMax);
   }
   Replica late(9);
   EXPECT_EQ(late.pull(a_).refused, 0U);
@@ -489,7 +489,7 @@ TEST_F(TablesTest, ASnapshotRepeatsALongKeyWithinTheLimit) {
 
 TEST_F(TablesTest, AHostileChangeIsRefusedWhole) {
   a_.write("INSERT INTO stock(item, amount) VALUES('bolt', 5)");
-  const auto good = decode_change(std::get<UnknownOp>(a_.log().back().ops[0]).cbor);
+  const auto good = decode_change(std::get<TableOp>(a_.log().back().ops[0]).cbor);
   ASSERT_TRUE(good.ok());
   std::vector<Change> bad(7, *good);
   for (Change& change : bad) {
@@ -506,7 +506,7 @@ TEST_F(TablesTest, AHostileChangeIsRefusedWhole) {
   std::vector<Entry> entries;
   for (const Change& change : bad)
     entries.push_back({entries.size() + 1, {}, {encode_change(change)}});
-  entries.push_back({entries.size() + 1, {}, {UnknownOp{4, {0x81, 0x04}}}});
+  entries.push_back({entries.size() + 1, {}, {TableOp{4, {0x81, 0x04}}}});
   const Applied applied = b_.apply({{NodeId{{66}}, Epoch{1}, Track{2}}}, entries);
   EXPECT_EQ(applied.refused, entries.size());
   EXPECT_EQ(applied.taken.count(), entries.size());
@@ -524,9 +524,9 @@ TEST_F(TablesTest, NoChangeStopsTheApplier) {
   Seq seq = 0;
   std::vector<Entry> entries;
   for (const Entry& entry : a_.log()) {
-    const Bytes& good = std::get<UnknownOp>(entry.ops[0]).cbor;
+    const Bytes& good = std::get<TableOp>(entry.ops[0]).cbor;
     dunlin::test::for_each_flip(good, [&](const Bytes& bad, std::size_t) {
-      entries.push_back({++seq, {}, {UnknownOp{kChangeCode, bad}}});
+      entries.push_back({++seq, {}, {TableOp{kChangeCode, bad}}});
     });
   }
   std::uint64_t waiting = 0, refused = 0;
