@@ -30,7 +30,7 @@ std::string content(const std::string& path, const std::string& extension = "") 
     add(at);
     return out;
   }
-  for (const auto& entry : fs::directory_iterator(at)) {
+  for (const auto& entry : fs::recursive_directory_iterator(at)) {
     if (entry.path().extension() == extension) add(entry.path());
   }
   return out;
@@ -45,7 +45,9 @@ Names matches(const std::string& text, const std::string& pattern) {
 }
 
 Names in_code() {
-  return matches(content("common/telemetry", ".cc"), "\"((?:dunlin|process)_[a-z_]+)\"");
+  const std::string code =
+      content("common/api", ".cc") + content("agent", ".cc") + content("gateway", ".cc");
+  return matches(code, R"re((?:\.gauge\(|\.counter\(|families\{\s*\{)\s*"([a-z_]+)")re");
 }
 Names documented() {
   return matches(content("docs/reference/metrics.md"), "(?:^|\n)\\| `((?:dunlin|process)_[a-z_]+)");
