@@ -4,7 +4,6 @@
 #include <nlohmann/json.hpp>
 
 #include "common/base/wall_clock.h"
-#include "common/formats/format_table.h"
 #include "common/manage/condition.h"
 #include "common/manage/fleet_tables.h"
 #include "common/security/keys.h"
@@ -246,10 +245,9 @@ void add_plan_endpoints(std::vector<feature::Route>& routes,
   writes("PUT", "/v1/replacements/*", put_replacement);
   writes("DELETE", "/v1/replacements/*", delete_replacement);
   const auto reads = [&](const char* path, auto list) {
-    const auto handler = [&tables, list](const http::Request& request) {
-      const Result<SqlResult> rows = list(tables, request.parameter("id").value_or(""));
-      if (!rows.ok()) return http::problem(rows.error());
-      return http::Response{.body = query::format_json(*rows) + "\n"};
+    const auto handler = [&tables, queries, list](const http::Request& request) {
+      return queries->answer(
+          [&](query::Reader&) { return list(tables, request.parameter("id").value_or("")); });
     };
     routes.push_back({"GET", path, feature::Permission::read, handler});
   };

@@ -30,6 +30,9 @@ class Queries {
   http::Response sql(const http::Request& request, Guard& guard, SharedTables* tables);
   http::Response series(const http::Request& request);
   http::Response fields(const http::Request& request);
+  using Ask = std::function<Result<query::Table>(query::Reader& reader)>;
+  // Waits until no other query runs, then computes the response in a background thread.
+  http::Response answer(const Ask& ask, bool csv = false);
   // Runs a handler that writes to the tables, or answers `backpressure` if too many are running.
   // Writes can block on a full disk, and without this limit they could occupy all server threads.
   http::Response write(const std::function<http::Response()>& handler);
@@ -38,9 +41,6 @@ class Queries {
 
  private:
   class Turn;
-  using Ask = std::function<Result<query::Table>(query::Reader& reader)>;
-  // Waits until no other query runs, then computes the response in a background thread.
-  http::Response answer(const Ask& ask, bool csv = false);
   http::Response run(const Ask& ask, bool csv);
   // Applies all that etcd has decided. Returns `backpressure` if too many requests wait.
   Result<void> refresh(SharedTables& tables);

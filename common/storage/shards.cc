@@ -90,7 +90,8 @@ Result<LogStore> open_merged(const LogStore::Options& options, const NodeId& nod
     DUNLIN_TRY(open(shard));
     if (const Result<void> merged = merge_shard(options.path, shard, on_progress); !merged.ok()) {
       return {merged.error().code,
-              "cannot merge " + shard + " into " + options.path + ": " + merged.error().context};
+              "cannot merge " + shard + " into " + options.path +
+                  ", which needs room for two more copies of it: " + merged.error().context};
     }
     DUNLIN_TRY(delete_database(shard));
     DUNLIN_TRY(sync_folder_of(shard));

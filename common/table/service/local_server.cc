@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 
+#include "common/base/data_files.h"
 #include "common/base/local_user.h"
 #include "common/formats/format_table.h"
 #include "common/http/server.h"
@@ -32,7 +33,9 @@ http::Response answer_sql(SharedTables& tables, const http::Request& request) {
 }  // namespace
 
 Result<void> serve_locally(TableService& service, const std::string& data_dir) {
-  DUNLIN_ASSIGN(node::LocalSocket socket, node::listen_for_commands(data_dir));
+  // Do not use listen_for_commands(): a program that an agent has started would take its socket.
+  DUNLIN_ASSIGN(node::LocalSocket socket,
+                node::LocalSocket::listen(data_dir, kCommandSocket, SOCK_STREAM));
   const auto local = std::make_shared<LocalServer>(std::move(socket));
   http::Server& server = local->server;
   server.route("POST", "/v1/sql", std::bind_front(answer_sql, std::ref(service)));
