@@ -13,7 +13,7 @@ namespace dunlin::agent {
 namespace {
 
 constexpr char kAlertStatesFile[] = "alert_states";
-constexpr Duration kVerdictSpacing = std::chrono::seconds(1);
+constexpr Duration kAlertStateSpacing = std::chrono::seconds(1);
 constexpr Duration kRulesRetry = std::chrono::seconds(10);
 // Rules ignore readings older than this. An imported file, for example, must not sound a siren.
 constexpr Duration kReadingAgeMax = std::chrono::hours(1);
@@ -238,7 +238,7 @@ void Rules::store_and_report() {
   for (auto& [name, problem] : shown) device_.show("rule " + name, std::move(problem));
   // Store the alert states first, so that a restart never reuses the id of a reported episode.
   if (bytes != stored_) store(std::move(bytes));
-  if (!reports.empty()) report_at_ = steady_now() + kVerdictSpacing;
+  if (!reports.empty()) report_at_ = steady_now() + kAlertStateSpacing;
   for (manage::Report& report : reports) device_.report(std::move(report));
 }
 

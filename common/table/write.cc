@@ -104,7 +104,7 @@ Result<Written> Tables::write(std::span<const Sql> statements, UtcMicros now) {
 }
 
 Result<Written> Tables::rehearse(const Sql& sql, bool defines, UtcMicros now) {
-  // The guard judges a statement when it is prepared, so the two kinds of writes share none.
+  // The guard checks a statement when it is prepared, so the two kinds of writes share none.
   auto others = std::exchange(statements_, {});
   rehearsing_ = true;
   Result<Written> written = defines ? define(sql.text, now) : write(sql, now);

@@ -17,7 +17,7 @@ TEST(AlertState, SurvivesItsReport) {
   EXPECT_EQ(alert_state_from({"rule", "warm", "ok", "", -1, "-5 x"}).episode, Episode());
 }
 
-TEST(AlertState, ADevicesVerdictsAreAnnouncedOnceAndInOrder) {
+TEST(AlertState, ADevicesAlertStatesAreAnnouncedOnceAndInOrder) {
   const Alert firing{"firing", "c", "device", {7}}, ok{"ok", "c", "device", {7, 1}};
   EXPECT_FALSE(next_alert({"ok", "c"}, "device", {}, nullptr));
   EXPECT_EQ(next_alert({"ok", "c", {7, 1}}, "device", {}, nullptr), ok);
