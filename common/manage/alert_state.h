@@ -53,7 +53,7 @@ struct Alert {
 // message, so a gateway that lags behind the others stays silent.
 //
 // If `evaluator` is "gateway", an episode with a time after `horizon` must come from a wrong clock.
-// A alert state with such an episode gives no message. A `notified` with such an episode does not
+// An alert state with such an episode gives no message. A `notified` with such an episode does not
 // count as newer than the alert state, so it cannot suppress messages.
 std::optional<Alert> next_alert(const AlertState& alert_state, const std::string& evaluator,
                                 Duration hold, const Alert* notified,
