@@ -84,14 +84,14 @@ const manage::FleetTable* as_fleet_table(const Table& table) {
   return nullptr;
 }
 
+}  // namespace
+
 std::string_view wanted_name(const Table& table, const ColumnDefinition& column) {
   for (const auto& [defined, renamed] : manage::kRenamedColumns) {
     if (column.name == defined && as_fleet_table(table) != nullptr) return renamed;
   }
   return column.name;
 }
-
-}  // namespace
 
 bool Table::is_register() const {
   if (const manage::FleetTable* const fleet = as_fleet_table(*this)) return fleet->replaces_rows;

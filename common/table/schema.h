@@ -47,6 +47,9 @@ struct Table {
   void forget_statements();
 };
 
+// Returns the name that a column has in SQL, unless an earlier definition has taken that name.
+std::string_view wanted_name(const Table& table, const ColumnDefinition& column);
+
 // Stores schema definitions and creates their SQLite tables, columns and indexes. Two offline nodes
 // may define the same name differently. The earlier definition then gets the name on every node,
 // and the later one has its id appended: stock_1a2b3c4d5e6f7081. So has a table that could hide

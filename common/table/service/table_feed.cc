@@ -29,8 +29,9 @@ std::vector<Problem> name_problems(const Schema& schema) {
   for (const auto& table : schema.tables()) {
     check(table->definition.name, table->name);
     for (std::size_t i = 0; i < table->columns.size(); ++i) {
-      if (table->columns[i].definition.name == table->sql_columns[i].name) continue;
-      check(table->name + "." + table->columns[i].definition.name, table->sql_columns[i].name);
+      const std::string wanted(wanted_name(*table, table->columns[i].definition));
+      if (wanted != table->sql_columns[i].name)
+        check(table->name + "." + wanted, table->sql_columns[i].name);
     }
   }
   return found;

@@ -63,6 +63,13 @@ TEST_F(TableServiceTest, WritesAreInTheLogAndInTheTables) {
   EXPECT_EQ(tables_->write("INSERT INTO stock VALUES('nut', 1)", {}).error().code, Errc::exists);
 }
 
+TEST_F(TableServiceTest, NewTablesHaveNoProblem) {
+  write("CREATE TABLE limits(node TEXT PRIMARY KEY, high INTEGER)");
+  tables_.reset();
+  auto feed = TableFeed::open({.data_dir = folder_.path(), .self = node_->tables_log()}).value();
+  EXPECT_EQ(feed.problems().value(), std::vector<Problem>());
+}
+
 TEST_F(TableServiceTest, QueriesSeeTablesBesideTheLog) {
   auto reader = query::Reader::open(folder_.file("log.db"));
   ASSERT_TRUE(reader.ok());
