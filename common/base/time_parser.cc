@@ -1,7 +1,6 @@
 #include "common/base/time_parser.h"
 
 #include <cctz/time_zone.h>
-#include <time.h>
 
 #include <algorithm>
 
@@ -39,19 +38,25 @@ std::optional<UtcMicros> parse_as_utc(const std::string& pattern, const std::str
   return exact.time_since_epoch().count();
 }
 
-// Parses a text with a day of the year, which cctz ignores.
+// Parses a text with a day of the year, which cctz ignores. Tries each number of the text in the
+// place of %j. The pattern then matches only with the right one, and gives the first of January.
 std::optional<UtcMicros> parse_with_day_of_year(const std::string& pattern,
                                                 const std::string& text) {
-  std::string before = pattern.substr(0, pattern.find("%j") + 2);
-  for (const std::string_view ours : {"%E4Y", "%E*S"}) {
-    if (const std::size_t at = before.find(ours); at != before.npos) before.erase(at + 1, 2);
+  for (const std::size_t digits : {3U, 2U, 1U}) {
+    for (std::size_t at = 0; at + digits <= text.size(); ++at) {
+      const std::string number = text.substr(at, digits);
+      const std::optional<unsigned> day = number_from<unsigned>(number);
+      if (!day || *day == 0) continue;
+      const std::optional<UtcMicros> january =
+          parse_as_utc(std::string(pattern).replace(pattern.find("%j"), 2, number), text);
+      if (!january) continue;
+      // Add two days, because an offset may put the time into the year before.
+      const cctz::civil_year year(cctz::civil_second() + (*january + 2 * kUtcDay) / kSecondMicros);
+      if ((cctz::civil_day(year) + (*day - 1)).year() != year.year()) return std::nullopt;
+      return *january + (*day - 1) * kUtcDay;
+    }
   }
-  std::tm parts{};
-  const std::optional<UtcMicros> january = parse_as_utc(pattern, text);
-  if (!january || ::strptime(text.c_str(), before.c_str(), &parts) == nullptr) return std::nullopt;
-  const cctz::civil_year year(cctz::civil_second() + *january / kSecondMicros);
-  if ((cctz::civil_day(year) + parts.tm_yday).year() != year.year()) return std::nullopt;
-  return *january + parts.tm_yday * kUtcDay;
+  return std::nullopt;
 }
 
 // Parses a text, also in the two spellings that cctz lacks: 23:59:59,5, and 24:00 for a day's end.
@@ -96,6 +101,10 @@ std::optional<TimeParser> TimeParser::with_pattern(std::string_view pattern, Tim
     parser.pattern_ += other != std::end(kTranslated) ? other->second : pattern.substr(i - 1, 2);
     parser.has_offset_ |= pattern[i] == 'z';
   }
+  const auto has = [&](const char* field) {
+    return parser.pattern_.find(field) != std::string::npos;
+  };
+  if (has("%j") && !has("%d") && (has("%m") || has("%b"))) return std::nullopt;
   return parser;
 }
 

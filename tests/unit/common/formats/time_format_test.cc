@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "common/base/time_parser.h"
+
 namespace dunlin::formats {
 namespace {
 
@@ -83,6 +85,9 @@ TEST(TimeFormat, ParsesTimesByAPattern) {
   EXPECT_EQ(parsed("%Y-%m-%d %H:%M:%S", "2026-01-01 00:00:00.25"), 1'767'225'600'250'000);
   EXPECT_EQ(parsed("%d/%b/%y %I:%M %p", "01/Jan/26 12:30 PM"), 1'767'270'600'000'000);
   EXPECT_EQ(parsed("%F %T %z", "2026-01-01 01:00:00 +01:00"), 1'767'225'600'000'000);
+  EXPECT_EQ(parsed("%Y-%j %H:%M%z", "2024-366 00:30+0200"), 1'735'597'800'000'000);
+  EXPECT_EQ(parsed("%T %Y-%j", "10:00:00.5 2026-100"), 1'775'815'200'500'000);
+  EXPECT_FALSE(TimeParser::with_pattern("%Y %j %m", TimeZone()));
   EXPECT_EQ(parsed("%Y %j 100%%", "2026 32 100%"), 1'769'904'000'000'000);
 }
 
