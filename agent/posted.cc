@@ -38,12 +38,6 @@ Result<std::size_t> store_posted(Database& database, const DatabaseOptions& opti
     return {Errc::invalid_argument,
             "a stream cannot have this name; use " + stream_name_from(posted.schema.name)};
   for (const Field& field : posted.schema.fields) DUNLIN_TRY(check_field_name(field.name));
-  for (std::size_t i = 0; i < posted.types.size(); ++i) {
-    Field& field = posted.schema.fields[i];
-    const Result<FieldSpec> spec = parse_field_spec("field:" + posted.types[i]);
-    if (!spec.ok()) return {Errc::invalid_argument, spec.error().context};
-    field = {field.name, spec->field.type, spec->field.unit, spec->field.decimals};
-  }
   Rows& rows = posted.rows;
   std::size_t stored = rows.size();
   const Moment now = node::Node::now();

@@ -163,7 +163,9 @@ Result<std::size_t> post_new(NodeClient& agent, const StreamSchema& schema, cons
                       {"copies", copies}};
   for (const Field& field : schema.fields) {
     body["columns"].push_back(field.name);
-    body["units"][field.name] = field.unit;
+    const std::string places = "(" + std::to_string(field.decimals) + ")";
+    body["types"].push_back(std::string(to_string(field.type)) +
+                            (field.type == FieldType::decimal ? places : "") + ":" + field.unit);
   }
   for (std::size_t row = 0; row < rows.size(); ++row) {
     nlohmann::json& values = body["rows"].emplace_back(nlohmann::json::array({rows.time(row)}));

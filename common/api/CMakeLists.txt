@@ -4,8 +4,8 @@ dunlin_library(api COLD
     key_value_endpoints.cc metrics.cc node_state.cc problems.cc queries.cc quota_watch.cc
     plan_endpoints.cc reading_endpoints.cc readings.cc replaced_nodes.cc sessions.cc
   DEPS dunlin::feature dunlin::http dunlin::replication
-  PRIVATE_DEPS dunlin::manage dunlin::security dunlin::query dunlin::table_reading dunlin_console
-    nlohmann_json::nlohmann_json prometheus-cpp::core)
+  PRIVATE_DEPS dunlin::formats dunlin::manage dunlin::security dunlin::query dunlin::table_reading
+    dunlin_console nlohmann_json::nlohmann_json prometheus-cpp::core)
 target_include_directories(dunlin_api PRIVATE ${PROJECT_BINARY_DIR}/generated)
 # Compiled alone, so that a change of the console takes seconds to build.
 set_source_files_properties(console.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

@@ -3,6 +3,7 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
+#include "common/formats/field_spec.h"
 #include "common/formats/format_table.h"
 #include "common/query/tail.h"
 #include "common/telemetry/log.h"
@@ -19,12 +20,16 @@ constexpr double kYear10000 = 253'402'300'800e6;  // in microseconds
 constexpr int kFollowersMax = 8;
 constexpr std::size_t kPostedRowsMax = 1000;
 
-// Stores 21.5 as an exact decimal, which takes less room than a double.
-FieldType add_number(double number, Rows& rows) {
+// Stores 21.5 as an exact decimal, which takes less room than a double. A field that the client has
+// declared as decimal takes more digits.
+FieldType add_number(double number, const Field& declared, Rows& rows) {
+  const bool exact = declared.type == FieldType::decimal || declared.type == FieldType::int64;
+  const int decimals_max = exact ? 18 : declared.type == FieldType::text ? 6 : -1;
   double scale = 1;
-  for (int decimals = 0; decimals <= 6 && std::abs(number) < 1e9; ++decimals, scale *= 10) {
+  for (int decimals = 0; decimals <= decimals_max; ++decimals, scale *= 10) {
+    if (std::abs(number) * (exact ? scale : 1e6) >= 1e15) break;
     if (std::round(number * scale) / scale != number) continue;
-    rows.add_decimal(std::llround(number * scale), decimals);
+    rows.add_decimal(std::llround(number * scale), decimals - declared.decimals);
     return FieldType::decimal;
   }
   rows.add_real(number);
@@ -38,19 +43,19 @@ bool is_int64(const json& value) {
 
 // Adds a value to the last row, and gives the field the value's type. The log widens that type if
 // other rows need it.
-Result<void> add_value(const json& value, Field& field, Rows& rows) {
+Result<void> add_value(const json& value, const Field& declared, Field& field, Rows& rows) {
   if (value.is_null()) {
     rows.add_missing();
   } else if (value.is_boolean()) {
     rows.add_boolean(value.get<bool>());
     field.type = FieldType::boolean;
   } else if (is_int64(value)) {
-    rows.add_integer(value.get<std::int64_t>());
+    rows.add_decimal(value.get<std::int64_t>(), -declared.decimals);
     field.type = FieldType::int64;
   } else if (value.is_number_unsigned()) {
     rows.add_text(value.dump());  // a double would lose digits of so large an integer
   } else if (value.is_number()) {
-    field.type = add_number(value.get<double>(), rows);
+    field.type = add_number(value.get<double>(), declared, rows);
   } else if (value.is_string()) {
     rows.add_text(value.get<std::string>());
   } else {
@@ -101,16 +106,22 @@ Result<PostedReadings> posted_in(const json& body) {
   const std::size_t first = posted.timed ? 1 : 0;
   std::vector<Field>& fields = posted.schema.fields;
   for (std::size_t i = first; i < columns.size(); ++i) {
-    if (columns[i] == "time") return {Errc::invalid_argument, "time must be the first column"};
+    if (columns[i] == "time" && !(posted.timed && body.contains("types")))
+      return {Errc::invalid_argument, "time must be the first column"};
     fields.push_back({columns[i], FieldType::text, units[columns[i]]});
   }
   const auto& rows = body.at("rows").get_ref<const json::array_t&>();
   if (fields.empty() || rows.size() > kPostedRowsMax)
     return {Errc::invalid_argument, "send at least one field, and at most 1000 rows"};
-  posted.types = body.value("types", std::vector<std::string>());
-  if (body.contains("types") &&
-      (posted.types.size() != fields.size() || !rows.empty() || body.contains("units")))
-    return {Errc::invalid_argument, "types needs one type for each field, no rows and no units"};
+  std::vector<Field> declared = fields;
+  const auto types = body.value("types", std::vector<std::string>());
+  if (body.contains("types") && (types.size() != fields.size() || body.contains("units")))
+    return {Errc::invalid_argument, "types needs one type for each field, and replaces units"};
+  for (std::size_t i = 0; i < types.size(); ++i) {
+    const Result<FieldSpec> spec = parse_field_spec("field:" + types[i]);
+    if (!spec.ok()) return {Errc::invalid_argument, spec.error().context};
+    declared[i] = {fields[i].name, spec->field.type, spec->field.unit, spec->field.decimals};
+  }
   posted.rows = Rows(fields.size());
   for (const json& row : rows) {
     if (!row.is_array() || row.size() != columns.size())
@@ -119,8 +130,9 @@ Result<PostedReadings> posted_in(const json& body) {
                   posted.timed ? posted_time(row[0], unit) : Result<UtcMicros>(0));
     posted.rows.begin_row(time);
     for (std::size_t i = 0; i < fields.size(); ++i)
-      DUNLIN_TRY(add_value(row[first + i], fields[i], posted.rows));
+      DUNLIN_TRY(add_value(row[first + i], declared[i], fields[i], posted.rows));
   }
+  if (!types.empty()) fields = declared;
   return posted;
 }
 

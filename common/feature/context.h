@@ -47,7 +47,6 @@ struct PostedReadings {
   bool skip_known = false;  // do not store readings that the log has already
   // For each row, the number of identical rows in earlier batches; see Database::append_new().
   std::vector<std::uint32_t> copies = {};
-  std::vector<std::string> types = {};  // of each field, as TYPE[:UNIT]; only without rows
 };
 
 // The one place where features attach to a running node. The node publishes its events here, and

@@ -26,5 +26,18 @@ TEST(PostedReadings, ATimeInAnotherUnitIsRefusedUnlessTheUnitIsNamed) {
   EXPECT_EQ(time_of_posted("1800000000", "seconds"), std::nullopt);
 }
 
+TEST(PostedReadings, DeclaredTypesStayAndKeepAllDigits) {
+  const auto posted = parse_posted_readings(R"json({"stream": "air", "columns": ["a", "b", "c"],
+      "types": ["double", "decimal(3):Cel", "decimal(1)"], "rows": [[1.5, 2, 2.1234567]]})json")
+                          .value();
+  EXPECT_EQ(posted.schema.fields[0].type, FieldType::float64);
+  EXPECT_EQ(posted.schema.fields[1], (Field{"b", FieldType::decimal, "Cel", 3}));
+  EXPECT_EQ(posted.rows.cell(0, 0).real, 1.5);
+  EXPECT_EQ(posted.rows.cell(0, 1).integer, 2);
+  EXPECT_EQ(posted.rows.cell(0, 1).decimals, -3);
+  EXPECT_EQ(posted.rows.cell(0, 2).integer, 21'234'567);
+  EXPECT_EQ(posted.rows.cell(0, 2).decimals, 6);
+}
+
 }  // namespace
 }  // namespace dunlin::api
