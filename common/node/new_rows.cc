@@ -6,6 +6,7 @@
 #include <map>
 #include <utility>
 
+#include "common/base/text.h"
 #include "common/query/query.h"
 
 namespace dunlin::node {
@@ -25,17 +26,22 @@ std::string text_of(double number) {
   return digits;
 }
 
-std::string text_of(const Rows& rows, const Cell& cell, int decimals) {
+std::string text_of(const Rows& rows, const Cell& cell, const Field& field) {
   switch (cell.kind) {
     case Cell::Kind::missing:
       break;
     case Cell::Kind::integer:
-      return text_of(static_cast<double>(cell.integer) / std::pow(10, decimals + cell.decimals));
+      return text_of(static_cast<double>(cell.integer) /
+                     std::pow(10, field.decimals + cell.decimals));
     case Cell::Kind::real:
       return text_of(cell.real);
     case Cell::Kind::boolean:
       return text_of(cell.boolean ? 1 : 0);
     case Cell::Kind::text:
+      // SQL returns the digits that are too many for a decimal field as a number.
+      if (const auto number = number_from<double>(rows.text(cell));
+          field.type == FieldType::decimal && number && std::isfinite(*number))
+        return text_of(*number);
       return 't' + std::string(rows.text(cell));
   }
   return "";
@@ -85,7 +91,7 @@ Result<Readings> stored_readings(const std::string& path, const NodeId& node,
 Values values_of_row(const StreamSchema& schema, const Rows& rows, std::size_t row) {
   Values values;
   for (std::size_t i = 0; i < rows.fields(); ++i) {
-    std::string value = text_of(rows, rows.cell(row, i), schema.fields[i].decimals);
+    std::string value = text_of(rows, rows.cell(row, i), schema.fields[i]);
     if (!value.empty()) values[schema.fields[i].name] = std::move(value);
   }
   return values;

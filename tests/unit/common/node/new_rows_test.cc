@@ -44,6 +44,18 @@ TEST(NewRows, AreLeftOutByTimeAndValuesWhateverTheirTypes) {
   database->close();
 }
 
+TEST(NewRows, KnowANumberThatIsTooLongForItsField) {
+  const test::TempDir folder;
+  const auto database = Database::open({.name = "test", .data_dir = folder.file("data")}).value();
+  const StreamSchema air{"air", {{"t", FieldType::decimal, "", 1}}};
+  Rows rows(1);
+  rows.begin_row(1000);
+  rows.add_text("18446744073709551615");
+  EXPECT_EQ(database->append_new(air, rows).value(), 1U);
+  ASSERT_TRUE(database->flush(std::chrono::seconds(10)).ok());
+  EXPECT_EQ(database->append_new(air, rows).value(), 0U);
+}
+
 TEST(NewRows, NeedOneCellForEachField) {
   const test::TempDir folder;
   const auto database = Database::open({.name = "test", .data_dir = folder.file("data")}).value();
