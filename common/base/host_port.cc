@@ -17,6 +17,7 @@ std::optional<HostPort> HostPort::parse(std::string_view text) {
   } else {
     out.host = text.substr(0, end);
   }
+  if (out.host.find_first_of("[]") != std::string::npos) return {};
   text.remove_prefix(end);
   if (text.empty()) return out;
   out.port = number_from<std::uint16_t>(text.substr(1));

@@ -16,7 +16,8 @@ TEST(HostPort, IsReadWithAndWithoutAPort) {
   EXPECT_EQ(parsed("[::1]:0"), "::1|0");
   EXPECT_EQ(parsed("[fe80::1]"), "fe80::1|");
   EXPECT_EQ(parsed(":80"), "|80");
-  for (const char* text : {"a:", "a:x", "a:65536", "a:-1", "::1", "[::1", "[::1]80", "a:1:2"})
+  for (const char* text :
+       {"a:", "a:x", "a:65536", "a:-1", "::1", "[::1", "[::1]80", "a:1:2", "[[0]:88", "a]"})
     EXPECT_EQ(parsed(text), "none") << text;
 }
 
