@@ -7,7 +7,7 @@
 namespace dunlin {
 
 namespace {
-constexpr std::string_view kTypeNames[] = {"double", "int64", "decimal", "bool", "text"};
+constexpr std::string_view kTypeNames[] = {"double", "int64", "decimal", "bool", "text", "tag"};
 }
 
 std::string_view to_string(FieldType type) {
@@ -18,8 +18,8 @@ Result<FieldType> field_type_from(std::string_view name) {
   for (std::size_t i = 0; i < std::size(kTypeNames); ++i) {
     if (kTypeNames[i] == name) return static_cast<FieldType>(i);
   }
-  return {Errc::invalid_argument,
-          "unknown field type \"" + std::string(name) + "\" (double, int64, decimal, bool, text)"};
+  return {Errc::invalid_argument, "unknown field type \"" + std::string(name) +
+                                      "\" (double, int64, decimal, bool, text, tag)"};
 }
 
 void Rows::add_integer(std::int64_t value) {

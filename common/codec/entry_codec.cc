@@ -10,6 +10,10 @@ namespace dunlin {
 
 namespace {
 
+// A tag is defined as text with this many decimals. So nodes before wire format 1.4 accept the
+// definition, and show the tag as a text field.
+constexpr std::uint8_t kTagDecimals = 18;
+
 void encode_cell(CborWriter& writer, const Rows& rows, const Cell& cell) {
   switch (cell.kind) {
     case Cell::Kind::missing:
@@ -52,9 +56,10 @@ struct OpEncoder {
     for (const Field& field : op.schema.fields) {
       w.array(4);
       w.text(field.name);
-      w.uint(static_cast<std::uint64_t>(field.type));
+      const bool tag = field.type == FieldType::tag;
+      w.uint(static_cast<std::uint64_t>(tag ? FieldType::text : field.type));
       w.text(field.unit);
-      w.uint(field.decimals);
+      w.uint(tag ? kTagDecimals : field.decimals);
     }
   }
   void operator()(const Samples& op) {
@@ -156,7 +161,11 @@ Result<Op> decode_define(CborReader& r) {
     DUNLIN_ASSIGN(field.unit, read_name(r, "unit"));
     DUNLIN_ASSIGN(const std::uint64_t decimals, r.uint());
     if (decimals > 18) return r.error(Errc::malformed, "more than 18 decimals");
-    field.decimals = static_cast<std::uint8_t>(decimals);
+    if (field.type == FieldType::text && decimals == kTagDecimals) {
+      field.type = FieldType::tag;
+    } else {
+      field.decimals = static_cast<std::uint8_t>(decimals);
+    }
     op.schema.fields.push_back(std::move(field));
   }
   return Op(std::move(op));

@@ -163,6 +163,7 @@ Result<void> read_value(std::string_view text, NamedValue& value) {
       return {};
     }
     case FieldType::text:
+    case FieldType::tag:
       if (!is_utf8(text)) return wrong("UTF-8");
       set_text(value, text);
       return {};

@@ -56,6 +56,7 @@ const char* sql_type(FieldType type) {
     case FieldType::boolean:
       return "INTEGER";
     case FieldType::text:
+    case FieldType::tag:
       return "TEXT";
   }
   return "";

@@ -11,6 +11,7 @@
 #include <variant>
 #include <vector>
 
+#include "common/query/request.h"
 #include "dunlin/result.h"
 #include "dunlin/sql.h"
 
@@ -69,6 +70,13 @@ class Reader {
   using TakeRows = std::function<Result<void>(const Table& part)>;
   Result<void> export_rows(const std::string& sql, std::chrono::milliseconds time_max,
                            const TakeRows& take, std::span<const Value> parameters = {});
+
+  // Answers a request with the columns time, node, name, field, count, mean, min, max, sum, first,
+  // last and tags, as series() does in SQL (series_table.h). `tags` is a JSON object; in a group it
+  // has only the tags of `group_by`. `node` and `name` are NULL in a group that spans devices.
+  // Errors: those of query(), and `too_large` for more than a million rows. Only `time_max` of the
+  // limits applies.
+  Result<Table> series(const SeriesRequest& request, const QueryLimits& limits = {});
 
   // Makes running and later queries fail with `closed` once `stop` is requested.
   void stop_at(std::stop_token stop);

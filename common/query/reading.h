@@ -3,6 +3,7 @@
 #include <string>
 #include <vector>
 
+#include "common/log/tags.h"
 #include "common/query/query.h"
 
 namespace dunlin::query {
@@ -15,6 +16,7 @@ struct Reading {
   // The logical time at which the device logged the reading: milliseconds since 1970 times 65,536,
   // plus a counter. It never goes back while the device keeps its database.
   std::uint64_t logged = 0;
+  Tags tags = {};  // `fields` has no tags
 };
 
 }  // namespace dunlin::query

@@ -23,6 +23,17 @@ void FieldColumn::index() {
   for (const CellTag tag : cells_.tags) places_.push_back(next[static_cast<std::size_t>(tag)]++);
 }
 
+Tags SegmentRows::Columns::tags(std::size_t row) const {
+  Tags out;
+  for (std::size_t i = 0; i < std::min(fields.size(), shape->fields.size()); ++i) {
+    if (shape->fields[i].type != FieldType::tag) continue;
+    const std::string_view value = fields[i].tag_value(row);
+    if (!value.empty()) out.emplace_back(shape->fields[i].name, value);
+  }
+  std::ranges::sort(out);
+  return out;
+}
+
 Result<void> SegmentRows::decode(ByteView body, const Catalog::Log& log, Seq first, Seq last,
                                  const WantedFields& wanted) {
   parts_.clear();

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/codec/column_reader.h"
+#include "common/log/tags.h"
 #include "common/query/catalog.h"
 
 namespace dunlin::query {
@@ -49,6 +50,10 @@ class FieldColumn {
   std::string_view text(std::size_t row) const {
     return cells_.dictionary[static_cast<std::size_t>(cells_.texts[place(row)])];
   }
+  // Returns the value of a tag, or "" if the reading has no such tag.
+  std::string_view tag_value(std::size_t row) const {
+    return tag(row) == CellTag::text ? text(row) : std::string_view();
+  }
   // Returns the raw cells, for fast loops over a column whose rows all have the same kind.
   const CellColumn& cells() const { return cells_; }
 
@@ -73,7 +78,10 @@ class SegmentRows {
     // Timestamps in microseconds, either UTC or since the device booted. Empty if the query needs
     // no times.
     IntColumn times;
-    std::vector<FieldColumn> fields;
+    std::vector<FieldColumn> fields;  // as in the shape, so with the tags
+
+    // Returns the tags of a reading. Their columns must be decoded.
+    Tags tags(std::size_t row) const;
   };
   // Describes one batch of readings that were appended together. They are the rows [begin, end) of
   // the decoded columns.

@@ -131,9 +131,12 @@ std::optional<std::vector<Reading>> Tail::readings_of(const Catalog::Log* log,
                             log->node,
                             log->name,
                             {},
-                            entry.hlc.value});
+                            entry.hlc.value,
+                            tags_of(shape.fields, rows, row)});
         for (std::size_t i = 0; i < std::min(rows.fields(), shape.fields.size()); ++i) {
-          if (rows.cell(row, i).kind == Cell::Kind::missing) continue;
+          if (rows.cell(row, i).kind == Cell::Kind::missing ||
+              shape.fields[i].type == FieldType::tag)
+            continue;
           readings.back().fields.emplace_back(
               shape.fields[i].name, sql_value_of(rows, rows.cell(row, i), shape.fields[i]));
         }

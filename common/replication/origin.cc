@@ -138,6 +138,7 @@ Result<void> Origin::take(const Moment& now, const Append& append) {
       !holds(known->second, rows)) {
     const Define latest = known == streams_.end() ? Define{} : known->second.latest;
     DUNLIN_ASSIGN(fresh, map_stream(append.schema, rows, latest, last_stream_id_ + 1));
+    if (fresh->defines) reuse_definition(*fresh, defines_);
   }
   DUNLIN_ASSIGN(const std::vector<std::size_t> sizes,
                 row_sizes(fresh ? *fresh : known->second, rows));

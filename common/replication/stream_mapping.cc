@@ -39,6 +39,7 @@ constexpr std::size_t kScaledBytesMax = 24;
 int rank(FieldType type) {
   switch (type) {
     case FieldType::text:
+    case FieldType::tag:
       return 0;
     case FieldType::boolean:
       return 1;
@@ -146,10 +147,17 @@ Result<StreamMapping> map_stream(const StreamSchema& incoming, const Rows& rows,
   next.name = incoming.name;
   for (std::size_t i = 0; i < incoming.fields.size(); ++i) {
     const Field& field = incoming.fields[i];
+    if (field.type == FieldType::text && field.decimals > 0)
+      return {Errc::invalid_argument, "the text field " + field.name + " cannot have decimals"};
     auto same = std::find_if(next.fields.begin(), next.fields.end(),
                              [&](const Field& f) { return f.name == field.name; });
     mapping.positions.push_back(static_cast<std::size_t>(same - next.fields.begin()));
     if (same == next.fields.end()) same = next.fields.insert(same, field);
+    if (field.type == FieldType::tag) {
+      *same = {field.name, FieldType::tag, "", 0};
+      continue;
+    }
+    if (same->type == FieldType::tag) *same = field;
     if (same->unit.empty()) same->unit = field.unit;
     widen(*same, field.type, field.decimals);
     for (std::size_t row = 0; row < rows.size(); ++row) {
@@ -177,11 +185,24 @@ Result<StreamMapping> map_stream(const StreamSchema& incoming, const Rows& rows,
   return mapping;
 }
 
+void reuse_definition(StreamMapping& mapping, const std::vector<Define>& earlier) {
+  Define& next = mapping.latest;
+  for (const Define& define : earlier) {
+    if (define.schema.name != next.schema.name) continue;
+    next.version = std::max(next.version, define.version + 1);
+    if (define.schema != next.schema) continue;
+    next = define;
+    mapping.defines = false;
+    return;
+  }
+}
+
 bool holds(const StreamMapping& mapping, const Rows& rows) {
   const std::vector<Field>& incoming = mapping.incoming.fields;
   if (rows.fields() != incoming.size()) return false;
   for (std::size_t f = 0; f < incoming.size(); ++f) {
     const Field& field = mapping.latest.schema.fields[mapping.positions[f]];
+    if (field.type == FieldType::tag) continue;
     const int reals = rank(FieldType::float64), numbers = rank(FieldType::int64);
     const int known = rank(field.type);
     for (std::size_t row = 0; row < rows.size(); ++row) {
@@ -208,6 +229,11 @@ Result<std::vector<std::size_t>> row_sizes(const StreamMapping& mapping, const R
       if (cell.kind == Cell::Kind::text && !is_utf8(rows.text(cell))) {
         return {Errc::invalid_argument, "field " + schema.fields[f].name + " of stream " +
                                             schema.name + " has text that is not UTF-8"};
+      }
+      if (schema.fields[f].type == FieldType::tag && cell.kind != Cell::Kind::text &&
+          cell.kind != Cell::Kind::missing) {
+        return {Errc::invalid_argument,
+                "tag " + schema.fields[f].name + " of stream " + schema.name + " is not text"};
       }
       const bool scaled = cell.kind == Cell::Kind::integer && mapping.shifts[f] != cell.decimals;
       sizes[row] += scaled ? kScaledBytesMax : cell_bytes(cell);

@@ -27,6 +27,10 @@ struct StreamMapping {
 Result<StreamMapping> map_stream(const StreamSchema& incoming, const Rows& rows,
                                  const Define& latest, std::uint64_t next_id);
 
+// Makes a mapping that `defines` use an earlier definition with the same schema, if there is one.
+// Otherwise two sources that disagree whether a name is a tag would fill the log with definitions.
+void reuse_definition(StreamMapping& mapping, const std::vector<Define>& earlier);
+
 // Returns whether the stream's latest schema can represent every value of `rows` without widening a
 // type. The rows must have the schema `mapping.incoming`.
 bool holds(const StreamMapping& mapping, const Rows& rows);

@@ -15,9 +15,19 @@ namespace dunlin {
 //
 // Types are not enforced: each value is stored with its own type. When a value does not fit, the
 // field's type widens in this order: text, bool, int64, double, decimal, decimal with more digits.
-enum class FieldType : std::uint8_t { float64 = 0, int64 = 1, decimal = 2, boolean = 3, text = 4 };
+//
+// A `tag` says which sensor measured, such as room=kitchen. Readings of one device and stream with
+// the same tags form a series. The value of a tag is text; missing or empty text means no such tag.
+enum class FieldType : std::uint8_t {
+  float64 = 0,
+  int64 = 1,
+  decimal = 2,
+  boolean = 3,
+  text = 4,
+  tag = 5
+};
 
-// Returns the type's name: "double", "int64", "decimal", "bool" or "text".
+// Returns the type's name: "double", "int64", "decimal", "bool", "text" or "tag".
 std::string_view to_string(FieldType type);
 Result<FieldType> field_type_from(std::string_view name);
 
@@ -30,11 +40,11 @@ struct Field {
   bool operator==(const Field&) const = default;
 };
 
-// The fields of a stream's readings. Later versions of the schema may append fields and widen
-// types, but never move a field.
+// The tags and fields of a stream's readings. Later versions of the schema may append fields, widen
+// types, and turn a field into a tag or back, but never move a field.
 struct StreamSchema {
   std::string name;           // 1 to 128 bytes of UTF-8; quote it in SQL unless it is an identifier
-  std::vector<Field> fields;  // a stream has 1 to 256 fields
+  std::vector<Field> fields;  // 1 to 256, including the tags
 
   bool operator==(const StreamSchema&) const = default;
 };
