@@ -1,4 +1,5 @@
 dunlin_library(codec
-  SOURCES cbor.cc column_reader.cc columns.cc entry_codec.cc int_column.cc log_state_codec.cc segment_codec.cc table_ops.cc
+  SOURCES cbor.cc chunk.cc column_reader.cc columns.cc entry_codec.cc int_column.cc log_state_codec.cc segment_codec.cc
+    skeleton.cc table_ops.cc
   DEPS dunlin::log
   PRIVATE_DEPS dunlin_cbor zstd::libzstd_static)

@@ -71,6 +71,13 @@ class ColumnReader {
 
   ColumnReader(ByteView payload, std::size_t entries) : in_(payload), entries_(entries) {}
 
+  // Returns a reader for the output of encode_cells(). Call only field() and end().
+  static ColumnReader of_field(ByteView bytes) {
+    ColumnReader reader(bytes, 0);
+    reader.budget_ = ~std::uint64_t{0};
+    return reader;
+  }
+
   Result<std::vector<Operation>> operations();
   const std::vector<ColumnShape>& shapes() const { return shapes_; }
   std::size_t operations_of(std::size_t shape) const { return operations_of_[shape]; }

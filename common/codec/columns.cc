@@ -119,6 +119,21 @@ class Encoder {
     return {std::move(out_), std::move(blocks_)};
   }
 
+  EncodedColumns encode(const CellColumn& cells, std::size_t rows) {
+    tags_.resize(rows);
+    for (std::size_t row = 0; row < rows; ++row)
+      tags_[row] = static_cast<std::int64_t>(cells.tag(row));
+    reals_ = cells.reals;
+    texts_.reserve(cells.texts.size());
+    for (const std::int64_t index : cells.texts)
+      texts_.push_back(cells.dictionary[static_cast<std::size_t>(index)]);
+    write_ints(tags_);
+    write_ints(cells.integers);
+    write_reals();
+    write_texts();
+    return {std::move(out_), std::move(blocks_)};
+  }
+
  private:
   struct Group {
     const ColumnShape* shape;
@@ -458,6 +473,10 @@ class Decoder {
 
 EncodedColumns encode_columns(std::span<const Entry> entries) {
   return Encoder(entries).encode();
+}
+
+EncodedColumns encode_cells(const CellColumn& cells, std::size_t rows) {
+  return Encoder({}).encode(cells, rows);
 }
 
 Result<std::vector<Entry>> decode_columns(ByteView payload, Seq first, Seq last) {

@@ -3,6 +3,7 @@
 #include <span>
 #include <vector>
 
+#include "common/codec/column_reader.h"
 #include "common/log/entry.h"
 
 namespace dunlin {
@@ -22,6 +23,9 @@ struct EncodedColumns {
 // Encodes entries without loss: decoding gives the same entries and the same canonical bytes. The
 // output depends only on the input.
 EncodedColumns encode_columns(std::span<const Entry> entries);
+
+// Encodes one field alone. The dictionary of `cells` may be in any order, and may repeat texts.
+EncodedColumns encode_cells(const CellColumn& cells, std::size_t rows);
 
 // Decodes a payload strictly. Errors: `malformed` for trailing bytes, counts beyond the format
 // limits and dangling references; `truncated` if the input ends early; `too_large` when the entries

@@ -174,6 +174,10 @@ Result<void> build(const LogId& log, const Hash& before, Seq needs, ChainView ch
 
 }  // namespace
 
+Bytes compress_columns(const EncodedColumns& columns) {
+  return compress(columns);
+}
+
 Result<ChainLink> Chain::add(Entry entry, const Hash& before) {
   Bytes canonical;
   const Hash digest = entry_digest(entry, canonical);

@@ -57,6 +57,10 @@ Result<SegmentRecord> build_signed_segment(const LogId& log, const Hash& before,
 // Parses the header of an encoded segment; `header.payload` points into `bytes`.
 Result<SegmentHeader> parse_segment(ByteView bytes);
 
+// Returns the columns as one zstd frame, which states their size.
+struct EncodedColumns;
+Bytes compress_columns(const EncodedColumns& columns);
+
 // Returns the payload, decompressed if necessary: the columns of the entries.
 Result<Bytes> payload_of(const SegmentHeader& header);
 

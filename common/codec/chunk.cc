@@ -1,0 +1,237 @@
+#include "common/codec/chunk.h"
+
+#include <zstd.h>
+
+#include "common/base/owned.h"
+#include "common/codec/columns.h"
+#include "common/codec/segment_codec.h"
+#include "common/codec/wrapping.h"
+#include "common/log/limits.h"
+
+namespace dunlin {
+
+namespace {
+
+constexpr std::uint64_t kColumnBytesMax = 64 << 20;
+constexpr std::size_t kCompressedColumnMin = 160;
+
+// Each column is compressed alone, so that a query inflates only the columns that it reads.
+void append_column(const CellColumn& cells, std::size_t rows, Bytes& out) {
+  const EncodedColumns plain = encode_cells(cells, rows);
+  Bytes packed;
+  if (plain.bytes.size() >= kCompressedColumnMin) packed = compress_columns(plain);
+  const bool compressed = !packed.empty() && packed.size() < plain.bytes.size() / 16 * 15;
+  const Bytes& bytes = compressed ? packed : plain.bytes;
+  append_varint(out, bytes.size() * 2 + (compressed ? 1 : 0));
+  out.insert(out.end(), bytes.begin(), bytes.end());
+}
+
+std::size_t place_in(const ChunkRows& rows, const ChunkRows::Column& column, std::size_t row) {
+  return column.by_group ? rows.groups[row] : row;
+}
+
+}  // namespace
+
+Result<ChunkReader> ChunkReader::open(ByteView chunk) {
+  ChunkReader reader(chunk);
+  PayloadReader& in = reader.in_;
+  DUNLIN_ASSIGN(reader.shape_.stream, in.varint());
+  DUNLIN_ASSIGN(const std::uint8_t has_boot, in.byte());
+  if (has_boot > 1) return in.error(Errc::malformed, "boot flag");
+  if (has_boot == 1) {
+    DUNLIN_ASSIGN(reader.shape_.boot, in.varint());
+  }
+  DUNLIN_ASSIGN(reader.shape_.fields, in.varint());
+  DUNLIN_ASSIGN(const std::uint64_t rows, in.varint());
+  if (reader.shape_.fields > kFieldsMax || rows == 0 || rows > kChunkRowsMax)
+    return in.error(Errc::malformed, "size of a chunk");
+  reader.rows_ = static_cast<std::size_t>(rows);
+  return reader;
+}
+
+Result<void> ChunkReader::field(CellColumn& out, Bytes& buffer) {
+  DUNLIN_ASSIGN(const std::uint64_t head, in_.varint());
+  DUNLIN_ASSIGN(ByteView bytes, in_.bytes(head / 2));
+  if (head % 2 == 1) {
+    thread_local const Owned<ZSTD_DCtx, ZSTD_freeDCtx> context(ZSTD_createDCtx());
+    const std::uint64_t size = ZSTD_getFrameContentSize(bytes.data(), bytes.size());
+    if (size > kColumnBytesMax) return in_.error(Errc::malformed, "size of a column");
+    buffer.resize(static_cast<std::size_t>(size));
+    if (ZSTD_decompressDCtx(context.get(), buffer.data(), buffer.size(), bytes.data(),
+                            bytes.size()) != buffer.size())
+      return in_.error(Errc::malformed, "a compressed column");
+    bytes = buffer;
+  }
+  ColumnReader column = ColumnReader::of_field(bytes);
+  DUNLIN_TRY(column.field(rows_, out));
+  return column.end();
+}
+
+Result<void> ChunkReader::integers(IntColumn& out) {
+  CellColumn cells;
+  Bytes buffer;
+  cells.integers.swap(out);
+  DUNLIN_TRY(field(cells, buffer));
+  if (cells.only != CellTag::integer) return in_.error(Errc::malformed, "a column of integers");
+  cells.integers.swap(out);
+  return {};
+}
+
+Result<void> ChunkReader::skip() {
+  DUNLIN_ASSIGN(const std::uint64_t head, in_.varint());
+  DUNLIN_TRY(in_.bytes(head / 2));
+  return {};
+}
+
+void ChunkRows::add_cell(std::size_t column, const Rows& rows, const Cell& cell) {
+  Column& to = columns[column];
+  CellTag tag = CellTag::missing;
+  std::int64_t value = 0;
+  if (cell.kind == Cell::Kind::integer) {
+    tag = CellTag::integer;
+    value = cell.integer;
+  } else if (cell.kind == Cell::Kind::real) {
+    tag = CellTag::real;
+    value = std::bit_cast<std::int64_t>(cell.real);
+  } else if (cell.kind == Cell::Kind::boolean) {
+    tag = cell.boolean ? CellTag::yes : CellTag::no;
+  } else if (cell.kind == Cell::Kind::text) {
+    tag = CellTag::text;
+    const bool follows = !to.tags.empty() && to.tags.back() == CellTag::text;
+    if (follows && texts[static_cast<std::size_t>(to.values.back())] == rows.text(cell)) {
+      value = to.values.back();
+    } else {
+      value = std::ssize(texts);
+      text_bytes += sizeof(std::string) + texts.emplace_back(rows.text(cell)).size();
+    }
+  }
+  to.tags.push_back(tag);
+  to.values.push_back(value);
+}
+
+Result<void> ChunkRows::add_chunk(ChunkReader chunk, Interval wanted) {
+  IntColumn all_times, all_entries;
+  DUNLIN_TRY(chunk.integers(all_times));
+  DUNLIN_TRY(chunk.integers(all_entries));
+  std::vector<std::uint32_t> taken;
+  for (std::uint32_t row = 0; row < chunk.rows(); ++row) {
+    const Seq seq = to_unsigned(all_entries[row]);
+    if (seq < wanted.first || seq > wanted.last) continue;
+    taken.push_back(row);
+    times.push_back(all_times[row]);
+    entries.push_back(all_entries[row]);
+  }
+  if (taken.empty()) return {};
+  CellColumn cells;
+  Bytes buffer;
+  IntColumn known;  // the index in `texts` of each text of the chunk's dictionary
+  for (Column& column : columns) {
+    DUNLIN_TRY(chunk.field(cells, buffer));
+    known.assign(cells.dictionary.size(), -1);
+    std::size_t before[static_cast<std::size_t>(CellTag::text) + 1] = {};
+    std::size_t counted = 0;
+    for (const std::uint32_t row : taken) {
+      for (; !cells.only && counted < row; ++counted)
+        before[static_cast<std::size_t>(cells.tags[counted])] += 1;
+      const CellTag tag = cells.tag(row);
+      const std::size_t at = cells.only ? row : before[static_cast<std::size_t>(tag)];
+      std::int64_t value = 0;
+      if (tag == CellTag::integer) value = cells.integers[at];
+      if (tag == CellTag::real) value = cells.reals[at];
+      if (tag == CellTag::text) {
+        const auto entry = static_cast<std::size_t>(cells.texts[at]);
+        if (known[entry] < 0) {
+          known[entry] = std::ssize(texts);
+          text_bytes += sizeof(std::string) + texts.emplace_back(cells.dictionary[entry]).size();
+        }
+        value = known[entry];
+      }
+      column.tags.push_back(tag);
+      column.values.push_back(value);
+    }
+  }
+  return {};
+}
+
+Bytes ChunkRows::encode(std::span<const std::uint32_t> rows) const {
+  Bytes out;
+  append_varint(out, shape.stream);
+  out.push_back(shape.boot ? 1 : 0);
+  if (shape.boot) append_varint(out, *shape.boot);
+  append_varint(out, shape.fields);
+  append_varint(out, rows.size());
+  CellColumn cells;
+  cells.only = CellTag::integer;
+  for (const IntColumn* numbers : {&times, &entries}) {
+    cells.integers.clear();
+    for (const std::uint32_t row : rows) cells.integers.push_back((*numbers)[row]);
+    append_column(cells, rows.size(), out);
+  }
+  cells.only.reset();
+  for (const Column& column : columns) {
+    cells.tags.clear();
+    cells.integers.clear();
+    cells.reals.clear();
+    cells.texts.clear();
+    cells.dictionary.clear();
+    std::int64_t last_text = -1;
+    for (const std::uint32_t row : rows) {
+      const std::size_t at = place_in(*this, column, row);
+      const CellTag tag = column.tags[at];
+      const std::int64_t value = column.values[at];
+      cells.tags.push_back(tag);
+      if (tag == CellTag::integer) cells.integers.push_back(value);
+      if (tag == CellTag::real) cells.reals.push_back(value);
+      if (tag != CellTag::text) continue;
+      if (std::exchange(last_text, value) != value)
+        cells.dictionary.emplace_back(texts[static_cast<std::size_t>(value)]);
+      cells.texts.push_back(std::ssize(cells.dictionary) - 1);
+    }
+    append_column(cells, rows.size(), out);
+  }
+  return out;
+}
+
+bool ChunkRows::equal(std::size_t row, const ChunkRows& other, std::size_t other_row) const {
+  if (times[row] != other.times[other_row] || entries[row] != other.entries[other_row])
+    return false;
+  for (std::size_t i = 0; i < columns.size(); ++i) {
+    const std::size_t here = place_in(*this, columns[i], row);
+    const std::size_t there = place_in(other, other.columns[i], other_row);
+    const std::int64_t a = columns[i].values[here], b = other.columns[i].values[there];
+    if (columns[i].tags[here] != other.columns[i].tags[there]) return false;
+    if (columns[i].tags[here] == CellTag::text
+            ? texts[static_cast<std::size_t>(a)] != other.texts[static_cast<std::size_t>(b)]
+            : a != b)
+      return false;
+  }
+  return true;
+}
+
+void ChunkRows::copy_row(std::size_t row, Rows& out) const {
+  out.begin_row(times[row]);
+  for (const Column& column : columns) {
+    const std::size_t at = place_in(*this, column, row);
+    const std::int64_t value = column.values[at];
+    switch (column.tags[at]) {
+      case CellTag::missing:
+        out.add_missing();
+        break;
+      case CellTag::integer:
+        out.add_integer(value);
+        break;
+      case CellTag::real:
+        out.add_real(std::bit_cast<double>(value));
+        break;
+      case CellTag::no:
+      case CellTag::yes:
+        out.add_boolean(column.tags[at] == CellTag::yes);
+        break;
+      case CellTag::text:
+        out.add_text(texts[static_cast<std::size_t>(value)]);
+        break;
+    }
+  }
+}
+
+}  // namespace dunlin
