@@ -96,8 +96,9 @@ Result<void> Rebuilder::fill(Entry& entry) {
         return std::pair(rows.entries[row], rows.times[row]);
       });
     }
-    const auto of_entry = std::ranges::equal_range(
-        order, to_signed(entry.seq), {}, [&rows](std::uint32_t row) { return rows.entries[row]; });
+    const auto entry_of = [&rows](std::uint32_t row) { return rows.entries[row]; };
+    const std::span of_entry(std::ranges::lower_bound(order, to_signed(entry.seq), {}, entry_of),
+                             std::ranges::upper_bound(order, to_signed(entry.seq), {}, entry_of));
     const std::uint64_t count = number_at(stripped, 0);
     if (count > of_entry.size()) return misfit;
     samples->rows = Rows(rows.columns.size());
@@ -106,7 +107,7 @@ Result<void> Rebuilder::fill(Entry& entry) {
     for (std::size_t i = 0; i < count; ++i) {
       const std::uint64_t place = next++ + number_at(stripped, kFirstPlace + i);
       if (place >= of_entry.size()) return misfit;
-      rows.copy_row(of_entry[static_cast<std::ptrdiff_t>(place)], samples->rows);
+      rows.copy_row(of_entry[static_cast<std::size_t>(place)], samples->rows);
     }
   }
   return {};
