@@ -106,6 +106,7 @@ Value Sensors::draw(const Field& field) {
     case FieldType::boolean:
       return random_.below(2) == 0;
     case FieldType::text:
+    case FieldType::tag:
       return std::string(random_.below(random_.below(20) == 0 ? 600 : 12), 'x');
   }
   return {};
