@@ -93,6 +93,19 @@ Result<std::size_t> Connection::write(std::string_view bytes) {
   return static_cast<std::size_t>(count);
 }
 
+Connection::Peer Connection::peer() {
+  pollfd state{fd(), POLLRDHUP, 0};
+  (void)::poll(&state, 1, 0);
+  events_ = state.revents == 0 ? POLLRDHUP : 0;  // poll() always reports POLLHUP and POLLERR
+  if (state.revents == 0) return Peer::open;
+  return state.revents == POLLRDHUP ? Peer::half_closed : Peer::gone;
+}
+
+void Connection::reset_on_close(bool reset) {
+  const linger option{.l_onoff = reset ? 1 : 0, .l_linger = 0};
+  ::setsockopt(fd(), SOL_SOCKET, SO_LINGER, &option, sizeof option);
+}
+
 void Connection::end_output() {
   if (tls_ != nullptr) SSL_shutdown(tls_.get());  // do not wait for the client's reply
   ::shutdown(fd(), SHUT_WR);

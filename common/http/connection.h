@@ -16,7 +16,7 @@ class Connection {
   explicit Connection(FileDescriptor socket);
 
   int fd() const { return fd_.get(); }
-  // Returns POLLIN or POLLOUT, whichever the last call waits for.
+  // Returns the events of poll() that the last call waits for.
   short events() const { return events_; }
 
   // Continues the TLS handshake; returns true once it is complete. Errors: `untrusted` or `expired`
@@ -32,6 +32,13 @@ class Connection {
   // Returns the number of bytes written; 0 means try again later. Returns `closed` when the client
   // is gone.
   Result<std::size_t> write(std::string_view bytes);
+  // Returns whether the client still sends, has shut down only its output, or is gone. TCP shows a
+  // closed connection as `half_closed` until we have written to it. Makes events() wait for the
+  // next of these states.
+  enum class Peer { open, half_closed, gone };
+  Peer peer();
+  // Chooses whether closing the socket resets the connection, which the client sees as an error.
+  void reset_on_close(bool reset);
   // Tells the client that no more data follows.
   void end_output();
   // Discards some of the remaining input after end_output(). Returns false when nothing is left.

@@ -1,6 +1,9 @@
 #include "common/http/exchange.h"
 
 #include <algorithm>
+#include <array>
+#include <charconv>
+#include <utility>
 
 #include "common/base/local_user.h"
 
@@ -16,10 +19,26 @@ constexpr milliseconds kStrangerTimeout{2'000};
 // Closing a socket with unread input resets the connection, and the reset may overtake the answer.
 // So we first shut down the write side and drain the remaining input.
 constexpr milliseconds kFarewell{500};
+// The producer of a deferred response has its own time limits. This one only guards against bugs.
+constexpr std::chrono::minutes kDeferredTimeout{15};
+constexpr std::string_view kVersion = "HTTP/1.1 ";
 
-std::string format(const Response& response, bool with_body, bool last) {
+// How the client finds the end of a body.
+enum class Framing { length, chunks, close };
+
+std::string chunk_of(const std::string& part) {
+  if (part.empty()) return {};  // an empty chunk would end the body
+  std::array<char, 16> digits{};
+  char* const end = std::to_chars(digits.begin(), digits.end(), part.size(), 16).ptr;
+  std::string chunk(digits.data(), end);
+  chunk.reserve(chunk.size() + part.size() + 16);
+  chunk.append("\r\n").append(part).append("\r\n");
+  return chunk;
+}
+
+std::string format(const Response& response, Framing framing, bool with_body, bool last) {
   const bool empty = response.status == 204;
-  std::string out = "HTTP/1.1 " + std::to_string(response.status) + " ";
+  std::string out = std::string(kVersion) + std::to_string(response.status) + " ";
   out += reason_phrase(response.status);
   const auto add = [&out](std::string_view name, std::string_view value) {
     out.append("\r\n").append(name).append(": ").append(value);
@@ -27,7 +46,9 @@ std::string format(const Response& response, bool with_body, bool last) {
   add("X-Content-Type-Options", "nosniff");
   add("Cache-Control", "no-store");
   if (!empty) add("Content-Type", response.content_type);
-  if (!empty && !response.more) add("Content-Length", std::to_string(response.body.size()));
+  if (!empty && framing == Framing::length)
+    add("Content-Length", std::to_string(response.body.size()));
+  if (framing == Framing::chunks) add("Transfer-Encoding", "chunked");
   if (last) add("Connection", "close");
   for (const auto& [name, value] : response.headers) add(name, value);
   out += "\r\n\r\n";
@@ -37,8 +58,12 @@ std::string format(const Response& response, bool with_body, bool last) {
 
 }  // namespace
 
-Exchange::Exchange(FileDescriptor fd, std::string address, const ServerOptions& options)
-    : options_(options), connection_(std::move(fd)), address_(std::move(address)) {
+Exchange::Exchange(FileDescriptor fd, std::string address, const ServerOptions& options,
+                   std::function<void()> wake)
+    : options_(options),
+      wake_(std::move(wake)),
+      connection_(std::move(fd)),
+      address_(std::move(address)) {
   enter(Phase::handshake, std::min(options_.head_timeout, kStrangerTimeout));
   if (options_.tls == nullptr) await_request();
 }
@@ -51,7 +76,7 @@ void Exchange::enter(Phase phase, milliseconds timeout) {
 
 void Exchange::await_request() {
   reader_ = {};
-  begun_ = admitted_ = whole_ = false;
+  begun_ = admitted_ = whole_ = head_sent_ = probed_ = false;
   enter(Phase::request, options_.idle_timeout);
 }
 
@@ -84,6 +109,9 @@ Exchange::Next Exchange::advance() {
         break;
       case Phase::stream:
         return await_part();
+      case Phase::deferred:
+        next = await_deferred();
+        break;
       case Phase::farewell:
         return connection_.drain() ? Next::client : Next::over;
     }
@@ -153,22 +181,84 @@ void Exchange::handle(const Router& router) {
 
 void Exchange::answer(Response response, bool last) {
   last_ = last || response.more;
-  output_ = format(response, !reader_.is_head(), last_);
+  if (response.deferred) {
+    deferred_ = std::move(response.deferred);
+    deferred_->attach(wake_);
+    return enter(Phase::deferred, kDeferredTimeout);
+  }
+  const Framing framing = response.more ? Framing::close : Framing::length;
+  send(format(response, framing, !reader_.is_head(), last_));
   if (!reader_.is_head()) more_ = std::move(response.more);
   awake_ = true;
-  written_ = 0;
+}
+
+void Exchange::send(std::string output) {
+  output_ = std::move(output);
+  written_ = probed_ && !head_sent_ ? kVersion.size() : 0;
   enter(Phase::answer, options_.write_timeout);
 }
 
+void Exchange::drop_deferred() {
+  if (deferred_) std::exchange(deferred_, nullptr)->detach();
+}
+
+// Some clients shut down their output after the request, and still wait for the answer. To tell
+// them from clients that have left, we send the first bytes of the answer, which are always the
+// same. A client that has left replies with a reset.
+bool Exchange::client_left() {
+  const Connection::Peer peer = connection_.peer();
+  if (peer != Connection::Peer::half_closed || probed_) return peer == Connection::Peer::gone;
+  if (head_sent_) return true;
+  probed_ = true;
+  const Result<std::size_t> sent = connection_.write(kVersion);
+  return !sent.ok() || *sent != kVersion.size() || client_left();
+}
+
+std::optional<Exchange::Next> Exchange::await_deferred() {
+  using End = Deferred::Output::End;
+  if (client_left()) return Next::over;
+  Deferred::Output taken = deferred_->take();
+  if (!taken.head && taken.body.empty() && taken.end == End::not_yet) return Next::client;
+  if (taken.end != End::not_yet || reader_.is_head()) drop_deferred();
+  if (taken.end == End::whole_response) {
+    answer(*std::move(taken.head), last_);
+    return std::nullopt;
+  }
+  const bool chunks = reader_.takes_chunks();
+  std::string output;
+  if (taken.head) {
+    last_ = last_ || !chunks;
+    output = format(*taken.head, chunks ? Framing::chunks : Framing::close, false, last_);
+    // HTTP/1.0 has no chunks. There, only a reset tells the client that the body is incomplete.
+    resets_ = !chunks;
+    if (resets_) connection_.reset_on_close(true);
+  }
+  if (!reader_.is_head()) {
+    output += chunks ? chunk_of(taken.body) : taken.body;
+    if (chunks && taken.end == End::complete) output += "0\r\n\r\n";
+    broken_ = taken.end == End::broken;
+  }
+  send(std::move(output));
+  head_sent_ = true;
+  return std::nullopt;
+}
+
 std::optional<Exchange::Next> Exchange::write_answer() {
-  const Result<std::size_t> count = connection_.write(std::string_view(output_).substr(written_));
-  if (!count.ok()) return Next::over;
-  written_ += *count;
+  if (!output_.empty()) {
+    const Result<std::size_t> count = connection_.write(std::string_view(output_).substr(written_));
+    if (!count.ok()) return Next::over;
+    written_ += *count;
+  }
   if (written_ < output_.size()) return Next::client;
   std::string().swap(output_);  // unlike clear(), this frees the buffer's memory
   if (more_) {
     enter(Phase::stream, options_.stream_idle_timeout);
-  } else if (last_) {
+  } else if (deferred_) {
+    enter(Phase::deferred, kDeferredTimeout);
+  } else if (broken_ && resets_) {
+    return Next::over;
+  } else if (last_ || broken_) {
+    if (resets_) connection_.reset_on_close(false);
     say_farewell();
   } else {
     await_request();
@@ -196,9 +286,7 @@ void Exchange::continue_stream() {
   if (idle) enter(Phase::stream, options_.stream_idle_timeout);
   if (part->empty()) return;
   awake_ = true;
-  output_ = *std::move(part);
-  written_ = 0;
-  enter(Phase::answer, options_.write_timeout);
+  send(*std::move(part));
 }
 
 }  // namespace dunlin::http

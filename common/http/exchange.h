@@ -4,6 +4,7 @@
 #include <string>
 
 #include "common/http/connection.h"
+#include "common/http/deferred.h"
 #include "common/http/request_reader.h"
 #include "common/http/router.h"
 #include "common/http/server.h"
@@ -23,8 +24,10 @@ class Exchange {
     over,     // destroy the exchange
   };
 
-  // `options` must outlive the exchange.
-  Exchange(FileDescriptor fd, std::string address, const ServerOptions& options);
+  // `options` must outlive the exchange. Other threads call `wake` when has_output() becomes true.
+  Exchange(FileDescriptor fd, std::string address, const ServerOptions& options,
+           std::function<void()> wake);
+  ~Exchange() { drop_deferred(); }
 
   // Reads and writes what is possible without blocking.
   Next advance();
@@ -37,6 +40,8 @@ class Exchange {
   bool streams() const { return phase_ == Phase::stream; }
   // Signals that a streaming response may have more data to send.
   void wake_stream() { awake_ = true; }
+  // Returns whether a deferred response has output, so that the server should call advance().
+  bool has_output() const { return phase_ == Phase::deferred && deferred_->has_output(); }
 
   int fd() const { return connection_.fd(); }
   short events() const { return connection_.events(); }
@@ -47,11 +52,13 @@ class Exchange {
   std::size_t held() const;
 
  private:
-  enum class Phase { handshake, request, answer, stream, farewell };
+  enum class Phase { handshake, request, answer, stream, deferred, farewell };
 
   void enter(Phase phase, std::chrono::milliseconds timeout);
   void await_request();
   void answer(Response response, bool last);
+  void send(std::string output);
+  void drop_deferred();
   void continue_stream();
   void say_farewell();
   Next on_timeout();
@@ -59,13 +66,17 @@ class Exchange {
   std::optional<Next> shake_hands();
   std::optional<Next> read_request();
   std::optional<Next> write_answer();
+  std::optional<Next> await_deferred();
   Next await_part();
+  // Returns whether the client of a deferred response has closed its connection.
+  bool client_left();
 
   bool is_stranger() const { return options_.tls != nullptr && certificate_.empty(); }
   std::chrono::milliseconds timeout_for_peer(std::chrono::milliseconds of_members) const;
   std::size_t body_bytes_max() const;
 
   const ServerOptions& options_;
+  const std::function<void()> wake_;
   Connection connection_;
   const std::string address_;  // the client's IP address, from address_of_peer()
   Bytes certificate_;          // the client's certificate as DER; empty if it has none
@@ -81,7 +92,12 @@ class Exchange {
   bool last_ = false;        // the connection ends after this answer
   // Supplies the next part of a streaming response; see Response::more.
   std::function<std::optional<std::string>(bool idle)> more_;
-  bool awake_ = false;  // the streaming response may have a new part to send
+  bool awake_ = false;                  // the streaming response may have a new part to send
+  std::shared_ptr<Deferred> deferred_;  // set until we have taken all output of a deferred response
+  bool head_sent_ = false;              // we have begun to send the deferred response
+  bool probed_ = false;                 // client_left() has sent the beginning of the status line
+  bool resets_ = false;                 // closing the socket resets the connection
+  bool broken_ = false;                 // the body is incomplete
 };
 
 }  // namespace dunlin::http

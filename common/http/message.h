@@ -4,6 +4,7 @@
 
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -37,6 +38,8 @@ struct Request {
 // Returns whether a Request::client_address is a loopback address.
 bool is_loopback(std::string_view client_address);
 
+class Deferred;
+
 struct Response {
   int status = 200;
   std::string content_type = "application/json";
@@ -47,6 +50,8 @@ struct Response {
   // again after Server::wake_streams(). After 15 s without output the server calls it with `idle`
   // set. Runs on a handler thread and must not throw.
   std::function<std::optional<std::string>(bool idle)> more{};
+  // If set, another thread supplies the response (deferred.h), and the other members do not count.
+  std::shared_ptr<Deferred> deferred{};
 };
 
 // Creates an RFC 9457 error response: {"type":"about:blank","title","status","code","detail"}.

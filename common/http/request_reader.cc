@@ -152,7 +152,8 @@ bool RequestReader::read_request_line(std::string_view line) {
   request_.path = *std::move(path);
   is_head_ = method == "HEAD";
   request_.method = is_head_ ? "GET" : method;
-  keeps_alive_ = version == "HTTP/1.1";
+  takes_chunks_ = version == "HTTP/1.1";
+  keeps_alive_ = takes_chunks_;
   return true;
 }
 

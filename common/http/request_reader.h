@@ -34,6 +34,7 @@ class RequestReader {
 
   bool is_head() const { return is_head_; }                  // HEAD: the answer has no body
   bool keeps_alive() const { return keeps_alive_; }          // the client may send another request
+  bool takes_chunks() const { return takes_chunks_; }        // the client speaks HTTP/1.1
   bool awaits_continue() const { return awaits_continue_; }  // send "100 Continue" to get the body
 
  private:
@@ -56,6 +57,7 @@ class RequestReader {
   bool unclear_ = false;  // a header that must be unique appeared twice
   bool is_head_ = false;
   bool keeps_alive_ = true;
+  bool takes_chunks_ = true;
   bool awaits_continue_ = false;
 };
 

@@ -90,8 +90,9 @@ int bound_port(int socket) {
 // One thread polls all sockets and does their I/O. A thread pool runs the handlers.
 struct Server::Impl {
   struct Client {
-    Client(FileDescriptor fd, std::string address, const ServerOptions& options)
-        : exchange(std::move(fd), std::move(address), options) {}
+    Client(FileDescriptor fd, std::string address, const ServerOptions& options, int wake_fd)
+        : exchange(std::move(fd), std::move(address), options,
+                   [wake_fd] { ::eventfd_write(wake_fd, 1); }) {}
     Exchange exchange;
     Exchange::Next next = Exchange::Next::client;
     bool awake = false;  // the client's streaming response may have more data to send
@@ -138,8 +139,8 @@ struct Server::Impl {
       for (Client& each : clients) each.awake = each.awake || woken;
       for (Client* client : ready) advance(*client);
       for (Client& each : clients) {
-        if (each.awake && each.next == Exchange::Next::client && each.exchange.streams())
-          advance(each);
+        if (each.next != Exchange::Next::client) continue;
+        if ((each.awake && each.exchange.streams()) || each.exchange.has_output()) advance(each);
       }
       std::erase_if(clients, [](const Client& each) { return each.next == Exchange::Next::over; });
       make_room();
@@ -182,7 +183,7 @@ struct Server::Impl {
       FileDescriptor fd(::accept4(listener.get(), nullptr, nullptr, SOCK_CLOEXEC | SOCK_NONBLOCK));
       if (fd.get() >= 0) {
         std::string address = address_of_peer(fd.get());
-        clients.emplace_back(std::move(fd), std::move(address), options);
+        clients.emplace_back(std::move(fd), std::move(address), options, wake.get());
         make_room();
         continue;
       }

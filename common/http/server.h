@@ -22,7 +22,7 @@ struct ServerOptions {
   // Time limit for the request line and the headers, counted from their first byte.
   std::chrono::milliseconds head_timeout{5'000};
   std::chrono::milliseconds body_timeout{10'000};   // time limit for the whole body
-  std::chrono::milliseconds write_timeout{10'000};  // time limit for sending the response
+  std::chrono::milliseconds write_timeout{10'000};  // for sending a response, or one chunk
   std::chrono::milliseconds idle_timeout{5'000};    // time limit for a request to begin
   // After this long without output, a streaming response may send a keep-alive (Response::more).
   std::chrono::milliseconds stream_idle_timeout{15'000};
@@ -54,7 +54,7 @@ class Server {
   Server& operator=(const Server&) = delete;
 
   // Adds a route; call it before start(). Handlers run on several threads at once, must return soon
-  // and may throw (500). GET routes also answer HEAD.
+  // (see Response::deferred) and may throw (500). GET routes also answer HEAD.
   void route(const std::string& method, const std::string& path, Handler handler);
 
   // Listens on "127.0.0.1:7380", "[::1]:7380" or "name:7380" and returns the port; port 0 takes any
