@@ -6,9 +6,12 @@
 
 #include "cli/authority/fleet_folder.h"
 #include "cli/authority/trust.h"
+#include "cli/client/json_rows.h"
 #include "common/base/data_files.h"
 #include "common/base/files.h"
 #include "common/base/text.h"
+#include "common/base/utf8.h"
+#include "common/query/query.h"
 #include "common/security/bundle.h"
 #include "common/security/private_file.h"
 
@@ -17,6 +20,7 @@ namespace dunlin::cli {
 namespace {
 
 constexpr auto kSocketTimeout = std::chrono::seconds(30);
+constexpr auto kLocalQueryMax = std::chrono::minutes(1);
 constexpr auto kReopensWithin = std::chrono::seconds(3);
 
 // Returns whether a node's socket exists. A node removes its socket for a moment when it applies a
@@ -145,6 +149,21 @@ Result<client::Transport> network_transport(const Target& target) {
   });
 }
 
+Result<void> query_node(const std::shared_ptr<NodeClient>& node, const std::string& sql,
+                        const SqlValues& values, query::RowSink& sink) {
+  nlohmann::json body{{"sql", sql}, {"params", nlohmann::json::array()}};
+  bool valid = is_utf8(sql);
+  for (const SqlValue& value : values) {
+    if (const auto* text = std::get_if<std::string>(&value)) valid = valid && is_utf8(*text);
+    body["params"].push_back(table::exact_json(value));
+  }
+  if (!valid) return {Errc::invalid_argument, "SQL and texts must be UTF-8"};
+  JsonRows rows(sink);
+  const Result<void> received = node->receive({"POST", "/v1/sql", body.dump()},
+                                              [&](std::string& text) { return rows.take(text); });
+  return received.ok() || received.error().reason == client::kNoAnswer ? rows.finish() : received;
+}
+
 }  // namespace
 
 Result<std::shared_ptr<NodeClient>> open_node(const Target& target) {
@@ -159,6 +178,18 @@ Result<std::unique_ptr<SharedTables>> open_tables(const Target& target) {
   // A user who may not use the socket may still read the files.
   if (target.has_files()) return SharedTables::connect(target.data_dir);
   return node.error();
+}
+
+Result<RowSource> open_rows(const Target& target) {
+  if (target.has_files()) {
+    DUNLIN_ASSIGN(query::Reader opened, query::Reader::open(log_file_in(target.data_dir)));
+    return RowSource([reader = std::make_shared<query::Reader>(std::move(opened))](
+                         const std::string& sql, const SqlValues& values, query::RowSink& sink) {
+      return reader->stream_rows(sql, values, sink, kLocalQueryMax);
+    });
+  }
+  DUNLIN_ASSIGN(const std::shared_ptr<NodeClient> node, open_node(target));
+  return RowSource(std::bind_front(query_node, node));
 }
 
 }  // namespace dunlin::cli

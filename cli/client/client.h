@@ -2,6 +2,7 @@
 
 #include "cli/client/target.h"
 #include "common/client/node_client.h"
+#include "common/query/row_sink.h"
 #include "common/table/service/sql_json.h"
 
 namespace dunlin::cli {
@@ -16,5 +17,12 @@ Result<std::shared_ptr<NodeClient>> open_node(const Target& target);
 // Gives access to the readings and tables of a node. It reads the node's files if it may, which
 // also works while the node is stopped. Otherwise it asks the node.
 Result<std::unique_ptr<SharedTables>> open_tables(const Target& target);
+
+// Runs a query without a limit of rows, and passes them to a sink. Not thread-safe.
+using RowSource = std::function<Result<void>(const std::string& sql, const SqlValues& values,
+                                             query::RowSink& sink)>;
+// Reads the node's files if it may, as open_tables() does. A node that answers over HTTP drops the
+// query if the sink blocks for more than 10 s.
+Result<RowSource> open_rows(const Target& target);
 
 }  // namespace dunlin::cli

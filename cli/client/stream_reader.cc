@@ -1,6 +1,8 @@
 #include "cli/client/stream_reader.h"
 
 #include <algorithm>
+#include <map>
+#include <set>
 
 #include "common/base/text.h"
 #include "common/base/time_parser.h"
@@ -16,39 +18,93 @@ namespace {
 
 using query::plain_text;
 
-constexpr std::int64_t kPageValues = 10'000;
+using query::Reading;
+using query::ValueView;
 
-// Returns all rows of an ordered query, also beyond the limit of one answer.
-Result<std::vector<SqlValues>> all_rows(SharedTables& node, const std::string& sql,
+// Passes each row of a query to a function.
+class RowCallback final : public query::RowSink {
+ public:
+  using Take = std::function<Result<void>(std::span<const ValueView> row)>;
+  explicit RowCallback(Take take) : take_(std::move(take)) {}
+  void begin(const std::vector<std::string>&) override {}
+  Result<bool> add(std::span<const ValueView> row) override {
+    DUNLIN_TRY(take_(row));
+    return false;
+  }
+
+ private:
+  const Take take_;
+};
+
+Result<std::vector<SqlValues>> all_rows(const RowSource& node, const std::string& sql,
                                         const SqlValues& values) {
   std::vector<SqlValues> rows;
-  while (true) {
-    DUNLIN_ASSIGN(const SqlResult page,
-                  node.query(sql + " LIMIT -1 OFFSET " + std::to_string(rows.size()), values));
-    rows.insert(rows.end(), page.rows.begin(), page.rows.end());
-    if (!page.truncated || page.rows.empty()) return rows;
-  }
+  RowCallback sink([&](std::span<const ValueView> row) {
+    std::ranges::transform(row, std::back_inserter(rows.emplace_back()), query::copy_of);
+    return Result<void>();
+  });
+  DUNLIN_TRY(node(sql, values, sink));
+  return rows;
 }
 
-// Groups query rows, which hold one value each, into readings. The columns are: time, node, name, a
-// key that identifies the reading, field and value.
-std::vector<query::Reading> join_values(const std::string& stream,
-                                        const std::vector<SqlValues>& rows) {
-  std::vector<query::Reading> readings;
-  std::map<SqlValues, std::size_t> places;
-  for (const SqlValues& row : rows) {
-    const SqlValue& value = row.at(5);
-    const auto [place, added] = places.try_emplace({row[0], row[1], row[3]}, readings.size());
-    if (added) readings.push_back({row[0], stream, plain_text(row[1]), plain_text(row[2])});
-    if (value != SqlValue()) readings[place->second].fields.emplace_back(plain_text(row[4]), value);
-  }
-  std::ranges::stable_sort(readings, {}, &query::Reading::time);
-  return readings;
+std::string_view text_in(const ValueView& value) {
+  const auto* text = std::get_if<std::string_view>(&value);
+  return text == nullptr ? std::string_view() : *text;
 }
 
-constexpr const char* kValues =
-    "SELECT time, node, name, epoch || seq || ' ' || row, field, value FROM samples WHERE stream = "
-    "?1";
+// Builds readings from rows that hold one value each, in any order. The columns are: time, node,
+// name, tags, the log entry, field and value.
+class ValueJoiner {
+ public:
+  explicit ValueJoiner(const std::string& stream) : stream_(stream) {}
+
+  Result<void> add(std::span<const ValueView> row) {
+    const std::string key =
+        std::string(text_in(row[1])) + std::string(text_in(row[3])) + std::string(text_in(row[4]));
+    Group& group = groups_[{query::copy_of(row[0]), key}];
+    // One entry may have several readings with the same time and tags. Each has a row for each
+    // field, even without a value. So the nth row of a field belongs to the nth reading.
+    const std::string field(text_in(row[5]));
+    const std::size_t nth = group.rows_of_field[field]++;
+    if (nth == group.readings.size()) {
+      DUNLIN_ASSIGN(Tags tags, tags_from_json(text_in(row[3])));
+      group.readings.push_back(readings.size());
+      readings.push_back({.time = query::copy_of(row[0]),
+                          .stream = stream_,
+                          .node = std::string(text_in(row[1])),
+                          .name = std::string(text_in(row[2])),
+                          .tags = std::move(tags)});
+      bytes += 512 + 4 * key.size();
+    }
+    if (row[6].index() != 0)
+      readings[group.readings[nth]].fields.emplace_back(field, query::copy_of(row[6]));
+    bytes += 192 + text_in(row[6]).size();
+    return {};
+  }
+
+  std::vector<Reading> readings;
+  std::size_t bytes = 0;  // an estimate of the memory in use
+
+ private:
+  struct Group {
+    std::vector<std::size_t> readings;
+    std::map<std::string, std::size_t> rows_of_field;
+  };
+  const std::string& stream_;
+  std::map<std::pair<SqlValue, std::string>, Group> groups_;
+};
+
+// The formatted readings of one window of time.
+struct Page {
+  struct Line {
+    UtcMicros time;
+    std::size_t begin, size;
+  };
+  std::string text;
+  std::vector<Line> lines;
+  std::size_t bytes = 0;                          // the memory that the window has needed
+  UtcMicros first = INT64_MAX, last = INT64_MIN;  // of the rows that the node has sent
+};
 
 std::int64_t round_down(std::int64_t time, std::int64_t step) {
   return time - ((time % step) + step) % step;
@@ -56,7 +112,7 @@ std::int64_t round_down(std::int64_t time, std::int64_t step) {
 
 }  // namespace
 
-Result<std::vector<std::string>> stream_names(SharedTables& node) {
+Result<std::vector<std::string>> stream_names(const RowSource& node) {
   DUNLIN_ASSIGN(
       const auto rows,
       all_rows(
@@ -82,35 +138,175 @@ Result<UtcMicros> time_from(const std::string& text, const TimeZone& zone) {
               "; write it like '2026-11-22 10:30', or like 7d for seven days ago"};
 }
 
-Result<StreamReader> StreamReader::open(SharedTables& node, const std::string& stream) {
+Result<std::vector<query::TagCondition>> tag_conditions_from(
+    const std::vector<std::string>& pairs) {
+  std::vector<query::TagCondition> conditions;
+  for (const std::string& pair : pairs) {
+    const std::size_t equals = pair.find('=');
+    if (equals == std::string::npos || equals == 0)
+      return {Errc::invalid_argument, "cannot read " + pair + "; write a tag like room=kitchen"};
+    const std::string key = pair.substr(0, equals);
+    auto known = std::ranges::find(conditions, key, &query::TagCondition::key);
+    if (known == conditions.end()) known = conditions.insert(known, {key, {}});
+    known->values.push_back(pair.substr(equals + 1));
+  }
+  return conditions;
+}
+
+// The parts of a query for readings, and the way from its rows to readings.
+struct StreamReader::Source {
+  using Take = std::function<Result<void>(const Reading&)>;
+
+  // Returns the placeholder of a further parameter.
+  std::string bind(SqlValue value) {
+    values.push_back(std::move(value));
+    return "?" + std::to_string(values.size());
+  }
+
+  // Passes each reading to `take`, in no particular order. Notes the times and the memory in
+  // `page`, and returns `too_large` as soon as that exceeds `bytes_max`.
+  Result<void> fetch(const StreamReader& reader, Page& page, std::size_t bytes_max,
+                     const Take& take) const {
+    ValueJoiner joiner(reader.stream_);
+    Reading reading{.stream = reader.stream_};
+    RowCallback sink([&](std::span<const ValueView> row) -> Result<void> {
+      const bool fits = row.size() == (wide ? 3 + reader.fields_.size() : 7);
+      const auto* time = fits ? std::get_if<std::int64_t>(&row[0]) : nullptr;
+      if (time == nullptr) return {Errc::malformed, "the node's answer has no readings"};
+      page.first = std::min(page.first, *time);
+      page.last = std::max(page.last, *time);
+      page.bytes = page.text.size() + page.lines.size() * sizeof(Page::Line) + joiner.bytes;
+      if (page.bytes > bytes_max) return {Errc::too_large, "the page is full"};
+      if (!wide) return joiner.add(row);
+      fill(reading, reader.fields_, row);
+      return take(reading);
+    });
+    DUNLIN_TRY(reader.node_("SELECT " + columns + " FROM " + from, values, sink));
+    for (const Reading& each : joiner.readings) DUNLIN_TRY(take(each));
+    return {};
+  }
+
+  static void fill(Reading& reading, const std::vector<Field>& fields,
+                   std::span<const ValueView> row) {
+    reading.time = query::copy_of(row[0]);
+    reading.node = text_in(row[1]);
+    reading.name = text_in(row[2]);
+    reading.tags.clear();
+    reading.fields.clear();
+    for (std::size_t i = 0; i < fields.size(); ++i) {
+      const ValueView& value = row[3 + i];
+      if (fields[i].type != FieldType::tag) {
+        if (value.index() != 0) reading.fields.emplace_back(fields[i].name, query::copy_of(value));
+      } else if (!text_in(value).empty()) {
+        reading.tags.emplace_back(fields[i].name, text_in(value));
+      }
+    }
+  }
+
+  bool wide = false;  // a row is a reading, and not one value
+  std::string columns = "time, node, name";
+  std::string from;  // the table and a WHERE clause
+  SqlValues values;
+};
+
+Result<StreamReader> StreamReader::open(const RowSource& node, const std::string& stream) {
   DUNLIN_ASSIGN(
       const auto definitions,
       all_rows(node,
-               "SELECT lower(hex(definition)) FROM streams WHERE "
-               "name = ? AND present_definition(node, epoch, id) GROUP BY 1 ORDER BY version, 1",
+               "SELECT lower(hex(definition)), name FROM streams WHERE name = ? COLLATE NOCASE"
+               " AND present_definition(node, epoch, id) GROUP BY 1 ORDER BY version, 1",
                {stream}));
-  if (definitions.empty()) {
-    DUNLIN_ASSIGN(const std::vector<std::string> names, stream_names(node));
-    return {Errc::invalid_argument,
-            "`dunlin streams` lists no stream " + stream + config::did_you_mean(stream, names)};
-  }
   StreamReader reader(node, stream);
+  std::set<std::string> columns{"node", "name", "epoch", "seq", "row", "time"};
+  bool found = false;
+  std::size_t name_bytes = 0;
   for (const SqlValues& row : definitions) {
+    if (plain_text(row.at(1)) != stream) {
+      reader.has_plain_table_ = false;
+      continue;
+    }
+    found = true;
     DUNLIN_ASSIGN(const Bytes bytes, from_hex(plain_text(row.at(0))));
     DUNLIN_ASSIGN(const Op definition, decode_op(bytes));
     for (const Field& field : std::get<Define>(definition).schema.fields) {
       const auto known = std::ranges::find(reader.fields_, field.name, &Field::name);
       if (known == reader.fields_.end()) {
         reader.fields_.push_back(field);
+        name_bytes += 16 + field.name.size();
+        // The statement may have 16 KiB, and the table 1,000 columns.
+        if (!columns.insert(lower(field.name)).second || name_bytes > 6000 || field.name.empty() ||
+            field.name.find('\0') != std::string::npos)
+          reader.has_plain_table_ = false;
       } else if (known->type != field.type) {
-        known->type = FieldType::float64;
+        const bool tag = known->type == FieldType::tag || field.type == FieldType::tag;
+        known->type = tag ? FieldType::tag : FieldType::float64;
+        if (tag) reader.has_plain_table_ = false;
       }
     }
   }
+  if (!found) {
+    DUNLIN_ASSIGN(const std::vector<std::string> names, stream_names(node));
+    return {Errc::invalid_argument,
+            "`dunlin streams` lists no stream " + stream + config::did_you_mean(stream, names)};
+  }
+  std::ranges::stable_sort(reader.fields_, {}, [](const Field& field) {
+    const bool tag = field.type == FieldType::tag;
+    return std::pair(!tag, tag ? std::string_view(field.name) : std::string_view());
+  });
   return reader;
 }
 
-Result<void> StreamReader::read(const Selection& selection, const Take& take) {
+bool StreamReader::has_tag(const std::string& key) const {
+  const auto found = std::ranges::find(fields_, key, &Field::name);
+  return found != fields_.end() && found->type == FieldType::tag;
+}
+
+StreamReader::Source StreamReader::source_of(Duration every,
+                                             const std::vector<query::TagCondition>& where) const {
+  Source source;
+  source.wide = has_plain_table_ && every.count() == 0;
+  // Nodes of version 0.1 have no column `tags`.
+  const bool tagged = !fields_.empty() && fields_.front().type == FieldType::tag;
+  if (source.wide) {
+    for (const Field& field : fields_) source.columns += ", " + double_quoted(field.name);
+    source.from = double_quoted("stream_" + stream_) + " WHERE true";
+  } else if (every.count() == 0) {
+    source.columns += std::string(tagged ? ", tags" : ", '{}'") + ", epoch || seq, field, value";
+    source.from = "samples WHERE stream = " + source.bind(stream_);
+  } else {
+    // Round the means to 13 digits, so that a mean prints as 54.075 and not as 54.074999999999996.
+    source.columns +=
+        std::string(tagged ? ", tags" : ", '{}'") +
+        ", '', field, iif(abs(mean) < 1e9, CAST(printf('%.13g', mean) AS REAL), mean)";
+    source.from = "series(" + source.bind(stream_) + ", '*', '" +
+                  std::to_string(every.count() / 1000) + "ms') WHERE true";
+  }
+  for (const auto& [key, wanted] : where) {
+    std::string tag =
+        !has_tag(key) ? "NULL"
+        : source.wide
+            ? double_quoted(key)
+            : "(SELECT j.atom FROM json_each(tags) j WHERE j.key = " + source.bind(key) + ")";
+    // Only a plain column lets the node use its index.
+    if (std::ranges::count(wanted, "") > 0) tag = "ifnull(" + tag + ", '')";
+    std::string list;
+    for (const std::string& value : wanted) list += (list.empty() ? "" : ", ") + source.bind(value);
+    source.from += " AND " + tag + " IN (" + list + ")";
+  }
+  return source;
+}
+
+Result<void> StreamReader::read(const Selection& selection, const Format& format,
+                                const Write& write) const {
+  std::vector<std::string> known;
+  for (const Field& field : fields_) {
+    if (field.type == FieldType::tag) known.push_back(field.name);
+  }
+  for (const query::TagCondition& condition : selection.where) {
+    if (!has_tag(condition.key))
+      return {Errc::invalid_argument, "the stream " + stream_ + " has no tag " + condition.key +
+                                          config::did_you_mean(condition.key, known)};
+  }
   DUNLIN_ASSIGN(const auto devices,
                 all_rows(node_,
                          "SELECT DISTINCT id, present_name(id, n.name) FROM"
@@ -118,7 +314,7 @@ Result<void> StreamReader::read(const Selection& selection, const Take& take) {
                          " AND present_definition(node, epoch, id))"
                          " LEFT JOIN nodes n ON n.node = id ORDER BY 2, 1",
                          {stream_}));
-  std::vector<std::string> known;
+  known.clear();
   for (const SqlValues& device : devices)
     std::ranges::transform(device, std::back_inserter(known), plain_text);
   for (const std::string& wanted : selection.devices) {
@@ -131,68 +327,83 @@ Result<void> StreamReader::read(const Selection& selection, const Take& take) {
   };
   for (const SqlValues& device : devices) {
     if (selection.devices.empty() || std::ranges::any_of(device, is_wanted))
-      DUNLIN_TRY(read_device(plain_text(device.at(0)), selection, take));
+      DUNLIN_TRY(read_device(plain_text(device.at(0)), selection, format, write));
   }
+  DUNLIN_ASSIGN(const StreamReader now, open(node_, stream_));
+  if (now.fields_.size() > fields_.size()) return stream_has_changed();
   return {};
 }
 
-// Reads the time range in consecutive windows. The window grows while it has few values, and
-// shrinks when its values do not fit into one answer.
+// Reads the time range in consecutive windows, and sorts each in memory. The window shrinks when
+// its readings do not fit into a page. Otherwise the next one aims at half a page.
 Result<void> StreamReader::read_device(const std::string& id, const Selection& selection,
-                                       const Take& take) {
+                                       const Format& format, const Write& write) const {
   const std::int64_t step = std::max<std::int64_t>(selection.every.count(), 1);
-  // Round the means to 13 digits, so that a mean prints as 54.075 and not as 54.074999999999996.
-  const std::string means =
-      "SELECT time, node, name, 0, field, iif(abs(mean) < 1e9, CAST(printf('%.13g', mean) AS "
-      "REAL), mean) FROM series(?1, '*', '" +
-      std::to_string(step / 1000) + "ms') WHERE true";
-  const std::string sql =
-      (step > 1 ? means : kValues) + " AND node = ?2 AND time >= ?3 AND time < ?4";
   std::int64_t from = round_down(selection.from, step), width = selection.to - from;
   while (from < selection.to) {
     const std::int64_t to = from + std::min(width, selection.to - from);
-    const SqlValues values{stream_, id, from, to};
-    Result<SqlResult> page = node_.query(sql, values);
-    const bool too_much =
-        page.ok() ? page->truncated
-                  : page.error().code == Errc::timeout || page.error().code == Errc::too_large;
-    if (too_much && width > step) {
-      // The answer was truncated. Use the time span that it covered to choose a smaller window.
-      const std::int64_t reached =
-          page.ok() ? std::get<std::int64_t>(page->rows.at(page->rows.size() / 2).at(0)) - from
-                    : width / 16;
-      width = std::max(step, round_down(reached < to - from ? reached : (to - from) / 2, step));
+    Source source = source_of(selection.every, selection.where);
+    source.from += " AND node = " + source.bind(id);
+    source.from += " AND time >= " + source.bind(from);
+    source.from += " AND time < " + source.bind(to);
+    Page page;
+    const bool can_shrink = to - from > step;
+    const Result<void> fetched =
+        source.fetch(*this, page, can_shrink ? selection.page_bytes_max : SIZE_MAX,
+                     [&](const Reading& reading) -> Result<void> {
+                       DUNLIN_ASSIGN(const std::string line, format(reading));
+                       page.lines.push_back(
+                           {std::get<std::int64_t>(reading.time), page.text.size(), line.size()});
+                       page.text += line;
+                       return {};
+                     });
+    const bool has_rows = page.first >= from && page.first <= page.last && page.last < to;
+    if (!fetched.ok()) {
+      const Errc code = fetched.error().code;
+      if (!can_shrink || (code != Errc::timeout && code != Errc::too_large)) return fetched;
+      width = has_rows ? page.first - from + (page.last - page.first) / 4 + step : (to - from) / 16;
+      width = std::max(step, round_down(std::min(width, to - from - 1), step));
       continue;
     }
-    if (!page.ok()) return page.error();
-    if (page->truncated) {
-      DUNLIN_ASSIGN(page->rows, all_rows(node_, sql, values));
-    }
-    for (const query::Reading& reading : join_values(stream_, page->rows))
-      DUNLIN_TRY(take(reading));
+    std::ranges::stable_sort(page.lines, {}, &Page::Line::time);
+    for (const Page::Line& line : page.lines)
+      DUNLIN_TRY(write(std::string_view(page.text).substr(line.begin, line.size)));
+    const double growth = std::min(
+        static_cast<double>(selection.page_bytes_max) / 2 / static_cast<double>(page.bytes + 1),
+        16.0);
+    const double next = growth * static_cast<double>(to - (has_rows ? page.first : from));
+    width = std::max(step, round_down(static_cast<std::int64_t>(std::min(next, 4e18)), step));
     from = to;
-    if (std::ssize(page->rows) < kPageValues / 2)
-      width = 2 * std::min<std::int64_t>(width, 1LL << 61);
   }
   return {};
 }
 
-Result<std::vector<query::Reading>> StreamReader::newest(std::int64_t count) {
-  // Find the time of the `count` newest readings. The stream's table cannot tell, because it also
-  // has the streams whose names differ in case. `samples` has a row for each field of a reading.
+Result<std::vector<Reading>> StreamReader::newest(
+    std::int64_t count, const std::vector<query::TagCondition>& where) const {
+  // Find the time of the `count` newest readings first. `samples` has a row for each field.
+  Source source = source_of({}, where);
+  const std::int64_t rows = source.wide ? count : count * std::ssize(fields_);
   DUNLIN_ASSIGN(
-      const SqlResult times,
-      node_.query("SELECT min(time) FROM (SELECT DISTINCT time, node, epoch, seq, row"
-                  " FROM (SELECT time, node, epoch, seq, row FROM samples WHERE stream = ?1"
-                  " AND time IS NOT NULL ORDER BY time DESC LIMIT ?2) LIMIT ?3)",
-                  {stream_, count * std::ssize(fields_), count}));
-  const SqlValue oldest = times.rows.at(0).at(0);
-  DUNLIN_ASSIGN(const auto rows,
-                all_rows(node_, kValues + std::string(" AND time >= ?2"), {stream_, oldest}));
-  std::vector<query::Reading> readings = join_values(stream_, rows);
+      const auto oldest,
+      all_rows(node_,
+               "SELECT min(time) FROM (SELECT time FROM " + source.from +
+                   " AND time IS NOT NULL ORDER BY time DESC LIMIT " + std::to_string(rows) + ")",
+               source.values));
+  source.from += " AND time >= " + source.bind(oldest.at(0).at(0));
+  std::vector<Reading> readings;
+  Page unused;
+  DUNLIN_TRY(source.fetch(*this, unused, SIZE_MAX, [&](const Reading& reading) {
+    readings.push_back(reading);
+    return Result<void>();
+  }));
+  std::ranges::stable_sort(readings, {}, &Reading::time);
   readings.erase(readings.begin(), readings.end() - std::min(std::ssize(readings),
                                                              static_cast<std::ptrdiff_t>(count)));
   return readings;
+}
+
+Error stream_has_changed() {
+  return {Errc::closed, "the stream got a new field during the export; export it again"};
 }
 
 }  // namespace dunlin::cli

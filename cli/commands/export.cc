@@ -20,17 +20,18 @@ namespace {
 
 struct ExportOptions {
   std::string from, to, every, timezone, format = "csv", compression = "none";
-  std::vector<std::string> devices;
+  std::vector<std::string> devices, tags;
 };
 
 Result<void> print_compressed(const std::string& text, const std::string& compression) {
   daemon::print_text(query::compressed(text, compression));
-  if (std::ferror(stdout) == 0) return {};
+  if (std::fflush(stdout) == 0 && std::ferror(stdout) == 0) return {};
   return {Errc::io, "cannot write to standard output: " + last_os_error()};
 }
 
 Result<StreamReader::Selection> selection_of(const ExportOptions& options, const TimeZone& zone) {
   StreamReader::Selection selection{.devices = options.devices};
+  DUNLIN_ASSIGN(selection.where, tag_conditions_from(options.tags));
   if (!options.from.empty()) {
     DUNLIN_ASSIGN(selection.from, time_from(options.from, zone));
   }
@@ -66,8 +67,8 @@ Result<int> export_readings(const ExportOptions& options, const NodeArguments& a
   if (!options.timezone.empty()) {
     DUNLIN_ASSIGN(zone, TimeZone::from(options.timezone));
   }
-  DUNLIN_ASSIGN(const auto node, open_tables(args.node));
-  DUNLIN_ASSIGN(StreamReader reader, StreamReader::open(*node, args.stream));
+  DUNLIN_ASSIGN(const RowSource source, open_rows(args.node));
+  DUNLIN_ASSIGN(const StreamReader reader, StreamReader::open(source, args.stream));
   DUNLIN_ASSIGN(const StreamReader::Selection selection,
                 selection_of(options, zone.value_or(TimeZone())));
   if (zone && selection.every.count() > 0 &&
@@ -77,18 +78,19 @@ Result<int> export_readings(const ExportOptions& options, const NodeArguments& a
                                    reader.fields(), zone);
   std::string text = format.header();  // not printed yet; compression works better on large parts
   std::int64_t rows = 0;
-  DUNLIN_TRY(reader.read(selection, [&](const query::Reading& reading) -> Result<void> {
-    for (const auto& field : reading.fields) {
-      if (!format.has_field(field.first))
-        return {Errc::closed, "the stream got a new field during the export; export it again"};
-    }
+  const auto line_of = [&](const query::Reading& reading) -> Result<std::string> {
+    if (!format.has_all_of(reading)) return stream_has_changed();
+    return format.line(reading);
+  };
+  DUNLIN_TRY(reader.read(selection, line_of, [&](std::string_view line) -> Result<void> {
     if (++rows % 1000 == 0) report_progress(count_of(rows, "row"));
-    text += format.line(reading);
-    if (options.compression != "none" && text.size() < 1 << 20) return {};
+    text += line;
+    if (text.size() < (options.compression == "none" ? 64U << 10 : 1U << 20)) return {};
     return print_compressed(std::exchange(text, {}), options.compression);
   }));
   DUNLIN_TRY(print_compressed(text, options.compression));
-  if (rows == 0) std::fputs("The stream has no readings in this time.\n", stderr);
+  if (rows == 0) std::fputs("The stream has no such readings in this time.\n", stderr);
+  DUNLIN_ASSIGN(const auto node, open_tables(args.node));
   DUNLIN_TRY(warn_of_unknown_times(*node));
   return kOk;
 }
@@ -113,6 +115,10 @@ void add_export_command(CLI::App& app, Command& chosen) {
       "--timezone", options->timezone,
       "Read times, and write them to CSV, in this zone, such as Europe/Berlin (default: UTC)");
   command->add_option("--device", options->devices, "Print only this device; repeat it for several")
+      ->allow_extra_args(false);
+  command
+      ->add_option("--tag", options->tags,
+                   "Print only series with this tag, such as room=kitchen; repeat it for several")
       ->allow_extra_args(false);
   command
       ->add_option("-o,--format", options->format,

@@ -49,20 +49,24 @@ Result<int> print_value(const NodeArguments& args) {
 
 Result<int> print_keys(const NodeArguments& args) {
   DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
-  const bool text = args.format == "text";
-  query::PartFormatter formatter(args.format == "json");
-  for (std::string last;;) {
-    DUNLIN_ASSIGN(const std::vector<std::string> keys, tables->keys(args.text.value_or(""), last));
-    SqlResult part{{"key"}, {}};
-    for (const std::string& key : keys) {
-      if (text) std::puts(query::printable(key).c_str());
-      part.rows.push_back({key});
+  const auto list = [&](query::RowSink& sink) -> Result<void> {
+    if (args.format != "text") sink.begin({"key"});
+    for (std::string last;;) {
+      DUNLIN_ASSIGN(const std::vector<std::string> keys,
+                    tables->keys(args.text.value_or(""), last));
+      if (keys.empty()) return {};
+      for (const std::string& key : keys) {
+        const query::ValueView row[] = {key};
+        if (args.format == "text") {
+          std::puts(query::printable(key).c_str());
+        } else {
+          DUNLIN_TRY(sink.add(row));
+        }
+      }
+      last = keys.back();
     }
-    if (!text) daemon::print_text(formatter.part(part));
-    if (keys.empty()) break;
-    last = keys.back();
-  }
-  if (args.format == "json") std::puts(formatter.end().c_str());
+  };
+  DUNLIN_TRY(daemon::print_rows(args.format, list));
   return kOk;
 }
 

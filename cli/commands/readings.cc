@@ -31,22 +31,32 @@ Result<int> print_streams(const NodeArguments& args) {
 
 struct TailOptions {
   std::int64_t last = 10, count = INT64_MAX;
+  std::vector<std::string> tags;
 };
 
 // Returns the newest readings of one stream, or of all streams, as lines of JSON.
-Result<std::vector<std::string>> newest_lines(const NodeArguments& args, std::int64_t count) {
-  DUNLIN_ASSIGN(const auto node, open_tables(args.node));
+Result<std::vector<std::string>> newest_lines(const NodeArguments& args, std::int64_t count,
+                                              const std::vector<query::TagCondition>& where) {
+  DUNLIN_ASSIGN(const RowSource node, open_rows(args.node));
   DUNLIN_ASSIGN(const auto streams,
-                args.text ? Result(std::vector{*args.text}) : stream_names(*node));
+                args.text ? Result(std::vector{*args.text}) : stream_names(node));
   std::multimap<SqlValue, std::string> by_time;
   for (const std::string& stream : streams) {
-    Result<StreamReader> reader = StreamReader::open(*node, stream);
+    Result<StreamReader> reader = StreamReader::open(node, stream);
     if (!reader.ok() && reader.error().code != Errc::invalid_argument) return reader.error();
     // An unknown stream is no error, because the user may be waiting for its first reading.
     if (!reader.ok())
       std::fprintf(stderr, "So far, %s\n", query::printable(reader.error().context).c_str());
     if (!reader.ok() || count == 0) continue;
-    DUNLIN_ASSIGN(const auto readings, reader->newest(count));
+    const auto lacks = [&](const query::TagCondition& each) {
+      return !reader->has_tag(each.key) && std::ranges::count(each.values, "") == 0;
+    };
+    if (const auto lacking = std::ranges::find_if(where, lacks); lacking != where.end()) {
+      if (args.text)
+        std::fprintf(stderr, "So far, the stream has no tag %s\n", lacking->key.c_str());
+      continue;
+    }
+    DUNLIN_ASSIGN(const auto readings, reader->newest(count, where));
     for (const query::Reading& each : readings)
       by_time.emplace(each.time, query::format_json(each));
     while (std::ssize(by_time) > count) by_time.erase(by_time.begin());
@@ -58,37 +68,52 @@ Result<std::vector<std::string>> newest_lines(const NodeArguments& args, std::in
 
 std::string reading_text(const std::string& line) {
   const auto reading = nlohmann::ordered_json::parse(line);
-  std::string values;
+  std::string tags, values;
+  const auto all_tags = reading.value("tags", nlohmann::ordered_json::object());
+  for (const auto& [key, value] : all_tags.items())
+    tags += "," + key + "=" + value.get<std::string>();
   for (const auto& [name, value] : reading.at("fields").items())
     values += " " + name + "=" + value.dump();
   return (reading.at("time").is_null() ? "unknown time" : utc_text(reading.at("time"))) + "  " +
          query::printable(reading.at("name")) + "  " +
-         coloured(Colour::bold, query::printable(reading.at("stream"))) + " " +
-         query::printable(values);
+         coloured(Colour::bold, query::printable(reading.at("stream"))) + query::printable(tags) +
+         " " + query::printable(values);
 }
 
 Result<int> tail_readings(TailOptions options, const NodeArguments& args) {
+  DUNLIN_ASSIGN(const auto where, tag_conditions_from(options.tags));
+  std::string target = "/v1/readings?stream=" + client::escaped(args.text.value_or(""));
+  for (const auto& [key, values] : where) {
+    for (const std::string& value : values)
+      target += "&tag." + client::escaped(key) + "=" + client::escaped(value);
+  }
   const auto print = [&](const std::string& line) {
     std::puts((args.format == "json" ? query::for_terminal(line) : reading_text(line)).c_str());
     options.count -= 1;
   };
   // Query the stored readings only after the live feed has started, so that no reading is missed in
   // between. The query and the feed may then both return the same reading.
-  std::optional<std::set<std::string>> shown;
+  std::optional<std::multiset<json>> shown;
   const auto take = [&](const std::string& line) -> Result<bool> {
     if (!shown) {
-      DUNLIN_ASSIGN(const auto lines, newest_lines(args, std::min(options.last, options.count)));
+      DUNLIN_ASSIGN(const auto lines,
+                    newest_lines(args, std::min(options.last, options.count), where));
       std::ranges::for_each(lines, print);
-      shown.emplace(lines.begin(), lines.end());
+      shown.emplace();
+      for (const std::string& each : lines) shown->insert(json::parse(each));
       if (lines.empty()) std::fputs("Waiting for readings; Ctrl-C stops.\n", stderr);
       pause_progress();
     }
-    if (!line.empty() && shown->erase(line) == 0) print(line);
+    if (!line.empty()) {
+      const json reading = json::parse(line);
+      // Nodes of version 0.1 know no tags, and ignore the conditions.
+      const bool selected = reading.contains("tags") || query::has_tags({}, where);
+      if (shown->extract(reading).empty() && selected) print(line);
+    }
     return !output_ended(0) && options.count > 0;
   };
   DUNLIN_ASSIGN(const auto node, open_node(args.node));
-  DUNLIN_TRY(node->follow({"GET", "/v1/readings?stream=" + client::escaped(args.text.value_or(""))},
-                          take));
+  DUNLIN_TRY(node->follow({"GET", target}, take));
   return kOk;
 }
 
@@ -168,7 +193,7 @@ Result<int> append_reading(const AppendOptions& options, const NodeArguments& ar
 }  // namespace
 
 void add_reading_commands(CLI::App& app, Command& chosen) {
-  NodeCommand(app, chosen, "streams", "List the streams with their fields, types and units",
+  NodeCommand(app, chosen, "streams", "List the streams with their tags, fields, types and units",
               print_streams)
       .with_format();
 
@@ -194,6 +219,10 @@ void add_reading_commands(CLI::App& app, Command& chosen) {
       ->check(CLI::Range(0, 256));
   command->add_option("--count", tail->count, "Stop after this many readings")
       ->check(CLI::Range(1, INT32_MAX));
+  command
+      ->add_option("--tag", tail->tags,
+                   "Print only series with this tag, such as room=kitchen; repeat it for several")
+      ->allow_extra_args(false);
 
   const auto reading = std::make_shared<AppendOptions>();
   command = NodeCommand(

@@ -6,6 +6,7 @@
 #include <cstdio>
 
 #include "cli/client/stream_reader.h"
+#include "common/base/text.h"
 #include "common/config/nearest.h"
 #include "common/http/json_text.h"
 #include "common/query/query.h"
@@ -22,46 +23,69 @@ bool has_pattern(const std::string& text, const char* pattern) {
   return found;
 }
 
-bool reads_readings(const std::string& sql) {
-  return has_pattern(sql, R"(\b(stream_|samples\b|series *\(|latest *\())");
+// Returns no streams after an error, because advice is optional.
+std::vector<std::string> streams_of(const Target& node) {
+  const Result<RowSource> source = open_rows(node);
+  const auto streams = source.ok() ? stream_names(*source) : source.error();
+  return streams.ok() ? *streams : std::vector<std::string>();
 }
 
-std::string advice_for(const Error& error, const std::string& sql, SharedTables& node) {
-  if (has_pattern(sql, R"(^\s*(delete\s+from|drop\s+table|update|insert\s+into)\s+["[]?stream_)"))
+// Returns whether the name of a stream's table follows the pattern `before`.
+bool names_stream(const std::string& sql, const std::string& before, const Target& node) {
+  const std::string text = lower(sql);
+  std::string names = "stream_";
+  for (const std::string& stream : streams_of(node)) {
+    if (text.find(lower(stream)) == text.npos) continue;
+    names += '|';
+    for (const char c : stream) names += c == '.' ? "[.]" : std::string(1, c);
+    names += R"(\b)";
+  }
+  return has_pattern(sql, (before + R"(\s+["[]?()" + names + ")").c_str());
+}
+
+bool reads_readings(const std::string& sql, const Target& node) {
+  return has_pattern(sql, R"(\b(stream_|samples\b|series *\(|latest *\())") ||
+         names_stream(sql, R"(\b(from|join))", node);
+}
+
+std::string advice_for(const Error& error, const std::string& sql, const Target& node) {
+  const char* const writes = R"(^\s*(delete\s+from|drop\s+table|update|insert\s+into))";
+  const bool refused = error.code == Errc::invalid_argument || error.reason == table::kNoTables;
+  if (refused && has_pattern(sql, writes) && names_stream(sql, writes, node))
     return "; SQL cannot change or delete readings. After a wrong import, use another --stream";
   if (error.reason == query::kNoSuchTable) {
     const std::string name = text_of(nlohmann::json::parse(error.payload, nullptr, false), "name");
-    const auto streams = stream_names(node);
-    const std::string meant =
-        streams.ok() ? config::nearest(name.substr(name.starts_with("stream_") ? 7 : 0), *streams)
-                     : "";
-    if (has_pattern(meant, "[-./]")) return "; did you mean [stream_" + meant + "]?";
-    return meant.empty() ? "; `dunlin streams` lists the streams, and each is a table stream_NAME"
-                         : "; did you mean stream_" + meant + "?";
+    const bool prefixed = name.starts_with("stream_");
+    const std::string meant = config::nearest(name.substr(prefixed ? 7 : 0), streams_of(node));
+    if (meant.empty()) return "; `dunlin streams` lists the streams, and each is a table";
+    // A stream with this very name has only the table with the prefix.
+    const std::string table = (prefixed || meant == name ? "stream_" : "") + meant;
+    return "; did you mean " + (has_pattern(meant, "[-./]") ? "[" + table + "]" : table) + "?";
   }
-  if (error.reason == query::kSyntaxError && has_pattern(sql, R"(\sstream_\w+[-./])"))
+  if (error.reason == query::kSyntaxError &&
+      has_pattern(sql, R"((\sstream_|\b(from|join)\s+)\w+[-/]|\sstream_\w+[.])"))
     return "; put such a name into brackets, like [stream_bed-room]";
   if (error.reason == query::kNoSuchColumn && has_pattern(sql, "\""))
     return "; double quotes mean the exact name of a column, and a text needs single quotes";
-  if (reads_readings(sql) &&
-      (error.reason == query::kNoSuchColumn || error.reason == query::kNoSuchStream))
-    return "; `dunlin streams` lists the exact names";
+  if ((error.reason == query::kNoSuchColumn || error.reason == query::kNoSuchStream) &&
+      reads_readings(sql, node))
+    return "; `dunlin streams` lists the exact names of tags and fields";
   return "";
 }
 
 }  // namespace
 
-Error with_sql_advice(Error error, const std::string& sql, SharedTables& node) {
+Error with_sql_advice(Error error, const std::string& sql, const Target& node) {
   error.context += advice_for(error, sql, node);
   return error;
 }
 
-void warn_of_text_times(const std::string& sql) {
+void warn_of_text_times(const std::string& sql, const Target& node) {
   const bool compared =
       has_pattern(sql, R"(\btime\s*([<>=]+|between|like)\s*('[0-9]{4}-|date(time)?\())");
   const bool formatted =
       has_pattern(sql, R"(\b(date|datetime|strftime)\(('[^']*',)?\s*time\s*[,)])");
-  if (reads_readings(sql) && (compared || formatted))
+  if ((compared || formatted) && reads_readings(sql, node))
     std::fputs(
         "Warning: time is a number of microseconds. Compare it with time_of('2026-11-22'), and "
         "give time_text(time) to date functions.\n",

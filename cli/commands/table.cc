@@ -44,24 +44,17 @@ Result<void> query_as_of(const NodeArguments& args, const std::string& sql) {
   return done;
 }
 
-Result<void> query_now(const NodeArguments& args, SharedTables& tables, const std::string& sql) {
+Result<void> query_now(const NodeArguments& args, const std::string& sql) {
   if (args.node.has_files())
     return daemon::print_query(log_file_in(args.node.data_dir), sql, args.format);
-  DUNLIN_ASSIGN(SqlResult rows, tables.query(sql));
-  const bool truncated = rows.truncated;
-  // Only JSON output has a field that says that the result was truncated. For all formats, we also
-  // return an error below.
-  rows.truncated = truncated && args.format == "json";
-  DUNLIN_TRY(daemon::print_result(rows, args.format));
-  if (!truncated) return {};
-  return {Errc::too_large,
-          "the node sent only the first " + std::to_string(rows.rows.size()) +
-              " rows; use `dunlin export`, or run the query with sudo on the node's machine"};
+  DUNLIN_ASSIGN(const RowSource source, open_rows(args.node));
+  return daemon::print_rows(args.format,
+                            [&](query::RowSink& sink) { return source(sql, {}, sink); });
 }
 
 Result<int> run_statement(const NodeArguments& args, SharedTables& tables, const std::string& sql) {
   if (query::kind_of_statement(sql) == query::StatementKind::reads) {
-    DUNLIN_TRY(args.as_of.empty() ? query_now(args, tables, sql) : query_as_of(args, sql));
+    DUNLIN_TRY(args.as_of.empty() ? query_now(args, sql) : query_as_of(args, sql));
     return kOk;
   }
   if (!args.as_of.empty()) return {Errc::invalid_argument, "--as-of works only with SELECT"};
@@ -75,10 +68,10 @@ Result<int> run_statement(const NodeArguments& args, SharedTables& tables, const
 Result<int> run_sql(const NodeArguments& args) {
   DUNLIN_ASSIGN(const std::string sql, text_or_input(args));
   DUNLIN_ASSIGN(const auto tables, open_tables(args.node));
-  warn_of_text_times(sql);
+  warn_of_text_times(sql, args.node);
   const Result<int> code = run_statement(args, *tables, sql);
   if (code.ok()) return code;
-  return with_sql_advice(code.error(), sql, *tables);
+  return with_sql_advice(code.error(), sql, args.node);
 }
 
 Result<int> print_history(const NodeArguments& args) {

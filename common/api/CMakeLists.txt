@@ -1,8 +1,9 @@
 dunlin_library(api COLD
   SOURCES
     change_streams.cc console.cc endpoints.cc event_stream.cc fleet_status.cc guard.cc http_api.cc
-    key_value_endpoints.cc metrics.cc node_state.cc problems.cc queries.cc quota_watch.cc
-    plan_endpoints.cc reading_endpoints.cc readings.cc replaced_nodes.cc sessions.cc
+    key_value_endpoints.cc metrics.cc node_state.cc problems.cc queries.cc query_pool.cc
+    quota_watch.cc plan_endpoints.cc reading_endpoints.cc readings.cc replaced_nodes.cc
+    result_stream.cc series_endpoint.cc sessions.cc
   DEPS dunlin::feature dunlin::http dunlin::replication
   PRIVATE_DEPS dunlin::formats dunlin::manage dunlin::security dunlin::query dunlin::table_reading
     dunlin_console nlohmann_json::nlohmann_json prometheus-cpp::core)

@@ -189,7 +189,8 @@ GET  /readyz      whether it can store and replicate
 }  // namespace
 
 std::vector<feature::Route> node_routes(const feature::Context& context, Guard& guard,
-                                        EventStream& events) {
+                                        EventStream& events,
+                                        const std::shared_ptr<Queries>& queries) {
   using feature::Permission;
   using http::Request;
   NodeView& node = context.node();
@@ -222,8 +223,6 @@ std::vector<feature::Route> node_routes(const feature::Context& context, Guard& 
   get("/v1/nodes", about_nodes(&nodes));
   get("/v1/lag", with_report(lag));
   get("/v1/gaps", with_report(gaps));
-  const auto queries = std::make_shared<Queries>(log_path, context.history,
-                                                 context.agreed_writes_max, context.stopping());
   // Only the statement tells whether the request writes, so this handler asks the guard itself.
   routes.push_back(
       {"POST", "/v1/sql", Permission::read, [queries, &guard, tables](const Request& request) {

@@ -2,12 +2,14 @@
 
 #include "common/api/event_stream.h"
 #include "common/api/guard.h"
+#include "common/api/queries.h"
 
 namespace dunlin::api {
 
-// Returns the routes for the console, the status, queries and tables. Each call gives routes with a
-// connection to the database of their own. All arguments must outlive the routes.
+// Returns the routes for the console, the status, queries and tables. All arguments must outlive
+// the routes.
 std::vector<feature::Route> node_routes(const feature::Context& context, Guard& guard,
-                                        EventStream& events);
+                                        EventStream& events,
+                                        const std::shared_ptr<Queries>& queries);
 
 }  // namespace dunlin::api

@@ -15,6 +15,11 @@ namespace dunlin::api {
 
 namespace {
 
+QueryPool::Options pool_for(Role role) {
+  if (role == Role::gateway) return {};
+  return {.readers_max = 3, .readers_for_charts = 1, .idle_max = std::chrono::seconds(5)};
+}
+
 class Serving final : public HttpApi {
  public:
   explicit Serving(feature::Context& context) : context_(context) {
@@ -57,7 +62,7 @@ class Serving final : public HttpApi {
  private:
   void add_routes(http::Server& server) {
     guard_.serve(server, guard_.routes());
-    guard_.serve(server, node_routes(context_, guard_, events_));
+    guard_.serve(server, node_routes(context_, guard_, events_, queries_));
     guard_.serve(server, readings_.routes());
     guard_.serve(server, {{"GET", "/metrics", feature::Permission::read,
                            [this](const http::Request&) { return scrape(); }}});
@@ -80,6 +85,10 @@ class Serving final : public HttpApi {
     page.gauge("dunlin_http_exposed",
                "1 if plain HTTP, without authentication, is open to other machines.")
         .add(config_.http_exposed);
+    const QueryPool::Load queries = queries_->load();
+    page.gauge("dunlin_queries_running", "Queries over HTTP that run now.").add(queries.running);
+    page.gauge("dunlin_queries_waiting", "Queries over HTTP that wait for a reader.")
+        .add(queries.waiting);
     newest_.add_to(page, report.now.utc);
     context_.add_metrics(page);
     return {.content_type = Metrics::kContentType, .body = metrics_.render(std::move(page))};
@@ -124,6 +133,10 @@ class Serving final : public HttpApi {
   // Set once the servers have started. Only then may other threads use the HTTPS server.
   std::atomic<bool> started_ = false;
   ReadingEndpoints readings_{context_};
+  // All servers share the queries, so that their limits hold for the whole program.
+  const std::shared_ptr<Queries> queries_ =
+      std::make_shared<Queries>(context_.log_path(), context_.history, context_.agreed_writes_max,
+                                context_.stopping(), pool_for(config_.database.role));
   const std::size_t threads_ = http::ServerOptions().threads + context_.agreed_writes_max;
   http::Server http_{
       {.threads = threads_, .guard = std::bind_front(&Guard::http_refusal, &guard_)}};

@@ -246,8 +246,8 @@ void add_plan_endpoints(std::vector<feature::Route>& routes,
   writes("DELETE", "/v1/replacements/*", delete_replacement);
   const auto reads = [&](const char* path, auto list) {
     const auto handler = [&tables, queries, list](const http::Request& request) {
-      return queries->answer(
-          [&](query::Reader&) { return list(tables, request.parameter("id").value_or("")); });
+      return queries->answer([&tables, list, id = request.parameter("id").value_or("")](
+                                 query::Reader&) { return list(tables, id); });
     };
     routes.push_back({"GET", path, feature::Permission::read, handler});
   };

@@ -3,6 +3,7 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
+#include "common/api/series_endpoint.h"
 #include "common/formats/field_spec.h"
 #include "common/formats/format_table.h"
 #include "common/query/tail.h"
@@ -160,14 +161,17 @@ http::Response ReadingEndpoints::follow(const http::Request& request) {
   const auto tail =
       query::Tail::open(context_.log_path(), request.parameter("stream").value_or(""));
   if (!tail.ok()) return http::problem(tail.error());
-  const auto more = [place, tail = *tail](bool idle) -> std::optional<std::string> {
+  const auto more = [place, tail = *tail,
+                     where = tag_conditions_of(request)](bool idle) -> std::optional<std::string> {
     const auto readings = tail->next();
     if (!readings.ok()) {
       log::warn("tail_failed", {{"error", readings.error().message()}});
       return std::nullopt;
     }
     std::string lines;
-    for (const query::Reading& reading : *readings) lines += query::format_json(reading) + "\n";
+    for (const query::Reading& reading : *readings) {
+      if (query::has_tags(reading, where)) lines += query::format_json(reading) + "\n";
+    }
     // An empty line keeps the connection alive, and makes the server call this function again.
     return lines.empty() && (idle || tail->has_more()) ? "\n" : lines;
   };

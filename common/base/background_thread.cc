@@ -24,19 +24,20 @@ struct Attributes {
   std::uint64_t deadline = 0, period = 0;
 };
 
-// On Linux, this call changes only the calling thread. We avoid SCHED_IDLE: on a busy machine the
-// thread would starve while holding an SQLite lock that the disk thread needs.
-void yield_to_others() {
-  Attributes attributes;
-  attributes.nice = std::min(::getpriority(PRIO_PROCESS, 0) + 10, 19);
-  (void)::syscall(SYS_sched_setattr, 0, &attributes, 0);
-}
-
 }  // namespace
+
+// We avoid SCHED_IDLE: on a busy machine the thread would starve while holding an SQLite lock that
+// the disk thread needs.
+void lower_priority(pid_t thread, int niceness) {
+  Attributes attributes;
+  const int of_main = ::getpriority(PRIO_PROCESS, static_cast<id_t>(::getpid()));
+  attributes.nice = std::min(of_main + niceness, 19);
+  (void)::syscall(SYS_sched_setattr, thread, &attributes, 0);
+}
 
 std::jthread background_thread(std::function<void(const std::stop_token&)> work) {
   return std::jthread([work = std::move(work)](const std::stop_token& stop) {
-    yield_to_others();
+    lower_priority(::gettid(), kBackgroundNiceness);
     work(stop);
   });
 }

@@ -70,6 +70,19 @@ Result<Answer> NodeClient::send(const Request& request, Retry retry) const {
   }
 }
 
+Result<void> NodeClient::receive(const Request& request, const TakeBody& take) const {
+  const Transport taking = [&](const Request& sent, Answer& answer, const auto&) -> Result<void> {
+    Result<void> taken;
+    const Result<void> ended = transport_(sent, answer, [&] {
+      if (answer.status == 200) taken = take(answer.body);
+      return taken.ok();
+    });
+    return taken.ok() ? ended : taken;
+  };
+  DUNLIN_TRY(NodeClient(taking, name_).send(request));
+  return {};
+}
+
 Result<nlohmann::json> NodeClient::call(const std::string& method, const std::string& target,
                                         const nlohmann::json& body) const {
   DUNLIN_ASSIGN(const Answer answer, send({method, target, body.is_null() ? "" : body.dump()}));

@@ -63,6 +63,10 @@ class NodeClient {
   Result<nlohmann::json> ask(const std::string& target, const nlohmann::json& body = {}) const {
     return call(body.is_null() ? "GET" : "POST", target, body);
   }
+  // Like send(), but passes the body of a successful answer to `take` as it arrives. That function
+  // removes the text that it has used. Its error ends the request.
+  using TakeBody = std::function<Result<void>(std::string& body)>;
+  Result<void> receive(const Request& request, const TakeBody& take) const;
   // Passes each line of an endless answer to `take`, until that function returns false or an error.
   using TakeLine = std::function<Result<bool>(const std::string& line)>;
   Result<void> follow(const Request& request, const TakeLine& take) const;

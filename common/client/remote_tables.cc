@@ -48,7 +48,7 @@ class RemoteTables final : public SharedTables {
 
   Result<SqlResult> query(const std::string& sql, const SqlValues& values) override {
     if (!data_dir_.empty()) return SharedTables::query(sql, values);
-    DUNLIN_ASSIGN(const Answer answer, post("/v1/sql", {{"sql", sql}}, values));
+    DUNLIN_ASSIGN(const Answer answer, post("/v1/sql?limit=10000", {{"sql", sql}}, values));
     return table::rows_in(json::parse(answer.body, nullptr, false));
   }
 

@@ -1,8 +1,10 @@
 // Implements socket_transport() of node_client.h. It speaks only as much HTTP as our server needs.
 #include <poll.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <sstream>
+#include <utility>
 
 #include "common/base/stop_event.h"
 #include "common/base/text.h"
@@ -42,6 +44,32 @@ void take_head(Answer& answer) {
     answer.headers[lower(name)] = value;
 }
 
+// Decodes a body that arrives in chunks (RFC 9112, section 7.1).
+class ChunkDecoder {
+ public:
+  // Appends the content of further bytes to `body`. Returns true at the end of the body.
+  bool add(std::string_view bytes, std::string& body) {
+    while (!bytes.empty()) {
+      const std::size_t content = std::min(left_, bytes.size());
+      body += bytes.substr(0, content);
+      bytes.remove_prefix(content);
+      left_ -= content;
+      const std::size_t end = bytes.find('\n');
+      line_ += bytes.substr(0, end);
+      if (end == bytes.npos) break;
+      bytes.remove_prefix(end + 1);
+      if (line_ == "0\r") return true;
+      left_ = std::strtoul(line_.c_str(), nullptr, 16);  // 0 for the empty line after a chunk
+      line_.clear();
+    }
+    return false;
+  }
+
+ private:
+  std::size_t left_ = 0;  // bytes of the present chunk
+  std::string line_;
+};
+
 }  // namespace
 
 Transport socket_transport(const std::string& path, const std::string& name) {
@@ -54,20 +82,30 @@ Transport socket_transport(const std::string& path, const std::string& name) {
       return socket.error().code == Errc::closed ? not_running(name) : socket.error();
     send_request(*socket, request);
     const StopEvent stopped(request.stop);
+    std::optional<ChunkDecoder> chunks;
+    std::size_t received = 0;  // bytes of the body
     while (!request.stop.stop_requested()) {
       pollfd polled[] = {{stopped.fd(), POLLIN, 0}, {socket->get(), POLLIN, 0}};
       if (::poll(polled, 2, kSilenceMaxMs) == 0) break;
       if (polled[1].revents == 0) continue;
-      char part[16 << 10];
+      char part[32 << 10];
       const ssize_t size = ::recv(socket->get(), part, sizeof part, 0);
       if (size <= 0) break;
-      answer.body.append(part, static_cast<std::size_t>(size));
-      if (answer.status == 0) take_head(answer);
-      if (answer.status == 0) continue;
+      std::string bytes(part, static_cast<std::size_t>(size));
+      if (answer.status == 0) {
+        answer.body += bytes;
+        take_head(answer);
+        if (answer.status == 0) continue;
+        bytes = std::exchange(answer.body, {});
+        if (answer.headers.contains("transfer-encoding")) chunks.emplace();
+      }
+      received += bytes.size();
+      if (!chunks) answer.body += bytes;
       const auto length = answer.headers.find("content-length");
-      const bool whole =
-          answer.status == 204 ||
-          (length != answer.headers.end() && length->second == std::to_string(answer.body.size()));
+      const bool whole = chunks
+                             ? chunks->add(bytes, answer.body)
+                             : answer.status == 204 || (length != answer.headers.end() &&
+                                                        length->second == std::to_string(received));
       if (!on_body() || whole) return {};
     }
     return no_answer(name);

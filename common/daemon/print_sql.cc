@@ -16,7 +16,6 @@ namespace dunlin::daemon {
 
 namespace {
 
-constexpr auto kQueryMax = std::chrono::minutes(1);
 // Limits for exports. A running query blocks checkpoints, so the database's WAL keeps growing.
 constexpr auto kExportMax = std::chrono::minutes(10);
 constexpr std::uint64_t kExportWalBytesMax = 8 * 1024 * 1024;  // twice the WAL's usual size
@@ -53,6 +52,21 @@ Result<void> print(std::string_view text, std::chrono::steady_clock::time_point 
   return {};
 }
 
+Result<void> print_streamed(const std::string& format, const ProduceRows& produce,
+                            const std::function<Result<void>(std::string_view)>& out) {
+  bool begun = false;
+  query::RowWriter writer(query::RowWriter::format_named(format), [&](const std::string& part) {
+    begun = true;
+    return out(part);
+  });
+  Result<void> done = produce(writer);
+  if (done.ok()) done = out(writer.finish() + (format == "json" ? "\n" : ""));
+  if (done.ok() || !begun) return done;
+  std::fflush(stdout);
+  std::fputs("\nThe result is incomplete.\n", stderr);
+  return done;
+}
+
 }  // namespace
 
 void print_text(std::string_view text) {
@@ -77,17 +91,18 @@ Result<void> print_result(const Result<SqlResult>& result, const std::string& fo
 Result<void> print_query(const std::string& database, const std::string& sql,
                          const std::string& format, const std::string& tables) {
   DUNLIN_ASSIGN(query::Reader reader, query::Reader::open(database, tables));
-  if (format == "text") return print_result(reader.query(sql, {}, {.time_max = kQueryMax}), format);
   const auto deadline = std::chrono::steady_clock::now() + kExportMax;
-  query::PartFormatter formatter(format == "json");
-  bool begun = false;
-  Result<void> done = reader.export_rows(sql, kExportMax, [&](const query::Table& part) {
-    begun = true;
-    return print(for_stdout(formatter.part(part)), deadline, database);
+  return print_streamed(
+      format, [&](query::RowSink& sink) { return reader.stream_rows(sql, {}, sink, kExportMax); },
+      [&](std::string_view text) { return print(for_stdout(text), deadline, database); });
+}
+
+Result<void> print_rows(const std::string& format, const ProduceRows& produce) {
+  return print_streamed(format, produce, [](std::string_view text) -> Result<void> {
+    print_text(text);
+    if (std::ferror(stdout) == 0) return {};
+    return {Errc::io, std::string("cannot write to standard output: ") + std::strerror(errno)};
   });
-  if (done.ok()) done = print(formatter.end() + (format == "json" ? "\n" : ""), deadline, database);
-  if (!done.ok() && begun) std::fprintf(stderr, "The result is incomplete.\n");
-  return done;
 }
 
 void print_written(const SharedTables::Written& written, const std::string& format) {

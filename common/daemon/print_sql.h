@@ -1,5 +1,8 @@
 #pragma once
 
+#include <functional>
+
+#include "common/query/row_sink.h"
 #include "dunlin/result.h"
 #include "dunlin/tables.h"
 
@@ -15,8 +18,10 @@ void print_line(std::string_view text);
 // Prints a result, or returns its error. Returns `too_large` after a truncated result in CSV, which
 // cannot say so itself.
 Result<void> print_result(const Result<SqlResult>& result, const std::string& format);
-// Runs a query. Prints a limited number of rows as text, and all rows in the other formats.
-// `database` and `tables` are as for query::Reader::open().
+// Prints the rows that a function passes to its sink, as they come.
+using ProduceRows = std::function<Result<void>(query::RowSink& sink)>;
+Result<void> print_rows(const std::string& format, const ProduceRows& produce);
+// Runs a query, and prints all its rows. `database` and `tables` are as for query::Reader::open().
 Result<void> print_query(const std::string& database, const std::string& sql,
                          const std::string& format, const std::string& tables = {});
 void print_written(const SharedTables::Written& written, const std::string& format);

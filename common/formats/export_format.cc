@@ -25,6 +25,17 @@ std::string escaped(const std::string& text, std::string_view special) {
   return out;
 }
 
+// In tags, a backslash is an ordinary character unless a delimiter follows. So the protocol cannot
+// hold one at the end of a tag, and we add an underscore.
+std::string escaped_tag(const std::string& text) {
+  std::string out;
+  for (const char c : text) {
+    if (c == '\n' || c == ',' || c == '=' || c == ' ') out += '\\';
+    out += c == '\n' ? 'n' : c;
+  }
+  return text.ends_with('\\') ? out + "_" : out;
+}
+
 std::string line_value(const SqlValue& value, FieldType type) {
   const std::string text = plain_text(value);
   if (std::holds_alternative<std::string>(value)) return '"' + escaped(text, "\"") + '"';
@@ -76,14 +87,33 @@ ExportFormat::ExportFormat(std::string format, std::vector<Field> fields,
                            std::optional<TimeZone> zone)
     : format_(std::move(format)), fields_(std::move(fields)), zone_(std::move(zone)) {
   for (const Field& field : fields_) positions_.emplace(field.name, positions_.size());
+  if (!has_field("name") || fields_[positions_.at("name")].type != FieldType::tag) return;
+  device_key_ = "device_name";
+  while (has_field(device_key_)) device_key_ += "_2";
+}
+
+std::size_t ExportFormat::position_of(const std::string& name, std::size_t guess) const {
+  if (guess < fields_.size() && fields_[guess].name == name) return guess;
+  const auto found = positions_.find(name);
+  return found == positions_.end() ? fields_.size() : found->second;
+}
+
+bool ExportFormat::has_all_of(const Reading& reading) const {
+  std::size_t next = 0;
+  const auto is_known = [&](const auto& named) {
+    next = position_of(named.first, next) + 1;
+    return next <= fields_.size();
+  };
+  return std::ranges::all_of(reading.tags, is_known) &&
+         std::ranges::all_of(reading.fields, is_known);
 }
 
 std::string ExportFormat::header() const {
   if (format_ != "csv") return "";
-  Table table{{"time", "name"}, {}};
+  Table table{{"time", device_key_}, {}};
   for (const Field& field : fields_) {
     std::string column = field.name;
-    if (column == "name" || column == "time") {
+    if (column == device_key_ || column == "time") {
       while (has_field(column)) column += "_2";
     }
     table.columns.push_back(std::move(column));
@@ -97,12 +127,27 @@ std::string ExportFormat::line(const Reading& reading) const {
 }
 
 std::string ExportFormat::csv(const Reading& reading) const {
-  SqlValues row(2 + fields_.size());
-  if (const auto* time = std::get_if<std::int64_t>(&reading.time)) row[0] = csv_time(*time, zone_);
-  row[1] = reading.name.empty() ? reading.node : reading.name;
-  for (const auto& [name, value] : reading.fields) row[2 + positions_.at(name)] = value;
-  constexpr std::size_t kEmptyHeader = 2;
-  return format_csv({{}, {std::move(row)}}).substr(kEmptyHeader);
+  std::vector<ValueView> cells(fields_.size());
+  std::size_t next = 0;
+  const auto place = [&](const std::string& name, const ValueView& value) {
+    const std::size_t position = position_of(name, next);
+    cells.at(position) = value;
+    next = position + 1;
+  };
+  for (const auto& [key, value] : reading.tags) place(key, value);
+  for (const auto& [name, value] : reading.fields) place(name, view_of(value));
+  std::string line;
+  line.reserve(64 + 16 * cells.size());
+  if (const auto* time = std::get_if<std::int64_t>(&reading.time))
+    append_csv(line, csv_time(*time, zone_));
+  line += ',';
+  append_csv(line, reading.name.empty() ? reading.node : reading.name);
+  for (const ValueView& cell : cells) {
+    line += ',';
+    append_csv(line, cell);
+  }
+  line += "\r\n";
+  return line;
 }
 
 std::string ExportFormat::line_protocol(const Reading& reading) const {
@@ -115,10 +160,13 @@ std::string ExportFormat::line_protocol(const Reading& reading) const {
   }
   if (values.empty()) return "";
   const std::string time = plain_text(reading.time);
+  std::string tags =
+      "," + device_key_ + "=" + escaped_tag(reading.name.empty() ? reading.node : reading.name);
+  for (const auto& [key, value] : reading.tags)
+    tags += "," + escaped_tag(key) + "=" + escaped_tag(value);
   // A line that begins with '#' would be a comment.
-  return (reading.stream.starts_with('#') ? "\\" : "") + escaped(reading.stream, ", ") +
-         ",name=" + escaped(reading.name.empty() ? reading.node : reading.name, ",= ") + values +
-         (time.empty() ? "" : " " + time + "000") + "\n";
+  return (reading.stream.starts_with('#') ? "\\" : "") + escaped(reading.stream, ", ") + tags +
+         values + (time.empty() ? "" : " " + time + "000") + "\n";
 }
 
 std::string compressed(std::string_view text, const std::string& method) {

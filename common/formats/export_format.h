@@ -13,24 +13,29 @@ namespace dunlin::query {
 // it, so both write the same text.
 class ExportFormat {
  public:
-  // `format` is "csv", "jsonl" or "line" (InfluxDB's line protocol). `fields` has each field of the
-  // stream once. With a zone, CSV has local times in the short form that spreadsheets understand.
+  // `format` is "csv", "jsonl" or "line" (InfluxDB's line protocol). `fields` has each tag and
+  // field of the stream once. With a zone, CSV has local times in the short form that spreadsheets
+  // understand. CSV and line protocol call the device `name`, or `device_name` if a tag is `name`.
   ExportFormat(std::string format, std::vector<Field> fields, std::optional<TimeZone> zone = {});
 
   bool has_field(const std::string& name) const { return positions_.contains(name); }
+  bool has_all_of(const Reading& reading) const;  // whether all its tags and fields are known
   // Returns the first line of CSV, and "" for the other formats.
   std::string header() const;
-  // Returns the line of a reading, all of whose fields must be known. Line protocol gives "" for a
-  // reading without a finite value.
+  // Returns the line of a reading, all of whose tags and fields must be known. Line protocol gives
+  // "" for a reading without a finite value.
   std::string line(const Reading& reading) const;
 
  private:
   std::string csv(const Reading& reading) const;
   std::string line_protocol(const Reading& reading) const;
+  // Returns the index of a name in `fields_`, or their number. Tries `guess` first.
+  std::size_t position_of(const std::string& name, std::size_t guess) const;
 
   std::string format_;
   std::vector<Field> fields_;
   std::optional<TimeZone> zone_;
+  std::string device_key_ = "name";
   std::map<std::string, std::size_t> positions_;  // field name -> index in `fields_`
 };
 

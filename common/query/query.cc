@@ -174,30 +174,24 @@ Result<void> bind(sqlite3* db, sqlite3_stmt* stmt, std::span<const Value> parame
   return {};
 }
 
-// Copies a value to the end of a row. Returns the size of its text or blob.
-std::size_t append_value(std::vector<Value>& row, sqlite3_value* value) {
+ValueView view_of_cell(sqlite3_value* value) {
   const int type = sqlite3_value_type(value);
-  if (type == SQLITE_INTEGER) {
-    row.emplace_back(std::int64_t{sqlite3_value_int64(value)});
-    return 0;
-  }
-  if (type == SQLITE_FLOAT) {
-    row.emplace_back(sqlite3_value_double(value));
-    return 0;
-  }
-  if (type == SQLITE_NULL) {
-    row.emplace_back();
-    return 0;
-  }
+  if (type == SQLITE_INTEGER) return std::int64_t{sqlite3_value_int64(value)};
+  if (type == SQLITE_FLOAT) return sqlite3_value_double(value);
+  if (type == SQLITE_NULL) return {};
   const auto* data = static_cast<const std::uint8_t*>(sqlite3_value_blob(value));
   const ByteView bytes(data,
                        data == nullptr ? 0 : static_cast<std::size_t>(sqlite3_value_bytes(value)));
-  if (type == SQLITE_TEXT) {
-    row.emplace_back(std::in_place_type<std::string>, as_text(bytes));
-  } else {
-    row.emplace_back(std::in_place_type<Bytes>, bytes.begin(), bytes.end());
-  }
-  return bytes.size();
+  return type == SQLITE_TEXT ? ValueView(as_text(bytes)) : ValueView(bytes);
+}
+
+// Copies a value to the end of a row. Returns the size of its text or blob.
+std::size_t append_value(std::vector<Value>& row, sqlite3_value* value) {
+  const ValueView view = view_of_cell(value);
+  row.push_back(copy_of(view));
+  if (const auto* text = std::get_if<std::string_view>(&view)) return text->size();
+  const auto* blob = std::get_if<ByteView>(&view);
+  return blob == nullptr ? 0 : blob->size();
 }
 
 }  // namespace
@@ -210,6 +204,7 @@ struct Reader::Impl {
   std::chrono::nanoseconds used_before{}, time_max{};
   bool timed_out = false;
   std::stop_token stop;
+  RowSink* sink = nullptr;  // set during stream_rows()
   std::unique_ptr<const Catalog> catalog;
   std::string path, tables_path;
   ino_t tables_file = 0;  // inode of the attached tables.db
@@ -396,6 +391,18 @@ Result<void> Reader::Impl::collect(sqlite3_stmt* stmt, const QueryLimits& limits
   int code = sqlite3_step(stmt);
   const int columns = sqlite3_column_count(stmt);
   for (int i = 0; i < columns; ++i) table.columns.emplace_back(sqlite3_column_name(stmt, i));
+  if (sink != nullptr) {
+    sink->begin(table.columns);
+    std::vector<ValueView> cells(table.columns.size());
+    for (; code == SQLITE_ROW; code = sqlite3_step(stmt)) {
+      for (int i = 0; i < columns; ++i)
+        cells[static_cast<std::size_t>(i)] = view_of_cell(sqlite3_column_value(stmt, i));
+      DUNLIN_ASSIGN(const bool delivered, sink->add(cells));
+      if (!delivered) continue;
+      began = Clock::now();
+      used_before = processor_time();
+    }
+  }
   std::size_t bytes = 0;
   for (; code == SQLITE_ROW; code = sqlite3_step(stmt)) {
     std::vector<Value> row;
@@ -520,6 +527,14 @@ Result<void> Reader::export_rows(const std::string& sql, std::chrono::millisecon
   const QueryLimits part{.rows_max = 1'000, .bytes_max = 1 << 20, .time_max = time_max};
   DUNLIN_ASSIGN(const Table last, impl_->query(sql, parameters, part, take));
   return take(last);
+}
+
+Result<void> Reader::stream_rows(const std::string& sql, std::span<const Value> parameters,
+                                 RowSink& sink, std::chrono::milliseconds time_max) {
+  impl_->sink = &sink;
+  const Result<Table> done = impl_->query(sql, parameters, {.time_max = time_max}, {});
+  impl_->sink = nullptr;
+  return done.ok() ? Result<void>() : done.error();
 }
 
 Result<std::optional<Reader::Span>> Reader::span_of(const std::string& stream) {

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "common/query/request.h"
+#include "common/query/row_sink.h"
 #include "dunlin/result.h"
 #include "dunlin/sql.h"
 
@@ -70,6 +71,11 @@ class Reader {
   using TakeRows = std::function<Result<void>(const Table& part)>;
   Result<void> export_rows(const std::string& sql, std::chrono::milliseconds time_max,
                            const TakeRows& take, std::span<const Value> parameters = {});
+
+  // Like export_rows(), but copies no values. `time_max` limits the time until the sink delivers
+  // its next part, and not the whole query. The sink must end a query that goes on for too long.
+  Result<void> stream_rows(const std::string& sql, std::span<const Value> parameters, RowSink& sink,
+                           std::chrono::milliseconds time_max = QueryLimits().time_max);
 
   // Answers a request with the columns time, node, name, field, count, mean, min, max, sum, first,
   // last and tags, as series() does in SQL (series_table.h). `tags` is a JSON object; in a group it

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <string>
 #include <vector>
 
@@ -18,5 +19,12 @@ struct Reading {
   std::uint64_t logged = 0;
   Tags tags = {};  // `fields` has no tags
 };
+
+// Returns whether a reading meets all conditions.
+inline bool has_tags(const Reading& reading, const std::vector<TagCondition>& conditions) {
+  return std::ranges::all_of(conditions, [&](const TagCondition& condition) {
+    return std::ranges::count(condition.values, tag_value(reading.tags, condition.key)) > 0;
+  });
+}
 
 }  // namespace dunlin::query

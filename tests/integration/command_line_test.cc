@@ -196,6 +196,25 @@ TEST_F(CommandLine, ImportsOnceAndExportsMoreThanOneAnswerHolds) {
                  " | awk -F, 'NR > 1 { print $3 + 0 }' | cmp - <(seq 25000)"),
               "")
         << how;
+  for (const std::string& how : {std::string(), "--url " + http(), "--url " + https()}) {
+    EXPECT_EQ(sh("dunlin sql 'SELECT time, n FROM stream_big' " + how + " | wc -l"), "25001\n")
+        << how;
+    const std::string broken =
+        sh("dunlin sql -o csv \"SELECT time, iif(n < 20000, n, json(name)) FROM stream_big \" " +
+           how + " 2>&1 | tail -n 3");
+    EXPECT_THAT(broken, ContainsRegex("incomplete.*malformed JSON")) << how;
+  }
+}
+
+TEST_F(CommandLine, CurlSeesAnErrorInTheMiddleOfAResult) {
+  folder_.write(
+      "query.json",
+      R"({"sql": "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT iif(i < 50000, i, json('{' || i)) FROM n"})");
+  for (const std::string format : {"csv", "json"}) {
+    EXPECT_EQ(sh("curl -s -d @query.json -o result " + http() + "/v1/sql?format=" + format +
+                 "; echo $?; tail -n 1 result | jq -r .code"),
+              "18\ninvalid_argument\n");
+  }
 }
 
 TEST_F(CommandLine, FindsANodeByOptionThenEnvironmentThenContext) {
@@ -337,7 +356,7 @@ TEST_F(CommandLine, ExplainsCommonErrorsInSql) {
   const auto sql = [&](const std::string& text) {
     return sh("dunlin sql --config agent.toml <" + folder_.write("query.sql", text));
   };
-  EXPECT_THAT(sql("SELECT * FROM air"), HasSubstr("did you mean stream_air?"));
+  EXPECT_THAT(sql("SELECT * FROM ari"), HasSubstr("did you mean air?"));
   EXPECT_THAT(sql("SELECT avg(\"typo\") FROM stream_air"), HasSubstr("no such column"));
   EXPECT_THAT(sql("SELECT * FROM stream_bed-room"), HasSubstr("brackets"));
   EXPECT_THAT(sql("DELETE FROM stream_air"), HasSubstr("cannot change or delete readings"));

@@ -289,29 +289,27 @@ TEST_F(HttpApiTest, SqlReadsTheLogAlone) {
   EXPECT_FALSE(std::filesystem::exists(loot));
 }
 
-TEST_F(HttpApiTest, AnEndlessResultIsCutOff) {
-  const json table =
-      rows("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT i FROM n");
-  EXPECT_EQ(table.at("rows").size(), 10'000U);
-  EXPECT_EQ(table.at("truncated"), true);
+TEST_F(HttpApiTest, DeepNestingDoesNoHarm) {
   // SQLite up to 3.45 refuses 8000 nested parentheses and later versions may accept them, so allow
   // both results.
   const std::string deep = ask("SELECT " + std::string(8'000, '(') + "1" + std::string(8'000, ')'));
   EXPECT_TRUE(deep == "200" || deep == "400 invalid_argument") << deep;
 }
 
-TEST_F(HttpApiTest, AnEndlessQueryHoldsUpQueriesAlone) {
+TEST_F(HttpApiTest, AnEndlessQueryHoldsUpNothingAndTimesOut) {
   auto endless = std::async(std::launch::async, [&] {
     return ask(
         "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n");
   });
-  EXPECT_TRUE(test::eventually([&] { return ask("SELECT 1") == "503 busy"; }));
+  EXPECT_TRUE(test::eventually([&] {
+    return test::http_get(port(), "/metrics")->body.find("dunlin_queries_running 1\n") !=
+           std::string::npos;
+  }));
   EXPECT_EQ(test::http_get(port(), "/healthz")->status, 200);
   const std::string page = test::http_get(port(), "/metrics")->body;
   EXPECT_NE(page.find("dunlin_readings_unlisted{reason=\"unknown\"} 1\n"), std::string::npos);
-  EXPECT_EQ(ask("SELECT 1"), "503 busy") << "the page did not wait for the query";
-  EXPECT_EQ(endless.get(), "503 timeout");
   EXPECT_EQ(ask("SELECT 1"), "200");
+  EXPECT_EQ(endless.get(), "503 timeout");
 }
 
 TEST_F(HttpApiTest, BodiesOfAnotherShapeAreRefused) {

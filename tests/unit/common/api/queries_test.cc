@@ -5,6 +5,7 @@
 
 #include "common/api/quota_watch.h"
 #include "gateway/summaries/summary_writer.h"
+#include "tests/support/eventually.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::api {
@@ -30,7 +31,18 @@ class SeriesEndpoint : public storage::fleet::FleetTest {
   }
   http::Response ask(std::multimap<std::string, std::string> query) {
     query.emplace("stream", "air");
-    return queries_.series({.method = "GET", .path = "/v1/series", .query = std::move(query)});
+    const http::Response first = queries_.series({.query = std::move(query)});
+    if (!first.deferred) return first;
+    http::Response response;
+    using End = http::Deferred::Output::End;
+    for (End end = End::not_yet; end == End::not_yet;) {
+      if (!test::eventually([&] { return first.deferred->has_output(); })) return {.status = 0};
+      http::Deferred::Output output = first.deferred->take();
+      if (output.head) response = *output.head;
+      response.body += output.body;
+      end = output.end;
+    }
+    return response;
   }
   // Returns the hour, the node and the mean of each row.
   std::string rows(std::multimap<std::string, std::string> query) {
@@ -92,16 +104,17 @@ TEST_F(SeriesEndpoint, WritesCsv) {
   const http::Response response =
       ask({{"format", "csv"}, {"node", first_.node()}, {"to", std::to_string(kNoon)}});
   EXPECT_EQ(response.content_type, "text/csv; charset=utf-8");
-  EXPECT_EQ(response.body, "time,node,name,field,count,mean,min,max\r\n" + std::to_string(kNoon) +
-                               "," + first_.node() + ",node,t,2,2.0,1.0,3.0\r\n");
+  EXPECT_EQ(response.body, "time,node,name,field,count,mean,min,max,tags\r\n" +
+                               std::to_string(kNoon) + "," + first_.node() +
+                               ",node,t,2,2.0,1.0,3.0,{}\r\n");
 }
 
 TEST_F(SeriesEndpoint, GivesTheValuesThatAreAskedFor) {
   const http::Response response = ask(
       {{"format", "csv"}, {"node", first_.node()}, {"bucket", "1d"}, {"values", "last,first,sum"}});
-  EXPECT_EQ(response.body, "time,node,name,field,last,first,sum\r\n" +
+  EXPECT_EQ(response.body, "time,node,name,field,last,first,sum,tags\r\n" +
                                std::to_string(kNoon - 12 * kHour) + "," + first_.node() +
-                               ",node,t,5,1,9.0\r\n");
+                               ",node,t,5,1,9.0,{}\r\n");
 }
 
 TEST_F(SeriesEndpoint, NamesEachError) {
@@ -114,10 +127,19 @@ TEST_F(SeriesEndpoint, NamesEachError) {
   EXPECT_EQ(ask({{"from", "noon"}}).status, 400);
 }
 
-TEST_F(SeriesEndpoint, RefusesCsvThatWouldBeCut) {
-  const http::Response response = ask({{"format", "csv"}, {"bucket", "200ms"}, {"fill", "null"}});
-  EXPECT_EQ(response.status, 413);
-  EXPECT_NE(response.body.find("the answer has more than"), std::string::npos) << response.body;
+TEST_F(SeriesEndpoint, HasNoRowLimit) {
+  Origin third(*store_, 3);
+  third.define(1, 1, {"air", {{"t", FieldType::int64, "Cel", 0}}});
+  for (std::int64_t entry = 0; entry < 101; ++entry) {
+    std::vector<storage::fleet::IntegerRow> readings;
+    for (std::int64_t i = 0; i < 1000; ++i)
+      readings.push_back({kNoon + (entry * 1000 + i) * 1000, {i}});
+    third.append({integers(1, readings)});
+  }
+  third.flush();
+  const http::Response response =
+      ask({{"format", "csv"}, {"bucket", "1ms"}, {"node", third.node()}});
+  EXPECT_EQ(std::ranges::count(response.body, '\n'), 101'001);
 }
 
 TEST_F(SeriesEndpoint, OneRowCannotOutlastTheTimeLimitOrAStop) {

@@ -2,7 +2,11 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
+#include <cmath>
 #include <limits>
+#include <nlohmann/json.hpp>
+#include <random>
 
 namespace dunlin::query {
 namespace {
@@ -32,7 +36,7 @@ TEST(FormatTable, TextAlignsByCharactersAndReportsOmittedRows) {
             "ort   n\n"
             "Düne  1\n"
             "x     2\n"
-            "(only the first 2 rows; csv and json have all)\n");
+            "(only the first 2 rows)\n");
 }
 
 TEST(FormatTable, TextCannotSteerATerminal) {
@@ -60,6 +64,36 @@ TEST(FormatTable, RealsReadBack) {
   const Table table{
       .columns = {"x"}, .rows = {{third}, {1e300}, {1e21}, {0.1}}, .truncated = false};
   EXPECT_EQ(format_csv(table), "x\r\n0.3333333333333333\r\n1e+300\r\n1e+21\r\n0.1\r\n");
+}
+
+TEST(FormatTable, RealsHaveTheDigitsThatAnotherLibraryReadsBack) {
+  std::mt19937_64 random(1);
+  for (int i = 0; i < 20'000; ++i) {
+    const auto digits = static_cast<double>(static_cast<std::int64_t>(random()) >> (random() % 64));
+    const double value = digits / std::pow(10.0, static_cast<double>(random() % 10));
+    const std::string text = plain_text(value);
+    ASSERT_EQ(std::strtod(text.c_str(), nullptr), value) << text;
+    ASSERT_TRUE(nlohmann::json::parse(text).is_number_float()) << text;
+  }
+  EXPECT_EQ(plain_text(100'000.0) + " " + plain_text(-0.000012) + " " + plain_text(1e12),
+            "100000.0 -0.000012 1000000000000.0");
+}
+
+TEST(FormatTable, ALongTextTableHasOneHeaderAndAllRows) {
+  std::string text;
+  RowWriter writer(RowWriter::Format::text, [&](const std::string& part) {
+    text += part;
+    return Result<void>();
+  });
+  writer.begin({"n"});
+  for (std::int64_t n = 0; n < 25'000; ++n) {
+    const ValueView row[] = {n};
+    ASSERT_TRUE(writer.add(row).ok());
+  }
+  EXPECT_FALSE(text.empty());
+  text += writer.finish();
+  EXPECT_EQ(std::ranges::count(text, '\n'), 25'001);
+  EXPECT_TRUE(text.starts_with("n\n   0\n") && text.ends_with("\n24999\n"));
 }
 
 TEST(FormatTable, WritesValidJsonForEveryValue) {

@@ -131,17 +131,21 @@ TEST_F(QueryTest, AnExportHasAllRowsInParts) {
   const std::string numbers =
       "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 25000) SELECT i FROM n";
   for (const bool json : {false, true}) {
-    PartFormatter formatter(json);
     std::string text;
+    RowWriter writer(json ? RowWriter::Format::json : RowWriter::Format::csv,
+                     [&](const std::string& part) {
+                       text += part;
+                       return Result<void>();
+                     });
+    ASSERT_TRUE(reader.stream_rows(numbers, {}, writer).ok());
+    text += writer.finish();
     std::size_t rows = 0, largest = 0;
     const auto take = [&](const Table& part) -> Result<void> {
       rows += part.rows.size();
       largest = std::max(largest, part.rows.size());
-      text += formatter.part(part);
       return {};
     };
     ASSERT_TRUE(reader.export_rows(numbers, std::chrono::minutes(1), take).ok());
-    text += formatter.end();
     EXPECT_EQ(rows, 25'000u);
     EXPECT_LE(largest, 1'000u);
     const Table whole = reader.query(numbers, {}, {.rows_max = 30'000}).value();

@@ -1,0 +1,278 @@
+#include "common/api/series_endpoint.h"
+
+#include <algorithm>
+#include <sstream>
+
+#include "common/api/replaced_nodes.h"
+#include "common/base/time_parser.h"
+#include "common/base/wall_clock.h"
+#include "common/query/series_table.h"
+
+namespace dunlin::api {
+
+namespace {
+
+using query::SeriesRequest;
+
+// The columns of Reader::series(). The aggregates lie between `field` and `tags`.
+constexpr std::string_view kSeriesColumns[] = {"time", "node", "name", "field", "count", "mean",
+                                               "min",  "max",  "sum",  "first", "last",  "tags"};
+constexpr std::size_t kCountColumn = 4, kFirstColumn = 9, kLastColumn = 10, kTagsColumn = 11;
+constexpr std::int64_t kSummaryMicros = 3'600'000'000;
+// Times more than 73,000 years from 1970 are refused, so that their differences cannot overflow.
+constexpr std::int64_t kFarthest = std::int64_t{1} << 61;
+
+// Splits a list at its commas, and removes the blanks around each item.
+std::vector<std::string> items_of(const std::string& list) {
+  std::vector<std::string> items;
+  std::istringstream in(list);
+  for (std::string item; std::getline(in >> std::ws, item, ',');)
+    items.push_back(item.substr(0, item.find_last_not_of(" \t") + 1));
+  return items;
+}
+
+std::vector<std::string> parameters_named(const http::Request& request, const char* name) {
+  std::vector<std::string> values;
+  for (const auto& [key, value] : request.query)
+    if (key == name) values.push_back(value);
+  return values;
+}
+
+// Returns the range of time that a request asks for. An end that the request leaves open is that of
+// the stored readings if `narrow` is set, and else far away.
+Result<query::Reader::Span> range_of(query::Reader& reader, const http::Request& request,
+                                     bool narrow) {
+  const auto from = request.parameter("from"), to = request.parameter("to");
+  query::Reader::Span range{-kFarthest, kFarthest};
+  if (narrow && (!from || !to)) {
+    DUNLIN_ASSIGN(const auto all, reader.span_of(*request.parameter("stream")));
+    range = all.value_or(query::Reader::Span{0, from ? utc_now() : 0});
+  }
+  if (from) {
+    DUNLIN_ASSIGN(range.first, parse_time_argument(*from));
+  }
+  if (to) {
+    DUNLIN_ASSIGN(range.last, parse_time_argument(*to));
+  }
+  if (std::min(range.first, range.last) < -kFarthest ||
+      std::max(range.first, range.last) > kFarthest)
+    return {Errc::invalid_argument, "from or to is too far from 1970"};
+  return range;
+}
+
+// Returns a bucket length in microseconds that divides `range` into at most `points` buckets.
+Result<std::int64_t> bucket_for(const std::string& points, const query::Reader::Span& range) {
+  constexpr std::int64_t kPointsMax = 10'000;
+  const std::int64_t count = std::strtoll(points.c_str(), nullptr, 10);
+  if (count < 2 || count > kPointsMax)
+    return {Errc::invalid_argument, "points must be a number from 2 to 10000"};
+  // Buckets begin at multiples of their length, so the range may overlap one extra bucket.
+  const std::int64_t micros = std::max<std::int64_t>(range.last - range.first, 0) / (count - 1) + 1;
+  // Round buckets above an hour up to whole hours, so that the hourly summaries can answer.
+  const std::int64_t unit = micros > kSummaryMicros ? kSummaryMicros : 1000;
+  return std::min((micros + unit - 1) / unit * unit, kFarthest);
+}
+
+// Returns the indices of the columns that the answer has.
+Result<std::vector<std::size_t>> columns_of(const http::Request& request) {
+  const Error unknown{Errc::invalid_argument,
+                      "values are count, mean, min, max, sum, first and last"};
+  std::vector<std::size_t> columns{0, 1, 2, 3};
+  for (const std::string& name :
+       items_of(request.parameter("values").value_or("count,mean,min,max"))) {
+    const auto index =
+        static_cast<std::size_t>(std::ranges::find(kSeriesColumns, name) - kSeriesColumns);
+    if (index < kCountColumn || index > kLastColumn) return unknown;
+    columns.push_back(index);
+  }
+  if (columns.size() == kCountColumn) return unknown;
+  columns.push_back(kTagsColumn);
+  return columns;
+}
+
+UtcMicros bucket_start(const SeriesRequest& question, UtcMicros time) {
+  return time - (time % question.bucket + question.bucket) % question.bucket;
+}
+
+Result<query::Table> series_by_sql(query::Reader& reader, const SeriesRequest& question,
+                                   const query::QueryLimits& limits) {
+  if (!question.where.empty() || question.group_by)
+    return {Errc::unsupported, "series() has no tags"};
+  std::string fields;
+  for (const std::string& field : question.fields) fields += (fields.empty() ? "" : ",") + field;
+  const bool fills = question.fill != SeriesRequest::Fill::none;
+  SqlValues values{question.stream, fields.empty() ? "*" : fields,
+                   std::to_string(question.bucket / 1000) + "ms"};
+  if (fills) values.emplace_back(question.fill == SeriesRequest::Fill::null ? "null" : "previous");
+  std::string sql = std::string("SELECT time, node, name, field, count, mean, min, max, sum, ") +
+                    (question.ends ? "first, last" : "NULL, NULL") + ", '{}' FROM series(?, ?, ?" +
+                    (fills ? ", ?" : "") + ") WHERE time >= ? AND time <= ?";
+  values.emplace_back(question.time_min);
+  values.emplace_back(question.time_max);
+  for (const auto& [column, texts] :
+       {std::pair("node", question.nodes), {"name", question.names}}) {
+    if (texts.empty()) continue;
+    sql += std::string(" AND ") + column + " IN (?";
+    for (std::size_t i = 1; i < texts.size(); ++i) sql += ", ?";
+    sql += ")";
+    values.insert(values.end(), texts.begin(), texts.end());
+  }
+  return reader.query(sql, values, limits);
+}
+
+Result<SeriesRequest> question_of(query::Reader& reader, const http::Request& request) {
+  const auto bucket = request.parameter("bucket"), points = request.parameter("points");
+  SeriesRequest question{.stream = request.parameter("stream").value_or(""),
+                         .nodes = parameters_named(request, "node"),
+                         .names = parameters_named(request, "name"),
+                         .where = tag_conditions_of(request)};
+  if (question.stream.empty() || (bucket && points))
+    return {Errc::invalid_argument, "name a stream; give bucket or points, not both"};
+  if (const std::string fields = request.parameter("fields").value_or("*"); fields != "*") {
+    question.fields = items_of(fields);
+    if (question.fields.empty()) return {Errc::invalid_argument, "fields names no field"};
+  }
+  for (const std::string& list : parameters_named(request, "group_by")) {
+    if (!question.group_by) question.group_by.emplace();
+    std::ranges::move(items_of(list), std::back_inserter(*question.group_by));
+  }
+  const std::string by_device = request.parameter("by_device").value_or("false");
+  if (by_device != "true" && by_device != "false")
+    return {Errc::invalid_argument, "by_device is true or false"};
+  question.by_device = by_device == "true";
+  if (const auto fill = request.parameter("fill")) {
+    if (*fill != "null" && *fill != "previous")
+      return {Errc::invalid_argument, "fill is null or previous"};
+    question.fill = *fill == "null" ? SeriesRequest::Fill::null : SeriesRequest::Fill::previous;
+  }
+  DUNLIN_ASSIGN(const query::Reader::Span range, range_of(reader, request, points.has_value()));
+  DUNLIN_ASSIGN(question.bucket,
+                points ? bucket_for(*points, range) : query::bucket_length(bucket.value_or("1h")));
+  // The buckets at both ends count as a whole.
+  question.time_min = bucket_start(question, range.first);
+  question.time_max = bucket_start(question, range.last) + question.bucket - 1;
+  return question;
+}
+
+class SeriesAnswer {
+ public:
+  SeriesAnswer(query::Reader& reader, const std::string& database, const query::History& history,
+               std::vector<std::size_t> columns, ResultStream& out)
+      : reader_(reader),
+        database_(database),
+        history_(history),
+        columns_(std::move(columns)),
+        out_(out) {}
+
+  // Sends the rows for a request. If they do not fit into memory, sends each half of its time.
+  Result<void> send(const SeriesRequest& question) {
+    Result<query::Table> table = series_by_sql(reader_, question, {.rows_max = kRowsInMemory});
+    if (table.ok() && !table->truncated && history_) DUNLIN_TRY(add_older(*table, question));
+    if (table.ok() && !table->truncated) return send_rows(*table);
+    if (!table.ok() && table.error().code != Errc::too_large) return table.error();
+    table =
+        Error{Errc::too_large, "the answer is too large; select fewer series, or ask without fill"};
+    if (question.fill != SeriesRequest::Fill::none ||
+        question.time_max - question.time_min < question.bucket)
+      return table.error();
+    DUNLIN_ASSIGN(const UtcMicros middle, middle_of(question));
+    SeriesRequest half = question;
+    half.time_max = middle - 1;
+    DUNLIN_TRY(send(half));
+    half.time_min = middle;
+    half.time_max = question.time_max;
+    return send(half);
+  }
+
+ private:
+  static constexpr std::size_t kRowsInMemory = 100'000;
+
+  // Returns the start of a bucket that divides a range of several buckets. Prefers the middle of
+  // the stored readings, because the range may be open.
+  Result<UtcMicros> middle_of(const SeriesRequest& question) {
+    DUNLIN_ASSIGN(const auto stored, reader_.span_of(question.stream));
+    UtcMicros first = question.time_min, last = question.time_max;
+    if (stored &&
+        std::min(last, stored->last) - std::max(first, stored->first) >= question.bucket) {
+      first = std::max(first, stored->first);
+      last = std::min(last, stored->last);
+    }
+    return std::max(bucket_start(question, first + (last - first) / 2),
+                    bucket_start(question, first) + question.bucket);
+  }
+
+  // Adds the readings that only the output of a sink still has.
+  Result<void> add_older(query::Table& table, SeriesRequest question) {
+    question.time_min = std::max<UtcMicros>(question.time_min, 0);
+    if (question.time_max >= kFarthest) question.time_max = utc_now();
+    const bool tagged = !question.where.empty() || question.group_by ||
+                        std::ranges::any_of(table.rows, [](const SqlValues& row) {
+                          return row[kTagsColumn] != SqlValue("{}");
+                        });
+    if (question.ends || question.fill != SeriesRequest::Fill::none || tagged) {
+      DUNLIN_ASSIGN(const UtcMicros complete, query::complete_since(reader_));
+      if (question.time_min >= complete) return {};
+      return out_.set_incomplete(
+          tagged ? "series with tags cover only the gateway's own readings"
+                 : "first, last and fill cover only the gateway's own readings");
+    }
+    const Result<void> added =
+        query::add_history(table, reader_, history_, replacements_of(database_),
+                           {question.stream, question.fields, question.nodes, question.bucket,
+                            question.time_min, question.time_max + 1, query::kSeriesLinesMax},
+                           question.names);
+    for (SqlValues& row : table.rows) {
+      row.resize(kTagsColumn);
+      row.emplace_back("{}");
+    }
+    if (added.ok()) return {};
+    return out_.set_incomplete("older readings may be missing, because " + added.error().context);
+  }
+
+  Result<void> send_rows(query::Table& table) {
+    const auto key = [](const SqlValues& row) { return std::tie(row[0], row[2], row[1]); };
+    if (!std::ranges::is_sorted(table.rows, {}, key)) std::ranges::stable_sort(table.rows, {}, key);
+    std::vector<query::ValueView> cells(columns_.size());
+    for (const SqlValues& row : table.rows) {
+      for (std::size_t i = 0; i < cells.size(); ++i) cells[i] = query::view_of(row[columns_[i]]);
+      DUNLIN_TRY(out_.rows().add(cells));
+    }
+    return {};
+  }
+
+  query::Reader& reader_;
+  const std::string& database_;
+  const query::History& history_;
+  const std::vector<std::size_t> columns_;
+  ResultStream& out_;
+};
+
+}  // namespace
+
+std::vector<query::TagCondition> tag_conditions_of(const http::Request& request) {
+  constexpr std::string_view kPrefix = "tag.";
+  std::vector<query::TagCondition> conditions;
+  for (const auto& [name, value] : request.query) {
+    if (!name.starts_with(kPrefix)) continue;
+    const std::string key = name.substr(kPrefix.size());
+    if (conditions.empty() || conditions.back().key != key) conditions.push_back({key, {}});
+    conditions.back().values.push_back(value);
+  }
+  return conditions;
+}
+
+Result<void> send_series(const http::Request& request, query::Reader& reader,
+                         const std::string& database, const query::History& history,
+                         ResultStream& out) {
+  DUNLIN_ASSIGN(SeriesRequest question, question_of(reader, request));
+  DUNLIN_ASSIGN(const std::vector<std::size_t> columns, columns_of(request));
+  std::vector<std::string> names;
+  for (const std::size_t column : columns) {
+    names.emplace_back(kSeriesColumns[column]);
+    question.ends = question.ends || column == kFirstColumn || column == kLastColumn;
+  }
+  out.rows().begin(names);
+  return SeriesAnswer(reader, database, history, columns, out).send(question);
+}
+
+}  // namespace dunlin::api

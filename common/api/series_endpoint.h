@@ -1,0 +1,17 @@
+#pragma once
+
+#include "common/api/result_stream.h"
+#include "common/query/history.h"
+
+namespace dunlin::api {
+
+// Answers GET /v1/series (docs/reference/http.md, "Series"). `database` is the path of the reader's
+// log.db. `history` may be empty. The caller finishes `out`.
+Result<void> send_series(const http::Request& request, query::Reader& reader,
+                         const std::string& database, const query::History& history,
+                         ResultStream& out);
+
+// Returns the conditions of a request's parameters tag.KEY=VALUE, one for each key.
+std::vector<query::TagCondition> tag_conditions_of(const http::Request& request);
+
+}  // namespace dunlin::api
