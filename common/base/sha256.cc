@@ -2,7 +2,15 @@
 
 #include <mbedtls/md.h>
 
+// These functions are deprecated. But their successors initialise OpenSSL, which costs an agent
+// 1.3 MB of memory.
+#define OPENSSL_SUPPRESS_DEPRECATED
+#include <openssl/sha.h>
+
+#include <atomic>
+
 #include "common/base/check.h"
+#include "common/base/openssl_sha256.h"
 
 namespace dunlin {
 
@@ -21,9 +29,25 @@ struct Context {
   Context& operator=(const Context&) = delete;
 };
 
+std::atomic<bool> hashes_with_openssl = false;
+
+Hash openssl_sha256(std::initializer_list<ByteView> parts) {
+  SHA256_CTX context;
+  SHA256_Init(&context);
+  for (const ByteView part : parts) SHA256_Update(&context, part.data(), part.size());
+  Hash hash;
+  SHA256_Final(hash.data(), &context);
+  return hash;
+}
+
 }  // namespace
 
+void use_openssl_sha256() {
+  hashes_with_openssl = true;
+}
+
 Hash sha256(std::initializer_list<ByteView> parts) {
+  if (hashes_with_openssl) return openssl_sha256(parts);
   thread_local Context context;
   DUNLIN_CHECK(mbedtls_md_starts(&context.md) == 0);
   for (ByteView part : parts) {
