@@ -6,8 +6,10 @@
 #include <cstring>
 #include <string>
 
+#include "common/base/big_endian.h"
 #include "common/base/check.h"
 #include "common/base/utf8.h"
+#include "common/codec/wrapping.h"
 
 namespace dunlin {
 
@@ -20,7 +22,69 @@ void append_head(Bytes& out, Encode encode) {
   const std::size_t size = encode(head, kHeadMax);
   out.insert(out.end(), head, head + size);
 }
+
+// The first bytes of items (RFC 8949, section 3).
+constexpr std::uint8_t kCborUint = 0x00, kCborNegative = 0x20, kCborText = 0x60, kCborArray = 0x80;
+constexpr std::uint8_t kCborFalse = 0xf4, kCborTrue = 0xf5, kCborNull = 0xf6, kCborDouble = 0xfb;
+
+// Writes the shortest head, and returns its end. May overwrite up to kHeadMax bytes.
+inline std::uint8_t* put_head(std::uint8_t* to, std::uint8_t major, std::uint64_t value) {
+  if (value < 24) {
+    *to = static_cast<std::uint8_t>(major | value);
+    return to + 1;
+  }
+  const int size_log = (value > 0xff) + (value > 0xffff) + (value > 0xffffffff);
+  *to = static_cast<std::uint8_t>(major | (24 + size_log));
+  put_be64(to + 1, value << (64 - (8 << size_log)));
+  return to + 1 + (1 << size_log);
+}
+
+inline std::uint8_t* put_integer(std::uint8_t* to, std::int64_t value) {
+  return value >= 0 ? put_head(to, kCborUint, to_unsigned(value))
+                    : put_head(to, kCborNegative, ~to_unsigned(value));
+}
+
+inline std::uint8_t* put_cell(std::uint8_t* to, const Rows& rows, const Cell& cell) {
+  switch (cell.kind) {
+    case Cell::Kind::missing:
+      *to = kCborNull;
+      break;
+    case Cell::Kind::boolean:
+      *to = cell.boolean ? kCborTrue : kCborFalse;
+      break;
+    case Cell::Kind::integer:
+      return put_integer(to, cell.integer);
+    case Cell::Kind::real: {
+      const auto bits = std::bit_cast<std::uint64_t>(cell.real);
+      *to = kCborDouble;
+      put_be64(to + 1, is_nan(bits) ? kCanonicalNan : bits);
+      return to + kHeadMax;
+    }
+    case Cell::Kind::text:
+      to = put_head(to, kCborText, cell.text_size);
+      std::memcpy(to, rows.text(cell).data(), cell.text_size);
+      return to + cell.text_size;
+  }
+  return to + 1;
+}
 }  // namespace
+
+void CborWriter::rows(const Rows& rows, std::int64_t base) {
+  const std::size_t fields = rows.fields();
+  std::size_t used = out_.size();
+  for (std::size_t row = 0; row < rows.size(); ++row) {
+    std::size_t room = (fields + 2) * kHeadMax;
+    for (std::size_t f = 0; f < fields; ++f) room += rows.cell(row, f).text_size;
+    // Grow in steps, so that most rows need no call of resize().
+    if (out_.size() < used + room)
+      out_.resize(used + room + (row + 1 < rows.size() ? std::size_t{1024} : 0));
+    std::uint8_t* to = put_head(out_.data() + used, kCborArray, fields + 1);
+    to = put_integer(to, wrapping_sub(rows.time(row), base));
+    for (std::size_t f = 0; f < fields; ++f) to = put_cell(to, rows, rows.cell(row, f));
+    used = static_cast<std::size_t>(to - out_.data());
+  }
+  out_.resize(used);
+}
 
 void CborWriter::array(std::uint64_t items) {
   append_head(out_, [count = static_cast<std::size_t>(items)](auto* p, std::size_t n) {

@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "dunlin/bytes.h"
+#include "dunlin/stream.h"
 
 namespace dunlin {
 
@@ -33,6 +34,9 @@ class CborWriter {
   void boolean(bool value);
   void null();
   void real(double value);
+  // Writes each row as an array of its time minus `base` and its cells. This is several times
+  // faster than the functions above.
+  void rows(const Rows& rows, std::int64_t base);
   void raw(ByteView item);  // appends an item that is already canonical CBOR
 
  private:

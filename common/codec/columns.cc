@@ -7,7 +7,6 @@
 #include <map>
 #include <queue>
 #include <string>
-#include <unordered_map>
 
 #include "common/base/check.h"
 #include "common/codec/cbor.h"
@@ -307,21 +306,21 @@ class Encoder {
 
   void write_texts() {
     if (texts_.empty()) return;
-    std::unordered_map<std::string_view, std::int64_t>
-        known;  // never iterated, so the output stays deterministic
+    // This hash table finds a text in `entries` by linear probing, as that of RealIndex does.
+    std::vector<std::uint32_t> table(std::bit_ceil(texts_.size() * 2));
+    const std::size_t mask = table.size() - 1;
     std::vector<std::string_view> entries;
     IntColumn sizes, indices;
-    std::int64_t last = 0;
+    indices.reserve(texts_.size());
     for (const std::string_view text : texts_) {
-      if (entries.empty() || text != entries[static_cast<std::size_t>(last)]) {
-        const auto [found, added] = known.try_emplace(text, to_signed(entries.size()));
-        if (added) {
-          entries.push_back(text);
-          sizes.push_back(to_signed(text.size()));
-        }
-        last = found->second;
+      std::size_t slot = std::hash<std::string_view>()(text) & mask;
+      while (table[slot] != 0 && entries[table[slot] - 1] != text) slot = (slot + 1) & mask;
+      if (table[slot] == 0) {
+        entries.push_back(text);
+        sizes.push_back(to_signed(text.size()));
+        table[slot] = static_cast<std::uint32_t>(entries.size());
       }
-      indices.push_back(last);
+      indices.push_back(table[slot] - 1);
     }
     append_varint(out_, entries.size());
     write_ints(sizes);

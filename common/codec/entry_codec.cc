@@ -14,21 +14,6 @@ namespace {
 // definition, and show the tag as a text field.
 constexpr std::uint8_t kTagDecimals = 18;
 
-void encode_cell(CborWriter& writer, const Rows& rows, const Cell& cell) {
-  switch (cell.kind) {
-    case Cell::Kind::missing:
-      return writer.null();
-    case Cell::Kind::integer:
-      return writer.integer(cell.integer);
-    case Cell::Kind::real:
-      return writer.real(cell.real);
-    case Cell::Kind::boolean:
-      return writer.boolean(cell.boolean);
-    case Cell::Kind::text:
-      return writer.text(rows.text(cell));
-  }
-}
-
 struct OpEncoder {
   CborWriter& w;
 
@@ -72,12 +57,7 @@ struct OpEncoder {
     }
     w.integer(op.base);
     w.array(op.rows.size());
-    for (std::size_t row = 0; row < op.rows.size(); ++row) {
-      w.array(op.rows.fields() + 1);
-      w.integer(wrapping_sub(op.rows.time(row), op.base));
-      for (std::size_t f = 0; f < op.rows.fields(); ++f)
-        encode_cell(w, op.rows, op.rows.cell(row, f));
-    }
+    w.rows(op.rows, op.base);
   }
   void operator()(const Lost& op) {
     w.array(4);

@@ -156,6 +156,32 @@ Bytes encode_segment(const SegmentInfo& info, const Payload& payload, const Sign
   return out;
 }
 
+std::size_t text_bytes_of(const Entry& entry) {
+  std::size_t bytes = 0;
+  for (const Op& op : entry.ops) {
+    const auto* samples = std::get_if<Samples>(&op);
+    for (std::size_t row = 0; samples != nullptr && row < samples->rows.size(); ++row) {
+      for (std::size_t f = 0; f < samples->rows.fields(); ++f)
+        bytes += samples->rows.cell(row, f).text_size;
+    }
+  }
+  return bytes;
+}
+
+// Returns how many entries at the start of a chain go into one segment. Texts are mostly tags,
+// which repeat, so a segment takes as many bytes of them again.
+std::size_t entries_of_segment(ChainView chain) {
+  const std::size_t most = std::min(chain.entries.size(), kSegmentEntriesMax);
+  std::size_t bytes = 0, text_bytes = 0, counted = 0;
+  for (std::size_t n = 0; n < most; ++n) {
+    bytes += chain.links[n].canonical_bytes;
+    if (n == 0 || bytes <= kSegmentTargetBytes) continue;
+    while (counted <= n) text_bytes += text_bytes_of(chain.entries[counted++]);
+    if (bytes > kSegmentTargetBytes + std::min(text_bytes, kSegmentTargetBytes)) return n;
+  }
+  return most;
+}
+
 // Encodes entries as one segment, or as two halves if one would be too large.
 Result<void> build(const LogId& log, const Hash& before, Seq needs, ChainView chain, Signer& signer,
                    std::vector<SegmentRecord>& out) {
@@ -222,11 +248,7 @@ Result<std::vector<SegmentRecord>> build_segments(const LogId& log, const Hash& 
   std::vector<SegmentRecord> out;
   Hash hash = before;
   while (!chain.entries.empty()) {
-    std::size_t n = 0;
-    for (std::size_t bytes = 0; n < chain.entries.size() && n < kSegmentEntriesMax; ++n) {
-      bytes += chain.links[n].canonical_bytes;
-      if (n > 0 && bytes > kSegmentTargetBytes) break;
-    }
+    const std::size_t n = entries_of_segment(chain);
     DUNLIN_TRY(build(log, hash, needs, chain.first(n), signer, out));
     hash = chain.links[n - 1].after;
     chain = chain.from(n);

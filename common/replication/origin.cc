@@ -24,12 +24,34 @@ constexpr std::size_t kSamplesOverhead = 32;
 // A write starts earlier when kWriteBytes of entries are waiting.
 constexpr Duration kWriteSpacing = milliseconds(2);
 constexpr std::size_t kWriteBytes = 64 * 1024;
+// Tags make readings several times larger, and compress well only among many readings. So while
+// full entries of tagged readings wait, the limits above and that of unwritten bytes are higher.
+constexpr std::size_t kBulkBytesMin = 16 * 1024;
+constexpr Duration kBulkWriteSpacing = milliseconds(25);
+constexpr std::size_t kBulkWriteBytes = 200 * 1024;
+constexpr std::size_t kBulkUnwrittenFactor = 8;
 // The node logs a warning if readings are still not on disk this long after their flush deadline.
 constexpr Duration kLate = seconds(1);
 constexpr Backoff kWriteRetry{seconds(1), seconds(30)};
 // After losing its database, a node closes the old logs that only gateways still store. It closes
 // at most this many, because peers accept only a limited number of logs from one node.
 constexpr std::ptrdiff_t kLogsNamedMax = 192;
+
+bool has_tags(const StreamSchema& schema) {
+  return std::ranges::count(schema.fields, FieldType::tag, &Field::type) > 0;
+}
+
+// Returns whether one of an origin's tracks has a large entry of tagged readings as its newest
+// unwritten one.
+bool has_bulk(const auto& tracks, const std::vector<Define>& defines) {
+  return std::ranges::any_of(tracks, [&](const auto& track) {
+    if (track.cut.empty() || track.cut.links.back().canonical_bytes < kBulkBytesMin) return false;
+    const auto* samples = std::get_if<Samples>(&track.cut.entries.back().ops.front());
+    if (samples == nullptr) return false;
+    const auto define = std::ranges::find(defines, samples->stream, &Define::id);
+    return define != defines.end() && has_tags(define->schema);
+  });
+}
 
 }  // namespace
 
@@ -126,7 +148,8 @@ Result<void> Origin::take(const Moment& now, const Append& append) {
   if (track.refusing)
     return {Errc::storage_full, "the log has reached its disk bound and refuses new readings"};
   if (track.trimming) return {Errc::backpressure, "old readings are being deleted to make room"};
-  if (unwritten_bytes_ > options_.unwritten_bytes_max) {
+  if (unwritten_bytes_ >
+      options_.unwritten_bytes_max * (has_tags(append.schema) ? kBulkUnwrittenFactor : 1)) {
     if (write_failed_) return {Errc::storage_full, "readings cannot be written to the disk"};
     // Force a flush: several logs together can fill the buffer while none reaches its own limit.
     flush(now);
@@ -217,6 +240,7 @@ Result<void> Origin::change(const Moment& now, const Change& change) {
 
 void Origin::flush(const Moment& now) {
   for (OwnTrack& track : tracks_) cut_pending(now, track);
+  if (has_bulk(tracks_, defines_)) wrote_at_ = now.mono - kBulkWriteSpacing;  // the caller waits
   start_write(now);
 }
 
@@ -300,7 +324,10 @@ void Origin::start_write(const Moment& now) {
   // Write a table change without delay, because its caller is waiting. A delay would gain nothing,
   // because only one change can be pending at a time.
   const bool urgent = change_ && !owner_of(change_->log).cut.empty();
-  if (!urgent && cut_bytes_ < kWriteBytes && now.mono < wrote_at_ + kWriteSpacing) return;
+  const bool bulk = has_bulk(tracks_, defines_);
+  if (!urgent && cut_bytes_ < (bulk ? kBulkWriteBytes : kWriteBytes) &&
+      now.mono < wrote_at_ + (bulk ? kBulkWriteSpacing : kWriteSpacing))
+    return;
   Result<OwnWrite> write = build_write();
   if (!write.ok()) return on_write_failed(now, write.error());
   write->token = c_.next_token();
@@ -632,8 +659,10 @@ std::optional<Instant> Origin::next_deadline() const {
   if (write_failed_) sooner(retry_at_);
   if (write_ && write_->due && !write_->late) sooner(*write_->due + kLate);
   if (!write_ && !write_failed_) {
-    if (has_work()) sooner(wrote_at_ + kWriteSpacing);
-    if (acks_due_) sooner(*acks_due_);
+    if (has_work())
+      sooner(wrote_at_ + (has_bulk(tracks_, defines_) ? kBulkWriteSpacing : kWriteSpacing));
+    // Acknowledgements wait for the next write, if entries are waiting for it.
+    if (acks_due_ && !has_work()) sooner(*acks_due_);
   }
   return next;
 }

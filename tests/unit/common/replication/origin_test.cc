@@ -758,5 +758,34 @@ TEST_F(OriginTest, ATravellingAgentNeedsOnlyTheAckOfItsPresentGateway) {
   EXPECT_EQ(stored(own()).acked(), set_of(1, 2));
 }
 
+TEST_F(OriginTest, FullEntriesOfTaggedReadingsWaitForMoreUntilAFlush) {
+  start_linked();
+  const auto append_full_entry = [&] {
+    Append append{{"air", {{"room", FieldType::tag}, {"t"}}}, Rows(2), false, next_ticket()};
+    for (int i = 0; i < 1000; ++i) {
+      append.rows.begin_row(now_.utc);
+      append.rows.add_text("room " + std::to_string(i));
+      append.rows.add_real(i);
+    }
+    ASSERT_TRUE(step(std::move(append)).ok());
+  };
+  pass(1s);
+  append_full_entry();
+  serve();
+  for (int i = 0; i < 8; ++i) append_full_entry();
+  pass(5ms);
+  EXPECT_TRUE(take<Write>().empty());
+  ASSERT_TRUE(step(Flush{}).ok());
+  const auto writes = take<Write>();
+  ASSERT_EQ(writes.size(), 1u);
+  ASSERT_EQ(writes[0].segments.size(), 1u);
+  EXPECT_EQ(writes[0].segments[0].info.readings, 8000u);
+  finish(writes[0]);
+  append_full_entry();
+  EXPECT_TRUE(take<Write>().empty());
+  pass(25ms);
+  EXPECT_EQ(take<Write>().size(), 1u);
+}
+
 }  // namespace
 }  // namespace dunlin::replication
