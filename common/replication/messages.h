@@ -21,7 +21,7 @@ namespace dunlin::replication {
 // message's number on the wire. The MQTT topic identifies the sender.
 
 inline constexpr std::uint64_t kProtocolVersion = 1;  // major version; peers must match it
-inline constexpr std::uint64_t kProtocolMinor = 3;    // minor version; announced, but never checked
+inline constexpr std::uint64_t kProtocolMinor = 4;    // minor version; announced, but never checked
 
 enum class NodeState : std::uint64_t { down = 0, up = 1 };
 enum class Lane : std::uint64_t { live = 0, bulk = 1 };
