@@ -61,6 +61,20 @@ void add(Rows& rows, const Value& value) {
   std::visit(Adder{rows}, value);
 }
 
+// Tags depend only on ids, so that they use up no random numbers.
+void add_tags(StreamSchema& schema, std::uint64_t first_id) {
+  schema.fields.push_back({"tag.room", FieldType::tag});
+  if (first_id % 3 == 0) schema.fields.push_back({"tag.serial", FieldType::tag});
+  schema.fields.push_back({"tag.kind", first_id % 5 == 0 ? FieldType::text : FieldType::tag});
+}
+
+Value tag_of(const std::string& name, std::uint64_t id) {
+  if (name == "tag.serial") return std::to_string(id);
+  const std::uint64_t n = id % (name == "tag.room" ? 11 : 4);
+  if (n == 0) return {};
+  return std::string(n - 1, 'r');
+}
+
 }  // namespace
 
 void Sensors::evolve(Stream& stream) {
@@ -122,6 +136,7 @@ Sensors::Batch Sensors::next(std::size_t rows_max, UtcMicros now, bool since_boo
 
   Batch batch;
   batch.append.schema = arrange(stream);
+  if (which % 2 == 1) add_tags(batch.append.schema, next_id_);
   batch.append.rows = Rows(batch.append.schema.fields.size());
   batch.append.since_boot = since_boot;
   std::int64_t time = now;
@@ -134,10 +149,16 @@ Sensors::Batch Sensors::next(std::size_t rows_max, UtcMicros now, bool since_boo
     Reading reading{stream.name, time, since_boot, {}};
     batch.append.rows.begin_row(time);
     for (const Field& field : batch.append.schema.fields) {
-      const Value value = field.name == "id" ? Value(static_cast<std::int64_t>(id)) : draw(field);
+      const Value value = field.name == "id"               ? Value(static_cast<std::int64_t>(id))
+                          : field.name.starts_with("tag.") ? tag_of(field.name, id)
+                                                           : draw(field);
+      const auto* text = std::get_if<std::string>(&value);
+      if (field.type == FieldType::tag && text != nullptr && !text->empty())
+        reading.tags.emplace_back(field.name, *text);
       add(batch.append.rows, value);
       reading.values[field.name] = value;
     }
+    std::ranges::sort(reading.tags);
     batch.readings.emplace_back(id, std::move(reading));
   }
   return batch;
@@ -185,6 +206,7 @@ std::string compare(const Reading& appended, const StreamSchema& schema, const S
   if (samples.rows.time(row) != appended.time) return "has another time";
   if (samples.boot.has_value() != appended.since_boot) return "counts time from elsewhere";
   if (samples.rows.fields() != schema.fields.size()) return "has cells without fields";
+  if (tags_of(schema.fields, samples.rows, row) != appended.tags) return "is in another series";
   for (std::size_t f = 0; f < schema.fields.size(); ++f) {
     const auto value = appended.values.find(schema.fields[f].name);
     const Value expected = value == appended.values.end() ? Value{} : value->second;

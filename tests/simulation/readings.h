@@ -9,6 +9,7 @@
 #include "common/base/random.h"
 #include "common/base/time.h"
 #include "common/log/entry.h"
+#include "common/log/tags.h"
 #include "common/replication/io.h"
 
 namespace dunlin::simulation {
@@ -27,11 +28,13 @@ struct Reading {
   std::string stream;
   std::int64_t time = 0;
   bool since_boot = false;
-  std::map<std::string, Value> values;
+  std::map<std::string, Value> values;  // includes the tags
+  Tags tags = {};
 };
 
 // Makes random readings of a few streams whose schemas change: new, missing and reordered fields,
-// and more decimals. Some times are late, repeated or extreme.
+// and more decimals. Some times are late, repeated or extreme. Every second stream has tags,
+// some of which are missing, empty, unique, or a field at times.
 class Sensors {
  public:
   Sensors(std::uint64_t seed, std::uint64_t first_id) : random_(seed), next_id_(first_id) {}
