@@ -200,6 +200,7 @@ constexpr std::pair<const char*, const char*> kReadingOptions[] = {
     {"--time-format", "Read the times with this format, such as '%d.%m.%Y %H:%M'"},
     {"--timezone", "Read the times in this zone, such as Europe/Berlin (default: UTC)"},
     {"--column", "Take only this column, as 'NAME=FIELD:TYPE:UNIT'; repeat it for several"},
+    {"--tag", "Tell sensors apart by this column, or add a fixed KEY=VALUE; repeat it for several"},
     {"--delimiter", "Split the lines at this character"},
     {"--decimal", "Read this character as the decimal point"},
     {"--header", "Say with true or false whether the first line names the columns"},
@@ -225,8 +226,13 @@ void add_import_command(CLI::App& app, Command& chosen) {
     std::string key = name + 2;
     std::ranges::replace(key, '-', '_');
     const auto add = [options, key](const std::string& value) {
-      if (key == "column") options->columns.push_back(value);
-      if (key != "column") options->keys[key] = value;
+      if (key == "column") {
+        options->columns.push_back(value);
+      } else if (key == "tag") {
+        options->tags.push_back(value);
+      } else {
+        options->keys[key] = value;
+      }
     };
     command.app->add_option(name)->description(help)->each(add)->take_all()->excludes(table)->group(
         "Readings");

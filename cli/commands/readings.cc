@@ -146,7 +146,7 @@ Result<int> widen_field(const WidenOptions& options, const NodeArguments& args) 
 }
 
 struct AppendOptions {
-  std::vector<std::string> values;
+  std::vector<std::string> values, tags;
   std::string time;
 };
 
@@ -156,6 +156,15 @@ Result<int> append_reading(const AppendOptions& options, const NodeArguments& ar
     DUNLIN_ASSIGN(const UtcMicros time, time_from(options.time));
     columns.push_back("time");
     row.push_back(time);
+  }
+  json tags = json::array();
+  for (const std::string& pair : options.tags) {
+    const std::size_t equals = pair.find('=');
+    if (equals == std::string::npos || equals == 0 || equals + 1 == pair.size())
+      return {Errc::invalid_argument, "cannot read " + pair + "; write a tag like room=kitchen"};
+    tags.push_back(pair.substr(0, equals));
+    columns.push_back(tags.back());
+    row.push_back(pair.substr(equals + 1));
   }
   for (const std::string& pair : options.values) {
     const std::size_t equals = pair.find('=');
@@ -176,6 +185,7 @@ Result<int> append_reading(const AppendOptions& options, const NodeArguments& ar
     DUNLIN_ASSIGN(const auto agent, open_node(args.node));
     json body{{"stream", args.stream}, {"columns", columns}, {"rows", json::array({row})}};
     if (!options.time.empty()) body["time_unit"] = "us";
+    if (!tags.empty()) body["tags"] = tags;
     return agent->ask("/v1/readings", body);
   };
   // A script may have started the agent just now.
@@ -236,6 +246,10 @@ void add_reading_commands(CLI::App& app, Command& chosen) {
   command
       ->add_option("values", reading->values, "FIELD=VALUE, with a number, true, false or a text")
       ->required();
+  command
+      ->add_option("--tag", reading->tags,
+                   "Say which sensor measured, such as room=kitchen; repeat it for several tags")
+      ->allow_extra_args(false);
   command->add_option("--time", reading->time,
                       "Use this time in UTC, or an age such as 5m (default: now)");
 }

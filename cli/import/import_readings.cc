@@ -35,7 +35,16 @@ Result<std::unique_ptr<Input>> make_input(const ImportOptions& wanted) {
   std::string toml = "type = 'csv'\nfile = " + toml_text(wanted.file) + "\n";
   for (const auto& [key, value] : wanted.keys)
     toml += key + " = " + (key == "header" || key == "skip_rows" ? value : toml_text(value)) + "\n";
-  toml += "[columns]\n";
+  std::string tags, fixed_tags;
+  for (const std::string& tag : wanted.tags) {
+    const std::size_t cut = tag.find('=');
+    if (cut == tag.npos) {
+      tags += toml_text(tag) + ",";
+    } else {
+      fixed_tags += toml_text(tag.substr(0, cut)) + " = " + toml_text(tag.substr(cut + 1)) + "\n";
+    }
+  }
+  toml += "tags = [" + tags + "]\n[fixed_tags]\n" + fixed_tags + "[columns]\n";
   for (const std::string& column : wanted.columns) {
     const std::size_t cut = std::min(column.find('='), column.size());
     toml += toml_text(column.substr(0, cut)) + " = " +
@@ -145,7 +154,7 @@ class Counter final : public agent::InputSink {
     ++(text ? seen.texts : seen.numbers);
     if (text && seen.texts == 1) seen.first_text = excerpt(rows.text(cell));
     if (!seen.example.empty()) return;
-    seen.unit = field.unit;
+    seen.unit = field.type == FieldType::tag ? "(a tag)" : field.unit;
     if (text) seen.example = excerpt(rows.text(cell));
     if (cell.kind == Cell::Kind::boolean) seen.example = cell.boolean ? "true" : "false";
     double value = cell.kind == Cell::Kind::real ? cell.real : static_cast<double>(cell.integer);

@@ -15,6 +15,7 @@ struct ImportOptions {
   bool dry_run = false, yes = false;
   std::map<std::string, std::string> keys = {};  // settings of the input `csv`, such as "timezone"
   std::vector<std::string> columns = {};         // NAME=FIELD:TYPE:UNIT
+  std::vector<std::string> tags = {};            // COLUMN, or KEY=VALUE for a fixed tag
 };
 
 // Stores the readings of a batch that the database lacks, and returns their number. `copies` gives,

@@ -1,5 +1,6 @@
 #include "common/api/reading_endpoints.h"
 
+#include <algorithm>
 #include <cmath>
 #include <nlohmann/json.hpp>
 
@@ -47,6 +48,10 @@ bool is_int64(const json& value) {
 Result<void> add_value(const json& value, const Field& declared, Field& field, Rows& rows) {
   if (value.is_null()) {
     rows.add_missing();
+  } else if (declared.type == FieldType::tag) {
+    if (value.is_structured() || value.is_number_float())
+      return {Errc::invalid_argument, "write the value of the tag " + field.name + " as a text"};
+    rows.add_text(value.is_string() ? value.get<std::string>() : value.dump());
   } else if (value.is_boolean()) {
     rows.add_boolean(value.get<bool>());
     field.type = FieldType::boolean;
@@ -81,13 +86,30 @@ Result<UtcMicros> posted_time(const json& value, const std::string& unit) {
   return time * factor;
 }
 
+// Makes tags of the columns that the key `tags` names.
+Result<void> mark_tags(const json& body, std::vector<Field>& declared, std::vector<Field>& fields) {
+  if (body.contains("tags") && !body["tags"].is_array())
+    return {Errc::invalid_argument, R"(tags must name columns, as in "tags": ["room"])"};
+  for (const std::string& name : body.value("tags", std::vector<std::string>())) {
+    const auto field = std::ranges::find(fields, name, &Field::name);
+    if (field == fields.end())
+      return {Errc::invalid_argument, "tags names " + name + ", which is not among the columns"};
+    *field = {name, FieldType::tag};
+    declared[static_cast<std::size_t>(field - fields.begin())] = *field;
+  }
+  if (std::ranges::all_of(declared, [](const Field& f) { return f.type == FieldType::tag; }))
+    return {Errc::invalid_argument, "send at least one field beside the tags"};
+  return {};
+}
+
 // Throws if a key is missing or has the wrong type.
 Result<PostedReadings> posted_in(const json& body) {
   static const json::array_t kNoCopies;
   if (body.size() > 3 + body.count("units") + body.count("skip_known") + body.count("copies") +
-                        body.count("time_unit") + body.count("types"))
-    return {Errc::invalid_argument,
-            "the keys are stream, columns, rows, units, types, time_unit, skip_known and copies"};
+                        body.count("time_unit") + body.count("types") + body.count("tags"))
+    return {
+        Errc::invalid_argument,
+        "the keys are stream, columns, rows, tags, units, types, time_unit, skip_known and copies"};
   const std::string unit = body.value("time_unit", "");
   if (!unit.empty() && unit != "s" && unit != "ms" && unit != "us" && unit != "ns")
     return {Errc::invalid_argument, "time_unit is s, ms, us or ns"};
@@ -123,6 +145,7 @@ Result<PostedReadings> posted_in(const json& body) {
     if (!spec.ok()) return {Errc::invalid_argument, spec.error().context};
     declared[i] = {fields[i].name, spec->field.type, spec->field.unit, spec->field.decimals};
   }
+  DUNLIN_TRY(mark_tags(body, declared, fields));
   posted.rows = Rows(fields.size());
   for (const json& row : rows) {
     if (!row.is_array() || row.size() != columns.size())

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/base/text.h"
+#include "common/log/tags.h"
 #include "common/query/query.h"
 
 namespace dunlin::node {
@@ -38,6 +39,7 @@ std::string text_of(const Rows& rows, const Cell& cell, const Field& field) {
     case Cell::Kind::boolean:
       return text_of(cell.boolean ? 1 : 0);
     case Cell::Kind::text:
+      if (field.type == FieldType::tag && cell.text_size == 0) break;
       // SQL returns the digits that are too many for a decimal field as a number.
       if (const auto number = number_from<double>(rows.text(cell));
           field.type == FieldType::decimal && number && std::isfinite(*number))
@@ -55,6 +57,15 @@ std::string text_of(const query::Value& value) {
   return "";
 }
 
+// A tag equals a text field of the same name, as which an older version may have stored it.
+Result<void> add_tags(const query::Value& json, Values& values) {
+  const auto* text = std::get_if<std::string>(&json);
+  if (text == nullptr) return {};
+  DUNLIN_ASSIGN(const Tags tags, tags_from_json(*text));
+  for (const auto& [key, value] : tags) values[key] = 't' + value;
+  return {};
+}
+
 // Returns the stored readings at `times`, which must be sorted.
 Result<Readings> stored_readings(const std::string& path, const NodeId& node,
                                  const std::string& stream, const std::vector<std::int64_t>& times,
@@ -67,23 +78,27 @@ Result<Readings> stored_readings(const std::string& path, const NodeId& node,
     if (!place.empty()) ++found[std::exchange(reading, {})];
   };
   const std::string sql =
-      "SELECT epoch, seq, row, time, field, value FROM samples WHERE stream = '" + stream +
+      "SELECT epoch, seq, row, time, field, value, * FROM samples WHERE stream = '" + stream +
       "' AND node = '" + node.to_string() + "' AND time BETWEEN " + std::to_string(times.front()) +
       " AND " + std::to_string(times.back());
-  DUNLIN_TRY(reader.export_rows(sql, kExportTimeout, [&](const query::Table& part) -> Result<void> {
+  const auto take = [&](const query::Table& part) -> Result<void> {
     if (stop.stop_requested()) return {Errc::closed, "the program is stopping"};
+    const auto tags_at =
+        static_cast<std::size_t>(std::ranges::find(part.columns, "tags") - part.columns.begin());
     for (const std::vector<query::Value>& row : part.rows) {
       if (!std::ranges::binary_search(times, std::get<std::int64_t>(row[3]))) continue;
       if (!std::equal(place.begin(), place.end(), row.begin(), row.begin() + 3)) {
         end_reading();
         place.assign(row.begin(), row.begin() + 3);
         reading.first = std::get<std::int64_t>(row[3]);
+        if (tags_at < row.size()) DUNLIN_TRY(add_tags(row[tags_at], reading.second));
       }
       std::string value = text_of(row[5]);
       if (!value.empty()) reading.second[std::get<std::string>(row[4])] = std::move(value);
     }
     return {};
-  }));
+  };
+  DUNLIN_TRY(reader.export_rows(sql, kExportTimeout, take));
   end_reading();
   return found;
 }

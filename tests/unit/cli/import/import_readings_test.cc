@@ -100,5 +100,14 @@ TEST_F(ImportTest, DetectsTimes) {
   EXPECT_NE(found("a,b\n1,2\n").find("name it with --time"), std::string::npos);
 }
 
+TEST_F(ImportTest, EqualValuesOfDifferentSeriesAreAllStoredOnce) {
+  const std::string file =
+      folder_.write("a.csv", "time,room,v\n2024-01-01 10:00,07,1\n2024-01-01 10:00,7,1\n");
+  for (const char* site : {"site=north", "site=south", "site=north"})
+    ASSERT_TRUE(imports({.file = file, .yes = true, .tags = {"room", site}}));
+  EXPECT_EQ(count("a"), "4 1");
+  EXPECT_FALSE(imports({.file = file, .yes = true, .tags = {"rom"}}));
+}
+
 }  // namespace
 }  // namespace dunlin::cli

@@ -39,5 +39,18 @@ TEST(PostedReadings, DeclaredTypesStayAndKeepAllDigits) {
   EXPECT_EQ(posted.rows.cell(0, 2).decimals, 6);
 }
 
+TEST(PostedReadings, ColumnsMayBeTags) {
+  const auto post = [](const std::string& tags, const std::string& id) {
+    return parse_posted_readings(R"({"stream": "air", "columns": ["id", "t"], "tags": )" + tags +
+                                 R"(, "rows": [[)" + id + ", 1]]}");
+  };
+  const auto posted = post(R"(["id"])", "18446744073709551615").value();
+  EXPECT_EQ(posted.schema.fields[0], (Field{"id", FieldType::tag}));
+  EXPECT_EQ(posted.rows.text(posted.rows.cell(0, 0)), "18446744073709551615");
+  EXPECT_FALSE(post(R"(["id"])", "1.10").ok());
+  for (const char* tags : {R"(["room"])", R"(["id", "t"])", R"({"id": "1"})"})
+    EXPECT_FALSE(post(tags, "1").ok()) << tags;
+}
+
 }  // namespace
 }  // namespace dunlin::api

@@ -72,5 +72,25 @@ TEST(NewRows, NeedOneCellForEachField) {
   }
 }
 
+TEST(NewRows, TellSeriesApart) {
+  const test::TempDir folder;
+  const auto database = Database::open({.name = "test", .data_dir = folder.file("data")}).value();
+  const auto store = [&](FieldType type, std::initializer_list<std::string_view> rooms) {
+    Rows rows(2);
+    for (const std::string_view room : rooms) {
+      rows.begin_row(1000);
+      room == "none" ? rows.add_missing() : rows.add_text(room);
+      rows.add_real(21.5);
+    }
+    const std::size_t stored = database->append_new({"air", {{"room", type}, {"t"}}}, rows).value();
+    EXPECT_TRUE(database->flush(std::chrono::seconds(10)).ok());
+    return stored;
+  };
+  EXPECT_EQ(store(FieldType::text, {"attic"}), 1U);
+  EXPECT_EQ(store(FieldType::tag, {"attic", "hall", "none"}), 2U);
+  EXPECT_EQ(store(FieldType::tag, {"hall", ""}), 0U);
+  EXPECT_EQ(store(FieldType::tag, {"cellar"}), 1U);
+}
+
 }  // namespace
 }  // namespace dunlin::node
