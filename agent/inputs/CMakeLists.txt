@@ -20,7 +20,8 @@ dunlin_drivers(INPUT drivers
 
 dunlin_library(inputs COLD
   SOURCES
-    intake.cc registry.cc schedule.cc sensors.cc serial_port.cc
+    fixed_tags.cc intake.cc registry.cc schedule.cc sensors.cc serial_port.cc
     streams.cc sysfs.cc ${drivers}
   DEPS dunlin::formats dunlin::daemon Threads::Threads
   PRIVATE_DEPS dunlin_modbus)
+dunlin_hot_sources(streams.cc)

@@ -3,6 +3,7 @@
 #include <poll.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 
 #include "agent/inputs/schedule.h"
@@ -18,6 +19,17 @@ namespace {
 // A sensor sends a row at once, so a quote that stays open for this long is a stray one.
 constexpr Duration kSensorQuoteTimeout = std::chrono::seconds(5);
 constexpr int kQuotePollMs = 500;
+
+void add_tag_unless_set(Reading& reading, const std::string& key, const std::string& value) {
+  std::vector<NamedValue>& values = reading.values;
+  const auto own = std::ranges::find_if(
+      values, [&](const NamedValue& each) { return each.is_tag() && each.field.name == key; });
+  if (own != values.end() && !own->text.empty()) return;
+  // A later value replaces an earlier one of the same name.
+  const bool replaces = own != values.end();
+  reading.add_tag(key, value);
+  if (!replaces) std::rotate(values.begin(), values.end() - 1, values.end());
+}
 
 }  // namespace
 
@@ -63,6 +75,7 @@ Result<void> Intake::take(std::uint64_t number, const Result<std::string_view>& 
     return {};
   }
   for (Reading& reading : *readings) {
+    for (const auto& [key, value] : tags_) add_tag_unless_set(reading, key, value);
     const Result<void> taken = streams_.add(reading, stamp, sink_);
     if (!taken.ok() && taken.error().code == Errc::closed) return taken;
     if (!taken.ok()) reading.complain(taken.error());
@@ -93,7 +106,8 @@ Result<void> Intake::finish() {
   return state;
 }
 
-Result<void> Intake::take_message(std::string_view bytes, const Stamp& arrival) {
+Result<void> Intake::take_message(std::string_view bytes, const Stamp& arrival, Tags tags) {
+  tags_ = std::move(tags);
   arrival_ = arrival;
   DUNLIN_TRY(whole_messages_ ? take(0, bytes) : feed(bytes));
   return finish();

@@ -7,6 +7,7 @@
 #include "agent/inputs/streams.h"
 #include "common/formats/lines.h"
 #include "common/formats/parser.h"
+#include "common/log/tags.h"
 
 namespace dunlin::agent {
 
@@ -44,8 +45,9 @@ class Intake {
   // These three leave it to the caller to flush the streams.
   Result<void> feed(std::string_view bytes);
   Result<void> finish();
-  // Takes all bytes of the source at once. Readings without a time get `arrival`.
-  Result<void> take_message(std::string_view bytes, const Stamp& arrival);
+  // Takes all bytes of the source at once. Readings without a time get `arrival`. All readings get
+  // `tags`, unless they have a tag of that name themselves.
+  Result<void> take_message(std::string_view bytes, const Stamp& arrival, Tags tags = {});
 
   // Skips the first line, which may be incomplete.
   void begin_in_the_middle() { skip_ = true; }
@@ -74,6 +76,7 @@ class Intake {
   SelfDefiningStreams& streams_;
   InputSink& sink_;
   std::optional<Stamp> arrival_;
+  Tags tags_;
   bool skip_ = false;
   LineSplitter lines_{kLineBytesMax, std::bind_front(&Parser::csv_delimiter, parser_.get())};
 };

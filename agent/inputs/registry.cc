@@ -2,6 +2,7 @@
 #include <map>
 #include <mutex>
 
+#include "agent/inputs/fixed_tags.h"
 #include "agent/inputs/input.h"
 #include "agent/inputs/list.h"
 
@@ -33,7 +34,9 @@ Result<std::unique_ptr<Input>> make_input(config::Table& table) {
   }
   const auto found = kFactories.find(table.choice("type", "", input_types()));
   if (found == kFactories.end()) return Error{Errc::config, where + ": unknown type of input"};
-  return found->second(table);
+  Tags tags = fixed_tags_key(table);
+  DUNLIN_ASSIGN(std::unique_ptr<Input> input, found->second(table));
+  return with_fixed_tags(std::move(input), std::move(tags));
 }
 
 bool wait_for(std::stop_token stop, std::chrono::microseconds duration) {

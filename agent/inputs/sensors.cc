@@ -5,6 +5,7 @@
 #include "agent/inputs/schedule.h"
 #include "agent/inputs/streams.h"
 #include "agent/inputs/sysfs.h"
+#include "common/formats/field_spec.h"
 #include "common/formats/number.h"
 #include "common/formats/text.h"
 
@@ -54,12 +55,14 @@ class SensorInput final : public Input {
     for (const auto& [id, name] : sensors.missing())
       sensors.report(options_.place + "/" + id,
                      {Errc::not_found, "the sensor " + excerpt(name) + " was not found"});
-    Reading& reading = sensors.reading();
-    if (reading.values.empty()) return false;
-    reading.stream = options_.stream;
-    if (Result<void> taken = streams_.add(reading, sink.now(), sink); !taken.ok()) {
-      if (taken.error().code == Errc::closed) return taken.error();
-      sink.report(options_.stream, taken.error());
+    if (sensors.reading().values.empty()) return false;
+    const Stamp stamp = sink.now();
+    for (Reading& reading : sensors.readings_by(options_.tag)) {
+      reading.stream = options_.stream;
+      const Result<void> taken = streams_.add(reading, stamp, sink);
+      if (!taken.ok() && taken.error().code == Errc::closed) return taken.error();
+      if (!taken.ok()) reading.complain(taken.error());
+      if (reading.complaint) sink.report(options_.stream, *reading.complaint);
     }
     DUNLIN_TRY(streams_.flush(sink));
     return true;
@@ -77,6 +80,30 @@ std::string Sensors::name(std::string_view wanted) {
   std::string unique = plain;
   for (int n = 2; !names_.insert(unique).second; ++n) unique = plain + "_" + std::to_string(n);
   return unique;
+}
+
+std::string Sensors::name(const std::string& device, const std::string& channel) {
+  std::string unique = name(device + "." + channel);
+  if (unique.size() > device.size() + 1) devices_.emplace(unique, device);
+  return unique;
+}
+
+std::vector<Reading> Sensors::readings_by(SensorTag tag) const {
+  if (tag == SensorTag::none) return {reading_};
+  std::vector<Reading> readings;
+  for (NamedValue value : reading_.values) {
+    const std::string whole = value.field.name;
+    const auto device = devices_.find(whole);
+    const bool channel = tag == SensorTag::device && device != devices_.end();
+    const std::string& sensor = channel ? device->second : whole;
+    value.field.name = channel                    ? whole.substr(sensor.size() + 1)
+                       : tag == SensorTag::device ? "value"
+                                                  : "temperature";
+    if (readings.empty() || readings.back().values.front().text != sensor)
+      readings.emplace_back().add_tag("sensor", sensor);
+    readings.back().values.push_back(std::move(value));
+  }
+  return readings;
 }
 
 std::string Sensors::device_name(const std::string& id, std::string_view wanted) {
@@ -103,6 +130,10 @@ void Sensors::add_attribute(const std::string& name, const std::string& path,
   const auto integer = parse_integer(**text);
   if (!integer) return report(path, {Errc::malformed, excerpt(**text) + " is not an integer"});
   add(name, *integer, quantity);
+}
+
+SensorTag sensor_tag_key(config::Table& table, SensorTag meaning) {
+  return tags_key(table, {"sensor"}).empty() ? SensorTag::none : meaning;
 }
 
 SensorNames names_key(config::Table& table) {

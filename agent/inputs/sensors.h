@@ -9,6 +9,7 @@
 #include <stop_token>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "agent/inputs/input.h"
 #include "common/config/table.h"
@@ -26,6 +27,13 @@ struct Quantity {
 // Maps permanent device ids to names. Comes from the table `names` of an [[input]].
 using SensorNames = std::map<std::string, std::string>;
 
+// What the tag `sensor` names.
+enum class SensorTag {
+  none,         // there is no tag, and all sensors share a reading
+  device,       // a device, whose channels are the fields
+  thermometer,  // a channel, whose value is the field `temperature`
+};
+
 // Collects the values of several sensors into one reading, with one field for each sensor.
 class Sensors {
  public:
@@ -39,6 +47,8 @@ class Sensors {
   // duplicate gets a suffix such as "_2". Call it even for devices whose sensor fails, so that the
   // suffixes stay stable.
   std::string name(std::string_view wanted);
+  // Like name(), for one channel of a device that device_name() has named: "device.channel".
+  std::string name(const std::string& device, const std::string& channel);
 
   void add(const std::string& name, std::int64_t mantissa, const Quantity& quantity);
   void add_real(const std::string& name, double value, std::string_view unit);
@@ -50,6 +60,8 @@ class Sensors {
   const SensorNames& missing() const { return missing_; }
   bool stopped() const { return stop_.stop_requested(); }
   Reading& reading() { return reading_; }
+  // Splits the reading into one for each sensor, which has the tag `sensor`.
+  std::vector<Reading> readings_by(SensorTag tag) const;
 
  private:
   InputSink& sink_;
@@ -57,6 +69,7 @@ class Sensors {
   const SensorNames& given_;
   SensorNames missing_;
   std::set<std::string> names_;
+  std::map<std::string, std::string> devices_;  // the device of each field that is a channel
   Reading reading_;
 };
 
@@ -66,7 +79,11 @@ struct SensorOptions {
   std::chrono::microseconds interval;
   // The devices that the user has named. The input reports an error for each one it cannot find.
   SensorNames names = {};
+  SensorTag tag = SensorTag::none;
 };
+
+// Returns `meaning` if the [[input]] has tags = ["sensor"].
+SensorTag sensor_tag_key(config::Table& table, SensorTag meaning);
 
 // Reads the table `names` of an [[input]].
 SensorNames names_key(config::Table& table);

@@ -20,52 +20,95 @@ Result<void> hand_over(InputSink& sink, const StreamSchema& schema, Rows rows, b
   return {};
 }
 
-// Looks up the stream's field for each value of a reading. Stores the field's index in positions_,
-// or kNowhere if the value is unusable. Fields that the stream does not have yet go into `added`;
-// the stream itself does not change.
-Result<void> SelfDefiningStreams::place(const Stream& stream, Reading& reading,
-                                        std::vector<Field>& added) {
-  if (reading.values.empty()) return {Errc::malformed, "the reading has no field"};
+// Handles the common case of place(): the stream has all tags and fields of the reading in the same
+// order, perhaps with others between them.
+bool SelfDefiningStreams::fits_in_order(const Stream& stream, const Reading& reading) {
+  const std::vector<Field>& fields = stream.schema.fields;
   positions_.clear();
-  std::size_t text_bytes = 0, taken = 0;
-  for (std::size_t i = 0; i < reading.values.size(); ++i) {
-    const NamedValue& value = reading.values[i];
-    const Result<std::size_t> at = place(stream, value, i, added);
-    const bool too_long = text_bytes + value.text.size() > kTextBytesMax;
-    positions_.push_back(at.ok() && !too_long ? *at : kNowhere);
-    if (positions_.back() != kNowhere) {
-      text_bytes += value.text.size();
-      ++taken;
-    } else {
-      const Error too_large{Errc::too_large, value.field.name + ": more than 16 KiB of text"};
-      reading.complain(at.ok() ? too_large : at.error());
-    }
+  std::size_t at = 0, text_bytes = 0;
+  for (const NamedValue& value : reading.values) {
+    while (at < fields.size() && fields[at].name != value.field.name) ++at;
+    if (at == fields.size() || (fields[at].type == FieldType::tag) != value.is_tag()) return false;
+    positions_.push_back(at++);
+    text_bytes += value.text.size();
   }
-  return taken > 0 ? Result<void>() : *std::exchange(reading.complaint, std::nullopt);
+  return text_bytes <= kTextBytesMax && !reading.values.empty() && !reading.values.back().is_tag();
 }
 
-Result<std::size_t> SelfDefiningStreams::place(const Stream& stream, const NamedValue& value,
-                                               std::size_t expected, std::vector<Field>& added) {
-  const std::string& name = value.field.name;
+// Looks up the stream's field for each value of a reading. Stores the field's index in positions_,
+// or kNowhere if the value is unusable. The stream itself does not change.
+Result<void> SelfDefiningStreams::place(const Stream& stream, Reading& reading, Changes& changes) {
+  if (fits_in_order(stream, reading)) return {};
+  positions_.assign(reading.values.size(), kNowhere);
+  std::size_t text_bytes = 0, fields = 0;
+  for (const bool tags : {true, false}) {
+    for (std::size_t i = 0; i < reading.values.size(); ++i) {
+      const NamedValue& value = reading.values[i];
+      if (value.is_tag() != tags) continue;
+      const Result<std::size_t> at =
+          text_bytes + value.text.size() > kTextBytesMax
+              ? Error{Errc::too_large, value.field.name + ": more than 16 KiB of text"}
+              : place(stream,
+                      tags ? value.field : renamed_beside_tags(stream, reading, value.field),
+                      changes);
+      // Without one of its tags, the reading would count as that of another sensor.
+      if (!at.ok() && tags)
+        return {at.error().code,
+                at.error().context + "; the reading needs this tag and is dropped"};
+      if (!at.ok()) {
+        reading.complain(at.error());
+        continue;
+      }
+      positions_[i] = *at;
+      text_bytes += value.text.size();
+      fields += tags ? 0 : 1;
+    }
+  }
+  if (fields > 0) return {};
+  return std::exchange(reading.complaint, std::nullopt)
+      .value_or(Error{Errc::malformed, "the reading has no field"});
+}
+
+// Gives a field a suffix such as "_1" if the stream or the reading has a tag of its name.
+Field SelfDefiningStreams::renamed_beside_tags(const Stream& stream, const Reading& reading,
+                                               Field field) {
+  const std::string wanted = field.name;
+  const auto taken = [&] {
+    const auto known = stream.index.find(field.name);
+    if (known != stream.index.end() && stream.schema.fields[known->second].type == FieldType::tag)
+      return true;
+    const bool renamed = field.name != wanted;
+    return std::ranges::any_of(reading.values, [&](const NamedValue& other) {
+      return (renamed || other.is_tag()) && other.field.name == field.name;
+    });
+  };
+  for (int n = 1; taken(); ++n) field.name = wanted + "_" + std::to_string(n);
+  return field;
+}
+
+Result<std::size_t> SelfDefiningStreams::place(const Stream& stream, const Field& field,
+                                               Changes& changes) {
   const std::vector<Field>& fields = stream.schema.fields;
-  // Try the expected position first, because most readings list their fields in the same order.
-  if (expected < fields.size() && fields[expected].name == name) return expected;
-  if (const auto found = stream.index.find(name); found != stream.index.end()) return found->second;
-  const auto twin =
-      std::find_if(added.begin(), added.end(), [&](const Field& f) { return f.name == name; });
+  if (const auto found = stream.index.find(field.name); found != stream.index.end()) {
+    if (field.type == FieldType::tag && fields[found->second].type != FieldType::tag)
+      changes.tagged.push_back(found->second);
+    return found->second;
+  }
+  std::vector<Field>& added = changes.added;
+  const auto twin = std::ranges::find(added, field.name, &Field::name);
   const std::size_t at = fields.size() + static_cast<std::size_t>(twin - added.begin());
   if (twin != added.end()) return at;
-  DUNLIN_TRY(check_field_name(name));
+  DUNLIN_TRY(check_field_name(field.name));
   if (at >= kFieldsMax)
-    return {Errc::too_large, "the stream already has 256 fields, so " + name + " is dropped"};
-  added.push_back(value.field);
+    return {Errc::too_large, "the stream already has 256 fields, so " + field.name + " is dropped"};
+  added.push_back(field);
   return at;
 }
 
 // Counts a new version of a stream against the input's quota.
-Result<void> SelfDefiningStreams::charge(const Stream& stream, const std::vector<Field>& added) {
+Result<void> SelfDefiningStreams::charge(const Stream& stream, const Changes& changes) {
   std::size_t cost = definition_cost(stream.schema);
-  for (const Field& field : added) cost += definition_cost(field);
+  for (const Field& field : changes.added) cost += definition_cost(field);
   if (defined_ + cost > kInputDefinitionsMax)
     return {Errc::too_large,
             "the input has used up its quota of streams and fields, so a reading of " +
@@ -140,9 +183,9 @@ Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, Inpu
     found->second.schema.name = reading.stream;
   }
   Stream& stream = found->second;
-  std::vector<Field> added;
-  Result<void> placed = place(stream, reading, added);
-  if (placed.ok() && !added.empty()) placed = charge(stream, added);
+  Changes changes;
+  Result<void> placed = place(stream, reading, changes);
+  if (placed.ok() && !changes.empty()) placed = charge(stream, changes);
   if (!placed.ok()) {
     if (unknown) streams_.erase(found);
     return placed;
@@ -150,15 +193,19 @@ Result<void> SelfDefiningStreams::add(Reading& reading, const Stamp& stamp, Inpu
 
   const bool since_boot = !reading.time_us && stamp.since_boot;
   const bool full = stream.rows.size() >= kBatchRowsMax || stream.text_bytes >= kBatchTextBytesMax;
-  if (!added.empty() || full || since_boot != stream.since_boot) {
+  if (!changes.empty() || full || since_boot != stream.since_boot) {
     DUNLIN_TRY(flush(stream, sink));
     stream.since_boot = since_boot;
   }
-  for (Field& field : added) {
+  for (const std::size_t at : changes.tagged) {
+    Field& field = stream.schema.fields[at];
+    field = {field.name, FieldType::tag};
+  }
+  for (Field& field : changes.added) {
     stream.index.emplace(field.name, stream.schema.fields.size());
     stream.schema.fields.push_back(std::move(field));
   }
-  if (!added.empty() || stream.rows.fields() != stream.schema.fields.size()) {
+  if (stream.rows.fields() != stream.schema.fields.size()) {
     stream.rows = Rows(stream.schema.fields.size());
   }
 

@@ -12,7 +12,10 @@ namespace dunlin::agent {
 
 // Derives the schemas of streams from their readings, and collects the readings in one batch per
 // stream until flush(). New fields are added at the end, omitted fields get a missing value, and a
-// field may change its type. For one thread.
+// field may change its type. The same holds for tags, in any order. Keeps nothing for each series.
+// For one thread.
+//
+// A tag keeps its name. Once a stream has had the tag `x`, a field `x` is stored as `x_1`.
 //
 // If the source's clock is evidently not set, a reading gets the current time instead. Its field
 // `device_time` keeps the source's time, in microseconds since 1970. This applies to times more
@@ -38,7 +41,8 @@ class SelfDefiningStreams {
   // reading without a time gets the time `stamp`.
   //
   // Drops values that have an invalid name or exceed a limit, and says so in `reading.complaint`.
-  // Returns `too_large` or `malformed` if no value is left or the stream is refused.
+  // Returns `too_large` or `malformed` if no field is left, if a tag would be dropped, or if the
+  // stream is refused.
   Result<void> add(Reading& reading, const Stamp& stamp, InputSink& sink);
 
   // Passes all batches to the sink. Logs and drops any batch that the sink refuses. The only error
@@ -55,13 +59,21 @@ class SelfDefiningStreams {
     bool queued = false;  // whether this stream is in the list of streams to flush
   };
 
+  // What a reading changes in the schema of its stream.
+  struct Changes {
+    std::vector<Field> added;
+    std::vector<std::size_t> tagged;  // positions of fields that become tags
+    bool empty() const { return added.empty() && tagged.empty(); }
+  };
+
   static constexpr std::size_t kNowhere = static_cast<std::size_t>(-1);
 
   void check_time(Reading& reading, const Stamp& stamp) const;
-  Result<void> place(const Stream& stream, Reading& reading, std::vector<Field>& added);
-  Result<std::size_t> place(const Stream& stream, const NamedValue& value, std::size_t expected,
-                            std::vector<Field>& added);
-  Result<void> charge(const Stream& stream, const std::vector<Field>& added);
+  bool fits_in_order(const Stream& stream, const Reading& reading);
+  Result<void> place(const Stream& stream, Reading& reading, Changes& changes);
+  static Result<std::size_t> place(const Stream& stream, const Field& field, Changes& changes);
+  static Field renamed_beside_tags(const Stream& stream, const Reading& reading, Field field);
+  Result<void> charge(const Stream& stream, const Changes& changes);
   void append_row(Stream& stream, const Reading& reading, std::int64_t time_us);
   Result<void> flush(Stream& stream, InputSink& sink);
 

@@ -63,6 +63,13 @@ function(dunlin_library name)
   target_link_libraries(dunlin_${name} PUBLIC dunlin_options ${arg_DEPS} PRIVATE ${arg_PRIVATE_DEPS})
 endfunction()
 
+# dunlin_hot_sources(FILE...) compiles these sources of a COLD library for speed.
+function(dunlin_hot_sources)
+  if(CMAKE_BUILD_TYPE STREQUAL "Release")
+    set_source_files_properties(${ARGN} PROPERTIES COMPILE_OPTIONS -O2)
+  endif()
+endfunction()
+
 # dunlin_drivers(KIND VARIABLE NAME...) sets VARIABLE to the sources in the folders NAME. It also
 # generates the header list.h of the current folder, whose macro DUNLIN_FOR_EACH_<KIND>(X) expands to
 # X(NAME) for each name.

@@ -40,14 +40,6 @@ void read_broker_access(config::Table& table, TransportOptions& options) {
   options.protocol = static_cast<int>(table.integer("protocol", 5, 4, 5));
 }
 
-std::vector<std::string> read_topic_filters(config::Table& table, std::string_view key) {
-  std::vector<std::string> filters = table.texts(key);
-  for (const std::string& filter : filters) {
-    if (!is_valid_filter(filter)) table.add_error(key, '"' + filter + "\" is not a topic filter");
-  }
-  return filters;
-}
-
 bool subscription_matches(std::string_view filter, std::string_view topic) {
   constexpr std::string_view kShared = "$share/";
   if (filter.starts_with(kShared)) filter.remove_prefix(filter.find('/', kShared.size()) + 1);

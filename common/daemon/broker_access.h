@@ -10,8 +10,6 @@ namespace dunlin::daemon {
 // or unusable files as errors in `table`. Supports systemd credentials (security/private_file.h).
 void read_broker_access(config::Table& table, TransportOptions& options);
 
-// Reads a list of topic filters, and records invalid ones as errors.
-std::vector<std::string> read_topic_filters(config::Table& table, std::string_view key);
 // Returns whether a subscription asks for a topic. A shared one begins with $share/GROUP/.
 bool subscription_matches(std::string_view filter, std::string_view topic);
 

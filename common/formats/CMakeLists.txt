@@ -4,6 +4,7 @@ dunlin_library(formats COLD
     number.cc parser.cc senml.cc text.cc time_format.cc
   DEPS dunlin::config
   PRIVATE_DEPS nlohmann_json::nlohmann_json)
+dunlin_hot_sources(line_protocol.cc number.cc text.cc)
 
 # The writers are libraries of their own, so that libdunlin has no parsers and an agent no zlib.
 dunlin_library(format_table

@@ -1,5 +1,6 @@
 #include "common/formats/csv_layout.h"
 
+#include <algorithm>
 #include <set>
 
 #include "common/formats/text.h"
@@ -98,6 +99,19 @@ CsvFormat CsvFormat::from(config::Table& table, bool header_default) {
                         "another column already has the field " + excerpt(spec->field.name));
     } else {
       format.columns.emplace_back(column, std::move(spec).value());
+    }
+  }
+  format.tags = tags_key(table);
+  for (const std::string& tag : format.tags) {
+    if (tag == format.time) table.add_error("tags", excerpt(tag) + " is the column of the time");
+    if (format.columns.empty()) continue;
+    const auto chosen =
+        std::ranges::find(format.columns, tag, [](auto& each) { return each.first; });
+    if (chosen != format.columns.end() || fields.contains(tag)) {
+      table.add_error("tags",
+                      excerpt(tag) + " is in [input.columns], too; give it the type tag there");
+    } else {
+      format.columns.emplace_back(tag, FieldSpec{{tag, FieldType::tag}});
     }
   }
   return format;

@@ -50,6 +50,7 @@ struct CsvFormat {
   std::string time;
   TimeFormat time_format;
   std::vector<std::pair<std::string, FieldSpec>> columns;
+  std::vector<std::string> tags;  // names of columns
   bool header = true;
   std::int64_t skip_rows = 0;
   std::optional<char> delimiter;

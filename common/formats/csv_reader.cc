@@ -44,6 +44,7 @@ std::vector<std::string> CsvReader::time_names(const std::vector<std::string>& n
 Error CsvReader::missing_columns() const {
   std::vector<std::string> wanted = time_names(names_);
   for (const auto& [column, spec] : format_.columns) wanted.push_back(column);
+  wanted.insert(wanted.end(), format_.tags.begin(), format_.tags.end());
   for (const std::string& name : wanted) {
     if (std::find(names_.begin(), names_.end(), name) != names_.end()) continue;
     return {Errc::config,
@@ -62,6 +63,7 @@ Result<void> CsvReader::choose_columns(const std::vector<std::string>& names) {
   std::vector<Column> columns;
   for (const auto& [name, spec] : format_.columns) columns.push_back({cell_of(name), spec});
   const bool complete =
+      std::ranges::all_of(format_.tags, [&](auto& tag) { return cell_of(tag) < names.size(); }) &&
       std::all_of(times.begin(), times.end(), [&](auto cell) { return cell < names.size(); }) &&
       std::all_of(columns.begin(), columns.end(), [&](auto& c) { return c.cell < names.size(); });
   if (!complete) return {Errc::not_found, "a column is missing"};
@@ -69,6 +71,7 @@ Result<void> CsvReader::choose_columns(const std::vector<std::string>& names) {
   for (std::size_t i = 0; i < names.size() && format_.columns.empty(); ++i) {
     if (std::find(times.begin(), times.end(), i) != times.end()) continue;
     Column column{i, {{names[i], FieldType::text, "", 0}, true}};
+    if (std::ranges::count(format_.tags, names[i]) > 0) column.spec = {{names[i], FieldType::tag}};
     for (int n = 2; !taken.insert(column.spec.field.name).second; ++n) {
       column.spec.field.name = names[i] + "_" + std::to_string(n);
     }
@@ -121,6 +124,7 @@ bool CsvReader::is_units_row() {
     if (value.cell.kind != Cell::Kind::missing && value.cell.kind != Cell::Kind::text) return false;
   }
   for (Column& column : columns_) {
+    if (column.spec.field.type == FieldType::tag) continue;
     const std::string_view unit = cell(column.cell);
     std::string& known = column.spec.field.unit;
     if (!has_units_ && known.empty() && unit.size() <= kNameBytesMax) known = unit;
@@ -200,7 +204,8 @@ void CsvReader::read_values(Reading& out) {
   for (std::size_t i = 0; i < columns_.size(); ++i) {
     const FieldSpec& spec = columns_[i].spec;
     NamedValue& value = out.values[i];
-    const std::string_view text = number(cell(columns_[i].cell));
+    const std::string_view raw = cell(columns_[i].cell);
+    const std::string_view text = spec.field.type == FieldType::tag ? raw : number(raw);
     if (spec.inferred) {
       guess_value(text, value);
       continue;

@@ -63,10 +63,31 @@ Result<FieldSpec> parse_field_spec(std::string_view text) {
   const std::size_t second = text.find(':');
   DUNLIN_TRY(parse_type(text.substr(0, second), spec.field));
   if (second != std::string_view::npos) spec.field.unit = text.substr(second + 1);
+  if (spec.field.type == FieldType::tag && !spec.field.unit.empty())
+    return Error{Errc::invalid_argument, "a tag has no unit"};
   if (spec.field.unit.size() > kNameBytesMax || !is_utf8(spec.field.unit)) {
     return Error{Errc::invalid_argument, "the unit is longer than 128 bytes or not UTF-8"};
   }
   return spec;
+}
+
+std::vector<std::string> tags_key(config::Table& table, const std::vector<std::string>& allowed) {
+  std::vector<std::string> tags;
+  for (const std::string& name : table.texts("tags")) {
+    if (const Result<void> valid = check_field_name(name); !valid.ok()) {
+      table.add_error("tags", valid.error().context);
+    } else if (std::ranges::count(tags, name) > 0) {
+      table.add_error("tags", "names " + excerpt(name) + " twice");
+    } else if (!allowed.empty() && std::ranges::count(allowed, name) == 0) {
+      std::string names;
+      for (const std::string& each : allowed)
+        names += (names.empty() ? "" : " and ") + excerpt(each);
+      table.add_error("tags", "this input has only " + names + "; see also fixed_tags");
+    } else {
+      tags.push_back(name);
+    }
+  }
+  return tags;
 }
 
 bool is_missing(std::string_view text) {
@@ -126,7 +147,7 @@ Result<void> read_value(std::string_view text, NamedValue& value) {
   value.cell = Cell();
   value.text.clear();
   const Field& field = value.field;
-  if (is_missing(text)) return {};
+  if (value.is_tag() ? text.empty() : is_missing(text)) return {};
   const auto wrong = [&](const char* what) -> Error {
     const Error error{Errc::malformed, field.name + ": " + excerpt(text) + " is not " + what};
     const Field declared = field;

@@ -2,7 +2,9 @@
 
 #include <string>
 #include <string_view>
+#include <vector>
 
+#include "common/config/table.h"
 #include "common/formats/reading.h"
 #include "dunlin/stream.h"
 
@@ -20,6 +22,11 @@ Result<FieldSpec> parse_field_spec(std::string_view text);
 // Checks a field name: 1 to 128 bytes of UTF-8 without control characters.
 Result<void> check_field_name(std::string_view name);
 
+// Reads the key `tags` of an [[input]], which names the parts of the source that say which sensor
+// measured. If the source offers only the tags `allowed`, any other name is a configuration error.
+std::vector<std::string> tags_key(config::Table& table,
+                                  const std::vector<std::string>& allowed = {});
+
 // Returns whether `text` means a missing value: empty, NA, NaN, Inf, null and the like, in any
 // case.
 bool is_missing(std::string_view text);
@@ -27,7 +34,7 @@ bool is_missing(std::string_view text);
 // Parses `text` as the type of `value`'s field, and rounds decimals to the field's resolution.
 // Returns `malformed` if the text does not fit that type; `value` then holds the text with a
 // guessed type. As an exception, non-numeric text in a numeric field becomes a missing value,
-// because averages would count the text as 0.
+// because averages would count the text as 0. A tag keeps any text, even "NA" or "007".
 Result<void> read_value(std::string_view text, NamedValue& value);
 
 // Parses `text` into `value` and sets value.field.type to the guessed type: int64, float64 or text.

@@ -82,6 +82,35 @@ std::string with_nulls(std::string_view json) {
   return out;
 }
 
+// Puts integers in quotes if they do not fit 64 bits, because the JSON library would round them.
+std::string with_long_integers_quoted(std::string_view json) {
+  std::string out;
+  bool quoted = false;
+  for (std::size_t i = 0; i < json.size();) {
+    const std::size_t end =
+        quoted ? i : std::min(json.find_first_not_of("0123456789+-.eE", i), json.size());
+    const std::string_view number = json.substr(i, end - i);
+    const bool is_long =
+        number.size() > 18 && number.find_first_of("+.eE") == number.npos && !parse_integer(number);
+    out += is_long ? '"' + std::string(number) + '"' : std::string(number);
+    i = end;
+    if (i == json.size()) break;
+    if (json[i] == '"') quoted = !quoted;
+    if (quoted && json[i] == '\\' && i + 1 < json.size()) out += json[i++];
+    out += json[i++];
+  }
+  return out;
+}
+
+// Returns a scalar as the value of a tag. 9 and 9.0 give the same text, and null gives "".
+std::string tag_text(const Json& json) {
+  if (json.is_null()) return "";
+  if (json.is_string()) return json.get<std::string>();
+  std::string text = json.dump();
+  if (text.ends_with(".0")) text.resize(text.size() - 2);
+  return text;
+}
+
 Json parse(std::string_view text) {
   Json document = Json::parse(text.begin(), text.end(), nullptr, false);
   if (!document.is_discarded()) return document;
@@ -123,6 +152,7 @@ void add_natural(const std::string& name, const Json& json, Reading& out) {
 
 // Adds a scalar with the configured type.
 void add_mapped(const Field& field, const Json& json, Reading& out) {
+  if (field.type == FieldType::tag) return out.add_tag(field.name, tag_text(json));
   NamedValue& value = out.values.emplace_back();
   value.field = field;
   if (json.is_null()) return;
@@ -158,12 +188,12 @@ struct JsonReader::Access {
   bool ignored(const std::string& name, const Json& json) const {
     const auto names = [&](const Key& key) { return name == key.text || name == key.dotted; };
     if (name.empty()) return false;
-    return std::ranges::any_of(reader.ignore_, names) ||
+    return std::ranges::any_of(reader.ignore_, names) || std::ranges::any_of(reader.tags_, names) ||
            (!json.is_structured() && (names(reader.time_) || names(reader.name_)));
   }
 
   Result<void> flatten(const std::string& name, const Json& json, int depth, Reading& to) {
-    if (to.values.size() == kFieldsMax) {
+    if (to.values.size() >= kFieldsMax) {
       to.complain(
           {Errc::too_large, "the JSON has more than 256 values; choose some in [input.fields]"});
       return {};
@@ -204,6 +234,26 @@ struct JsonReader::Access {
     }
   }
 
+  static Result<void> add_tag(const std::string& name, const Json& value, Reading& to) {
+    if (value.is_structured())
+      return {Errc::malformed, "the tag " + excerpt(name) + " is not a single value"};
+    to.add_tag(name, tag_text(value));
+    return {};
+  }
+
+  // Looks for each tag among the values, in their object, and in the document around it.
+  Result<void> read_tags(const Json& json, const Json& values, Reading& to) {
+    for (const Key& key : reader.tags_) {
+      const Json* value = find(values, key);
+      if (value == nullptr) value = find(json, key);
+      if (value == nullptr && outer != nullptr) value = find(*outer, key);
+      if (value != nullptr) DUNLIN_TRY(add_tag(key.dotted, *value, to));
+    }
+    if (&json == &values || !json.contains("tags") || !json["tags"].is_object()) return {};
+    for (const auto& [name, value] : json["tags"].items()) DUNLIN_TRY(add_tag(name, value, to));
+    return {};
+  }
+
   void read_time(const Json& json, Reading& to) {
     const Json* time = find(json, reader.time_);
     if (time == nullptr || time->is_null()) return;
@@ -234,12 +284,13 @@ struct JsonReader::Access {
     }
     if (const Json* name = find(json, reader.name_)) DUNLIN_TRY(read_name(*name, to));
     read_time(json, to);
+    DUNLIN_TRY(read_tags(json, *values, to));
     if (reader.mappings_.empty()) {
       DUNLIN_TRY(flatten("", *values, 0, to));
     } else {
       map(*values, to);
     }
-    if (to.values.empty()) {
+    if (std::ranges::all_of(to.values, &NamedValue::is_tag)) {
       return to.complaint.value_or(Error{Errc::malformed, "the JSON has no value to store"});
     }
     out.push_back(std::move(to));
@@ -278,6 +329,7 @@ struct JsonReader::Access {
                                         ", which no message has had"});
     };
     check("`name`", reader.name_);
+    for (const Key& tag : reader.tags_) check("`tags`", tag);
     check("`each`", reader.each_);
     check("`time`", reader.time_);
     if (*reader.objects_ > kObjectsBeforeMissing || ++*reader.objects_ != kObjectsBeforeMissing)
@@ -302,8 +354,11 @@ JsonReader JsonReader::from(config::Table& table, const std::string& time_defaul
       fields.add_error(key, spec.error().context);
       continue;
     }
+    reader.has_tags_ = reader.has_tags_ || spec->field.type == FieldType::tag;
     reader.mappings_.push_back({key_from(key), std::move(spec).value()});
   }
+  for (const std::string& name : tags_key(table)) reader.tags_.push_back(key_from(name));
+  reader.has_tags_ = reader.has_tags_ || !reader.tags_.empty();
   reader.time_ = key_from(table.text("time", time_default));
   *reader.time_.seen = !table.has("time");
   reader.each_ = key_from(table.text("each"));
@@ -322,7 +377,7 @@ Result<void> JsonReader::read(std::string_view json, const std::string& stream, 
   const std::size_t before = out.size();
   Result<void> read;
   try {
-    Json document = parse(json);
+    Json document = has_tags_ ? parse(with_long_integers_quoted(json)) : parse(json);
     if (document.is_discarded()) {
       if (!is_plain(json)) return {Errc::malformed, excerpt(json) + " is not JSON"};
       document = std::string(json);

@@ -24,8 +24,9 @@ class JsonReader {
   static JsonReader from(config::Table& table, const std::string& time_default);
 
   // Appends the readings of one JSON document to `out`. They belong to `stream` unless the document
-  // names another stream. If `wrapped` is set, the form {"stream":..,"time":..,"fields":{..}} is
-  // accepted, too. A single value, or a plain text such as "ON", becomes the field "value".
+  // names another stream. If `wrapped` is set, the form {"stream":..,"time":..,"tags":{..},
+  // "fields":{..}} is accepted, too. A single value, or a plain text such as "ON", becomes the
+  // field "value".
   //
   // Returns `malformed` and appends nothing for any other input. Sets Reading::complaint if a value
   // does not fit its type, or if no document so far has had a member that the settings name.
@@ -51,7 +52,8 @@ class JsonReader {
   std::vector<Mapping> mappings_;
   Key time_, each_, name_;
   TimeFormat time_format_;
-  std::vector<Key> ignore_;
+  std::vector<Key> ignore_, tags_;
+  bool has_tags_ = false;  // in tags_ or in mappings_
   std::shared_ptr<std::atomic<int>> objects_ = std::make_shared<std::atomic<int>>(0);
 };
 

@@ -1,5 +1,8 @@
 #include "common/formats/line_protocol.h"
 
+#include <algorithm>
+#include <array>
+#include <cmath>
 #include <string>
 #include <utility>
 
@@ -12,9 +15,20 @@ namespace dunlin {
 
 namespace {
 
+// Marks the bytes at which a name ends or needs a closer look.
+constexpr auto kSpecialInNames = [] {
+  std::array<bool, 256> special{};
+  for (const char c : {',', '=', ' ', '\\'}) special[static_cast<std::size_t>(c)] = true;
+  for (std::size_t byte = 0x80; byte < special.size(); ++byte) special[byte] = true;
+  return special;
+}();
+
+// Overwrites the values that a reading has from an earlier line, so that their strings keep their
+// memory.
 class LineScanner {
  public:
-  LineScanner(std::string_view line, Reading& out) : line_(line), out_(out) {}
+  LineScanner(std::string_view line, std::uint8_t decimals, Reading& out)
+      : line_(line), decimals_(decimals), out_(out) {}
 
   Result<void> run(TimeUnit precision) {
     DUNLIN_TRY(measurement());
@@ -23,6 +37,7 @@ class LineScanner {
     do {
       DUNLIN_TRY(field());
     } while (take(','));
+    out_.values.resize(values_);
     if (left_out_ == fields_) return *std::exchange(out_.complaint, std::nullopt);
     if (done()) return {};
     if (!skip_blanks()) return fail("a space or the end of the line should follow the value");
@@ -46,36 +61,67 @@ class LineScanner {
     return {Errc::malformed, "column " + std::to_string(at_ + 1) + ": " + std::string(what)};
   }
 
-  // Parses a name up to the first unescaped delimiter listed in `stops`.
-  Result<void> name(std::string_view stops, std::string_view what, std::string& out) {
-    out.clear();
-    while (!done() && stops.find(line_[at_]) == std::string_view::npos) {
+  // Parses a name up to the first unescaped delimiter listed in `stops`. The result points into the
+  // line or into buffer_. It is empty if the name is missing or not UTF-8.
+  std::string_view name(std::string_view stops) {
+    const std::size_t start = at_;
+    std::size_t end = start;
+    while (end < line_.size() && !kSpecialInNames[static_cast<unsigned char>(line_[end])]) ++end;
+    name_start_ = start;
+    at_ = end;
+    const auto stopped = [&] {
+      return done() || std::ranges::find(stops, line_[at_]) != stops.end();
+    };
+    if (stopped()) return {line_.data() + start, end - start};
+    buffer_ = line_.substr(start, end - start);
+    while (!stopped()) {
       const bool escape = line_[at_] == '\\' && at_ + 1 < line_.size() &&
                           std::string_view(",= ").find(line_[at_ + 1]) != std::string_view::npos;
       if (escape) ++at_;
-      out.push_back(line_[at_++]);
+      buffer_.push_back(line_[at_++]);
     }
-    if (out.empty()) return fail(std::string(what) + " is missing");
-    if (!is_utf8(out)) return fail(std::string(what) + " is not UTF-8");
-    return {};
+    return is_utf8(buffer_) ? buffer_ : std::string_view();
+  }
+  // Says why name() has returned nothing.
+  Error bad_name(const std::string& what) const {
+    return fail(what + (at_ == name_start_ ? " is missing" : " is not UTF-8"));
   }
 
   Result<void> measurement() {
-    DUNLIN_TRY(name(", ", "the measurement", buffer_));
-    out_.stream = stream_name_from(buffer_);
+    const std::string_view text = name(", ");
+    if (text.empty()) return bad_name("the measurement");
+    out_.stream = stream_name_from(text);
     return {};
   }
 
-  Result<void> key(std::string_view what) {
-    DUNLIN_TRY(name(",= ", what, key_));
-    if (!take('=')) return fail("an equals sign should follow the name " + excerpt(key_));
+  // Parses "name=", and adds a missing value of this name as value_.
+  Result<void> key(const char* what) {
+    const std::string_view text = name(",= ");
+    if (text.empty()) return bad_name(what);
+    if (!take('=')) return fail("an equals sign should follow the name " + excerpt(text));
+    if (values_ == out_.values.size()) out_.values.emplace_back();
+    value_ = &out_.values[values_++];
+    if (value_->field.name != text) value_->field.name = text;
+    value_->field.type = FieldType::text;
+    value_->field.unit.clear();
+    value_->field.decimals = 0;
+    value_->cell = Cell();
+    value_->text.clear();
     return {};
+  }
+  std::string quoted_key() const { return excerpt(value_->field.name); }
+  Cell& set(FieldType type, Cell::Kind kind) {
+    value_->field.type = type;
+    value_->cell.kind = kind;
+    return value_->cell;
   }
 
   Result<void> tag() {
     DUNLIN_TRY(key("the name of a tag"));
-    DUNLIN_TRY(name(",= ", "the value of the tag " + excerpt(key_), buffer_));
-    out_.add_text(key_, buffer_);
+    const std::string_view text = name(",= ");
+    if (text.empty()) return bad_name("the value of the tag " + quoted_key());
+    set(FieldType::tag, Cell::Kind::text);
+    value_->text.append(text);
     return {};
   }
 
@@ -83,9 +129,10 @@ class LineScanner {
     DUNLIN_TRY(key("the name of a field"));
     ++fields_;
     if (take('"')) return text();
-    const std::size_t end = std::min(line_.find_first_of(", ", at_), line_.size());
+    std::size_t end = at_;
+    while (end < line_.size() && line_[end] != ',' && line_[end] != ' ') ++end;
     const std::string_view value = line_.substr(at_, end - at_);
-    if (value.empty()) return fail("the value of the field " + excerpt(key_) + " is missing");
+    if (value.empty()) return fail("the value of the field " + quoted_key() + " is missing");
     const std::string_view digits = value.substr(0, value.size() - 1);
     if (value.back() == 'i' || value.back() == 'u') {
       const auto integer = parse_integer(digits);
@@ -93,41 +140,50 @@ class LineScanner {
       if (!integer || (value.back() == 'u' && negative)) {
         leave_out(excerpt(value) + " is not a signed 64-bit integer");
       } else {
-        out_.add_integer(key_, *integer);
+        set(FieldType::int64, Cell::Kind::integer).integer = *integer;
       }
     } else if (const auto real = parse_real(value)) {
-      out_.add_real(key_, *real);
+      set_float(*real);
     } else if (const auto boolean = parse_boolean(value); boolean.ok()) {
-      out_.add_boolean(key_, boolean.value());
-    } else if (is_missing(value)) {
-      out_.add_missing(key_);
-    } else {
+      set(FieldType::boolean, Cell::Kind::boolean).boolean = boolean.value();
+    } else if (!is_missing(value)) {
       leave_out(excerpt(value) + " is not a finite number, boolean or text in quotes");
     }
     at_ = end;
     return {};
   }
 
-  // Marks the current field as missing and records why its value is invalid. The line's other
+  void set_float(double real) {
+    constexpr double kScales[] = {1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9};
+    set(decimals_ == 0 ? FieldType::float64 : FieldType::decimal, Cell::Kind::real).real = real;
+    value_->field.decimals = decimals_;
+    const double scaled = real * kScales[decimals_];
+    if (decimals_ == 0 || std::fabs(scaled) >= 1e15) return;
+    const auto mantissa = static_cast<std::int64_t>(scaled + (scaled < 0 ? -0.5 : 0.5));
+    if (static_cast<double>(mantissa) / kScales[decimals_] == real)
+      set(FieldType::decimal, Cell::Kind::integer).integer = mantissa;
+  }
+
+  // Records why the value of the current field is invalid and stays missing. The line's other
   // fields are kept.
   void leave_out(const std::string& why) {
     ++left_out_;
-    out_.add_missing(key_);
-    out_.complain(fail("the field " + excerpt(key_) + ": " + why));
+    out_.complain(fail("the field " + quoted_key() + ": " + why));
   }
 
   // Parses a quoted string, starting after the opening quote.
   Result<void> text() {
     buffer_.clear();
     for (;;) {
-      if (done()) return fail("the quote of the field " + excerpt(key_) + " is not closed");
+      if (done()) return fail("the quote of the field " + quoted_key() + " is not closed");
       char c = line_[at_++];
       if (c == '"') break;
       if (c == '\\' && !done() && (line_[at_] == '"' || line_[at_] == '\\')) c = line_[at_++];
       buffer_.push_back(c);
     }
-    if (!is_utf8(buffer_)) return fail("the text of " + excerpt(key_) + " is not UTF-8");
-    out_.add_text(key_, buffer_);
+    if (!is_utf8(buffer_)) return fail("the text of " + quoted_key() + " is not UTF-8");
+    set(FieldType::text, Cell::Kind::text);
+    value_->text = buffer_;
     return {};
   }
 
@@ -143,23 +199,28 @@ class LineScanner {
   }
 
   std::string_view line_;
+  const std::uint8_t decimals_;
   Reading& out_;
-  std::size_t at_ = 0;
-  std::size_t fields_ = 0, left_out_ = 0;
-  std::string key_, buffer_;
+  std::size_t at_ = 0, name_start_ = 0;
+  std::size_t values_ = 0, fields_ = 0, left_out_ = 0;
+  NamedValue* value_ = nullptr;  // the tag or field that is being parsed
+  std::string buffer_;
 };
 
 }  // namespace
 
-Result<bool> parse_line(std::string_view line, TimeUnit precision, Reading& out) {
-  out.clear();
+Result<bool> parse_line(std::string_view line, TimeUnit precision, Reading& out,
+                        std::uint8_t decimals) {
+  out.time_us.reset();
+  out.reached.reset();
+  out.complaint.reset();
   if (line.ends_with('\r')) line.remove_suffix(1);
   const std::size_t start = line.find_first_not_of(" \t");
   if (start == std::string_view::npos || line[start] == '#') return false;
   if (start > 0) {
     return Error{Errc::malformed, "column 1: a line must not start with a space"};
   }
-  DUNLIN_TRY(LineScanner(line, out).run(precision));
+  DUNLIN_TRY(LineScanner(line, decimals, out).run(precision));
   return true;
 }
 

@@ -30,16 +30,17 @@ std::string_view without_blanks(std::string_view line) {
 
 class LineProtocolParser final : public Parser {
  public:
-  explicit LineProtocolParser(TimeUnit precision) : precision_(precision) {}
+  LineProtocolParser(TimeUnit precision, std::uint8_t decimals)
+      : precision_(precision), decimals_(decimals) {}
 
   Result<Readings> parse(std::string_view line, const Context&) override {
-    reading_.clear();
-    DUNLIN_ASSIGN(const bool found, parse_line(line, precision_, reading_));
+    DUNLIN_ASSIGN(const bool found, parse_line(line, precision_, reading_, decimals_));
     return Readings(&reading_, found ? 1 : 0);
   }
 
  private:
   const TimeUnit precision_;
+  const std::uint8_t decimals_;
   Reading reading_;
 };
 
@@ -50,7 +51,8 @@ DataFormat line_protocol_format(config::Table& table, Source) {
                              : name == "ms" ? TimeUnit::millis
                              : name == "s"  ? TimeUnit::seconds
                                             : TimeUnit::by_size;
-  return {parsers_of<LineProtocolParser>(precision), true, false, {name}};
+  const auto decimals = static_cast<std::uint8_t>(table.integer("decimals", 0, 0, 9));
+  return {parsers_of<LineProtocolParser>(precision, decimals), true, false, {name}};
 }
 
 class NumberParser final : public Parser {
@@ -72,6 +74,8 @@ class NumberParser final : public Parser {
 DataFormat number_format(config::Table& table, Source) {
   const Result<FieldSpec> spec = parse_field_spec(table.text("field", "value:double"));
   if (!spec.ok()) table.add_error("field", spec.error().context);
+  if (spec.ok() && spec->field.type == FieldType::tag)
+    table.add_error("field", "cannot be a tag, because a reading needs a value");
   return {parsers_of<NumberParser>(spec.ok() ? spec->field : Field{})};
 }
 

@@ -16,13 +16,15 @@ struct NamedValue {
   Field field;
   Cell cell;         // the value, unless it is text
   std::string text;  // the value, if it is text
+
+  bool is_tag() const { return field.type == FieldType::tag; }
 };
 
 // A reading from a self-describing source, such as a line of line protocol or a JSON object.
 struct Reading {
   std::string stream;
-  std::optional<std::int64_t> time_us;  // if absent, the reading gets the current time
-  std::vector<NamedValue> values;
+  std::optional<std::int64_t> time_us;    // if absent, the reading gets the current time
+  std::vector<NamedValue> values;         // tags and fields
   std::optional<SourcePosition> reached;  // the read position in the source after this reading
   // Why a value or the time could not be used as received. The rest of the reading is stored. The
   // caller, who knows the line or topic, reports the complaint.
@@ -72,6 +74,12 @@ struct Reading {
     NamedValue& named = add(name, FieldType::text);
     named.cell.kind = Cell::Kind::text;
     named.text = std::move(value);
+  }
+  // Adds a tag. An empty value means that the reading has no such tag.
+  void add_tag(std::string_view name, std::string_view value) {
+    NamedValue& named = add(name, FieldType::tag);
+    named.cell.kind = value.empty() ? Cell::Kind::missing : Cell::Kind::text;
+    named.text = value;
   }
   // Adds a decimal: `mantissa` / 10^`decimals`.
   void add_decimal(std::string_view name, std::int64_t mantissa, std::uint8_t decimals,

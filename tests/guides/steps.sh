@@ -44,6 +44,11 @@ has_text() { inside curl -sS "$1" | tee -a "$out" | grep -F "$2"; }
 # subscribed TOPIC STREAM [OPTION...]: publishes a value, and tells whether one has arrived yet.
 subscribed() { inside mosquitto_pub -t "$1" -m '{"value": 1}' "${@:3}" && has_reading "$2"; }
 
+# hears_room ROOM [OPTION...]: publishes for a Zigbee sensor, and looks for its tag.
+hears_room() {
+  inside mosquitto_pub -t "zigbee2mqtt/$1" -m '{"battery": 1}' "${@:2}" && agent_has climate "$1"
+}
+
 # agent_has TABLE TEXT
 agent_has() { inside dunlin sql --config /etc/dunlin/agent.toml "SELECT * FROM $1" | grep -F "$2"; }
 
@@ -150,6 +155,7 @@ every_input_key_is_documented() {
     [[ -n $shown ]] || fail "the input $type has no example"
     others=()
     for key in $keys; do
+      [[ $key != fixed_tags ]] || continue # every type has it
       [[ $'\n'$shown$'\n' == *$'\n'$key$'\n'* && $explained =~ \`(\[+input\.)?${key}[]\`] ]] || others+=("$key")
     done
     save "$(printf '[[input]]\ntype = "%s"\n' "$type" && printf '%s = 0\n' "${others[@]}")" probe.toml

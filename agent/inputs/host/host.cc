@@ -10,7 +10,10 @@
 #include "agent/inputs/schedule.h"
 #include "agent/inputs/streams.h"
 #include "common/base/files.h"
+#include "common/base/utf8.h"
+#include "common/formats/field_spec.h"
 #include "common/formats/number.h"
+#include "common/log/limits.h"
 
 namespace dunlin::agent {
 
@@ -86,9 +89,25 @@ void add_memory(Rows& rows, const std::string& proc) {
   add(rows, total && available ? Integer(*total - *available) : Integer());
 }
 
+// The bytes that a network interface has received and sent, or that a disk has read and written.
+struct Traffic {
+  std::string name;
+  std::int64_t in = 0, out = 0;
+};
+
+void add_sums(Rows& rows, const std::vector<Traffic>& parts) {
+  Integer in, out;
+  for (const Traffic& part : parts) {
+    in = in.value_or(0) + part.in;
+    out = out.value_or(0) + part.out;
+  }
+  add(rows, in);
+  add(rows, out);
+}
+
 // Reads "  eth0: rx_bytes packets errs drop fifo frame compressed multicast tx_bytes ..."
-void add_network(Rows& rows, const std::string& proc) {
-  Integer received, sent;
+std::vector<Traffic> read_interfaces(const std::string& proc) {
+  std::vector<Traffic> interfaces;
   const Result<std::string> text = read_small_file(proc + "/net/dev");
   std::istringstream in(text.ok() ? text.value() : "");
   for (std::string line; std::getline(in, line);) {
@@ -97,11 +116,9 @@ void add_network(Rows& rows, const std::string& proc) {
     const auto name = words_of(line.substr(0, colon));
     const auto counters = words_of(line.substr(colon + 1));
     if (name.empty() || name[0] == "lo" || counters.size() < 9) continue;
-    received = received.value_or(0) + number_at(counters, 0);
-    sent = sent.value_or(0) + number_at(counters, 8);
+    interfaces.push_back({name[0], number_at(counters, 0), number_at(counters, 8)});
   }
-  add(rows, received);
-  add(rows, sent);
+  return interfaces;
 }
 
 bool all_digits(std::string_view text) {
@@ -126,20 +143,18 @@ bool is_virtual(std::string_view name) {
 
 // Reads "8 0 sda reads merged sectors_read ms writes merged sectors_written ..."; a sector is 512
 // bytes.
-void add_disks(Rows& rows, const std::string& proc) {
+std::vector<Traffic> read_disks(const std::string& proc) {
   const auto lines = lines_of(proc + "/diskstats");
-  Integer read_bytes, written_bytes;
+  std::vector<Traffic> disks;
   for (const auto& words : lines) {
     if (words.size() < 10 || is_virtual(words[2])) continue;
     const bool partition = std::any_of(lines.begin(), lines.end(), [&](const auto& other) {
       return other.size() > 2 && is_partition_of(words[2], other[2]);
     });
     if (partition) continue;
-    read_bytes = read_bytes.value_or(0) + number_at(words, 5) * 512;
-    written_bytes = written_bytes.value_or(0) + number_at(words, 9) * 512;
+    disks.push_back({words[2], number_at(words, 5) * 512, number_at(words, 9) * 512});
   }
-  add(rows, read_bytes);
-  add(rows, written_bytes);
+  return disks;
 }
 
 StreamSchema schema_of(const std::string& stream) {
@@ -158,29 +173,51 @@ class HostInput final : public Input {
   struct Options {
     std::string stream, proc, disk_path;
     std::chrono::microseconds interval;
+    std::vector<std::string> tags;
   };
   explicit HostInput(Options options)
       : options_(std::move(options)), schema_(schema_of(options_.stream)) {}
 
   Result<void> run(InputSink& sink, std::stop_token stop) override {
     last_cpu_.reset();
-    return run_every(options_.interval, stop, [&] {
+    return run_every(options_.interval, stop, [&]() -> Result<void> {
       const Stamp stamp = sink.now();
       Rows rows(schema_.fields.size());
       rows.begin_row(stamp.time_us);
       sample(sink, rows);
-      return hand_over(sink, schema_, std::move(rows), stamp.since_boot, schema_.name);
+      DUNLIN_TRY(hand_over(sink, schema_, std::move(rows), stamp.since_boot, schema_.name));
+      for (const std::string& tag : options_.tags) DUNLIN_TRY(store_parts(tag, stamp, sink));
+      return {};
     });
   }
 
  private:
+  // Stores one reading for each disk or interface, in a stream such as host_disk.
+  Result<void> store_parts(const std::string& tag, const Stamp& stamp, InputSink& sink) {
+    const bool disks = tag == "disk";
+    const StreamSchema schema{options_.stream + "_" + tag,
+                              {{tag, FieldType::tag},
+                               {disks ? "read" : "rx", FieldType::int64, "By"},
+                               {disks ? "write" : "tx", FieldType::int64, "By"}}};
+    Rows rows(schema.fields.size());
+    for (const Traffic& part : disks ? disks_ : interfaces_) {
+      rows.begin_row(stamp.time_us);
+      rows.add_text(fitted_utf8(part.name, kNameBytesMax));
+      rows.add_integer(part.in);
+      rows.add_integer(part.out);
+    }
+    return hand_over(sink, schema, std::move(rows), stamp.since_boot, schema.name);
+  }
+
   void sample(InputSink& sink, Rows& rows) {
     const SensorWait wait(sink, options_.interval);
     add_cpu(rows);
     add_loads(rows, options_.proc);
     add_memory(rows, options_.proc);
-    add_network(rows, options_.proc);
-    add_disks(rows, options_.proc);
+    interfaces_ = read_interfaces(options_.proc);
+    add_sums(rows, interfaces_);
+    disks_ = read_disks(options_.proc);
+    add_sums(rows, disks_);
     struct statvfs disk {};
     const bool known = statvfs(options_.disk_path.c_str(), &disk) == 0;
     add(rows,
@@ -210,6 +247,7 @@ class HostInput final : public Input {
   Options options_;
   StreamSchema schema_;
   std::optional<CpuTicks> last_cpu_;
+  std::vector<Traffic> interfaces_, disks_;  // of the latest sample
 };
 
 }  // namespace
@@ -217,6 +255,7 @@ class HostInput final : public Input {
 Result<std::unique_ptr<Input>> make_host_input(config::Table& table) {
   HostInput::Options options;
   options.stream = stream_key(table, "host");
+  options.tags = tags_key(table, {"disk", "interface"});
   options.proc = table.path("proc", "/proc");
   options.disk_path = table.path("disk_path", "/");
   options.interval = interval_key(table, std::chrono::seconds(10));

@@ -49,9 +49,8 @@ void read_hwmon(const std::string& sys,
           return std::binary_search(names.begin(), names.end(), channel + suffix);
         };
         const std::string stem = folder + "/" + channel;
-        std::string label = has("_label") ? read_label(stem + "_label") : "";
-        const std::string name =
-            sensors.name(chip_name + "." + (label.empty() ? channel : std::move(label)));
+        const std::string label = has("_label") ? read_label(stem + "_label") : "";
+        const std::string name = sensors.name(chip_name, label.empty() ? channel : label);
         if (has("_fault") && read_label(stem + "_fault") == "1") continue;
         sensors.add_attribute(name, stem + (average ? "_average" : "_input"), kind.quantity);
       }
@@ -74,7 +73,8 @@ Result<std::unique_ptr<Input>> make_hwmon_input(config::Table& table) {
     return kinds.empty() || std::find(kinds.begin(), kinds.end(), kind) != kinds.end();
   };
   return make_sensor_input({stream_key(table, "hwmon"), sys + "/class/hwmon",
-                            interval_key(table, std::chrono::seconds(10)), names_key(table)},
+                            interval_key(table, std::chrono::seconds(10)), names_key(table),
+                            sensor_tag_key(table, SensorTag::device)},
                            [sys, wanted](Sensors& sensors) { read_hwmon(sys, wanted, sensors); });
 }
 

@@ -116,7 +116,7 @@ class Device {
 
   void read_channel(const std::string& channel, const std::string& file, bool input) {
     const std::string label = read_label_of(channel);
-    const std::string name = sensors_.name(name_ + "." + (label.empty() ? channel : label));
+    const std::string name = sensors_.name(name_, label.empty() ? channel : label);
     IioValue value;
     if (!take(file, value.raw)) return;
     if (!input && !take(shared(channel, "_offset"), value.offset)) return;
@@ -197,13 +197,14 @@ std::optional<std::int64_t> to_mantissa(const IioValue& value, std::uint8_t deci
 
 Result<std::unique_ptr<Input>> make_iio_input(config::Table& table) {
   const std::string devices = table.path("sys", "/sys") + "/bus/iio/devices";
-  return make_sensor_input({stream_key(table, "iio"), devices,
-                            interval_key(table, std::chrono::seconds(10)), names_key(table)},
-                           [devices](Sensors& sensors) {
-                             for (const std::string& folder : numbered(devices, "iio:device")) {
-                               Device(folder, sensors).read();
-                             }
-                           });
+  return make_sensor_input(
+      {stream_key(table, "iio"), devices, interval_key(table, std::chrono::seconds(10)),
+       names_key(table), sensor_tag_key(table, SensorTag::device)},
+      [devices](Sensors& sensors) {
+        for (const std::string& folder : numbered(devices, "iio:device")) {
+          Device(folder, sensors).read();
+        }
+      });
 }
 
 }  // namespace dunlin::agent

@@ -1,6 +1,7 @@
 // type = "modbus": reads registers of slaves over Modbus TCP, or Modbus RTU on a serial line.
 //
-// Adjacent registers share a request, and all registers form one reading. A refused register is
+// Adjacent registers share a request, and all registers form one reading. With [input.slaves], each
+// slave has the same registers and gives a reading with the tag `slave`. A refused register is
 // logged and stored as a missing value; the others are still read. When a slave does not answer or
 // closes the connection, the agent pauses its requests to that slave for up to a minute. When no
 // slave answers, the agent reconnects with back-off. docs/guides/inputs.md describes the keys.
@@ -24,6 +25,7 @@
 #include "common/base/backoff.h"
 #include "common/base/host_port.h"
 #include "common/base/owned.h"
+#include "common/formats/number.h"
 #include "common/log/limits.h"
 
 namespace dunlin::agent {
@@ -99,14 +101,20 @@ class ModbusInput final : public Input {
     std::optional<HostPort> tcp;  // the Modbus TCP server; if empty, the input uses `serial`
     SerialPort serial;
     std::chrono::microseconds interval, timeout;
+    // The values of the tag `slave`. If there are any, `registers` has all registers of the first
+    // slave, then those of the second, and so on.
+    std::vector<std::string> slave_names;
     std::vector<ModbusRegister> registers;
   };
   explicit ModbusInput(Options options)
       : options_(std::move(options)),
+        readings_(std::max<std::size_t>(options_.slave_names.size(), 1)),
+        fields_(options_.registers.size() / readings_),
         alone_(options_.registers.size(), false),
         requests_(plan_requests(options_.registers)) {
     schema_.name = options_.stream;
-    for (const ModbusRegister& reg : options_.registers) schema_.fields.push_back(reg.field);
+    for (std::size_t i = 0; i < fields_; ++i) schema_.fields.push_back(options_.registers[i].field);
+    if (!options_.slave_names.empty()) schema_.fields.push_back({"slave", FieldType::tag});
   }
 
   Result<void> run(InputSink& sink, std::stop_token stop) override {
@@ -157,19 +165,26 @@ class ModbusInput final : public Input {
 
   Result<void> sample(InputSink& sink, const std::stop_token& stop) {
     const Stamp stamp = sink.now();
-    Rows rows(schema_.fields.size());
+    Rows rows(options_.registers.size());
     rows.resize(1);
-    rows.set_time(0, stamp.time_us);
-    bool any = false;
+    std::set<std::size_t> answered_readings;
     for (const ModbusRequest& request : requests_) {
       if (stop.stop_requested()) return {};
       Slave& slave = slaves_[request.slave];
       if (slave.ask_at > Clock::now()) continue;
       DUNLIN_ASSIGN(const bool answered, ask(request, slave, rows, sink));
-      any = any || answered;
+      if (answered) answered_readings.insert(request.registers.front() / fields_);
     }
     if (std::exchange(replan_, false)) requests_ = plan_requests(options_.registers, alone_);
-    if (any) return hand_over(sink, schema_, std::move(rows), stamp.since_boot, schema_.name);
+    Rows readings(schema_.fields.size());
+    for (const std::size_t reading : answered_readings) {
+      readings.begin_row(stamp.time_us);
+      for (std::size_t i = 0; i < fields_; ++i)
+        readings.add_cell(rows, rows.cell(0, reading * fields_ + i));
+      if (!options_.slave_names.empty()) readings.add_text(options_.slave_names[reading]);
+    }
+    if (!readings.empty())
+      return hand_over(sink, schema_, std::move(readings), stamp.since_boot, schema_.name);
     const bool all_away = std::all_of(slaves_.begin(), slaves_.end(), [](const auto& slave) {
       return slave.second.pause.count() > 0;
     });
@@ -277,7 +292,8 @@ class ModbusInput final : public Input {
   }
 
   const Options options_;
-  std::vector<bool> alone_;  // registers that need their own request
+  const std::size_t readings_, fields_;  // readings of one sample, and registers of each
+  std::vector<bool> alone_;              // registers that need their own request
   std::vector<ModbusRequest> requests_;
   bool replan_ = false;
   StreamSchema schema_;
@@ -285,6 +301,26 @@ class ModbusInput final : public Input {
   std::map<int, Slave> slaves_;
   std::array<std::uint16_t, MODBUS_MAX_READ_BITS> words_{};
 };
+
+// Reads [input.slaves], and repeats the registers for each of these slaves.
+void read_slaves(config::Table& table, ModbusInput::Options& options) {
+  config::Table slaves = table.table("slaves");
+  std::vector<ModbusRegister> registers;
+  std::set<std::int64_t> addresses;
+  for (const auto& [key, name] : slaves.text_pairs()) {
+    const std::int64_t address = parse_integer(key).value_or(0);
+    if ((address < 1 || address > 247) || !addresses.insert(address).second) {
+      slaves.add_error(key, "should be the address of another slave, from 1 to 247");
+      continue;
+    }
+    if (name.empty() || std::ranges::count(options.slave_names, name) > 0)
+      slaves.add_error(key, "needs a name that no other slave has");
+    options.slave_names.push_back(name);
+    for (const ModbusRegister& reg : options.registers)
+      registers.emplace_back(reg).slave = static_cast<int>(address);
+  }
+  if (!registers.empty()) options.registers = std::move(registers);
+}
 
 }  // namespace
 
@@ -307,16 +343,26 @@ Result<std::unique_ptr<Input>> make_modbus_input(config::Table& table) {
   const int slave = ModbusRegister::slave_key(table, 1, options.tcp.has_value());
   std::vector<config::Table> registers = table.tables("register");
   std::set<std::string> fields;
+  const bool tagged = table.has("slaves");
+  const auto refuse_slave = [&](config::Table& where) {
+    if (tagged && where.has("slave"))
+      where.add_error("slave", "has no effect, because [input.slaves] names the slaves");
+  };
+  refuse_slave(table);
   for (config::Table& each : registers) {
     ModbusRegister reg = ModbusRegister::from(each, slave, options.tcp.has_value());
     if (!fields.insert(reg.field.name).second)
       each.add_error("field", "another register already has this field");
+    if (tagged && reg.field.name == "slave")
+      each.add_error("field", "[input.slaves] already makes a tag of this name");
+    refuse_slave(each);
     options.registers.push_back(std::move(reg));
   }
   if (options.registers.empty() || options.registers.size() > kFieldsMax) {
     table.add_error("register", "the input needs 1 to 256 tables [[input.register]]");
     return Error{Errc::config, table.where("register") + ": none"};
   }
+  read_slaves(table, options);
   return std::unique_ptr<Input>(std::make_unique<ModbusInput>(std::move(options)));
 }
 

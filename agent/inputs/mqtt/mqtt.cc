@@ -12,9 +12,12 @@
 #include "agent/inputs/schedule.h"
 #include "common/base/sha256.h"
 #include "common/base/text.h"
+#include "common/base/utf8.h"
 #include "common/daemon/broker_access.h"
+#include "common/formats/field_spec.h"
 #include "common/formats/number.h"
 #include "common/formats/text.h"
+#include "common/transport/topic_filter.h"
 #include "dunlin/transport.h"
 
 namespace dunlin::agent {
@@ -125,7 +128,7 @@ class MqttInput final : public Input {
  public:
   struct Options {
     TransportOptions transport;
-    std::vector<std::string> topics;
+    std::vector<TopicPattern> topics;
     StreamTemplate stream;
     DataFormat format;
     bool retained = false;
@@ -149,7 +152,7 @@ class MqttInput final : public Input {
         home.folder + "/retained-" + std::to_string(short_hash(link.url + link.client_id));
     if (remembers) last_payloads_.take_from(file);
     std::vector<Transport::Subscription> subscriptions;
-    for (const std::string& topic : options_.topics) subscriptions.push_back({topic, 1});
+    for (const TopicPattern& topic : options_.topics) subscriptions.push_back({topic.filter(), 1});
     Mailbox mailbox(sink, options_.retained);
     DUNLIN_TRY(transport->start(mailbox, std::move(subscriptions), Will{}));
     Result<void> state = drain(mailbox, sink, stop);
@@ -169,7 +172,7 @@ class MqttInput final : public Input {
   // the 23 characters that every broker accepts. `twin` tells equal inputs apart.
   std::string default_client_id(const std::string& node, int twin) const {
     std::string identity = node + " " + options_.stream_text + " " + std::to_string(twin);
-    for (const std::string& topic : options_.topics) identity += " " + topic;
+    for (const TopicPattern& topic : options_.topics) identity += " " + topic.filter();
     const auto digest = sha256(as_bytes(identity));
     return "dunlin" + to_hex(digest).substr(0, 17);
   }
@@ -199,14 +202,14 @@ class MqttInput final : public Input {
     }
     for (const Message& message : content.messages) {
       // A session keeps the subscriptions of earlier configurations.
-      const auto wants = [&](const std::string& filter) {
-        return daemon::subscription_matches(filter, message.topic);
-      };
-      if (std::ranges::none_of(options_.topics, wants)) continue;
+      const auto pattern = std::ranges::find_if(options_.topics, [&](const TopicPattern& each) {
+        return daemon::subscription_matches(each.filter(), message.topic);
+      });
+      if (pattern == options_.topics.end()) continue;
       const bool is_new = !options_.retained || last_payloads_.note(message.topic, message.payload);
       if (message.retained && !is_new) continue;
       DUNLIN_TRY(set_repeated(message.retained, sink));
-      Result<void> taken = take(message, sink);
+      Result<void> taken = take(message, *pattern, sink);
       if (taken.ok()) continue;
       if (taken.error().code == Errc::closed) return taken;
       sink.report("topic " + excerpt(message.topic), taken.error());
@@ -224,14 +227,18 @@ class MqttInput final : public Input {
     return {};
   }
 
-  Result<void> take(const Message& message, InputSink& sink) {
+  Result<void> take(const Message& message, const TopicPattern& pattern, InputSink& sink) {
     if (message.payload.empty()) return {};  // an empty payload clears a retained message
     if (message.payload.size() > kPayloadBytesMax) {
       return {Errc::too_large, "the payload is longer than 64 KiB"};
     }
-    DUNLIN_ASSIGN(const std::string stream, options_.stream.name(message.topic));
+    TopicPattern::Parts parts = pattern.split(message.topic);
+    if (!parts.tags.empty() && !is_utf8(message.topic))
+      return {Errc::malformed, "the topic is not UTF-8"};
+    DUNLIN_ASSIGN(const std::string stream,
+                  options_.stream.name(message.topic, parts.rest.empty() ? "mqtt" : parts.rest));
     Intake intake({options_.format, stream}, "topic " + excerpt(message.topic), streams_, sink);
-    return intake.take_message(message.payload, message.stamp);
+    return intake.take_message(message.payload, message.stamp, std::move(parts.tags));
   }
 
   Options options_;
@@ -240,7 +247,66 @@ class MqttInput final : public Input {
   bool repeated_ = false;
 };
 
+std::vector<std::string_view> levels_of(std::string_view topic) {
+  std::vector<std::string_view> levels;
+  for (std::size_t slash = topic.find('/'); slash != topic.npos; slash = topic.find('/')) {
+    levels.push_back(topic.substr(0, slash));
+    topic.remove_prefix(slash + 1);
+  }
+  levels.push_back(topic);
+  return levels;
+}
+
+std::vector<TopicPattern> topics_key(config::Table& table) {
+  std::vector<TopicPattern> patterns;
+  const std::vector<std::string> texts = table.texts("topics");
+  if (texts.empty()) table.add_error("topics", "name at least one topic filter");
+  for (const std::string& text : texts) {
+    Result<TopicPattern> pattern = TopicPattern::from(text);
+    if (pattern.ok()) patterns.push_back(*std::move(pattern));
+    if (!pattern.ok()) table.add_error("topics", pattern.error().context);
+  }
+  return patterns;
+}
+
 }  // namespace
+
+Result<TopicPattern> TopicPattern::from(std::string_view text) {
+  const auto invalid = [&](const std::string& why) {
+    return Error{Errc::invalid_argument, '"' + std::string(text) + "\" " + why};
+  };
+  TopicPattern out;
+  for (const std::string_view level : levels_of(text)) {
+    const bool named = level.starts_with('{') && level.ends_with('}');
+    const std::string tag(named ? level.substr(1, level.size() - 2) : "");
+    if (named && (!check_field_name(tag).ok() || std::ranges::count(out.tags_, tag) > 0))
+      return invalid("needs a different name in each pair of braces");
+    if (tag.find_first_of("{}") != tag.npos || (!named && level.find_first_of("{}") != level.npos))
+      return invalid("has braces within a level; a tag takes a whole level, as in home/{room}");
+    out.filter_ += (out.tags_.empty() ? "" : "/") + std::string(named ? "+" : level);
+    out.tags_.push_back(tag);
+  }
+  if (!is_valid_filter(out.filter_)) return invalid("is not a topic filter");
+  // The levels "$share" and the group are no part of the topics that arrive.
+  if (out.filter_.starts_with("$share/") && out.tags_.size() > 2)
+    out.tags_.erase(out.tags_.begin(), out.tags_.begin() + 2);
+  return out;
+}
+
+TopicPattern::Parts TopicPattern::split(std::string_view topic) const {
+  Parts parts;
+  std::size_t at = 0, kept = 0;
+  for (const std::string_view level : levels_of(topic)) {
+    if (at >= tags_.size() || tags_[at].empty()) {
+      parts.rest += (kept++ == 0 ? "" : "/") + std::string(level);
+    } else if (!level.empty()) {
+      parts.tags.emplace_back(tags_[at], level);
+    }
+    ++at;
+  }
+  std::ranges::sort(parts.tags);
+  return parts;
+}
 
 Result<StreamTemplate> StreamTemplate::from(std::string_view text) {
   StreamTemplate out;
@@ -259,22 +325,24 @@ Result<StreamTemplate> StreamTemplate::from(std::string_view text) {
     } else if (level && *level >= 0 && *level < 1000) {
       out.parts_.push_back({static_cast<int>(*level), ""});
     } else {
-      return Error{Errc::invalid_argument, "{" + std::string(name.substr(0, 32)) +
-                                               "} is neither {topic} nor {0}, {1}, ..."};
+      return Error{Errc::invalid_argument,
+                   "{" + std::string(name.substr(0, 32)) +
+                       "} is neither {topic} nor {0}, {1}, ...; tell sensors apart with tags"};
     }
     text.remove_prefix(close + 1);
   }
   return out;
 }
 
-Result<std::string> StreamTemplate::name(std::string_view topic) const {
+Result<std::string> StreamTemplate::name(std::string_view topic,
+                                         std::optional<std::string_view> untagged) const {
   std::string out;
   for (const Part& part : parts_) {
     if (part.level == kLiteral) {
       out += part.literal;
       continue;
     }
-    std::string_view piece = topic;
+    std::string_view piece = part.level == kTopic ? untagged.value_or(topic) : topic;
     if (part.level != kTopic) {
       for (int i = 0; i < part.level; ++i) {
         const std::size_t slash = piece.find('/');
@@ -295,7 +363,7 @@ Result<std::string> StreamTemplate::name(std::string_view topic) const {
 Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table) {
   MqttInput::Options options{
       .transport = {},
-      .topics = daemon::read_topic_filters(table, "topics"),
+      .topics = topics_key(table),
       .stream = {},
       .format = DataFormat::from(table, format_key(table), DataFormat::Source::messages),
       .retained = table.boolean("retained", false)};
@@ -306,7 +374,6 @@ Result<std::unique_ptr<Input>> make_mqtt_input(config::Table& table) {
   options.transport.plain = true;  // allow unencrypted MQTT: many sensors cannot use TLS
   daemon::read_broker_access(table, options.transport);
   options.transport.seed = std::random_device{}();
-  if (options.topics.empty()) table.add_error("topics", "name at least one topic filter");
   auto stream = StreamTemplate::from(options.stream_text);
   if (stream.ok()) {
     options.stream = std::move(stream).value();

@@ -38,8 +38,11 @@ void read_thermal(const std::string& sys, bool hwmon, Sensors& sensors) {
 Result<std::unique_ptr<Input>> make_thermal_input(config::Table& table) {
   const std::string sys = table.path("sys", "/sys");
   const bool hwmon = table.boolean("hwmon", true);
-  return make_sensor_input({stream_key(table, "thermal"), sys + "/class/thermal",
-                            interval_key(table, std::chrono::seconds(10))},
+  return make_sensor_input({stream_key(table, "thermal"),
+                            sys + "/class/thermal",
+                            interval_key(table, std::chrono::seconds(10)),
+                            {},
+                            sensor_tag_key(table, SensorTag::thermometer)},
                            [sys, hwmon](Sensors& sensors) { read_thermal(sys, hwmon, sensors); });
 }
 

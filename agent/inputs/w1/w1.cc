@@ -84,9 +84,10 @@ Result<std::unique_ptr<Input>> make_w1_input(config::Table& table) {
     if (!is_thermometer(id))
       table.table("names").add_error(id,
                                      "should be the id of a thermometer, such as 28-0000075c0a1f");
-  return make_sensor_input({stream_key(table, "w1"), devices,
-                            interval_key(table, std::chrono::seconds(30)), std::move(names)},
-                           [devices](Sensors& sensors) { read_bus(devices, sensors); });
+  return make_sensor_input(
+      {stream_key(table, "w1"), devices, interval_key(table, std::chrono::seconds(30)),
+       std::move(names), sensor_tag_key(table, SensorTag::thermometer)},
+      [devices](Sensors& sensors) { read_bus(devices, sensors); });
 }
 
 }  // namespace dunlin::agent

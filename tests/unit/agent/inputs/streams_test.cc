@@ -167,5 +167,32 @@ TEST_F(SelfDefiningStreamsTest, KnownFieldsGoOnWhenTheQuotaIsUsedUp) {
   EXPECT_TRUE(add("s0 x=2").ok());
 }
 
+TEST_F(SelfDefiningStreamsTest, TagsInAnyOrderAndNumberShareABatch) {
+  for (const char* line : {"a,r=1,s=2 x=1 1", "a,s=3,r=4 x=2 2", "a,s=5 x=3 3", "a x=4 4"})
+    ASSERT_TRUE(add(line).ok());
+  ASSERT_TRUE(streams_.flush(sink_).ok());
+  EXPECT_THAT(sink_.lines(), ElementsAre("a 1 r='1' s='2' x=1", "a 2 r='4' s='3' x=2",
+                                         "a 3 s='5' x=3", "a 4 x=4"));
+  ASSERT_THAT(sink_.batches(), SizeIs(1));
+  EXPECT_EQ(sink_.batches()[0].schema.fields[1], (Field{"s", FieldType::tag}));
+}
+
+TEST_F(SelfDefiningStreamsTest, AFieldGivesItsNameToATag) {
+  for (const char* line : {"a x=1 1", "a,x=k x=2 2", "a x=3 3", "a,x=l x=4,x_1=5 4"})
+    ASSERT_TRUE(add(line).ok());
+  ASSERT_TRUE(streams_.flush(sink_).ok());
+  EXPECT_THAT(sink_.lines(),
+              ElementsAre("a 1 x=1", "a 2 x='k' x_1=2", "a 3 x_1=3", "a 4 x='l' x_1=5 x_2=4"));
+  ASSERT_THAT(sink_.batches(), SizeIs(3));
+  EXPECT_EQ(sink_.batches()[1].schema.fields[0], (Field{"x", FieldType::tag}));
+}
+
+TEST_F(SelfDefiningStreamsTest, AReadingIsNeverStoredWithoutOneOfItsTags) {
+  EXPECT_EQ(add("a,r=" + std::string(17'000, 'k') + " x=1 1").error().code, Errc::too_large);
+  EXPECT_EQ(add("a," + std::string(200, 'r') + "=k x=1 1").error().code, Errc::too_large);
+  ASSERT_TRUE(streams_.flush(sink_).ok());
+  EXPECT_THAT(sink_.lines(), IsEmpty());
+}
+
 }  // namespace
 }  // namespace dunlin::agent

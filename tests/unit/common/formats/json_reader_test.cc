@@ -222,5 +222,30 @@ TEST(JsonReader, WrongMappingsAreErrors) {
                           HasSubstr("test.toml:1: time_format")));
 }
 
+TEST(JsonReader, MembersBecomeTagsWithAllTheirDigits) {
+  const JsonReader json = reader("tags = ['model', 'sim.id']");
+  EXPECT_EQ(shown(json, R"({"t":1,"model":"NA","sim":{"id":894900123456789012345678}})"),
+            "s model:tag=NA sim.id:tag=894900123456789012345678 t:double=1.0000");
+  EXPECT_EQ(shown(json, R"({"t":1,"model":null,"sim":{"id":9.0}})"),
+            "s model:tag=- sim.id:tag=9 t:double=1.0000");
+  EXPECT_THAT(shown(json, R"({"t":1,"model":[1]})"), HasSubstr("is not a single value"));
+  EXPECT_THAT(shown(json, R"({"model":"a"})"), HasSubstr("no value to store"));
+}
+
+TEST(JsonReader, FindsTagsAroundTheValues) {
+  EXPECT_EQ(
+      shown(reader("each = 'all'\ntags = ['hub', 'id']"), R"({"hub":7,"all":[{"id":1,"t":2}]})"),
+      "s hub:tag=7 id:tag=1 t:double=2.0000");
+  EXPECT_EQ(shown(reader(""), R"({"tags":{"room":"hall"},"fields":{"t":2}})", true),
+            "s room:tag=hall t:double=2.0000");
+  EXPECT_EQ(shown(reader("[fields]\nid = 'probe:tag'\nt = 't'"), R"({"id":4,"t":2})"),
+            "s probe:tag=4 t:double=2.0000");
+}
+
+TEST(JsonReader, ReportsATagThatNoMessageHasHad) {
+  EXPECT_THAT(shown(reader("tags = ['chanel']"), R"({"channel":1,"t":2})"),
+              HasSubstr("`tags` names \"chanel\", which no message has had"));
+}
+
 }  // namespace
 }  // namespace dunlin::formats

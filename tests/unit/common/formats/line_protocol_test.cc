@@ -32,7 +32,7 @@ TEST(LineProtocol, ParsesValuesOfAllTypes) {
   EXPECT_EQ(reading.stream, "weather");
   EXPECT_EQ(reading.time_us, 1'700'000'000'123'456);
   ASSERT_THAT(reading.values, SizeIs(8));
-  EXPECT_EQ(reading.values[0].field, (Field{"site", FieldType::text, "", 0}));
+  EXPECT_EQ(reading.values[0].field, (Field{"site", FieldType::tag, "", 0}));
   EXPECT_EQ(reading.values[1].text, "b c");
   EXPECT_EQ(reading.values[2].cell.real, 21.5);
   EXPECT_EQ(reading.values[2].field.type, FieldType::float64);
@@ -135,6 +135,28 @@ TEST(LineProtocol, EveryTruncationAndFlippedByteIsSurvived) {
     }
     feed(broken);
   }
+}
+
+TEST(LineProtocol, AReusedReadingKeepsNothingOfTheLineBefore) {
+  Reading reading;
+  ASSERT_TRUE(parse_line(R"(a,t=x f="text",g=?,h=1 5)", TimeUnit::micros, reading).value());
+  ASSERT_TRUE(parse_line("b t=2,f=nan", TimeUnit::micros, reading).value());
+  ASSERT_THAT(reading.values, SizeIs(2));
+  EXPECT_EQ(reading.values[0].field, (Field{"t", FieldType::float64}));
+  EXPECT_EQ(reading.values[1].cell.kind, Cell::Kind::missing);
+  EXPECT_EQ(reading.values[0].text + reading.values[1].text, "");
+  EXPECT_FALSE(reading.time_us || reading.complaint);
+}
+
+TEST(LineProtocol, DecimalsAreNeverRounded) {
+  Reading reading;
+  ASSERT_TRUE(parse_line("m a=-1.15,b=7,c=0.125,d=1e20,e=3i", TimeUnit::nanos, reading, 2).value());
+  EXPECT_EQ(reading.values[0].field, (Field{"a", FieldType::decimal, "", 2}));
+  EXPECT_EQ(reading.values[0].cell.integer, -115);
+  EXPECT_EQ(reading.values[1].cell.integer, 700);
+  EXPECT_EQ(reading.values[2].cell.real, 0.125);
+  EXPECT_EQ(reading.values[3].cell.real, 1e20);
+  EXPECT_EQ(reading.values[4].field, (Field{"e", FieldType::int64}));
 }
 
 }  // namespace

@@ -102,5 +102,20 @@ TEST(HostInput, ThisMachineHasReadings) {
   EXPECT_GT(value(sink.batches().front(), "memory_total"), 0);
 }
 
+TEST(HostInput, EachDiskAndInterfaceMayBeASeries) {
+  const test::TempDir proc;
+  std::filesystem::create_directory(proc.path() / "net");
+  proc.write("net/dev", "eth0: 100 1 0 0 0 0 0 0 10 1\nwlan0: 200 1 0 0 0 0 0 0 20 1\n");
+  proc.write("diskstats", "8 0 sda 1 0 1 0 1 0 2 0\n");
+  test::FakeSink sink;
+  test::InputRun run(sink,
+                     test::make_input("type = 'host'\ntags = ['disk', 'interface']\nproc = '" +
+                                      proc.path().string() + "'")
+                         .input);
+  ASSERT_TRUE(test::eventually([&] { return sink.rows() >= 4; }));
+  EXPECT_EQ(sink.lines()[1], "host_disk 1700000000000000 disk='sda' read=512 write=1024");
+  EXPECT_EQ(sink.lines()[3], "host_interface 1700000000000000 interface='wlan0' rx=200 tx=20");
+}
+
 }  // namespace
 }  // namespace dunlin::agent

@@ -97,5 +97,13 @@ TEST_F(HwmonInputTest, ReadsOnlyTheConfiguredKinds) {
               ElementsAre(HasSubstr("\"volts\" is not one of temp")));
 }
 
+TEST_F(HwmonInputTest, EachChipMayBeASeries) {
+  sys_.write("class/hwmon/hwmon0", {{"name", "ina"}, {"in1_input", "5"}, {"curr1_input", "6"}});
+  sys_.write("class/hwmon/hwmon1", {{"name", "ina"}, {"in1_input", "7"}});
+  EXPECT_EQ(first_line("tags = ['sensor']"), "hwmon 1700000000000000 sensor='ina' in1=5 curr1=6");
+  EXPECT_EQ(sink_.lines().at(1), "hwmon 1700000000000000 sensor='ina_2' in1=7");
+  EXPECT_EQ(test::make_input("type = 'hwmon'\ntags = ['chip']").errors.size(), 1U);
+}
+
 }  // namespace
 }  // namespace dunlin::agent

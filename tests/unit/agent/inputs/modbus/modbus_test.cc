@@ -207,5 +207,18 @@ TEST(ModbusInput, KeysAreChecked) {
               ElementsAre(HasSubstr("needs 1 to 256 tables [[input.register]]")));
 }
 
+TEST_F(ModbusInputTest, EachNamedSlaveGivesAReadingWithItsTag) {
+  test::ModbusSlaves slaves({1, 2});
+  slaves.set_holding(2, 4, 7);
+  const std::string named = "[input.slaves]\n1 = 'oven'\n2 = 'pump'\n";
+  test::InputRun run(sink_, tcp(slaves, named + reg("a", 4) + reg("b", 5)));
+  ASSERT_TRUE(reads("a=7 b=1005 slave='pump'")) << said();
+  EXPECT_EQ(sink_.lines().front(), "modbus 1700000000000000 a=1004 b=1005 slave='oven'");
+  EXPECT_EQ(sink_.batches().front().schema.fields.back(), (Field{"slave", FieldType::tag}));
+  EXPECT_THAT(
+      test::make_input("type = 'modbus'\nport = 'x'\nslave = 3\n" + named + reg("a", 4)).errors,
+      testing::ElementsAre(HasSubstr("has no effect")));
+}
+
 }  // namespace
 }  // namespace dunlin::agent

@@ -188,5 +188,26 @@ TEST_F(MqttInputTest, AMessageOfLineProtocolMayHaveSeveralLines) {
   EXPECT_EQ(sink.reports()[0].where, "topic \"zigbee2mqtt/hall\":2");
 }
 
+TEST_F(MqttInputTest, LevelsOfTheTopicAndMembersAreTags) {
+  auto made = test::make_input(
+      "type = 'mqtt'\nurl = 'testbus://x"
+      "'\ntopics = ['home/{room}/air', '$share/g/{site}/radio/#']\ntags = ['id']\n");
+  ASSERT_THAT(made.errors, ::testing::IsEmpty());
+  test::InputRun run(sink_, std::move(made.input));
+  connected();
+  EXPECT_THAT(bus_.filters, ElementsAre("home/+/air", "$share/g/+/radio/#"));
+  bus_.publish("home/living room/air", R"({"id":1,"t":21,"room":5})");
+  bus_.publish("north/radio/a/b", R"({"id":2,"t":4})");
+  ASSERT_TRUE(test::eventually([&] { return sink_.rows() == 2; }));
+  EXPECT_THAT(sink_.lines(),
+              ElementsAre("home/air 1700000000000000 room='living room' id='1' t=21 room_1=5",
+                          "radio/a/b 1700000000000000 site='north' id='2' t=4"));
+}
+
+TEST(TopicPattern, ATagTakesAWholeLevelAndANameOfItsOwn) {
+  for (const char* text : {"a/{}", "{a}/{a}", "a/x{b}", "{a}{b}", "#/{a}"})
+    EXPECT_FALSE(TopicPattern::from(text).ok()) << text;
+}
+
 }  // namespace
 }  // namespace dunlin::agent

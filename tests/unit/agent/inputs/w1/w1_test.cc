@@ -93,5 +93,14 @@ TEST(W1Input, RefusesANameWithoutAThermometerId) {
               ElementsAre(HasSubstr("should be the id of a thermometer")));
 }
 
+TEST_F(W1InputTest, EachThermometerMayBeASeries) {
+  sys_.write("bus/w1/devices/10-00000b/temperature", "19500\n");
+  sys_.write("bus/w1/devices/28-00000a/w1_slave", kGood);
+  test::InputRun run(sink_, input("tags = ['sensor']\n[input.names]\n28-00000a = 'boiler'\n"));
+  ASSERT_TRUE(test::eventually([&] { return sink_.rows() >= 2; }));
+  EXPECT_EQ(sink_.lines()[0], "w1 1700000000000000 sensor='10-00000b' temperature=19500");
+  EXPECT_EQ(sink_.lines()[1], "w1 1700000000000000 sensor='boiler' temperature=23125");
+}
+
 }  // namespace
 }  // namespace dunlin::agent
