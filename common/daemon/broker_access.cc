@@ -40,6 +40,10 @@ void read_broker_access(config::Table& table, TransportOptions& options) {
   options.protocol = static_cast<int>(table.integer("protocol", 5, 4, 5));
 }
 
+bool is_subscription(std::string_view filter) {
+  return is_valid_filter(filter);
+}
+
 bool subscription_matches(std::string_view filter, std::string_view topic) {
   constexpr std::string_view kShared = "$share/";
   if (filter.starts_with(kShared)) filter.remove_prefix(filter.find('/', kShared.size()) + 1);

@@ -110,9 +110,9 @@ const std::map<std::string, std::set<std::string>> kMayInclude = {
       "common/codec", "common/table", "common/telemetry"}},
 };
 
-// Headers that only have constants. The programs may include them, too.
+// Headers that only have constants or plain values. The programs may include them, too.
 const std::set<std::string> kOpenHeaders = {"common/log/limits.h", "common/log/stream_quota.h",
-                                            "common/manage/fleet_schema.h"};
+                                            "common/log/tags.h", "common/manage/fleet_schema.h"};
 
 TEST(Architecture, IncludesPointInOneDirection) {
   const std::regex include("^\\s*#\\s*include\\s*\"([^\"]+)\"");
@@ -197,7 +197,6 @@ struct Exception {
 const Exception kExceptions[] = {
     {"common/codec/segment_codec.cc", "thread_local const Owned<ZSTD_CCtx",
      "a scratch buffer of the compressor, expensive to make; its contents never reach the output"},
-    {"common/codec/columns.cc", "unordered_map", "texts already seen: looked up, never iterated"},
     {"common/codec/columns.cc", "std::bit_cast<double>",
      "bits become a cell's value, nothing is computed"},
     {"common/codec/cbor.h", "void real(double value)", "a cell's value on its way into bits"},

@@ -17,7 +17,6 @@
 #include "common/formats/field_spec.h"
 #include "common/formats/number.h"
 #include "common/formats/text.h"
-#include "common/transport/topic_filter.h"
 #include "dunlin/transport.h"
 
 namespace dunlin::agent {
@@ -286,7 +285,7 @@ Result<TopicPattern> TopicPattern::from(std::string_view text) {
     out.filter_ += (out.tags_.empty() ? "" : "/") + std::string(named ? "+" : level);
     out.tags_.push_back(tag);
   }
-  if (!is_valid_filter(out.filter_)) return invalid("is not a topic filter");
+  if (!daemon::is_subscription(out.filter_)) return invalid("is not a topic filter");
   // The levels "$share" and the group are no part of the topics that arrive.
   if (out.filter_.starts_with("$share/") && out.tags_.size() > 2)
     out.tags_.erase(out.tags_.begin(), out.tags_.begin() + 2);
