@@ -92,7 +92,7 @@ TEST(StorageBound, ThinsTheOlderHalf) {
     options.light = true;
     for (replication::TrackPolicy& policy : options.origin.tracks) policy.flush_readings = 25;
     Cluster cluster(options);
-    cluster.append_randomly(milliseconds(500), 150, minutes(4));
+    cluster.append_randomly(milliseconds(500), 100, minutes(4));
     cluster.run_for(seconds(10));
     cluster.stop_broker_for(minutes(4));
     ASSERT_NO_FATAL_FAILURE(watch_sizes(cluster, minutes(4)));
