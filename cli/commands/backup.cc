@@ -15,6 +15,7 @@
 #include "common/http/message.h"
 #include "common/node/local_socket.h"
 #include "common/security/bundle.h"
+#include "common/storage/blocks.h"
 #include "common/storage/log_file.h"
 
 namespace dunlin::cli {
@@ -89,7 +90,7 @@ Result<void> copy_node(const fs::path& from, const fs::path& to) {
     if (std::error_code gone; wanted && entry.is_regular_file(gone)) names.emplace_back(name);
   }
   if (error) return {Errc::io, "cannot read " + from.string() + ": " + error.message()};
-  // Copy summaries.db before the logs, so that it never covers entries that the copied logs lack.
+  // Copy a former summaries.db first, so that it never covers entries that the copied logs lack.
   std::ranges::sort(names, std::greater<>());
   // The same holds for the progress of sinks. Without it, a sink would skip all stored readings.
   DUNLIN_ASSIGN(const std::vector<fs::path> of_sinks, files_of_sinks(from));
@@ -155,8 +156,10 @@ Result<std::size_t> write_segments(const std::string& data_dir, const std::strin
   const NodeId authority = membership ? membership->authority.node() : NodeId{};
   const Bytes own = membership ? membership->certificate.der() : Bytes();
   logs.bind(1, ByteView(self.bytes)).bind(2, ByteView(own)).bind(3, ByteView(authority.bytes));
-  DUNLIN_ASSIGN(auto segments,
-                db.prepare("SELECT body FROM segments WHERE log = ?1 ORDER BY first"));
+  DUNLIN_ASSIGN(
+      auto segments,
+      db.prepare("SELECT body, streams, log FROM segments WHERE log = ?1 ORDER BY first"));
+  storage::Unpacker unpacker;
   std::size_t count = 0;
   while (true) {
     DUNLIN_ASSIGN(const bool more_logs, logs.step());
@@ -165,7 +168,8 @@ Result<std::size_t> write_segments(const std::string& data_dir, const std::strin
     for (ByteView certificate = logs.blob(1);; certificate = {}, ++count) {
       DUNLIN_ASSIGN(const bool more, segments.step());
       if (!more) break;
-      DUNLIN_TRY(insert.bind(1, segments.blob(0)).bind(2, certificate).run());
+      DUNLIN_ASSIGN(const ByteView body, unpacker.body(db, segments, 0));
+      DUNLIN_TRY(insert.bind(1, body).bind(2, certificate).run());
     }
   }
   DUNLIN_TRY(out.execute("COMMIT"));

@@ -192,20 +192,25 @@ Bytes ChunkRows::encode(std::span<const std::uint32_t> rows) const {
   return out;
 }
 
-bool ChunkRows::equal(std::size_t row, const ChunkRows& other, std::size_t other_row) const {
-  if (times[row] != other.times[other_row] || entries[row] != other.entries[other_row])
-    return false;
-  for (std::size_t i = 0; i < columns.size(); ++i) {
-    const std::size_t here = place_in(*this, columns[i], row);
-    const std::size_t there = place_in(other, other.columns[i], other_row);
-    const std::int64_t a = columns[i].values[here], b = other.columns[i].values[there];
-    if (columns[i].tags[here] != other.columns[i].tags[there]) return false;
-    if (columns[i].tags[here] == CellTag::text
-            ? texts[static_cast<std::size_t>(a)] != other.texts[static_cast<std::size_t>(b)]
-            : a != b)
-      return false;
+bool ChunkRows::equal(std::span<const std::uint32_t> rows, const ChunkRows& other) const {
+  bool same = rows.size() == other.times.size();
+  for (std::size_t i = 0; same && i < rows.size(); ++i)
+    same = times[rows[i]] == other.times[i] && entries[rows[i]] == other.entries[i];
+  for (std::size_t field = 0; field < columns.size(); ++field) {
+    const Column &here = columns[field], &there = other.columns[field];
+    std::pair<std::int64_t, std::int64_t> same_texts(-1, -1);
+    for (std::size_t i = 0; same && i < rows.size(); ++i) {
+      const std::pair values(here.values[rows[i]], there.values[i]);
+      same = here.tags[rows[i]] == there.tags[i];
+      if (there.tags[i] != CellTag::text) {
+        same = same && values.first == values.second;
+      } else if (same && std::exchange(same_texts, values) != values) {
+        same = texts[static_cast<std::size_t>(values.first)] ==
+               other.texts[static_cast<std::size_t>(values.second)];
+      }
+    }
   }
-  return true;
+  return same;
 }
 
 void ChunkRows::copy_row(std::size_t row, Rows& out) const {

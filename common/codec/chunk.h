@@ -64,8 +64,8 @@ struct ChunkRows {
   Result<void> add_chunk(ChunkReader chunk, Interval wanted);
   // Encodes 1 to kChunkRowsMax readings in the given order.
   Bytes encode(std::span<const std::uint32_t> rows) const;
-  // Returns whether a reading here is the same as one of `other`.
-  bool equal(std::size_t row, const ChunkRows& other, std::size_t other_row) const;
+  // Returns whether `other` has exactly these readings. No column may be `by_group`.
+  bool equal(std::span<const std::uint32_t> rows, const ChunkRows& other) const;
   // Appends a reading to `out`, which has as many fields.
   void copy_row(std::size_t row, Rows& out) const;
 

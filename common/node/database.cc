@@ -177,7 +177,7 @@ storage::LogStore::Options file_options(const DatabaseOptions& options, const st
   file.cache_bytes = gateway ? 8 * 1024 * 1024 : 128 * 1024;
   const std::uint64_t wal = gateway ? kWalBytesMax : kAgentWalBytesMax;
   file.wal_bytes_max = options.bytes_max == 0 ? wal : std::min(wal, options.bytes_max / kWalShare);
-  file.time_index = gateway;
+  file.blocks = gateway;
   if (!gateway) {
     file.page_bytes = kAgentPageBytes;
     file.wal_in_place = true;

@@ -125,6 +125,37 @@ void Disk::submit(replication::Output request) {
   wake_.notify_one();
 }
 
+Result<void> Disk::use_store(const Task& task, bool grows) {
+  const auto run = [&]() -> Result<void> {
+    if (!store_) return {Errc::io, "the database is not open"};
+    check_place();
+    if (grows && options_.free_min > 0) {
+      DUNLIN_ASSIGN(const bool room, has_room());
+      if (!room)
+        return {Errc::storage_full, "the disk has less free space than storage.min_free_bytes"};
+    }
+    const Result<void> done = task(*store_);
+    if (!done.ok() && (done.error().code == Errc::io || done.error().code == Errc::corrupt))
+      reopen_after(done.error());
+    return done;
+  };
+  std::unique_lock lock(mutex_);
+  if (stopping_) return {Errc::closed, "the node is stopping"};
+  std::future<Result<void>> done = tasks_.emplace_back(run).get_future();
+  lock.unlock();
+  wake_.notify_one();
+  return done.get();
+}
+
+void Disk::run_task() {
+  std::unique_lock lock(mutex_);
+  if (tasks_.empty()) return;
+  std::packaged_task<Result<void>()> task = std::move(tasks_.front());
+  tasks_.pop_front();
+  lock.unlock();
+  task();
+}
+
 void Disk::stop() {
   {
     const std::lock_guard lock(mutex_);
@@ -151,12 +182,14 @@ void Disk::run() {
       std::unique_lock lock(mutex_);
       auto until = steady_clock::now() + (written_since_check_ > 0 ? kCheckEvery : kCheckIdle);
       if (store_ && store_->compactions_due() > 0) until = std::min(until, compact_at_);
-      wake_.wait_until(lock, until, [this] { return stopping_ || !requests_.empty(); });
-      if (requests_.empty() && stopping_) break;
+      wake_.wait_until(lock, until,
+                       [this] { return stopping_ || !requests_.empty() || !tasks_.empty(); });
+      if (requests_.empty() && tasks_.empty() && stopping_) break;
       round = requests_.next_round();
     }
     const bool idle = round.empty();
     handle(std::move(round));
+    run_task();
     check_space(false);
     if (idle || (store_ && store_->compactions_due() > kLogsDueMax)) compact();
   }

@@ -5,6 +5,7 @@
 #include <condition_variable>
 #include <deque>
 #include <functional>
+#include <future>
 #include <map>
 #include <mutex>
 #include <optional>
@@ -52,6 +53,11 @@ class Disk {
   void submit(replication::Output request);  // `request` is a Write, Read or ListOldest
   void stop();                               // finishes submitted requests first
 
+  // Runs `task` on the disk thread between two rounds of requests, and waits for it. Returns
+  // `closed` after stop(). A task that `grows` the file gets `storage_full` when a write would.
+  using Task = std::function<Result<void>(storage::LogStore&)>;
+  Result<void> use_store(const Task& task, bool grows);
+
   DiskState state() const;
 
  private:
@@ -66,6 +72,7 @@ class Disk {
   void check_place() const;
   void check_space(bool force);
   void compact();
+  void run_task();
   void retire(std::uint64_t used, std::uint64_t room);
   void reconsider();
 
@@ -91,6 +98,7 @@ class Disk {
   mutable std::mutex mutex_;
   std::condition_variable wake_;
   DiskQueue requests_;
+  std::deque<std::packaged_task<Result<void>()>> tasks_;
   bool stopping_ = false;
   DiskState state_;
   std::thread thread_;

@@ -84,6 +84,7 @@ class Node final : public NodeView, public ChangeLog, private TransportEvents {
   bool keeps_other_cells() override;
   BrokerState broker() const override { return link_.state(); }
   DiskState disk_state() const override { return disk_->state(); }
+  Disk& disk() { return *disk_; }
   void on_replicated(OnReplicated callback) override;
   void on_readings(OnReadings callback) override;
   // Sets a callback that runs after each connect to the broker, and repeatedly during handshakes.

@@ -166,31 +166,37 @@ void Totals::add(const FieldColumn& column, const Field& declared, std::size_t b
   }
 }
 
-void Aggregate::add(const FieldColumn& column, const Field& declared, const SegmentRows::Part& part,
-                    std::size_t begin, std::size_t end) {
-  std::uint64_t noted = count;
-  const auto note = [&](std::size_t row) {
-    const UtcMicros time = *part.time(row);
-    if (noted == 0 || time < first_time) {
-      first_time = time;
-      first = value_of(column, row, declared);
-    }
-    if (noted == 0 || time >= last_time) {
-      last_time = time;
-      last = value_of(column, row, declared);
-    }
-    noted += 1;
+namespace {
+
+// Puts into `point` the value that `wins` over it and over all others.
+template <typename Wins>
+void take_best(Point& point, const FieldValues& values, Wins wins) {
+  const SegmentRows::Columns& columns = *values.part.columns;
+  const FieldColumn& column = columns.fields[values.field];
+  if (column.cells().only == CellTag::missing) return;
+  const auto order = [&](std::size_t row) {
+    return std::pair(columns.times[row], values.part.seq_at(row));
   };
-  const auto times = std::span(part.columns->times).subspan(begin, end - begin);
-  if (column.cells().only == CellTag::integer && std::ranges::is_sorted(times)) {
-    note(begin);
-    note(end - 1);
-  } else {
-    for (std::size_t row = begin; row < end; ++row) {
-      if (has_value(column, row)) note(row);
-    }
+  std::optional<std::size_t> best;
+  for (std::size_t row = values.begin; row < values.end; ++row) {
+    if (has_value(column, row) && (!best || wins(order(row), order(*best)))) best = row;
   }
-  Totals::add(column, declared, begin, end);
+  const std::optional<UtcMicros> time = best ? values.part.time(*best) : std::nullopt;
+  if (!time) return;
+  Point found{*time, &values.log, values.part.seq_at(*best)};
+  if (point.log != nullptr && !wins(found.order(), point.order())) return;
+  found.value = value_of(column, *best, columns.shape->fields[values.field]);
+  point = std::move(found);
+}
+
+}  // namespace
+
+void Point::take_earliest(const FieldValues& values) {
+  take_best(*this, values, std::less<>());
+}
+
+void Point::take_latest(const FieldValues& values) {
+  take_best(*this, values, std::greater_equal<>());
 }
 
 }  // namespace dunlin::query

@@ -2,6 +2,7 @@
 
 #include <limits>
 #include <optional>
+#include <tuple>
 
 #include "common/query/query.h"
 #include "common/query/segment_rows.h"
@@ -46,15 +47,25 @@ struct Totals {
   void add_number(double value);
 };
 
-// Totals, plus the earliest and the latest value of the bucket.
-struct Aggregate : Totals {
-  UtcMicros first_time = 0, last_time = 0;
-  Value first = {}, last = {};
+// The values of one field in the readings [begin, end) of a batch with a known UTC.
+struct FieldValues {
+  const Catalog::Log& log;
+  const SegmentRows::Part& part;
+  std::size_t field, begin, end;
+};
 
-  // Adds the values in [begin, end) of a column. `part` supplies their timestamps.
-  void add(const FieldColumn& column, const Field& declared, const SegmentRows::Part& part,
-           std::size_t begin, std::size_t end);
-  using Totals::add;
+// One value with its time. Among values of the same time, the log's order decides which is later.
+struct Point {
+  UtcMicros time = 0;
+  const Catalog::Log* log = nullptr;  // null while there is no value
+  Seq seq = 0;
+  Value value = {};
+
+  auto order() const { return std::tuple(time, log, seq); }
+  // These functions replace this point if one of the values is earlier, or later. The values of one
+  // entry must come in their order.
+  void take_earliest(const FieldValues& values);
+  void take_latest(const FieldValues& values);
 };
 
 // Converts a stored cell to its SQL value.

@@ -10,6 +10,7 @@
 #include "common/base/text.h"
 #include "common/codec/entry_codec.h"
 #include "common/log/stream_quota.h"
+#include "common/storage/blocks.h"
 #include "common/storage/row_values.h"
 
 namespace dunlin::query {
@@ -17,7 +18,8 @@ namespace dunlin::query {
 namespace {
 
 // The columns that every stream table has. A field with one of these names is renamed in SQL.
-constexpr const char* kFixedColumns[] = {"node", "name", "epoch", "seq", "row", "time"};
+constexpr const char* kFixedColumns[] = {"node", "name", "epoch",   "seq",
+                                         "row",  "time", "$bucket", "$aggregate"};
 
 constexpr std::size_t kRepeatedDefinitionCost = 32;  // of a schema that the node has had before
 
@@ -117,8 +119,11 @@ class ColumnLayout {
         if (!keys.contains(own[i].key)) continue;
         const char* const type = sql_type(shape->fields[i].type);
         const auto [at, fresh] = column_of_key.try_emplace(own[i].key, out.columns.size());
-        if (fresh) out.columns.push_back({own[i].shown, type});
+        const Field& field = shape->fields[i];
+        if (fresh) out.columns.push_back({own[i].shown, type, field.name});
         Catalog::Column& column = out.columns[at->second];
+        column.same_name = column.same_name && column.declared == field.name;
+        (field.type == FieldType::tag ? column.is_tag : column.is_field) = true;
         column.name = std::max(column.name, own[i].shown);  // prefers lower case
         // Two nodes or schema versions give this field different types. Declare the SQL column as
         // NUMERIC, so that its numbers still compare as numbers.
@@ -347,6 +352,7 @@ Result<std::unique_ptr<const Catalog>> Catalog::load(storage::Connection& db,
   DUNLIN_TRY(builder.read_streams(db));
   DUNLIN_TRY(builder.read_anchors(db));
   builder.link_logs();
+  DUNLIN_ASSIGN(catalog->has_blocks_, storage::has_blocks(db));
   return std::unique_ptr<const Catalog>(std::move(catalog));
 }
 

@@ -23,6 +23,11 @@ class Catalog {
   struct Column {
     std::string name;
     std::string type;  // SQL type; NUMERIC when versions or nodes disagree
+    // The name in the first schema. In a table, `name` may have a suffix or another case.
+    std::string declared = {};
+    bool same_name = true;  // all schemas have declared it under that name
+    // A column is both if versions or nodes disagree.
+    bool is_tag = false, is_field = false;
   };
 
   // The readings of all nodes under one name. Either a stream, whose columns are its fields, or a
@@ -103,6 +108,8 @@ class Catalog {
   const std::map<std::string, Stream>& tables() const { return tables_; }
   // Returns the nodes of which definitions, boot times or columns are left out for lack of room.
   const std::set<NodeId>& over_quota() const { return over_quota_; }
+  // Returns whether the database has the tables of blocks (storage/blocks.h).
+  bool has_blocks() const { return has_blocks_; }
   // Returns whether the catalog has the definition in a row of the table `streams`.
   bool has_definition(const NodeId& node, Epoch epoch, std::uint64_t id) const;
 
@@ -117,6 +124,7 @@ class Catalog {
 
   std::map<std::string, Stream> streams_, tables_;
   std::set<NodeId> over_quota_;
+  bool has_blocks_ = false;
   std::deque<Shape> shapes_;
   std::map<Origin, Definitions> definitions_;
   std::map<Origin, Boots> boots_;

@@ -20,10 +20,11 @@ Result<std::vector<Entry>> FollowedSegment::entries() const {
 Result<Follower> Follower::open(const std::string& path, Logs wanted) {
   DUNLIN_ASSIGN(storage::Connection db, storage::open_log_file(path));
   Follower follower(std::move(db), wanted);
-  DUNLIN_ASSIGN(follower.select_segment_,
-                follower.db_.prepare("SELECT first, last, readings, body FROM segments"
-                                     " WHERE log = ?1 AND first >= ?2 AND last >= ?3"
-                                     " ORDER BY first, last LIMIT 1"));
+  DUNLIN_ASSIGN(
+      follower.select_segment_,
+      follower.db_.prepare("SELECT first, last, readings, body, streams, log FROM segments"
+                           " WHERE log = ?1 AND first >= ?2 AND last >= ?3"
+                           " ORDER BY first, last LIMIT 1"));
   return follower;
 }
 
@@ -108,9 +109,13 @@ Result<std::optional<FollowedSegment>> Follower::next(const FollowedLog& log,
                          std::min(segment.interval.last, log.last)};
     if (valid.first <= valid.last) segment.fresh = taken.complement(valid);
     if (!segment.fresh.empty()) {
-      const ByteView body = select.blob(3);
+      const Result<ByteView> body = unpacker_.body(db_, select, 3);
+      if (!body.ok()) {
+        select.reset();
+        return body.error();
+      }
       // Copy the body so that the statement can be reset. An open statement blocks WAL checkpoints.
-      body_.assign(body.begin(), body.end());
+      body_.assign(body->begin(), body->end());
       segment.body = body_;
     }
     select.reset();

@@ -8,6 +8,7 @@
 #include "common/base/time.h"
 #include "common/log/entry.h"
 #include "common/query/replacements.h"
+#include "common/storage/blocks.h"
 #include "common/storage/rollbacks.h"
 
 namespace dunlin::query {
@@ -38,7 +39,7 @@ struct FollowedSegment {
   Result<std::vector<Entry>> entries() const;
 };
 
-// Follows the stored logs for everything that derives data from them: tables, summaries, sinks,
+// Follows the stored logs for everything that derives data from them: tables, sinks,
 // rules and `tail`. It has a read-only connection of its own, and the node may write meanwhile.
 //
 // Entries arrive out of order, so a single offset cannot track progress. A consumer keeps the set
@@ -87,6 +88,7 @@ class Follower {
   storage::Connection db_;
   Logs wanted_;
   storage::Statement select_segment_;
+  storage::Unpacker unpacker_;
   Bytes body_;
   std::int64_t newest_ = -1;                // the highest segment id of the last poll
   std::optional<std::uint64_t> redefined_;  // the log store counts revocations with this number

@@ -4,19 +4,18 @@
 
 namespace dunlin::query {
 
-// The newest values of each device, as a table-valued function:
+// The newest values of each series, as a table-valued function:
 //
-//   latest(stream [, fields]) -> (time, node, name, field, value)
+//   latest(stream [, fields]) -> (time, node, name, field, value, stream, tags)
 //
 //   SELECT name, field, value FROM latest('air', 'temperature, humidity')
 //
 // `fields` is a comma-separated list; the default '*' selects all fields. The result has one row
-// per device and field, sorted by device name, device id and field position.
+// for each series and field, sorted by device name, device id, tags and field position. `tags` is a
+// JSON object, and the hidden column `device` equals `name`. The stream '*' stands for all streams.
 //
-// A device may report its fields in separate readings, so the function searches each device's
-// kLatestReadings most recent readings of the stream. Fields with no value in those readings are
-// omitted. Readings without a UTC timestamp are ignored.
-inline constexpr std::size_t kLatestReadings = 100;
+// Each field has its own newest value, because a sensor may report its fields in separate readings.
+// Readings without a UTC timestamp are ignored.
 
 // Registers the SQL function latest().
 Result<void> register_latest(SamplesContext& context);

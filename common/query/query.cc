@@ -11,12 +11,10 @@
 #include <utility>
 
 #include "common/base/data_files.h"
-#include "common/query/day_totals.h"
 #include "common/query/latest_table.h"
 #include "common/query/samples_table.h"
 #include "common/query/series_table.h"
 #include "common/query/statement.h"
-#include "common/query/summary_reader.h"
 #include "common/query/time_functions.h"
 #include "common/storage/log_file.h"
 #include "common/storage/sandbox.h"
@@ -210,22 +208,22 @@ struct Reader::Impl {
   ino_t tables_file = 0;  // inode of the attached tables.db
   Replacements replacements;
   std::int64_t tables_version = -1;  // the data_version of tables.db when we read the replacements
-  std::optional<SummaryReader> summaries;
   SamplesContext context;
   // Member order matters: the connection must close after the statements below are destroyed, and
   // before the members above, which its virtual tables use.
   storage::Connection db;
   std::int64_t data_version = -1;
   // We compare these numbers to find out whether the cached list of streams is out of date. They
-  // count stream definitions, logs, boot times, and revocations or rollbacks. The last is a hash of
-  // node names.
-  using Counts = std::array<std::int64_t, 5>;
+  // count stream definitions, logs, boot times, and revocations or rollbacks. The last two are the
+  // version of the schema and a hash of node names.
+  using Counts = std::array<std::int64_t, 6>;
   Counts counts{-1};
   storage::Statement select_data_version, select_counts, select_names, select_tables_version;
   // Caches statements that read only replicated tables, keyed by their SQL. Such statements do not
   // need the catalog of streams.
   std::map<std::string, UserStatement> table_queries;
 
+  void start_clock(const QueryLimits& limits);
   bool expired();
   Result<void> configure();
   void attach_tables();
@@ -320,6 +318,7 @@ Result<Reader::Impl::Counts> Reader::Impl::count() {
   Counts now{};
   for (int i = 0; i < 4; ++i) now[static_cast<std::size_t>(i)] = select_counts.integer(i);
   select_counts.reset();
+  DUNLIN_ASSIGN(now[4], db.query_integer("PRAGMA main.user_version"));
   std::size_t names = 0;
   DUNLIN_FOR_EACH_ROW(select_names) {
     names = names * 31 + std::hash<std::string_view>{}(select_names.text(0));
@@ -437,7 +436,11 @@ Result<Table> Reader::Impl::run(const std::string& sql, std::span<const Value> p
   access.beyond_tables = sqlite3_strlike("%using%", sql.c_str(), 0) == 0 ||
                          sqlite3_strlike("%natural%", sql.c_str(), 0) == 0;
   DUNLIN_ASSIGN(UserStatement statement, prepare_one(db.raw(), sql));
-  if (const std::optional<std::string> faster = from_both_ends(sql)) {
+  const auto has_readings = [this](const std::string& table) {
+    return table == "samples" || catalog->tables().contains(table) ||
+           catalog->tables().contains("stream_" + table);
+  };
+  if (const std::optional<std::string> faster = from_both_ends(sql, has_readings)) {
     if (Result<UserStatement> other = prepare_one(db.raw(), *faster); other.ok())
       statement = *std::move(other);
   }
@@ -450,15 +453,19 @@ Result<Table> Reader::Impl::run(const std::string& sql, std::span<const Value> p
   return table;
 }
 
-Result<Table> Reader::Impl::execute(sqlite3_stmt* stmt, std::span<const Value> parameters,
-                                    const QueryLimits& limits, const TakeRows& take) {
-  Table table;
-  DUNLIN_TRY(bind(db.raw(), stmt, parameters));
+void Reader::Impl::start_clock(const QueryLimits& limits) {
   context.failure.reset();
   timed_out = false;
   began = Clock::now();
   used_before = processor_time();
   time_max = limits.time_max;
+}
+
+Result<Table> Reader::Impl::execute(sqlite3_stmt* stmt, std::span<const Value> parameters,
+                                    const QueryLimits& limits, const TakeRows& take) {
+  Table table;
+  DUNLIN_TRY(bind(db.raw(), stmt, parameters));
+  start_clock(limits);
   const auto check_deadline = [](void* self) {
     return static_cast<Impl*>(self)->expired() ? 1 : 0;
   };
@@ -495,10 +502,6 @@ Result<Table> Reader::Impl::query(const std::string& sql, std::span<const Value>
     Result<Table> table = execute(cached->second.get(), parameters, limits, take);
     access.trusted = true;
     return table;
-  }
-  if (context.summaries == nullptr) {
-    summaries = SummaryReader::open(path);
-    context.summaries = summaries ? &*summaries : nullptr;
   }
   // A damaged tables.db must not hide the readings. The next query tries again.
   (void)read_replacements();
@@ -544,15 +547,26 @@ Result<std::optional<Reader::Span>> Reader::span_of(const std::string& stream) {
                 query("SELECT min(time), max(time) FROM samples WHERE stream = ?", value));
   if (const auto* first = std::get_if<std::int64_t>(&readings.rows[0][0]))
     span = {*first, std::get<std::int64_t>(readings.rows[0][1])};
-  if (impl_->context.summaries == nullptr) return span;
-  const auto days = impl_->context.summaries->days_of(stream);
-  if (!days.ok() || !*days) return span;  // a damaged summary file must not fail the query
-  const auto [first, last] = **days;
-  const Span summarised{first * kDayMicros, (last + 1) * kDayMicros - 1};
-  if (!span) return std::optional(summarised);
-  if (first < day_of(span->first)) span->first = summarised.first;
-  if (last > day_of(span->last)) span->last = summarised.last;
-  return span;
+  if (!impl_->catalog->has_blocks()) return span;
+  DUNLIN_ASSIGN(const Table summaries, query(R"sql(
+SELECT min(time_min), max(time_max) FROM log_blocks b WHERE state > 0 AND state < 3 AND unindexed = 0
+  AND chunks > 0 AND EXISTS (SELECT 1 FROM series_index WHERE log = b.log AND stream = ?))sql",
+                                             value));
+  const auto* first = std::get_if<std::int64_t>(&summaries.rows[0][0]);
+  if (first == nullptr) return span;
+  const std::int64_t last = std::get<std::int64_t>(summaries.rows[0][1]);
+  return std::optional(span ? Span{std::min(*first, span->first), span->last} : Span{*first, last});
+}
+
+Result<Table> Reader::series(const SeriesRequest& request, const QueryLimits& limits) {
+  impl_->attach_tables();
+  (void)impl_->read_replacements();  // as in query()
+  DUNLIN_TRY(impl_->begin_current());
+  impl_->start_clock(limits);
+  Result<Table> table = series_table(impl_->context, request);
+  impl_->end();
+  if (impl_->stop.stop_requested()) return {Errc::closed, "the program is stopping"};
+  return table;
 }
 
 void Reader::stop_at(std::stop_token stop) {

@@ -88,13 +88,13 @@ class Reader {
   void stop_at(std::stop_token stop);
 
   // Returns the time range of a stream's readings in UTC microseconds, or nothing if none has a UTC
-  // timestamp. If a day's readings were deleted but its aggregates remain, includes that whole day.
+  // timestamp. Includes the times of which only summaries remain.
   struct Span {
     std::int64_t first = 0, last = 0;
   };
   Result<std::optional<Span>> span_of(const std::string& stream);
 
-  // Returns how many segments all queries of this reader have decoded.
+  // Returns how many segments and chunks all queries of this reader have decoded.
   std::uint64_t segments_decoded() const;
 
  private:

@@ -11,6 +11,9 @@
 
 namespace dunlin::query {
 
+// The most totals that one request holds in memory, and the most rows of its answer.
+inline constexpr std::size_t kSeriesLinesMax = 1'000'000;
+
 // Selects the series whose tag `key` has one of the values. The value "" stands for no such tag.
 struct TagCondition {
   std::string key;

@@ -1,37 +1,85 @@
 #include "common/query/samples_table.h"
 
-#include <array>
 #include <charconv>
 #include <cmath>
 #include <cstring>
+#include <set>
 
 #include "common/base/text.h"
 #include "common/query/constraints.h"
+#include "common/query/series.h"
+#include "common/query/series_table.h"
+#include "common/query/table_function.h"
 #include "common/query/time_scan.h"
 
 namespace dunlin::query {
 
 namespace {
 
-// Column numbers of the table `samples`. A `stream_<name>` table has no column `stream`, so its
-// columns begin with `node`.
-enum Key : int { kStream, kNode, kName, kEpoch, kSeq, kRow, kTime, kField, kValue };
+// What a column of a table shows. kOfStream + n stands for the column n of the Catalog::Stream.
+enum Key : int {
+  kStream,
+  kNode,
+  kName,
+  kEpoch,
+  kSeq,
+  kRow,
+  kTime,
+  kBucket,
+  kAggregate,
+  kField,
+  kValue,
+  kTags,
+  kOfStream
+};
 
-// Returns the SQL declarations of the fixed columns that start every stream table.
-std::string common_columns(bool names) {
-  return std::string("node TEXT, ") + (names ? "name TEXT, " : "") +
-         "epoch TEXT, seq INTEGER, \"row\" INTEGER, time INTEGER";
-}
+constexpr std::string_view kTablePrefix = "stream_";
+constexpr std::string_view kAggregates[] = {"mean", "min", "max", "sum", "count", "first", "last"};
+enum class Shown { mean, min, max, sum, count, first, last, latest };
 
 struct ReadingsTable : sqlite3_vtab {
   SamplesContext* context = nullptr;
-  std::optional<std::string> stream;  // a key of Catalog::tables(); empty for the table `samples`
-  bool names = true;
+  std::optional<std::string> stream = {};  // a key of Catalog::tables(); empty for `samples`
+  std::vector<int> keys = {};              // the Key of each column
+  std::string declaration = {};
+
   bool is_samples() const { return !stream; }
+  const Catalog::Stream& columns() const { return context->catalog->tables().at(*stream); }
   int key_of(int column) const {
-    const int key = is_samples() ? column : column + kNode;
-    return key >= kName && !names ? key + 1 : key;
+    return column < 0 ? kValue : keys[static_cast<std::size_t>(column)];
   }
+  void add(int key, const std::string& name, std::string_view type, bool hidden = false) {
+    declaration += keys.empty() ? "CREATE TABLE x(" : ", ";
+    declaration += double_quoted(name) + " " + std::string(type) + (hidden ? " HIDDEN" : "");
+    keys.push_back(key);
+  }
+  // Returns the keys that a statement reads. The last bit of `used` stands for all further columns.
+  std::vector<bool> keys_in(std::uint64_t used) const {
+    std::vector<bool> flags(kOfStream + keys.size());
+    for (std::size_t column = 0; column < keys.size(); ++column) {
+      if ((used >> std::min<std::size_t>(column, 63) & 1) != 0)
+        flags[static_cast<std::size_t>(keys[column])] = true;
+    }
+    return flags;
+  }
+};
+
+// The state of a cursor over a table with arguments.
+struct BucketRows {
+  BucketRows(SamplesContext& context, const SeriesRequest& request, ChosenFields chosen, Shown what)
+      : shown(what),
+        whole(request.bucket == 0),
+        fields(std::move(chosen)),
+        scan(context, request, fields,
+             what == Shown::latest ? SeriesScan::Wanted::latest : SeriesScan::Wanted::buckets) {}
+
+  const Shown shown;
+  const bool whole;  // one bucket holds all readings
+  const ChosenFields fields;
+  SeriesScan scan;
+  const SeriesValues* series = nullptr;
+  std::map<UtcMicros, std::size_t>::const_iterator bucket = {};
+  std::optional<Tags> tags = {};  // those of `series`, once a statement has read one
 };
 
 struct ReadingsCursor : sqlite3_vtab_cursor {
@@ -42,6 +90,7 @@ struct ReadingsCursor : sqlite3_vtab_cursor {
   const ReadingsTable& table() const { return *static_cast<const ReadingsTable*>(pVtab); }
   SegmentScan scan;
   TimeScan by_time;
+  std::optional<BucketRows> buckets;
   bool ordered = false;  // whether to return the readings in time order
   bool at_end = true;
   // Rows outside of this range cannot match.
@@ -52,43 +101,108 @@ struct ReadingsCursor : sqlite3_vtab_cursor {
   // the scan need not test them one by one.
   std::size_t quick_end = 0;
   std::size_t field = 0;
-  std::size_t fields = 0;  // number of result rows that the current reading yields
+  std::size_t fields = 0;  // number of fields and tags of the current reading
 };
 
 int fail(sqlite3_vtab* vtab, const Error& error) {
   return fail_table(vtab, *static_cast<ReadingsTable*>(vtab)->context, error);
 }
 
-int declare(sqlite3* db, const std::string& declaration, ReadingsTable table, sqlite3_vtab** out) {
+// ---- Declaring the tables ----
+// Hidden columns come first, because SQLite says only for 63 columns whether a statement reads
+// them.
+
+int declare(sqlite3* db, ReadingsTable table, sqlite3_vtab** out) {
   // The table only reads this database, so views and triggers may use it.
   sqlite3_vtab_config(db, SQLITE_VTAB_INNOCUOUS);
-  const int code = sqlite3_declare_vtab(db, declaration.c_str());
+  // The limit for the values of a query also applies to this text, which may be longer.
+  const int length_max = sqlite3_limit(db, SQLITE_LIMIT_LENGTH, INT32_MAX);
+  const int code = sqlite3_declare_vtab(db, (std::exchange(table.declaration, {}) + ")").c_str());
+  sqlite3_limit(db, SQLITE_LIMIT_LENGTH, length_max);
   if (code == SQLITE_OK) *out = new ReadingsTable(std::move(table));
   return code;
 }
 
-int connect_samples(sqlite3* db, void* context, int, const char* const*, sqlite3_vtab** out,
-                    char**) {
-  auto* shared = static_cast<SamplesContext*>(context);
-  return declare(
-      db,
-      "CREATE TABLE samples(stream TEXT, " + common_columns(shared->names) + ", field TEXT, value)",
-      {{}, shared, {}, shared->names}, out);
+// Adds the columns that say where in a log a reading is, except those whose names are `taken`.
+void add_places(ReadingsTable& table, bool hidden, const std::set<std::string>& taken = {}) {
+  for (const auto& [key, name] :
+       {std::pair(kNode, "node"), std::pair(kName, "name"), std::pair(kEpoch, "epoch"),
+        std::pair(kSeq, "seq"), std::pair(kRow, "row")}) {
+    if (taken.contains(name) || (key == kName && (hidden || !table.context->names))) continue;
+    table.add(key, name, key < kSeq ? "TEXT" : "INTEGER", hidden);
+  }
 }
 
-int connect_stream(sqlite3* db, void* aux, int, const char* const* arguments, sqlite3_vtab** out,
-                   char**) {
-  auto* context = static_cast<SamplesContext*>(aux);
-  const auto found = context->catalog->tables().find(arguments[0]);
-  if (found == context->catalog->tables().end()) return SQLITE_ERROR;
-  std::string sql = "CREATE TABLE x(" + common_columns(context->names);
-  for (const Catalog::Column& column : found->second.columns)
-    sql += ", " + double_quoted(column.name) + " " + column.type;
-  // The limit for the values of a query also applies to this text, which may be longer.
-  const int length_max = sqlite3_limit(db, SQLITE_LIMIT_LENGTH, INT32_MAX);
-  const int code = declare(db, sql + ")", {{}, context, found->first, context->names}, out);
-  sqlite3_limit(db, SQLITE_LIMIT_LENGTH, length_max);
-  return code;
+int connect_samples(sqlite3* db, void* context, int, const char* const*, sqlite3_vtab** out,
+                    char**) {
+  ReadingsTable table{{}, static_cast<SamplesContext*>(context)};
+  table.add(kStream, "stream", "TEXT");
+  add_places(table, false);
+  table.add(kTime, "time", "INTEGER");
+  table.add(kField, "field", "TEXT");
+  table.add(kValue, "value", "");
+  table.add(kTags, "tags", "TEXT");
+  table.add(kName, "device", "TEXT", true);
+  return declare(db, std::move(table), out);
+}
+
+// Returns the names of a stream's columns in the table that has the stream's own name. There, only
+// `time` and `device` are taken. Adds all names to `taken`, in lower case.
+std::vector<std::string> plain_names(const Catalog::Stream& stream, std::set<std::string>& taken) {
+  taken = {"time", "device", "$bucket", "$aggregate"};
+  std::vector<std::string> names;
+  for (const Catalog::Column& column : stream.columns)
+    names.push_back(taken.insert(lower(column.name)).second ? column.name : "");
+  for (std::size_t i = 0; i < names.size(); ++i) {
+    const Catalog::Column& column = stream.columns[i];
+    const std::string& own = column.declared;
+    if (!names[i].empty() && (!column.same_name || lower(own) == lower(column.name))) continue;
+    if (own.empty() || own.find('\0') != std::string::npos) continue;
+    for (const std::string& name : {own, column.is_tag ? own + "_tag" : own}) {
+      if (!taken.insert(lower(name)).second) continue;
+      names[i] = name;
+      break;
+    }
+    for (int suffix = 2; names[i].empty(); ++suffix) {
+      const std::string name = own + "_" + std::to_string(suffix);
+      if (taken.insert(lower(name)).second) names[i] = name;
+    }
+  }
+  return names;
+}
+
+int connect_stream(sqlite3* db, void* context, int, const char* const* arguments,
+                   sqlite3_vtab** out, char**) {
+  const std::string name = arguments[0];
+  const bool plain = !name.starts_with(kTablePrefix);
+  ReadingsTable table{{}, static_cast<SamplesContext*>(context)};
+  table.stream = plain ? std::string(kTablePrefix) + name : name;
+  if (!table.context->catalog->tables().contains(*table.stream)) return SQLITE_ERROR;
+  const std::vector<Catalog::Column>& columns = table.columns().columns;
+  table.add(kBucket, "$bucket", "", true);
+  table.add(kAggregate, "$aggregate", "", true);
+  const auto add_column = [&](std::size_t i, const std::string& shown) {
+    table.add(kOfStream + static_cast<int>(i), shown, columns[i].type);
+  };
+  if (!plain) {
+    if (std::ranges::none_of(columns, [](const auto& c) { return lower(c.name) == "device"; }))
+      table.add(kName, "device", "TEXT", true);
+    add_places(table, false);
+    table.add(kTime, "time", "INTEGER");
+    for (std::size_t i = 0; i < columns.size(); ++i) add_column(i, columns[i].name);
+    return declare(db, std::move(table), out);
+  }
+  std::set<std::string> taken;
+  const std::vector<std::string> names = plain_names(table.columns(), taken);
+  add_places(table, true, taken);
+  table.add(kTime, "time", "INTEGER");
+  table.add(kName, "device", "TEXT");
+  for (const bool tags : {true, false}) {
+    for (std::size_t i = 0; i < columns.size(); ++i) {
+      if (columns[i].is_tag == tags) add_column(i, names[i]);
+    }
+  }
+  return declare(db, std::move(table), out);
 }
 
 int disconnect(sqlite3_vtab* vtab) {
@@ -98,14 +212,18 @@ int disconnect(sqlite3_vtab* vtab) {
 
 // ---- Query planning ----
 // SQLite hands our plan to the scan as a number and a text. The number (idxNum) is the order of the
-// rows. The text (idxStr) is a bit mask of the columns that the statement reads, followed by two
-// characters for each WHERE constraint: its column and its operator.
+// rows. The text (idxStr) is a bit mask of the columns that the statement reads, followed by a
+// blank, a Key and an operator for each WHERE constraint.
 
 enum LineOrder : int { kByLog, kNewestFirst, kOldestFirst };
 
 // Estimates the fraction of readings that satisfy a constraint. Returns 0 if the scan cannot use
 // the constraint.
-double share_left(int key, char op) {
+double share_left(const ReadingsTable& table, int key, char op) {
+  if (key >= kOfStream) {
+    const auto& column = table.columns().columns[static_cast<std::size_t>(key - kOfStream)];
+    return op == '=' && column.is_tag && column.same_name ? 0.01 : 0;
+  }
   switch (key) {
     case kStream:
       return op == '=' ? 0.2 : 0;
@@ -113,6 +231,8 @@ double share_left(int key, char op) {
     case kName:
       return op == '=' ? 0.05 : 0;
     case kEpoch:
+    case kBucket:
+    case kAggregate:
       return op == '=' ? 0.5 : 0;
     case kSeq:
       return op == '=' ? 1e-4 : op != 0 ? 0.3 : 0;
@@ -127,11 +247,10 @@ double share_left(int key, char op) {
 // that needs little memory: the statement has a small LIMIT or reads no field, like max(time).
 int order_of(const ReadingsTable& table, const sqlite3_index_info* info) {
   constexpr int kLimitMax = 256;
-  const auto key = [&](int column) { return column < 0 ? kValue : table.key_of(column); };
-  if (info->nOrderBy != 1 || key(info->aOrderBy[0].iColumn) != kTime) return kByLog;
-  bool small = true;
-  for (int column = 0; column < 64; ++column)
-    small = small && ((info->colUsed >> column & 1) == 0 || (column < 63 && key(column) < kField));
+  if (info->nOrderBy != 1 || table.key_of(info->aOrderBy[0].iColumn) != kTime) return kByLog;
+  const std::vector<bool> used = table.keys_in(info->colUsed);
+  if (used[kBucket]) return kByLog;
+  bool small = std::count(used.begin() + kField, used.end(), true) == 0;
 #ifdef SQLITE_INDEX_CONSTRAINT_LIMIT
   for (int i = 0; i < info->nConstraint; ++i) {
     sqlite3_value* limit = nullptr;
@@ -148,20 +267,26 @@ int order_of(const ReadingsTable& table, const sqlite3_index_info* info) {
 int best_index(sqlite3_vtab* vtab, sqlite3_index_info* info) {
   const auto& table = *static_cast<const ReadingsTable*>(vtab);
   double rows = table.is_samples() ? 4e6 : 1e6;
-  std::string plan = std::to_string(info->colUsed) + ' ';
+  std::string plan = std::to_string(info->colUsed);
   int arguments = 0;
   for (int i = 0; i < info->nConstraint; ++i) {
     const auto& constraint = info->aConstraint[i];
-    const int key = constraint.iColumn < 0 ? kValue : table.key_of(constraint.iColumn);
     const char op = operator_of(constraint.op);
-    const double left = constraint.usable ? share_left(key, op) : 0;
+    if (op == 0) continue;
+    const int key = table.key_of(constraint.iColumn);
+    const bool argument = (key == kBucket || key == kAggregate) && op == '=';
+    // Reject a join order in which the table that supplies an argument is read later.
+    if (argument && !constraint.usable) return SQLITE_CONSTRAINT;
+    const double left = constraint.usable ? share_left(table, key, op) : 0;
     if (left <= 0) continue;
     // We compare text byte by byte, so SQLite has to apply any other collation.
-    if (key <= kEpoch && std::strcmp(sqlite3_vtab_collation(info, i), "BINARY") != 0) continue;
+    if ((key <= kEpoch || key >= kOfStream) &&
+        std::strcmp(sqlite3_vtab_collation(info, i), "BINARY") != 0)
+      continue;
     rows *= left;
-    plan += static_cast<char>('0' + key);
-    plan += op;
+    plan += ' ' + std::to_string(key) + op;
     info->aConstraintUsage[i].argvIndex = ++arguments;
+    info->aConstraintUsage[i].omit = argument ? 1 : 0;
   }
   info->idxNum = order_of(table, info);
   info->orderByConsumed = info->idxNum != kByLog;
@@ -174,60 +299,185 @@ int best_index(sqlite3_vtab* vtab, sqlite3_index_info* info) {
 
 // ---- Filtering ----
 
-// Returns which columns of the stream a statement reads.
-std::vector<bool> columns_of(const ReadingsTable& table, std::uint64_t used) {
-  // In a `stream_<name>` table, the fields follow the fixed columns and begin at this index.
-  const int first = kField - kNode - (table.names ? 0 : 1);
-  std::vector<bool> wanted(Catalog::kColumnsMax, used >> 63 != 0);
-  for (int column = first; column < 63; ++column)
-    wanted[static_cast<std::size_t>(column - first)] = (used >> column & 1) != 0;
-  while (wanted.size() > 1 && !wanted.back()) wanted.pop_back();
-  return wanted;
+// What a statement asks of a table.
+struct Question {
+  ScanFilter filter;
+  std::optional<std::string> node, name, epoch;
+  std::optional<std::string> bucket, aggregate;
+  std::vector<bool> used;  // by Key
+  bool possible = true;    // false if no row can match
+};
+
+void constrain(const ReadingsTable& table, int key, char op, sqlite3_value* value, Question& out) {
+  ScanFilter& filter = out.filter;
+  bool possible = true;
+  if (key == kBucket || key == kAggregate) {
+    (key == kBucket ? out.bucket : out.aggregate) = text_of(value);
+  } else if (key >= kOfStream) {
+    std::optional<std::string> tag;
+    possible = equal_text(tag, value);
+    const auto& column = table.columns().columns[static_cast<std::size_t>(key - kOfStream)];
+    if (tag) filter.tags.push_back({column.declared, {*tag}});
+  } else if (key == kSeq) {
+    possible = narrow(filter.seq_min, filter.seq_max, op, value);
+  } else if (key == kTime) {
+    filter.timed = true;
+    possible = narrow(filter.time_min, filter.time_max, op, value);
+  } else {
+    possible = equal_text(key == kStream ? filter.wanted.stream
+                          : key == kNode ? out.node
+                          : key == kName ? out.name
+                                         : out.epoch,
+                          value);
+  }
+  out.possible = out.possible && possible;
 }
 
-// Builds a scan filter from the query plan's constraints. Returns nothing if no row can match.
-std::optional<ScanFilter> filter_of(const ReadingsTable& table, const char* plan,
-                                    sqlite3_value** values) {
-  ScanFilter filter;
-  filter.wanted.stream = table.stream;
-  filter.wanted.table = !table.is_samples();
-  char* constraints = nullptr;
-  const std::uint64_t used = std::strtoull(plan, &constraints, 10);
-  if (!table.is_samples()) {
-    filter.wanted.columns = columns_of(table, used);
-  } else if ((used >> (table.names ? kValue : kValue - 1) & 1) == 0) {
-    filter.wanted.columns = {false};
+Question question_of(const ReadingsTable& table, const char* plan, sqlite3_value** values) {
+  Question question;
+  WantedFields& wanted = question.filter.wanted;
+  wanted.stream = table.stream;
+  wanted.table = !table.is_samples();
+  char* rest = nullptr;
+  question.used = table.keys_in(std::strtoull(plan, &rest, 10));
+  const std::vector<bool>& used = question.used;
+  for (; *rest != 0; ++rest, ++values) {
+    const auto key = static_cast<int>(std::strtol(rest, &rest, 10));
+    constrain(table, key, *rest, *values, question);
   }
-  for (plan = constraints + 1; plan != nullptr && *plan != 0; plan += 2, ++values) {
-    bool possible = true;
-    switch (plan[0] - '0') {
-      case kStream:
-        possible = equal_text(filter.wanted.stream, *values);
-        break;
-      case kNode:
-        possible = equal_text(filter.node, *values);
-        break;
-      case kName:
-        possible = equal_text(filter.name, *values);
-        break;
-      case kEpoch:
-        possible = equal_text(filter.epoch, *values);
-        break;
-      case kSeq:
-        possible = narrow(filter.seq_min, filter.seq_max, plan[1], *values);
-        break;
-      case kTime:
-        filter.timed = true;
-        possible = narrow(filter.time_min, filter.time_max, plan[1], *values);
-        break;
-      default:
-        break;
+  if (!used[kValue]) wanted.columns.assign(used.begin() + kOfStream, used.end());
+  while (wanted.columns.size() > 1 && !wanted.columns.back()) wanted.columns.pop_back();
+  wanted.times = used[kTime];
+  wanted.entries = used[kSeq];
+  wanted.tags = used[kTags];
+  question.filter.places = used[kRow];
+  question.filter.logs = [node = question.node, name = question.name,
+                          epoch = question.epoch](const Catalog::Log& log) {
+    return (!node || *node == log.node) && (!name || *name == log.name) &&
+           (!epoch || *epoch == log.epoch);
+  };
+  return question;
+}
+
+// ---- Tables with arguments ----
+
+// Returns whether one of the chosen fields has a value in the current bucket.
+bool has_values(const BucketRows& rows) {
+  for (std::size_t i = 0; i < rows.fields.columns.size(); ++i) {
+    const std::size_t at = rows.bucket->second + i;
+    if (rows.shown == Shown::latest ? rows.series->last[at].log != nullptr
+                                    : rows.series->totals[at].count > 0)
+      return true;
+  }
+  return false;
+}
+
+Result<void> next_bucket(ReadingsCursor& cursor) {
+  BucketRows& rows = *cursor.buckets;
+  if (rows.series != nullptr) ++rows.bucket;
+  while (rows.series == nullptr || rows.bucket == rows.series->buckets.end() || !has_values(rows)) {
+    if (rows.series != nullptr && rows.bucket != rows.series->buckets.end()) {
+      ++rows.bucket;
+      continue;
     }
-    if (!possible) return std::nullopt;
+    cursor.at_end = true;
+    DUNLIN_ASSIGN(rows.series, rows.scan.next());
+    if (rows.series == nullptr) return {};
+    rows.bucket = rows.series->buckets.begin();
+    rows.tags.reset();
   }
-  const int time = table.is_samples() ? kTime : kTime - kNode;
-  filter.wanted.times = filter.timed || (used >> (table.names ? time : time - 1) & 1) != 0;
-  return filter;
+  cursor.at_end = false;
+  return {};
+}
+
+Result<void> start_buckets(ReadingsCursor& cursor, const Question& question) {
+  const ReadingsTable& table = cursor.table();
+  const std::string aggregate = question.aggregate.value_or("mean");
+  const auto* const named = std::ranges::find(kAggregates, aggregate);
+  const bool latest = question.bucket == "latest";
+  if (named == std::end(kAggregates) || (latest && question.aggregate)) {
+    return {Errc::invalid_argument,
+            latest ? "'latest' takes no aggregate"
+                   : "'" + aggregate +
+                         "' is not an aggregate; use mean, min, max, sum, count, first or last"};
+  }
+  const Shown shown = latest ? Shown::latest : static_cast<Shown>(named - kAggregates);
+  SeriesRequest request{.stream = {}, .where = question.filter.tags};
+  if (!latest && question.bucket != "all") {
+    const Result<std::int64_t> length = bucket_length(question.bucket.value_or(""));
+    if (!length.ok())
+      return {Errc::invalid_argument, length.error().context + "; or use 'latest' or 'all'"};
+    request.bucket = *length;
+  }
+  if (!latest) {
+    request.time_min = question.filter.time_min;
+    request.time_max = question.filter.time_max;
+  }
+  if (!question.possible || !select_buckets(request)) return {};
+  request.ends = shown == Shown::first || shown == Shown::last;
+  if (question.node) request.nodes = {*question.node};
+  if (question.name) request.names = {*question.name};
+
+  ChosenFields fields{&table.columns(), {}, true};
+  const std::vector<Catalog::Column>& columns = fields.stream->columns;
+  // Where a name is also a field, a series without such a tag shows the field, and may match.
+  for (TagCondition& condition : request.where) {
+    const auto also_field = [&](const auto& c) {
+      return c.is_field && c.declared == condition.key;
+    };
+    if (std::ranges::any_of(columns, also_field)) condition.values.emplace_back();
+  }
+  for (const bool all : {latest, true}) {
+    for (std::size_t i = 0; i < columns.size(); ++i) {
+      if (columns[i].is_field && (all || question.used[kOfStream + i])) fields.columns.push_back(i);
+    }
+    if (!fields.columns.empty()) break;
+  }
+  cursor.buckets.emplace(*table.context, request, std::move(fields), shown);
+  return next_bucket(cursor);
+}
+
+Value aggregate_of(const BucketRows& rows, std::size_t at) {
+  if (rows.shown == Shown::first) return rows.series->first[at].value;
+  if (rows.shown >= Shown::last) return rows.series->last[at].value;
+  const Totals& totals = rows.series->totals[at];
+  if (rows.shown == Shown::count) return static_cast<std::int64_t>(totals.count);
+  if (totals.numbers == 0) return {};
+  if (rows.shown == Shown::mean) return totals.sum.value() / static_cast<double>(totals.numbers);
+  return rows.shown == Shown::min   ? totals.min
+         : rows.shown == Shown::max ? totals.max
+                                    : totals.sum.value();
+}
+
+Result<void> show_bucket(BucketRows& rows, int key, const ShowValue& out) {
+  const SeriesValues& series = *rows.series;
+  if (key == kNode || key == kName) out(key == kNode ? series.log->node : series.log->name);
+  if (key == kTime && rows.shown != Shown::latest)
+    out(rows.whole ? series.first_time : rows.bucket->first);
+  if (key == kTime && rows.shown == Shown::latest) {
+    UtcMicros newest = ScanFilter::kLowest;
+    for (const Point& point : series.last)
+      newest = point.log ? std::max(newest, point.time) : newest;
+    out(newest);
+  }
+  if (key < kOfStream) return {};
+  const auto index = static_cast<std::size_t>(key - kOfStream);
+  if (const Catalog::Column& column = rows.fields.stream->columns[index]; column.is_tag) {
+    if (!rows.tags) {
+      DUNLIN_ASSIGN(rows.tags, tags_from_json(series.tags));
+    }
+    for (const auto& [name, value] : *rows.tags) {
+      if (name == column.declared || (!column.same_name && lower(name) == lower(column.declared))) {
+        out(value);
+        return {};
+      }
+    }
+  }
+  const auto& chosen = rows.fields.columns;
+  if (const auto at = std::ranges::lower_bound(chosen, index); at != chosen.end() && *at == index)
+    std::visit(out, aggregate_of(
+                        rows, rows.bucket->second + static_cast<std::size_t>(at - chosen.begin())));
+  return {};
 }
 
 // ---- Cursors ----
@@ -264,27 +514,53 @@ Result<void> next_reading(ReadingsCursor& cursor) {
       cursor.at_end = !found;
       if (!found) return {};
       const SegmentRows::Part& part = cursor.scan.part();
-      reading = {&cursor.scan.log(), cursor.scan.segment_id(), &part, part.begin};
+      reading = {&cursor.scan.log(), cursor.scan.source(), &part, part.begin};
       if (!cursor.timed) cursor.quick_end = part.end;
     }
   } while (!in_range(cursor));
   return {};
 }
 
+// In the table `samples`, moves to the first field from `cursor.field` on that is not a tag.
+bool finds_field(ReadingsCursor& cursor) {
+  const std::vector<Field>& fields = cursor.reading.part->columns->shape->fields;
+  while (cursor.field < cursor.fields && fields[cursor.field].type == FieldType::tag)
+    ++cursor.field;
+  return cursor.field < cursor.fields;
+}
+
 // Moves to the next reading that yields at least one result row.
-int next_line(ReadingsCursor& cursor) {
+Result<void> next_line(ReadingsCursor& cursor) {
   do {
-    const Result<void> moved = next_reading(cursor);
-    if (!moved.ok()) {
-      cursor.at_end = true;
-      return fail(cursor.pVtab, moved.error());
-    }
-    if (cursor.at_end) return SQLITE_OK;
+    DUNLIN_TRY(next_reading(cursor));
+    if (cursor.at_end) return {};
     const SegmentRows::Columns& columns = *cursor.reading.part->columns;
     cursor.field = 0;
     cursor.fields = std::min(columns.fields.size(), columns.shape->fields.size());
-  } while (cursor.table().is_samples() && cursor.fields == 0);
-  return SQLITE_OK;
+  } while (cursor.table().is_samples() && !finds_field(cursor));
+  return {};
+}
+
+Result<void> start(ReadingsCursor& cursor, int order, Question question) {
+  if (question.bucket || question.aggregate) return start_buckets(cursor, question);
+  if (!question.possible) return {};
+  ScanFilter& filter = question.filter;
+  cursor.timed = filter.timed;
+  cursor.time_min = filter.time_min;
+  cursor.time_max = filter.time_max;
+  cursor.ordered = order != kByLog;
+  const Catalog& catalog = *cursor.table().context->catalog;
+  const auto by_time =
+      order == kNewestFirst ? TimeScan::Order::newest_first : TimeScan::Order::oldest_first;
+  DUNLIN_TRY(cursor.ordered ? cursor.by_time.start(catalog, std::move(filter), by_time)
+                            : cursor.scan.start(catalog, std::move(filter)));
+  return next_line(cursor);
+}
+
+int code_of(ReadingsCursor& cursor, const Result<void>& moved) {
+  if (moved.ok()) return SQLITE_OK;
+  cursor.at_end = true;
+  return fail(cursor.pVtab, moved.error());
 }
 
 int filter(sqlite3_vtab_cursor* base, int order, const char* plan, int, sqlite3_value** values) {
@@ -292,33 +568,21 @@ int filter(sqlite3_vtab_cursor* base, int order, const char* plan, int, sqlite3_
   cursor.at_end = true;
   cursor.reading = {};
   cursor.quick_end = 0;
-  std::optional<ScanFilter> wanted = filter_of(cursor.table(), plan, values);
-  if (!wanted) return SQLITE_OK;
-  cursor.timed = wanted->timed;
-  cursor.time_min = wanted->time_min;
-  cursor.time_max = wanted->time_max;
-  cursor.ordered = order != kByLog;
-  const Catalog& catalog = *cursor.table().context->catalog;
-  if (cursor.ordered) {
-    const Result<void> started = cursor.by_time.start(
-        catalog, *std::move(wanted),
-        order == kNewestFirst ? TimeScan::Order::newest_first : TimeScan::Order::oldest_first);
-    if (!started.ok()) return fail(base->pVtab, started.error());
-  } else {
-    cursor.scan.start(catalog, *std::move(wanted));
-  }
-  return next_line(cursor);
+  cursor.buckets.reset();
+  return code_of(cursor, start(cursor, order, question_of(cursor.table(), plan, values)));
 }
 
 int next(sqlite3_vtab_cursor* base) {
   auto& cursor = *static_cast<ReadingsCursor*>(base);
-  if (cursor.table().is_samples() && ++cursor.field < cursor.fields) return SQLITE_OK;
-  if (cursor.reading.at + 1 < cursor.quick_end) {
+  if (cursor.buckets) return code_of(cursor, next_bucket(cursor));
+  if (cursor.table().is_samples()) {
+    cursor.field += 1;
+    if (finds_field(cursor)) return SQLITE_OK;
+  } else if (cursor.reading.at + 1 < cursor.quick_end) {
     cursor.reading.at += 1;
-    cursor.field = 0;
     return SQLITE_OK;
   }
-  return next_line(cursor);
+  return code_of(cursor, next_line(cursor));
 }
 
 int at_end(sqlite3_vtab_cursor* base) {
@@ -326,15 +590,22 @@ int at_end(sqlite3_vtab_cursor* base) {
 }
 
 // Returns a stable, unique row id, which SQLite needs to remove duplicates when it evaluates OR.
-// The id is the segment id * 2^20 plus the index of the value in the segment. The size limit of a
-// decoded segment keeps that index below 2^20.
+// The id is that of the segment or chunk * 2^20 plus the index of the value in it. Their size
+// limits keep that index below 2^20. The id of a bucket is a hash of its series and time.
 int rowid(sqlite3_vtab_cursor* base, sqlite3_int64* out) {
   const auto& cursor = *static_cast<ReadingsCursor*>(base);
+  if (cursor.buckets) {
+    const SeriesValues& series = *cursor.buckets->series;
+    const std::string start = std::to_string(cursor.buckets->bucket->first);
+    const Hash hash = sha256({as_bytes(series.log->node), as_bytes(series.tags), as_bytes(start)});
+    *out = static_cast<sqlite3_int64>(load_le64(hash.data()));
+    return SQLITE_OK;
+  }
   const SegmentRows::Part& part = *cursor.reading.part;
   const std::uint64_t cell = part.cells +
                              (cursor.reading.at - part.begin) * (part.columns->fields.size() + 1) +
                              cursor.field;
-  *out = cursor.reading.segment * (std::int64_t{1} << 20) + static_cast<std::int64_t>(cell);
+  *out = cursor.reading.source * (std::int64_t{1} << 20) + static_cast<std::int64_t>(cell);
   return SQLITE_OK;
 }
 
@@ -355,6 +626,7 @@ void result_text(sqlite3_context* out, std::string_view text, const Field& decla
 
 void result_cell(sqlite3_context* out, const FieldColumn& column, std::size_t row,
                  const Field& declared) {
+  if (declared.type == FieldType::tag && column.tag_value(row).empty()) return;
   switch (column.tag(row)) {
     case CellTag::missing:
       return;  // the result stays NULL
@@ -374,14 +646,15 @@ void result_cell(sqlite3_context* out, const FieldColumn& column, std::size_t ro
 }
 
 int column(sqlite3_vtab_cursor* base, sqlite3_context* out, int number) {
-  const auto& cursor = *static_cast<ReadingsCursor*>(base);
+  auto& cursor = *static_cast<ReadingsCursor*>(base);
+  const int key = cursor.table().key_of(number);
+  if (cursor.buckets) return code_of(cursor, show_bucket(*cursor.buckets, key, ShowValue{out}));
   const ReadingPlace& reading = cursor.reading;
   const SegmentRows::Part& part = *reading.part;
   const SegmentRows::Columns& columns = *part.columns;
   const std::vector<Field>& fields = columns.shape->fields;
-  const int key = cursor.table().key_of(number);
-  if (!cursor.table().is_samples() && key >= kField) {
-    const int field = columns.shape->in_table.field_at(static_cast<std::size_t>(key - kField));
+  if (key >= kOfStream) {
+    const int field = columns.shape->in_table.field_at(static_cast<std::size_t>(key - kOfStream));
     const auto at = static_cast<std::size_t>(field);
     if (field >= 0 && at < cursor.fields)
       result_cell(out, columns.fields[at], reading.at, fields[at]);
@@ -401,7 +674,7 @@ int column(sqlite3_vtab_cursor* base, sqlite3_context* out, int number) {
       result_static(out, reading.log->epoch);
       break;
     case kSeq:
-      sqlite3_result_int64(out, static_cast<std::int64_t>(part.seq));
+      sqlite3_result_int64(out, static_cast<std::int64_t>(part.seq_at(reading.at)));
       break;
     case kRow:
       sqlite3_result_int64(out, static_cast<std::int64_t>(part.row + reading.at - part.begin));
@@ -414,6 +687,9 @@ int column(sqlite3_vtab_cursor* base, sqlite3_context* out, int number) {
       break;
     case kValue:
       result_cell(out, columns.fields[cursor.field], reading.at, fields[cursor.field]);
+      break;
+    case kTags:
+      ShowValue{out}(tags_json(columns.tags(reading.at)));
       break;
     default:
       break;
@@ -452,6 +728,15 @@ sqlite3_module module_of(Connect connect) {
   return module;
 }
 
+// Returns whether a stream's name, in lower case, is free for a table. Ordinary tables win over
+// virtual ones anyway, so this lists only virtual tables.
+bool has_plain_table(std::string_view name) {
+  for (const std::string_view prefix : {"stream_", "sqlite_", "pragma_", "json_", "jsonb_"}) {
+    if (name.starts_with(prefix)) return false;
+  }
+  return !name.empty() && name != "samples" && name != "series" && name != "latest";
+}
+
 }  // namespace
 
 int fail_table(sqlite3_vtab* table, SamplesContext& context, const Error& error) {
@@ -481,15 +766,18 @@ Result<void> register_samples(SamplesContext& context) {
 Result<void> use_catalog(SamplesContext& context, const Catalog& catalog) {
   static const sqlite3_module streams = module_of(connect_stream);
   sqlite3* db = context.db->raw();
-  if (context.catalog != nullptr) {
-    for (const auto& [name, table] : context.catalog->tables())
-      sqlite3_create_module(db, name.c_str(), nullptr, nullptr);
-  }
+  const auto register_all = [&](const Catalog& of, const sqlite3_module* module) {
+    return std::ranges::all_of(of.tables(), [&](const auto& table) {
+      const char* const plain = table.first.c_str() + kTablePrefix.size();
+      return sqlite3_create_module(db, table.first.c_str(), module, &context) == SQLITE_OK &&
+             (!has_plain_table(plain) ||
+              sqlite3_create_module(db, plain, module, &context) == SQLITE_OK);
+    });
+  };
+  if (context.catalog != nullptr) register_all(*context.catalog, nullptr);
   context.catalog = &catalog;
-  for (const auto& [name, table] : catalog.tables()) {
-    if (sqlite3_create_module(db, name.c_str(), &streams, &context) != SQLITE_OK)
-      return storage::sqlite_error(db, "cannot register the table of a stream");
-  }
+  if (!register_all(catalog, &streams))
+    return storage::sqlite_error(db, "cannot register the table of a stream");
   return {};
 }
 

@@ -8,27 +8,35 @@
 
 namespace dunlin::query {
 
-// Readings as SQL tables, decoded from stored segments during the query:
+// Readings as SQL tables, decoded from stored segments and chunks during the query:
 //
-//   samples(stream, node, name, epoch, seq, row, time, field, value)   a row per reading and field
-//   "stream_<name>"(node, name, epoch, seq, row, time, <fields>)       a row per reading
+//   <name>(time, device, <tags>, <fields>)                             a row per reading
+//   "stream_<name>"(node, name, epoch, seq, row, time, <tags and fields>)   the same
+//   samples(stream, node, name, epoch, seq, row, time, field, value, tags)  a row per value
 //
-// `node` (32 hex digits) and `name` identify the device. `epoch` (16 hex digits) and `seq` locate
-// the log entry, and `row` numbers the stream's readings in it from 0. `time` is UTC microseconds.
-// It is NULL if the device recorded only its uptime and the time of that boot is still unknown.
-// Decimals are REAL, booleans are 0 or 1, and missing values are NULL.
+// `node` (32 hex digits) identifies the device, and `name` and `device` are its name. `epoch` (16
+// hex digits) and `seq` locate the log entry, and `row` numbers the stream's readings in it from 0.
+// The first table has these as hidden columns, unless the stream uses their names. `time` is UTC
+// microseconds. It is NULL if the device recorded only its uptime and the time of that boot is
+// still unknown. Decimals are REAL, booleans are 0 or 1, and missing values and tags are NULL.
 //
-// The scan skips whole segments using equality constraints on stream, node, name, epoch, seq and
-// time, and range constraints on seq and time. The default order is node, epoch, track, seq, row.
-
-class SummaryReader;
+// With arguments, the first two tables have a row for each series and bucket, in the same columns:
+//
+//   <name>('latest')                 the newest value of each field; `time` is that of the newest
+//   <name>(bucket [, aggregate])     `bucket` is 'all' or as in series(); `aggregate` is mean (the
+//                                    default), min, max, sum, count, first or last
+//
+// A bucket has a row if one of the fields that the statement reads has a value in it.
+//
+// The scan skips data using equality constraints on stream, node, name, epoch, seq, time and tags,
+// and range constraints on seq and time. Rows come in no particular order. A statement that reads
+// `row` makes a gateway rebuild its packed segments, which is slow.
 
 // State shared by a Reader and its virtual tables. Must outlive the SQLite connection.
 struct SamplesContext {
   storage::Connection* db = nullptr;
-  const Catalog* catalog = nullptr;    // the catalog changes only between SQL statements
-  SummaryReader* summaries = nullptr;  // null if the database has no hourly summaries
-  bool names = true;                   // whether tables of readings have a `name` column
+  const Catalog* catalog = nullptr;  // the catalog changes only between SQL statements
+  bool names = true;                 // whether tables of readings have a `name` column
   std::uint64_t segments_decoded = 0;
   std::optional<Error> failure;   // the error of a failed statement
   std::function<bool()> expired;  // whether the statement has used up its time
@@ -41,7 +49,7 @@ int fail_table(sqlite3_vtab* table, SamplesContext& context, const Error& error)
 // whether the catalog has a row of the table `streams`.
 Result<void> register_samples(SamplesContext& context);
 
-// Replaces the context's catalog and the tables `stream_<name>`. The former catalog must still
+// Replaces the context's catalog and the tables of its streams. The former catalog must still
 // exist. No statement may be running.
 Result<void> use_catalog(SamplesContext& context, const Catalog& catalog);
 

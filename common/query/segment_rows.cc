@@ -3,10 +3,32 @@
 #include <algorithm>
 #include <charconv>
 
+#include "common/codec/chunk.h"
 #include "common/codec/segment_codec.h"
 #include "common/codec/wrapping.h"
 
 namespace dunlin::query {
+
+namespace {
+
+// Returns a flag for each stored field, which is true if the query needs it.
+std::vector<bool> needed_fields(const WantedFields& wanted, const SegmentRows::Columns& of) {
+  std::vector<bool> needed(of.fields.size(), of.shape != nullptr && wanted.columns.empty());
+  if (of.shape == nullptr) return needed;
+  const Catalog::Placement& places = wanted.table ? of.shape->in_table : of.shape->in_stream;
+  for (std::size_t column = 0; column < wanted.columns.size(); ++column) {
+    const auto field =
+        static_cast<std::size_t>(wanted.columns[column] ? places.field_at(column) : -1);
+    if (field < needed.size()) needed[field] = true;
+  }
+  for (std::size_t i = 0; i < std::min(needed.size(), of.shape->fields.size()); ++i) {
+    if (of.shape->fields[i].type == FieldType::tag)
+      needed[i] = !wanted.no_tags && (needed[i] || wanted.tags);
+  }
+  return needed;
+}
+
+}  // namespace
 
 double long_decimal_value(std::int64_t mantissa, std::uint8_t decimals) {
   const std::string digits = std::to_string(mantissa) + "e-" + std::to_string(decimals);
@@ -93,6 +115,7 @@ Result<void> SegmentRows::read(ByteView payload, const Catalog::Log& log, Seq fi
     Part& part = parts_.emplace_back(
         Part{&columns, begin, begin + size, first + op.entry, 0, count->second, before});
     count->second += size;
+    if (wanted.entries) columns_[op.shape].entries.resize(begin + size, to_signed(part.seq));
     if (!in.shapes()[op.shape].has_boot) continue;
     const auto boot = log.boots->find(to_unsigned(common[op.shape].boots[nth]));
     part.started = boot == log.boots->end() ? std::nullopt : std::optional(boot->second);
@@ -102,12 +125,7 @@ Result<void> SegmentRows::read(ByteView payload, const Catalog::Log& log, Seq fi
 
 Result<void> SegmentRows::read_fields(ColumnReader& in, const WantedFields& wanted,
                                       std::size_t rows, Columns& out) {
-  std::vector<bool> needed(out.fields.size(), out.shape != nullptr && wanted.columns.empty());
-  for (std::size_t column = 0; out.shape != nullptr && column < wanted.columns.size(); ++column) {
-    const int field = (wanted.table ? out.shape->in_table : out.shape->in_stream).field_at(column);
-    if (wanted.columns[column] && field >= 0 && static_cast<std::size_t>(field) < needed.size())
-      needed[static_cast<std::size_t>(field)] = true;
-  }
+  const std::vector<bool> needed = needed_fields(wanted, out);
   for (std::size_t i = 0; i < out.fields.size(); ++i) {
     if (!needed[i]) {
       DUNLIN_TRY(in.skip_field(rows));
@@ -120,13 +138,40 @@ Result<void> SegmentRows::read_fields(ColumnReader& in, const WantedFields& want
   return {};
 }
 
-Result<void> read_segment(storage::Statement& select_body, std::int64_t id, const Catalog::Log& log,
-                          Seq first, Seq last, const WantedFields& wanted, SegmentRows& out) {
-  DUNLIN_ASSIGN(const bool found, select_body.with(id).step());
-  if (!found) return {Errc::corrupt, "segment " + std::to_string(id) + " has no body"};
-  const Result<void> decoded = out.decode(select_body.blob(0), log, first, last, wanted);
-  select_body.reset();
-  return decoded;
+Result<void> SegmentRows::decode_chunk(Bytes chunk, const Catalog::Log& log, std::optional<Seq> cut,
+                                       const WantedFields& wanted) {
+  parts_.clear();
+  payload_ = std::move(chunk);
+  DUNLIN_ASSIGN(ChunkReader in, ChunkReader::open(payload_));
+  const auto defined = log.definitions->find(in.shape().stream);
+  if (defined == log.definitions->end()) return {};
+  columns_.resize(1);
+  Columns& columns = columns_.front();
+  columns.shape = defined->second;
+  columns.times.clear();
+  columns.entries.clear();
+  DUNLIN_TRY(wanted.times ? in.integers(columns.times) : in.skip());
+  DUNLIN_TRY(wanted.entries || cut ? in.integers(columns.entries) : in.skip());
+  columns.fields.resize(static_cast<std::size_t>(in.shape().fields));
+  const std::vector<bool> needed = needed_fields(wanted, columns);
+  for (std::size_t i = 0; i < needed.size(); ++i) {
+    FieldColumn& field = columns.fields[i];
+    field.decoded_ = needed[i];
+    DUNLIN_TRY(needed[i] ? in.field(field.cells_, field.inflated_) : in.skip());
+    if (needed[i]) field.index();
+  }
+  std::optional<UtcMicros> started = 0;
+  if (in.shape().boot) {
+    const auto boot = log.boots->find(*in.shape().boot);
+    started = boot == log.boots->end() ? std::nullopt : std::optional(boot->second);
+  }
+  for (std::size_t begin = 0, end = 0; begin < in.rows(); begin = end + 1) {
+    end = cut ? begin : in.rows();
+    while (end < in.rows() && to_unsigned(columns.entries[end]) <= *cut) ++end;
+    if (end > begin)
+      parts_.push_back({&columns, begin, end, 0, started, 0, begin * (needed.size() + 1)});
+  }
+  return {};
 }
 
 }  // namespace dunlin::query

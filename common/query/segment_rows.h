@@ -17,7 +17,10 @@ struct WantedFields {
   // Has one flag for each of the stream's columns, true to decode it. If empty, all are decoded.
   std::vector<bool> columns;
   bool times = true;
-  bool table = false;  // `stream` and `columns` refer to one of Catalog::tables()
+  bool entries = false;  // whether Part::seq_at() must work for chunks, and across batches
+  bool tags = false;     // decode all tags, whatever `columns` says
+  bool no_tags = false;  // decode no tags, whatever `columns` says
+  bool table = false;    // `stream` and `columns` refer to one of Catalog::tables()
   bool operator==(const WantedFields&) const = default;
 
   bool includes(const Catalog::Shape& shape) const {
@@ -64,12 +67,13 @@ class FieldColumn {
 
   bool decoded_ = false;
   CellColumn cells_;
+  Bytes inflated_;  // the texts of a chunk's column may point into this buffer
   // The values are stored separately by type. This maps a row to its index within its type.
   std::vector<std::uint32_t> places_;
 };
 
-// Decodes the readings of a stored segment into columns, skipping fields that the query does not
-// need. Do not move it after decode(), because it holds pointers to its own members.
+// Decodes the readings of a stored segment or chunk into columns, skipping fields that the query
+// does not need. Do not move it after decode(), because it holds pointers to its own members.
 class SegmentRows {
  public:
   // The readings of one version of a stream.
@@ -78,13 +82,14 @@ class SegmentRows {
     // Timestamps in microseconds, either UTC or since the device booted. Empty if the query needs
     // no times.
     IntColumn times;
+    IntColumn entries;                // the entry of each reading; empty unless the query needs it
     std::vector<FieldColumn> fields;  // as in the shape, so with the tags
 
     // Returns the tags of a reading. Their columns must be decoded.
     Tags tags(std::size_t row) const;
   };
   // Describes one batch of readings that were appended together. They are the rows [begin, end) of
-  // the decoded columns.
+  // the decoded columns. In a chunk, a batch spans many entries, and has neither `seq` nor `row`.
   struct Part {
     const Columns* columns = nullptr;
     std::size_t begin = 0, end = 0;
@@ -97,6 +102,9 @@ class SegmentRows {
     std::uint64_t row = 0;
     std::uint64_t cells = 0;  // number of values in the segment before this batch
 
+    Seq seq_at(std::size_t at) const {
+      return columns->entries.empty() ? seq : static_cast<Seq>(columns->entries[at]);
+    }
     // Returns the UTC of a reading in microseconds; nothing if it is unknown.
     std::optional<UtcMicros> time(std::size_t at) const {
       UtcMicros time = 0;
@@ -109,6 +117,10 @@ class SegmentRows {
   // its Catalog must outlive this object.
   Result<void> decode(ByteView body, const Catalog::Log& log, Seq first, Seq last,
                       const WantedFields& wanted);
+  // Decodes a chunk of `log`, without the readings of entries after `cut`. Returns `malformed` or
+  // `truncated` for a damaged chunk.
+  Result<void> decode_chunk(Bytes chunk, const Catalog::Log& log, std::optional<Seq> cut,
+                            const WantedFields& wanted);
   const std::vector<Part>& parts() const { return parts_; }  // returns the parts in log order
 
  private:
@@ -121,9 +133,5 @@ class SegmentRows {
   std::vector<Columns> columns_;
   std::vector<Part> parts_;
 };
-
-// Loads and decodes segment `id`. `select_body` is a prepared query for a segment's body by id.
-Result<void> read_segment(storage::Statement& select_body, std::int64_t id, const Catalog::Log& log,
-                          Seq first, Seq last, const WantedFields& wanted, SegmentRows& out);
 
 }  // namespace dunlin::query

@@ -7,49 +7,64 @@
 
 namespace dunlin::query {
 
-StreamIds ids_of(const Catalog::Log& log, const WantedFields& wanted) {
-  StreamIds ids;
-  for (const auto& [id, shape] : *log.definitions) {
-    if (wanted.includes(*shape)) ids.push_back(id);
-  }
-  return ids;
-}
-
-Result<bool> has_stream(ByteView streams, const StreamIds& ids, const LogId& log) {
+Result<bool> has_stream(ByteView streams, const ChunkIndex::Log& log) {
+  if (streams.empty() || log.ids.empty()) return true;
   CborReader reader(streams);
   const Result<std::uint64_t> count = reader.array();
   for (std::uint64_t i = 0; count.ok() && i < *count; ++i) {
     const Result<std::uint64_t> id = reader.uint();
     if (!id.ok()) break;
-    if (std::ranges::binary_search(ids, *id)) return true;
+    if (std::ranges::binary_search(log.ids, *id)) return true;
   }
   if (count.ok() && reader.at_end()) return false;
   return Error{Errc::corrupt,
-               "cannot read the list of streams of a segment of log " + log.to_string()};
+               "cannot read the list of streams of a segment of log " + log.log->log.to_string()};
 }
 
-void SegmentScan::start(const Catalog& catalog, ScanFilter filter) {
+Result<void> SegmentLoader::load(std::int64_t id, const Catalog::Log& log, Interval entries,
+                                 const WantedFields& wanted, SegmentRows& out) {
+  if (!select_.prepared()) {
+    DUNLIN_ASSIGN(select_, db_->prepare("SELECT body, streams, log FROM segments WHERE id = ?1"));
+  }
+  DUNLIN_ASSIGN(const bool found, select_.with(id).step());
+  if (!found) return {Errc::corrupt, "segment " + std::to_string(id) + " has no body"};
+  const int length_max = sqlite3_limit(db_->raw(), SQLITE_LIMIT_LENGTH, INT32_MAX);
+  const Result<ByteView> body = unpacker_.body(*db_, select_, 0);
+  sqlite3_limit(db_->raw(), SQLITE_LIMIT_LENGTH, length_max);
+  const Result<void> decoded =
+      body.ok() ? out.decode(*body, log, entries.first, entries.last, wanted) : body.error();
+  select_.reset();
+  return decoded;
+}
+
+Result<void> SegmentScan::start(const Catalog& catalog, ScanFilter filter, Enough enough) {
   if (segments_.prepared()) segments_.reset();
-  catalog_ = &catalog;
-  // Invalidate the cached segment if the new scan needs different fields.
-  if (filter.wanted != filter_.wanted) segment_id_ = -1;
-  filter_ = std::move(filter);
+  // Invalidate the cached readings if the new scan needs different fields.
+  if (filter.wanted != index_.filter().wanted) source_ = 0;
+  if (filter.places != index_.filter().places) segments_ = {};
+  enough_ = std::move(enough);
   next_log_ = 0;
   log_ = nullptr;
-  next_part_ = rows_.parts().size();
+  blocks_.clear();
+  chunks_.clear();
+  return index_.start(catalog, std::move(filter));
 }
 
 Result<void> SegmentScan::prepare() {
   // This query selects a log's segments that overlap both a range of entries and a range of time.
   // For readings timed since boot, it takes the UTC range from the view `anchored_spans`.
-  DUNLIN_ASSIGN(segments_, db_->prepare(R"sql(
-SELECT id, first, last, streams FROM segments s
-WHERE log = ?1 AND first BETWEEN ?2 AND ?3 AND last >= ?4
+  const std::string newest =
+      ", max(time_max, ifnull((SELECT max(a.time_max) FROM anchored_spans a"
+      " WHERE a.segment = s.id), time_max))";
+  DUNLIN_ASSIGN(segments_, db_->prepare("SELECT id, first, last, streams" +
+                                        (enough_ ? newest : "") + " FROM segments s INDEXED BY " +
+                                        (index_.packed() ? "segments_loose" : "segments_by_log") +
+                                        " WHERE " + index_.loose() + R"sql(
+  AND log = ?1 AND first BETWEEN ?2 AND ?3 AND last >= ?4
   AND (NOT ?5 OR (time_min <= time_max AND time_max >= ?6 AND time_min <= ?7) OR EXISTS
     (SELECT 1 FROM anchored_spans a WHERE a.segment = s.id AND a.time_max >= ?6 AND a.time_min <= ?7))
   AND (NOT ?8 OR EXISTS (SELECT 1 FROM boot_spans b WHERE b.segment = s.id))
-ORDER BY log, first, last)sql"));
-  DUNLIN_ASSIGN(body_, db_->prepare("SELECT body FROM segments WHERE id = ?1"));
+ORDER BY )sql" + (enough_ ? "5 DESC, first" : "log, first, last")));
   return {};
 }
 
@@ -59,17 +74,22 @@ Result<bool> SegmentScan::next() {
       DUNLIN_ASSIGN(const bool more, next_log());
       if (!more) return false;
     }
-    DUNLIN_ASSIGN(const bool found, next_segment());
+    DUNLIN_ASSIGN(bool found, next_chunk());
+    if (!found && log_->loose) {
+      DUNLIN_ASSIGN(found, next_segment());
+    }
+    next_part_ = 0;
     if (!found) log_ = nullptr;
   }
   return true;
 }
 
 bool SegmentScan::matches(const SegmentRows::Part& part) const {
+  const ScanFilter& filter = index_.filter();
+  if (part.started ? filter.untimed : filter.timed) return false;
   const auto seq = static_cast<std::int64_t>(part.seq);
-  return part.seq >= take_from_ && part.seq <= log_->last && seq >= filter_.seq_min &&
-         seq <= filter_.seq_max && (taken_ == nullptr || !taken_->contains(part.seq)) &&
-         !(part.started ? filter_.untimed : filter_.timed);
+  return source_ < 0 || (part.seq <= log().last && seq >= filter.seq_min && seq <= filter.seq_max &&
+                         !skipped_.contains(part.seq));
 }
 
 bool SegmentScan::next_part() {
@@ -93,64 +113,59 @@ std::size_t SegmentScan::take_adjacent() {
 }
 
 Result<bool> SegmentScan::next_log() {
-  while (next_log_ < catalog_->logs().size()) {
-    const Catalog::Log& log = catalog_->logs()[next_log_++];
-    if (filter_.node && *filter_.node != log.node) continue;
-    if (filter_.name && *filter_.name != log.name) continue;
-    if (filter_.epoch && *filter_.epoch != log.epoch) continue;
-    if (filter_.wanted.stream) {
-      wanted_ids_ = ids_of(log, filter_.wanted);
-      if (wanted_ids_.empty()) continue;
-    }
-    log_ = &log;
-    seen_ = 0;
-    taken_ = nullptr;
-    if (filter_.taken != nullptr) {
-      const auto taken = filter_.taken->find(log.id);
-      if (taken != filter_.taken->end()) taken_ = taken->second;
-    }
-    const std::int64_t seq_min =
-        taken_ == nullptr
-            ? filter_.seq_min
-            : std::max(filter_.seq_min, static_cast<std::int64_t>(taken_->first_absent(1)));
-    const auto longest = static_cast<std::int64_t>(kSegmentEntriesMax);
-    const std::int64_t from = std::max<std::int64_t>(seq_min, longest) - longest;
-    if (!body_.prepared()) DUNLIN_TRY(prepare());
-    segments_.with(log.id, from, filter_.seq_max, seq_min, filter_.timed, filter_.time_min,
-                   filter_.time_max, filter_.untimed);
-    return true;
+  if (next_log_ == index_.logs().size()) return false;
+  log_ = &index_.logs()[next_log_++];
+  seen_ = 0;
+  if (index_.has_chunks(*log_)) {
+    DUNLIN_ASSIGN(blocks_, index_.blocks(*log_));
+    std::ranges::sort(blocks_, std::greater<>(), &ChunkIndex::Block::entries);
   }
-  return false;
+  if (!log_->loose) return true;
+  const ScanFilter& filter = index_.filter();
+  const auto longest = static_cast<std::int64_t>(kSegmentEntriesMax);
+  if (!segments_.prepared()) DUNLIN_TRY(prepare());
+  segments_.with(log().id, std::max(filter.seq_min, longest) - longest, filter.seq_max,
+                 filter.seq_min, filter.timed, filter.time_min, filter.time_max, filter.untimed);
+  return true;
+}
+
+Result<bool> SegmentScan::next_chunk() {
+  for (; chunks_.empty(); blocks_.pop_back()) {
+    if (blocks_.empty()) return false;
+    DUNLIN_ASSIGN(chunks_, index_.chunks(blocks_.back()));
+    std::ranges::reverse(chunks_);
+  }
+  const ChunkIndex::Chunk chunk = std::move(chunks_.back());
+  chunks_.pop_back();
+  if (source_ == -chunk.id) return true;  // joins request the same readings repeatedly
+  source_ = 0;
+  DUNLIN_TRY(index_.decode(chunk, index_.filter().wanted, rows_));
+  *decoded_ += 1;
+  source_ = -chunk.id;
+  return true;
 }
 
 Result<bool> SegmentScan::next_segment() {
   DUNLIN_FOR_EACH_ROW(segments_) {
-    const auto first = static_cast<Seq>(segments_.integer(1));
-    const auto last = static_cast<Seq>(segments_.integer(2));
-    if (last <= seen_ || first > log_->last ||
-        (taken_ != nullptr && taken_->contains({first, last})))
-      continue;
-    if (filter_.wanted.stream) {
-      DUNLIN_ASSIGN(const bool wanted, has_stream(segments_.blob(3), wanted_ids_, log_->log));
-      if (!wanted) continue;
-    }
-    DUNLIN_TRY(load(segments_.integer(0), first, last));
-    take_from_ = std::max(first, seen_ + 1);
-    seen_ = last;
-    next_part_ = 0;
+    const Interval entries{static_cast<Seq>(segments_.integer(1)),
+                           static_cast<Seq>(segments_.integer(2))};
+    if (enough_ && enough_(*log_, segments_.integer(4))) break;
+    if (entries.last <= seen_ || entries.first > log().last) continue;
+    DUNLIN_ASSIGN(const bool wanted, has_stream(segments_.blob(3), *log_));
+    if (!wanted) continue;
+    DUNLIN_ASSIGN(skipped_, index_.packed_entries(log(), entries));
+    if (seen_ >= entries.first) skipped_.insert({entries.first, seen_});
+    if (!enough_) seen_ = entries.last;
+    const std::int64_t id = segments_.integer(0);
+    if (id == source_) return true;
+    source_ = 0;
+    DUNLIN_TRY(loader_.load(id, log(), entries, index_.filter().wanted, rows_));
+    *decoded_ += 1;
+    source_ = id;
     return true;
   }
+  segments_.reset();
   return false;
-}
-
-// Decodes a segment unless it is already cached. Joins request the same segment repeatedly.
-Result<void> SegmentScan::load(std::int64_t segment, Seq first, Seq last) {
-  if (segment == segment_id_) return {};
-  segment_id_ = -1;
-  DUNLIN_TRY(read_segment(body_, segment, *log_, first, last, filter_.wanted, rows_));
-  *decoded_ += 1;
-  segment_id_ = segment;
-  return {};
 }
 
 }  // namespace dunlin::query

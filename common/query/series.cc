@@ -1,12 +1,9 @@
 #include "common/query/series.h"
 
 #include <algorithm>
-#include <map>
 
-#include "common/query/series_table.h"
-#include "common/query/summary_reader.h"
-#include "common/query/table_function.h"
-#include "common/storage/rollbacks.h"
+#include "common/query/summary.h"
+#include "common/storage/row_values.h"
 
 namespace dunlin::query {
 
@@ -19,243 +16,366 @@ std::int64_t saturating_sub(std::int64_t a, std::int64_t b) {
   return b > 0 ? ScanFilter::kLowest : ScanFilter::kHighest;
 }
 
-// Computes the result rows for one call of the SQL function series().
-class Series {
- public:
-  Series(SamplesContext& context, const SeriesQuery& query) : c_(context), query_(query) {}
-
-  Result<std::vector<SeriesLine>> lines() {
-    DUNLIN_ASSIGN(ChosenFields chosen, choose_fields(*c_.catalog, query_.stream, query_.fields));
-    stream_ = chosen.stream;
-    columns_ = std::move(chosen.columns);
-    ScanFilter readings = filter();
-    const bool whole_hours = query_.bucket > 0 && query_.bucket % kHourMicros == 0;
-    if (c_.summaries == nullptr || !whole_hours || query_.ends ||
-        query_.fill == SeriesQuery::Fill::previous) {
-      DUNLIN_TRY(add_readings(readings));
-      return sorted();
-    }
-    Result<void> added = c_.summaries->start();
-    if (added.ok()) {
-      added = add_summaries();
-      c_.summaries->end();
-    }
-    if (!added.ok()) {
-      const Errc code = added.error().code;
-      if (code == Errc::timeout || code == Errc::invalid_argument || code == Errc::too_large)
-        return added.error();
-      // The summaries failed, so aggregate the raw readings. The next query reopens their file.
-      c_.summaries = nullptr;
-      buckets_.clear();
-      last_ = nullptr;
-      DUNLIN_TRY(add_readings(readings));
-      return sorted();
-    }
-    if (const UtcMicros begin = c_.summaries->begin(); begin > readings.time_min) {
-      ScanFilter earlier = readings;
-      earlier.time_max = std::min(begin - 1, readings.time_max);
-      DUNLIN_TRY(add_readings(earlier));
-      readings.time_min = begin;
-    }
-    readings.taken = &summarised_;
-    if (readings.time_min <= readings.time_max) DUNLIN_TRY(add_readings(readings));
-    return sorted();
-  }
-
- private:
-  // Consecutive readings of a segment.
-  struct Run {
-    const Catalog::Log& log;
-    const SegmentRows::Part& part;  // the batch that contains the first reading
-    std::size_t begin = 0, end = 0;
-  };
-  struct Key {
-    std::int64_t time;
-    std::string_view node;
-    auto operator<=>(const Key&) const = default;
-  };
-  struct Bucket {
-    const Catalog::Log* log = nullptr;
-    std::vector<Aggregate> fields;  // one aggregate for each requested field
-  };
-
-  ScanFilter filter() const {
-    ScanFilter filter;
-    filter.wanted.stream = query_.stream;
-    filter.wanted.columns.resize(stream_->columns.size());
-    for (const std::size_t column : columns_) filter.wanted.columns[column] = true;
-    filter.node = query_.node;
-    filter.name = query_.name;
-    filter.timed = true;
-    filter.time_min = query_.time_min;
-    filter.time_max = query_.time_max;
-    return filter;
-  }
-
-  Result<void> add_readings(const ScanFilter& filter) {
-    low_ = filter.time_min;
-    high_ = filter.time_max;
-    SegmentScan scan(*c_.db, c_.segments_decoded);
-    scan.start(*c_.catalog, filter);
-    std::int64_t segment = -1;
-    while (true) {
-      DUNLIN_ASSIGN(const bool found, scan.next());
-      if (!found) return {};
-      if (std::exchange(segment, scan.segment_id()) != scan.segment_id() && c_.expired())
-        return {Errc::timeout, "the query took too long"};
-      const SegmentRows::Part part = scan.part();
-      DUNLIN_TRY(add({scan.log(), part, part.begin, scan.take_adjacent()}));
-    }
-  }
-
-  // Adds the precomputed hourly summaries to the buckets. Notes which log entries they cover, so
-  // that the scan of the segments does not count those entries again.
-  Result<void> add_summaries() {
-    DUNLIN_ASSIGN(const auto rollbacks, storage::read_rollbacks(*c_.db));
-    for (const Catalog::Log& log : c_.catalog->logs()) {
-      if (query_.node && *query_.node != log.node) continue;
-      if (query_.name && *query_.name != log.name) continue;
-      DUNLIN_ASSIGN(const SummaryReader::Log* summary, c_.summaries->find(log, rollbacks));
-      if (summary == nullptr) continue;
-      summarised_.emplace(log.id, &summary->taken);
-      for (std::size_t i = 0; i < columns_.size(); ++i) {
-        const std::string* field = field_name(log, columns_[i]);
-        if (field == nullptr) continue;
-        DUNLIN_TRY(c_.summaries->read(
-            *summary, {query_.stream, *field}, {query_.time_min, query_.time_max},
-            [&](UtcMicros hour, const Totals& totals) -> Result<void> {
-              DUNLIN_ASSIGN(Bucket * bucket, bucket_of(log, query_.start_of(hour)));
-              bucket->fields[i].add(totals);
-              return {};
-            }));
-      }
-      if (c_.expired()) return {Errc::timeout, "the query took too long"};
-    }
-    return {};
-  }
-
-  // Returns the field name that this log declares for an SQL column, or null if it has none.
-  const std::string* field_name(const Catalog::Log& log, std::size_t column) const {
-    for (const auto& [id, shape] : *log.definitions) {
-      const int field = shape->stream == stream_ ? shape->field_at(column) : -1;
-      if (field >= 0) return &shape->fields[static_cast<std::size_t>(field)].name;
-    }
-    return nullptr;
-  }
-
-  // Splits consecutive readings at the bucket boundaries and adds each piece to its bucket.
-  Result<void> add(const Run& run) {
-    const std::vector<std::int64_t>& times = run.part.columns->times;
-    const std::int64_t started = *run.part.started;
-    for (std::size_t begin = run.begin; begin < run.end;) {
-      const std::optional<UtcMicros> time = run.part.time(begin);
-      if (!time || *time < low_ || *time > high_) {
-        ++begin;
-        continue;
-      }
-      std::int64_t low = low_, high = high_;
-      std::int64_t start = 0;
-      if (query_.bucket > 0) {
-        start = query_.start_of(*time);
-        low = std::max(low, start);
-        if (std::int64_t last = 0; !__builtin_add_overflow(start, query_.bucket - 1, &last))
-          high = std::min(high, last);
-      }
-      low = saturating_sub(low, started);
-      high = saturating_sub(high, started);
-      std::size_t end = begin + 1;
-      while (end < run.end && times[end] >= low && times[end] <= high) ++end;
-      DUNLIN_TRY(add(run, start, begin, end));
-      begin = end;
-    }
-    return {};
-  }
-
-  Result<void> add(const Run& run, std::int64_t start, std::size_t begin, std::size_t end) {
-    DUNLIN_ASSIGN(Bucket * bucket, bucket_of(run.log, start));
-    const Catalog::Shape& shape = *run.part.columns->shape;
-    for (std::size_t i = 0; i < columns_.size(); ++i) {
-      const int field = shape.field_at(columns_[i]);
-      const auto at = static_cast<std::size_t>(field);
-      if (field < 0 || at >= run.part.columns->fields.size()) continue;
-      bucket->fields[i].add(run.part.columns->fields[at], shape.fields[at], run.part, begin, end);
-    }
-    return {};
-  }
-
-  Result<Bucket*> bucket_of(const Catalog::Log& log, std::int64_t start) {
-    const Key key{start, log.node};
-    if (last_ != nullptr && key == last_key_) return last_;
-    last_ = &buckets_[key];
-    last_key_ = key;
-    if (last_->log == nullptr) {
-      last_->log = &log;
-      last_->fields.resize(columns_.size());
-    }
-    if (buckets_.size() * columns_.size() > kSeriesLinesMax)
-      return {Errc::too_large, "the result has more than a million lines; use a longer bucket"};
-    return last_;
-  }
-
-  Result<std::vector<SeriesLine>> sorted() {
-    std::vector<SeriesLine> out;
-    for (auto& [key, bucket] : buckets_) {
-      for (std::size_t i = 0; i < columns_.size(); ++i) {
-        Aggregate& values = bucket.fields[i];
-        if (values.count == 0) continue;
-        const std::int64_t time = query_.bucket > 0 ? key.time : values.first_time;
-        out.push_back({time, bucket.log, stream_->columns[columns_[i]].name, std::move(values)});
-      }
-    }
-    if (query_.bucket == 0) std::ranges::stable_sort(out, {}, &SeriesLine::time);
-    if (query_.bucket == 0 || query_.fill == SeriesQuery::Fill::none) return out;
-    return filled(std::move(out));
-  }
-
-  // Fills gaps by adding rows for empty time buckets, separately for each node and field.
-  Result<std::vector<SeriesLine>> filled(std::vector<SeriesLine> lines) const {
-    std::map<std::pair<std::string_view, std::string_view>, const SeriesLine*> former;
-    std::vector<SeriesLine> added;
-    for (const SeriesLine& line : lines) {
-      const SeriesLine*& before = former[{line.log->node, line.field}];
-      for (std::int64_t time = before == nullptr ? line.time : before->time + query_.bucket;
-           time < line.time; time += query_.bucket) {
-        if (lines.size() + added.size() >= kSeriesLinesMax)
-          return {Errc::too_large, "the result has more than a million lines; use a longer bucket"};
-        SeriesLine& gap = added.emplace_back(SeriesLine{time, line.log, line.field, {}});
-        if (query_.fill == SeriesQuery::Fill::previous) gap.values.last = before->values.last;
-      }
-      before = &line;
-    }
-    lines.insert(lines.end(), std::make_move_iterator(added.begin()),
-                 std::make_move_iterator(added.end()));
-    std::ranges::stable_sort(lines, {}, [](const SeriesLine& line) {
-      return std::pair(line.time, std::string_view(line.log->node));
-    });
-    return lines;
-  }
-
-  SamplesContext& c_;
-  const SeriesQuery& query_;
-  const Catalog::Stream* stream_ = nullptr;
-  std::vector<std::size_t> columns_;  // the columns that the query asks for
-  std::int64_t low_ = 0, high_ = 0;   // the time range of the current scan
-  // The entries that the hourly summaries already cover, by logs.id.
-  std::map<std::int64_t, const IntervalSet*> summarised_;
-  std::map<Key, Bucket> buckets_;
-  Key last_key_{};  // caches the last bucket, which the next readings usually share
-  Bucket* last_ = nullptr;
-};
+bool selects(const std::vector<std::string>& wanted, const std::string& name) {
+  return wanted.empty() || std::ranges::count(wanted, name) > 0;
+}
 
 }  // namespace
 
-std::int64_t SeriesQuery::start_of(UtcMicros time) const {
+std::int64_t SeriesRequest::start_of(UtcMicros time) const {
+  if (bucket == 0) return 0;
   const std::int64_t rest = time % bucket;
   return saturating_sub(time - rest, rest < 0 ? bucket : 0);
 }
 
-Result<std::vector<SeriesLine>> series_lines(SamplesContext& context, const SeriesQuery& query) {
-  return Series(context, query).lines();
+bool select_buckets(SeriesRequest& request) {
+  if (request.bucket == 0) return true;
+  const std::int64_t start = request.start_of(request.time_min);
+  if (request.time_min != ScanFilter::kLowest && start != request.time_min &&
+      __builtin_add_overflow(start, request.bucket, &request.time_min))
+    return false;
+  if (request.time_max != ScanFilter::kHighest &&
+      __builtin_add_overflow(request.start_of(request.time_max), request.bucket - 1,
+                             &request.time_max))
+    request.time_max = ScanFilter::kHighest;
+  return request.time_min <= request.time_max;
+}
+
+Result<ChosenFields> choose_fields(const Catalog& catalog, const std::string& stream,
+                                   const std::vector<std::string>& names) {
+  const auto found = catalog.streams().find(stream);
+  if (found == catalog.streams().end())
+    return Error{Errc::invalid_argument, "there is no stream '" + stream + "'", kNoSuchStream};
+  const std::vector<Catalog::Column>& columns = found->second.columns;
+  ChosenFields chosen{&found->second, {}};
+  for (std::size_t i = 0; i < columns.size() && names.empty(); ++i) {
+    if (columns[i].is_field) chosen.columns.push_back(i);
+  }
+  for (const std::string& name : names) {
+    const auto column = std::ranges::find(columns, name, &Catalog::Column::name);
+    if (column == columns.end() || !column->is_field) {
+      return Error{Errc::invalid_argument,
+                   "the stream '" + stream + "' has no field '" + name + "'" +
+                       (column == columns.end() ? "" : ", but a tag of that name"),
+                   kNoSuchStream};
+    }
+    chosen.columns.push_back(static_cast<std::size_t>(column - columns.begin()));
+  }
+  return chosen;
+}
+
+SeriesScan::SeriesScan(SamplesContext& context, SeriesRequest request, ChosenFields fields,
+                       Wanted wanted)
+    : context_(context),
+      request_(std::move(request)),
+      fields_(std::move(fields)),
+      latest_(wanted == Wanted::latest),
+      scan_(*context.db, context.segments_decoded) {}
+
+ScanFilter SeriesScan::filter() const {
+  ScanFilter filter;
+  filter.wanted.stream = fields_.stream->name;
+  filter.wanted.table = fields_.table;
+  filter.wanted.columns.resize(fields_.stream->columns.size() + 1);
+  for (const std::size_t column : fields_.columns) filter.wanted.columns[column] = true;
+  filter.wanted.tags = true;
+  filter.wanted.entries = latest_ || request_.ends;
+  filter.logs = [this](const Catalog::Log& log) {
+    return selects(request_.nodes, log.node) && selects(request_.names, log.name);
+  };
+  filter.tags = request_.where;
+  filter.timed = true;
+  filter.time_min = request_.time_min;
+  filter.time_max = request_.time_max;
+  filter.only_unindexed = true;
+  filter.summaries =
+      !filter.wanted.entries && request_.bucket > 0 && request_.bucket % kHourMicros == 0;
+  return filter;
+}
+
+Result<SeriesValues*> SeriesScan::next() {
+  if (!std::exchange(started_, true)) DUNLIN_TRY(start());
+  if (next_ > 0) {
+    held_ -= groups_[next_ - 1].values.buckets.size() * fields_.columns.size();
+    groups_[next_ - 1] = {};
+  }
+  if (next_ == groups_.size()) return nullptr;
+  if (next_ == complete_) DUNLIN_TRY(read_batch());
+  return &groups_[next_++].values;
+}
+
+Result<void> SeriesScan::check_time() const {
+  if (context_.expired()) return {Errc::timeout, "the query took too long"};
+  return {};
+}
+
+Result<void> SeriesScan::start() {
+  SegmentScan::Enough enough;
+  if (latest_) enough = std::bind_front(&SeriesScan::knows_latest, this);
+  DUNLIN_TRY(scan_.start(*context_.catalog, filter(), enough));
+  of_chunks_ = scan_.index().filter().wanted;
+  of_chunks_.tags = false;
+  DUNLIN_TRY(scan_.index().for_each_series([this](const auto& series) -> Result<void> {
+    DUNLIN_ASSIGN(Group* const group, group_of(*series.log->log, series.tags));
+    // The index may find a series twice, because keys of tags are not unique.
+    if (!request_.where.empty() && std::ranges::count(group->indexed, series.id, &Indexed::id) > 0)
+      return {};
+    Indexed& indexed = group->indexed.emplace_back(Indexed{series.log, series.id, {}});
+    if (latest_ && series.last <= series.log->log->last)
+      indexed.newest.assign(series.newest.begin(), series.newest.end());
+    return {};
+  }));
+  DUNLIN_TRY(read_unsorted());
+  by_node_ = {};
+  by_cells_ = {};
+  return {};
+}
+
+// Returns the field of a schema that a chosen column shows, or -1.
+int SeriesScan::field_in(const Catalog::Shape& shape, std::size_t chosen) const {
+  const int field =
+      (fields_.table ? shape.in_table : shape.in_stream).field_at(fields_.columns[chosen]);
+  return field >= 0 && shape.fields[static_cast<std::size_t>(field)].type != FieldType::tag ? field
+                                                                                            : -1;
+}
+
+// Returns whether a log has just one series, of which all fields have values after `up_to`.
+bool SeriesScan::knows_latest(const ChunkIndex::Log& log, UtcMicros up_to) const {
+  const auto node = by_node_.find(log.log->node);
+  if (node == by_node_.end()) return false;
+  const auto group = node->second.find("{}");
+  if (group == node->second.end() || group->second->values.last.empty()) return false;
+  return std::ranges::all_of(log.ids, [&](std::uint64_t id) {
+    const Catalog::Shape& shape = *log.log->definitions->at(id);
+    for (std::size_t i = 0; i < fields_.columns.size(); ++i) {
+      const Point& known = group->second->values.last[i];
+      if (field_in(shape, i) >= 0 && (known.log == nullptr || known.time <= up_to)) return false;
+    }
+    return std::ranges::count(shape.fields, FieldType::tag, &Field::type) == 0;
+  });
+}
+
+// ---- finding the group of a series ----
+
+Result<SeriesScan::Group*> SeriesScan::group_of(const Catalog::Log& log, std::string_view json) {
+  std::string kept;
+  if (request_.group_by) {
+    Result<Tags> tags = tags_from_json(json);
+    if (!tags.ok()) return storage::as_corrupt(tags.error());
+    std::erase_if(*tags, [this](const auto& tag) {
+      return std::ranges::count(*request_.group_by, tag.first) == 0;
+    });
+    kept = tags_json(*tags);
+    json = kept;
+  }
+  const bool by_device = !request_.group_by || request_.by_device;
+  auto& of_node = by_node_[by_device ? std::string_view(log.node) : ""];
+  if (const auto found = of_node.find(json); found != of_node.end()) return found->second;
+  if (groups_.size() == kSeriesLinesMax / 2)
+    return {Errc::too_large, "the result has too many series; select some by their tags or time"};
+  Group& group = groups_.emplace_back(Group{{by_device ? &log : nullptr, std::string(json)}});
+  of_node.emplace(group.values.tags, &group);
+  return &group;
+}
+
+// Returns the group of a reading, or null if its series does not match. `tags` are the fields of
+// the reading's schema that are tags.
+Result<SeriesScan::Group*> SeriesScan::group_of(const Run& run, std::span<const std::size_t> tags,
+                                                std::size_t row) {
+  constexpr std::size_t kRememberedMax = 100'000;
+  const SegmentRows::Columns& columns = *run.part.columns;
+  const void* const schema[] = {&run.log, columns.shape};
+  cells_.assign(reinterpret_cast<const char*>(schema), sizeof schema);
+  for (const std::size_t field : tags) {
+    cells_ += columns.fields[field].tag_value(row);
+    cells_ += '\xff';  // never occurs in UTF-8
+  }
+  if (const auto known = by_cells_.find(cells_); known != by_cells_.end()) return known->second;
+  Group* group = nullptr;
+  if (const Tags found = columns.tags(row); matches(found, request_.where)) {
+    DUNLIN_ASSIGN(group, group_of(run.log, tags_json(found)));
+  }
+  if (by_cells_.size() < kRememberedMax) by_cells_.emplace(cells_, group);
+  return group;
+}
+
+// ---- adding readings ----
+
+Result<void> SeriesScan::read_unsorted() {
+  for (std::int64_t source = 0;;) {
+    DUNLIN_ASSIGN(const bool found, scan_.next());
+    if (!found) return {};
+    if (std::exchange(source, scan_.source()) != scan_.source()) DUNLIN_TRY(check_time());
+    const SegmentRows::Part part = scan_.part();
+    DUNLIN_TRY(add_sorting({scan_.log(), part, part.begin, scan_.take_adjacent()}));
+  }
+}
+
+// Adds readings of any series.
+Result<void> SeriesScan::add_sorting(const Run& run) {
+  const SegmentRows::Columns& columns = *run.part.columns;
+  std::vector<std::size_t> tags;
+  bool one_series = true;
+  for (std::size_t i = 0; i < std::min(columns.fields.size(), columns.shape->fields.size()); ++i) {
+    if (columns.shape->fields[i].type != FieldType::tag) continue;
+    tags.push_back(i);
+    const CellColumn& cells = columns.fields[i].cells();
+    one_series = one_series && cells.only && cells.dictionary.size() <= 1;
+  }
+  for (std::size_t begin = run.begin, end = 0; begin < run.end; begin = end) {
+    end = one_series ? run.end : begin + 1;
+    if (const std::optional<UtcMicros> time = run.part.time(begin);
+        !one_series && (!time || *time < request_.time_min || *time > request_.time_max))
+      continue;
+    DUNLIN_ASSIGN(Group* const group, group_of(run, tags, begin));
+    if (group != nullptr) DUNLIN_TRY(add(*group, {run.log, run.part, begin, end}));
+  }
+  return {};
+}
+
+// Splits consecutive readings of one series at the bucket boundaries, and adds each piece.
+Result<void> SeriesScan::add(Group& group, const Run& run) {
+  const SegmentRows::Columns& columns = *run.part.columns;
+  const std::int64_t started = *run.part.started;
+  SeriesValues& values = group.values;
+  for (std::size_t begin = run.begin, end = 0; begin < run.end; begin = end) {
+    end = begin + 1;
+    const std::optional<UtcMicros> time = run.part.time(begin);
+    if (!time || *time < request_.time_min || *time > request_.time_max) continue;
+    const std::int64_t start = request_.start_of(*time);
+    std::int64_t low = request_.time_min, high = request_.time_max;
+    if (request_.bucket > 0) {
+      low = std::max(low, start);
+      if (std::int64_t last = 0; !__builtin_add_overflow(start, request_.bucket - 1, &last))
+        high = std::min(high, last);
+    }
+    low = saturating_sub(low, started);
+    high = saturating_sub(high, started);
+    std::int64_t earliest = columns.times[begin];
+    for (; end < run.end && columns.times[end] >= low && columns.times[end] <= high; ++end)
+      earliest = std::min(earliest, columns.times[end]);
+    values.first_time = std::min(values.first_time, earliest + started);
+    DUNLIN_ASSIGN(const std::size_t bucket, bucket_of(group, start));
+    for (std::size_t i = 0; i < fields_.columns.size(); ++i) {
+      const auto field = static_cast<std::size_t>(field_in(*columns.shape, i));
+      if (field >= columns.fields.size()) continue;
+      if (!latest_) {
+        values.totals[bucket + i].add(columns.fields[field], columns.shape->fields[field], begin,
+                                      end);
+      }
+      const FieldValues piece{run.log, run.part, field, begin, end};
+      if (request_.ends) values.first[bucket + i].take_earliest(piece);
+      if (request_.ends || latest_) values.last[bucket + i].take_latest(piece);
+    }
+  }
+  return {};
+}
+
+Result<std::size_t> SeriesScan::bucket_of(Group& group, UtcMicros start) {
+  SeriesValues& values = group.values;
+  if (!values.buckets.empty() && values.buckets.rbegin()->first == start)
+    return values.buckets.rbegin()->second;
+  const std::size_t at = values.buckets.size() * fields_.columns.size();
+  const std::size_t index = values.buckets.try_emplace(values.buckets.end(), start, at)->second;
+  const std::size_t size = values.buckets.size() * fields_.columns.size();
+  held_ += size - at;
+  if (held_ > kSeriesLinesMax)
+    return {Errc::too_large, "the result has more than a million lines; use a longer bucket"};
+  if (!latest_) values.totals.resize(size);
+  if (request_.ends) values.first.resize(size);
+  if (request_.ends || latest_) values.last.resize(size);
+  return index;
+}
+
+// ---- indexed series ----
+
+// Completes the next groups. Takes more of them at a time while they are small.
+Result<void> SeriesScan::read_batch() {
+  constexpr std::size_t kBatchTotals = 32 * 1024, kBatchMax = 4096;
+  const std::size_t held_before = held_;
+  std::map<const ChunkIndex::Log*, std::map<std::int64_t, Group*>> wanted;
+  for (std::size_t taken = 0; taken < batch_ && complete_ < groups_.size(); ++taken) {
+    Group& group = groups_[complete_++];
+    for (const Indexed& series : group.indexed) {
+      if (series.newest.empty()) {
+        wanted[series.log][series.id] = &group;
+      } else {
+        DUNLIN_TRY(add_newest(group, series));
+      }
+    }
+  }
+  // Keep the blocks of a log only while consecutive batches need them.
+  std::erase_if(blocks_, [&wanted](const auto& each) { return !wanted.contains(each.first); });
+  for (const auto& [log, groups] : wanted) {
+    if (!blocks_.contains(log)) {
+      DUNLIN_ASSIGN(blocks_[log], scan_.index().blocks(*log));
+    }
+    std::vector<std::int64_t> series;
+    for (const auto& [id, group] : groups) series.push_back(id);
+    const std::vector<ChunkIndex::Block>& newest_first = blocks_[log];
+    for (auto block = newest_first.rbegin(); block != newest_first.rend(); ++block) {
+      DUNLIN_TRY(check_time());
+      DUNLIN_ASSIGN(const auto chunks, scan_.index().chunks(*block, series));
+      for (const ChunkIndex::Chunk& chunk : chunks)
+        DUNLIN_TRY(add_chunk(*groups.at(chunk.series), chunk));
+    }
+    if (wanted.size() > 1) blocks_.erase(log);
+  }
+  const std::size_t added = std::max<std::size_t>(held_ - held_before, 1);
+  batch_ =
+      std::clamp<std::size_t>(batch_ * kBatchTotals / added, 1, std::min(4 * batch_, kBatchMax));
+  return {};
+}
+
+Result<void> SeriesScan::add_newest(Group& group, const Indexed& series) {
+  const Catalog::Log& log = *series.log->log;
+  DUNLIN_ASSIGN(std::vector<Newest> values, decode_newest(series.newest, log));
+  for (Newest& newest : values) {
+    const auto shape = log.definitions->find(newest.definition);
+    for (std::size_t i = 0; i < fields_.columns.size() && shape != log.definitions->end(); ++i) {
+      if (field_in(*shape->second, i) != static_cast<int>(newest.field)) continue;
+      DUNLIN_TRY(bucket_of(group, 0));
+      Point& known = group.values.last[i];
+      if (known.log == nullptr || known.order() < newest.point.order()) known = newest.point;
+    }
+  }
+  return {};
+}
+
+Result<void> SeriesScan::add_chunk(Group& group, const ChunkIndex::Chunk& chunk) {
+  const bool summarises = request_.bucket % kHourMicros == 0 && !of_chunks_.entries;
+  const bool begins_whole = chunk.time_min >= request_.time_min ||
+                            (request_.bucket > 0 && request_.time_min % kHourMicros == 0);
+  const bool ends_whole =
+      chunk.time_max <= request_.time_max ||
+      (request_.bucket > 0 && request_.time_max % kHourMicros == kHourMicros - 1);
+  const bool usable = summarises && begins_whole && ends_whole && !chunk.cut;
+  // A released chunk keeps its readings until its summary is written.
+  if (!chunk.hours.empty() && (usable || chunk.released)) return add_hours(group, chunk);
+  if (chunk.part == 0) return {};
+  DUNLIN_TRY(scan_.index().decode(chunk, of_chunks_, rows_));
+  context_.segments_decoded += 1;
+  for (const SegmentRows::Part& part : rows_.parts()) {
+    if (part.started) DUNLIN_TRY(add(group, {*chunk.log, part, part.begin, part.end}));
+  }
+  return {};
+}
+
+Result<void> SeriesScan::add_hours(Group& group, const ChunkIndex::Chunk& chunk) {
+  group.values.first_time = std::min(group.values.first_time, chunk.time_min);
+  const UtcMicros earliest = saturating_sub(request_.time_min, kHourMicros - 1);
+  for (std::size_t i = 0; i < fields_.columns.size(); ++i) {
+    const int field = field_in(*chunk.shape, i);
+    if (field < 0) continue;
+    const auto take = [&](UtcMicros hour, const Totals& totals) -> Result<void> {
+      if (hour < earliest || hour > request_.time_max) return {};
+      DUNLIN_ASSIGN(const std::size_t bucket, bucket_of(group, request_.start_of(hour)));
+      group.values.totals[bucket + i].add(totals);
+      return {};
+    };
+    DUNLIN_TRY(read_hours(chunk.hours, static_cast<std::size_t>(field), take));
+  }
+  return {};
 }
 
 }  // namespace dunlin::query

@@ -1,8 +1,9 @@
 #pragma once
 
-#include <optional>
-#include <string>
-#include <vector>
+#include <deque>
+#include <map>
+#include <memory>
+#include <unordered_map>
 
 #include "common/query/aggregate.h"
 #include "common/query/samples_table.h"
@@ -10,34 +11,101 @@
 
 namespace dunlin::query {
 
-// The arguments and WHERE constraints of one call of the SQL function series() (series_table.h).
-struct SeriesQuery {
-  enum class Fill { none, null, previous };
+// Fields of a stream or table, by their index in Catalog::Stream::columns.
+struct ChosenFields {
+  const Catalog::Stream* stream = nullptr;
+  std::vector<std::size_t> columns;
+  bool table = false;  // `stream` is one of Catalog::tables()
+};
+// Finds the named fields, or all fields if `names` is empty. An unknown name is an error.
+Result<ChosenFields> choose_fields(const Catalog& catalog, const std::string& stream,
+                                   const std::vector<std::string>& names);
 
-  std::string stream;
-  std::vector<std::string> fields;  // the fields to aggregate; empty: all
-  std::int64_t bucket = 0;          // bucket length in microseconds; 0: one bucket of all readings
-  Fill fill = Fill::none;
-  // True if the query needs the first or last value of a time bucket. The precomputed hourly
-  // summaries lack these values, so such a query must read the raw readings.
-  bool ends = true;
-  std::optional<std::string> node, name;
-  // The time range to aggregate. Aligned to bucket boundaries unless `bucket` is 0.
-  std::int64_t time_min = ScanFilter::kLowest, time_max = ScanFilter::kHighest;
+// Narrows the time range of a request to the buckets that begin in it. Returns false if none does.
+bool select_buckets(SeriesRequest& request);
 
-  std::int64_t start_of(UtcMicros time) const;  // returns the start of the time's bucket
+// What one series, or one group of series, answers to a request.
+struct SeriesValues {
+  const Catalog::Log* log = nullptr;  // identifies the device; null in a group that spans devices
+  std::string tags;                   // JSON
+  UtcMicros first_time = ScanFilter::kHighest;  // of the earliest reading, if `bucket` is 0
+  // Maps the start of each bucket to an index into the vectors below. From there on they have one
+  // item for each chosen field. If the request has no `bucket`, the only start is 0.
+  std::map<UtcMicros, std::size_t> buckets = {};
+  std::vector<Totals> totals = {};  // empty when only the latest values are wanted
+  std::vector<Point> first = {};    // empty unless the request has `ends`
+  std::vector<Point> last = {};
 };
 
-struct SeriesLine {
-  std::int64_t time = 0;
-  const Catalog::Log* log = nullptr;  // identifies the device
-  std::string_view field;             // the field's name; points into the Catalog
-  Aggregate values;
-};
+// Answers a SeriesRequest, one series after the other. All questions about series use this class.
+//
+// It first sorts the readings of loose segments and unindexed chunks into their series. It then
+// reads the chunks of a few series at a time, or their hourly summaries where these suffice. So on
+// a gateway its memory hardly depends on the time range. Readings without UTC are ignored.
+//
+// Errors: `timeout`, `corrupt`, and `too_large` for more than kSeriesLinesMax totals at a time.
+class SeriesScan {
+ public:
+  enum class Wanted { buckets, latest };
 
-// Computes the result of series(), sorted by time, node and field. Uses precomputed hourly
-// summaries where possible, and raw readings otherwise. Errors: `timeout`, `corrupt`, and
-// `invalid_argument` for an unknown stream or field, or too many result rows.
-Result<std::vector<SeriesLine>> series_lines(SamplesContext& context, const SeriesQuery& query);
+  // `context` must outlive the scan. `fields` replaces the request's `stream` and `fields`.
+  SeriesScan(SamplesContext& context, SeriesRequest request, ChosenFields fields, Wanted wanted);
+
+  // Returns the next series, or null at the end. The result is valid until the next call. Buckets
+  // may have no value of any chosen field.
+  Result<SeriesValues*> next();
+
+ private:
+  struct Indexed {
+    const ChunkIndex::Log* log;
+    std::int64_t id;
+    Bytes newest;  // if empty, the chunks must be read
+  };
+  struct Group {
+    SeriesValues values;
+    std::vector<Indexed> indexed = {};
+  };
+  struct Run {
+    const Catalog::Log& log;
+    const SegmentRows::Part& part;  // the batch that contains the first reading
+    std::size_t begin = 0, end = 0;
+  };
+
+  ScanFilter filter() const;
+  Result<void> start();
+  Result<void> read_unsorted();
+  Result<void> read_batch();
+  Result<void> add_newest(Group& group, const Indexed& series);
+  Result<void> add_chunk(Group& group, const ChunkIndex::Chunk& chunk);
+  Result<void> add_hours(Group& group, const ChunkIndex::Chunk& chunk);
+  Result<void> add_sorting(const Run& run);
+  Result<void> add(Group& group, const Run& run);
+  Result<Group*> group_of(const Catalog::Log& log, std::string_view json);
+  Result<Group*> group_of(const Run& run, std::span<const std::size_t> tags, std::size_t row);
+  Result<std::size_t> bucket_of(Group& group, UtcMicros start);
+  int field_in(const Catalog::Shape& shape, std::size_t chosen) const;
+  bool knows_latest(const ChunkIndex::Log& log, UtcMicros up_to) const;
+  Result<void> check_time() const;
+
+  SamplesContext& context_;
+  const SeriesRequest request_;
+  const ChosenFields fields_;
+  const bool latest_;
+  SegmentScan scan_;
+  WantedFields of_chunks_;  // what to decode of an indexed chunk, whose tags are known
+  SegmentRows rows_;
+
+  bool started_ = false;
+  std::deque<Group> groups_;
+  // These maps serve only while the groups are found. The keys of the first point into `groups_`.
+  std::map<std::string_view, std::unordered_map<std::string_view, Group*>> by_node_;
+  std::unordered_map<std::string, Group*> by_cells_;  // null for a series that does not match
+  std::string cells_;
+  std::size_t held_ = 0;  // the number of totals in memory
+
+  std::size_t next_ = 0, complete_ = 0;  // the groups in between are complete, and not yet returned
+  std::size_t batch_ = 16;
+  std::map<const ChunkIndex::Log*, std::vector<ChunkIndex::Block>> blocks_;
+};
 
 }  // namespace dunlin::query

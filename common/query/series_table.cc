@@ -24,19 +24,117 @@ enum SeriesColumn : int {
   kSum,
   kFirst,
   kLast,
+  kSeriesTags,
   kStreamArgument,  // SQLite passes a function's arguments as hidden columns
   kFieldsArgument,
   kBucketArgument,
   kFillArgument,
+  kSeriesDevice,
 };
 constexpr const char* kSeriesDeclaration =
     "CREATE TABLE x(time INTEGER, node TEXT, name TEXT, field TEXT, count INTEGER, mean REAL,"
-    " min REAL, max REAL, sum REAL, first, last,"
-    " stream HIDDEN, fields HIDDEN, bucket HIDDEN, fill HIDDEN)";
+    " min REAL, max REAL, sum REAL, first, last, tags TEXT,"
+    " stream HIDDEN, fields HIDDEN, bucket HIDDEN, fill HIDDEN, device TEXT HIDDEN)";
+
+struct SeriesLine {
+  std::int64_t time = 0;
+  const Catalog::Log* log = nullptr;  // identifies the device; null in a group that spans devices
+  std::shared_ptr<const std::string> tags;
+  std::string_view field;  // the field's name; points into the Catalog
+  Totals totals = {};
+  std::shared_ptr<const std::pair<Value, Value>> ends = {};  // first and last; may be null
+
+  Value column(int number) const {
+    const auto number_or_null = [this](double value) {
+      return totals.numbers > 0 ? Value(value) : Value();
+    };
+    switch (number) {
+      case kBucketTime:
+        return time;
+      case kSeriesNode:
+        return log == nullptr ? Value() : log->node;
+      case kSeriesName:
+      case kSeriesDevice:
+        return log == nullptr ? Value() : log->name;
+      case kSeriesField:
+        return std::string(field);
+      case kCount:
+        return static_cast<std::int64_t>(totals.count);
+      case kMean:
+        return number_or_null(totals.sum.value() / static_cast<double>(totals.numbers));
+      case kMin:
+        return number_or_null(totals.min);
+      case kMax:
+        return number_or_null(totals.max);
+      case kSum:
+        return number_or_null(totals.sum.value());
+      case kFirst:
+        return ends == nullptr ? Value() : ends->first;
+      case kLast:
+        return ends == nullptr ? Value() : ends->second;
+      case kSeriesTags:
+        return *tags;
+      default:  // the function's hidden argument columns read as NULL
+        return {};
+    }
+  }
+};
+
+// Adds the rows of one field of a series, and fills the gaps between them.
+Result<void> add_lines(const SeriesRequest& request, SeriesValues& series, std::size_t field,
+                       SeriesLine line, std::vector<SeriesLine>& out) {
+  const auto add = [&]() -> Result<void> {
+    if (out.size() == kSeriesLinesMax)
+      return {Errc::too_large, "the result has more than a million lines; use a longer bucket"};
+    out.push_back(line);
+    return {};
+  };
+  const bool fills = request.bucket > 0 && request.fill != SeriesRequest::Fill::none;
+  for (const auto& [start, index] : series.buckets) {
+    const std::size_t at = index + field;
+    if (series.totals[at].count == 0) continue;
+    if (fills && std::exchange(line.totals, {}).count > 0) {
+      line.ends = request.fill == SeriesRequest::Fill::previous
+                      ? std::make_shared<std::pair<Value, Value>>(Value(), line.ends->second)
+                      : nullptr;
+      while ((line.time += request.bucket) < start) DUNLIN_TRY(add());
+    }
+    line.time = request.bucket > 0 ? start : series.first_time;
+    line.totals = series.totals[at];
+    if (request.ends) {
+      line.ends = std::make_shared<std::pair<Value, Value>>(std::move(series.first[at].value),
+                                                            std::move(series.last[at].value));
+    }
+    DUNLIN_TRY(add());
+  }
+  return {};
+}
+
+Result<std::vector<SeriesLine>> series_lines(SamplesContext& context, SeriesRequest request) {
+  request.ends = request.ends || request.fill == SeriesRequest::Fill::previous;
+  DUNLIN_ASSIGN(const ChosenFields fields,
+                choose_fields(*context.catalog, request.stream, request.fields));
+  SeriesScan scan(context, request, fields, SeriesScan::Wanted::buckets);
+  std::vector<SeriesLine> lines;
+  while (true) {
+    DUNLIN_ASSIGN(SeriesValues* const series, scan.next());
+    if (series == nullptr) break;
+    SeriesLine line{0, series->log, std::make_shared<std::string>(std::move(series->tags)), {}};
+    for (std::size_t i = 0; i < fields.columns.size(); ++i) {
+      line.field = fields.stream->columns[fields.columns[i]].name;
+      DUNLIN_TRY(add_lines(request, *series, i, line, lines));
+    }
+  }
+  std::ranges::stable_sort(lines, {}, [](const SeriesLine& line) {
+    return std::tuple(line.time, line.log == nullptr ? "" : std::string_view(line.log->node),
+                      std::string_view(*line.tags));
+  });
+  return lines;
+}
 
 // ---- The function ----
 
-Result<void> read_argument(int column, const std::string& text, SeriesQuery& query) {
+Result<void> read_argument(int column, const std::string& text, SeriesRequest& query) {
   if (column == kStreamArgument) {
     query.stream = text;
   } else if (column == kBucketArgument) {
@@ -45,7 +143,7 @@ Result<void> read_argument(int column, const std::string& text, SeriesQuery& que
   } else if (column == kFillArgument) {
     if (text != "null" && text != "previous")
       return {Errc::invalid_argument, "fill must be 'null' or 'previous', not '" + text + "'"};
-    query.fill = text == "null" ? SeriesQuery::Fill::null : SeriesQuery::Fill::previous;
+    query.fill = text == "null" ? SeriesRequest::Fill::null : SeriesRequest::Fill::previous;
   } else {
     query.fields = field_names(text);
   }
@@ -53,34 +151,23 @@ Result<void> read_argument(int column, const std::string& text, SeriesQuery& que
 }
 
 // Parses the arguments and WHERE constraints of series(). Returns nothing if no row can match.
-Result<std::optional<SeriesQuery>> query_of(const char* plan, sqlite3_value** values) {
-  SeriesQuery query;
+Result<std::optional<SeriesRequest>> query_of(const char* plan, sqlite3_value** values) {
+  SeriesRequest query;
   bool possible = true;
-  std::int64_t low = ScanFilter::kLowest, high = ScanFilter::kHighest;
+  std::optional<std::string> node, name;
   for (; *plan != 0; plan += 2, ++values) {
     const int column = plan[0] - 'A';
-    if (column >= kStreamArgument) {
-      DUNLIN_TRY(read_argument(column, text_of(*values), query));
-    } else if (column == kBucketTime) {
-      possible = narrow(low, high, plan[1], *values) && possible;
+    if (column == kBucketTime) {
+      possible = narrow(query.time_min, query.time_max, plan[1], *values) && possible;
+    } else if (column == kSeriesNode || column == kSeriesName || column == kSeriesDevice) {
+      possible = equal_text(column == kSeriesNode ? node : name, *values) && possible;
     } else {
-      possible = equal_text(column == kSeriesNode ? query.node : query.name, *values) && possible;
+      DUNLIN_TRY(read_argument(column, text_of(*values), query));
     }
   }
-  if (!possible) return {std::nullopt};
-  query.time_min = low;
-  query.time_max = high;
-  if (query.bucket == 0) return {std::move(query)};
-  // A time range selects whole buckets, so read the readings of every bucket that begins in the
-  // range.
-  if (low != ScanFilter::kLowest) {
-    const std::int64_t start = query.start_of(low);
-    if (start != low && __builtin_add_overflow(start, query.bucket, &query.time_min))
-      return {std::nullopt};
-  }
-  if (high != ScanFilter::kHighest &&
-      __builtin_add_overflow(query.start_of(high), query.bucket - 1, &query.time_max))
-    query.time_max = ScanFilter::kHighest;
+  if (node) query.nodes = {*node};
+  if (name) query.names = {*name};
+  if (!possible || !select_buckets(query)) return {std::nullopt};
   return {std::move(query)};
 }
 
@@ -93,47 +180,19 @@ struct SeriesFunction {
                                     .arguments_needed = 3,
                                     .node = kSeriesNode,
                                     .name = kSeriesName,
+                                    .device = kSeriesDevice,
                                     .time = kBucketTime};
 
   static Result<std::vector<Line>> lines(SamplesContext& context, int used, const char* plan,
                                          sqlite3_value** values) {
-    DUNLIN_ASSIGN(std::optional<SeriesQuery> query, query_of(plan, values));
+    DUNLIN_ASSIGN(std::optional<SeriesRequest> query, query_of(plan, values));
     if (!query) return std::vector<Line>();
     query->ends = (used >> kFirst & 3) != 0;
     return series_lines(context, *query);
   }
 
   static void show(const Line& line, int column, const ShowValue& out) {
-    const Aggregate& values = line.values;
-    const auto number_or_null = [&](double value) {
-      if (values.numbers > 0) out(value);
-    };
-    switch (column) {
-      case kBucketTime:
-        return out(line.time);
-      case kSeriesNode:
-        return out(line.log->node);
-      case kSeriesName:
-        return out(line.log->name);
-      case kSeriesField:
-        return out(std::string(line.field));
-      case kCount:
-        return out(static_cast<std::int64_t>(values.count));
-      case kMean:
-        return number_or_null(values.sum.value() / static_cast<double>(values.numbers));
-      case kMin:
-        return number_or_null(values.min);
-      case kMax:
-        return number_or_null(values.max);
-      case kSum:
-        return number_or_null(values.sum.value());
-      case kFirst:
-        return std::visit(out, values.first);
-      case kLast:
-        return std::visit(out, values.last);
-      default:  // the function's hidden argument columns read as NULL
-        return;
-    }
+    std::visit(out, line.column(column));
   }
 };
 
@@ -147,6 +206,19 @@ Result<std::int64_t> bucket_length(std::string_view text) {
   if (length.ok() && length->count() > 0) return length->count();
   return {Errc::invalid_argument,
           "'" + std::string(text) + "' is not a duration such as '15m' or '1h'"};
+}
+
+Result<Table> series_table(SamplesContext& context, const SeriesRequest& request) {
+  DUNLIN_ASSIGN(const std::vector<SeriesLine> lines, series_lines(context, request));
+  Table table{{"time", "node", "name", "field", "count", "mean", "min", "max", "sum", "first",
+               "last", "tags"},
+              {}};
+  for (const SeriesLine& line : lines) {
+    std::vector<Value>& row = table.rows.emplace_back();
+    row.reserve(table.columns.size());
+    for (int column = 0; column <= kSeriesTags; ++column) row.push_back(line.column(column));
+  }
+  return table;
 }
 
 Result<void> register_series(SamplesContext& context) {

@@ -7,7 +7,7 @@ namespace dunlin::query {
 // A table-valued function that aggregates a stream into time buckets:
 //
 //   series(stream, fields, bucket [, fill]) ->
-//       (time, node, name, field, count, mean, min, max, sum, first, last)
+//       (time, node, name, field, count, mean, min, max, sum, first, last, tags)
 //
 //   SELECT time, name, mean FROM series('air', 'temperature', '1h') WHERE time > now() - days(7)
 //
@@ -21,8 +21,12 @@ namespace dunlin::query {
 // without a UTC timestamp are ignored. `fill` adds rows for gaps between non-empty buckets: 'null'
 // leaves them empty, and 'previous' repeats the last value.
 //
-// Rows are sorted by time, node and field. A result has at most kSeriesLinesMax rows.
-inline constexpr std::size_t kSeriesLinesMax = 1'000'000;
+// There is a row for each series, bucket and field. `tags` is a JSON object, and the hidden column
+// `device` equals `name`. Rows are sorted by time, node, tags and field. A result has at most
+// kSeriesLinesMax rows.
+
+// Returns the same rows for a typed request; see Reader::series().
+Result<Table> series_table(SamplesContext& context, const SeriesRequest& request);
 
 // Parses a duration such as "15m" into microseconds.
 Result<std::int64_t> bucket_length(std::string_view text);

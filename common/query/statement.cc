@@ -31,7 +31,8 @@ StatementKind kind_of_statement(std::string_view sql) {
   return StatementKind::reads;
 }
 
-std::optional<std::string> from_both_ends(std::string_view sql) {
+std::optional<std::string> from_both_ends(
+    std::string_view sql, const std::function<bool(const std::string&)>& has_readings) {
   const std::vector<storage::Word> words = storage::words_of(sql);
   std::size_t at = 0;
   const auto eat = [&](std::string_view token) { return is(words, at, token) && ++at > 0; };
@@ -46,8 +47,7 @@ std::optional<std::string> from_both_ends(std::string_view sql) {
   } while (eat(","));
   if (!eat("from") || at == words.size()) return std::nullopt;
   const storage::Word& table = words[at++];
-  if (table.quoted || (!table.text.starts_with("stream_") && table.text != "samples") ||
-      (at < words.size() && !eat("where")))
+  if (table.quoted || !has_readings(table.text) || (at < words.size() && !eat("where")))
     return std::nullopt;
   for (const std::string_view clause :
        {"group", "having", "order", "limit", "union", "except", "intersect", "window", ";"}) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -19,6 +20,7 @@ StatementKind kind_of_statement(std::string_view sql);
 // Rewrites `SELECT min(time), max(time) FROM stream_x WHERE ...` to read only the oldest and newest
 // reading. SQLite itself optimises only a lone max(time). Returns nothing if `sql`, which must be
 // valid, does not match this pattern.
-std::optional<std::string> from_both_ends(std::string_view sql);
+std::optional<std::string> from_both_ends(
+    std::string_view sql, const std::function<bool(const std::string& table)>& has_readings);
 
 }  // namespace dunlin::query

@@ -15,8 +15,8 @@ int plan_call(sqlite3_vtab* vtab, sqlite3_index_info* info, const CallShape& sha
     const auto& constraint = info->aConstraint[i];
     const int column = constraint.iColumn;
     const char op = operator_of(constraint.op);
-    const bool argument = column >= shape.first_argument;
-    const bool text = column == shape.node || column == shape.name;
+    const bool text = column == shape.node || column == shape.name || column == shape.device;
+    const bool argument = column >= shape.first_argument && !text;
     const bool useful =
         argument || text ? op == '=' : column >= 0 && column == shape.time && op != 0;
     if (!useful) continue;
@@ -70,24 +70,6 @@ std::vector<std::string> field_names(const std::string& text) {
     begin = end + 1;
   }
   return names;
-}
-
-Result<ChosenFields> choose_fields(const Catalog& catalog, const std::string& stream,
-                                   const std::vector<std::string>& names) {
-  const auto found = catalog.streams().find(stream);
-  if (found == catalog.streams().end())
-    return Error{Errc::invalid_argument, "there is no stream '" + stream + "'", kNoSuchStream};
-  const std::vector<Catalog::Column>& columns = found->second.columns;
-  ChosenFields chosen{&found->second, {}};
-  for (std::size_t i = 0; i < columns.size() && names.empty(); ++i) chosen.columns.push_back(i);
-  for (const std::string& name : names) {
-    const auto column = std::ranges::find(columns, name, &Catalog::Column::name);
-    if (column == columns.end())
-      return Error{Errc::invalid_argument,
-                   "the stream '" + stream + "' has no field '" + name + "'", kNoSuchStream};
-    chosen.columns.push_back(static_cast<std::size_t>(column - columns.begin()));
-  }
-  return chosen;
 }
 
 }  // namespace dunlin::query

@@ -13,9 +13,9 @@ namespace dunlin::query {
 struct CallShape {
   const char* usage;  // shown when an argument is missing
   int first_argument;
-  int arguments_needed;  // number of required arguments; further ones are optional
-  int node, name;        // text columns that the function can filter by equality
-  int time = -1;         // column that sorts the rows and can be filtered by range; -1: none
+  int arguments_needed;    // number of required arguments; further ones are optional
+  int node, name, device;  // text columns that the function can filter by equality
+  int time = -1;           // column that sorts the rows and can be filtered by range; -1: none
 };
 int plan_call(sqlite3_vtab* vtab, sqlite3_index_info* info, const CallShape& shape);
 
@@ -33,15 +33,6 @@ std::string text_of(sqlite3_value* value);
 
 // Splits a comma-separated field list. Returns an empty vector for '*', which means all fields.
 std::vector<std::string> field_names(const std::string& text);
-
-// Fields of a stream, by their index in Catalog::Stream::columns.
-struct ChosenFields {
-  const Catalog::Stream* stream = nullptr;
-  std::vector<std::size_t> columns;
-};
-// Finds the named fields, or all fields if `names` is empty. An unknown name is an error.
-Result<ChosenFields> choose_fields(const Catalog& catalog, const std::string& stream,
-                                   const std::vector<std::string>& names);
 
 // Implements an SQLite table-valued function, which SQL calls as in `SELECT * FROM name(1, 2)`.
 // Each call computes all result rows before it returns the first. `Function` must provide:

@@ -1,45 +1,37 @@
 #pragma once
 
 #include <deque>
-#include <map>
 #include <memory>
 #include <set>
+#include <variant>
 #include <vector>
 
 #include "common/query/segment_scan.h"
 
 namespace dunlin::query {
 
-// Iterates over readings in ascending or descending time order, decoding segments lazily. Readings
+// Iterates over readings in ascending or descending time order, decoding them lazily. Readings
 // without a UTC timestamp sort as the oldest, like NULL in SQL.
 //
-// Segments that overlap in time are held in memory together, typically one per log. Fetching n
-// readings holds at most n segments.
+// Segments and chunks that overlap in time are held in memory together, typically one for each log
+// or series. Fetching n readings holds at most n of them.
 class TimeScan {
  public:
   enum class Order { newest_first, oldest_first };
 
-  // `decoded` counts decoded segments. Both arguments must outlive the scan.
+  // `decoded` counts decoded segments and chunks. Both arguments must outlive the scan.
   TimeScan(storage::Connection& db, std::uint64_t& decoded)
-      : db_(&db), decoded_(&decoded), untimed_(db, decoded) {}
+      : db_(&db), decoded_(&decoded), index_(db), loader_(db), untimed_(db, decoded) {}
 
-  // Starts or restarts the scan. `catalog` must outlive it. If `repeats` is true, readings in
-  // overlapping segments are not deduplicated, which saves one index lookup per segment.
-  Result<void> start(const Catalog& catalog, ScanFilter filter, Order order, bool repeats = false);
+  // Starts or restarts the scan. `catalog` must outlive it.
+  Result<void> start(const Catalog& catalog, ScanFilter filter, Order order);
   // Moves to the next reading; returns false at the end. Returns `corrupt`, which ends the scan,
   // when a segment cannot be decoded.
   Result<bool> next();
-  // Skips the log's remaining readings, except those without a UTC timestamp. Invalidates place().
-  void leave_out(const Catalog::Log& log) { logs_.erase(log.id); }
   // Call this only after next() returned true. Valid until the next call of next().
   const ReadingPlace& place() const { return place_; }
 
  private:
-  // A log that passes the filter, and the ids that it uses for the requested stream.
-  struct WantedLog {
-    const Catalog::Log* log;
-    StreamIds ids;
-  };
   // Lists segments in the order in which the scan needs them.
   struct Source {
     storage::Statement segments;
@@ -60,33 +52,45 @@ class TimeScan {
   };
   struct Opened {
     const Catalog::Log* log = nullptr;
-    std::int64_t segment = 0;
+    std::int64_t source = 0;  // as in ReadingPlace
     SegmentRows rows;
-    std::vector<Reading> readings = {};  // the unread readings, sorted so that back() is next
+    std::vector<Reading> readings = {};  // unread readings, sorted so that back() is next
+    std::size_t listed = 0;              // how many readings of a chunk have been in `readings`
+  };
+  // A block or chunk that is not opened yet. No reading in it has a greater sort key than `key`.
+  struct Packed {
+    std::int64_t key;
+    std::variant<ChunkIndex::Block, ChunkIndex::Chunk> what;
+    bool more_blocks = false;  // further blocks of the log follow this one
   };
 
   Result<void> add_sources(bool anchored);
   Result<void> list_logs(Source& source);
   Result<void> step(Source& source);
   Source* best_source();
-  Result<Seq> first_fresh(const Source& source);
+  Result<IntervalSet> supplied_elsewhere(const Source& source, const Catalog::Log& log);
   Result<void> open(Source& source);
-  void list_readings(Opened& opened, Seq take_from) const;
+  Result<void> add_blocks(const ChunkIndex::Log& log, const ChunkIndex::Block* after);
+  void add(Packed packed);
+  Result<void> open_packed();
+  void list_readings(Opened& opened, const IntervalSet& skipped) const;
+  void list_more(Opened& chunk) const;
+  void push(std::unique_ptr<Opened> opened);
   Result<bool> next_timed();
   Result<bool> next_untimed();
   std::int64_t key_of(UtcMicros time) const;
 
   storage::Connection* db_;
   std::uint64_t* decoded_;
+  ChunkIndex index_;
+  SegmentLoader loader_;
   SegmentScan untimed_;      // scans the readings whose UTC time is unknown
   bool in_part_ = false;     // the current reading has no UTC time
   bool first_phase_ = true;  // readings with and without UTC are scanned in separate phases
 
-  ScanFilter filter_;
   Order order_ = Order::newest_first;
-  bool repeats_ = false;
-  std::map<std::int64_t, WantedLog> logs_;  // the logs to scan, keyed by row id
-  storage::Statement body_, earlier_;
+  storage::Statement earlier_;
+  std::vector<Packed> packed_;  // a heap
   std::deque<Source> sources_;
   std::set<std::int64_t> seen_;                  // prevents opening a segment twice
   std::vector<std::unique_ptr<Opened>> opened_;  // a heap, ordered by each segment's next reading

@@ -51,9 +51,10 @@ class Compactor {
   };
   // Returns the next merge for `log`, whose id in the table `logs` is `row`. Returns nothing when
   // this pass over the log is finished. Skips damaged segments. `acked` holds the acknowledged
-  // entries if this is one of the node's own data logs, and is null otherwise.
+  // entries if this is one of the node's own data logs, and is null otherwise. `eagerly` does not
+  // wait for `fan_in` segments.
   Result<std::optional<Replacement>> next(const LogId& log, std::int64_t row,
-                                          const IntervalSet* acked);
+                                          const IntervalSet* acked, bool eagerly = false);
 
  private:
   void rolled_back(const LogId& log, Seq last) {

@@ -37,13 +37,15 @@ Seq earliest_with(Seq seq) {
 
 // Returns the first entry in the range `shared` that differs between the stored log and an incoming
 // segment. `farthest` is the prepared query that finds the stored segment containing an entry.
-Result<std::optional<Difference>> first_parting(Statement& farthest, std::int64_t row,
+Result<std::optional<Difference>> first_parting(Connection& db, Unpacker& unpacker,
+                                                Statement& farthest, std::int64_t row,
                                                 Interval shared, const EntryHashes& coming) {
   for (Seq next = shared.first; next <= shared.last;) {
     DUNLIN_ASSIGN(const bool held, farthest.with(row, earliest_with(next), next).step());
     if (!held) break;
-    const auto found = first_difference(farthest.blob(0), coming);
-    next = loaded(farthest.integer(1)) + 1;
+    const Result<ByteView> body = unpacker.body(db, farthest, 1);
+    const auto found = body.ok() ? first_difference(*body, coming) : body.error();
+    next = loaded(farthest.integer(0)) + 1;
     farthest.reset();
     if (!found.ok() || *found) return found;
   }
@@ -97,24 +99,31 @@ Result<void> LogStore::prepare() {
   // These queries find the segments that contain given entries. Segments have a maximum length, so
   // the queries scan only those that start shortly before these entries.
   DUNLIN_TRY(prepare_into(select_earliest_,
-                          "SELECT body FROM segments WHERE log = ?1 AND first BETWEEN ?2 AND ?3"
-                          " AND last >= ?3 ORDER BY first LIMIT 1"));
+                          "SELECT body, streams, log FROM segments WHERE log = ?1"
+                          " AND first BETWEEN ?2 AND ?3 AND last >= ?3 ORDER BY first LIMIT 1"));
   DUNLIN_TRY(prepare_into(select_farthest_,
-                          "SELECT body, last FROM segments WHERE id = (SELECT id FROM segments"
+                          "SELECT last, body, streams, log FROM segments"
+                          " WHERE id = (SELECT id FROM segments"
                           " WHERE log = ?1 AND first BETWEEN ?2 AND ?3 AND last >= ?3"
                           " ORDER BY last DESC LIMIT 1)"));
   DUNLIN_TRY(prepare_into(select_newest_,
-                          "SELECT first, last, body FROM segments"
+                          "SELECT first, last, body, streams, log FROM segments"
                           " WHERE log = ?1 AND first BETWEEN ?2 AND ?3 AND last >= ?4"
                           " ORDER BY first DESC"));
   DUNLIN_TRY(prepare_into(select_oldest_,
-                          "SELECT first, last, readings, id, body"
+                          "SELECT first, last, readings, id, body, streams"
                           " FROM segments WHERE log = ?1 AND first >= ?2 AND last >= ?3"
                           " ORDER BY first"));
-  DUNLIN_TRY(prepare_into(
-      select_first_arrived_,
-      "SELECT s.log, s.first, s.last, length(s.body), s.id FROM segments s JOIN logs l"
-      " ON l.id = s.log WHERE l.track NOT IN (0, 2) AND (?1 < 0 OR l.track = ?1) ORDER BY s.id"));
+  // A block counts as one segment, which arrived when its last segment did.
+  const std::string of_track =
+      " s CROSS JOIN logs l ON l.id = s.log WHERE l.track NOT IN (0, 2)"
+      " AND (?1 < 0 OR l.track = ?1)";
+  const std::string blocks =
+      " UNION ALL SELECT s.log, s.bytes, s.arrived FROM log_blocks" + of_track + " AND s.state = 0";
+  DUNLIN_TRY(
+      prepare_into(select_first_arrived_, "SELECT s.log, length(s.body), s.id FROM segments" +
+                                              of_track + " AND +s.streams <> x''" +
+                                              (has_blocks_ ? blocks : "") + " ORDER BY 3"));
   DUNLIN_TRY(prepare_into(delete_boot_spans_, "DELETE FROM boot_spans WHERE segment = ?1"));
   DUNLIN_TRY(prepare_into(delete_one_, "DELETE FROM segments WHERE id = ?1"));
   DUNLIN_TRY(prepare_into(update_segment_,
@@ -312,9 +321,9 @@ Result<std::optional<Difference>> LogStore::difference(const LogRow& row,
       DUNLIN_ASSIGN(coming, entry_hashes(header));
     }
     if (here == coming->at(last)) continue;
-    DUNLIN_ASSIGN(
-        const auto found,
-        first_parting(select_farthest_, row.id, {std::max(run.first, info.first), last}, *coming));
+    DUNLIN_ASSIGN(const auto found,
+                  first_parting(db_, unpacker_, select_farthest_, row.id,
+                                {std::max(run.first, info.first), last}, *coming));
     if (found) return found;
   }
   return std::optional<Difference>();
@@ -364,7 +373,8 @@ Result<std::optional<SegmentRecord>> LogStore::winner(const LogRow& row,
   DUNLIN_ASSIGN(const bool around,
                 select_earliest_.with(row.id, earliest_with(info.first), info.first).step());
   if (!around) return std::optional(segment);
-  Result<std::optional<SegmentRecord>> record = joined(select_earliest_.blob(0), segment);
+  const Result<ByteView> body = unpacker_.body(db_, select_earliest_, 0);
+  Result<std::optional<SegmentRecord>> record = body.ok() ? joined(*body, segment) : body.error();
   select_earliest_.reset();
   return record;
 }
@@ -379,7 +389,7 @@ Result<std::optional<Hash>> LogStore::hash_at(const LogRow& row, Seq seq) {
 // Moves the losing version of a conflicting log into the table `forks`, from the point where the
 // versions differ. Keeps as many segments as the quota allows, because they may be the only copies.
 Result<void> LogStore::set_aside(LogRow& row, Seq from, const SegmentInfo& winner, Seq parting) {
-  DUNLIN_ASSIGN(Statement select, db_.prepare("SELECT first, last, body FROM segments"
+  DUNLIN_ASSIGN(Statement select, db_.prepare("SELECT first, last, body, streams, log FROM segments"
                                               " WHERE log = ?1 AND first >= ?2 AND last >= ?3",
                                               row.id, from, parting));
   Forks forks(db_);
@@ -387,14 +397,14 @@ Result<void> LogStore::set_aside(LogRow& row, Seq from, const SegmentInfo& winne
   for (bool first = true; first || room > 0; first = false) {
     DUNLIN_ASSIGN(const bool more, select.step());
     if (!more) break;
-    const ByteView body = select.blob(2);
+    DUNLIN_ASSIGN(const ByteView body, unpacker_.body(db_, select, 2));
     DUNLIN_ASSIGN(const std::optional<Hash> after, hash_in(body, loaded(select.integer(1))));
     if (!after) return {Errc::corrupt, "a segment does not end at the entry that its row names"};
     const Seq seq = std::max(parting, loaded(select.integer(0)));
     DUNLIN_TRY(forks.keep(row.id, {seq, *after, body}, room));
   }
   select.reset();
-  DUNLIN_TRY(delete_range(row, {from, kSeqMax}));
+  DUNLIN_TRY(delete_from(row, from));
   return cut(row, winner.first - 1, winner.before);
 }
 
@@ -494,7 +504,7 @@ Result<void> LogStore::roll_back(const Rollback& rollback, std::map<LogId, LogRo
 
 // Deletes all segments after entry `last`, which must be a segment boundary.
 Result<void> LogStore::cut(LogRow& row, Seq last, const Hash& hash) {
-  DUNLIN_TRY(delete_range(row, {last + 1, kSeqMax}));
+  DUNLIN_TRY(delete_from(row, last + 1));
   DUNLIN_TRY(roll_back_snapshot(db_, row.state, row.id, last));
   row.state.roll_back(last, hash);
   DUNLIN_TRY(note_rollback(db_, row.id, last));
@@ -513,6 +523,8 @@ Result<void> LogStore::delete_range(LogRow& row, Interval interval) {
 
 Result<void> LogStore::delete_segments(const Release& release, std::map<LogId, LogRow>& changed) {
   DUNLIN_ASSIGN(LogRow row, row_of(release.log, changed));
+  DUNLIN_ASSIGN(const bool whole_blocks, release_blocks(row, release.interval));
+  if (!whole_blocks) return {};  // a later request deletes the whole block
   DUNLIN_TRY(delete_range(row, release.interval));
   // Compaction may have merged the entries to delete into a larger segment. In that case they stay
   // stored until a later request deletes that whole segment.
@@ -520,7 +532,7 @@ Result<void> LogStore::delete_segments(const Release& release, std::map<LogId, L
       const bool found,
       select_farthest_.with(row.id, earliest_with(release.interval.first), release.interval.first)
           .step());
-  const bool merged = found && loaded(select_farthest_.integer(1)) >= release.interval.last;
+  const bool merged = found && loaded(select_farthest_.integer(0)) >= release.interval.last;
   select_farthest_.reset();
   if (!merged) row.state.release(release.interval, release.before, release.after);
   if (is_own(release.log)) DUNLIN_TRY(keep_own_hlc());
@@ -530,9 +542,15 @@ Result<void> LogStore::delete_segments(const Release& release, std::map<LogId, L
 
 Result<std::uint64_t> LogStore::compact_step() {
   const LogId* due = compactor_.due();
-  if (due == nullptr) return std::uint64_t{0};
-  LogRow row = rows_.at(*due);
-  const LogId& log = row.state.id();
+  return due == nullptr ? std::uint64_t{0} : compact(LogId(*due), false);
+}
+
+Result<std::uint64_t> LogStore::compact_step(const LogId& log) {
+  return rows_.contains(log) ? compact(log, true) : std::uint64_t{0};
+}
+
+Result<std::uint64_t> LogStore::compact(const LogId& log, bool eagerly) {
+  LogRow row = rows_.at(log);
   // Do not merge segments of this node's former logs. If such a log turns out to conflict with
   // another copy, we may have to cut it at one of its original segment boundaries.
   if (log.node == node_ && log.epoch != epoch_) {
@@ -541,7 +559,7 @@ Result<std::uint64_t> LogStore::compact_step() {
   }
   const bool own = log.node == node_ && log.track != kControlTrack;
   DUNLIN_ASSIGN(const std::optional<Compactor::Replacement> replacement,
-                compactor_.next(log, row.id, own ? &row.state.acked() : nullptr));
+                compactor_.next(log, row.id, own ? &row.state.acked() : nullptr, eagerly));
   if (!replacement) return std::uint64_t{0};
   const std::uint64_t before = row.segments;
   DUNLIN_TRY(replace(*replacement, row));
@@ -585,7 +603,12 @@ Result<std::vector<StoredSegment>> LogStore::read_row(std::int64_t row, Interval
   select_newest_.with(row, earliest_with(wanted.first), wanted.last, wanted.first);
   std::uint64_t total = 0;
   DUNLIN_FOR_EACH_ROW(select_newest_) {
-    const ByteView body = select_newest_.blob(2);
+    const Result<ByteView> unpacked = unpacker_.body(db_, select_newest_, 2);
+    if (!unpacked.ok()) {
+      select_newest_.reset();
+      return unpacked.error();
+    }
+    const ByteView body = *unpacked;
     total += body.size();
     if (!found.empty() && total > bytes_max) {
       select_newest_.reset();
@@ -624,15 +647,29 @@ Result<std::vector<OldSegment>> LogStore::collect_oldest(const LogRow& row, cons
   std::uint64_t total = 0;
   select_oldest_.with(row.id, earliest_with(what.from), what.from);
   DUNLIN_FOR_EACH_ROW(select_oldest_) {
-    const Interval interval{loaded(select_oldest_.integer(0)), loaded(select_oldest_.integer(1))};
-    const bool keep = what.arrived_by &&
-                      (select_oldest_.integer(3) > *what.arrived_by ||
-                       (row.state.id().node == node_ && !row.state.acked().contains(interval)));
-    const Result<SegmentHeader> header = parse_segment(select_oldest_.blob(4));
-    if (!header.ok()) {
+    // Treat a loose segment like a block of its own.
+    Result<Block> block =
+        Block{.entries = {loaded(select_oldest_.integer(0)), loaded(select_oldest_.integer(1))},
+              .readings = loaded(select_oldest_.integer(2)),
+              .bytes = select_oldest_.blob(4).size(),
+              .arrived = select_oldest_.integer(3)};
+    const Seq first = block->entries.first;
+    const bool packed = select_oldest_.blob(5).empty();
+    if (packed) block = block_with(db_, row.id, first);
+    const Result<SegmentHeader> header = header_in(select_oldest_, 4);
+    if (!header.ok() || !block.ok()) {
       select_oldest_.reset();
-      return as_corrupt(header.error());
+      return header.ok() ? block.error() : header.error();
     }
+    const Interval interval = block->entries;
+    if (packed) {
+      select_oldest_.reset();
+      select_oldest_.with(row.id, earliest_with(interval.last + 1), interval.last + 1);
+      if (first != interval.first) continue;
+    }
+    const bool keep = what.arrived_by &&
+                      (block->arrived > *what.arrived_by ||
+                       (row.state.id().node == node_ && !row.state.acked().contains(interval)));
     // A request to delete a segment needs the hash of the segment's last entry. Take it from the
     // next segment's header, or from the log's state if no segment follows directly.
     if (!found.empty() && found.back().release.interval.last + 1 == interval.first) {
@@ -645,9 +682,7 @@ Result<std::vector<OldSegment>> LogStore::collect_oldest(const LogRow& row, cons
       break;
     }
     if (keep) continue;
-    OldSegment item{{row.state.id(), interval, header->before, {}},
-                    loaded(select_oldest_.integer(2)),
-                    select_oldest_.blob(4).size()};
+    OldSegment item{{row.state.id(), interval, header->before, {}}, block->readings, block->bytes};
     if (const Hash* after = row.state.hash_after(interval.last)) item.release.after = *after;
     total += item.bytes;
     found.push_back(std::move(item));
@@ -670,9 +705,9 @@ Result<std::vector<OldSegment>> LogStore::first_arrived(std::uint64_t bytes_min,
   if (age.count() > 0) newest = arrivals_.held_for(age);
   while (total < bytes_min) {
     DUNLIN_ASSIGN(const bool more, select_first_arrived_.step());
-    if (!more || (newest && select_first_arrived_.integer(4) > *newest)) break;
-    shares[select_first_arrived_.integer(0)] += loaded(select_first_arrived_.integer(3));
-    total += loaded(select_first_arrived_.integer(3));
+    if (!more || (newest && select_first_arrived_.integer(2) > *newest)) break;
+    shares[select_first_arrived_.integer(0)] += loaded(select_first_arrived_.integer(1));
+    total += loaded(select_first_arrived_.integer(1));
   }
   select_first_arrived_.reset();
   std::vector<OldSegment> found;
@@ -740,13 +775,16 @@ Result<std::uint64_t> LogStore::used_bytes() {
   DUNLIN_ASSIGN(const std::int64_t pages, db_.query_integer("PRAGMA page_count"));
   DUNLIN_ASSIGN(const std::int64_t free_pages, db_.query_integer("PRAGMA freelist_count"));
   DUNLIN_ASSIGN(const std::int64_t page_size, db_.query_integer("PRAGMA page_size"));
-  return loaded((pages - free_pages) * page_size);
+  DUNLIN_ASSIGN(const IdleBytes idle, idle_block_bytes());
+  const std::uint64_t used = loaded((pages - free_pages) * page_size);
+  return used - std::min(used, idle.all);
 }
 
 Result<std::uint64_t> LogStore::spare_bytes() {
   DUNLIN_ASSIGN(const std::int64_t free_pages, db_.query_integer("PRAGMA freelist_count"));
   DUNLIN_ASSIGN(const std::int64_t page_size, db_.query_integer("PRAGMA page_size"));
-  return loaded(free_pages * page_size);
+  DUNLIN_ASSIGN(const IdleBytes idle, idle_block_bytes());
+  return loaded(free_pages * page_size) + idle.expiring;
 }
 
 std::uint64_t LogStore::log_bytes(const LogId& log) const {

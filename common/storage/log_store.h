@@ -8,6 +8,7 @@
 #include "common/log/log_state.h"
 #include "common/log/stored.h"
 #include "common/storage/arrivals.h"
+#include "common/storage/blocks.h"
 #include "common/storage/branch.h"
 #include "common/storage/compactor.h"
 #include "common/storage/contents.h"
@@ -29,7 +30,7 @@ class LogStore {
     std::uint64_t page_bytes = 4096, cache_bytes = 512 * 1024;  // page size affects only a new file
     std::uint64_t wal_bytes_max = 4 * 1024 * 1024;
     bool wal_in_place = false;  // preallocate the WAL, so that commits need not grow the file
-    bool time_index = false;    // add an index that finds the newest readings quickly
+    bool blocks = false;        // add the tables of blocks, as a gateway does
     CompactionPolicy compaction = {};
     std::optional<NodeId> authority = {};  // the only node that may revoke others
   };
@@ -100,6 +101,16 @@ class LogStore {
   // in the number of segments. Hashes, states and query results stay the same. An error changes
   // nothing. See Compactor for the rules.
   Result<std::uint64_t> compact_step();
+  // Like compact_step() for this log, but merges even a few segments. It prepares a block, whose
+  // segments can merge no more.
+  Result<std::uint64_t> compact_step(const LogId& log);
+  // Runs statements on the tables of blocks in one transaction. `change` returns by how many bytes
+  // the log's segments and live blocks have grown. An error changes nothing.
+  using BlockChange = std::function<Result<std::int64_t>(Connection&)>;
+  Result<void> change_blocks(const LogId& log, const BlockChange& change);
+  // Returns up to 2 MB of free pages to the file system, and whether it was worth it. Files from
+  // before version 0.2 keep their free pages for later use.
+  Result<bool> shrink();
   // Returns the number of logs that wait for compaction.
   std::size_t compactions_due() const { return compactor_.logs_due(); }
   Epoch epoch() const { return epoch_; }
@@ -112,9 +123,10 @@ class LogStore {
   // Maps the kernel's boot id to a sequential boot number. Idempotent within one boot.
   Result<std::uint64_t> note_boot(std::string_view boot_id);
 
-  // Returns the used bytes of the database.
+  // Returns the used bytes of the database, without summaries and blocks that are not in use.
   Result<std::uint64_t> used_bytes();
-  // Returns the free bytes inside the file, which are used before the file grows.
+  // Returns the bytes inside the file that are free, or will be in a moment. They are used before
+  // the file grows.
   Result<std::uint64_t> spare_bytes();
   Result<std::uint64_t> fork_count() { return Forks(db_).count(); }
   Quarantine quarantine() { return Quarantine(db_); }
@@ -159,6 +171,14 @@ class LogStore {
   Result<void> roll_back(const Rollback& rollback, std::map<LogId, LogRow>& changed);
   Result<void> cut(LogRow& row, Seq last, const Hash& hash);
   Result<void> delete_range(LogRow& row, Interval interval);
+  Result<void> delete_from(LogRow& row, Seq from);
+  Result<bool> release_blocks(LogRow& row, Interval entries);
+  struct IdleBytes {
+    std::uint64_t all = 0, expiring = 0;
+  };
+  Result<IdleBytes> idle_block_bytes();
+  Result<std::uint64_t> compact(const LogId& log, bool eagerly);
+  Result<void> scrub_parts(std::uint64_t bytes_max);
   Result<void> delete_segments(const Release& release, std::map<LogId, LogRow>& changed);
   Result<void> allocate();
   Result<std::vector<StoredSegment>> read_row(std::int64_t row, Interval wanted, std::uint64_t max);
@@ -186,7 +206,11 @@ class LogStore {
   Arrivals arrivals_;
   std::int64_t last_segment_ = 0;  // the greatest segment id ever used
   std::int64_t scrubbed_ = 0;      // id of the segment that scrub() read last
+  std::int64_t scrubbed_part_ = 0;
   Compactor compactor_;
+  bool has_blocks_ = false;
+  std::optional<IdleBytes> idle_block_bytes_;  // empty after a change
+  Unpacker unpacker_;
 
   Statement insert_segment_, insert_log_, update_log_, insert_node_, insert_member_;
   Statement insert_stream_, insert_revocation_, delete_boot_spans_;

@@ -45,12 +45,18 @@ bool has_room_for_copy(const std::string& path) {
 // defaults.
 Result<void> configure(Connection& db, const LogStore::Options& options) {
   DUNLIN_TRY(
-      db.execute("PRAGMA locking_mode = NORMAL; PRAGMA auto_vacuum = NONE;"
+      db.execute("PRAGMA locking_mode = NORMAL;"
                  // secure_delete writes zeros over deleted data, which could fail on a full disk.
                  "PRAGMA secure_delete = OFF; PRAGMA mmap_size = 0"));
   // Setting the page size has no effect on an existing file.
   const std::string of_new_file = "PRAGMA page_size = " + std::to_string(options.page_bytes);
   DUNLIN_TRY(db.execute(of_new_file.c_str()));
+  // Packing frees most pages of a file, so a gateway's file must be able to shrink.
+  DUNLIN_ASSIGN(const std::int64_t pages, db.query_integer("PRAGMA page_count"));
+  if (pages == 0) {
+    DUNLIN_TRY(db.execute(options.blocks ? "PRAGMA auto_vacuum = INCREMENTAL"
+                                         : "PRAGMA auto_vacuum = NONE"));
+  }
   DUNLIN_ASSIGN(const std::string mode, db.query_text("PRAGMA journal_mode = WAL"));
   if (mode != "wal") return {Errc::io, "the file system does not support SQLite's WAL mode"};
   DUNLIN_ASSIGN(const std::int64_t page, db.query_integer("PRAGMA page_size"));
@@ -68,8 +74,8 @@ Result<void> configure(Connection& db, const LogStore::Options& options) {
   return db.execute(settings.c_str());
 }
 
-// Upgrades the schema. Returns an error if the file is incompatible.
-Result<void> migrate(Connection& db, const std::string& path) {
+// Upgrades the schema to the version `wanted`. Returns an error if the file is incompatible.
+Result<void> migrate(Connection& db, const std::string& path, std::size_t wanted) {
   DUNLIN_ASSIGN(const std::int64_t version, db.query_integer("PRAGMA user_version"));
   DUNLIN_ASSIGN(const std::int64_t application, db.query_integer("PRAGMA application_id"));
   const auto steps = schema_steps();
@@ -80,13 +86,13 @@ Result<void> migrate(Connection& db, const std::string& path) {
   if (version > 0 && application != kApplicationId) {
     return {Errc::invalid_argument, path + " is a database of another program"};
   }
-  if (version == static_cast<std::int64_t>(steps.size())) return {};
+  if (version >= static_cast<std::int64_t>(wanted)) return {};
   DUNLIN_ASSIGN(Transaction transaction, Transaction::begin(db));
-  for (std::size_t step = static_cast<std::size_t>(version); step < steps.size(); ++step) {
+  for (std::size_t step = static_cast<std::size_t>(version); step < wanted; ++step) {
     DUNLIN_TRY(db.execute(steps[step]));
   }
   const std::string stamp = "PRAGMA application_id = " + std::to_string(kApplicationId) +
-                            "; PRAGMA user_version = " + std::to_string(steps.size());
+                            "; PRAGMA user_version = " + std::to_string(wanted);
   DUNLIN_TRY(db.execute(stamp.c_str()));
   return transaction.commit();
 }
@@ -189,15 +195,17 @@ Result<LogStore> LogStore::open_file(const Options& options, const NodeId& node)
   // Disable the checkpoint on close, which would modify a file that may be damaged.
   sqlite3_db_config(db.raw(), SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, nullptr);
   DUNLIN_TRY(configure(db, options));
-  DUNLIN_TRY(migrate(db, options.path));
+  DUNLIN_TRY(migrate(db, options.path, kAgentSchema));
   std::error_code ignored;
   const bool suspected = std::filesystem::exists(options.path + kSuspect, ignored);
   DUNLIN_TRY(check(db, suspected));
+  // A gateway also starts on a full disk. It then packs nothing, and its status says so.
+  if (options.blocks) {
+    const Result<void> extended = migrate(db, options.path, schema_steps().size());
+    if (!extended.ok() && extended.error().code != Errc::storage_full) return extended.error();
+  }
   LogStore store(std::move(db), options);
-  // Ignore errors such as a full disk: the index only speeds up queries, and the next start
-  // retries.
-  if (options.time_index)
-    (void)store.db_.execute("CREATE INDEX IF NOT EXISTS segments_by_time ON segments(time_max)");
+  DUNLIN_ASSIGN(store.has_blocks_, has_blocks(store.db_));
   DUNLIN_TRY(store.prepare());
   store.node_ = node;
   DUNLIN_TRY(store.load_rows());

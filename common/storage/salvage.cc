@@ -27,11 +27,15 @@ Result<Connection> open_damaged(const std::string& path, int flags) {
 }
 
 // Returns the first page of an empty database with this page size, which it creates at `path`.
-Result<std::string> fresh_first_page(const std::string& path, std::size_t page_bytes) {
+// `shrinks` chooses the layout of a gateway's file.
+Result<std::string> fresh_first_page(const std::string& path, std::size_t page_bytes,
+                                     bool shrinks) {
   DUNLIN_ASSIGN(Connection db, Connection::open(path, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE));
   const std::string size = "PRAGMA page_size = " + std::to_string(page_bytes);
   DUNLIN_TRY(db.execute(size.c_str()));
-  for (const char* step : schema_steps()) DUNLIN_TRY(db.execute(step));
+  if (shrinks) DUNLIN_TRY(db.execute("PRAGMA auto_vacuum = INCREMENTAL"));
+  for (const char* step : shrinks ? schema_steps() : schema_steps().first(kAgentSchema))
+    DUNLIN_TRY(db.execute(step));
   std::string page(page_bytes, '\0');
   std::ifstream(path, std::ios::binary).read(page.data(), static_cast<std::streamsize>(page_bytes));
   // Make the header's two change counters differ, so that SQLite ignores the database size stored
@@ -54,7 +58,11 @@ Result<Connection> open_copy(const std::string& damaged, const std::string& path
   Error last{Errc::corrupt, "cannot find the page size of " + damaged};
   for (const std::size_t page_bytes : kPageSizes) {
     remove_file(path);
-    DUNLIN_ASSIGN(const std::string page, fresh_first_page(path, page_bytes));
+    // The second page of a file that can shrink is a pointer map, which begins with the byte 1.
+    std::ifstream second_page(damaged, std::ios::binary);
+    second_page.seekg(static_cast<std::streamoff>(page_bytes));
+    DUNLIN_ASSIGN(const std::string page,
+                  fresh_first_page(path, page_bytes, second_page.get() == 1));
     std::error_code error;
     std::filesystem::copy_file(damaged, path, std::filesystem::copy_options::overwrite_existing,
                                error);
@@ -79,23 +87,18 @@ class Salvager {
   Result<void> run(Connection& db) {
     learn_keys(db);
     const auto [first, last] = find_ids(db);
-    Result<Statement> select = db.prepare("SELECT body FROM segments WHERE id = ?1");
+    Result<Statement> select = db.prepare("SELECT body, streams, log FROM segments WHERE id = ?1");
     if (!select.ok()) return {};
     // Read the nodes' logs of metadata first, because they hold the public keys that verify the
     // other logs. Query each row separately, so that one unreadable row does not abort the scan.
     for (const bool control : {true, false}) {
       for (std::int64_t id = first; id <= last; ++id) {
-        select->bind(1, id);
-        const Result<bool> row = select->step();
-        if (!row.ok() || !*row) continue;
-        const ByteView body = select->blob(0);
-        const Bytes bytes(body.begin(), body.end());
-        select->reset();
-        DUNLIN_TRY(take(id, bytes, control));
+        if (const auto bytes = read(db, *select, id, control))
+          DUNLIN_TRY(take(id, *bytes, control));
       }
     }
     DUNLIN_TRY(flush());
-    DUNLIN_TRY(take_vouched(*select));
+    DUNLIN_TRY(take_vouched(db, *select));
     return take_states(db);
   }
 
@@ -111,6 +114,20 @@ class Salvager {
     std::int64_t first = std::numeric_limits<std::int64_t>::max();
     std::int64_t last = 0;
   };
+
+  // Returns a segment, or nothing if it cannot be read. Control segments are never packed.
+  std::optional<Bytes> read(Connection& db, Statement& select, std::int64_t id, bool only_loose) {
+    const Result<bool> row = select.with(id).step();
+    if (!row.ok() || !*row) return std::nullopt;
+    std::optional<Bytes> bytes;
+    if (!only_loose || !select.blob(1).empty()) {
+      const Result<ByteView> body = unpacker_.body(db, select, 0);
+      if (body.ok()) bytes.emplace(body->begin(), body->end());
+      report_.refused += body.ok() ? 0U : 1U;
+    }
+    select.reset();
+    return bytes;
+  }
 
   // Finds the lowest and highest readable segment id. Scans the table and its index from both ends,
   // each time until the first error.
@@ -177,7 +194,7 @@ class Salvager {
   // Recovers segments whose signature does not verify, if the hash chain links them to a verified
   // successor. Replication accepts such segments, too. Works from newest to oldest, so that each
   // recovered segment can authenticate its predecessor.
-  Result<void> take_vouched(Statement& select) {
+  Result<void> take_vouched(Connection& db, Statement& select) {
     std::sort(doubtful_.begin(), doubtful_.end(), [](const Doubtful& a, const Doubtful& b) {
       return a.log != b.log ? a.log < b.log : a.last > b.last;
     });
@@ -190,12 +207,7 @@ class Salvager {
       const bool proven = (verified != nullptr && *verified == item.after) ||
                           (here != vouched.end() && here->second == item.after);
       if (!proven) continue;
-      select.bind(1, item.id);
-      const Result<bool> row = select.step();
-      if (!row.ok() || !*row) continue;
-      const ByteView body = select.blob(0);
-      const Bytes bytes(body.begin(), body.end());
-      select.reset();
+      const Bytes bytes = read(db, select, item.id, false).value_or(Bytes());
       const Result<SegmentHeader> header = parse_segment(bytes);
       if (!header.ok()) continue;
       Result<DecodedSegment> decoded = decode_segment(*header);
@@ -268,6 +280,7 @@ class Salvager {
   std::map<NodeId, Bytes> keys_;
   std::vector<Doubtful> doubtful_;
   Changes batch_;
+  Unpacker unpacker_{64 << 20};  // large, because the segments of all logs take turns
 };
 
 }  // namespace

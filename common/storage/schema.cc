@@ -66,6 +66,32 @@ CREATE INDEX quarantine_released ON quarantine(id) WHERE released = 1;
     R"sql(
 CREATE TABLE sightings(node BLOB PRIMARY KEY, at INTEGER NOT NULL) WITHOUT ROWID;
 )sql",
+    // Only gateways take this step. It adds the blocks (blocks.h) and the index of their series.
+    R"sql(
+CREATE TABLE log_blocks(
+  id INTEGER PRIMARY KEY AUTOINCREMENT, log INTEGER NOT NULL, state INTEGER NOT NULL,
+  first INTEGER, last INTEGER, time_min INTEGER, time_max INTEGER, readings INTEGER,
+  unindexed INTEGER, chunks INTEGER, bytes INTEGER, arrived INTEGER);
+CREATE INDEX log_blocks_by_entry ON log_blocks(log, first) WHERE state < 3;
+CREATE INDEX log_blocks_by_time ON log_blocks(log, time_max) WHERE state < 3;
+CREATE INDEX log_blocks_unindexed ON log_blocks(log) WHERE state = 0 AND unindexed > 0;
+CREATE INDEX log_blocks_idle ON log_blocks(state, bytes) WHERE state > 0;
+CREATE TABLE log_parts(id INTEGER PRIMARY KEY, block INTEGER NOT NULL, body BLOB NOT NULL);
+CREATE INDEX log_parts_by_block ON log_parts(block);
+CREATE TABLE log_chunks(
+  id INTEGER PRIMARY KEY, block INTEGER, series INTEGER, definition INTEGER,
+  time_min INTEGER, time_max INTEGER, last INTEGER, readings INTEGER,
+  part INTEGER, start INTEGER, size INTEGER, hours BLOB);
+CREATE INDEX log_chunks_by_series ON log_chunks(block, series);
+CREATE TABLE series_index(
+  id INTEGER PRIMARY KEY AUTOINCREMENT, log INTEGER, stream TEXT, last INTEGER, time_max INTEGER,
+  tags TEXT, newest BLOB);
+CREATE INDEX series_by_log ON series_index(log, stream);
+CREATE TABLE series_tags(key INTEGER, series INTEGER, PRIMARY KEY(key, series)) WITHOUT ROWID;
+DROP INDEX IF EXISTS segments_by_time;
+CREATE INDEX segments_by_time ON segments(time_max) WHERE streams <> x'';
+CREATE INDEX segments_loose ON segments(log, first, last) WHERE streams <> x'';
+)sql",
 };
 
 }  // namespace
@@ -81,7 +107,7 @@ Result<void> check_schema(Connection& db, const std::string& path) {
   if (application != kApplicationId) {
     return {Errc::invalid_argument, path + " is a database of another program"};
   }
-  if (version != static_cast<std::int64_t>(schema_steps().size())) {
+  if (version < kAgentSchema || version > std::ssize(schema_steps())) {
     return {Errc::unsupported, path + " has schema " + std::to_string(version) +
                                    ", but this program reads " +
                                    std::to_string(schema_steps().size())};

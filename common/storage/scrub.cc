@@ -3,11 +3,29 @@
 
 namespace dunlin::storage {
 
+Result<void> LogStore::scrub_parts(std::uint64_t bytes_max) {
+  DUNLIN_ASSIGN(Statement select,
+                db_.prepare("SELECT id, block, body FROM log_parts WHERE id > ?1 ORDER BY id",
+                            scrubbed_part_));
+  for (std::uint64_t bytes = 0; bytes < bytes_max; bytes += select.blob(2).size()) {
+    DUNLIN_ASSIGN(const bool more, select.step());
+    scrubbed_part_ = more ? select.integer(0) : 0;
+    if (!more) break;
+    if (!checked(select.blob(2)).ok()) {
+      return {Errc::corrupt,
+              options_.path + ": block " + std::to_string(select.integer(1)) + " is damaged"};
+    }
+  }
+  return {};
+}
+
 Result<void> LogStore::scrub(std::uint64_t bytes_max) {
-  DUNLIN_ASSIGN(Statement select, db_.prepare("SELECT id, log, first, last, body FROM segments"
-                                              " WHERE id > ?1 ORDER BY id"));
+  if (has_blocks_) DUNLIN_TRY(scrub_parts(bytes_max));
+  DUNLIN_ASSIGN(Statement select,
+                db_.prepare("SELECT id, log, first, last, body, streams FROM segments"
+                            " WHERE id > ?1 ORDER BY id"));
   DUNLIN_ASSIGN(Statement select_next,
-                db_.prepare("SELECT body FROM segments WHERE log = ?1 AND first = ?2"));
+                db_.prepare("SELECT body, streams FROM segments WHERE log = ?1 AND first = ?2"));
   // Returns the expected chain hash of entry `last`, from the log's state or the next segment's
   // header; nullopt if neither has it.
   const auto hash_after = [&](const LogState& state, std::int64_t row,
@@ -16,7 +34,7 @@ Result<void> LogStore::scrub(std::uint64_t bytes_max) {
     if (!state.held().contains(Interval{last, last + 1})) return std::optional<Hash>();
     DUNLIN_ASSIGN(const bool found, select_next.with(row, last + 1).step());
     if (!found) return std::optional<Hash>();
-    const Result<SegmentHeader> next = parse_segment(select_next.blob(0));
+    const Result<SegmentHeader> next = header_in(select_next, 0);
     const std::optional<Hash> before = next.ok() ? std::optional(next->before) : std::nullopt;
     select_next.reset();
     return before;
@@ -33,6 +51,7 @@ Result<void> LogStore::scrub(std::uint64_t bytes_max) {
                             static_cast<Seq>(select.integer(3))};
     const ByteView body = select.blob(4);
     bytes += body.size();
+    if (select.blob(5).empty() && checked(body).ok()) continue;  // a sound skeleton
     const Result<SegmentHeader> header = parse_segment(body);
     const Result<DecodedSegment> decoded =
         header.ok() ? decode_segment(*header) : Result<DecodedSegment>(header.error());

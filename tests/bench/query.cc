@@ -9,14 +9,13 @@
 
 #include "common/base/random.h"
 #include "common/query/query.h"
-#include "common/query/summary_file.h"
 #include "common/security/keys.h"
 #include "common/storage/log_store.h"
 #include "dunlin/database.h"
-#include "gateway/summaries/summary_writer.h"
 #include "tests/support/eventually.h"
 #include "tests/support/http_client.h"
 #include "tests/support/mosquitto.h"
+#include "tests/support/packing.h"
 #include "tests/support/process.h"
 #include "tests/support/segment_maker.h"
 #include "tests/support/temp_dir.h"
@@ -135,17 +134,16 @@ std::vector<Question> questions_to(const std::string& table, const QueryOptions&
                        hour_in_the_middle(options)}};
 }
 
-// Runs a gateway's background maintenance: merges small segments and writes summaries. Returns the
+// Runs a gateway's background maintenance: merges small segments and packs them. Returns the
 // resulting size of the readings in bytes.
 Result<std::uint64_t> finish_background_work(const std::string& path, const NodeId& node) {
   const std::unique_ptr<Verifier> verifier = security::make_mbedtls_verifier();
-  storage::LogStore::Options options{.path = path, .fresh_epoch = Epoch{1}, .time_index = true};
+  storage::LogStore::Options options{.path = path, .fresh_epoch = Epoch{1}, .blocks = true};
   DUNLIN_ASSIGN(storage::LogStore store,
                 storage::LogStore::open(options, node, *verifier, nullptr));
   DUNLIN_TRY(store.load());
   while (store.compactions_due() > 0) DUNLIN_TRY(store.compact_step());
-  DUNLIN_ASSIGN(query::SummaryWriter summaries, query::SummaryWriter::open(path));
-  DUNLIN_TRY(summaries.update({}));
+  DUNLIN_TRY(test::pack_everything(store));
   return store.used_bytes();
 }
 
@@ -196,12 +194,7 @@ Result<void> measure_dunlin(const QueryOptions& options, Figures& out) {
       },
       out));
   DUNLIN_TRY(time_command(questions.front(), folder, out));
-  const std::uint64_t summaries = std::filesystem::file_size(query::summary_file(path));
-  out.push_back(size_of(log_bytes + summaries, options, "dunlin"));
-  out.push_back({.figure = "summaries_by_log",
-                 .value = static_cast<double>(summaries) / static_cast<double>(log_bytes),
-                 .unit = "",
-                 .system = "dunlin"});
+  out.push_back(size_of(log_bytes, options, "dunlin"));
   return {};
 }
 
@@ -213,7 +206,7 @@ Result<void> measure_fleet(Figures& out) {
   DUNLIN_ASSIGN(const auto key, security::NodeKey::generate());
   const auto verifier = security::make_mbedtls_verifier();
   DUNLIN_ASSIGN(storage::LogStore store,
-                storage::LogStore::open({.path = path, .fresh_epoch = Epoch{1}, .time_index = true},
+                storage::LogStore::open({.path = path, .fresh_epoch = Epoch{1}, .blocks = true},
                                         key->node(), *verifier, nullptr));
   std::vector<test::SegmentMaker> devices(kDevices);
   for (std::size_t i = 0; i <= kSegmentsPerDevice; ++i) {

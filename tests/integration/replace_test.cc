@@ -2,8 +2,6 @@
 #include <gmock/gmock.h>
 
 #include "common/base/wall_clock.h"
-#include "common/query/summary_file.h"
-#include "common/storage/sqlite.h"
 #include "tests/integration/desk.h"
 #include "tests/integration/receivers.h"
 
@@ -25,15 +23,6 @@ bool stores_old_reading(const Member& agent, const Member& gateway, int value) {
          });
 }
 
-bool has_summaries_of_two_logs(const Member& gateway) {
-  auto db =
-      storage::Connection::open(query::summary_file(gateway.database()), SQLITE_OPEN_READONLY);
-  if (!db.ok()) return false;
-  const auto logs = db->query_integer(
-      "SELECT count(DISTINCT log) FROM days JOIN fields ON id = field WHERE stream = 'air'");
-  return logs.ok() && *logs == 2;
-}
-
 TEST(Replace, ANewBoardContinuesSeriesSettingsAndRules) {
   DUNLIN_FLEET(fleet);
   const test::Webhook webhook;
@@ -43,9 +32,6 @@ TEST(Replace, ANewBoardContinuesSeriesSettingsAndRules) {
   Member &old = fleet.add_agent("pond"), &spare = fleet.add_agent("spare");
   DUNLIN_ASSERT_OK(fleet.start());
   ASSERT_TRUE(stores_old_reading(old, gateway, 1) && stores_old_reading(spare, gateway, 2));
-  ASSERT_EQ(gateway.stop(), 0);
-  DUNLIN_ASSERT_OK(gateway.start());
-  ASSERT_TRUE(eventually([&] { return has_summaries_of_two_logs(gateway); }));
   // The spare gets its setting first. A gateway waits a minute before it sends older settings.
   ASSERT_TRUE(desk.does({"set", "spare", "log.format=json"}));
   ASSERT_TRUE(desk.does({"set", "pond", "log.level=debug"}));

@@ -4,8 +4,8 @@
 #include <nlohmann/json.hpp>
 
 #include "common/api/quota_watch.h"
-#include "gateway/summaries/summary_writer.h"
 #include "tests/support/eventually.h"
+#include "tests/support/packing.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::api {
@@ -88,11 +88,12 @@ TEST_F(SeriesEndpoint, GivesNoMorePointsThanWanted) {
 }
 
 TEST_F(SeriesEndpoint, BeginsWithTheOldestSummary) {
+  open_as_gateway();
   Origin third(*store_, 3);
   third.define(1, 1, {"air", {{"t", FieldType::int64, "Cel", 0}}});
   third.append({integers(1, {{kNoon - 100 * kHour, {7}}})});
   third.flush();
-  ASSERT_TRUE(query::SummaryWriter::open(path_)->update({}).ok());
+  ASSERT_TRUE(test::pack_everything(*store_).ok());
   const auto old = store_->oldest(third.log(), 1, 1);
   ASSERT_TRUE(old.ok() && !old->empty());
   ASSERT_TRUE(store_->commit({.releases = {old->front().release}}).ok());

@@ -6,8 +6,9 @@
 #include <cmath>
 
 #include "common/base/random.h"
-#include "common/query/day_totals.h"
 #include "common/query/query.h"
+#include "common/query/summary.h"
+#include "tests/support/packing.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 namespace dunlin::query {
@@ -18,14 +19,6 @@ using storage::fleet::Origin;
 
 class LatestTest : public FleetTest {
  protected:
-  // Opens the store as a gateway does, with an index of segments by time.
-  void open_as_gateway() {
-    store_.reset();
-    const storage::LogStore::Options options{
-        .path = path_, .fresh_epoch = Epoch{1}, .time_index = true};
-    store_ = std::make_unique<storage::LogStore>(
-        *storage::LogStore::open(options, own_key_->node(), *verifier_, nullptr));
-  }
   static void define_air(Origin& origin) {
     origin.define(1, 1,
                   {"air",
@@ -116,14 +109,17 @@ TEST_P(LatestAnswers, MatchAPlainQuery) {
       write(origin, kStart + static_cast<std::int64_t>(random_.below(kHourMicros)), 20);
     }
   }
+  if (GetParam() % 4 == 0) {
+    ASSERT_TRUE(test::pack_everything(*store_).ok());
+  }
   const std::string order = " ORDER BY name, node, instr('ths', field)";
   const auto plain = [&](const std::string& fields) {
     return answer(
-        "SELECT time, node, name, field, value, stream FROM (SELECT *, row_number() OVER "
+        "SELECT time, node, name, field, value, stream, tags FROM (SELECT *, row_number() OVER "
         "(PARTITION BY "
         "node, field ORDER BY nth) AS newer FROM (SELECT *, dense_rank() OVER (PARTITION BY node "
         "ORDER BY time DESC, epoch, seq, \"row\") AS nth FROM samples WHERE stream = 'air' AND "
-        "time IS NOT NULL) WHERE nth <= 100 AND value IS NOT NULL AND field IN (" +
+        "time IS NOT NULL) WHERE value IS NOT NULL AND field IN (" +
         fields + ")) WHERE newer = 1" + order);
   };
   const std::string all = plain("'t', 'h', 's'");

@@ -5,7 +5,7 @@
 
 #include "common/base/random.h"
 #include "common/query/query.h"
-#include "gateway/summaries/summary_writer.h"
+#include "tests/support/packing.h"
 #include "tests/unit/common/storage/fleet_fixture.h"
 
 // Compares the answers of our tables with those of a plain SQLite table that holds the same
@@ -21,24 +21,14 @@ constexpr std::int64_t kMinute = 60'000'000;
 
 class QueryAnswers : public FleetTest, public testing::WithParamInterface<int> {
  protected:
+  // A gateway packs only now and then here, so some segments stay loose.
+  static bool is_gateway() { return GetParam() % 2 == 0; }
+
   void SetUp() override {
-    // With even seeds, open the store with a gateway's options.
-    if (GetParam() % 2 == 0) {
-      store_.reset();
-      const storage::LogStore::Options options{
-          .path = path_, .fresh_epoch = Epoch{1}, .time_index = true};
-      store_ = std::make_unique<storage::LogStore>(
-          *storage::LogStore::open(options, own_key_->node(), *verifier_, nullptr));
-      ASSERT_EQ(storage::Connection::open(path_, SQLITE_OPEN_READONLY)
-                    ->query_integer("SELECT count(*) FROM sqlite_schema WHERE name = "
-                                    "'segments_by_time'")
-                    .value(),
-                1);
-    }
+    if (is_gateway()) open_as_gateway();
     plain_ = std::make_unique<storage::Connection>(
         *storage::Connection::open(":memory:", SQLITE_OPEN_READWRITE));
     ASSERT_TRUE(plain_->execute("CREATE TABLE air(node TEXT, time INTEGER, t, h, s)").ok());
-    summaries_ = std::make_unique<SummaryWriter>(*SummaryWriter::open(path_));
     for (int node = 0; node < 3; ++node) write_node(static_cast<std::uint64_t>(node) + 10);
     reader_ = std::make_unique<Reader>(*Reader::open(path_));
   }
@@ -60,14 +50,13 @@ class QueryAnswers : public FleetTest, public testing::WithParamInterface<int> {
       // Some readings carry only an uptime. The log maps uptime to UTC for boot 1, but not for boot
       // 2.
       if (random_.below(8) == 0) samples.boot = 1 + random_.below(2);
-      untimed_ += samples.boot == 2 ? 1U : 0U;
       const std::size_t readings = 1 + random_.below(5);
       for (std::size_t i = 0; i < readings; ++i) write_reading(origin.node(), samples, clock);
       last = origin.append({samples});
       if (entry < kEntries && (random_.below(6) == 0 || entry == kEntries - 1)) {
         origin.flush();
-        if (random_.below(3) == 0) {
-          ASSERT_TRUE(summaries_->update({}).ok());
+        if (random_.below(3) == 0 && is_gateway()) {
+          ASSERT_TRUE(test::pack_everything(*store_).ok());
         }
       }
     }
@@ -175,11 +164,8 @@ class QueryAnswers : public FleetTest, public testing::WithParamInterface<int> {
   static constexpr double kNull = -12345.678;
   Random random_{static_cast<std::uint64_t>(GetParam())};
   std::unique_ptr<storage::Connection> plain_;
-  // The test updates the summaries only now and then, so some readings are not summarised yet.
-  std::unique_ptr<SummaryWriter> summaries_;
   std::unique_ptr<Reader> reader_;
   std::uint64_t decoded_ = 0;
-  std::uint64_t untimed_ = 0;  // entries whose readings have no known UTC
 };
 
 TEST_P(QueryAnswers, PlainQueriesMatchAnOrdinaryTable) {
@@ -249,25 +235,6 @@ TEST_P(QueryAnswers, SeriesMatchAPlainQuery) {
                 "SELECT node, count(" + field + "), sum(" + field +
                     ") FROM air WHERE time IS NOT NULL GROUP BY node ORDER BY node");
   }
-}
-
-TEST_P(QueryAnswers, SummariesMatchAPlainQuery) {
-  const std::string ours = "SELECT time, node, count, sum, min, max FROM series('air', 't', '1h')";
-  const std::string hour = "time / 3600000000 * 3600000000";
-  const std::string plain =
-      "SELECT " + hour +
-      ", node, count(t), sum(t), min(t), max(t) FROM air"
-      " WHERE time IS NOT NULL GROUP BY 1, 2 HAVING count(t) > 0 ORDER BY 1, 2";
-  expect_same(ours, plain);
-  const std::uint64_t before = decoded_;
-  while (*store_->compact_step() > 0) {
-  }
-  expect_same(ours, plain);
-  ASSERT_TRUE(summaries_->update({}).ok());
-  expect_same(ours, plain);
-  EXPECT_LE(decoded_, before);
-  // Summaries omit readings without a UTC time, so the query may still have to decode those.
-  EXPECT_LE(decoded_, untimed_);
 }
 
 INSTANTIATE_TEST_SUITE_P(Seeds, QueryAnswers, testing::Range(1, 9));

@@ -74,6 +74,9 @@ class Origin {
     store(track, log_state.stored + 1, log_state.chain.entries.size());
   }
 
+  // Returns the hash of an entry of readings.
+  const Hash& hash_of(Seq seq) { return logs_[log()].hashes[seq]; }
+
   // Truncates the log of readings after entry `last`, both in this object and in the store. Later
   // appends fork the log.
   void roll_back(Seq last) {
@@ -125,6 +128,12 @@ class FleetTest : public testing::Test {
     LogStore::Options options{.path = path_, .fresh_epoch = Epoch{1}};
     store_ =
         std::make_unique<LogStore>(*LogStore::open(options, own_key_->node(), *verifier_, nullptr));
+  }
+
+  // Opens the store again as a gateway does, with the tables of blocks. Origins stay valid.
+  void open_as_gateway() {
+    *store_ = *LogStore::open({.path = path_, .fresh_epoch = Epoch{1}, .blocks = true},
+                              own_key_->node(), *verifier_, nullptr);
   }
 
   // Runs SQL directly on the database file, bypassing the store.

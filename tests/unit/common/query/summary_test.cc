@@ -1,4 +1,4 @@
-#include "common/query/day_totals.h"
+#include "common/query/summary.h"
 
 #include <gtest/gtest.h>
 

@@ -1,0 +1,45 @@
+#pragma once
+
+#include <array>
+#include <functional>
+
+#include "common/query/aggregate.h"
+
+// What a gateway keeps beside the readings of a series: their totals by hour, and the newest
+// values. docs/reference/log_format.md, "Summaries", describes the bytes.
+namespace dunlin::query {
+
+inline constexpr std::int64_t kHourMicros = 3'600'000'000;
+inline constexpr std::int64_t kDayMicros = 24 * kHourMicros;
+
+// Converts a time to whole days since 1970-01-01 UTC, rounding down.
+constexpr std::int64_t day_of(UtcMicros time) {
+  return time / kDayMicros - (time % kDayMicros < 0 ? 1 : 0);
+}
+
+// The hourly aggregates of one field for one UTC day. An hour without values has count 0.
+using DayTotals = std::array<Totals, 24>;
+
+Bytes encode_day(const DayTotals& day);
+// Inverse of encode_day(). Returns `malformed` or `truncated` for invalid input.
+Result<DayTotals> decode_day(ByteView bytes);
+
+// Returns the column `hours` of a chunk whose fields are all decoded and whose UTC is known.
+Bytes encode_hours(const SegmentRows& chunk);
+// Returns that column for one day of one field, from the output of encode_day().
+Bytes encode_hours(std::size_t field, std::int64_t day, ByteView totals);
+// Calls `take` for each hour in which a field has values. Returns `corrupt` for invalid input.
+using TakeHour = std::function<Result<void>(UtcMicros hour, const Totals& totals)>;
+Result<void> read_hours(ByteView hours, std::size_t field, const TakeHour& take);
+
+// The newest value of one field of a series.
+struct Newest {
+  std::uint64_t definition = 0;
+  std::size_t field = 0;
+  Point point;
+};
+Bytes encode_newest(const std::vector<Newest>& values);  // never empty
+// The points refer to `log`. Returns `corrupt` for invalid input.
+Result<std::vector<Newest>> decode_newest(ByteView bytes, const Catalog::Log& log);
+
+}  // namespace dunlin::query

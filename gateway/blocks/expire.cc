@@ -1,0 +1,152 @@
+// Deletes what retention has released and what merges have replaced.
+#include <algorithm>
+
+#include "common/storage/row_values.h"
+#include "gateway/blocks/block_writer.h"
+
+namespace dunlin::gateway::blocks {
+
+namespace {
+
+using storage::Connection;
+using storage::loaded;
+using storage::Statement;
+
+// Runs `step` in one transaction after the other, until it returns false.
+Result<void> repeat(Job& job, const std::function<Result<bool>(Connection&)>& step) {
+  for (bool more = true; more;) {
+    const auto change = [&](Connection& db) -> Result<std::int64_t> {
+      DUNLIN_ASSIGN(more, step(db));
+      return 0;
+    };
+    DUNLIN_TRY(job.change(change, false));
+  }
+  return {};
+}
+
+// Deletes up to `limit` rows of a block from a table, and returns whether more may be left.
+Result<bool> delete_some(Connection& db, const std::string& table, std::int64_t block, int limit) {
+  DUNLIN_TRY(db.run("DELETE FROM " + table + " WHERE id IN (SELECT id FROM " + table +
+                        " WHERE block = ?1 LIMIT ?2)",
+                    block, limit));
+  return sqlite3_changes(db.raw()) == limit;
+}
+
+// Returns the summary of a chunk, or no bytes if the chunk is damaged.
+Bytes hours_of(Job& job, PartReader& parts, const Statement& chunk) {
+  query::SegmentRows rows;
+  const Result<ByteView> bytes =
+      parts.read(job.db, chunk.integer(1), chunk.integer(2), chunk.integer(3));
+  if (!bytes.ok() || !decode_fields(job.log, *bytes, rows).ok()) return {};
+  return query::encode_hours(rows);
+}
+
+// Gives a summary to each chunk that has none.
+Result<void> add_hours(Job& job, std::int64_t block) {
+  PartReader parts;
+  for (std::int64_t after = 0;;) {
+    std::vector<std::pair<std::int64_t, Bytes>> fresh;
+    DUNLIN_ASSIGN(Statement select,
+                  job.db.prepare("SELECT id, part, start, size, series FROM log_chunks"
+                                 " WHERE block = ?1 AND series >= max(?2, 1) AND part <> 0"
+                                 " AND length(hours) = 0 ORDER BY series LIMIT 256",
+                                 block, after));
+    DUNLIN_FOR_EACH_ROW(select) {
+      fresh.emplace_back(select.integer(0), hours_of(job, parts, select));
+      after = select.integer(4);
+    }
+    if (fresh.empty()) return {};
+    DUNLIN_TRY(repeat(job, [&fresh](Connection& db) -> Result<bool> {
+      DUNLIN_ASSIGN(Statement update,
+                    db.prepare("UPDATE log_chunks SET hours = ?2, part = 0 WHERE id = ?1"));
+      for (const auto& [id, hours] : fresh) DUNLIN_TRY(update.run(id, hours));
+      return false;
+    }));
+  }
+}
+
+// Removes the newest values that came from the block, for up to 2000 of its series after `after`.
+Result<bool> forget_newest(Job& job, Connection& db, std::int64_t block, std::int64_t& after) {
+  DUNLIN_ASSIGN(Statement select,
+                db.prepare("SELECT s.id, s.newest, b.first, b.last FROM (SELECT DISTINCT series"
+                           " FROM log_chunks WHERE block = ?1 AND series > ?2 ORDER BY series"
+                           " LIMIT 2000) c CROSS JOIN series_index s ON s.id = c.series"
+                           " CROSS JOIN log_blocks b ON b.id = ?1",
+                           block, after));
+  std::vector<std::pair<std::int64_t, Bytes>> changed;
+  const std::int64_t before = after;
+  DUNLIN_FOR_EACH_ROW(select) {
+    after = std::max(after, select.integer(0));
+    Result<std::vector<query::Newest>> values = query::decode_newest(select.blob(1), job.log);
+    const auto released = [&select](const query::Newest& value) {
+      return value.point.seq >= loaded(select.integer(2)) &&
+             value.point.seq <= loaded(select.integer(3));
+    };
+    if (values.ok() && std::erase_if(*values, released) > 0)
+      changed.emplace_back(select.integer(0), query::encode_newest(*values));
+  }
+  for (const auto& [id, newest] : changed)
+    DUNLIN_TRY(db.run("UPDATE series_index SET newest = ?2 WHERE id = ?1", id, newest));
+  return after != before;
+}
+
+// Deletes up to 1000 series whose last reading lies before all blocks of the log.
+Result<bool> delete_series(Connection& db, std::int64_t log) {
+  constexpr int kLimit = 1000;
+  DUNLIN_ASSIGN(Statement select, db.prepare(R"sql(
+DELETE FROM series_index WHERE id IN (SELECT id FROM series_index WHERE log = ?1 AND last < ifnull(
+  (SELECT min(first) FROM log_blocks WHERE log = ?1 AND state < 3), 1 << 62) LIMIT ?2)
+RETURNING id, stream, tags)sql",
+                                             log, kLimit));
+  DUNLIN_ASSIGN(Statement remove,
+                db.prepare("DELETE FROM series_tags WHERE key = ?1 AND series = ?2"));
+  int deleted = 0;
+  DUNLIN_FOR_EACH_ROW(select) {
+    DUNLIN_ASSIGN(const auto keys, storage::keys_of(log, select.text(1), select.text(2)));
+    for (const std::int64_t key : keys) DUNLIN_TRY(remove.run(key, select.integer(0)));
+    deleted += 1;
+  }
+  return deleted == kLimit;
+}
+
+}  // namespace
+
+Result<void> summarise_block(Job& job, std::int64_t block) {
+  std::int64_t after = 0;
+  DUNLIN_TRY(repeat(job, [&](Connection& db) { return forget_newest(job, db, block, after); }));
+  DUNLIN_TRY(add_hours(job, block));
+  return repeat(job, [block](Connection& db) -> Result<bool> {
+    // Unindexed readings get no summary, so they end here.
+    DUNLIN_TRY(db.run("DELETE FROM log_chunks WHERE block = ?1 AND series = 0", block));
+    DUNLIN_ASSIGN(const bool more, delete_some(db, "log_parts", block, 64));
+    if (more) return true;
+    DUNLIN_TRY(db.run(
+        "UPDATE log_blocks SET state = 2, bytes = (SELECT ?2 + ifnull(sum(length(hours) + ?2), 0)"
+        " FROM log_chunks WHERE block = ?1) WHERE id = ?1 AND state = 1",
+        block, kChunkRowBytes));
+    return false;
+  });
+}
+
+Result<void> delete_block(Job& job, std::int64_t block) {
+  return repeat(job, [&](Connection& db) -> Result<bool> {
+    DUNLIN_ASSIGN(bool more, delete_some(db, "log_parts", block, 64));
+    if (more) return true;
+    DUNLIN_ASSIGN(more, delete_some(db, "log_chunks", block, 10'000));
+    if (more) return true;
+    // Series can end only with the first block of a log.
+    DUNLIN_ASSIGN(Statement earlier,
+                  db.prepare("SELECT 1 FROM log_blocks WHERE log = ?1 AND state < 3 AND first <="
+                             " (SELECT ifnull(first, 1 << 62) FROM log_blocks WHERE id = ?2)",
+                             job.log.id, block));
+    DUNLIN_ASSIGN(const bool has_earlier, earlier.step());
+    earlier.reset();
+    if (!has_earlier) {
+      DUNLIN_ASSIGN(more, delete_series(db, job.log.id));
+    }
+    if (!more) DUNLIN_TRY(db.run("DELETE FROM log_blocks WHERE id = ?1", block));
+    return more;
+  });
+}
+
+}  // namespace dunlin::gateway::blocks

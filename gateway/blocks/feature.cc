@@ -1,0 +1,95 @@
+#include "gateway/feature.h"
+
+#include <atomic>
+#include <condition_variable>
+
+#include "common/base/background_thread.h"
+#include "common/node/node.h"
+#include "common/telemetry/log.h"
+#include "gateway/blocks/packer.h"
+
+namespace dunlin::gateway {
+
+namespace {
+
+// Retention deletes whole blocks, so a block may have only a share of each limit.
+blocks::Limits limits_of(const DatabaseOptions& options) {
+  constexpr int kBytesShare = 32, kAgeShare = 8;
+  blocks::Limits limits;
+  const auto bound = [&limits](std::uint64_t bytes) {
+    if (bytes > 0) limits.block_bytes = std::min(limits.block_bytes, bytes / kBytesShare);
+  };
+  bound(options.bytes_max);
+  for (const TrackOptions& track : options.tracks) {
+    bound(track.bytes_max);
+    if (track.age_max.count() > 0)
+      limits.span[replication::track_of(track.name)] = track.age_max / kAgeShare;
+  }
+  return limits;
+}
+
+// Runs the packer on a thread of low priority.
+class Packing {
+ public:
+  Packing(Context& context, blocks::Limits limits)
+      : context_(context),
+        limits_(std::move(limits)),
+        thread_(background_thread(std::bind_front(&Packing::run, this))) {}
+  std::size_t pending() const { return pending_; }
+
+ private:
+  Result<void> tick(const std::stop_token& stop) {
+    if (!packer_) {
+      node::Disk& disk = context_.database().node().disk();
+      DUNLIN_ASSIGN(packer_, blocks::Packer::open(context_.log_path(), limits_,
+                                                  std::bind_front(&node::Disk::use_store, &disk)));
+    }
+    return packer_->tick(node::Node::now().mono, stop);
+  }
+
+  void run(const std::stop_token& stop) {
+    std::mutex mutex;
+    std::condition_variable_any wake;
+    for (bool failed = false; !stop.stop_requested();) {
+      const Result<void> done = tick(stop);
+      if (stop.stop_requested()) return;
+      std::vector<Problem> problems = packer_ ? packer_->problems() : std::vector<Problem>();
+      if (!done.ok()) {
+        if (!failed) log::warn("packing_failed", {{"error", done.error().message()}});
+        problems.push_back({Problem::Severity::warning, "packing_failed",
+                            "The gateway cannot pack or delete readings: " + done.error().context,
+                            "Check the gateway's disk. If it has room, restart the gateway, which"
+                            " checks its files."});
+      }
+      failed = !done.ok();
+      context_.problems().set("blocks", std::move(problems));
+      pending_ = packer_ ? packer_->pending() : 0;
+      std::unique_lock lock(mutex);
+      wake.wait_for(lock, stop, std::chrono::seconds(failed ? 10 : 1), [] { return false; });
+    }
+  }
+
+  Context& context_;
+  const blocks::Limits limits_;
+  std::optional<blocks::Packer> packer_;
+  std::atomic<std::size_t> pending_ = 0;
+  std::jthread thread_;
+};
+
+}  // namespace
+
+// Stores readings by series and time (docs/reference/log_format.md, "Blocks").
+Feature blocks_feature(config::Table&) {
+  const auto limits = std::make_shared<blocks::Limits>();
+  return {.prepare = [limits](Setup& setup) { *limits = limits_of(setup.database); },
+          .start = [limits](Context& context) -> Result<void> {
+            Packing& packing = context.keep(std::make_unique<Packing>(context, *limits));
+            context.on_metrics([&packing](telemetry::MetricsPage& page) {
+              page.gauge("dunlin_compaction_pending", "Logs whose readings wait to be packed.")
+                  .add(packing.pending());
+            });
+            return {};
+          }};
+}
+
+}  // namespace dunlin::gateway

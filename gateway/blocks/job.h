@@ -1,0 +1,90 @@
+#pragma once
+
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "common/codec/chunk.h"
+#include "common/query/follower.h"
+#include "common/query/segment_rows.h"
+#include "common/storage/log_store.h"
+
+// The jobs of the Packer. Each works on one log. It reads through a connection of its own, and
+// hands short transactions to the thread that owns the store. A job may end after any of these
+// transactions, by an error or a crash, and queries give the same answers.
+namespace dunlin::gateway::blocks {
+
+struct Limits {
+  std::uint64_t block_bytes = 64 << 20;      // retention deletes whole blocks
+  std::int64_t transaction_bytes = 1 << 20;  // so that other writes do not wait long
+  // The most series in the index: for one stream of a log, and for the gateway. Beyond the second
+  // limit, each stream of a log still gets a hundredth of the first.
+  std::uint64_t stream_series = 100'000, all_series = 1'000'000;
+  // Summaries of deleted readings may take this much, or a twentieth of the logs if that is more.
+  std::uint64_t summary_bytes = 16 << 20;
+  // For each track with an age limit, the longest time in which a block's segments may have
+  // arrived.
+  std::map<Track, Duration> span = {};
+};
+
+struct Job {
+  storage::Connection& db;
+  const query::Catalog::Log& log;
+  const Limits& limits;
+  // Runs a transaction. Returns `backpressure` if the log was rolled back since the job began, and
+  // `closed` when the gateway stops. `grows` says that the transaction needs room on the disk.
+  std::function<Result<void>(const storage::LogStore::BlockChange&, bool grows)> change;
+  // Says in which period a segment arrived. Only segments of one period may share a block.
+  std::function<int(std::int64_t segment)> period_of;
+};
+
+// The error of a transaction that finds that the log has changed. The job can simply begin again.
+inline Error log_changed() {
+  return {Errc::backpressure, "the log has changed meanwhile"};
+}
+
+// ---- pack.cc ----
+
+// A stream of which the index could not take all series.
+struct Crowded {
+  std::string stream;
+  std::string tag;  // the tag with the most values
+};
+struct Packed {
+  std::optional<Seq> next;  // where to go on; nothing if no segments are left
+  std::vector<Crowded> crowded = {};
+  std::optional<Error> failure = {};  // why some segments stay loose
+};
+struct Loose {
+  Seq from = 1;
+  std::int64_t arrived_by = 0;      // leave segments with greater ids
+  std::uint64_t readings_min = 0;   // leave the last segments if they have fewer readings
+  std::uint64_t readings_full = 0;  // this many readings make a block, even if it takes much memory
+};
+// Packs the next consecutive loose segments into one block. Rebuilds them from the block and checks
+// their hashes before anything is written.
+Result<Packed> pack_segments(Job& job, const Loose& loose);
+
+// ---- merge.cc ----
+
+// Merges some neighbouring blocks, and returns whether it found any. Unless `eagerly` is set, it
+// waits until eight can be merged.
+Result<bool> merge_blocks(Job& job, bool eagerly);
+
+// ---- expire.cc ----
+
+// Replaces the readings of a block that retention has released with their summaries.
+Result<void> summarise_block(Job& job, std::int64_t block);
+// Deletes an unused block, and the series that are in no block any more.
+Result<void> delete_block(Job& job, std::int64_t block);
+
+// ---- old_summaries.cc ----
+
+// Copies from the summaries.db of earlier versions what it knows about deleted readings of the log.
+// May be repeated. Returns `corrupt` if that file is damaged.
+Result<void> import_summaries(Job& job, storage::Connection& old, query::Follower& follower,
+                              const query::FollowedLog& followed);
+
+}  // namespace dunlin::gateway::blocks

@@ -1,0 +1,350 @@
+#include "gateway/blocks/packer.h"
+
+#include <algorithm>
+#include <filesystem>
+
+#include "common/storage/row_values.h"
+#include "common/storage/set_aside.h"
+#include "common/telemetry/log.h"
+
+namespace dunlin::gateway::blocks {
+
+namespace {
+
+using query::Catalog;
+using std::chrono::hours;
+using std::chrono::minutes;
+using std::chrono::seconds;
+using storage::Connection;
+using storage::loaded;
+using storage::LogStore;
+using storage::Statement;
+
+// A segment stays loose this long, so that rules and sinks can read it without rebuilding it.
+constexpr Duration kSettle = seconds(5);
+// A log that has been quiet this long after that is tidied: packed to its end, and merged.
+constexpr Duration kQuiet = seconds(5);
+constexpr Duration kTidyAgain = hours(1);
+constexpr std::uint64_t kTidiedReadingsMin = 256;
+constexpr Duration kLooseMax = hours(24);
+constexpr Duration kRetryAfterFailure = minutes(1);
+constexpr Duration kCrowdedShown = hours(24);
+constexpr int kPeriodsMax = 16;
+constexpr std::uint64_t kSummaryShare = 20;
+
+bool has_readings(Track track) {
+  return track != kControlTrack && !holds_tables(track);
+}
+
+}  // namespace
+
+// Loose readings make queries slow, and short chunks make packing slow.
+std::uint64_t Packer::Log::threshold() const {
+  return std::clamp<std::uint64_t>(16 * series, 1024, 500'000);
+}
+
+bool Packer::Log::wants_tidying(Instant now) const {
+  return since_tidied >= kTidiedReadingsMin &&
+         (!tidied || now >= *tidied + kTidyAgain || since_tidied >= 4 * threshold());
+}
+
+Packer::Packer(std::string path, query::Follower follower, Limits limits, UseStore use_store)
+    : path_(std::move(path)),
+      follower_(std::move(follower)),
+      limits_(std::move(limits)),
+      use_store_(std::move(use_store)) {}
+
+Result<Packer> Packer::open(const std::string& path, Limits limits, UseStore use_store) {
+  DUNLIN_ASSIGN(query::Follower follower, query::Follower::open(path));
+  DUNLIN_ASSIGN(const bool has_blocks, storage::has_blocks(follower.db()));
+  if (!has_blocks)
+    return {Errc::storage_full, "the disk had no room for new tables when the gateway started"};
+  return Packer(path, std::move(follower), std::move(limits), std::move(use_store));
+}
+
+Result<void> Packer::refresh() {
+  DUNLIN_TRY(follower_.poll());
+  DUNLIN_ASSIGN(catalog_, follower_.catalog());
+  DUNLIN_ASSIGN(arrivals_, storage::Arrivals::load(follower_.db()));
+  DUNLIN_ASSIGN(const std::int64_t newest,
+                follower_.db().query_integer("SELECT ifnull(max(id), 0) FROM segments"));
+  newest_.emplace_back(now_, newest);
+  return import_old_summaries();
+}
+
+// A segment that has taken in earlier ones counts their readings again. That only brings the next
+// job forward, which counts exactly.
+Result<void> Packer::count_arrivals(std::int64_t up_to) {
+  if (up_to <= counted_) return {};
+  DUNLIN_ASSIGN(
+      Statement select,
+      follower_.db().prepare(std::string("SELECT log, sum(readings), min(id) FROM segments ") +
+                                 (counted_ == 0 ? "INDEXED BY segments_loose" : "NOT INDEXED") +
+                                 " WHERE streams <> x'' AND id > ?1 AND id <= ?2"
+                                 " AND readings > 0 GROUP BY log",
+                             counted_, up_to));
+  DUNLIN_FOR_EACH_ROW(select) {
+    Log& log = logs_[select.integer(0)];
+    if (log.loose == 0) log.oldest = select.integer(2);
+    log.loose += loaded(select.integer(1));
+    log.since_tidied += loaded(select.integer(1));
+    log.arrived = now_;
+  }
+  counted_ = up_to;
+  return {};
+}
+
+Result<void> Packer::with_job(const Catalog::Log& log,
+                              const std::function<Result<void>(Job&)>& run) {
+  const auto rollbacks_in = [&log](Connection& db) -> Result<std::uint64_t> {
+    DUNLIN_ASSIGN(auto all, storage::read_rollbacks(db));
+    return all[log.id].times;
+  };
+  DUNLIN_ASSIGN(const std::uint64_t rollbacks, rollbacks_in(follower_.db()));
+  std::vector<std::int64_t> periods;
+  if (const auto span = limits_.span.find(log.log.track); span != limits_.span.end()) {
+    for (int i = 1; i <= kPeriodsMax; ++i) periods.push_back(arrivals_.held_for(i * span->second));
+  }
+  const auto change = [&](const LogStore::BlockChange& wanted, bool grows) -> Result<void> {
+    if (stop_.stop_requested()) return {Errc::closed, "the gateway is stopping"};
+    const auto unless_rolled_back = [&](Connection& db) -> Result<std::int64_t> {
+      DUNLIN_ASSIGN(const std::uint64_t times, rollbacks_in(db));
+      return times == rollbacks ? wanted(db) : log_changed();
+    };
+    freed_ = true;
+    return use_store_(
+        [&](LogStore& store) { return store.change_blocks(log.log, unless_rolled_back); }, grows);
+  };
+  const auto period_of = [&periods](std::int64_t segment) {
+    return static_cast<int>(
+        std::ranges::count_if(periods, [segment](std::int64_t last) { return segment <= last; }));
+  };
+  Job job{follower_.db(), log, limits_, change, period_of};
+  return run(job);
+}
+
+// Only packed readings get summaries, so they must be packed long before retention deletes them.
+bool Packer::is_overdue(const Catalog::Log& known, const Log& log) const {
+  const auto span = limits_.span.find(known.log.track);
+  const Duration age =
+      span == limits_.span.end() ? kLooseMax : std::min(kLooseMax, span->second / 2);
+  return log.loose > 0 && log.oldest <= arrivals_.held_for(age);
+}
+
+Result<void> Packer::work_on(const Catalog::Log& known, Log& log, bool all, bool eagerly) {
+  for (std::uint64_t merged = 1; merged > 0 && !stop_.stop_requested();) {
+    const auto compact = [&](LogStore& store) -> Result<void> {
+      DUNLIN_ASSIGN(merged, store.compact_step(known.log));
+      return {};
+    };
+    DUNLIN_TRY(use_store_(compact, false));
+  }
+  std::optional<Error> failure;
+  DUNLIN_TRY(with_job(known, [&](Job& job) -> Result<void> {
+    for (Loose loose{.arrived_by = counted_};;) {
+      DUNLIN_ASSIGN(Statement count,
+                    job.db.prepare("SELECT count(*) FROM series_index WHERE log = ?1", known.id));
+      DUNLIN_TRY(count.step());
+      log.series = loaded(count.integer(0));
+      count.reset();
+      loose.readings_min = all ? 0 : log.threshold();
+      loose.readings_full = 5 * log.series;
+      DUNLIN_ASSIGN(const Packed packed, pack_segments(job, loose));
+      if (packed.failure) failure = packed.failure;
+      for (const auto& [stream, tag] : packed.crowded) {
+        log.crowded[stream] = {
+            now_,
+            {Problem::Severity::warning, "too_many_series",
+             "The stream " + foreign_text(stream) +
+                 " has too many series, most of all through its tag " + foreign_text(tag) +
+                 ". Its new series are stored, but are slow to query and get no summaries.",
+             "Make that tag a field in the device's [[input]], or leave it out.", 0,
+             known.log.node}};
+      }
+      if (!packed.next) break;
+      loose.from = *packed.next;
+    }
+    for (bool merged = true; merged;) {
+      DUNLIN_ASSIGN(merged, merge_blocks(job, eagerly));
+      if (merged) DUNLIN_TRY(clean_up());
+    }
+    return {};
+  }));
+  // What stays after a job for all segments cannot be packed, so it does not count.
+  DUNLIN_ASSIGN(Statement left,
+                follower_.db().prepare("SELECT sum(readings), min(id) FROM segments"
+                                       " WHERE log = ?1 AND streams <> x'' AND id <= ?2",
+                                       known.id, counted_));
+  DUNLIN_TRY(left.step());
+  log.loose = all || loaded(left.integer(0)) >= log.threshold() ? 0 : loaded(left.integer(0));
+  log.oldest = left.integer(1);
+  return failure ? Result<void>(*failure) : Result<void>();
+}
+
+void Packer::note_failure(const Catalog::Log& known, Log& log, const Error& error) {
+  if (error.code == Errc::backpressure || error.code == Errc::closed) return;
+  log.not_before = now_ + kRetryAfterFailure;
+  if (!log.failure)
+    log::warn("packing_failed", {{"log", known.log.to_string()}, {"error", error.message()}});
+  log.failure = {
+      Problem::Severity::warning,
+      "packing_failed",
+      "The gateway cannot pack some readings of this device, so they take more room and"
+      " are slow to query: " +
+          error.context,
+      "Check the gateway's disk. If it has room, restart the gateway, which checks its files.",
+      0,
+      known.log.node};
+}
+
+Result<void> Packer::tick(Instant now, const std::stop_token& stop) {
+  now_ = now;
+  stop_ = stop;
+  DUNLIN_TRY(refresh());
+  for (; !newest_.empty() && newest_.front().first + kSettle <= now; newest_.pop_front())
+    DUNLIN_TRY(count_arrivals(newest_.front().second));
+  DUNLIN_TRY(clean_up());
+  for (const Catalog::Log& known : catalog_->logs()) {
+    const auto found = logs_.find(known.id);
+    if (found == logs_.end() || !has_readings(known.log.track) || stop.stop_requested()) continue;
+    Log& log = found->second;
+    std::erase_if(log.crowded,
+                  [now](const auto& each) { return each.second.first + kCrowdedShown < now; });
+    const bool tidy = log.wants_tidying(now) && log.arrived + kQuiet <= now;
+    const bool all = tidy || is_overdue(known, log);
+    if (now < log.not_before || (!all && log.loose < log.threshold())) continue;
+    log.not_before = now + kSettle;
+    const Result<void> done = work_on(known, log, all, all);
+    if (!done.ok()) {
+      note_failure(known, log, done.error());
+      continue;
+    }
+    log.failure.reset();
+    if (tidy) {
+      log.tidied = now;
+      log.since_tidied = 0;
+    }
+  }
+  // While segments come quickly, they will use the free pages.
+  const bool busy = std::ranges::any_of(logs_, [now](const auto& each) {
+    return each.second.since_tidied >= 4 * each.second.threshold() && now < each.second.not_before;
+  });
+  return busy ? Result<void>() : shrink();
+}
+
+Result<void> Packer::pack_everything() {
+  DUNLIN_TRY(refresh());
+  DUNLIN_TRY(count_arrivals(newest_.back().second));
+  newest_.clear();
+  DUNLIN_TRY(clean_up());
+  for (const Catalog::Log& known : catalog_->logs()) {
+    if (!has_readings(known.log.track)) continue;
+    DUNLIN_TRY(work_on(known, logs_[known.id], true, true));
+    logs_[known.id].since_tidied = 0;
+  }
+  return shrink();
+}
+
+Result<void> Packer::clean_up() {
+  Connection& db = follower_.db();
+  const query::Catalog::Definitions no_definitions;
+  const query::Catalog::Boots no_boots;
+  while (true) {
+    DUNLIN_ASSIGN(
+        Statement next,
+        db.prepare("SELECT b.id, b.state, l.id, l.node, l.epoch, l.track FROM log_blocks b"
+                   " CROSS JOIN logs l ON l.id = b.log"
+                   " WHERE b.state > 0 AND b.state IN (1, 3) LIMIT 1"));
+    DUNLIN_ASSIGN(bool found, next.step());
+    const bool trims = !found && std::exchange(expired_, false);
+    if (trims) {
+      DUNLIN_ASSIGN(next, db.prepare(R"sql(
+SELECT b.id, b.state, l.id, l.node, l.epoch, l.track FROM log_blocks b CROSS JOIN logs l ON l.id = b.log
+WHERE b.state > 0 AND b.state = 2 AND max(?1, (SELECT sum(bytes) FROM logs) / ?2) <
+  (SELECT sum(bytes) FROM log_blocks WHERE state > 0 AND state = 2)
+ORDER BY b.arrived, b.time_max LIMIT 1)sql",
+                                     limits_.summary_bytes, kSummaryShare));
+      DUNLIN_ASSIGN(found, next.step());
+    }
+    if (!found) return {};
+    const std::int64_t block = next.integer(0);
+    const auto state = static_cast<storage::BlockState>(next.integer(1));
+    DUNLIN_ASSIGN(const LogId id, storage::read_log_id(next, 3));
+    const Catalog::Log unknown{next.integer(2), id, "", "", "", &no_definitions, &no_boots};
+    next.reset();
+    expired_ = expired_ || state != storage::BlockState::unused;
+    const Catalog::Log* const known = catalog_->find(id);
+    const Result<void> done = with_job(known != nullptr ? *known : unknown, [&](Job& job) {
+      if (state == storage::BlockState::expiring) return summarise_block(job, block);
+      if (state == storage::BlockState::unused) return delete_block(job, block);
+      const auto give_up = [block](Connection& writer) -> Result<std::int64_t> {
+        DUNLIN_TRY(writer.run("UPDATE log_blocks SET state = 3 WHERE id = ?1", block));
+        return 0;
+      };
+      return job.change(give_up, false);
+    });
+    if (!done.ok() && done.error().code != Errc::backpressure) return done;
+  }
+}
+
+Result<void> Packer::shrink() {
+  while (freed_ && !stop_.stop_requested()) {
+    const auto step = [this](LogStore& store) -> Result<void> {
+      DUNLIN_ASSIGN(freed_, store.shrink());
+      return {};
+    };
+    DUNLIN_TRY(use_store_(step, false));
+  }
+  return {};
+}
+
+Result<void> Packer::import_old_summaries() {
+  const std::string file = std::filesystem::path(path_).replace_filename("summaries.db");
+  if (imported_ || !storage::database_exists(file)) return {};
+  const auto import_all = [&]() -> Result<void> {
+    DUNLIN_ASSIGN(Connection old, Connection::open(file, SQLITE_OPEN_READWRITE));
+    follower_.rescan();
+    DUNLIN_ASSIGN(const std::vector<query::FollowedLog> logs, follower_.poll());
+    for (const query::FollowedLog& log : logs) {
+      const Catalog::Log* const known = catalog_->find(log.log);
+      if (known == nullptr) continue;
+      DUNLIN_TRY(
+          with_job(*known, [&](Job& job) { return import_summaries(job, old, follower_, log); }));
+    }
+    return {};
+  };
+  const Result<void> done = import_all();
+  imported_ = done.ok() || done.error().code == Errc::corrupt ||
+              done.error().code == Errc::invalid_argument;
+  if (done.ok()) return storage::delete_database(file);
+  if (!imported_) return done;
+  DUNLIN_ASSIGN(const std::string renamed, storage::set_aside(file));
+  log::error("summaries_damaged", {{"set_aside", renamed}, {"error", done.error().message()}});
+  import_failure_ = {Problem::Severity::warning, "summaries_damaged",
+                     "The summaries of the earlier version are damaged, so charts may lack times"
+                     " whose readings were deleted.",
+                     "The file is now " + renamed + ". This warning ends at the next start."};
+  return {};
+}
+
+std::size_t Packer::pending() const {
+  const bool unsettled = !newest_.empty() && newest_.back().second > counted_;
+  const auto waiting = std::ranges::count_if(logs_, [this](const auto& each) {
+    return each.second.wants_tidying(now_) || each.second.loose >= each.second.threshold();
+  });
+  return std::max<std::size_t>(static_cast<std::size_t>(waiting), unsettled || freed_ ? 1 : 0);
+}
+
+std::vector<Problem> Packer::problems() const {
+  constexpr std::size_t kProblemsMax = 100;
+  std::vector<Problem> all;
+  if (import_failure_) all.push_back(*import_failure_);
+  for (const auto& [id, log] : logs_) {
+    if (log.failure) all.push_back(*log.failure);
+    for (const auto& [stream, crowded] : log.crowded) all.push_back(crowded.second);
+  }
+  if (all.size() > kProblemsMax) all.resize(kProblemsMax, all.front());
+  return all;
+}
+
+}  // namespace dunlin::gateway::blocks

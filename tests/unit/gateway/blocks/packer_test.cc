@@ -1,0 +1,293 @@
+#include "gateway/blocks/packer.h"
+
+#include <gmock/gmock.h>
+
+#include <filesystem>
+#include <fstream>
+
+#include "common/codec/log_state_codec.h"
+#include "common/query/query.h"
+#include "common/query/summary.h"
+#include "tests/support/packing.h"
+#include "tests/unit/common/storage/fleet_fixture.h"
+
+namespace dunlin::gateway::blocks {
+namespace {
+
+using query::kDayMicros;
+using query::kHourMicros;
+using std::chrono::seconds;
+using storage::fleet::FleetTest;
+using storage::fleet::Origin;
+using testing::HasSubstr;
+
+class PackerTest : public FleetTest {
+ protected:
+  PackerTest() : origin_(*store_, 7) {
+    open_as_gateway();
+    origin_.define(1, 1,
+                   {"air", {{"t", FieldType::decimal, "Cel", 1}, {"room", FieldType::tag, "", 0}}});
+  }
+
+  Seq append(std::int64_t time, std::int64_t tenths, const std::vector<std::string>& rooms) {
+    Samples samples{.stream = 1, .boot = {}, .base = time, .rows = Rows(2)};
+    for (const std::string& room : rooms) {
+      samples.rows.begin_row(time);
+      samples.rows.add_integer(tenths);
+      samples.rows.add_text(room);
+    }
+    return origin_.append({samples});
+  }
+  // Stores a reading an hour for each room, as one segment of 24 entries.
+  void write_day(std::int64_t day, const std::vector<std::string>& rooms = {"hall"}) {
+    for (std::int64_t hour = 0; hour < 24; ++hour)
+      append(day * kDayMicros + hour * kHourMicros, day * 10, rooms);
+    origin_.flush();
+  }
+  // Makes a block of each day.
+  void write_blocks(std::int64_t first, std::int64_t last) {
+    for (std::int64_t day = first; day <= last; ++day) {
+      write_day(day);
+      pack({.block_bytes = 1});
+    }
+  }
+  void pack(const Limits& limits = {}) {
+    const Result<void> packed = test::pack_everything(*store_, limits);
+    ASSERT_TRUE(packed.ok()) << packed.error().message();
+  }
+  // Deletes the oldest block or segment, as retention does, and returns its entries.
+  Interval release() {
+    const std::vector<OldSegment> old = *store_->first_arrived(1);
+    EXPECT_EQ(old.size(), 1U);
+    EXPECT_TRUE(store_->commit({.releases = {old.at(0).release}}).ok());
+    return old.at(0).release.interval;
+  }
+  // Returns the first column of each row.
+  std::string answer(const std::string& sql) {
+    Result<query::Reader> reader = query::Reader::open(path_);
+    const Result<query::Table> table = reader->query(
+        "SELECT CAST(x AS TEXT) FROM (SELECT NULL AS x WHERE 0 UNION ALL SELECT * FROM (" + sql +
+        "))");
+    if (!table.ok()) return table.error().message();
+    decoded_ = reader->segments_decoded();
+    std::string out;
+    for (const auto& row : table->rows)
+      out += (out.empty() ? "" : " ") + std::get<std::string>(row[0]);
+    return out;
+  }
+  // Returns "DAY:COUNT:MEAN" of each day.
+  std::string days() {
+    return answer(
+        "SELECT (time / 86400000000) || ':' || count || ':' || CAST(mean AS INTEGER) FROM "
+        "series('air', 't', '1d')");
+  }
+  std::string blocks() {
+    return answer("SELECT first || '-' || last FROM log_blocks WHERE state = 0 ORDER BY first");
+  }
+  static std::vector<std::string> numbered(const std::string& name, int first, int count) {
+    std::vector<std::string> names;
+    for (int i = first; i < first + count; ++i) names.push_back(name + std::to_string(i));
+    return names;
+  }
+
+  Origin origin_;
+  std::uint64_t decoded_ = 0;
+};
+
+TEST_F(PackerTest, WaitsUntilALogHasEnoughReadingsOrGoesQuiet) {
+  Packer packer = *test::open_packer(*store_);
+  Instant now{};
+  const auto pass = [&](int count) {
+    for (int i = 0; i < count; ++i) ASSERT_TRUE(packer.tick(now += seconds(1)).ok());
+  };
+  write_day(1, numbered("room", 0, 10));
+  pass(60);
+  EXPECT_EQ(blocks(), "") << "240 readings are too few";
+  EXPECT_EQ(packer.pending(), 0U);
+  write_day(2, numbered("room", 0, 40));
+  pass(4);
+  EXPECT_EQ(blocks(), "") << "rules and sinks read new segments first";
+  EXPECT_EQ(packer.pending(), 1U);
+  pass(3);
+  EXPECT_EQ(blocks(), "1-48");
+  write_day(3, numbered("room", 0, 20));
+  pass(15);
+  EXPECT_EQ(blocks(), "1-72");
+  EXPECT_EQ(packer.pending(), 0U);
+  write_day(4, numbered("room", 0, 20));
+  pass(60);
+  EXPECT_EQ(blocks(), "1-72") << "a log is tidied once an hour";
+  now += std::chrono::hours(1);
+  pass(1);
+  EXPECT_EQ(blocks(), "1-96");
+}
+
+TEST_F(PackerTest, PacksAFewReadingsLongBeforeTheyExpire) {
+  Packer packer = *test::open_packer(*store_, {.span = {{kSamplesTrack, std::chrono::hours(2)}}});
+  Instant now{};
+  for (std::int64_t day = 1; day <= 2; ++day) {
+    write_day(day);
+    ASSERT_TRUE(store_->pass({}, {}).ok());
+    ASSERT_TRUE(store_->pass(std::chrono::minutes(90), {}).ok());
+    for (int i = 0; i < 8; ++i) ASSERT_TRUE(packer.tick(now += seconds(1)).ok());
+  }
+  EXPECT_EQ(blocks(), "1-24 25-48") << "they arrived too far apart to share a block";
+}
+
+TEST_F(PackerTest, AQuestionAboutOneSeriesDecodesOnlyItsChunks) {
+  for (std::int64_t i = 0; i < 400; ++i) append(i * 10 * kSecond, i, numbered("room", 0, 20));
+  origin_.flush();
+  pack();
+  EXPECT_EQ(answer("SELECT count(t) FROM air WHERE room = 'room7'"), "400");
+  EXPECT_EQ(decoded_, 1U);
+  EXPECT_EQ(answer("SELECT sum(t) FROM air('1h', 'count')"), "8000");
+  EXPECT_EQ(decoded_, 0U) << "chunks have summaries";
+  EXPECT_EQ(answer("SELECT count(*) || ' ' || min(t) FROM air('latest')"), "20 39.9");
+  EXPECT_EQ(decoded_, 0U) << "the index has the newest values";
+}
+
+TEST_F(PackerTest, SummariesOutliveTheReadings) {
+  write_blocks(1, 3);
+  const std::uint64_t bytes = store_->log_bytes(origin_.log());
+  EXPECT_EQ(release(), (Interval{1, 24}));
+  EXPECT_LT(store_->log_bytes(origin_.log()), bytes * 3 / 4);
+  for (int step = 0; step < 2; ++step) {
+    EXPECT_EQ(days(), "1:24:1 2:24:2 3:24:3");
+    EXPECT_EQ(answer("SELECT count(*) FROM air"), "48");
+    pack({.block_bytes = 1});
+  }
+  EXPECT_EQ(answer("SELECT count(*) FROM log_parts"), "2");
+  append(kDayMicros + 1, 260, {"hall"});
+  origin_.flush();
+  EXPECT_EQ(days(), "1:25:2 2:24:2 3:24:3") << "a late reading adds to a summary";
+}
+
+TEST_F(PackerTest, RetentionLeavesABlockOfWhichItNamesOnlyAPart) {
+  write_blocks(1, 2);
+  const Release first = store_->first_arrived(1)->at(0).release;
+  pack();
+  ASSERT_EQ(blocks(), "1-48");
+  ASSERT_TRUE(store_->commit({.releases = {first}}).ok());
+  EXPECT_EQ(answer("SELECT count(*) FROM air"), "48");
+  EXPECT_EQ(store_->state(origin_.log())->held().count(), 48U);
+  EXPECT_EQ(release(), (Interval{1, 48}));
+}
+
+TEST_F(PackerTest, SeriesThatHaveEndedExpire) {
+  write_day(1, {"hall", "car"});
+  pack({.block_bytes = 1});
+  write_blocks(2, 3);
+  EXPECT_EQ(answer("SELECT room FROM air('latest')"), "hall car");
+  release();
+  pack({.block_bytes = 1});
+  EXPECT_EQ(answer("SELECT room FROM air('latest')"), "hall");
+  EXPECT_EQ(answer("SELECT DISTINCT room FROM air('1d')"), "hall car");
+  pack({.block_bytes = 1, .summary_bytes = 1});
+  EXPECT_EQ(days(), "2:24:2 3:24:3");
+  EXPECT_EQ(answer("SELECT tags FROM series_index"), R"({"room":"hall"})");
+  EXPECT_EQ(answer("SELECT count(*) FROM series_tags"), "2");
+}
+
+TEST_F(PackerTest, TooManySeriesAreStoredAndNamed) {
+  write_blocks(1, 1);
+  Packer packer = *test::open_packer(*store_, {.stream_series = 10});
+  append(2 * kDayMicros, 5, numbered("car", 0, 300));
+  append(2 * kDayMicros, 6, {"hall", "cellar"});
+  origin_.flush();
+  ASSERT_TRUE(packer.pack_everything().ok());
+  EXPECT_EQ(answer("SELECT count(*) FROM series_index"), "10");
+  EXPECT_EQ(answer("SELECT count(*) FROM air('latest')"), "302");
+  EXPECT_EQ(answer("SELECT t FROM air('latest') WHERE room IN ('hall', 'cellar')"), "0.6 0.6");
+  ASSERT_EQ(packer.problems().size(), 1U);
+  EXPECT_EQ(packer.problems()[0].code, "too_many_series");
+  EXPECT_THAT(packer.problems()[0].cause, testing::AllOf(HasSubstr("air"), HasSubstr("room")));
+}
+
+TEST_F(PackerTest, ARevocationEndsInsideABlock) {
+  write_blocks(1, 3);
+  pack();
+  ASSERT_EQ(blocks(), "1-72");
+  const Revoke revoke{origin_.log().node, {{origin_.log().epoch, kSamplesTrack, 30, {}}}};
+  ASSERT_TRUE(store_->commit({.revocations = {{Hlc::of(1, 0), revoke}}}).ok());
+  EXPECT_EQ(days(), "1:24:1 2:6:2");
+  EXPECT_EQ(answer("SELECT t FROM air('latest')"), "2.0");
+  EXPECT_EQ(answer("SELECT count(*) FROM air"), "30");
+}
+
+TEST_F(PackerTest, AFollowerGetsPackedSegments) {
+  write_blocks(1, 2);
+  query::Follower follower = *query::Follower::open(path_);
+  const query::FollowedLog log = follower.poll()->at(0);
+  IntervalSet taken;
+  taken.insert({1, 24});
+  const std::vector<Entry> entries = *(*follower.next(log, taken))->entries();
+  ASSERT_EQ(entries.size(), 24U);
+  EXPECT_EQ(std::get<Samples>(entries[0].ops[0]).rows.time(0), 2 * kDayMicros);
+}
+
+TEST_F(PackerTest, ADamagedSegmentStaysLoose) {
+  write_day(1);
+  // The last byte before the signature belongs to the clocks, which only the hash protects.
+  tamper(
+      "UPDATE segments SET body = CAST(substr(body, 1, length(body) - 67) || x'02' ||"
+      " substr(body, -66) AS BLOB) WHERE readings > 0");
+  Packer packer = *test::open_packer(*store_);
+  EXPECT_EQ(packer.pack_everything().error().code, Errc::bad_hash);
+  EXPECT_EQ(blocks(), "");
+}
+
+TEST_F(PackerTest, SalvageKeepsTheSoundBlocksAndLeavesTheRestToPeers) {
+  write_blocks(1, 3);
+  tamper(
+      "UPDATE log_parts SET body = CAST(substr(body, 1, 30) || x'ff' || substr(body, 32) AS BLOB) "
+      "WHERE id = 2");
+  EXPECT_EQ(store_->scrub(~0ULL).error().code, Errc::corrupt);
+  const storage::LogStore::Options options = store_->options();
+  store_.reset();
+  storage::LogStore::suspect(path_);
+  std::optional<storage::Salvage> salvage;
+  const auto store = storage::LogStore::open(options, own_key_->node(), *verifier_, &salvage);
+  ASSERT_TRUE(store.ok() && salvage);
+  EXPECT_EQ(days(), "1:24:1 3:24:3");
+  EXPECT_EQ(store->state(origin_.log())->missing_count(), 24U);
+}
+
+// The file has the tables and bytes that version 0.1 wrote.
+TEST_F(PackerTest, ImportsTheSummariesOfEarlierVersions) {
+  append(kDayMicros, 10, {""});
+  append(2 * kDayMicros, 20, {""});
+  origin_.flush();
+  append(2 * kDayMicros + 1, 60, {""});
+  append(3 * kDayMicros, 30, {""});
+  origin_.flush();
+  release();
+  const std::string file = folder_.file("summaries.db");
+  const auto write_file = [&] {
+    auto old = *storage::Connection::open(file, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE);
+    ASSERT_TRUE(old.execute("CREATE TABLE logs(id, node, epoch, track, taken, rollbacks);"
+                            "CREATE TABLE fields(id, stream, name);"
+                            "CREATE TABLE days(log, field, day, last, hours);"
+                            "INSERT INTO fields VALUES(1, 'air', 't');"
+                            "INSERT INTO days VALUES(1, 1, 1, 1, x'0100010002001400140014'),"
+                            " (1, 1, 2, 3, x'01000100040028007800a001'),"
+                            " (1, 1, 3, 4, x'0100010002003c003c003c')")
+                    .ok());
+    ASSERT_TRUE(
+        old.run("INSERT INTO logs VALUES(1, ?1, ?2, ?3, x'820103', 0)", origin_.log()).ok());
+  };
+  // The second round stands for a crash before the file was deleted.
+  for (int round = 0; round < 2; ++round) {
+    write_file();
+    pack();
+    EXPECT_EQ(days(), "1:1:1 2:2:4 3:1:3");
+    EXPECT_FALSE(std::filesystem::exists(file));
+  }
+  std::ofstream(file) << std::string(8192, 'x');
+  Packer packer = *test::open_packer(*store_);
+  ASSERT_TRUE(packer.pack_everything().ok());
+  ASSERT_EQ(packer.problems().size(), 1U);
+  EXPECT_EQ(packer.problems()[0].code, "summaries_damaged");
+}
+
+}  // namespace
+}  // namespace dunlin::gateway::blocks
