@@ -269,6 +269,7 @@ int best_index(sqlite3_vtab* vtab, sqlite3_index_info* info) {
   double rows = table.is_samples() ? 4e6 : 1e6;
   std::string plan = std::to_string(info->colUsed);
   int arguments = 0;
+  bool has_argument = false;
   for (int i = 0; i < info->nConstraint; ++i) {
     const auto& constraint = info->aConstraint[i];
     const char op = operator_of(constraint.op);
@@ -284,10 +285,13 @@ int best_index(sqlite3_vtab* vtab, sqlite3_index_info* info) {
         std::strcmp(sqlite3_vtab_collation(info, i), "BINARY") != 0)
       continue;
     rows *= left;
+    has_argument = has_argument || argument;
     plan += ' ' + std::to_string(key) + op;
     info->aConstraintUsage[i].argvIndex = ++arguments;
     info->aConstraintUsage[i].omit = argument ? 1 : 0;
   }
+  // SQLite also plans each side of an OR alone, without the arguments.
+  if (!has_argument && table.keys_in(info->colUsed)[kBucket]) return SQLITE_CONSTRAINT;
   info->idxNum = order_of(table, info);
   info->orderByConsumed = info->idxNum != kByLog;
   info->estimatedRows = static_cast<sqlite3_int64>(rows) + 1;
@@ -591,16 +595,11 @@ int at_end(sqlite3_vtab_cursor* base) {
 
 // Returns a stable, unique row id, which SQLite needs to remove duplicates when it evaluates OR.
 // The id is that of the segment or chunk * 2^20 plus the index of the value in it. Their size
-// limits keep that index below 2^20. The id of a bucket is a hash of its series and time.
+// limits keep that index below 2^20. Buckets need no id; see best_index().
 int rowid(sqlite3_vtab_cursor* base, sqlite3_int64* out) {
   const auto& cursor = *static_cast<ReadingsCursor*>(base);
-  if (cursor.buckets) {
-    const SeriesValues& series = *cursor.buckets->series;
-    const std::string start = std::to_string(cursor.buckets->bucket->first);
-    const Hash hash = sha256({as_bytes(series.log->node), as_bytes(series.tags), as_bytes(start)});
-    *out = static_cast<sqlite3_int64>(load_le64(hash.data()));
-    return SQLITE_OK;
-  }
+  *out = 0;
+  if (cursor.buckets) return SQLITE_OK;
   const SegmentRows::Part& part = *cursor.reading.part;
   const std::uint64_t cell = part.cells +
                              (cursor.reading.at - part.begin) * (part.columns->fields.size() + 1) +

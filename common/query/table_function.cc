@@ -34,6 +34,8 @@ int plan_call(sqlite3_vtab* vtab, sqlite3_index_info* info, const CallShape& sha
     info->aConstraintUsage[i].argvIndex = static_cast<int>(plan.size() / 2);
     info->aConstraintUsage[i].omit = argument ? 1 : 0;
   }
+  // SQLite also plans each side of an OR alone, without the arguments.
+  if (given == 0 && (info->colUsed >> shape.first_argument & 1) != 0) return SQLITE_CONSTRAINT;
   if (given != (1 << shape.arguments_needed) - 1) {
     sqlite3_free(vtab->zErrMsg);
     vtab->zErrMsg = sqlite3_mprintf("%s", shape.usage);

@@ -73,9 +73,9 @@ TEST_F(SamplesTableTest, EveryTypeReadsAsItsSqlValue) {
                    prefix + "1,1700000001000000,,,,,"}));
   EXPECT_EQ(lines("SELECT * FROM samples"
                   " WHERE row = 0 AND field IN ('real', 'temperature', 'on')"),
-            (Lines{"all," + prefix + "0,1700000000000000,real,0.5",
-                   "all," + prefix + "0,1700000000000000,temperature,21.53",
-                   "all," + prefix + "0,1700000000000000,on,1"}));
+            (Lines{"all," + prefix + "0,1700000000000000,real,0.5,{}",
+                   "all," + prefix + "0,1700000000000000,temperature,21.53,{}",
+                   "all," + prefix + "0,1700000000000000,on,1,{}"}));
   EXPECT_EQ(lines("SELECT typeof(real), typeof(whole), typeof(temperature), typeof(\"on\"),"
                   " typeof(label) FROM stream_all ORDER BY row"),
             (Lines{"real,integer,real,integer,text", "null,null,null,null,null"}));

@@ -26,7 +26,9 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
 
   TaggedAnswers() : plain_(*storage::Connection::open(":memory:", SQLITE_OPEN_READWRITE)) {
     open_as_gateway();
-    run("CREATE TABLE air(n INTEGER PRIMARY KEY, node TEXT, seq INTEGER, boot INTEGER,"
+    // A reading moves from `written` to `air` when the gateway stores it.
+    for (const std::string table : {"air", "written"})
+    run("CREATE TABLE " + table + "(n INTEGER PRIMARY KEY AUTOINCREMENT, node TEXT, seq INTEGER, boot INTEGER,"
         " time INTEGER, room TEXT, device_tag TEXT, t REAL, h REAL, s TEXT)");
     for (std::uint64_t epoch = 10; epoch < 12; ++epoch) {
       Origin& origin = devices_.emplace_back(Device{Origin(*store_, epoch)}).origin;
@@ -78,7 +80,7 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
     values += (has_t ? std::to_string(hundredths) + " / 100.0, " : "NULL, ") +
               std::to_string(quarters) + " / 4.0, ";
     values += rows.fields() == 5 ? add_text(rows, {"on", "off"}, 2) : "NULL";
-    run("INSERT INTO air VALUES(NULL, '" + device.origin.node() + "', " + values + ")");
+    run("INSERT INTO written VALUES(NULL, '" + device.origin.node() + "', " + values + ")");
   }
 
   void write_entry(Device& device) {
@@ -103,17 +105,23 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
     device.written = device.origin.append(std::move(ops));
   }
 
+  void store(Device& device, Seq first, Seq last) {
+    device.origin.store(first, last);
+    const std::string rows = " FROM written WHERE seq BETWEEN " + std::to_string(first) + " AND " + std::to_string(last);
+    run("INSERT INTO air SELECT *" + rows + "; DELETE" + rows);
+  }
+
   // Stores some segments: in order, out of order, or overlapping.
   void write_some(Device& device) {
     const Seq first = device.written + 1;
     for (int i = 0; i < 12; ++i) write_entry(device);
     const Seq middle = first + random_.below(10);
     const std::int64_t how = below(8);
-    if (how == 0) device.origin.store(middle + 1, device.written);
+    if (how == 0) store(device, middle + 1, device.written);
     if (how == 0 && below(2) == 0) pack();
-    device.origin.store(first, middle);
+    store(device, first, middle);
     if (how == 1 && below(2) == 0) pack();
-    if (how != 0) device.origin.store(how == 1 ? middle : middle + 1, device.written);
+    if (how != 0) store(device, how == 1 ? middle : middle + 1, device.written);
   }
 
   // Packs, and asks questions between the transactions. Sometimes the gateway dies instead.
@@ -246,6 +254,7 @@ class TaggedAnswers : public FleetTest, public testing::WithParamInterface<int> 
             "SELECT " + key + ", t FROM (" + ranked("t", key, " DESC") + ") WHERE nth = 1 AND " +
                 series);
       case 6:
+        expect_same("SELECT DISTINCT node FROM latest('air', 'h') WHERE name = 'node' OR node = ''", "SELECT DISTINCT node FROM air WHERE time IS NOT NULL");
         return expect_same(
             "SELECT time, node, tags->>'room', tags->>'device', value FROM latest('air', 's')",
             "SELECT time, " + key + ", s FROM (" + ranked("s", key, " DESC") + ") WHERE nth = 1");

@@ -110,16 +110,14 @@ TEST_F(PackerTest, WaitsUntilALogHasEnoughReadingsOrGoesQuiet) {
   EXPECT_EQ(packer.pending(), 1U);
   pass(3);
   EXPECT_EQ(blocks(), "1-48");
-  write_day(3, numbered("room", 0, 20));
-  pass(15);
-  EXPECT_EQ(blocks(), "1-72");
+  pass(10);
   EXPECT_EQ(packer.pending(), 0U);
-  write_day(4, numbered("room", 0, 20));
+  write_day(3, numbered("room", 0, 20));
   pass(60);
-  EXPECT_EQ(blocks(), "1-72") << "a log is tidied once an hour";
+  EXPECT_EQ(blocks(), "1-48") << "a quiet log is packed to its end only once an hour";
   now += std::chrono::hours(1);
   pass(1);
-  EXPECT_EQ(blocks(), "1-96");
+  EXPECT_EQ(blocks(), "1-72");
 }
 
 TEST_F(PackerTest, PacksAFewReadingsLongBeforeTheyExpire) {
