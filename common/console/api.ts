@@ -3,6 +3,7 @@
 export type Value = string | number | bigint | null;
 export interface Rows<Row = Value[]> { columns: string[]; rows: Row[]; truncated: boolean }
 export interface Field { stream: string; name: string; type: string; unit: string }
+interface Options { limit?: number; signal?: AbortSignal }
 
 // An error response of the node.
 export class Refusal extends Error {
@@ -27,53 +28,49 @@ export function setToken(token?: string) {
   else localStorage.removeItem("token");
 }
 
-async function send(method: string, path: string, body?: string) {
+// Throws Refusal. Aborting `signal` cancels the query in the node.
+export async function request<Answer>(
+  method: string, path: string, body?: string, signal?: AbortSignal,
+): Promise<Answer> {
+  const noAnswer = (detail: string) => () => { throw new Refusal(0, "no_answer", detail); };
   for (let attempt = 1; ; attempt++) {
     const token = localStorage.getItem("token");
     const headers: HeadersInit = token ? { Authorization: `Bearer ${token}` } : {};
-    const response = await fetch(path, { method, body, headers }).catch(() => {
-      throw new Refusal(0, "no_answer", "The node does not answer.");
-    });
+    const response = await fetch(path, { method, body, headers, signal })
+      .catch(noAnswer("The node does not answer."));
     const json = response.headers.get("Content-Type")?.includes("json");
-    const answer = json ? parse(await response.text()) : {};
+    const answer = json
+      ? parse(await response.text().catch(noAnswer("The node's answer broke off."))) : {};
     if (response.ok) return answer;
-    // Retry without a pause, because the node has already waited a second before answering "busy".
-    if (answer.code === "busy" && attempt < 10) continue;
-    throw new Refusal(response.status, answer.code, answer.detail ?? `HTTP ${response.status}`);
+    if (answer.code !== "busy" || attempt === 3) {
+      throw new Refusal(response.status, answer.code, answer.detail ?? `HTTP ${response.status}`);
+    }
+    await new Promise(resume => setTimeout(resume, 1000));
   }
 }
 
-let previous: Promise<unknown> = Promise.resolve();
-
-// Sends requests one at a time, because the node runs one query at a time. Throws Refusal.
-export function request<Answer>(method: string, path: string, body?: string): Promise<Answer> {
-  const answer = previous.then(() => send(method, path, body));
-  previous = answer.catch(() => {});
-  return answer;
-}
-
 // Runs a statement. The caller must tell the user if the answer is `truncated`.
-export function anySql<Row = Value[]>(text: string, ...params: Value[]) {
-  const body = JSON.stringify({ sql: text, params });
-  return request<Rows<Row> & { changed?: number }>("POST", "v1/sql", body);
+export function anySql<Row = Value[]>(text: string, params: Value[] = [], options: Options = {}) {
+  const { limit = 10_000, signal } = options, body = JSON.stringify({ sql: text, params });
+  return request<Rows<Row> & { changed?: number }>("POST", `v1/sql?limit=${limit}`, body, signal);
 }
 
 // Runs a statement, and throws if the node left out rows.
 export async function sql<Row = Value[]>(text: string, ...params: Value[]) {
-  const answer = await anySql<Row>(text, ...params);
+  const answer = await anySql<Row>(text, params);
   if (answer.truncated) throw new Error("The answer is too large to show.");
   return answer;
 }
 
 export const quoted = (name: string) => `"${name.replaceAll('"', '""')}"`;
 
-// Returns the fields of each stream, for the whole fleet or for one node.
+// Returns the tags and fields of each stream, for the whole fleet or for one node.
 export async function streams(node = "") {
   const found = new Map<string, Field[]>();
   const { rows, truncated } = await request<Rows<string[]>>("GET", `v1/fields?node=${node}`);
   for (const [stream, name, type, unit] of rows) {
     const fields = found.get(stream) ?? [];
-    const known = fields.find(field => field.name === name);
+    const known = fields.find(field => field.name === name && isTag(field) === (type === "tag"));
     if (!known) fields.push({ stream, name, type, unit });
     else if (!isNumeric(known)) Object.assign(known, { type, unit });
     // If devices report different units for a field, show no unit.
@@ -83,7 +80,8 @@ export async function streams(node = "") {
   return Object.assign(found, { truncated });
 }
 
-export const isNumeric = (field: Field) => field.type !== "text";
+export const isTag = (field: Field) => field.type === "tag";
+export const isNumeric = (field: Field) => field.type !== "text" && !isTag(field);
 
 export interface Column { name: string; type: string; key: boolean }
 

@@ -1,12 +1,19 @@
 // Loads readings for charts from GET /v1/series.
 import { Rows, request } from "./api";
 import { DAY, HOUR, MINUTE, SECOND } from "./format";
+import { Condition, Tags, parseTags, tagsId } from "./tags";
 
 export interface Point { time: number; count: number; mean: number; min: number; max: number }
-export interface Selection { stream: string; fields: string[]; nodes: string[] }
+// No `nodes` means all devices. With `group`, series that agree in these tags are averaged.
+export interface Selection {
+  stream: string; fields: string[]; nodes: string[]; where?: Condition[]; group?: string[];
+}
+// A series, or a group of them. A group has no node.
+export interface Source { node: string; tags: Tags }
+export const idOf = ({ node, tags }: Source) => node + tagsId(tags);
 export type Range = [from: number, to: number];
-type Row = [time: number, node: string, name: string, field: string, count: number,
-  mean: number | null, min: number, max: number];
+type Row = [time: number, node: string | null, name: string, field: string, count: number,
+  mean: number | null, min: number, max: number, tags: string];
 
 // The lengths of time over which a chart may average readings. Above ten minutes we use only whole
 // hours, which the node answers quickly from hourly summaries. Twelve hours is left out, because
@@ -16,11 +23,11 @@ const BUCKETS = [
   ...[1, 2, 5, 10].map(n => n * MINUTE), ...[1, 2, 3, 6].map(n => n * HOUR),
 ];
 
-const ROWS_MAX = 14_000;  // this many rows fit into one response, even with long names
+const ROWS_MAX = 14_000;  // more rows make a page slow
 
 // Returns the shortest round bucket that divides a span of time into at most `wanted` buckets.
-export function bucketFor(span: number, wanted: number, { fields, nodes }: Selection) {
-  const points = Math.min(wanted, ROWS_MAX / fields.length / nodes.length);
+export function bucketFor(span: number, wanted: number, lines: number) {
+  const points = Math.min(wanted, ROWS_MAX / lines);
   return BUCKETS.find(length => span / length <= points) ?? Math.ceil(span / points / DAY) * DAY;
 }
 
@@ -39,18 +46,20 @@ export function runsOf(points: Point[]): Point[][] {
   return runs;
 }
 
-// The buckets of one stream's fields and devices. A load requests only what may have changed.
+// The buckets of one stream's fields and series. A load requests only what may have changed.
 export class Series {
   private key = "";
   private rows: Row[] = [];
+  private lines = new Map<string, Source & { fields: Map<string, Point[]> }>();
   private loaded: Range = [0, 0];
   private staleFrom = 0;
   incomplete = "";  // why older readings may be missing
 
   // Marks cached points as outdated after an event that announces new readings. Returns whether
-  // those readings may come from any of `nodes`.
+  // those readings may come from any of `nodes`, or from any device if there are none.
   outdate(event: Record<string, number>, nodes: string[]) {
-    const earliest = Math.min(...["*", ...nodes].map(node => event[node] ?? Infinity));
+    const watched = nodes.length ? ["*", ...nodes] : Object.keys(event);
+    const earliest = Math.min(...watched.map(node => event[node] ?? Infinity));
     this.staleFrom = Math.min(this.staleFrom, earliest / 1000);
     return earliest < Infinity;
   }
@@ -70,20 +79,42 @@ export class Series {
       ["stream", selection.stream], ["fields", odd ? "*" : selection.fields.join(",")],
       ["from", `${start}000`], ["to", `${Math.ceil(to)}000`], ["bucket", `${bucket}ms`],
       ...selection.nodes.map(node => ["node", node]),
+      ...(selection.where ?? []).map(([tag, value]) => [`tag.${tag}`, value]),
+      ...(selection.group ?? []).map(tag => ["group_by", tag]),
     ]);
-    const { rows, truncated, incomplete = "" } =
+    const { rows, incomplete = "" } =
       await request<Rows<Row> & { incomplete?: string }>("GET", `v1/series?${query}`);
-    if (truncated) throw new Error("The answer is too large. Choose fewer devices.");
     const earlier = ([time]: Row) => kept && time / 1000 > from - bucket && time / 1000 < start;
     this.rows = this.rows.filter(earlier).concat(rows);
+    this.index(Boolean(selection.group?.length));
     this.incomplete = incomplete;
     if (!incomplete) this.key = key;  // otherwise the next load asks for the older readings again
     this.loaded = [from, to];
   }
 
-  points(field: string, node: string): Point[] {
-    return this.rows.filter(row => row[1] === node && row[3] === field && row[5] !== null)
-      .map(([time, , , , count, mean, min, max]) =>
-        ({ time: time / 1000, count, mean: Number(mean), min: Number(min), max: Number(max) }));
+  private index(grouped: boolean) {
+    const ids = new Map<string, string>();
+    this.lines.clear();
+    for (const [time, device, , field, count, mean, min, max, tags] of this.rows) {
+      if (mean === null) continue;
+      const node = grouped ? "" : device ?? "";
+      if (!ids.has(node + tags)) {
+        const source = { node, tags: parseTags(tags), fields: new Map() };
+        ids.set(node + tags, idOf(source));
+        this.lines.set(idOf(source), source);
+      }
+      const { fields } = this.lines.get(ids.get(node + tags)!)!;
+      if (!fields.has(field)) fields.set(field, []);
+      fields.get(field)!
+        .push({ time: time / 1000, count, mean: Number(mean), min: Number(min), max: Number(max) });
+    }
+  }
+
+  get sources(): Source[] {
+    return [...this.lines.values()];
+  }
+
+  points(field: string, source: Source): Point[] {
+    return this.lines.get(idOf(source))?.fields.get(field) ?? [];
   }
 }

@@ -39,7 +39,7 @@ scenario('a chart moves live, shows a gap, and fills it with late readings', asy
   const { rows } = await gateway.get('v1/series?stream=water&bucket=5s');
   assert.equal(rows.length, 51);
   assert.deepEqual(await downloaded(page), rows.map(([time, , ...rest]) =>
-    JSON.stringify([new Date(time / 1000), ...rest]).slice(1, -1)));
+    JSON.stringify([new Date(time / 1000), ...rest.slice(0, -1)]).slice(1, -1)));
 
   const own = await browser.open(`${pond.url}#/readings`);
   await shows(own, '.legend li', ['pond 60.25']);
@@ -86,6 +86,32 @@ scenario('rooms that are streams of one agent share a chart', async (fleet, brow
   const legends = ['hall 18.5', 'kitchen 22.5', 'hall on', 'kitchen –'];
   await shows(page, '.legend li', legends);
   await shows(await browser.open(page.url()), '.legend li', legends);
+});
+
+scenario('each of 1,000 tagged sensors has its own line and latest values', async (fleet, browser) => {
+  const gateway = await fleet.gateway();
+  const hub = await fleet.agent('hub'), spare = await fleet.agent('spare');
+  const time = Date.now() - MINUTE;
+  await hub.say(...Array.from({ length: 1000 }, (_, n) => `air,room=r${n},floor=${n % 2} t=${n} ${time}`));
+  await spare.say(`air,room=r7,floor=1 t=9 ${time}`);
+  await eventually(async () => (await gateway.sql('SELECT t FROM stream_air')).length === 1001);
+  const page = await browser.open(`${gateway.url}#/readings`);
+  await shows(page, 'main', /The charts show 8 of 1,001 lines/);
+  await page.getByLabel('Filter by room').selectOption('r500');
+  await shows(page, '.legend li', ['room=r500 500']);
+  await page.getByLabel('Filter by room').selectOption('r7');
+  await shows(page, '.legend li', /spare: room=r7 9/);
+  await click(page, 'room');
+  await shows(page, '.legend li', ['room=r7 8', 'room=r500 500']);
+  await shows(page, 'main', /averages all series with the same room/);
+  await shows(await browser.open(page.url()), '.legend li', ['room=r7 8', 'room=r500 500']);
+
+  await page.goto(`${gateway.url}#/device?id=${hub.id}`);
+  await shows(page, 'main', /100 of 1,000 series/);
+  await page.getByLabel('Find a series').fill('r999');
+  await shows(page, '[data-label=t]', ['999']);
+  await page.getByRole('link', { name: 'floor=1, room=r999' }).click();
+  await shows(page, '.legend li', ['room=r999 999']);
 });
 
 scenario('many lines, and a field with a comma, are charted to the end', async (fleet, browser) => {

@@ -1,11 +1,12 @@
 // A device: its problems, its latest values, and the facts that it reports about itself.
-import { Field, Value, isNumeric, quoted, request, sql, streams } from "../api";
+import { Field, Value, anySql, isNumeric, isTag, quoted, request, streams } from "../api";
 import { sparkline } from "../chart";
-import { Child, fill, h, muted, placeholder, update } from "../dom";
+import { Child, button, fill, h, muted, placeholder, table, update } from "../dom";
 import { CONDITIONS, Status, ago, members, nameOf, now, status } from "../fleet";
-import { HOUR, MINUTE, SECOND, bytes, count, duration, measured, moment } from "../format";
+import { HOUR, MINUTE, SECOND, bytes, count, duration, measured, moment, number } from "../format";
 import { Page } from "../page";
 import { Range, Series, bucketFor } from "../series";
+import { inOrder, parseTags, tagsText } from "../tags";
 import { problemList } from "./home";
 
 interface Log {
@@ -19,6 +20,9 @@ interface Report {
   readings_refused: number; failing_inputs: string[];
 }
 
+type Latest = [field: string, value: Value, time: number, tags: string];
+
+const SERIES_AT_FIRST = 100;
 const UNKNOWN = "Not reported yet";
 const total = (report: Report, key: keyof Log) =>
   report.logs.reduce((sum, log) => sum + Number(log[key]), 0);
@@ -79,6 +83,56 @@ WHERE node = '${node}' ORDER BY time DESC LIMIT 100`;
   return `#/sql?${new URLSearchParams({ q })}`;
 }
 
+// Shows the latest values of a stream with tags, with a row for each series.
+class SeriesTable {
+  private readonly search = h("input",
+    { type: "search", placeholder: "Find a series", "aria-label": "Find a series" });
+  private readonly list = h("div");
+  private readonly footer = h("p", { class: "row" });
+  readonly element = h("div", { class: "page" }, this.search, this.list, this.footer);
+  private series: { text: string; rows: Latest[] }[] = [];
+  private truncated = false;
+  private all = false;
+
+  constructor(private node: string, private stream: string, private fields: Field[]) {
+    this.search.oninput = () => this.draw();
+  }
+
+  show(rows: Latest[], truncated: boolean) {
+    const byTags = new Map<string, Latest[]>();
+    for (const row of rows) byTags.set(row[3], [...byTags.get(row[3]) ?? [], row]);
+    this.series = [...byTags].map(([tags, rows]) => ({ text: tagsText(parseTags(tags)), rows }))
+      .sort((a, b) => inOrder(a.text, b.text));
+    this.truncated = truncated;
+    this.draw();
+  }
+
+  private link(text: string, json: string) {
+    const tags = parseTags(json);
+    const keys = new Set([...this.fields.filter(isTag).map(tag => tag.name), ...Object.keys(tags)]);
+    const params = new URLSearchParams([["stream", this.stream], ["node", this.node],
+      ...[...keys].map(key => [`tag.${key}`, tags[key] ?? ""])]);
+    const label = text || "(no tags)";
+    return this.fields.some(isNumeric) ? h("a", { href: `#/readings?${params}` }, label) : label;
+  }
+
+  private draw() {
+    const wanted = this.search.value.trim().toLowerCase();
+    const found = this.series.filter(({ text }) => text.toLowerCase().includes(wanted));
+    const shown = this.all ? found : found.slice(0, SERIES_AT_FIRST);
+    const fields = this.fields.filter(field => !isTag(field));
+    update(this.list, table(this.stream, ["series", ...fields.map(field => field.name), "last reading"],
+      shown.map(({ text, rows }) => [this.link(text, rows[0][3]), ...fields.map(field => {
+        const latest = rows.find(row => row[0] === field.name);
+        return latest ? valueText(field, latest[1]) : "–";
+      }), ago(Math.max(...rows.map(row => row[2])))])));
+    update(this.footer, shown.length < found.length && [
+      muted(`These are ${shown.length} of ${number(found.length)} series.`),
+      button("Show all", () => { this.all = true; this.draw(); }),
+    ], this.truncated && muted("The stream has too many series to list them all. SQL finds the others."));
+  }
+}
+
 // Shows the latest values of one stream as cards. Updates keep the cards' elements, because
 // replacing an element during a click would lose that click.
 class StreamValues {
@@ -86,6 +140,7 @@ class StreamValues {
   readonly series = new Series();
   private readonly age = muted();
   private readonly cards: HTMLElement[];
+  private table?: SeriesTable;
 
   constructor(private node: string, private stream: string, readonly fields: Field[]) {
     this.cards = fields.map(field => h("a", {
@@ -98,24 +153,32 @@ class StreamValues {
 
   async load() {
     const { node, stream } = this;
-    const { rows } = await sql<[string, Value, number]>(
-      "SELECT field, value, time / 1000 FROM latest(?) WHERE node = ?", stream, node);
-    const last = Math.max(0, ...rows.map(row => row[2]));
+    const { rows, truncated } = await anySql<Latest>(
+      "SELECT field, value, time / 1000, tags FROM latest(?) WHERE node = ?", [stream, node],
+      { limit: 50_000 });
+    const last = rows.reduce((newest, row) => Math.max(newest, row[2]), 0);
+    update(this.age, last ? ago(last) : "no readings with a known time");
+    if (this.table || this.fields.some(isTag) || rows.some(row => row[3] !== "{}")) {
+      if (!this.table) {
+        this.table = new SeriesTable(node, stream, this.fields);
+        this.element.lastElementChild!.replaceWith(this.table.element);
+      }
+      return this.table.show(rows, truncated);
+    }
     const fields = this.fields.filter(isNumeric).map(field => field.name);
     const selection = { stream, fields, nodes: [node] }, end = Math.min(last, now() + HOUR);
     try {
       if (!last || !fields.length) return;
-      await this.series.load(selection, [end - HOUR, end], bucketFor(HOUR, 360, selection));
+      await this.series.load(selection, [end - HOUR, end], bucketFor(HOUR, 360, fields.length));
     } finally {
       this.show(rows, last);
     }
   }
 
-  private show(rows: [string, Value, number][], last: number) {
-    update(this.age, last ? ago(last) : "no readings with a known time");
+  private show(rows: Latest[], last: number) {
     this.fields.forEach((field, index) => {
       const latest = rows.find(row => row[0] === field.name);
-      const points = this.series.points(field.name, this.node);
+      const points = this.series.points(field.name, { node: this.node, tags: {} });
       const range: Range = [Math.min(points[0]?.time ?? last, last - MINUTE), last];
       update(this.cards[index], muted(field.name), " ",
         h("b", {}, latest ? valueText(field, latest[1]) : "–"), sparkline(points, range));

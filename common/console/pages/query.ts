@@ -91,7 +91,7 @@ export function query(page: Page) {
     update(outcome, "Running…");
     const began = performance.now();
     try {
-      const answer = await anySql(editor.value);
+      const answer = await anySql(editor.value, [], { signal: page.signal });
       const took = `${number(Math.round(performance.now() - began))} ms`;
       if (answer.changed !== undefined) update(outcome, `${count(answer.changed, "row")} changed`);
       else if (!page.signal.aborted) {
@@ -117,7 +117,7 @@ export function query(page: Page) {
     const allStreams = [...await streams()], allTables = [...await tables()];
     const first = allStreams[0]?.[0].replaceAll("'", "''");
     if (!listed) {
-      editor.value ||= first ? `SELECT time, name, field, value\nFROM latest('${first}')`
+      editor.value ||= first ? `SELECT time, name, tags, field, value\nFROM latest('${first}')`
         : "SELECT node, name FROM nodes";
     }
     listed = true;

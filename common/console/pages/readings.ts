@@ -1,28 +1,41 @@
-// Readings: a chart for each chosen field, with a line for each chosen device.
+// Readings: a chart for each chosen field, with a line for each chosen series.
 import { sql } from "../api";
-import { Chart, LINES_MAX, Line } from "../chart";
+import { Chart, LINES_MAX } from "../chart";
 import { button, download, fill, h, placeholder, update } from "../dom";
 import { nameOf, now } from "../fleet";
-import { HOUR, SECOND, duration, moment } from "../format";
+import { HOUR, SECOND, duration, moment, number } from "../format";
 import { Page } from "../page";
-import { Selection, Series, bucketFor } from "../series";
-import { Picker } from "./picker";
+import { Point, Selection, Series, bucketFor, idOf } from "../series";
+import { tagsText } from "../tags";
+import { Choice, Picker } from "./picker";
 import { TimeWindow } from "./time_window";
 
-// Returns a field's lines: one for each stream and device.
-function linesOf(field: string, picker: Picker, series: Map<string, Series>): Line[] {
-  const { selections, selection: { nodes: all } } = picker;
-  const label = (stream: string, node: string) => (selections.length === 1 ? nameOf(node)
-    : all.length === 1 ? stream : `${nameOf(node)}: ${stream}`);
-  return selections.flatMap(({ stream, nodes }) => nodes.map(node =>
-    ({ name: label(stream, node), points: series.get(stream)?.points(field, node) ?? [] })));
+interface Drawn { name: string; points: (field: string) => Point[] }
+
+// Returns a line for each chosen series or group, and the number of lines that do not fit.
+function linesOf(choices: Choice[], series: Map<string, Series>) {
+  let omitted = 0;
+  const all = choices.flatMap(({ selection: { stream }, lines, total }) => {
+    omitted += total - lines.length;
+    // The answer may have further series, such as old ones that only the summaries still know.
+    const further = total > lines.length ? [] : (series.get(stream)?.sources ?? [])
+      .filter(source => !lines.some(line => idOf(line) === idOf(source)))
+      .map(source => ({ ...source, label: tagsText(source.tags) }));
+    return [...lines, ...further].map(line => ({ ...line, stream }));
+  });
+  const devices = new Set(all.map(line => line.node)).size;
+  const drawn = all.slice(0, LINES_MAX).map((line): Drawn => ({
+    name: [line.node && (devices > 1 || (choices.length === 1 && !line.label)) && nameOf(line.node),
+      choices.length > 1 && line.stream, line.label].filter(Boolean).join(": ") || "(none)",
+    points: field => series.get(line.stream)?.points(field, line) ?? [],
+  }));
+  return { drawn, omitted: omitted + all.length - drawn.length };
 }
 
-function downloadCsv(picker: Picker, series: Map<string, Series>) {
-  const { stream, fields } = picker.selection;
+function downloadCsv({ stream, fields }: Selection, lines: Drawn[]) {
   download(stream, [["time", "source", "field", "count", "mean", "min", "max"],
-    ...fields.flatMap(field => linesOf(field, picker, series).flatMap(({ name, points }) =>
-      points.map(({ time, count, mean, min, max }) =>
+    ...fields.flatMap(field => lines.flatMap(({ name, points }) =>
+      points(field).map(({ time, count, mean, min, max }) =>
         [new Date(time).toISOString(), name, field, count, mean, min, max])))]);
 }
 
@@ -36,7 +49,7 @@ async function fit(window: TimeWindow, { stream, nodes }: Selection) {
 }
 
 export function readings(page: Page) {
-  let series = new Map<string, Series>(), bucket = 0;
+  let series = new Map<string, Series>(), loaded: Choice[] = [], bucket = 0;
   const window = new TimeWindow(page.params, changed);
   const picker = new Picker(page.params, changed, () => { streamChosen = true; choices.now(); });
   const controls = h("div", { class: "row" }), area = h("div", { class: "charts" });
@@ -73,14 +86,18 @@ export function readings(page: Page) {
     const { fields } = picker.selection, { range } = window;
     if (chartsKey !== JSON.stringify(picker.fields)) makeCharts();
     chartsKey = JSON.stringify(picker.fields);
-    const lines = fields.map(field => linesOf(field, picker, series));
-    charts.forEach((chart, index) => chart.draw(lines[index].slice(0, LINES_MAX), range));
+    const { drawn, omitted } = linesOf(loaded, series);
+    charts.forEach((chart, index) =>
+      chart.draw(drawn.map(({ name, points }) => ({ name, points: points(fields[index]) })), range));
     drawnAt = Date.now();
     update(controls, window.controls());
     const incomplete = [...series.values()].find(each => each.incomplete)?.incomplete;
-    update(note, incomplete && h("b", {}, `Note: ${incomplete}.`));
-    note.hidden = !incomplete;
-    update(caption, lines[0]?.length > LINES_MAX && `Only ${LINES_MAX} lines fit a chart. `,
+    update(note, incomplete && h("b", {}, `Note: ${incomplete}. `), omitted > 0 && h("b", {},
+      `The charts show ${drawn.length} of ${number(drawn.length + omitted)} lines. ` +
+      "Narrow the choice above to see the others."));
+    note.hidden = !incomplete && !omitted;
+    const group = loaded.find(({ selection }) => selection.group?.length)?.selection.group;
+    update(caption, group && `A line averages all series with the same ${group.join(" and ")}. `,
       window.live ? "" : `From ${moment(range[0])} to ${moment(range[1])}. `,
       `Each point is the mean of ${duration(bucket)}. Drag across a chart to zoom in.`);
   }
@@ -88,12 +105,15 @@ export function readings(page: Page) {
   const data = page.task(async () => {
     const { selection } = picker;
     if (!selection.fields.length) return;
-    const length = bucketFor(window.span, innerWidth < 700 ? 400 : 1000, selection);
-    const { selections } = picker, { range } = window;
+    const { choices: chosen } = picker, { range } = window;
+    const lines = Math.max(1, ...chosen.map(each => each.lines.length));
+    const length = bucketFor(window.span, innerWidth < 700 ? 400 : 1000, lines * selection.fields.length);
+    const selections = chosen.filter(each => each.lines.length || !each.total).map(each => each.selection);
     series = new Map(selections.map(({ stream }) => [stream, series.get(stream) ?? new Series()]));
     try {
       for (const each of selections) await series.get(each.stream)!.load(each, range, length);
       bucket = length;
+      loaded = chosen;
     } finally {
       draw();
     }
@@ -116,7 +136,8 @@ export function readings(page: Page) {
 
   const toolbar = h("div", { class: "row spread", hidden: true }, controls,
     h("div", { class: "row" }, button("Copy link", copyLink),
-      button("Download CSV", () => downloadCsv(picker, series)), copied));
+      button("Download CSV", () => downloadCsv(picker.selection, linesOf(loaded, series).drawn)),
+      copied));
   fill(page.root, h("h1", {}, "Readings"), picker.element, toolbar, note, area, caption);
   page.on("readings", event => {
     const { nodes } = picker.selection;
