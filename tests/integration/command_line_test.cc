@@ -186,6 +186,23 @@ TEST_F(CommandLine, TailPrintsStoredAndNewReadingsAsExportDoes) {
             "3\n");
 }
 
+TEST_F(CommandLine, TailAndExportSelectByTagAndAnExportImportsAgain) {
+  sh(R"(dunlin append air t=1 --tag room=hall --time 2026-01-01
+        dunlin append air t=2 --tag 'room=a, b' --time 2026-01-02)");
+  ASSERT_TRUE(prints("dunlin export air | wc -l", "^3"));
+  EXPECT_EQ(sh("dunlin export air --tag 'room=a, b' -o line --url " + http()),
+            "air,name=agent,room=a\\,\\ b t=2i 1767312000000000000\n");
+  EXPECT_EQ(sh(R"(dunlin export air >air.csv
+      dunlin import air.csv --yes --stream copy --tag room >/dev/null
+      dunlin export copy --config agent.toml --json | jq -c '[.tags.room, .fields.t]')"),
+            "[\"hall\",1]\n[\"a, b\",2]\n");
+  EXPECT_EQ(sh(R"(dunlin tail air --tag room=hall --count 2 | {
+      read -r first; echo "$first"
+      dunlin append air t=3 --tag room=shed; dunlin append air t=4 --tag room=hall
+      cat; } | cut -d ' ' -f 3-)"),
+            "agent  air,room=hall  t=1\nagent  air,room=hall  t=4\n");
+}
+
 TEST_F(CommandLine, ImportsOnceAndExportsMoreThanOneAnswerHolds) {
   sh(R"(seq 25000 | awk 'BEGIN { print "time,n" } { print 1767225600 + $1 "," $1 }' >big.csv)");
   EXPECT_THAT(sh("dunlin import big.csv --yes"), HasSubstr("25000 readings were stored"));
