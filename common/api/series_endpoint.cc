@@ -90,36 +90,6 @@ Result<std::vector<std::size_t>> columns_of(const http::Request& request) {
   return columns;
 }
 
-UtcMicros bucket_start(const SeriesRequest& question, UtcMicros time) {
-  return time - (time % question.bucket + question.bucket) % question.bucket;
-}
-
-Result<query::Table> series_by_sql(query::Reader& reader, const SeriesRequest& question,
-                                   const query::QueryLimits& limits) {
-  if (!question.where.empty() || question.group_by)
-    return {Errc::unsupported, "series() has no tags"};
-  std::string fields;
-  for (const std::string& field : question.fields) fields += (fields.empty() ? "" : ",") + field;
-  const bool fills = question.fill != SeriesRequest::Fill::none;
-  SqlValues values{question.stream, fields.empty() ? "*" : fields,
-                   std::to_string(question.bucket / 1000) + "ms"};
-  if (fills) values.emplace_back(question.fill == SeriesRequest::Fill::null ? "null" : "previous");
-  std::string sql = std::string("SELECT time, node, name, field, count, mean, min, max, sum, ") +
-                    (question.ends ? "first, last" : "NULL, NULL") + ", '{}' FROM series(?, ?, ?" +
-                    (fills ? ", ?" : "") + ") WHERE time >= ? AND time <= ?";
-  values.emplace_back(question.time_min);
-  values.emplace_back(question.time_max);
-  for (const auto& [column, texts] :
-       {std::pair("node", question.nodes), {"name", question.names}}) {
-    if (texts.empty()) continue;
-    sql += std::string(" AND ") + column + " IN (?";
-    for (std::size_t i = 1; i < texts.size(); ++i) sql += ", ?";
-    sql += ")";
-    values.insert(values.end(), texts.begin(), texts.end());
-  }
-  return reader.query(sql, values, limits);
-}
-
 Result<SeriesRequest> question_of(query::Reader& reader, const http::Request& request) {
   const auto bucket = request.parameter("bucket"), points = request.parameter("points");
   SeriesRequest question{.stream = request.parameter("stream").value_or(""),
@@ -149,8 +119,8 @@ Result<SeriesRequest> question_of(query::Reader& reader, const http::Request& re
   DUNLIN_ASSIGN(question.bucket,
                 points ? bucket_for(*points, range) : query::bucket_length(bucket.value_or("1h")));
   // The buckets at both ends count as a whole.
-  question.time_min = bucket_start(question, range.first);
-  question.time_max = bucket_start(question, range.last) + question.bucket - 1;
+  question.time_min = question.start_of(range.first);
+  question.time_max = question.start_of(range.last) + question.bucket - 1;
   return question;
 }
 
@@ -166,7 +136,7 @@ class SeriesAnswer {
 
   // Sends the rows for a request. If they do not fit into memory, sends each half of its time.
   Result<void> send(const SeriesRequest& question) {
-    Result<query::Table> table = series_by_sql(reader_, question, {.rows_max = kRowsInMemory});
+    Result<query::Table> table = reader_.series(question, {.rows_max = kRowsInMemory});
     if (table.ok() && !table->truncated && history_) DUNLIN_TRY(add_older(*table, question));
     if (table.ok() && !table->truncated) return send_rows(*table);
     if (!table.ok() && table.error().code != Errc::too_large) return table.error();
@@ -197,8 +167,8 @@ class SeriesAnswer {
       first = std::max(first, stored->first);
       last = std::min(last, stored->last);
     }
-    return std::max(bucket_start(question, first + (last - first) / 2),
-                    bucket_start(question, first) + question.bucket);
+    return std::max(question.start_of(first + (last - first) / 2),
+                    question.start_of(first) + question.bucket);
   }
 
   // Adds the readings that only the output of a sink still has.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
+#include <set>
 
 #include "common/api/quota_watch.h"
 #include "tests/support/eventually.h"
@@ -30,7 +31,7 @@ class SeriesEndpoint : public storage::fleet::FleetTest {
     }
   }
   http::Response ask(std::multimap<std::string, std::string> query) {
-    query.emplace("stream", "air");
+    if (!query.contains("stream")) query.emplace("stream", "air");
     const http::Response first = queries_.series({.query = std::move(query)});
     if (!first.deferred) return first;
     http::Response response;
@@ -68,6 +69,44 @@ TEST_F(SeriesEndpoint, SummarisesEachDevice) {
   EXPECT_EQ(std::ranges::count(both, 'a'), 2);
   EXPECT_EQ(std::ranges::count(both, 'b'), 2);
   EXPECT_EQ(rows({{"bucket", "1d"}, {"node", second_.node()}}), "-12b103 ");
+}
+
+TEST_F(SeriesEndpoint, KeepsSeriesApartUnlessTheyAreGrouped) {
+  const auto measure = [](Origin& origin,
+                          const std::vector<std::tuple<const char*, const char*, int>>& readings) {
+    origin.define(
+        2, 1,
+        {"rooms", {{"floor", FieldType::tag}, {"room", FieldType::tag}, {"t", FieldType::int64}}});
+    Samples samples{.stream = 2, .boot = {}, .base = kNoon, .rows = Rows(3)};
+    for (const auto& [floor, room, t] : readings) {
+      samples.rows.begin_row(kNoon);
+      samples.rows.add_text(floor);
+      samples.rows.add_text(room);
+      samples.rows.add_integer(t);
+    }
+    origin.append({samples});
+    origin.flush();
+  };
+  measure(first_, {{"0", "hall", 10}, {"0", "freezer", -20}, {"", "shed", 5}});
+  measure(second_, {{"0", "hall", 16}});
+  using Lines = std::multiset<std::string>;
+  const auto lines = [&](std::multimap<std::string, std::string> query) {
+    query.emplace("stream", "rooms");
+    const json body = json::parse(ask(std::move(query)).body);
+    Lines found;
+    for (const json& row : body.at("rows")) found.insert(row[8].get<std::string>() + row[5].dump());
+    return found;
+  };
+  const std::string hall = R"({"floor":"0","room":"hall"})", shed = R"({"room":"shed"}5.0)";
+  EXPECT_EQ(lines({}),
+            (Lines{hall + "10.0", hall + "16.0", R"({"floor":"0","room":"freezer"}-20.0)", shed}));
+  EXPECT_EQ(lines({{"tag.floor", ""}}), Lines{shed});
+  EXPECT_EQ(lines({{"tag.room", "hall"}, {"tag.room", "shed"}, {"tag.floor", "0"}}),
+            (Lines{hall + "10.0", hall + "16.0"}));
+  EXPECT_EQ(lines({{"tag.room", "hall"}, {"group_by", "room,floor"}}), Lines{hall + "13.0"});
+  EXPECT_EQ(lines({{"group_by", "floor"}}), (Lines{R"({"floor":"0"}2.0)", "{}5.0"}));
+  EXPECT_EQ(lines({{"group_by", ""}, {"by_device", "true"}, {"tag.floor", "0"}}),
+            (Lines{"{}-5.0", "{}16.0"}));
 }
 
 TEST_F(SeriesEndpoint, TakesTimesAsNumbersAndTexts) {
