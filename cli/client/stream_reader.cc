@@ -217,7 +217,8 @@ Result<StreamReader> StreamReader::open(const RowSource& node, const std::string
                " AND present_definition(node, epoch, id) GROUP BY 1 ORDER BY version, 1",
                {stream}));
   StreamReader reader(node, stream);
-  std::set<std::string> columns{"node", "name", "epoch", "seq", "row", "time"};
+  std::set<std::string> columns{"node", "name", "epoch",   "seq",
+                                "row",  "time", "$bucket", "$aggregate"};
   bool found = false;
   std::size_t name_bytes = 0;
   for (const SqlValues& row : definitions) {
