@@ -167,34 +167,21 @@ class SeriesAnswer {
       first = std::max(first, stored->first);
       last = std::min(last, stored->last);
     }
+    // Each step may repeat a slow query to an output, so do not search the ages before 1970.
+    if (first < 0 && last >= question.bucket) first = 0;
     return std::max(question.start_of(first + (last - first) / 2),
                     question.start_of(first) + question.bucket);
   }
 
   // Adds the readings that only the output of a sink still has.
-  Result<void> add_older(query::Table& table, SeriesRequest question) {
-    question.time_min = std::max<UtcMicros>(question.time_min, 0);
-    if (question.time_max >= kFarthest) question.time_max = utc_now();
-    const bool tagged = !question.where.empty() || question.group_by ||
-                        std::ranges::any_of(table.rows, [](const SqlValues& row) {
-                          return row[kTagsColumn] != SqlValue("{}");
-                        });
-    if (question.ends || question.fill != SeriesRequest::Fill::none || tagged) {
+  Result<void> add_older(query::Table& table, const SeriesRequest& question) {
+    if (question.ends || question.fill != SeriesRequest::Fill::none) {
       DUNLIN_ASSIGN(const UtcMicros complete, query::complete_since(reader_));
       if (question.time_min >= complete) return {};
-      return out_.set_incomplete(
-          tagged ? "series with tags cover only the gateway's own readings"
-                 : "first, last and fill cover only the gateway's own readings");
+      return out_.set_incomplete("first, last and fill cover only the gateway's own readings");
     }
     const Result<void> added =
-        query::add_history(table, reader_, history_, replacements_of(database_),
-                           {question.stream, question.fields, question.nodes, question.bucket,
-                            question.time_min, question.time_max + 1, query::kSeriesLinesMax},
-                           question.names);
-    for (SqlValues& row : table.rows) {
-      row.resize(kTagsColumn);
-      row.emplace_back("{}");
-    }
+        query::add_history(table, reader_, history_, replacements_of(database_), question);
     if (added.ok()) return {};
     return out_.set_incomplete("older readings may be missing, because " + added.error().context);
   }

@@ -1,16 +1,49 @@
 #include "common/query/history.h"
 
 #include <algorithm>
+#include <cmath>
 #include <limits>
 #include <map>
+#include <set>
 
-#include "common/query/inspect.h"
+#include "common/codec/entry_codec.h"
 
 namespace dunlin::query {
 
 namespace {
 
-using BucketKey = std::tuple<UtcMicros, std::string, std::string>;  // time, node, field
+// The positions of the columns of Reader::series().
+struct AnswerColumn {
+  enum : std::size_t { time, node, name, field, count, mean, min, max, sum, first, last, tags };
+};
+
+// The totals of a row or a line. `count` includes texts, and `numbers` does not.
+struct BucketTotals {
+  std::int64_t count = 0;
+  double numbers = 0, sum = 0;
+  double min = std::numeric_limits<double>::infinity();
+  double max = -std::numeric_limits<double>::infinity();
+  std::string name = {};  // of the device
+
+  void add(const BucketTotals& other) {
+    count += other.count;
+    numbers += other.numbers;
+    sum += other.sum;
+    min = std::min(min, other.min);
+    max = std::max(max, other.max);
+    name = other.name;
+  }
+};
+
+// What one source has of one device, field and bucket. Sources compete with whole shares, because
+// retention deletes all series of a device together. A reading then counts once even if an older
+// gateway gave it to the output without tags.
+struct DeviceShare {
+  std::int64_t count = 0;
+  std::map<std::string, BucketTotals> by_tags;  // the keys are JSON
+};
+using ShareKey = std::tuple<UtcMicros, std::string, std::string>;  // time, node, field
+using DeviceShares = std::map<ShareKey, DeviceShare>;
 
 bool is_listed(const std::vector<std::string>& list, const std::string& text) {
   return list.empty() || std::ranges::find(list, text) != list.end();
@@ -34,47 +67,150 @@ Result<std::vector<std::string>> authors_of(Reader& reader, const Replacements& 
   return authors;
 }
 
-Result<std::vector<std::string>> fields_of_stream(Reader& reader, const std::string& stream) {
-  DUNLIN_ASSIGN(const Table all, inspect_streams(reader, ""));
-  std::vector<std::string> fields;
-  for (const SqlValues& row : all.rows) {
-    const auto& field = std::get<std::string>(row[1]);
-    if (std::get<std::string>(row[0]) == stream && std::ranges::count(fields, field) == 0)
-      fields.push_back(field);
+struct DeclaredNames {
+  std::set<std::string> fields, tags;
+};
+
+// Returns the names in all versions of a stream, because old readings have old versions.
+Result<DeclaredNames> declared_names(Reader& reader, const std::string& stream) {
+  const Value name[] = {stream};
+  DUNLIN_ASSIGN(const Table versions,
+                reader.query("SELECT DISTINCT definition FROM streams WHERE name = ?"
+                             " AND present_definition(node, epoch, id)",
+                             name, {.rows_max = 1'000'000, .bytes_max = 64 << 20}));
+  if (versions.truncated) return {Errc::too_large, "the stream has too many versions"};
+  DeclaredNames names;
+  for (const SqlValues& row : versions.rows) {
+    const Result<Op> op = decode_op(std::get<Bytes>(row[0]));
+    const auto* define = op.ok() ? std::get_if<Define>(&*op) : nullptr;
+    if (define == nullptr) return {Errc::corrupt, "cannot read the definition of a stream"};
+    for (const Field& field : define->schema.fields)
+      (field.type == FieldType::tag ? names.tags : names.fields).insert(field.name);
   }
-  return fields;
+  return names;
 }
 
-void merge_lines(Table& table, const std::vector<HistoryLine>& lines,
-                 const Replacements& replaced) {
-  std::map<BucketKey, HistoryLine> older;
-  for (HistoryLine line : lines) {
-    line.node = std::string(replaced.present(line.node));
-    line.name = replaced.name_of(line.node, line.name);
-    const auto [found, added] = older.try_emplace({line.time, line.node, line.field}, line);
-    if (added) continue;
-    HistoryLine& all = found->second;
-    all.count += line.count;
-    all.sum += line.sum;
-    all.min = std::min(all.min, line.min);
-    all.max = std::max(all.max, line.max);
+BucketTotals totals_of_row(const SqlValues& row) {
+  BucketTotals totals{.count = std::get<std::int64_t>(row[AnswerColumn::count])};
+  const double* const mean = std::get_if<double>(&row[AnswerColumn::mean]);
+  const double* const min = std::get_if<double>(&row[AnswerColumn::min]);
+  const double* const max = std::get_if<double>(&row[AnswerColumn::max]);
+  const double* const sum = std::get_if<double>(&row[AnswerColumn::sum]);
+  if (mean == nullptr || min == nullptr || max == nullptr || sum == nullptr) return totals;
+  totals.numbers = std::round(*sum / *mean);
+  if (!std::isnormal(totals.numbers)) totals.numbers = static_cast<double>(totals.count);
+  totals.sum = *sum;
+  totals.min = *min;
+  totals.max = *max;
+  return totals;
+}
+
+ShareKey share_key(const SqlValues& row) {
+  return {std::get<std::int64_t>(row[AnswerColumn::time]),
+          std::get<std::string>(row[AnswerColumn::node]),
+          std::get<std::string>(row[AnswerColumn::field])};
+}
+
+// Returns the shares of which an output has more readings than `own` and the other outputs. `own`
+// has the rows of each device apart.
+DeviceShares fuller_shares(const Table& own, const HistoryAnswer& answer,
+                           const Replacements& replaced) {
+  DeviceShares fullest;
+  for (const std::vector<HistoryLine>& lines : answer.outputs) {
+    DeviceShares shares;
+    for (const HistoryLine& line : lines) {
+      const std::string& node = replaced.present(line.node);
+      DeviceShare& share = shares[{line.time, node, line.field}];
+      const auto count = static_cast<std::int64_t>(line.count);
+      share.count += count;
+      share.by_tags[tags_json(line.tags)].add({count, static_cast<double>(count), line.sum,
+                                               line.min, line.max,
+                                               replaced.name_of(node, line.name)});
+    }
+    while (!shares.empty()) {
+      auto share = shares.extract(shares.begin());
+      DeviceShare& known = fullest[share.key()];
+      if (share.mapped().count > known.count) known = std::move(share.mapped());
+    }
   }
-  std::erase_if(table.rows, [&](const SqlValues& row) {
-    const auto found = older.find({std::get<std::int64_t>(row[0]), std::get<std::string>(row[1]),
-                                   std::get<std::string>(row[3])});
-    if (found == older.end()) return false;
-    if (found->second.count > static_cast<std::uint64_t>(std::get<std::int64_t>(row[4])))
-      return true;
-    older.erase(found);
-    return false;
-  });
-  for (const auto& [key, line] : older) {
-    table.rows.push_back(
-        {line.time, line.node, line.name, line.field, static_cast<std::int64_t>(line.count),
-         line.sum / static_cast<double>(line.count), line.min, line.max, line.sum});
+  for (const SqlValues& row : own.rows) {
+    const auto found = fullest.find(share_key(row));
+    if (found == fullest.end()) continue;
+    found->second.count -= std::get<std::int64_t>(row[AnswerColumn::count]);
+    if (found->second.count <= 0) fullest.erase(found);
   }
-  std::ranges::stable_sort(table.rows, {},
-                           [](const SqlValues& row) { return std::tie(row[0], row[2], row[1]); });
+  return fullest;
+}
+
+// Appends the row of a series or group. An empty node stands for a group that spans devices.
+void append_totals(Table& table, const ShareKey& key, const std::string& tags,
+                   const BucketTotals& totals) {
+  const auto& [time, node, field] = key;
+  SqlValues& row = table.rows.emplace_back(AnswerColumn::tags + 1);
+  row[AnswerColumn::time] = time;
+  row[AnswerColumn::field] = field;
+  row[AnswerColumn::count] = totals.count;
+  row[AnswerColumn::tags] = tags;
+  if (!node.empty()) {
+    row[AnswerColumn::node] = node;
+    row[AnswerColumn::name] = totals.name;
+  }
+  if (totals.numbers == 0) return;
+  row[AnswerColumn::mean] = totals.sum / totals.numbers;
+  row[AnswerColumn::min] = totals.min;
+  row[AnswerColumn::max] = totals.max;
+  row[AnswerColumn::sum] = totals.sum;
+}
+
+void replace_devices(Table& table, const DeviceShares& older) {
+  std::erase_if(table.rows, [&](const SqlValues& row) { return older.contains(share_key(row)); });
+  for (const auto& [key, share] : older) {
+    for (const auto& [tags, totals] : share.by_tags) append_totals(table, key, tags, totals);
+  }
+}
+
+// Computes the groups anew in each bucket and field for which `older` has a device. `own` has the
+// gateway's rows of each device apart.
+void replace_groups(Table& table, const Table& own, const DeviceShares& older) {
+  const auto group_key = [](const SqlValues& row) {
+    return ShareKey{std::get<std::int64_t>(row[AnswerColumn::time]), "",
+                    std::get<std::string>(row[AnswerColumn::field])};
+  };
+  DeviceShares groups;
+  for (const auto& [key, share] : older) {
+    DeviceShare& group = groups[{std::get<0>(key), "", std::get<2>(key)}];
+    for (const auto& [tags, totals] : share.by_tags) group.by_tags[tags].add(totals);
+  }
+  for (const SqlValues& row : own.rows) {
+    const auto group = groups.find(group_key(row));
+    if (group == groups.end() || older.contains(share_key(row))) continue;
+    group->second.by_tags[std::get<std::string>(row[AnswerColumn::tags])].add(totals_of_row(row));
+  }
+  std::erase_if(table.rows, [&](const SqlValues& row) { return groups.contains(group_key(row)); });
+  for (const auto& [key, group] : groups) {
+    for (const auto& [tags, totals] : group.by_tags) append_totals(table, key, tags, totals);
+  }
+}
+
+// Turns a request into the form that History takes. Returns nothing if it selects no readings.
+Result<std::optional<SeriesRequest>> request_for_outputs(SeriesRequest request, Reader& reader,
+                                                         const Replacements& replaced) {
+  DUNLIN_ASSIGN(DeclaredNames declared, declared_names(reader, request.stream));
+  if (!request.fields.empty())
+    declared.fields = std::set<std::string>(request.fields.begin(), request.fields.end());
+  if (request.group_by)
+    declared.tags = std::set<std::string>(request.group_by->begin(), request.group_by->end());
+  request.fields.assign(declared.fields.begin(), declared.fields.end());
+  request.group_by.emplace(declared.tags.begin(), declared.tags.end());
+  request.by_device = true;
+  if (!request.nodes.empty() || !request.names.empty()) {
+    DUNLIN_ASSIGN(request.nodes, authors_of(reader, replaced, request.nodes, request.names));
+    request.names.clear();
+    if (request.nodes.empty()) return {std::nullopt};
+  }
+  const auto selects_none = [](const TagCondition& condition) { return condition.values.empty(); };
+  if (std::ranges::any_of(request.where, selects_none)) return {std::nullopt};
+  return std::optional(std::move(request));
 }
 
 }  // namespace
@@ -95,28 +231,36 @@ FROM (SELECT first, iif(time_max < time_min, now(), time_min) AS time FROM segme
 }
 
 Result<void> add_history(Table& table, Reader& reader, const History& history,
-                         const Replacements& replaced, HistoryQuestion question,
-                         const std::vector<std::string>& names) {
+                         const Replacements& replaced, const SeriesRequest& request) {
   DUNLIN_ASSIGN(const UtcMicros complete, complete_since(reader));
-  const auto start_of = [&](UtcMicros time) {
-    return time - (time % question.bucket + question.bucket) % question.bucket;
-  };
-  question.from = start_of(question.from);
-  if (question.from >= complete) return {};
-  question.to = start_of(std::min(question.to - 1, complete)) + question.bucket;
-  if (question.fields.empty()) {
-    DUNLIN_ASSIGN(question.fields, fields_of_stream(reader, question.stream));
+  if (request.time_min >= complete) return {};
+  if (request.bucket <= 0 || request.ends || request.fill != SeriesRequest::Fill::none)
+    return {Errc::unsupported,
+            "outputs answer only with buckets, and without first, last and fill"};
+  SeriesRequest past = request;
+  if (UtcMicros end = 0;
+      !__builtin_add_overflow(request.start_of(complete), request.bucket - 1, &end))
+    past.time_max = std::min(past.time_max, end);
+  DUNLIN_ASSIGN(const auto question, request_for_outputs(past, reader, replaced));
+  if (!question) return {};
+  const HistoryAnswer answer = history(*question);
+  const auto is_cut = [](const auto& lines) { return lines.size() >= kHistoryLinesMax; };
+  if (std::ranges::any_of(answer.outputs, is_cut)) {
+    table.truncated = true;
+    return {};
   }
-  if (!question.nodes.empty() || !names.empty()) {
-    DUNLIN_ASSIGN(question.nodes, authors_of(reader, replaced, question.nodes, names));
-    if (question.nodes.empty()) return {};
+  if (!request.group_by || request.by_device) {
+    replace_devices(table, fuller_shares(table, answer, replaced));
+  } else if (std::ranges::any_of(answer.outputs,
+                                 [](const auto& lines) { return !lines.empty(); })) {
+    past.by_device = true;
+    DUNLIN_ASSIGN(const Table own, reader.series(past));
+    replace_groups(table, own, fuller_shares(own, answer, replaced));
   }
-  const std::size_t rows_max = question.lines_max++;
-  const auto [lines, failure] = history(question);
-  merge_lines(table, lines, replaced);
-  table.truncated = table.truncated || table.rows.size() > rows_max || lines.size() > rows_max;
-  table.rows.resize(std::min(table.rows.size(), rows_max));
-  return failure.empty() ? Result<void>() : Error{Errc::not_connected, failure};
+  std::ranges::stable_sort(table.rows, {}, [](const SqlValues& row) {
+    return std::tie(row[AnswerColumn::time], row[AnswerColumn::node], row[AnswerColumn::tags]);
+  });
+  return answer.failure.empty() ? Result<void>() : Error{Errc::not_connected, answer.failure};
 }
 
 }  // namespace dunlin::query

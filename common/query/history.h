@@ -8,36 +8,34 @@
 
 namespace dunlin::query {
 
-// Asks an output that keeps old readings for the totals of some fields in time buckets.
-struct HistoryQuestion {
-  std::string stream;
-  std::vector<std::string> fields;
-  std::vector<std::string> nodes;  // node ids in hex; empty: all nodes
-  std::int64_t bucket = 0;         // microseconds; buckets count from 1970
-  UtcMicros from = 0, to = 0;      // time range; `to` is exclusive
-  std::size_t lines_max = 0;
-};
+// The totals of one field of one device in one time bucket, from an output that keeps old readings.
 struct HistoryLine {
   UtcMicros time = 0;  // the start of the bucket
   std::string node, name, field;
+  Tags tags = {};           // the tags of `group_by` that these readings have
   std::uint64_t count = 0;  // how many values are numbers or booleans; never 0
   double min = 0, max = 0, sum = 0;
 };
-struct HistoryAnswer {
-  std::vector<HistoryLine> lines;
-  std::string failure;  // why lines may be missing; "" if all outputs have answered
-};
-using History = std::function<HistoryAnswer(const HistoryQuestion&)>;
+// An output stops after this many lines. An answer that reaches the number counts as cut.
+inline constexpr std::size_t kHistoryLinesMax = 100'000;
 
-// Adds what an output knows to `table`, a result of series() with the columns time, node, name,
-// field, count, mean, min, max and sum. Asks only about times of which the database may lack
-// readings. Where both have a bucket, the one with more readings counts.
+struct HistoryAnswer {
+  std::vector<std::vector<HistoryLine>> outputs;  // the lines of each output, in any order
+  std::string failure;  // why an output is missing; "" if all outputs have answered
+};
+// Asks the outputs that keep old readings. The request has a bucket, lists its fields, and selects
+// devices only by `nodes`. It always groups by device and by the sorted tags of `group_by`.
+using History = std::function<HistoryAnswer(const SeriesRequest&)>;
+
+// Adds what outputs know to `table`, which is the answer of Reader::series() to `request`. Asks
+// only about times of which the database may lack readings. For each device, field and bucket, the
+// source with the most readings counts, so a group may have devices from several sources.
 //
-// In `question`, no fields means all fields, and `names` selects devices as `nodes` does. After an
-// error `table` may lack older lines.
+// Outputs know no first and last values, so `request` must have a bucket, and neither `ends` nor
+// `fill`. Sets `table.truncated` if an output has too many lines; ask for a shorter time then.
+// After an error `table` is still valid, but may lack older readings.
 Result<void> add_history(Table& table, Reader& reader, const History& history,
-                         const Replacements& replaced, HistoryQuestion question,
-                         const std::vector<std::string>& names);
+                         const Replacements& replaced, const SeriesRequest& request);
 
 // Returns the time from which the database has all readings that it ever had. This is an estimate,
 // because retention deletes readings in the order of their arrival.

@@ -42,6 +42,15 @@ std::string column_of_field(std::string_view field) {
   return taken ? std::string(field) + "__field" : identifier(field);
 }
 
+std::string tag_list(const std::vector<Field>& fields) {
+  std::string list;
+  for (const Field& field : fields) {
+    if (field.type == FieldType::tag)
+      list += (list.empty() ? "" : " ") + column_of_field(field.name);
+  }
+  return list;
+}
+
 Entries only_logs(Entries entries, const std::vector<LogId>& logs) {
   if (logs.empty()) return entries;
   Entries wanted;

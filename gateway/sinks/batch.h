@@ -29,6 +29,7 @@ struct Block {
   const query::Catalog::Log* log = nullptr;
   query::SegmentRows::Part part;
 
+  // Returns the tags and fields. A tag has the type FieldType::tag.
   const std::vector<Field>& fields() const { return part.columns->shape->fields; }
   // Returns the values of fields()[field], or null if the block has none. A value may have another
   // type than its field.
@@ -36,6 +37,8 @@ struct Block {
     return field < part.columns->fields.size() ? &part.columns->fields[field] : nullptr;
   }
   std::uint64_t row(std::size_t at) const { return part.row + (at - part.begin); }
+  // Returns the tags of a reading. With the device and the stream, they identify its series.
+  Tags tags(std::size_t at) const { return part.columns->tags(at); }
 };
 
 // Whole log entries on their way to an output. Devices chose the names, texts and times in a batch,
@@ -73,5 +76,12 @@ bool is_system_column(std::string_view name);
 std::string column_of_field(std::string_view field);
 // If a field has both numbers and texts, the texts go to a column with this suffix.
 inline constexpr char kTextSuffix[] = "__text";
+
+// In a table of readings, a tag shares its column with a text field of the same name. So queries go
+// on working when a field becomes a tag. This column says which names are tags in a row.
+inline constexpr char kTagsColumn[] = "dunlin__tags";
+// Returns the text of kTagsColumn for a schema, such as "floor room", or "" if it has no tags. The
+// words are results of column_of_field().
+std::string tag_list(const std::vector<Field>& fields);
 
 }  // namespace dunlin::gateway

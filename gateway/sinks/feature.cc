@@ -53,7 +53,7 @@ class Sinks {
   Result<SqlResult> list() const;
   Result<SqlResult> check(const http::Request& request);
   Result<SqlResult> replay(const http::Request& request);
-  query::HistoryAnswer history(const query::HistoryQuestion& question) const;
+  query::HistoryAnswer history(const query::SeriesRequest& question) const;
 
   const std::vector<SinkConfig> configs_;
   std::string log_path_;
@@ -228,8 +228,7 @@ Result<SqlResult> Sinks::replay(const http::Request& request) {
 
 // Requests old readings from every external database that stores the stream, because a database
 // that was added later has less history.
-query::HistoryAnswer Sinks::history(const query::HistoryQuestion& question) const {
-  std::map<std::tuple<UtcMicros, std::string, std::string>, query::HistoryLine> fullest;
+query::HistoryAnswer Sinks::history(const query::SeriesRequest& question) const {
   query::HistoryAnswer answer;
   const Deadline deadline(kHistoryTimeout, stopping_);
   for (const std::unique_ptr<Sink>& sink : sinks_) {
@@ -237,19 +236,15 @@ query::HistoryAnswer Sinks::history(const query::HistoryQuestion& question) cons
     if (!config.output.answers_series || !config.filter.takes_stream(question.stream)) continue;
     const auto output = sink->state().up ? sink->connect(deadline.token())
                                          : Error{Errc::not_connected, "it is not connected"};
-    const auto lines = output.ok() ? (*output)->series(question) : output.error();
+    auto lines = output.ok() ? (*output)->series(question) : output.error();
     if (!lines.ok()) {
       const bool late = deadline.token().stop_requested();
       answer.failure = "the sink " + config.name + " did not answer" +
                        (late ? " in time" : ": " + lines.error().context);
       continue;
     }
-    for (const query::HistoryLine& line : *lines) {
-      query::HistoryLine& known = fullest[{line.time, line.node, line.field}];
-      if (line.count > known.count) known = line;
-    }
+    answer.outputs.push_back(*std::move(lines));
   }
-  for (auto& [bucket, line] : fullest) answer.lines.push_back(std::move(line));
   return answer;
 }
 

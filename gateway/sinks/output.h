@@ -71,10 +71,12 @@ class Output {
   using Counts = std::map<LogId, std::uint64_t>;
   virtual Result<std::optional<Counts>> count(const Entries&) { return {std::nullopt}; }
 
-  using Question = query::HistoryQuestion;
   using Line = query::HistoryLine;
-  // Returns at most `lines_max` lines in any order, and none for an unknown stream or field.
-  virtual Result<std::vector<Line>> series(const Question&) { return std::vector<Line>(); }
+  // Answers a request in the form that query::History describes. Returns at most kHistoryLinesMax
+  // lines in any order, and none for an unknown stream or field.
+  virtual Result<std::vector<Line>> series(const query::SeriesRequest&) {
+    return std::vector<Line>();
+  }
 };
 
 // A gateway counts as gone when its last heartbeat() is this old, by the output's clock.

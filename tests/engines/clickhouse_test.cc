@@ -81,6 +81,23 @@ TEST_F(ClickHouseSink, NewFieldsBecomeColumnsAndNoValueIsLost) {
             "0");
 }
 
+TEST_F(ClickHouseSink, TagsAreColumnsAlsoInATableThatHadThemAsFields) {
+  DUNLIN_START_CLICKHOUSE(Shape::single);
+  ASSERT_TRUE(agent_->say("air room=\"hall\",floor=1i,n=1i 1780272000000000\n"));
+  ASSERT_TRUE(await_metric("readings_total", 1));
+  ASSERT_TRUE(
+      agent_->say("air,room=hall,floor=top n=2i 1780272000000000\n"
+                  "air,room=loft,name=a,node=b,time=c,device=d n=4i 1780272000000000\n"));
+  ASSERT_TRUE(await_metric("readings_total", 3));
+  ASSERT_EQ(sql("OPTIMIZE TABLE dunlin.stream_air__local FINAL"), "");
+  EXPECT_EQ(sql("SELECT room, sum(n), max(floor), max(floor__text), count(dunlin__tags)"
+                " FROM dunlin.stream_air GROUP BY room ORDER BY room"),
+            "hall\t3\t1\ttop\t1\nloft\t4\t\\N\t\\N\t1");
+  EXPECT_EQ(sql("SELECT name, name__field, node__field, time__field FROM dunlin.stream_air"
+                " WHERE device = 'd'"),
+            "north\ta\tb\tc");
+}
+
 TEST_F(ClickHouseSink, SharesDevicesAmongShardsAndGatewaysAndRefillsARestoredShard) {
   DUNLIN_START_CLICKHOUSE(Shape::two_shards);
   Member& second = fleet_->add_gateway({.name = "second", .more = sink_section(*servers_)});

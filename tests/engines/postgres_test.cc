@@ -117,6 +117,38 @@ TEST_F(PostgresSink, TakesUnitsAndHostileNamesTextsAndTimes) {
              "Cel'\\");
 }
 
+TEST_F(PostgresSink, TagsAreIndexedColumnsAlsoInATableThatHadThemAsFields) {
+  DUNLIN_ASSERT_OK(fleet_->start());
+  ASSERT_TRUE(agent_->say("air room=\"hall\",floor=1i,n=1i 1780272000000000\n"));
+  EXPECT_SQL("SELECT count(*) FROM dunlin.stream_air", "1");
+  std::string noise;  // too long for an index, even if compressed
+  for (std::mt19937 random(1); noise.size() < 4000;)
+    noise += static_cast<char>('a' + random() % 26);
+  ASSERT_TRUE(
+      agent_->say("air,room=hall,floor=top n=2i 1780272000000000\n"
+                  "air,room=loft,name=a,node=b,time=c,device=d n=3i 1780272000000000\n"
+                  "air,room=" +
+                  noise + " n=4i 1780272000000000\n"));
+  EXPECT_SQL(
+      "SELECT n, room, length(room__long), floor, floor__text, name, name__field, node__field,"
+      " time__field, device, dunlin__tags LIKE '%room%' FROM dunlin.stream_air ORDER BY n",
+      "1|hall||1||north|||||\n2|hall|||top|north|||||t\n3|loft||||north|a|b|c|d|t\n"
+      "4||4000|||north|||||t");
+  EXPECT_THAT(server_.sql("SET enable_seqscan = off; EXPLAIN SELECT n FROM dunlin.stream_air"
+                          " WHERE room = 'hall' AND time >= '2026-06-01'"),
+              HasSubstr("stream_air__202606_room_time_idx"));
+
+  // Old rows that no index can hold do not keep the sink from taking a new tag.
+  ASSERT_TRUE(agent_->say("sea spot=\"" + noise + "\",n=1i 1780272000000000\n"));
+  EXPECT_SQL("SELECT count(*) FROM dunlin.stream_sea", "1");
+  ASSERT_TRUE(agent_->say("sea,spot=a n=2i 1780272000000000\n"));
+  EXPECT_SQL("SELECT count(*) FROM dunlin.stream_sea", "2");
+  ASSERT_TRUE(agent_->say("sea,spot=a n=3i 1782864000000000\n"));
+  EXPECT_SQL("SELECT tablename FROM pg_indexes WHERE indexname LIKE '%spot%' ORDER BY 1",
+             "stream_sea\nstream_sea__202607");
+  EXPECT_EQ(gateway_->events("sink_partial_index").size(), 1U);
+}
+
 TEST_F(PostgresSink, CopiesReplicatedTablesAndObeysItsFilter) {
   gateway_->configure([&](auto& options) {
     options.more = sink_section(server_, "streams = [\"!secret*\"]\ndevices = \"n*\"");

@@ -147,7 +147,7 @@ class ClickHouse final : public Output {
     return {std::move(counts)};
   }
 
-  Result<std::vector<Line>> series(const Question& question) override {
+  Result<std::vector<Line>> series(const query::SeriesRequest& question) override {
     return readings_.series(question);
   }
 

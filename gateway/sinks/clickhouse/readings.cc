@@ -75,6 +75,7 @@ class ReadingsBlock {
       add_values(*block.values(i), block.fields()[i], part, *places[i]);
       places[i]->end = native.rows + part.end - part.begin;
     }
+    add_tag_list(block);
     native.rows += part.end - part.begin;
     return std::ranges::count(places, nullptr) == 0;
   }
@@ -107,8 +108,25 @@ class ReadingsBlock {
     return *made;
   }
 
+  void add_tag_list(const Block& block) {
+    const auto [list, added] = tag_lists_.try_emplace(block.part.columns->shape);
+    if (added) list->second = tag_list(block.fields());
+    if (list->second.empty()) return;
+    for (std::size_t i = 0; i < block.part.end - block.part.begin; ++i)
+      column(tags_place_, true).at(native.rows + i).add_text(list->second);
+  }
+
+  void add_tags(const query::FieldColumn& values, const query::SegmentRows::Part& part,
+                Place& place) {
+    for (std::size_t at = part.begin, row = native.rows; at < part.end; ++at, ++row) {
+      const std::string_view value = values.tag_value(at);
+      if (!value.empty()) column(place, true).at(row).add_text(value);
+    }
+  }
+
   void add_values(const query::FieldColumn& values, const Field& field,
                   const query::SegmentRows::Part& part, Place& place) {
+    if (field.type == FieldType::tag) return add_tags(values, part, place);
     const std::uint8_t decimals = field.type == FieldType::decimal ? field.decimals : 0;
     const std::int64_t exact_max = decimals == 0 ? 1LL << 53 : 999'999'999'999'999;
     const auto is_exact = [&](std::int64_t number) {
@@ -149,6 +167,8 @@ class ReadingsBlock {
   std::set<std::string> known_;
   std::map<std::string, Place> places_;
   std::map<const query::Catalog::Shape*, std::vector<Place*>> places_of_shape_;
+  std::map<const query::Catalog::Shape*, std::string> tag_lists_;
+  Place tags_place_{kTagsColumn};
   NativeBlock::Column &time_ = native.add("time", "DateTime"),
                       &micros_ = native.add("time__us", "Nullable(Int64)"),
                       &odd_ = native.add("time__odd", "UInt8"),
@@ -177,8 +197,59 @@ std::vector<std::string> conditions_of(const Entries& entries) {
   return conditions;
 }
 
-Result<Output::Line> line_of(const Row& row, const std::string& field) {
+// Returns SQL for the value of a tag, which is '' in a row without that tag. `columns` are those of
+// the table. Returns nothing if no row can have the tag.
+std::optional<std::string> tag_sql(const std::string& tag, const std::set<std::string>& columns) {
+  const std::string texts = number_column(tag) + kTextSuffix;
+  const std::string list = std::string(kTagsColumn) + kTextSuffix;
+  if (!columns.contains(texts) || !columns.contains(list)) return std::nullopt;
+  return "if(position(concat(' ', ifNull(" + list + ", ''), ' '), " +
+         literal(" " + column_of_field(tag) + " ") + ") > 0, ifNull(" + sql_name(texts) +
+         ", ''), '')";
+}
+
+std::string is_one_of(const std::string& value, const std::vector<std::string>& texts) {
+  std::vector<std::string> literals;
+  for (const std::string& text : texts) literals.push_back(literal(text));
+  return value + " IN (" + joined(literals) + ")";
+}
+
+// Returns the clauses that select the readings of a request, or nothing if no row can match.
+std::optional<std::string> selection_of(const query::SeriesRequest& request,
+                                        const std::set<std::string>& columns) {
+  // The condition on `time` lets ClickHouse skip whole months.
+  std::vector<std::string> wanted{
+      "time >= toDateTime(toUInt32(" + std::to_string(date_time(request.time_min)) + "))",
+      "time <= toDateTime(toUInt32(" + std::to_string(date_time(request.time_max)) + "))",
+      "isNotNull(time__us)", "assumeNotNull(time__us) >= " + std::to_string(request.time_min),
+      "assumeNotNull(time__us) <= " + std::to_string(request.time_max)};
+  if (!request.nodes.empty()) wanted.push_back(is_one_of("node", request.nodes));
+  // PREWHERE drops rows before FINAL merges them, which is about ten times faster. That is safe,
+  // because all copies of a reading have the same text.
+  std::vector<std::string> early;
+  for (const query::TagCondition& condition : request.where) {
+    const bool needs_tag = std::ranges::count(condition.values, std::string()) == 0;
+    if (const std::optional<std::string> tag = tag_sql(condition.key, columns)) {
+      wanted.push_back(is_one_of(*tag, condition.values));
+      const std::string texts = sql_name(number_column(condition.key) + kTextSuffix);
+      if (needs_tag) early.push_back(is_one_of("ifNull(" + texts + ", '')", condition.values));
+    } else if (needs_tag) {
+      return std::nullopt;
+    }
+  }
+  return (early.empty() ? "" : " PREWHERE " + joined(early, " AND ")) + " WHERE " +
+         joined(wanted, " AND ");
+}
+
+constexpr std::size_t kFirstTagCell = 7;  // in a row of the answer to series()
+
+Result<Output::Line> line_of(const Row& row, const std::string& field,
+                             const std::vector<std::string>& tags) {
   Output::Line line{.node = row.cells[1], .field = field};
+  for (std::size_t i = 0; i < tags.size(); ++i) {
+    DUNLIN_ASSIGN(std::string value, row.unhex(kFirstTagCell + i));
+    if (!value.empty()) line.tags.emplace_back(tags[i], std::move(value));
+  }
   DUNLIN_ASSIGN(line.time, row.number<UtcMicros>(0));
   DUNLIN_ASSIGN(line.name, row.unhex(2));
   DUNLIN_ASSIGN(line.count, row.number<std::uint64_t>(3));
@@ -306,38 +377,41 @@ Result<Output::Counts> Readings::count(const Entries& entries) {
   return counts;
 }
 
-Result<std::vector<Output::Line>> Readings::series(const Output::Question& question) {
+Result<std::vector<Output::Line>> Readings::series(const query::SeriesRequest& request) {
   DUNLIN_TRY(schema_.read(client_));
   std::vector<Output::Line> lines;
-  const auto table = schema_.streams().find(table_of_stream(question.stream));
+  const auto table = schema_.streams().find(table_of_stream(request.stream));
   if (table == schema_.streams().end()) return lines;
+  const std::optional<std::string> wanted = selection_of(request, table->second);
+  if (!wanted) return lines;
   const std::string time = "assumeNotNull(time__us)",
-                    bucket = "toInt64(" + std::to_string(question.bucket) + ")";
-  std::vector<std::string> nodes;
-  for (const std::string& node : question.nodes) nodes.push_back(literal(node));
-  // The condition on `time` lets ClickHouse skip whole months.
-  const std::string wanted =
-      "time >= toDateTime(toUInt32(" + std::to_string(date_time(question.from)) +
-      ")) AND time <= toDateTime(toUInt32(" + std::to_string(date_time(question.to)) +
-      ")) AND isNotNull(time__us) AND " + time + " >= " + std::to_string(question.from) + " AND " +
-      time + " < " + std::to_string(question.to) +
-      (nodes.empty() ? "" : " AND node IN (" + joined(nodes) + ")");
-  for (const std::string& field : question.fields) {
+                    bucket = "toInt64(" + std::to_string(request.bucket) + ")";
+  std::vector<std::string> tags;
+  std::string tag_cells, groups = "bucket__, node";
+  for (const std::string& tag : *request.group_by) {
+    const std::optional<std::string> value = tag_sql(tag, table->second);
+    if (!value) continue;
+    const std::string alias = "tag__" + std::to_string(tags.size());
+    tag_cells += ", hex(" + *value + " AS " + alias + ")";
+    groups += ", " + alias;
+    tags.push_back(tag);
+  }
+  for (const std::string& field : request.fields) {
     const std::string column = number_column(field);
-    if (!table->second.contains(column) || lines.size() >= question.lines_max) continue;
+    if (!table->second.contains(column) || lines.size() >= query::kHistoryLinesMax) continue;
     const std::string value = "assumeNotNull(" + sql_name(column) + ")";
     DUNLIN_ASSIGN(
         const std::vector<Row> rows,
         client_.select("SELECT " + time + " - (" + time + " % " + bucket + " + " + bucket + ") % " +
                            bucket + " AS bucket__, node, hex(argMax(name, time)), count(), min(" +
-                           value + "), max(" + value + "), sum(" + value + ") FROM " +
-                           client_.table(schema_.all(table->first)) + " FINAL WHERE " + wanted +
-                           " AND isNotNull(" + sql_name(column) + ") AND NOT isNaN(" + value +
-                           ") GROUP BY bucket__, node LIMIT " +
-                           std::to_string(question.lines_max - lines.size()),
-                       7));
+                           value + "), max(" + value + "), sum(" + value + ")" + tag_cells +
+                           " FROM " + client_.table(schema_.all(table->first)) + " FINAL" +
+                           *wanted + " AND isNotNull(" + sql_name(column) + ") AND NOT isNaN(" +
+                           value + ") GROUP BY " + groups + " LIMIT " +
+                           std::to_string(query::kHistoryLinesMax - lines.size()),
+                       kFirstTagCell + tags.size()));
     for (const Row& row : rows) {
-      DUNLIN_ASSIGN(lines.emplace_back(), line_of(row, field));
+      DUNLIN_ASSIGN(lines.emplace_back(), line_of(row, field, tags));
     }
   }
   return lines;

@@ -17,7 +17,7 @@ class Readings {
   // inserted later.
   Result<void> erase(const Entries& entries);
   Result<Output::Counts> count(const Entries& entries);
-  Result<std::vector<Output::Line>> series(const Output::Question& question);
+  Result<std::vector<Output::Line>> series(const query::SeriesRequest& request);
   // Makes the next write() store the units of its fields again.
   void forget_units() { units_.clear(); }
 

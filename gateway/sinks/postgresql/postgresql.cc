@@ -69,7 +69,7 @@ class Postgres final : public Output {
   Result<void> erase(const Entries& entries) override;
   Result<void> write_table(const TableCopy& table) override;
   Result<std::optional<Counts>> count(const Entries& entries) override;
-  Result<std::vector<Line>> series(const Question& question) override {
+  Result<std::vector<Line>> series(const query::SeriesRequest& question) override {
     return PgStreamTable(*db_, pg_name(schema_), question.stream).series(question);
   }
 

@@ -73,17 +73,28 @@ class TimeFormatter {
 struct Source {
   const query::FieldColumn* values = nullptr;
   std::size_t decimals = 0;
+  bool is_tag = false;
+
+  // Returns the kind of a value. A tag has either a text that is not empty, or no value.
+  CellTag kind(std::size_t at) const {
+    if (values == nullptr || (is_tag && values->tag_value(at).empty())) return CellTag::missing;
+    return values->tag(at);
+  }
 };
 
 std::size_t decimals_of(const Field& field) {
   return field.type == FieldType::decimal ? field.decimals : 0;
 }
 
+Source source_at(const Block& block, std::size_t index) {
+  const Field& field = block.fields()[index];
+  return {block.values(index), decimals_of(field), field.type == FieldType::tag};
+}
+
 Source source_of(const Block& block, const std::string& name) {
   const auto field = std::ranges::find(block.fields(), name, &Field::name);
   if (field == block.fields().end()) return {};
-  return {block.values(static_cast<std::size_t>(field - block.fields().begin())),
-          decimals_of(*field)};
+  return source_at(block, static_cast<std::size_t>(field - block.fields().begin()));
 }
 
 bool is_exact_double(std::int64_t mantissa, bool decimal) {
@@ -101,13 +112,19 @@ bool holds(NumberRange range, const Source& source, std::size_t at) {
          is_exact_double(source.values->integer(at), source.decimals > 0);
 }
 
+bool holds(TextRange range, std::string_view text) {
+  return range == TextRange::all ||
+         range == (text.size() > kIndexedTextMax ? TextRange::longer : TextRange::indexed);
+}
+
 void append_value(std::string& out, const Source& source, std::size_t at,
                   const CopyColumn& column) {
-  const CellTag tag = source.values == nullptr ? CellTag::missing : source.values->tag(at);
-  const auto takes_number = [&] {
+  const CellTag tag = source.kind(at);
+  const auto is_taken = [&] {
+    if (tag == CellTag::text) return holds(column.texts, source.values->text(at));
     return holds(column.range, source, at) && !holds(column.other_range, source, at);
   };
-  if (tag == CellTag::missing || !(tag == CellTag::text ? column.texts : takes_number())) {
+  if (tag == CellTag::missing || !is_taken()) {
     out += "\\N";
   } else if (tag == CellTag::integer) {
     append_decimal(out, source.values->integer(at), source.decimals);
@@ -122,17 +139,20 @@ void append_value(std::string& out, const Source& source, std::size_t at,
   }
 }
 
-void note_kinds(ValueKinds& kinds, const query::FieldColumn& values, const Field& field,
-                const query::SegmentRows::Part& part) {
-  const bool decimal = decimals_of(field) > 0;
+void note_kinds(ValueKinds& kinds, const Source& source, const query::SegmentRows::Part& part) {
+  const bool decimal = source.decimals > 0;
   for (std::size_t at = part.begin; at < part.end; ++at) {
-    const CellTag tag = values.tag(at);
+    const CellTag tag = source.kind(at);
     if (tag == CellTag::integer) {
       (decimal ? kinds.fractions : kinds.integers) = true;
-      kinds.wide = kinds.wide || !is_exact_double(values.integer(at), decimal);
+      kinds.wide = kinds.wide || !is_exact_double(source.values->integer(at), decimal);
     }
     kinds.fractions = kinds.fractions || tag == CellTag::real;
-    kinds.texts = kinds.texts || tag == CellTag::text;
+    if (tag == CellTag::text) {
+      kinds.texts = true;
+      kinds.tag = kinds.tag || source.is_tag;
+      kinds.long_texts = kinds.long_texts || source.values->text(at).size() > kIndexedTextMax;
+    }
     kinds.booleans = kinds.booleans || tag == CellTag::yes || tag == CellTag::no;
   }
 }
@@ -150,11 +170,11 @@ TableNeeds needs_of(const std::vector<Block>& blocks) {
       for (const Field& field : block.fields()) {
         kinds.push_back(&needs.fields[field.name]);
         kinds.back()->units.insert(field.unit);
+        needs.tags = needs.tags || field.type == FieldType::tag;
       }
     }
     for (std::size_t i = 0; i < kinds.size(); ++i)
-      if (block.values(i) != nullptr)
-        note_kinds(*kinds[i], *block.values(i), block.fields()[i], block.part);
+      note_kinds(*kinds[i], source_at(block, i), block.part);
     for (std::size_t at = block.part.begin; at < block.part.end; ++at) {
       const std::optional<UtcMicros> time = block.part.time(at);
       if (!time || std::exchange(day, day_number(*time)) == day_number(*time)) continue;
@@ -170,8 +190,8 @@ TableNeeds needs_of(const std::vector<Block>& blocks) {
 }
 
 Result<void> format_copy(const std::vector<Block>& blocks, const std::vector<CopyColumn>& columns,
-                         const std::function<Result<void>(std::string_view)>& send) {
-  std::string out, origin;
+                         bool tags, const std::function<Result<void>(std::string_view)>& send) {
+  std::string out, origin, ending = "\n";
   TimeFormatter times;
   std::vector<Source> sources;
   const query::SegmentRows::Columns* segment = nullptr;
@@ -183,6 +203,10 @@ Result<void> format_copy(const std::vector<Block>& blocks, const std::vector<Cop
       append_copy_text(origin, block.log->name);
       origin += '\t' + block.log->epoch + '\t' +
                 std::to_string(storage::stored(block.log->log.track.value)) + '\t';
+      if (tags) {
+        const std::string list = tag_list(block.fields());
+        ending = '\t' + (list.empty() ? "\\N" : list) + '\n';
+      }
     }
     for (std::size_t at = block.part.begin; at < block.part.end; ++at) {
       out += origin;
@@ -195,7 +219,7 @@ Result<void> format_copy(const std::vector<Block>& blocks, const std::vector<Cop
         out += '\t';
         append_value(out, sources[i], at, columns[i]);
       }
-      out += '\n';
+      out += ending;
       if (out.size() < kCopyPieceBytes) continue;
       DUNLIN_TRY(send(out));
       out.clear();

@@ -10,13 +10,16 @@ namespace dunlin::gateway {
 // Which kinds of values a field has in a batch.
 struct ValueKinds {
   bool booleans = false, integers = false, fractions = false, texts = false;
-  bool wide = false;  // a double cannot hold some integers or decimals exactly
+  bool wide = false;        // a double cannot hold some integers or decimals exactly
+  bool tag = false;         // some of the texts are the values of a tag
+  bool long_texts = false;  // some texts are longer than kIndexedTextMax
   std::set<std::string> units = {};
   bool numbers() const { return booleans || integers || fractions; }
 };
 // The columns and monthly partitions that a stream's table needs to store some blocks.
 struct TableNeeds {
-  std::map<std::string, ValueKinds> fields;  // the fields that have at least one value
+  std::map<std::string, ValueKinds> fields;  // the tags and fields that have a value
+  bool tags = false;                         // a schema has tags, so the table needs kTagsColumn
   std::set<int> months;                      // as year * 12 + month - 1
 };
 TableNeeds needs_of(const std::vector<Block>& blocks);
@@ -28,17 +31,23 @@ inline constexpr int kFirstPartitionYear = 2000, kEndPartitionYear = 2100;
 // Which numbers a type of column holds exactly.
 enum class NumberRange { none, booleans, integers, doubles, all };
 
+// The most bytes of a text in a column with an index. An entry of a B-tree may have 2,704 bytes,
+// and append_copy_text() may triple the size.
+inline constexpr std::size_t kIndexedTextMax = 800;
+// Which texts a column takes: those up to kIndexedTextMax, the longer ones, or all.
+enum class TextRange { none, indexed, longer, all };
+
 // One column of a COPY, and which values of a field it takes.
 struct CopyColumn {
   std::string field;
   // The column takes the numbers of `range`, except those that a column for `other_range` holds.
   NumberRange range = NumberRange::none, other_range = NumberRange::none;
-  bool texts = false;
+  TextRange texts = TextRange::none;
 };
-// Formats readings for COPY: node, name, epoch, track, seq, row, time, and then `columns`. Passes
-// the text to `send` in pieces, so that the server works meanwhile. A time outside the years 1 to
-// 9999 becomes NULL.
+// Formats readings for COPY: node, name, epoch, track, seq, row, time, `columns`, and kTagsColumn
+// if `tags` is set. Passes the text to `send` in pieces, so that the server works meanwhile. A time
+// outside the years 1 to 9999 becomes NULL.
 Result<void> format_copy(const std::vector<Block>& blocks, const std::vector<CopyColumn>& columns,
-                         const std::function<Result<void>(std::string_view)>& send);
+                         bool tags, const std::function<Result<void>(std::string_view)>& send);
 
 }  // namespace dunlin::gateway

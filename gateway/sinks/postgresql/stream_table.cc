@@ -4,6 +4,7 @@
 #include <cstdlib>
 
 #include "common/base/wall_clock.h"
+#include "common/telemetry/log.h"
 
 namespace dunlin::gateway {
 
@@ -11,6 +12,10 @@ namespace {
 
 // If a column cannot be widened, the numbers that it does not hold go to one with this suffix.
 constexpr char kWideSuffix[] = "__wide";
+// Texts that are too long for the index of their column go to a column with this suffix.
+constexpr char kLongSuffix[] = "__long";
+// Each index slows down every insert. This number includes the index on the node.
+constexpr std::size_t kIndexesMax = 9;
 
 NumberRange range_of_type(const std::string& type) {
   if (type == "boolean") return NumberRange::booleans;
@@ -47,6 +52,13 @@ std::string pg_time(UtcMicros time) {
          std::to_string(time % 1'000'000) + " microseconds')";
 }
 
+// Returns a list of at least one text for the operator IN.
+std::string pg_list(const std::vector<std::string>& texts) {
+  std::string list;
+  for (const std::string& text : texts) list += (list.empty() ? "(" : ", ") + pg_literal(text);
+  return list + ")";
+}
+
 }  // namespace
 
 std::string PgStreamTable::type_of(const std::string& column) const {
@@ -64,14 +76,17 @@ Result<void> PgStreamTable::read_columns() {
           " AND classid <> 'pg_constraint'::regclass"
           " AND refobjid IN (SELECT relid FROM pg_partition_tree(to_regclass(" +
           pg_literal(quoted()) +
-          ")))) FROM pg_attribute WHERE attnum > 0"
+          ")))), attnum IN (SELECT indkey[0] FROM pg_index WHERE indrelid = attrelid)"
+          " FROM pg_attribute WHERE attnum > 0"
           " AND NOT attisdropped AND attrelid = to_regclass(" +
           pg_literal(quoted()) + ")"));
   types_.clear();
   pinned_.clear();
+  indexed_.clear();
   for (const auto& row : rows) {
     types_[row.at(0)] = row.at(1);
     if (row.at(2) == "t") pinned_.insert(row.at(0));
+    if (row.at(3) == "t") indexed_.insert(row.at(0));
   }
   next_look_ = steady_now() + std::chrono::seconds(10);
   return {};
@@ -169,6 +184,8 @@ Result<void> PgStreamTable::change(const TableNeeds& needs) {
     }
     sql += column_changes(field, kinds, was_wide);
   }
+  if (needs.tags && !types_.contains(kTagsColumn))
+    sql += "ALTER TABLE " + quoted() + " ADD " + kTagsColumn + " text;";
   for (const int month : needs.months) {
     if (months_.contains(month)) continue;
     std::string suffix = "__" + month_text(month);
@@ -183,10 +200,49 @@ Result<void> PgStreamTable::change(const TableNeeds& needs) {
   return read_columns();
 }
 
+std::string PgStreamTable::text_column(const std::string& field) const {
+  const std::string column = column_of_field(field);
+  return type_of(column) == "text" ? column : column + kTextSuffix;
+}
+
+Result<void> PgStreamTable::add_index(const std::string& column) {
+  const auto create = [&](const char* scope) -> Result<void> {
+    DUNLIN_TRY(db_.run(db_.begin_change(schema_)));
+    DUNLIN_TRY(read_columns());  // another gateway may have made the index
+    const std::string sql = "SET LOCAL statement_timeout = '3s'; CREATE INDEX ON " +
+                            (scope + quoted()) + " (" + pg_name(column) + ", time) WHERE " +
+                            pg_name(column) + " IS NOT NULL;";
+    DUNLIN_TRY(db_.run((indexed_.contains(column) ? "" : sql) + "COMMIT"));
+    return read_columns();
+  };
+  const Result<void> created = create("");
+  if (created.ok() ||
+      (created.error().code != Errc::too_large && created.error().code != Errc::invalid_argument))
+    return created;
+  // The table has too many old rows, or long texts. With ONLY, just the later months get the index.
+  log::warn("sink_partial_index", {{"table", name_}, {"column", column}});
+  return create("ONLY ");
+}
+
+Result<void> PgStreamTable::index_tags(const TableNeeds& needs) {
+  for (const auto& [field, kinds] : needs.fields) {
+    if (!kinds.tag && !kinds.long_texts) continue;
+    const std::string column = text_column(field), aside = column_of_field(field) + kLongSuffix;
+    if (kinds.tag && !indexed_.contains(column) && indexed_.size() < kIndexesMax)
+      DUNLIN_TRY(add_index(column));
+    if (!kinds.long_texts || !indexed_.contains(column) || types_.contains(aside)) continue;
+    DUNLIN_TRY(db_.run(db_.begin_change(schema_) + "ALTER TABLE " + quoted() +
+                       " ADD IF NOT EXISTS " + pg_name(aside) + " text; COMMIT"));
+    DUNLIN_TRY(read_columns());
+  }
+  return {};
+}
+
 Result<void> PgStreamTable::prepare(const std::vector<Block>& blocks) {
   const TableNeeds needs = needs_of(blocks);
   if (steady_now() >= next_look_ && !problem().empty()) DUNLIN_TRY(read_columns());
   const bool fits = !types_.empty() && std::ranges::includes(months_, needs.months) &&
+                    (!needs.tags || types_.contains(kTagsColumn)) &&
                     std::ranges::all_of(needs.fields, [&](const auto& field) {
                       return column_changes(field.first, field.second, false).empty();
                     });
@@ -195,10 +251,16 @@ Result<void> PgStreamTable::prepare(const std::vector<Block>& blocks) {
     next_widening_ = steady_now() + std::chrono::hours(1);
     changed = change(needs);
   }
+  if (changed.ok()) changed = index_tags(needs);
   // With `invalid_argument`, only the devices that need the change wait.
   if (!changed.ok() && changed.error().code == Errc::too_large)
     return {Errc::invalid_argument, "cannot change " + name_ + ": " + changed.error().context};
   DUNLIN_TRY(changed);
+  plan_copy(needs);
+  return {};
+}
+
+void PgStreamTable::plan_copy(const TableNeeds& needs) {
   copy_columns_.clear();
   copy_names_ = "node, name, epoch, track, seq, \"row\", time";
   for (const auto& [field, kinds] : needs.fields) {
@@ -208,31 +270,60 @@ Result<void> PgStreamTable::prepare(const std::vector<Block>& blocks) {
     const NumberRange range = text       ? NumberRange::none
                               : has_wide ? range_of_type(type_of(column))
                                          : NumberRange::all;
-    copy_columns_.push_back({.field = field, .range = range, .texts = text});
+    const bool splits = kinds.long_texts && indexed_.contains(text_column(field));
+    const TextRange texts = splits ? TextRange::indexed : TextRange::all;
+    copy_columns_.push_back(
+        {.field = field, .range = range, .texts = text ? texts : TextRange::none});
     copy_names_ += ", " + pg_name(column);
     if (has_wide) {
       copy_columns_.push_back({.field = field, .range = NumberRange::all, .other_range = range});
       copy_names_ += ", " + pg_name(column + kWideSuffix);
     }
+    if (splits) {
+      copy_columns_.push_back({.field = field, .texts = TextRange::longer});
+      copy_names_ += ", " + pg_name(column + kLongSuffix);
+    }
     if (text || !kinds.texts) continue;
-    copy_columns_.push_back({.field = field, .texts = true});
+    copy_columns_.push_back({.field = field, .texts = texts});
     copy_names_ += ", " + pg_name(column + kTextSuffix);
   }
-  return {};
+  copy_tags_ = needs.tags;
+  if (copy_tags_) copy_names_ += ", " + pg_name(kTagsColumn);
 }
 
 Result<void> PgStreamTable::copy(const std::vector<Block>& blocks, const std::string& before) {
   DUNLIN_TRY(db_.run(before + "COPY " + quoted() + " (" + copy_names_ + ") FROM STDIN"));
-  DUNLIN_TRY(format_copy(blocks, copy_columns_, std::bind_front(&PgConnection::copy, &db_)));
+  DUNLIN_TRY(
+      format_copy(blocks, copy_columns_, copy_tags_, std::bind_front(&PgConnection::copy, &db_)));
   return db_.end_copy();
 }
 
-Result<std::vector<query::HistoryLine>> PgStreamTable::series(
-    const query::HistoryQuestion& question) {
+std::string PgStreamTable::tag_sql(const std::string& tag) const {
+  const std::string column = column_of_field(tag), texts = text_column(tag);
+  if (!types_.contains(texts) || !types_.contains(kTagsColumn)) return "NULL::text";
+  std::string value = "t." + pg_name(texts);
+  if (types_.contains(column + kLongSuffix))
+    value = "coalesce(" + value + ", t." + pg_name(column + kLongSuffix) + ")";
+  return "CASE WHEN strpos(' ' || t." + pg_name(kTagsColumn) + " || ' ', ' " + column +
+         " ') > 0 THEN " + value + " END";
+}
+
+std::string PgStreamTable::condition_sql(const query::TagCondition& condition) const {
+  const std::string column = text_column(condition.key), values = pg_list(condition.values);
+  const std::string exact = " AND coalesce(" + tag_sql(condition.key) + ", '') IN " + values;
+  const auto is_in_index = [](const std::string& value) {
+    return !value.empty() && value.size() <= kIndexedTextMax;
+  };
+  if (!types_.contains(column) || !std::ranges::all_of(condition.values, is_in_index)) return exact;
+  // The planner uses the index only for a condition on the bare column.
+  return " AND t." + pg_name(column) + " IN " + values + exact;
+}
+
+Result<std::vector<query::HistoryLine>> PgStreamTable::series(const query::SeriesRequest& request) {
   DUNLIN_TRY(read_columns());
-  std::string values, nodes;
-  for (std::size_t i = 0; i < question.fields.size(); ++i) {
-    const std::string column = column_of_field(question.fields[i]), type = type_of(column);
+  std::string values;
+  for (std::size_t i = 0; i < request.fields.size(); ++i) {
+    const std::string column = column_of_field(request.fields[i]), type = type_of(column);
     if (type.empty() || type == "text") continue;
     values += (values.empty() ? "(" : ", (") + std::to_string(i) + ", coalesce(t." +
               pg_name(column) + (type == "boolean" ? "::int::float8" : "::float8");
@@ -242,30 +333,47 @@ Result<std::vector<query::HistoryLine>> PgStreamTable::series(
   }
   std::vector<query::HistoryLine> lines;
   if (values.empty()) return lines;
-  for (const std::string& node : question.nodes)
-    nodes += (nodes.empty() ? "" : ", ") + pg_literal(node);
+  std::string wanted = "v.value <> 'NaN' AND t.time BETWEEN " + pg_time(request.time_min) +
+                       " AND " + pg_time(request.time_max);
+  if (!request.nodes.empty()) wanted += " AND t.node IN " + pg_list(request.nodes);
+  for (const query::TagCondition& condition : request.where) wanted += condition_sql(condition);
+  constexpr std::size_t kFirstTag = 8;  // the position in a row of the answer
+  const std::vector<std::string>& tags = *request.group_by;
+  std::string tag_values, groups = "1, 2, 4";
+  for (std::size_t i = 0; i < tags.size(); ++i) {
+    tag_values += ", " + tag_sql(tags[i]);
+    groups += ", " + std::to_string(kFirstTag + i + 1);
+  }
   // Set a timeout, so that the server does not go on with a query that the gateway has given up.
   DUNLIN_ASSIGN(
       const auto rows,
       db_.run("SET LOCAL statement_timeout = '15s'; SELECT (extract(epoch FROM bucket) * "
-              "1000000)::bigint,"
-              " node, name, field, count, min, max, sum FROM (SELECT date_bin('" +
-              std::to_string(question.bucket / 1000) +
+              "1000000)::bigint, buckets.* FROM (SELECT date_bin('" +
+              std::to_string(request.bucket / 1000) +
               " ms', t.time, 'epoch') AS bucket, t.node,"
-              " max(t.name) AS name, v.field, count(*), min(v.value), max(v.value), sum(v.value) "
-              "FROM " +
-              quoted() + " t, LATERAL (VALUES " + values +
-              ") v (field, value) WHERE v.value <> 'NaN'"
-              " AND t.time >= " +
-              pg_time(question.from) + " AND t.time < " + pg_time(question.to) +
-              (nodes.empty() ? "" : " AND t.node IN (" + nodes + ")") + " GROUP BY 1, 2, 4 LIMIT " +
-              std::to_string(question.lines_max) + ") buckets"));
+              " max(t.name), v.field, count(*), min(v.value), max(v.value), sum(v.value)" +
+              tag_values + " FROM " + quoted() + " t, LATERAL (VALUES " + values +
+              ") v (field, value) WHERE " + wanted + " GROUP BY " + groups + " LIMIT " +
+              std::to_string(query::kHistoryLinesMax) + ") buckets"));
   for (const auto& row : rows) {
-    const auto real = [&](std::size_t i) { return std::strtod(row.at(i).c_str(), nullptr); };
-    const auto field = static_cast<std::size_t>(std::atoll(row.at(3).c_str()));
-    if (field >= question.fields.size()) continue;
-    lines.push_back({std::atoll(row.at(0).c_str()), row.at(1), row.at(2), question.fields[field],
-                     static_cast<std::uint64_t>(real(4)), real(5), real(6), real(7)});
+    // The row has the bucket twice: in microseconds, and as the inner query returns it.
+    const auto cell = [&](std::size_t i) -> const std::string& { return row.at(i + 1); };
+    const auto real = [&](std::size_t i) { return std::strtod(cell(i).c_str(), nullptr); };
+    const auto field = static_cast<std::size_t>(std::atoll(cell(3).c_str()));
+    if (field >= request.fields.size()) continue;
+    lines.push_back({std::atoll(row.at(0).c_str()),
+                     cell(1),
+                     cell(2),
+                     request.fields[field],
+                     {},
+                     static_cast<std::uint64_t>(real(4)),
+                     real(5),
+                     real(6),
+                     real(7)});
+    for (std::size_t i = 0; i < tags.size(); ++i) {
+      if (!cell(kFirstTag + i).empty())
+        lines.back().tags.emplace_back(tags[i], cell(kFirstTag + i));
+    }
   }
   return lines;
 }

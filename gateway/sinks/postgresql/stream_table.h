@@ -15,7 +15,7 @@ class PgStreamTable {
   PgStreamTable(PgConnection& db, const std::string& schema, const std::string& stream)
       : db_(db), schema_(schema), stream_(stream), name_("stream_" + identifier(stream)) {}
 
-  // Creates the table, columns and partitions that the blocks need, in a transaction of its own.
+  // Creates the table, columns, indexes and partitions that the blocks need, and commits them.
   Result<void> prepare(const std::vector<Block>& blocks);
   // Clears the cached columns, partitions and units.
   void forget();
@@ -23,7 +23,7 @@ class PgStreamTable {
   std::string problem() const;
   // Inserts blocks with COPY. Pass the same blocks to prepare() first. Runs the SQL `before` first.
   Result<void> copy(const std::vector<Block>& blocks, const std::string& before);
-  Result<std::vector<query::HistoryLine>> series(const query::HistoryQuestion& question);
+  Result<std::vector<query::HistoryLine>> series(const query::SeriesRequest& request);
 
  private:
   std::string quoted(const std::string& suffix = {}) const {
@@ -36,6 +36,15 @@ class PgStreamTable {
   // Returns the SQL that adds or widens a field's columns and records its units; "" if none is due.
   std::string column_changes(const std::string& field, const ValueKinds& kinds,
                              bool was_wide) const;
+  // Returns the column that takes the texts of a tag or field. It may not exist yet.
+  std::string text_column(const std::string& field) const;
+  // Gives the tags their indexes, and adds the columns for texts that are too long for an index.
+  Result<void> index_tags(const TableNeeds& needs);
+  Result<void> add_index(const std::string& column);
+  void plan_copy(const TableNeeds& needs);
+  // Returns SQL for the value of a tag in the row `t`; NULL if the row has no such tag.
+  std::string tag_sql(const std::string& tag) const;
+  std::string condition_sql(const query::TagCondition& condition) const;
 
   PgConnection& db_;
   const std::string schema_, stream_, name_;
@@ -45,9 +54,11 @@ class PgStreamTable {
   std::set<std::pair<std::string, std::string>> units_;  // field and unit in dunlin_fields
   std::vector<CopyColumn> copy_columns_;
   std::string copy_names_;
-  std::set<std::string> pinned_;  // the columns whose type a user's view or the like depends on
-  Instant next_look_{};           // when to look again whether such a view has gone
-  Instant next_widening_{};       // after a widening has timed out, we try none until then
+  bool copy_tags_ = false;
+  std::set<std::string> indexed_;  // the first column of each index
+  std::set<std::string> pinned_;   // the columns whose type a user's view or the like depends on
+  Instant next_look_{};            // when to look again whether such a view has gone
+  Instant next_widening_{};        // after a widening has timed out, we try none until then
 };
 
 }  // namespace dunlin::gateway
