@@ -8,7 +8,7 @@ dunlin_drivers(SINK drivers
 )
 
 dunlin_library(outputs
-  SOURCES batch.cc journal.cc output.cc ${drivers}
+  SOURCES batch.cc journal.cc output.cc series_limit.cc ${drivers}
   DEPS dunlin::gateway PostgreSQL::PostgreSQL
   PRIVATE_DEPS dunlin::export_format nlohmann_json::nlohmann_json dunlin_snappy)
 dunlin_library(gateway_sinks

@@ -83,6 +83,40 @@ TEST_F(HomeAssistantSink, AnnouncesEachFieldWithItsUnitAndClass) {
   EXPECT_EQ(configs("sensor").size(), 6U);
 }
 
+TEST_F(HomeAssistantSink, GivesEachSeriesItsEntitiesAndKeepsThemThroughAFlood) {
+  start("entities_per_device = 10\n");
+  const auto states = [&] {
+    std::string text;
+    for (const auto& [name, config] : configs("sensor")) {
+      if (!name.starts_with("air")) continue;
+      const auto json = nlohmann::json::parse(retained(config["state_topic"]), nullptr, false);
+      text += name + " = " + (json.contains("value") ? json["value"].dump() : "") + "\n";
+    }
+    return text;
+  };
+  const auto flood = [&](int from) {
+    std::string lines;
+    for (int i = from; i < from + 100; ++i)
+      lines += "cars,lane=" + std::to_string(i % 2) + ",plate=" + std::to_string(i) + " n=1i\n";
+    return agent_->say(lines);
+  };
+  ASSERT_TRUE(agent_->say("air,room=hall,name=x n=1i\nair,room=loft n=2i\nair n=3i\n"));
+  EXPECT_SOON(states(), "air n = 3\nair n (name=x, room=hall) = 1\nair n (room=loft) = 2\n");
+  EXPECT_EQ(state("n"), "3");
+  ASSERT_TRUE(flood(0) && await_metric("refused_readings_total", 93));
+  EXPECT_THAT(gateway_->dunlin({"status"}).text,
+              testing::HasSubstr("the stream cars of north, whose tag plate has the most values"));
+  const auto before = configs("sensor");
+  EXPECT_EQ(before.size(), 10U);
+
+  ASSERT_EQ(gateway_->stop(), 0);
+  DUNLIN_ASSERT_OK(gateway_->start());
+  ASSERT_TRUE(flood(100) && await_metric("refused_readings_total", 100));
+  ASSERT_TRUE(agent_->say("air,name=x,room=hall n=4i\n"));
+  EXPECT_SOON(states(), "air n = 3\nair n (name=x, room=hall) = 4\nair n (room=loft) = 2\n");
+  EXPECT_EQ(configs("sensor"), before);
+}
+
 TEST_F(HomeAssistantSink, ShowsOnlyTheNewestValueAlsoAfterRestarts) {
   start();
   count(5, 10);

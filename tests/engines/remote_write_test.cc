@@ -65,6 +65,71 @@ TEST_F(RemoteWriteSink, LabelsSeriesAndMarksLateReadingsBesideThem) {
             nlohmann::json::array({{hour_ago_, "1"}}));
 }
 
+TEST_F(RemoteWriteSink, TagsBecomeLabelsAndKeepSeriesWithTheSameTimeApart) {
+  DUNLIN_START_ENGINE(server_);
+  start_fleet(server_.sink_keys());
+  ASSERT_TRUE(agent_->say("air room=7i,n=3i" + at(0)) && await_metric("readings_total", 1));
+  ASSERT_TRUE(agent_->say(
+      "air,room=hall n=1i" + at(0) + "air,room=loft n=2i" + at(0) + "air,room=hall n=4i" +
+      at(-600) + "sea,name=a,node=b,device=c,time=d,a-b=e,a_b=f,1=g,__name__=h n=5i" + at(0)));
+  EXPECT_SOON(values("dunlin_reading{stream='sea'}"), "5 ");
+  EXPECT_SOON(values("dunlin_reading{room='hall'}"), "4 1 ");
+  EXPECT_EQ(values("dunlin_reading{room='loft'}"), "2 ");
+  EXPECT_EQ(values("dunlin_reading{stream='air',room='',field='n'}"), "3 ");
+  EXPECT_EQ(values("dunlin_reading{field='room'}"), "7 ");
+  EXPECT_EQ(values("dunlin_reading_late{room='hall'}"), "1 ");
+  // The hashes begin those that `printf tag__NAME | sha256sum` prints.
+  EXPECT_EQ(server_.series("dunlin_reading{stream='sea'}")[0]["metric"],
+            nlohmann::json({{"__name__", "dunlin_reading"},
+                            {"field", "n"},
+                            {"name", "north"},
+                            {"node", agent_->node()},
+                            {"stream", "sea"},
+                            {"name__tag", "a"},
+                            {"node__tag", "b"},
+                            {"device", "c"},
+                            {"time", "d"},
+                            {"tag__a_b__de0e45c6a1", "e"},
+                            {"a_b", "f"},
+                            {"tag__1__40de0bfc05", "g"},
+                            {"tag____name____ad42eadb30", "h"}}));
+  EXPECT_EQ(sink_metric(*gateway_, "refused_readings_total"), 0);
+}
+
+TEST_F(RemoteWriteSink, KnownSeriesGoOnWhileATagDiffersInEachReading) {
+  DUNLIN_START_ENGINE(server_);
+  start_fleet(server_.sink_keys() + "series_per_device = 10\n");
+  const auto flood = [&](int from) {
+    std::string lines;
+    for (int i = from; i < from + 100; ++i)
+      lines += "cars,lane=" + std::to_string(i % 2) + ",plate=" + std::to_string(i) + " n=1i\n";
+    return agent_->say(lines);
+  };
+  ASSERT_TRUE(agent_->say("cars,lane=bus n=1i" + at(0)) && await_metric("readings_total", 1));
+  ASSERT_TRUE(flood(0) && await_metric("refused_readings_total", 92));
+  EXPECT_THAT(gateway_->dunlin({"status"}).text,
+              testing::HasSubstr("the stream cars of north, whose tag plate has the most values"));
+  ASSERT_EQ(gateway_->stop(), 0);
+  DUNLIN_ASSERT_OK(gateway_->start());
+  ASSERT_TRUE(flood(100) && await_metric("refused_readings_total", 100));
+  ASSERT_TRUE(agent_->say("cars,lane=bus n=2i" + at(1) + "air,room=hall n=3i" + at(1)));
+  EXPECT_SOON(values("dunlin_reading{lane='bus'}") + values("dunlin_reading{room='hall'}"),
+              "1 2 3 ");
+  EXPECT_EQ(server_.series("dunlin_reading").size(), 10U);
+}
+
+TEST_F(RemoteWriteSink, VictoriaMetricsKeepsSeriesApartThatDifferInTheirFortiethTag) {
+  server_.options = {"victoria-metrics"};
+  DUNLIN_START_ENGINE(server_);
+  start_fleet(server_.sink_keys());
+  std::string series = "air";
+  for (int i = 10; i < 49; ++i) series += ",t" + std::to_string(i) + "=v";
+  ASSERT_TRUE(agent_->say(series + ",z=a n=0i" + at(-60) + series + ",z=b n=1i" + at(-60)));
+  EXPECT_SOON(values("dunlin_reading{t10='v',more__tags=~'.*z.:.a.*'}") +
+                  values("dunlin_reading{t10='v',more__tags=~'.*z.:.b.*'}"),
+              "0 1 ");
+}
+
 TEST_F(RemoteWriteSink, RefusesOnlyTheBadSamplesAndBoundsTheSeriesOfADevice) {
   DUNLIN_START_ENGINE(server_);
   start_fleet(server_.sink_keys() + "series_per_device = 4\n");

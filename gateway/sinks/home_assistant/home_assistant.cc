@@ -12,6 +12,7 @@
 #include "common/query/aggregate.h"
 #include "common/security/keys.h"
 #include "gateway/sinks/output.h"
+#include "gateway/sinks/series_limit.h"
 
 namespace dunlin::gateway {
 
@@ -20,6 +21,7 @@ namespace {
 constexpr std::size_t kEntitiesMax = 20'000;
 constexpr std::size_t kUnconfirmedMax = 100;  // brokers drop messages when their queue is full
 constexpr std::size_t kStateTextMax = 255;    // Home Assistant refuses longer states
+constexpr std::size_t kTagsInNameMax = 200;
 constexpr std::string_view kStateStart = R"({"time":)";
 
 struct HomeUnit {
@@ -43,24 +45,42 @@ constexpr HomeUnit kHomeUnits[] = {
     // clang-format on
 };
 
-// One field of one device.
+// One field of one series.
 struct Entity {
   UtcMicros time = 0;
   std::string state, config_topic, config;
+  Field field = {};              // the field that `config` describes
+  std::string device_name = {};  // the name that `config` has
 };
+
+// The readings of a block that have the same tags.
+struct SeriesRows {
+  Tags tags;
+  std::vector<std::size_t> rows = {};
+};
+
+// Returns the series of a block in the order of their first readings.
+std::vector<SeriesRows> series_in(const Block& block) {
+  std::vector<SeriesRows> all;
+  std::map<Tags, std::size_t> positions;
+  for (std::size_t at = block.part.begin; at < block.part.end; ++at) {
+    const auto [found, added] = positions.try_emplace(block.tags(at), all.size());
+    if (added) all.push_back({found->first});
+    all[found->second].rows.push_back(at);
+  }
+  return all;
+}
 
 struct HomeOptions {
   TransportOptions broker;
   std::string prefix, topic;
-  std::size_t entities_per_device;
   Duration timeout;
-  // The entities outlive a connection, so that we can publish them again if the broker has lost its
-  // retained messages. Only the sink's thread uses them.
-  struct Known {
-    std::map<std::string, Entity> entities;  // by the topic of their state
-    std::map<std::string, std::size_t> count_of_device;
-  };
-  std::shared_ptr<Known> known = std::make_shared<Known>();
+  // The next two members outlive a connection, and only the sink's thread uses them.
+  std::shared_ptr<SeriesLimit> limit;
+  // The entities by the topic of their state. We publish them again if the broker has lost its
+  // retained messages.
+  using Entities = std::map<std::string, Entity>;
+  std::shared_ptr<Entities> entities = std::make_shared<Entities>();
 };
 
 std::string home_json(const nlohmann::ordered_json& json) {
@@ -101,53 +121,71 @@ void describe_number(const Field& field, nlohmann::ordered_json& config) {
 class HomeAssistant final : public Output, private TransportEvents {
  public:
   HomeAssistant(const HomeOptions& options, const OutputUser& user)
-      : options_(options), stop_(user.stop), status_topic_(options.topic + "/status") {}
+      : options_(options),
+        stop_(user.stop),
+        folder_(user.folder),
+        status_topic_(options.topic + "/status") {}
   ~HomeAssistant() override {
-    if (transport_) transport_->stop(false);
+    if (!transport_) return;
+    transport_->stop(false);
+    options_.limit->save();
   }
 
   Result<Heartbeat> heartbeat(bool) override {
     if (!transport_) DUNLIN_TRY(connect());
     DUNLIN_TRY(flush());
-    return Heartbeat{};
+    return Heartbeat{.problem = options_.limit->maintain(folder_, utc_now())};
   }
 
   Result<Refused> write(const Batch& batch) override {
     Refused refused;
     const UtcMicros latest = utc_now() + kClockLeadMax;
     for (const auto& [stream, blocks] : batch.streams) {
-      // Go backwards. The newest readings are usually last, and the older ones are then skipped
-      // cheaply.
-      for (auto block = blocks.rbegin(); block != blocks.rend(); ++block) {
-        bool fits = true;
-        for (std::size_t i = 0; i < block->fields().size() && block->values(i) != nullptr; ++i)
-          fits &= take_newest(*block, i, latest);
-        for (std::size_t at = block->part.begin; at < block->part.end; ++at) {
-          if (fits && block->part.time(at).value_or(INT64_MAX) <= latest) continue;
-          refused.add(*block, 1,
-                      fits ? "the time of a reading is unknown or in the future"
-                           : "there are too many entities; set streams, or entities_per_device");
-        }
+      for (const Block& block : blocks) {
+        for (const SeriesRows& series : series_in(block)) take(block, series, latest, refused);
       }
     }
+    if (const std::string crowded = options_.limit->take_refusals(); !crowded.empty())
+      refused.reason = "there are too many entities in " + crowded +
+                       "; make such a tag a field, set streams, or raise entities_per_device";
     DUNLIN_TRY(flush());
     return refused;
   }
 
  private:
-  // Updates a field's entity with the newest value in the block. Returns false if the field needs a
-  // new entity, but a limit on the number of entities is reached.
-  bool take_newest(const Block& block, std::size_t index, UtcMicros latest) {
+  void take(const Block& block, const SeriesRows& series, UtcMicros latest, Refused& refused) {
+    const std::string begin = options_.topic + "/" + block.log->node + "/" +
+                              identifier(block.part.columns->shape->stream->name) + "/";
+    const std::string end =
+        series.tags.empty() ? ""
+                            : "/" + to_hex(sha256(as_bytes(tags_json(series.tags)))).substr(0, 16);
+    bool fits = true;
+    for (std::size_t i = 0; i < block.fields().size() && block.values(i) != nullptr; ++i) {
+      const Field& field = block.fields()[i];
+      if (field.type != FieldType::tag)
+        fits &= take_newest(block, series, i, begin + identifier(field.name) + end, latest);
+    }
+    for (const std::size_t at : series.rows) {
+      if (fits && block.part.time(at).value_or(INT64_MAX) <= latest) continue;
+      refused.add(block, 1,
+                  fits ? "the time of a reading is unknown or in the future"
+                       : "there are too many entities");
+    }
+  }
+
+  // Updates a field's entity with the newest value of the series. Returns false if the field needs
+  // a new entity, but a limit on the number of entities is reached.
+  bool take_newest(const Block& block, const SeriesRows& series, std::size_t index,
+                   const std::string& topic, UtcMicros latest) {
     const Field& field = block.fields()[index];
-    const std::string& node = block.log->node;
-    const std::string topic = options_.topic + "/" + node + "/" +
-                              identifier(block.part.columns->shape->stream->name) + "/" +
-                              identifier(field.name);
-    auto& [entities, count_of_device] = *options_.known;
+    HomeOptions::Entities& entities = *options_.entities;
     const auto known = entities.find(topic);
     UtcMicros newest = known == entities.end() ? 0 : known->second.time;
     nlohmann::ordered_json value;
-    for (std::size_t at = block.part.end; at-- > block.part.begin;) {
+    // Go backwards. The newest readings are usually last, and the older ones are then skipped
+    // cheaply.
+    for (std::size_t i = series.rows.size(); i-- > 0;) {
+      const std::size_t at = series.rows[i];
       const UtcMicros time = block.part.time(at).value_or(0);
       if (time <= newest || time > latest) continue;
       auto found = home_value(query::value_of(*block.values(index), at, field), field.type);
@@ -157,25 +195,27 @@ class HomeAssistant final : public Output, private TransportEvents {
       }
     }
     if (value.is_null()) return true;
-    if (known == entities.end()) {
-      if (count_of_device[node] >= options_.entities_per_device || entities.size() >= kEntitiesMax)
-        return false;
-      count_of_device[node] += 1;
-    }
+    if (known == entities.end() &&
+        !options_.limit->admit(*block.log, block.part.columns->shape->stream->name, series.tags,
+                               topic.substr(options_.topic.size())))
+      return false;
     Entity& entity = entities[topic];
     entity.time = newest;
     entity.state = home_json({{"time", newest}, {"value", value}});
-    describe(block, field, topic, entity);
+    if (entity.config.empty() || entity.field != field || entity.device_name != block.log->name)
+      describe(block, series.tags, field, topic, entity);
     return true;
   }
 
-  void describe(const Block& block, const Field& field, const std::string& topic,
+  void describe(const Block& block, const Tags& tags, const Field& field, const std::string& topic,
                 Entity& entity) const {
     const std::string& node = block.log->node;
     const std::string id =
         node + "_" + to_hex(sha256(as_bytes(topic.substr(options_.topic.size())))).substr(0, 16);
+    std::string name = block.part.columns->shape->stream->name + " " + field.name;
+    if (!tags.empty()) name += " (" + tags_text(tags).substr(0, kTagsInNameMax) + ")";
     nlohmann::ordered_json config{
-        {"name", block.part.columns->shape->stream->name + " " + field.name},
+        {"name", name},
         {"unique_id", "dunlin_" + id},
         {"state_topic", topic},
         {"value_template", "{{ value_json.value }}"},
@@ -186,6 +226,8 @@ class HomeAssistant final : public Output, private TransportEvents {
         {"origin", {{"name", "Dunlin"}}}};
     const bool binary = field.type == FieldType::boolean;
     if (!binary && field.type != FieldType::text) describe_number(field, config);
+    entity.field = field;
+    entity.device_name = block.log->name;
     entity.config = home_json(config);
     entity.config_topic =
         options_.prefix + (binary ? "/binary_sensor" : "/sensor") + "/dunlin/" + id + "/config";
@@ -210,7 +252,7 @@ class HomeAssistant final : public Output, private TransportEvents {
     // gateway's last will sets the shared status to "offline".
     if (must_announce()) DUNLIN_TRY(publish(status_topic_, "online"));
     DUNLIN_TRY(await_echoes(0));
-    for (const auto& [topic, entity] : options_.known->entities) {
+    for (const auto& [topic, entity] : *options_.entities) {
       Entity& sent = configs_sent_[topic];
       if (sent.config != entity.config || sent.config_topic != entity.config_topic) {
         // A field that changes to or from boolean becomes another kind of entity. Remove the old
@@ -284,7 +326,7 @@ class HomeAssistant final : public Output, private TransportEvents {
 
   const HomeOptions options_;
   const std::stop_token stop_;
-  const std::string status_topic_;
+  const std::string folder_, status_topic_;
   const std::string no_echo_ =
       "messages do not come back from the broker; let the gateway write "
       "and read " +
@@ -309,12 +351,14 @@ OutputConfig read_home_assistant(config::Table& table, Duration timeout) {
       table.add_error(key, "should be a topic without wildcards");
     return text;
   };
-  HomeOptions options{
-      {.url = table.required_text("url")},
-      topic("discovery_prefix", "homeassistant"),
-      topic("topic", "dunlin/home"),
-      static_cast<std::size_t>(table.integer("entities_per_device", 200, 1, kEntitiesMax)),
-      timeout};
+  HomeOptions options{{.url = table.required_text("url")},
+                      topic("discovery_prefix", "homeassistant"),
+                      topic("topic", "dunlin/home"),
+                      timeout,
+                      std::make_shared<SeriesLimit>(
+                          SeriesLimit::Limits{.per_device = static_cast<std::size_t>(table.integer(
+                                                  "entities_per_device", 1000, 1, kEntitiesMax)),
+                                              .total = kEntitiesMax})};
   options.broker.plain = table.boolean("plain", false);
   options.broker.client_id = "dunlin-home";
   daemon::read_broker_access(table, options.broker);

@@ -31,9 +31,14 @@ class RemoteWrite final : public Output {
     if (options.query) markers_.emplace(*options.query, user, options.settle, *options.blind);
     if (options.query) sharing_.emplace(*options.query, user);
   }
+  ~RemoteWrite() override {
+    // A connection that only reads belongs to another thread, and has written no marker.
+    if (last_marker_ != 0) options_.limit->save();
+  }
 
   Result<Heartbeat> heartbeat(bool) override {
-    Heartbeat heartbeat{others_};
+    Heartbeat heartbeat{.others = others_,
+                        .problem = options_.limit->maintain(user_.folder, utc_now())};
     const std::int64_t now = utc_now() / 1'000'000;
     if (now <= last_marker_) return heartbeat;
     if (markers_) {
@@ -67,6 +72,7 @@ class RemoteWrite final : public Output {
   Result<Refused> write(const Batch& batch) override {
     const UtcMicros now = utc_now();
     Samples samples(batch, *options_.limit, {now, now - options_.late_after.count()});
+    const std::string crowded = options_.limit->take_refusals();
     for (std::span<Sample> rest = samples.all(); !rest.empty();) {
       const std::size_t size = std::min(rest.size(), kSamplesInRequestMax);
       requests_left_ = kSearchRequestsMax;
@@ -76,7 +82,11 @@ class RemoteWrite final : public Output {
     if (markers_)
       markers_->entries_written(std::max(utc_now() / 1'000'000, last_marker_) + 1, batch.entries);
     if (sharing_) sharing_->written(batch.entries);
-    return samples.refused();
+    Refused refused = samples.refused();
+    if (!crowded.empty())
+      refused.reason = "there are too many series in " + crowded +
+                       "; make such a tag a field, or raise series_per_device or series_max";
+    return refused;
   }
 
   Result<void> erase(const Entries& entries) override {
@@ -155,11 +165,13 @@ OutputConfig read_prometheus(config::Table& table, Duration timeout) {
   const auto count = [&](const char* key, std::int64_t fallback) {
     return static_cast<std::size_t>(table.integer(key, fallback, 1, 1'000'000'000));
   };
-  remote_write::Options options{
-      RemoteServer(table, "http", timeout), std::nullopt, read_settle(table),
-      table.duration("late_after", std::chrono::minutes(5)),
-      std::make_shared<remote_write::SeriesLimit>(count("series_per_device", 1000),
-                                                  count("series_max", 1'000'000))};
+  remote_write::Options options{RemoteServer(table, "http", timeout), std::nullopt,
+                                read_settle(table),
+                                table.duration("late_after", std::chrono::minutes(5)),
+                                std::make_shared<SeriesLimit>(SeriesLimit::Limits{
+                                    .per_device = count("series_per_device", 20'000),
+                                    .total = count("series_max", 1'000'000),
+                                    .idle_days = 7})};
   if (table.has("query")) {
     config::Table query = table.table("query");
     options.query.emplace(query, "http", timeout);

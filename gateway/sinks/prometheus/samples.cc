@@ -8,12 +8,24 @@
 
 #include "common/base/utf8.h"
 #include "common/codec/varint.h"
+#include "common/formats/format_table.h"
 #include "common/query/aggregate.h"
 #include "gateway/sinks/output.h"
 
 namespace dunlin::gateway::remote_write {
 
 namespace {
+
+// VictoriaMetrics silently drops the labels after the 30th, which would merge series. So the tags
+// beyond this number share one label.
+constexpr std::size_t kTagLabelsMax = 23;
+constexpr std::size_t kTagBytesMax = 2048;  // of all names and values of a reading's tags
+
+std::size_t bytes_of_tags(const Tags& tags) {
+  std::size_t bytes = 0;
+  for (const auto& [key, value] : tags) bytes += key.size() + value.size();
+  return bytes;
+}
 
 // Appends a field of Protocol Buffers that has a length: a text or a nested message.
 void append_field(std::string& out, int number, std::string_view bytes) {
@@ -69,14 +81,15 @@ std::string encode_request(std::span<const Sample> samples) {
   return body;
 }
 
-bool SeriesLimit::admit(const NodeId& device, const std::string& labels) {
-  std::set<std::size_t>& known = hashes_[device];
-  const std::size_t hash = std::hash<std::string>()(labels);
-  if (known.contains(hash)) return true;
-  if (known.size() >= per_device_ || left_ == 0) return false;
-  known.insert(hash);
-  left_ -= 1;
-  return true;
+std::string label_of_tag(const std::string& tag) {
+  constexpr std::string_view kTaken[] = {"node", "name", "stream", "field", "unit"};
+  if (std::ranges::count(kTaken, std::string_view(tag)) > 0) return tag + "__tag";
+  const auto is_digit = [](char c) { return c >= '0' && c <= '9'; };
+  if (identifier(tag) == tag && !is_digit(tag[0]) && tag.find('-') == tag.npos) return tag;
+  // For a name with "__", identifier() appends a hash.
+  std::string label = identifier("tag__" + tag);
+  std::ranges::replace(label, '-', '_');
+  return label;
 }
 
 Samples::Samples(const Batch& batch, SeriesLimit& limit, Times times)
@@ -100,10 +113,8 @@ void Samples::refuse(std::size_t reading, std::string_view reason) {
   if (refused_.insert(reading).second) refusals_.add(*readings_[reading], 1, reason);
 }
 
-const std::string* Samples::series_of(const Block& block, const Field* field) {
+const std::string* Samples::series_of(const Block& block, const Tags& tags, const Field* field) {
   const query::Catalog::Shape* const shape = block.part.columns->shape;
-  const auto [found, added] = found_.try_emplace({block.log, shape, field}, nullptr);
-  if (!added) return found->second;
   const std::string author = block.log->log.node.to_string();
   std::map<std::string_view, std::string_view> labels{
       {"__name__", field != nullptr ? "dunlin_reading" : "dunlin_reading_late"},
@@ -114,10 +125,19 @@ const std::string* Samples::series_of(const Block& block, const Field* field) {
     labels["field"] = field->name;
     labels["unit"] = field->unit;
   }
+  Tags tag_labels, further;
+  for (const auto& [key, value] : tags) {
+    if (tag_labels.size() < kTagLabelsMax) {
+      tag_labels.emplace_back(label_of_tag(key), value);
+    } else {
+      further.emplace_back(key, value);
+    }
+  }
+  if (!further.empty()) tag_labels.emplace_back("more__tags", tags_json(further));
+  for (const auto& [label, value] : tag_labels) labels[label] = value;
   std::string encoded = encode_labels(labels);
-  if (limit_.admit(block.log->log.node, encoded))
-    found->second = &*series_.insert(std::move(encoded)).first;
-  return found->second;
+  if (!limit_.admit(*block.log, shape->stream->name, tags, encoded)) return nullptr;
+  return &*series_.insert(std::move(encoded)).first;
 }
 
 void Samples::add(const Block& block) {
@@ -132,19 +152,33 @@ void Samples::add(const Block& block) {
              "the time of a reading is unknown or in the future; check the device's clock");
       continue;
     }
+    const Tags tags = block.tags(at);
+    if (bytes_of_tags(tags) > kTagBytesMax) {
+      refuse(reading, "the tags of a reading of the stream " +
+                          query::printable(block.part.columns->shape->stream->name) +
+                          " have more than 2048 bytes");
+      continue;
+    }
+    const std::vector<Field>& fields = block.fields();
+    Labels& known = found_[{block.log, block.part.columns->shape, tags}];
+    known.resize(fields.size() + 1);
+    const auto labels_of = [&](std::size_t i) {
+      if (!known[i]) known[i] = series_of(block, tags, i < fields.size() ? &fields[i] : nullptr);
+      return *known[i];
+    };
     const std::size_t before = samples_.size();
-    for (std::size_t i = 0; i < block.fields().size() && block.values(i) != nullptr; ++i) {
-      const Field& field = block.fields()[i];
-      const auto value = sample_value(query::value_of(*block.values(i), at, field));
+    for (std::size_t i = 0; i < fields.size() && block.values(i) != nullptr; ++i) {
+      if (fields[i].type == FieldType::tag) continue;
+      const auto value = sample_value(query::value_of(*block.values(i), at, fields[i]));
       if (!value) continue;
-      if (const std::string* const series = series_of(block, &field)) {
+      if (const std::string* const series = labels_of(i)) {
         samples_.push_back({series, time / 1000, *value, reading});
       } else {
-        refuse(reading, "there are too many series; raise series_per_device or series_max");
+        refuse(reading, "there are too many series");
       }
     }
     if (time >= times_.late_before || samples_.size() == before) continue;
-    if (const std::string* const series = series_of(block, nullptr))
+    if (const std::string* const series = labels_of(fields.size()))
       samples_.push_back({series, time / 1000, 1, reading});
   }
 }

@@ -4,11 +4,16 @@
 #include <span>
 
 #include "gateway/sinks/output.h"
+#include "gateway/sinks/series_limit.h"
 
 namespace dunlin::gateway::remote_write {
 
 // Encodes the labels of a series, and leaves out empty ones.
 std::string encode_labels(const std::map<std::string_view, std::string_view>& labels);
+
+// Returns the name of a tag's label. The name is valid, and differs from the labels of other tags
+// and from those that each reading has.
+std::string label_of_tag(const std::string& tag);
 
 struct Sample {
   // The series' labels, as encode_labels() returns them. All samples of a series must point to the
@@ -20,19 +25,6 @@ struct Sample {
 };
 // Returns the body of a request of Prometheus's remote write protocol 1.0.
 std::string encode_request(std::span<const Sample> samples);
-
-// Admits a bounded number of series, so that a device cannot exhaust the server's memory.
-class SeriesLimit {
- public:
-  SeriesLimit(std::size_t per_device, std::size_t total) : per_device_(per_device), left_(total) {}
-  // Returns whether the series was admitted before, or is admitted now.
-  bool admit(const NodeId& device, const std::string& labels);
-
- private:
-  const std::size_t per_device_;
-  std::size_t left_;
-  std::map<NodeId, std::set<std::size_t>> hashes_;
-};
 
 // The samples of a batch, ordered by series and time.
 class Samples {
@@ -51,15 +43,18 @@ class Samples {
   Output::Refused refused() const { return refusals_; }
 
  private:
+  // The encoded labels for the readings with one set of tags: of each field of their schema, and
+  // then of dunlin_reading_late. Empty until the first sample; null if SeriesLimit has refused it.
+  using Labels = std::vector<std::optional<const std::string*>>;
   // Returns the encoded labels of a field's series, or null if SeriesLimit does not admit the
-  // series. If `field` is null, returns the labels of the stream's series dunlin_reading_late.
-  const std::string* series_of(const Block& block, const Field* field);
+  // series. If `field` is null, returns the labels of the series dunlin_reading_late.
+  const std::string* series_of(const Block& block, const Tags& tags, const Field* field);
   void add(const Block& block);
 
   SeriesLimit& limit_;
   const Times times_;
   std::set<std::string> series_;
-  std::map<std::tuple<const void*, const void*, const Field*>, const std::string*> found_;
+  std::map<std::tuple<const void*, const void*, Tags>, Labels> found_;  // by log, schema and tags
   std::vector<Sample> samples_;
   std::vector<const Block*> readings_;  // the block of each reading
   std::set<std::size_t> refused_;
