@@ -115,6 +115,25 @@ TEST_F(FilesSink, WritesLineProtocolWithZstdIntoItsOwnFolder) {
   EXPECT_EQ(exported("--format line --compression zstd | zstdcat"), first + second);
 }
 
+TEST_F(FilesSink, WritesTagsAsExportDoes) {
+  start_fleet(folder_.sink_keys() + "[[sink]]\nname = \"lines\"\ntype = \"files\"\n" +
+              "interval = \"50ms\"\nformat = \"line\"\nfolder = \"" + folder_.path + "/lines\"\n");
+  ASSERT_TRUE(agent_->say("air,room=a\\ b,name=x,device=d n=1i 1780272000000000\n"));
+  EXPECT_SOON(folder_.sh("zcat stream_air/* | wc -l"), "2\n");
+  Member& south = fleet_->add_agent("south");
+  DUNLIN_ASSERT_OK(fleet_->start());
+  ASSERT_TRUE(south.say("air room=\"text\",n=2i 1780272001000000\n"));
+  const std::string csv =
+      "time,device_name,device,name,room,n\r\n"
+      "2026-06-01T00:00:00.000000Z,north,d,x,a b,1\r\n"
+      "2026-06-01T00:00:01.000000Z,south,,,text,2\r\n";
+  EXPECT_SOON(folder_.sh("zcat stream_air/*"), csv);
+  EXPECT_EQ(exported(""), csv);
+  EXPECT_SOON(folder_.sh("zcat lines/stream_air/*"),
+              "air,device_name=north,device=d,name=x,room=a\\ b n=1i 1780272000000000000\n"
+              "air,device_name=south room=\"text\",n=2i 1780272001000000000\n");
+}
+
 TEST_F(FilesSink, WritesFieldsBeyondTheColumnsOfTheStream) {
   start_fleet(folder_.sink_keys());
   for (int i = 0; i < 4; ++i) fleet_->add_agent("device-" + std::to_string(i));

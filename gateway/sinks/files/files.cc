@@ -38,8 +38,16 @@ struct FilesOptions {
   }
 };
 
-// Returns the fields that any device has declared for a stream, in the order of its SQL columns.
-// Fields with several types count as doubles, as they do in `dunlin export`.
+// Moves the tags before the fields and sorts them by name, as `dunlin export` does.
+std::vector<Field> with_tags_first(std::vector<Field> fields) {
+  const auto is_tag = [](const Field& field) { return field.type == FieldType::tag; };
+  const auto others = std::stable_partition(fields.begin(), fields.end(), is_tag);
+  std::ranges::sort(fields.begin(), others, {}, &Field::name);
+  return fields;
+}
+
+// Returns the tags and fields that any device has declared for a stream. As in `dunlin export`, a
+// name counts as a tag if it is one in any version, and a field with several types as a double.
 std::vector<Field> declared_fields(const query::Catalog& catalog, const std::string& stream) {
   std::set<const query::Catalog::Shape*> seen;
   std::map<std::size_t, Field> by_column;
@@ -50,20 +58,21 @@ std::vector<Field> declared_fields(const query::Catalog& catalog, const std::str
         if (shape->field_at(column) < 0) continue;
         const Field& field = shape->fields[static_cast<std::size_t>(shape->field_at(column))];
         Field& known = by_column.try_emplace(column, field).first->second;
-        if (known.type != field.type) known.type = FieldType::float64;
+        if (known.type == field.type || known.type == FieldType::tag) continue;
+        known.type = field.type == FieldType::tag ? FieldType::tag : FieldType::float64;
       }
     }
   }
   std::vector<Field> fields;
   for (auto& [column, field] : by_column) fields.push_back(std::move(field));
-  return fields;
+  return with_tags_first(std::move(fields));
 }
 
-// Returns each field of a schema once.
+// Returns each tag and field of a schema once.
 std::vector<Field> distinct_fields(std::vector<Field> fields) {
   std::set<std::string> seen;
   std::erase_if(fields, [&](const Field& field) { return !seen.insert(field.name).second; });
-  return fields;
+  return with_tags_first(std::move(fields));
 }
 
 // Returns the date that names a reading's file. Readings without a time, from before 2000, or from
@@ -279,7 +288,9 @@ class Files final : public Output {
         const std::optional<UtcMicros> time = block.part.time(at);
         query::Reading reading{time ? query::Value(*time) : query::Value(), stream, block.log->node,
                                block.log->name};
+        reading.tags = block.tags(at);
         for (std::size_t i = 0; i < block.fields().size() && block.values(i) != nullptr; ++i) {
+          if (block.fields()[i].type == FieldType::tag) continue;
           query::Value value = query::value_of(*block.values(i), at, block.fields()[i]);
           if (!std::holds_alternative<std::monostate>(value))
             reading.fields.emplace_back(block.fields()[i].name, std::move(value));
