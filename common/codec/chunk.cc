@@ -2,6 +2,8 @@
 
 #include <zstd.h>
 
+#include <algorithm>
+
 #include "common/base/owned.h"
 #include "common/codec/columns.h"
 #include "common/codec/segment_codec.h"
@@ -15,14 +17,53 @@ namespace {
 constexpr std::uint64_t kColumnBytesMax = 64 << 20;
 constexpr std::size_t kCompressedColumnMin = 160;
 
+// A column's head is its size times 4, plus these flags.
+constexpr std::uint64_t kCompressedFlag = 1, kScaledFlag = 2;
+constexpr std::array<double, 10> kScales = {1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9};
+
+std::int64_t unscaled_bits(std::int64_t mantissa, std::size_t decimals) {
+  return std::bit_cast<std::int64_t>(static_cast<double>(mantissa) / kScales[decimals]);
+}
+
+// Returns the integer that gives exactly these bits when it is divided by 10^decimals.
+std::optional<std::int64_t> scaled_real(std::int64_t bits, std::size_t decimals) {
+  const double scaled = std::bit_cast<double>(bits) * kScales[decimals];
+  if (!(scaled > -1e15 && scaled < 1e15)) return std::nullopt;
+  const auto mantissa = static_cast<std::int64_t>(scaled + (scaled < 0 ? -0.5 : 0.5));
+  return unscaled_bits(mantissa, decimals) == bits ? std::optional(mantissa) : std::nullopt;
+}
+
+// Most doubles of sensors have only a few decimals, and then take far fewer bits as integers. If a
+// column has such doubles and no integers, turns them into integers and returns their decimals.
+std::optional<std::size_t> scale_reals(CellColumn& cells) {
+  if (cells.reals.empty() || !cells.integers.empty()) return std::nullopt;
+  for (std::size_t decimals = 0; decimals < kScales.size(); ++decimals) {
+    for (const std::int64_t bits : cells.reals) {
+      const std::optional<std::int64_t> mantissa = scaled_real(bits, decimals);
+      if (!mantissa) break;
+      cells.integers.push_back(*mantissa);
+    }
+    if (cells.integers.size() == cells.reals.size()) {
+      cells.reals.clear();
+      std::ranges::replace(cells.tags, CellTag::real, CellTag::integer);
+      return decimals;
+    }
+    cells.integers.clear();
+  }
+  return std::nullopt;
+}
+
 // Each column is compressed alone, so that a query inflates only the columns that it reads.
-void append_column(const CellColumn& cells, std::size_t rows, Bytes& out) {
+void append_column(CellColumn& cells, std::size_t rows, Bytes& out) {
+  const std::optional<std::size_t> decimals = scale_reals(cells);
   const EncodedColumns plain = encode_cells(cells, rows);
   Bytes packed;
   if (plain.bytes.size() >= kCompressedColumnMin) packed = compress_columns(plain);
   const bool compressed = !packed.empty() && packed.size() < plain.bytes.size() / 16 * 15;
   const Bytes& bytes = compressed ? packed : plain.bytes;
-  append_varint(out, bytes.size() * 2 + (compressed ? 1 : 0));
+  const std::uint64_t size = bytes.size() + (decimals ? 1 : 0);
+  append_varint(out, size * 4 + (compressed ? kCompressedFlag : 0) + (decimals ? kScaledFlag : 0));
+  if (decimals) out.push_back(static_cast<std::uint8_t>(*decimals));
   out.insert(out.end(), bytes.begin(), bytes.end());
 }
 
@@ -51,8 +92,13 @@ Result<ChunkReader> ChunkReader::open(ByteView chunk) {
 
 Result<void> ChunkReader::field(CellColumn& out, Bytes& buffer) {
   DUNLIN_ASSIGN(const std::uint64_t head, in_.varint());
-  DUNLIN_ASSIGN(ByteView bytes, in_.bytes(head / 2));
-  if (head % 2 == 1) {
+  DUNLIN_ASSIGN(ByteView bytes, in_.bytes(head / 4));
+  const bool scaled = (head & kScaledFlag) != 0;
+  if (scaled && (bytes.empty() || bytes[0] >= kScales.size()))
+    return in_.error(Errc::malformed, "decimals of a column");
+  const std::size_t decimals = scaled ? bytes[0] : 0;
+  bytes = bytes.subspan(scaled ? 1 : 0);
+  if ((head & kCompressedFlag) != 0) {
     thread_local const Owned<ZSTD_DCtx, ZSTD_freeDCtx> context(ZSTD_createDCtx());
     const std::uint64_t size = ZSTD_getFrameContentSize(bytes.data(), bytes.size());
     if (size > kColumnBytesMax) return in_.error(Errc::malformed, "size of a column");
@@ -64,6 +110,12 @@ Result<void> ChunkReader::field(CellColumn& out, Bytes& buffer) {
   }
   ColumnReader column = ColumnReader::of_field(bytes);
   DUNLIN_TRY(column.field(rows_, out));
+  if (!scaled) return column.end();
+  if (!out.reals.empty()) return in_.error(Errc::malformed, "reals in a scaled column");
+  out.reals.swap(out.integers);
+  for (std::int64_t& value : out.reals) value = unscaled_bits(value, decimals);
+  if (out.only == CellTag::integer) out.only = CellTag::real;
+  std::ranges::replace(out.tags, CellTag::integer, CellTag::real);
   return column.end();
 }
 
@@ -79,7 +131,7 @@ Result<void> ChunkReader::integers(IntColumn& out) {
 
 Result<void> ChunkReader::skip() {
   DUNLIN_ASSIGN(const std::uint64_t head, in_.varint());
-  DUNLIN_TRY(in_.bytes(head / 2));
+  DUNLIN_TRY(in_.bytes(head / 4));
   return {};
 }
 

@@ -51,7 +51,7 @@ DataFormat line_protocol_format(config::Table& table, Source) {
                              : name == "ms" ? TimeUnit::millis
                              : name == "s"  ? TimeUnit::seconds
                                             : TimeUnit::by_size;
-  const auto decimals = static_cast<std::uint8_t>(table.integer("decimals", 0, 0, 9));
+  const auto decimals = static_cast<std::uint8_t>(table.integer("decimals", 6, 0, 9));
   return {parsers_of<LineProtocolParser>(precision, decimals), true, false, {name}};
 }
 

@@ -78,20 +78,19 @@ Result<Readings> stored_readings(const std::string& path, const NodeId& node,
     if (!place.empty()) ++found[std::exchange(reading, {})];
   };
   const std::string sql =
-      "SELECT epoch, seq, row, time, field, value, * FROM samples WHERE stream = '" + stream +
+      "SELECT epoch, seq, tags, time, field, value FROM samples WHERE stream = '" + stream +
       "' AND node = '" + node.to_string() + "' AND time BETWEEN " + std::to_string(times.front()) +
       " AND " + std::to_string(times.back());
   const auto take = [&](const query::Table& part) -> Result<void> {
     if (stop.stop_requested()) return {Errc::closed, "the program is stopping"};
-    const auto tags_at =
-        static_cast<std::size_t>(std::ranges::find(part.columns, "tags") - part.columns.begin());
     for (const std::vector<query::Value>& row : part.rows) {
       if (!std::ranges::binary_search(times, std::get<std::int64_t>(row[3]))) continue;
-      if (!std::equal(place.begin(), place.end(), row.begin(), row.begin() + 3)) {
+      // Each reading lists all its fields, so the next one begins when the first field returns.
+      if (place.empty() || !std::equal(row.begin(), row.begin() + 4, place.begin()) || row[4] == place[4]) {
         end_reading();
-        place.assign(row.begin(), row.begin() + 3);
+        place.assign(row.begin(), row.begin() + 5);
         reading.first = std::get<std::int64_t>(row[3]);
-        if (tags_at < row.size()) DUNLIN_TRY(add_tags(row[tags_at], reading.second));
+        DUNLIN_TRY(add_tags(row[2], reading.second));
       }
       std::string value = text_of(row[5]);
       if (!value.empty()) reading.second[std::get<std::string>(row[4])] = std::move(value);

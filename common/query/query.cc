@@ -563,7 +563,7 @@ Result<Table> Reader::series(const SeriesRequest& request, const QueryLimits& li
   (void)impl_->read_replacements();  // as in query()
   DUNLIN_TRY(impl_->begin_current());
   impl_->start_clock(limits);
-  Result<Table> table = series_table(impl_->context, request);
+  Result<Table> table = series_table(impl_->context, request, limits.rows_max);
   impl_->end();
   if (impl_->stop.stop_requested()) return {Errc::closed, "the program is stopping"};
   return table;

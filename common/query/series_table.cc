@@ -82,10 +82,12 @@ struct SeriesLine {
 
 // Adds the rows of one field of a series, and fills the gaps between them.
 Result<void> add_lines(const SeriesRequest& request, SeriesValues& series, std::size_t field,
-                       SeriesLine line, std::vector<SeriesLine>& out) {
+                       SeriesLine line, std::size_t lines_max, std::vector<SeriesLine>& out) {
   const auto add = [&]() -> Result<void> {
-    if (out.size() == kSeriesLinesMax)
-      return {Errc::too_large, "the result has more than a million lines; use a longer bucket"};
+    if (out.size() == lines_max) {
+      const std::string many = lines_max == kSeriesLinesMax ? "a million" : std::to_string(lines_max);
+      return {Errc::too_large, "the result has more than " + many + " lines; use a longer bucket"};
+    }
     out.push_back(line);
     return {};
   };
@@ -110,7 +112,7 @@ Result<void> add_lines(const SeriesRequest& request, SeriesValues& series, std::
   return {};
 }
 
-Result<std::vector<SeriesLine>> series_lines(SamplesContext& context, SeriesRequest request) {
+Result<std::vector<SeriesLine>> series_lines(SamplesContext& context, SeriesRequest request, std::size_t lines_max) {
   request.ends = request.ends || request.fill == SeriesRequest::Fill::previous;
   DUNLIN_ASSIGN(const ChosenFields fields,
                 choose_fields(*context.catalog, request.stream, request.fields));
@@ -122,7 +124,7 @@ Result<std::vector<SeriesLine>> series_lines(SamplesContext& context, SeriesRequ
     SeriesLine line{0, series->log, std::make_shared<std::string>(std::move(series->tags)), {}};
     for (std::size_t i = 0; i < fields.columns.size(); ++i) {
       line.field = fields.stream->columns[fields.columns[i]].name;
-      DUNLIN_TRY(add_lines(request, *series, i, line, lines));
+      DUNLIN_TRY(add_lines(request, *series, i, line, lines_max, lines));
     }
   }
   std::ranges::stable_sort(lines, {}, [](const SeriesLine& line) {
@@ -188,7 +190,7 @@ struct SeriesFunction {
     DUNLIN_ASSIGN(std::optional<SeriesRequest> query, query_of(plan, values));
     if (!query) return std::vector<Line>();
     query->ends = (used >> kFirst & 3) != 0;
-    return series_lines(context, *query);
+    return series_lines(context, *query, kSeriesLinesMax);
   }
 
   static void show(const Line& line, int column, const ShowValue& out) {
@@ -208,8 +210,20 @@ Result<std::int64_t> bucket_length(std::string_view text) {
           "'" + std::string(text) + "' is not a duration such as '15m' or '1h'"};
 }
 
-Result<Table> series_table(SamplesContext& context, const SeriesRequest& request) {
-  DUNLIN_ASSIGN(const std::vector<SeriesLine> lines, series_lines(context, request));
+Result<Table> series_table(SamplesContext& context, const SeriesRequest& request, std::size_t rows_max) {
+  // A misspelt tag would match nothing, or put all sensors into one group.
+  std::vector<std::string> tags = request.group_by.value_or(std::vector<std::string>());
+  for (const TagCondition& condition : request.where) tags.push_back(condition.key);
+  DUNLIN_ASSIGN(const ChosenFields all, choose_fields(*context.catalog, request.stream, {}));
+  for (const std::string& tag : tags) {
+    const auto column = std::ranges::find(all.stream->columns, tag, &Catalog::Column::name);
+    if (column == all.stream->columns.end() || !column->is_tag) {
+      return Error{Errc::invalid_argument,
+                   "the stream '" + request.stream + "' has no tag '" + tag + "'", kNoSuchStream};
+    }
+  }
+  DUNLIN_ASSIGN(const std::vector<SeriesLine> lines,
+                series_lines(context, request, std::min(rows_max, kSeriesLinesMax)));
   Table table{{"time", "node", "name", "field", "count", "mean", "min", "max", "sum", "first",
                "last", "tags"},
               {}};

@@ -56,12 +56,13 @@ Result<void> add_hours(Job& job, std::int64_t block) {
       after = select.integer(4);
     }
     if (fresh.empty()) return {};
-    DUNLIN_TRY(repeat(job, [&fresh](Connection& db) -> Result<bool> {
+    const auto write = [&fresh](Connection& db) -> Result<bool> {
       DUNLIN_ASSIGN(Statement update,
                     db.prepare("UPDATE log_chunks SET hours = ?2, part = 0 WHERE id = ?1"));
       for (const auto& [id, hours] : fresh) DUNLIN_TRY(update.run(id, hours));
       return false;
-    }));
+    };
+    DUNLIN_TRY(repeat(job, write));
   }
 }
 

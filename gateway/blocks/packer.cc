@@ -140,7 +140,7 @@ Result<void> Packer::work_on(const Catalog::Log& known, Log& log, bool all, bool
     DUNLIN_TRY(use_store_(compact, false));
   }
   std::optional<Error> failure;
-  DUNLIN_TRY(with_job(known, [&](Job& job) -> Result<void> {
+  const auto pack_and_merge = [&](Job& job) -> Result<void> {
     for (Loose loose{.arrived_by = counted_};;) {
       DUNLIN_ASSIGN(Statement count,
                     job.db.prepare("SELECT count(*) FROM series_index WHERE log = ?1", known.id));
@@ -169,7 +169,8 @@ Result<void> Packer::work_on(const Catalog::Log& known, Log& log, bool all, bool
       if (merged) DUNLIN_TRY(clean_up());
     }
     return {};
-  }));
+  };
+  DUNLIN_TRY(with_job(known, pack_and_merge));
   // What stays after a job for all segments cannot be packed, so it does not count.
   DUNLIN_ASSIGN(Statement left,
                 follower_.db().prepare("SELECT sum(readings), min(id) FROM segments"

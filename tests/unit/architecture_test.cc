@@ -197,6 +197,9 @@ struct Exception {
 const Exception kExceptions[] = {
     {"common/codec/segment_codec.cc", "thread_local const Owned<ZSTD_CCtx",
      "a scratch buffer of the compressor, expensive to make; its contents never reach the output"},
+    {"common/codec/chunk.cc", "thread_local const Owned<ZSTD_DCtx", "the same for decompressing"},
+    {"common/codec/chunk.cc", "double",
+     "chunks stay on their node, and scale a value only if that gives its bits again"},
     {"common/codec/columns.cc", "std::bit_cast<double>",
      "bits become a cell's value, nothing is computed"},
     {"common/codec/cbor.h", "void real(double value)", "a cell's value on its way into bits"},

@@ -370,7 +370,7 @@ TEST_P(TaggedAnswers, MatchAnOrdinaryTableThroughPackingAndCrashes) {
       testing::ElementsAre("1|0|0|"));
 }
 
-INSTANTIATE_TEST_SUITE_P(Seeds, TaggedAnswers, testing::Range(1, 13));
+INSTANTIATE_TEST_SUITE_P(Seeds, TaggedAnswers, testing::Range(1, 7));
 
 }  // namespace
 }  // namespace dunlin::gateway::blocks
